@@ -1,8 +1,9 @@
-//! Which `Host` and `Origin` headers are answered.
+//! Validation of the `Host` and `Origin` headers, against DNS rebinding and cross-site requests.
 //!
-//! A web page anywhere can make a browser send requests to a port of the user's machine. With DNS rebinding its own name
-//! even resolves to 127.0.0.1, and the browser takes the answers for the page's own. Such a request carries the page's
-//! name in `Host`, so names that nobody configured are refused. An address in `Host` cannot be rebound and is allowed.
+//! Any web page can make a browser send requests to a local port. With DNS rebinding, the page's
+//! own host name resolves to 127.0.0.1, so the browser also lets the page read the responses. Such
+//! a request carries the page's name in `Host`, so names that are not configured are rejected. IP
+//! addresses cannot be rebound and are always allowed.
 
 use std::net::IpAddr;
 
@@ -10,30 +11,30 @@ use axum::http::header::{HOST, ORIGIN};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName};
 
-/// Names under which a server answers, besides `localhost` and every IP address.
+/// The host names that a server accepts in addition to `localhost` and IP addresses.
 #[derive(Debug, Clone, Default)]
 pub struct HostPolicy {
     names: Vec<String>,
 }
 
-/// Why a request was turned away.
+/// The reason why [`HostPolicy`] rejected a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// No `Host`, several, or not `name[:port]`.
+    /// The `Host` header is missing, repeated, or not of the form `name[:port]`.
     #[error("the Host header is missing or malformed")]
     BadHost,
-    /// A name that is not this server's.
+    /// The `Host` header names a host that is not allowed.
     #[error(
-        "this server does not answer to the name '{0}'; use its address, or allow the name in its configuration"
+        "host name '{0}' is not allowed; connect by IP address, or allow the name in the server's configuration"
     )]
     ForeignHost(String),
-    /// A page of another site.
-    #[error("requests from pages of another site are refused")]
+    /// The `Origin` header names another site.
+    #[error("cross-origin requests are not allowed")]
     ForeignOrigin,
 }
 
 impl HostPolicy {
-    /// Allows `names` (without port, case does not matter) beside `localhost` and addresses.
+    /// Allows `names` (case-insensitive, without port) in addition to `localhost` and IP addresses.
     pub fn new(names: impl IntoIterator<Item = String>) -> Self {
         let names = names.into_iter().map(|name| name.to_ascii_lowercase());
         Self {
@@ -41,10 +42,10 @@ impl HostPolicy {
         }
     }
 
-    /// Whether a request with these headers may be answered.
+    /// Checks the `Host` and `Origin` headers of a request.
     ///
     /// # Errors
-    /// [`Refusal`]; the answer to all of them is 403.
+    /// Returns a [`HostRejection`], to which the caller should respond with status 403.
     pub fn check(&self, headers: &HeaderMap) -> Result<(), Refusal> {
         let host = single(headers, &HOST)?.ok_or(Refusal::BadHost)?;
         let authority: Authority = host.parse().map_err(|_| Refusal::BadHost)?;
@@ -72,7 +73,7 @@ impl HostPolicy {
     }
 }
 
-/// The header, if it is there; an error if it is there twice or is not text.
+/// Returns the header's value, if present. Fails if the header is repeated or is not text.
 fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, Refusal> {
     let mut values = headers.get_all(name).iter();
     let Some(value) = values.next() else {
@@ -84,7 +85,7 @@ fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a st
     }
 }
 
-/// `null` (a sandboxed page or a file) is nobody's origin.
+/// The origin `null`, which browsers send for sandboxed pages and local files, never matches.
 fn is_same_origin(origin: &str, host: &str) -> bool {
     origin
         .split_once("://")

@@ -1,8 +1,10 @@
-//! HTTP connections: what the RPC server and the explorer share.
+//! HTTP connection handling shared by the RPC server and the explorer.
 //!
-//! [`serve()`] runs a router on a listener under hard limits (the only place with `hyper`); [`HostPolicy`] turns away web
-//! pages that reach for a local port (DNS rebinding, foreign origins); [`Places`] bounds the work behind it; [`turn_away`] is for
-//! whoever finds no place, on any listener. Nothing here knows what is served.
+//! - [`serve()`] runs a router with limits on connections, headers and idle time. Only this module
+//!   uses `hyper` directly.
+//! - [`HostPolicy`] rejects DNS rebinding and cross-origin requests.
+//! - [`PermitPool`] limits the number of concurrent blocking handlers.
+//! - [`reject_connection`] responds to a connection over the limit, on any TCP listener.
 
 mod guard;
 mod places;

@@ -1,8 +1,8 @@
-//! Places for work that blocks: so much of it at a time.
+//! Concurrency limit for blocking request handlers.
 //!
 //! # Invariants
-//! A place is free again when its work has ended, and not when the client that asked for it has gone: clients that ask and hang
-//! up cannot pile up work.
+//! A permit is released when its handler finishes, not when the client disconnects. Clients
+//! therefore cannot pile up work by sending requests and disconnecting.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::timeout;
 
-/// The places of one server.
+/// A semaphore with an acquisition timeout, which limits one server's concurrent blocking handlers.
 #[derive(Debug)]
 pub struct Places {
     free: Arc<Semaphore>,
@@ -21,12 +21,13 @@ pub struct Places {
     patience: Duration,
 }
 
-/// Places that are taken, until this is dropped or its work has ended.
+/// One or more permits of a [`PermitPool`], held until dropped or until the work run on them ends.
 #[derive(Debug)]
 pub struct Place(RefCell<Option<OwnedSemaphorePermit>>);
 
 impl Places {
-    /// So many, for each of which a request waits up to `patience`.
+    /// Creates a pool of `count` permits. A request waits at most `acquire_timeout` for its
+    /// permits.
     pub fn new(count: u16, patience: Duration) -> Self {
         Self {
             free: Arc::new(Semaphore::new(count.into())),
@@ -35,13 +36,13 @@ impl Places {
         }
     }
 
-    /// Takes a place; `None` when none becomes free in time.
+    /// Acquires one permit, or returns `None` on timeout.
     pub async fn take(&self) -> Option<Place> {
         self.take_many(1).await
     }
 
-    /// Takes so many places at once, or all of them if it is more than there are; `None` when they do not become free in
-    /// time. Whoever asked first gets them first.
+    /// Acquires `wanted` permits at once, capped at the size of the pool, or returns `None` on
+    /// timeout. Requests are served in FIFO order.
     pub async fn take_many(&self, wanted: u32) -> Option<Place> {
         let permit = Arc::clone(&self.free).acquire_many_owned(wanted.min(self.count));
         let permit = timeout(self.patience, permit).await.ok()?.ok()?;
@@ -50,10 +51,11 @@ impl Places {
 }
 
 impl Place {
-    /// Runs `work` where it may block. Dropping this future does not end the work, which keeps the place.
+    /// Runs `work` on a blocking thread. Dropping the future neither cancels the work nor releases
+    /// the permit.
     ///
     /// # Errors
-    /// That `work` panicked.
+    /// Fails if `work` panics.
     pub async fn run<T: Send + 'static>(
         self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -61,10 +63,11 @@ impl Place {
         self.run_lending(|_| work()).await
     }
 
-    /// The same for work that can [`lend`](Self::lend) its place.
+    /// Like [`run`](Self::run), but passes the permit to `work` so that it can call
+    /// [`lend`](Self::lend).
     ///
     /// # Errors
-    /// That `work` panicked.
+    /// Fails if `work` panics.
     pub async fn run_lending<T: Send + 'static>(
         self,
         work: impl FnOnce(&Self) -> T + Send + 'static,
@@ -72,7 +75,7 @@ impl Place {
         spawn_blocking(move || work(&self)).await
     }
 
-    /// Gives back what is beyond `needed` places.
+    /// Releases all permits in excess of `needed`.
     pub fn shrink(&self, needed: u32) {
         if let Some(permit) = self.0.borrow_mut().as_mut() {
             let spare = permit.num_permits().saturating_sub(needed as usize);
@@ -80,8 +83,8 @@ impl Place {
         }
     }
 
-    /// Leaves the place to others while `wait` does nothing but wait; afterwards waits until it is free again. Called from
-    /// work that [`run_lending`](Self::run_lending) runs.
+    /// Releases the permit while `wait` runs (in a long poll, for example), then blocks until it is
+    /// reacquired. Call this only from work started by [`run_lending`](Self::run_lending).
     pub fn lend<T>(&self, wait: impl FnOnce() -> T) -> T {
         let Some(permit) = self.0.take() else {
             return wait();
@@ -102,7 +105,7 @@ mod tests {
     use super::*;
     use std::sync::mpsc;
 
-    /// A client hangs up while its page is being made.
+    /// Simulates a client that disconnects while its handler is still running.
     #[tokio::test]
     async fn work_keeps_its_place_when_nobody_waits_for_it() {
         let places = Places::new(1, Duration::from_millis(50));

@@ -1,8 +1,8 @@
-//! The accept loop.
+//! The HTTP accept loop.
 //!
-//! `axum::serve` has no limits on headers, idle connections or their number, so the loop is our own, over hyper's HTTP/1.
-//! [`serve`] starts one task, which owns its connections' tasks; all end with its cancellation token, and whoever called
-//! [`serve`] joins it.
+//! `axum::serve` cannot limit header size, idle time or the number of connections, so this loop
+//! drives hyper's HTTP/1 server directly. [`serve`] spawns one task, which owns the connection
+//! tasks. The cancellation token stops all of them, and the caller joins the returned handle.
 
 use std::convert::Infallible;
 use std::io::Write;
@@ -26,33 +26,36 @@ use tokio_util::sync::CancellationToken;
 use super::stream::ImpatientStream;
 use super::waiting::{BusyBody, Connection, WaitingList};
 
-/// Longest request head in bytes; a longer one is answered 431 (Bitcoin Core, `MAX_HEADERS_SIZE`).
+/// Maximum size of the request line and headers, in bytes (Bitcoin Core's `MAX_HEADERS_SIZE`).
+/// Larger requests get status 431.
 pub const HEADER_BYTES: usize = 8192;
-/// Most headers of a request; more are answered 431.
+/// Maximum number of request headers. Requests with more get status 431.
 const HEADER_COUNT: usize = 64;
-/// How long a request head may take, and how long a connection may idle between requests (Bitcoin Core,
-/// `DEFAULT_HTTP_SERVER_TIMEOUT`): clients that keep their connection count on it.
+/// Timeout for reading request headers, which is also the keep-alive timeout. Clients that reuse
+/// connections rely on it matching Bitcoin Core's `DEFAULT_HTTP_SERVER_TIMEOUT`.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a client may take nothing of what it is sent.
+/// A connection is closed if the client reads none of a pending response for this long.
 const WRITE_PATIENCE: Duration = Duration::from_secs(30);
-/// How long requests in flight may take after the cancellation.
+/// Time that in-flight requests get to finish at shutdown.
 const GRACE: Duration = Duration::from_secs(3);
-/// Pause after a failed accept, which is most often "too many open files": without it the loop would spin.
+/// Delay after a failed accept (usually "too many open files"), so that the loop does not spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// What a connection above the limit gets, best effort.
+/// Response sent, best effort, to a connection over the limit.
 const BUSY: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nContent-Length: 21\r\n\
 Connection: close\r\n\r\ntoo many connections\n";
 
-/// Limits of one server.
+/// Resource limits of one HTTP server.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Connections at a time. For one more, the one that has waited longest for a request is closed; when none waits, it is
-    /// answered 503 and closed itself. Bounds tasks, descriptors and memory.
+    /// Maximum number of open connections, which bounds tasks, file descriptors and memory. At the
+    /// limit, a new connection evicts the longest-idle one. If none is idle, the new connection
+    /// gets status 503 and is closed.
     pub connections: usize,
 }
 
-/// Serves `app` on `listener` until `cancel`; then lets requests in flight end for three seconds.
+/// Serves `app` on `listener` until `cancel` fires, then gives in-flight requests three seconds to
+/// finish.
 pub fn serve(
     name: &'static str,
     listener: TcpListener,
@@ -94,7 +97,7 @@ async fn accept(
             turn_away(stream, BUSY);
             continue;
         }
-        // Free already, or as soon as the closed connection's task runs.
+        // A slot is free now, or will be once the evicted connection's task has run.
         let Ok(slot) = slots.clone().acquire_owned().await else {
             break;
         };
@@ -111,20 +114,21 @@ async fn accept(
     }
 }
 
-/// Closes a connection for which there is no place, with a last word that says so, best effort.
+/// Writes `response`, best effort, to a connection that exceeds a server's limit, and closes it.
 ///
-/// The socket is written to past tokio, which knows of a fresh one only later that it can be, and until then writes nothing.
+/// The write bypasses tokio, which does not write to a new socket until its reactor has reported
+/// the socket as writable.
 pub fn turn_away(stream: TcpStream, answer: &[u8]) {
-    // Fits into an empty send buffer, so this either succeeds at once or does not matter.
+    // The response fits in the empty send buffer, so the write does not block.
     let _ = stream
         .into_std()
         .and_then(|mut stream| stream.write_all(answer));
 }
 
-/// A handler's panic is a bug and ends its connection only; it is told loudly.
+/// Logs a panic in a connection task. Such a panic is a bug, but closes only that connection.
 fn report(name: &'static str, ended: Result<(), JoinError>) {
     if let Err(error) = ended {
-        tracing::error!(server = name, %error, "a connection failed");
+        tracing::error!(server = name, %error, "HTTP connection task failed");
     }
 }
 
@@ -134,13 +138,13 @@ async fn connection(
     waiting: Arc<WaitingList>,
     cancel: CancellationToken,
 ) {
-    // Small answers should not wait for an acknowledgement; without the option they are only slower.
+    // Disable Nagle's algorithm. A failure only adds latency to small responses.
     let _ = stream.set_nodelay(true);
     let io = TokioIo::new(ImpatientStream::new(stream, WRITE_PATIENCE));
     let mut builder = http1::Builder::new();
     builder
         .timer(TokioTimer::new())
-        // `Content-Length`, as some clients look for it, and not `content-length`.
+        // Some clients match `Content-Length` case-sensitively.
         .title_case_headers(true)
         .header_read_timeout(HEADER_TIMEOUT)
         .max_headers(HEADER_COUNT)
@@ -157,7 +161,7 @@ async fn connection(
         }
     });
     let mut connection = pin!(builder.serve_connection(io, service));
-    // Errors here are the client's: resets, malformed requests, timeouts.
+    // These errors are caused by the client: resets, malformed requests and timeouts.
     tokio::select! {
         result = connection.as_mut() => {
             if let Err(error) = result {
@@ -176,7 +180,7 @@ mod tests {
     use super::super::testing::get;
     use super::*;
 
-    // The answer was once written by tokio, and so hardly ever.
+    // The 503 response must reach the client although the socket was only just accepted.
     #[test]
     fn r07_whoever_finds_no_place_is_told_so() {
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");

@@ -1,4 +1,4 @@
-//! A TCP stream whose reader must keep reading.
+//! A TCP stream with a write timeout.
 
 use std::future::Future;
 use std::io;
@@ -10,12 +10,12 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
-/// A stream that fails with [`io::ErrorKind::TimedOut`] when the other side takes nothing for `patience` while there is
-/// something to send. Without it, clients that never read would hold their connection slots for ever.
+/// A stream whose writes fail with [`io::ErrorKind::TimedOut`] after making no progress for
+/// `timeout`. Without this, a client that never reads would hold its connection slot forever.
 pub(super) struct ImpatientStream {
     stream: TcpStream,
     patience: Duration,
-    /// Runs while a write is stuck.
+    /// Timer that runs while a write is blocked.
     stuck: Option<Pin<Box<Sleep>>>,
 }
 

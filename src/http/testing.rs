@@ -1,25 +1,26 @@
-//! Raw HTTP over a socket, for the tests of what is served: what a hostile client sends, no library would.
+//! A raw HTTP client for server tests. Unlike an HTTP library, it can send malformed requests.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// An answer, taken apart.
+/// A parsed HTTP response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub status: u16,
-    /// The head, in lower case.
+    /// The status line and headers, in lower case.
     pub head: String,
     pub body: String,
 }
 
-/// Sends bytes and reads until the server closes. A client that closes its half is taken for gone, so it stays open.
+/// Sends `request` and reads until the server closes the connection. The write half stays open,
+/// because the server treats a half-close as a disconnect.
 pub(crate) fn exchange(address: SocketAddr, request: &[u8]) -> Answer {
     let mut stream = TcpStream::connect(address).expect("the server listens");
     let limit = Some(Duration::from_secs(30));
     stream.set_read_timeout(limit).expect("a timeout above 0");
     stream.set_write_timeout(limit).expect("a timeout above 0");
-    // The server may answer and close before it has read everything.
+    // The server may respond and close before it has read the whole request.
     let _ = stream.write_all(request);
     let mut bytes = Vec::new();
     let _ = stream.read_to_end(&mut bytes);
@@ -37,20 +38,20 @@ pub(crate) fn exchange(address: SocketAddr, request: &[u8]) -> Answer {
     }
 }
 
-/// Lets this process open as many files as the system allows. The usual 1,024 are too few for a flood of connections, of which both
-/// ends are here, beside the databases of other tests.
+/// Raises the file descriptor limit to the hard limit. The usual 1,024 is too low for connection
+/// flood tests: this process holds both ends of each connection, and other tests' databases.
 pub(crate) fn allow_many_connections() {
     #[cfg(unix)]
     {
         use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
         let maximum = getrlimit(Resource::Nofile).maximum;
         let current = maximum;
-        // Some systems take less than they say; then what there was must do.
+        // Some systems reject their own reported hard limit; the current limit then stays.
         let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
     }
 }
 
-/// Fetches a page.
+/// Sends a `GET` request for `path`.
 pub(crate) fn get(address: SocketAddr, path: &str) -> Answer {
     exchange(
         address,

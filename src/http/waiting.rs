@@ -1,7 +1,8 @@
-//! Connections that wait for a request.
+//! Tracking and eviction of idle connections.
 //!
-//! Whoever opens many connections and asks nothing would keep everybody else out. So where all are taken, the one that has
-//! waited longest makes way for a new one; those with a request or an answer under way are left alone.
+//! A client that opens many connections and sends no requests could lock out all other clients. At
+//! the connection limit, the longest-idle connection is therefore closed to admit a new one.
+//! Connections with a request or response in flight are never evicted.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -13,7 +14,7 @@ use axum::body::{Body, Bytes, HttpBody};
 use hyper::body::{Frame, SizeHint};
 use tokio_util::sync::CancellationToken;
 
-/// The waiting connections of one server, in the order in which they began to wait.
+/// A server's idle connections, in the order in which they became idle.
 #[derive(Debug, Default)]
 pub(super) struct WaitingList(Mutex<Entries>);
 
@@ -24,7 +25,7 @@ struct Entries {
 }
 
 impl WaitingList {
-    /// Tells the connection that has waited longest to close; `false` when none waits.
+    /// Signals the longest-idle connection to close. Returns `false` if no connection is idle.
     pub(super) fn close_longest(&self) -> bool {
         let longest = self.entries().close.pop_first();
         longest.is_some_and(|(_, close)| {
@@ -45,20 +46,21 @@ impl WaitingList {
         self.entries().close.remove(&number);
     }
 
-    /// No code that can panic runs under the lock.
+    /// Poisoning is ignored because no code that can panic runs under the lock.
     fn entries(&self) -> MutexGuard<'_, Entries> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// One connection, in the list from its first moment on, except while it is [`Busy`].
+/// A connection's idle state. It is in the [`IdleList`] whenever it has no [`Busy`] guard.
 #[derive(Debug)]
 pub(super) struct Connection {
     list: Arc<WaitingList>,
-    /// Cancelled when it shall close.
+    /// Cancelled to evict the connection.
     close: CancellationToken,
     number: AtomicU64,
-    /// How many of its requests are [`Busy`]: the next may come while the end of an answer is being sent.
+    /// Number of live [`Busy`] guards. The next request can arrive while the end of the previous
+    /// response is still being sent.
     busy: AtomicUsize,
 }
 
@@ -73,7 +75,7 @@ impl Connection {
         })
     }
 
-    /// A request has come.
+    /// Marks the connection as busy with a new request.
     pub(super) fn begin(self: &Arc<Self>) -> Busy {
         if self.busy.fetch_add(1, Ordering::Relaxed) == 0 {
             self.list.leave(self.number.load(Ordering::Relaxed));
@@ -88,7 +90,8 @@ impl Drop for Connection {
     }
 }
 
-/// A request, until the whole answer is sent.
+/// Keeps a connection off the idle list from the arrival of a request until the whole response is
+/// sent.
 #[derive(Debug)]
 pub(super) struct Busy(Arc<Connection>);
 
@@ -106,7 +109,7 @@ impl Drop for Busy {
     }
 }
 
-/// The body of an answer, which keeps its connection busy until the system has taken all of it.
+/// A response body that keeps its connection busy until all of it has been written to the socket.
 pub(super) struct BusyBody {
     body: Body,
     busy: Arc<Busy>,
@@ -119,7 +122,8 @@ impl BusyBody {
     }
 }
 
-/// Bytes of a body. hyper drops the body itself as soon as it has its last bytes.
+/// A body chunk with its own reference to the [`Busy`] guard, because hyper drops the body as soon
+/// as it has taken the last chunk.
 struct Piece {
     bytes: Bytes,
     _busy: Arc<Busy>,
@@ -157,7 +161,7 @@ impl HttpBody for BusyBody {
 mod tests {
     use super::*;
 
-    /// An answer that was still being sent was cut off for a newcomer.
+    /// Eviction must not cut off a response that is still being sent.
     #[test]
     fn an_answer_is_busy_until_its_bytes_are_gone() {
         let list = Arc::<WaitingList>::default();
@@ -165,20 +169,23 @@ mod tests {
         let mut body = BusyBody::new(Body::from("an answer"), connection.begin());
         let mut context = Context::from_waker(std::task::Waker::noop());
         let Poll::Ready(Some(Ok(frame))) = Pin::new(&mut body).poll_frame(&mut context) else {
-            panic!("it is there");
+            panic!("the body has a data frame ready");
         };
         let bytes = frame.into_data().expect("it has no trailers");
         drop(body);
         assert_eq!(bytes, "an answer");
         assert!(!list.close_longest());
-        // The next request has come meanwhile.
+        // The next request arrives before the response has been flushed.
         let next = connection.begin();
         drop(bytes);
         assert!(!list.close_longest());
         drop(next);
         assert!(list.close_longest());
         drop(connection);
-        assert!(!list.close_longest(), "nothing is left of it");
+        assert!(
+            !list.close_longest(),
+            "a dropped connection leaves the list"
+        );
     }
 
     #[test]
@@ -192,9 +199,9 @@ mod tests {
         drop(first.begin());
         let busy = second.begin();
         drop(third);
-        assert!(list.close_longest(), "the first waits again");
+        assert!(list.close_longest(), "the first connection is idle again");
         assert_eq!(closed(), [true, false, false]);
-        assert!(!list.close_longest(), "one is busy and one has gone");
+        assert!(!list.close_longest(), "the others are busy or dropped");
         drop(busy);
         assert!(list.close_longest());
         assert_eq!(closed(), [true, true, false]);

@@ -1,25 +1,27 @@
-//! Files that are written whole or not at all, also where the power goes; and folders for their owner alone.
+//! Atomic, crash-safe file replacement, and creation of owner-only directories.
 //!
-//! The new content goes to a file beside, is synced, and takes the old one's place by a rename, which is synced too. A kill may
-//! leave the file beside: the next write replaces it, and `quarry doctor` tells of it.
+//! New content is written to a temporary file, fsynced and renamed over the target; then the
+//! directory is fsynced. A crash can leave the temporary file behind. The next write replaces it,
+//! and `quarry doctor` reports it.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-/// What is behind a file's name while it is written. Nobody gives such a name to a file of their own, which would be lost.
+/// Suffix of temporary files. It is unusual on purpose: a user's file of that name would be
+/// deleted.
 const ENDING: &str = ".unfinished";
 
-/// Who may read a file.
+/// The read permissions of a new file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Readers {
-    /// Its owner alone, from the moment it exists.
+    /// Owner only (mode 0600), from the moment of creation.
     Owner,
-    /// Whomever the system lets without being told.
+    /// The default permissions, as restricted by the umask.
     AsUsual,
 }
 
-/// Where the new content of the file at `path` is while it is written.
+/// Returns the path of the temporary file used to replace `path`.
 #[must_use]
 pub fn unfinished(path: &Path) -> PathBuf {
     let mut beside = path.as_os_str().to_owned();
@@ -27,7 +29,7 @@ pub fn unfinished(path: &Path) -> PathBuf {
     PathBuf::from(beside)
 }
 
-/// Whether there is such content at `path`, going by its name.
+/// Returns whether `path` has the suffix of a temporary file.
 #[must_use]
 pub fn is_unfinished(path: &Path) -> bool {
     path.as_os_str()
@@ -35,33 +37,36 @@ pub fn is_unfinished(path: &Path) -> bool {
         .ends_with(ENDING.as_bytes())
 }
 
-/// Gives a file this content, or leaves the old one. A link is replaced, and never followed.
+/// Atomically replaces the file at `path` with `content`. A symlink is replaced, never followed.
 ///
 /// # Errors
-/// The disk's. The file is the old one then, or, if only the last sync failed, the new one.
+/// On an I/O error the old file is intact, unless only the final directory fsync failed, in which
+/// case the new file is in place.
 pub fn write_whole(path: &Path, content: &[u8], readers: Readers) -> io::Result<()> {
     let mut new = NewFile::create(path, readers)?;
     new.write_all(content)?;
     new.finish()
 }
 
-/// Makes a folder and those around it, for their owner alone where the system has such rights. One that is there stays as it is.
+/// Creates a directory and its missing parents, with mode 0700 on Unix. Existing directories keep
+/// their permissions.
 ///
 /// # Errors
-/// The disk's.
+/// Fails on I/O errors.
 pub fn make_folder(path: &Path) -> io::Result<()> {
     private_folder().recursive(true).create(path)
 }
 
-/// Makes a folder for its owner alone, and fails where something is: of several who try, one has made it.
+/// Creates a directory, with mode 0700 on Unix. Of several concurrent callers, exactly one
+/// succeeds.
 ///
 /// # Errors
-/// The disk's.
+/// Fails if the path exists, and on other I/O errors.
 pub fn make_new_folder(path: &Path) -> io::Result<()> {
     private_folder().create(path)
 }
 
-#[cfg_attr(not(unix), allow(unused_mut, reason = "there are no such rights"))]
+#[cfg_attr(not(unix), allow(unused_mut, reason = "modes are Unix-only"))]
 fn private_folder() -> fs::DirBuilder {
     let mut builder = fs::DirBuilder::new();
     #[cfg(unix)]
@@ -69,21 +74,21 @@ fn private_folder() -> fs::DirBuilder {
     builder
 }
 
-/// A file that is being written beside the one whose place it takes in [`finish`](Self::finish). Without that it is removed
-/// when dropped.
+/// A temporary file that atomically replaces its target on [`finish`](Self::finish). If dropped
+/// before that, it is deleted.
 #[derive(Debug)]
 pub struct NewFile {
     file: File,
     path: PathBuf,
-    /// Where it is; none once it has taken its place.
+    /// The path of the temporary file; `None` once it has been renamed.
     beside: Option<PathBuf>,
 }
 
 impl NewFile {
-    /// Begins one for `path`, in place of what an interrupted write left.
+    /// Creates the temporary file for `path`, replacing any left by an interrupted write.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails if another writer is replacing the same file, and on I/O errors.
     pub fn create(path: &Path, readers: Readers) -> io::Result<Self> {
         let beside = unfinished(path);
         if is_being_written(&beside) {
@@ -92,13 +97,17 @@ impl NewFile {
         }
         match fs::remove_file(&beside) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                let what = format!("{} is in the way: {error}", beside.display());
+                let what = format!(
+                    "cannot remove the temporary file {}: {error}",
+                    beside.display()
+                );
                 return Err(io::Error::new(error.kind(), what));
             }
             Ok(()) | Err(_) => {}
         }
         let mut options = OpenOptions::new();
-        // Never follows a link, and never opens what somebody else put there meanwhile.
+        // `create_new` neither follows a symlink nor opens a file that another process just
+        // created.
         options.write(true).create_new(true);
         #[cfg(unix)]
         if readers == Readers::Owner {
@@ -107,7 +116,7 @@ impl NewFile {
         #[cfg(not(unix))]
         let _ = readers;
         let file = options.open(&beside)?;
-        // Where there are no locks, two that write one file at a time spoil it.
+        // Best effort: on a file system without locks, concurrent writers can corrupt the file.
         let _ = file.try_lock();
         Ok(Self {
             file,
@@ -116,10 +125,10 @@ impl NewFile {
         })
     }
 
-    /// Puts it in its place, and waits for the disk.
+    /// Fsyncs the file, renames it over the target and fsyncs the directory.
     ///
     /// # Errors
-    /// As [`write_whole`].
+    /// See [`write_atomic`].
     pub fn finish(mut self) -> io::Result<()> {
         self.file.sync_all()?;
         if let Some(beside) = &self.beside {
@@ -132,7 +141,7 @@ impl NewFile {
     }
 }
 
-/// Whether somebody holds the lock of an unfinished file.
+/// Returns whether another writer holds the lock on a temporary file.
 fn is_being_written(beside: &Path) -> bool {
     let is_file = fs::symlink_metadata(beside).is_ok_and(|found| found.is_file());
     let found = is_file.then(|| File::open(beside).ok()).flatten();
@@ -152,7 +161,7 @@ impl Write for NewFile {
 impl Drop for NewFile {
     fn drop(&mut self) {
         if let Some(beside) = &self.beside {
-            // The error to tell is the one that ended the write.
+            // Ignore a failure: the caller reports the error that aborted the write.
             let _ = fs::remove_file(beside);
         }
     }
@@ -163,7 +172,7 @@ fn sync_folder(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-// Elsewhere a folder cannot be opened as a file.
+// Other platforms cannot open a directory as a file.
 #[cfg(not(unix))]
 fn sync_folder(_: &Path) -> io::Result<()> {
     Ok(())
@@ -200,14 +209,15 @@ mod tests {
         assert_eq!(files_in(folder.path()), 2);
         drop(abandoned);
         assert_eq!(files_in(folder.path()), 1);
-        // A folder in the place of the file beside it makes the write fail, for root too.
+        // A directory at the temporary path makes the write fail, even for root.
         fs::create_dir(unfinished(&path)).expect("a folder");
         let error = write_whole(&path, b"new", Readers::AsUsual).expect_err("it is in the way");
         assert!(error.to_string().contains("file.unfinished"), "{error}");
         assert_eq!(fs::read(&path).expect("read"), b"old");
     }
 
-    /// Of two exports to one file the first put the second's half in its place, and said that it was done.
+    /// Otherwise one writer could rename the other's half-written file into place and report
+    /// success.
     #[test]
     fn a_file_is_written_by_one_at_a_time() {
         let folder = tempfile::tempdir().expect("a folder");

@@ -1,4 +1,4 @@
-//! What is asked of the operating system in one way everywhere.
+//! Operating system helpers: atomic file writes, private directories and thread priorities.
 
 pub mod files;
 pub mod threads;

@@ -1,11 +1,13 @@
-//! How much threads yield to others.
+//! Thread scheduling priority.
 
-/// Niceness of the threads that work through blocks and verify signatures. They have work for long, and whoever asks the node
-/// something meanwhile waits for little: that goes first.
+/// Nice value of the threads that process blocks and verify signatures. Their work is long-running,
+/// so short interactive requests should be scheduled first.
 pub const BUSY: u8 = 5;
 
-/// Gives this thread alone a niceness of at least so much, from 0 to 19: to Linux a thread is a process of its own, which can
-/// always be made nicer. Whoever started the node with a higher one meant all its threads, and as root this would take it back.
+/// Raises the calling thread's nice value to at least `niceness` (0 to 19).
+///
+/// Linux keeps a nice value per thread, and raising it needs no privileges. A higher value is left
+/// unchanged, so that a node started with `nice` as root does not regain priority.
 #[cfg(target_os = "linux")]
 pub fn yield_to_others(niceness: u8) {
     let niceness = i32::from(niceness);
@@ -13,11 +15,11 @@ pub fn yield_to_others(niceness: u8) {
         return;
     }
     if let Err(error) = rustix::process::setpriority_process(None, niceness) {
-        tracing::debug!(%error, "a thread keeps the priority of the node");
+        tracing::debug!(%error, "cannot lower the thread's priority");
     }
 }
 
-/// Elsewhere only whole processes have a niceness.
+/// Does nothing: on this platform, nice values apply only to whole processes.
 #[cfg(not(target_os = "linux"))]
 pub const fn yield_to_others(_: u8) {}
 
@@ -34,7 +36,7 @@ mod tests {
                 getpriority_process(None).expect("it is asked of itself")
             })
         };
-        // A thread of its own: nobody but root can take it back.
+        // Use a separate thread, because only root can lower a nice value again.
         let thread = std::thread::spawn(yields);
         assert_eq!(thread.join().expect("it does not panic"), [19, 19]);
     }

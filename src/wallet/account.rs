@@ -1,4 +1,4 @@
-//! The addresses that the phrase has for one coin type, as the wallet's file holds them.
+//! A BIP44 account as stored in the wallet file: its xpub and its revealed addresses.
 
 use std::sync::OnceLock;
 
@@ -9,13 +9,14 @@ use crate::primitives::PubkeyHash;
 use super::error::WalletError;
 use super::hd::{AccountPublic, Branch, BranchPublic, GAP_LIMIT, INDEX_END};
 
-/// The gap limit for change is one for so many addresses, where that is more than BIP44's.
+/// The change branch's gap limit is its address count divided by this, but at least [`GAP_LIMIT`].
 const CHANGE_FOR_EACH_IN_GAP: u32 = 64;
 
-/// How many unused addresses in a row end the search beyond those that a branch is `known` to have.
+/// Returns the gap limit of a branch that has `known` addresses.
 ///
-/// As many may be missing from the wallet's file (see `issued`). Each payment takes an address for change: with a fixed limit
-/// the whole file would be written as often when it is large, and a payment cost the more, the more came before it.
+/// This is also the number of addresses that may be recorded only in the journal before the wallet
+/// file is rewritten. Every payment uses a change address, so with a fixed limit the cost of those
+/// rewrites per payment would grow with the size of the wallet.
 pub(super) fn gap_limit(branch: Branch, known: u32) -> u32 {
     match branch {
         Branch::External => GAP_LIMIT,
@@ -23,7 +24,7 @@ pub(super) fn gap_limit(branch: Branch, known: u32) -> u32 {
     }
 }
 
-/// What is known in clear about the keys of one coin type.
+/// The unencrypted data of one coin type's BIP44 account.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Account {
@@ -32,14 +33,14 @@ pub(super) struct Account {
     xpub: String,
     next_external: u32,
     next_change: u32,
-    /// In the order of their making.
+    /// Revealed addresses of both branches, oldest first.
     pub(super) addresses: Vec<AddressRecord>,
-    /// The keys of the branches by their numbers, which take longer to derive than an address.
+    /// Cached branch xpubs, indexed by branch number. They cost more to derive than an address.
     #[serde(skip)]
     branches: OnceLock<Option<[BranchPublic; 2]>>,
 }
 
-/// One address handed out.
+/// A revealed address.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct AddressRecord {
@@ -77,7 +78,7 @@ impl Account {
         AccountPublic::parse(&self.xpub)
     }
 
-    /// The index the next address of a branch gets.
+    /// Returns the next unrevealed index of a branch.
     pub(super) fn next(&self, branch: Branch) -> u32 {
         match branch {
             Branch::External => self.next_external,
@@ -85,7 +86,7 @@ impl Account {
         }
     }
 
-    /// The hash of any index of a branch, handed out or not.
+    /// Returns a function that derives the public key hash at any index of a branch.
     pub(super) fn hashes(
         &self,
         branch: Branch,
@@ -101,7 +102,7 @@ impl Account {
         Some(move |index| parent.pubkey_hash(index))
     }
 
-    /// Hands out the next address of a branch.
+    /// Reveals the next address of a branch.
     pub(super) fn add(&mut self, branch: Branch, now: u64) -> Result<PubkeyHash, WalletError> {
         let index = self.next(branch);
         if index >= INDEX_END {
@@ -130,7 +131,7 @@ impl Account {
         Ok(hash)
     }
 
-    /// Whether the addresses that `is_new` asks for are those of the extended public key.
+    /// Returns whether every address selected by `is_new` derives from the account's xpub.
     pub(super) fn derives(&self, is_new: impl Fn(&PubkeyHash) -> bool) -> bool {
         Branch::ALL.into_iter().all(|branch| {
             let of_branch = self
@@ -151,10 +152,7 @@ impl Account {
             return Err(format!("coin type {} is too large", self.coin_type));
         }
         if self.public().is_none() {
-            return Err(format!(
-                "the public key of coin type {} is not one",
-                self.coin_type
-            ));
+            return Err(format!("invalid xpub for coin type {}", self.coin_type));
         }
         let mut next = [0_u32; 2];
         for address in &self.addresses {

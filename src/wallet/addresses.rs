@@ -1,4 +1,9 @@
-//! What an open wallet is used for: addresses handed out, recognised, and spent from.
+//! Address management: revealing addresses, lookahead, gap-limit discovery and key lookup.
+//!
+//! Revealing an HD address usually appends one line to the journal; the wallet file receives new
+//! addresses in batches. The journal stores only indexes, and addresses are derived from the
+//! account xpub, so editing the journal cannot inject a foreign address. If the journal is lost,
+//! [`Wallet::discover`] recovers the addresses that have received funds.
 
 use std::collections::BTreeSet;
 
@@ -17,34 +22,33 @@ use super::places::Place;
 use super::store::Wallet;
 use super::unlocked::Unlocked;
 
-/// How far the addresses of a coin type go.
+/// The derivation state of one coin type: next indexes and imported ranges.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Extent {
-    /// The next index of addresses to be paid to.
+    /// The next index of the receiving branch.
     pub external: u32,
-    /// The next index of addresses for change.
+    /// The next index of the change branch.
     pub change: u32,
-    /// First index and the one after the last of each imported descriptor.
+    /// The half-open index range of each imported descriptor.
     pub imports: Vec<(u32, u32)>,
 }
 
-/// Which descriptor of a wallet an address comes from; of the wallet as it is, until it changes.
+/// Identifies the descriptor that an address derives from. Valid only until the wallet changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Source {
-    /// One branch of the phrase.
+    /// A branch of an account derived from the recovery phrase.
     Phrase {
-        /// Position of the account.
+        /// The account's position in the wallet file.
         account: usize,
-        /// Which branch.
+        /// The receiving or change branch.
         branch: Branch,
     },
-    /// An imported one, by its position.
+    /// The imported descriptor at this position in the wallet file.
     Import(usize),
 }
 
-/// Addresses and keys.
 impl Wallet {
-    /// Hands out a new address and writes the wallet's file.
+    /// Reveals the next address and rewrites the wallet file, bypassing the journal.
     pub(super) fn next_address(
         &mut self,
         coin_type: u32,
@@ -59,15 +63,16 @@ impl Wallet {
         self.modify(|file, unlocked| account(file, unlocked, coin_type)?.add(branch, unix_now()))
     }
 
-    /// Begins the addresses of a coin type. From then on they are made, and found in the chain, while the wallet is locked.
+    /// Creates the account for a coin type if it is missing. Afterwards its addresses can be
+    /// derived and discovered while the wallet is locked.
     ///
     /// # Errors
-    /// As [`new_address`](Self::new_address).
+    /// See [`new_address`](Self::new_address).
     pub fn begin_account(&mut self, coin_type: u32) -> Result<(), WalletError> {
         self.modify(|file, unlocked| account(file, unlocked, coin_type).map(drop))
     }
 
-    /// The coin types of the networks on which it was used, in their order.
+    /// Returns the coin types for which the wallet has an account or an imported descriptor.
     #[must_use]
     pub fn coin_types(&self) -> BTreeSet<u32> {
         let accounts = self.file.accounts.iter().map(|account| account.coin_type);
@@ -75,21 +80,23 @@ impl Wallet {
         accounts.chain(imports).collect()
     }
 
-    /// The addresses that would be handed out next, [`GAP_LIMIT`] on each branch: another copy of this wallet may have handed them
-    /// out already. Those of imported ranges are the wallet's own as it is.
+    /// Returns the next [`GAP_LIMIT`] unrevealed addresses of each branch, which another copy of
+    /// the wallet may already have revealed. Imported ranges are excluded, because all their
+    /// addresses already belong to the wallet.
     #[must_use]
     pub fn ahead(&self, coin_type: u32) -> Vec<PubkeyHash> {
         self.ahead_from(coin_type, [0, 0])
     }
 
-    /// Those of them that were not ahead yet when the addresses went as far as this. Each takes some 50 µs.
+    /// Returns the addresses that have entered the lookahead since `before`. Each takes about 50 µs
+    /// to derive.
     #[must_use]
     pub fn ahead_since(&self, coin_type: u32, before: &Extent) -> Vec<PubkeyHash> {
         let ends = [before.external, before.change].map(|next| next.saturating_add(GAP_LIMIT));
         self.ahead_from(coin_type, ends)
     }
 
-    /// Those from an index of each branch on.
+    /// Returns the lookahead addresses at or above the index given for each branch.
     fn ahead_from(&self, coin_type: u32, lowest: [u32; 2]) -> Vec<PubkeyHash> {
         let Some(account) = self.file.account(coin_type) else {
             return Vec::new();
@@ -108,12 +115,12 @@ impl Wallet {
         ahead
     }
 
-    /// Takes up addresses that were paid although they were not handed out, and those before them: of
-    /// [`ahead`](Self::ahead), and of imported ranges, which are extended to stay [`GAP_LIMIT`] ahead. Tells whether that made new addresses the
-    /// wallet's.
+    /// Reveals the addresses in `paid` that are in the [`lookahead`](Self::lookahead) or in an
+    /// imported range, and all addresses before them. Imported ranges are extended to stay
+    /// [`GAP_LIMIT`] ahead. Returns whether the wallet gained addresses.
     ///
     /// # Errors
-    /// Why the disk refused.
+    /// Fails if the wallet file cannot be written.
     pub fn take_up(&mut self, coin_type: u32, paid: &[PubkeyHash]) -> Result<bool, WalletError> {
         let before = self.places.len();
         let imports: Vec<(usize, u32)> = paid
@@ -144,14 +151,16 @@ impl Wallet {
         Ok(self.places.len() > before)
     }
 
-    /// After [`restore`](Self::restore): takes up every address of a coin type up to the last one that `is_used` says
-    /// was ever paid, on each branch, until [`GAP_LIMIT`] in a row are unused; of much change, as many as a lost log may have had.
-    /// Returns how many were added.
+    /// Runs gap-limit discovery, typically after [`restore`](Self::restore), and returns the number
+    /// of addresses added.
     ///
-    /// An address beyond such a gap is not found; call again with knowledge of it, or hand out addresses up to it.
+    /// Each branch is revealed up to the last address for which `is_used` returns `true`. The scan
+    /// stops after [`GAP_LIMIT`] consecutive unused addresses; a long change branch has a larger
+    /// limit, which covers all that a lost journal can have held. To find an address beyond a gap,
+    /// reveal addresses up to it.
     ///
     /// # Errors
-    /// As [`new_address`](Self::new_address).
+    /// See [`new_address`](Self::new_address).
     pub fn discover(
         &mut self,
         coin_type: u32,
@@ -163,7 +172,8 @@ impl Wallet {
         })
     }
 
-    /// The used addresses that [`discover`](Self::discover) would add to a coin type that was begun. Writes nothing.
+    /// Returns the used addresses that [`discover`](Self::discover) would add to an existing
+    /// account, without changing the wallet.
     ///
     /// # Errors
     /// [`WalletError::Derivation`].
@@ -182,8 +192,8 @@ impl Wallet {
         Ok(found)
     }
 
-    /// The addresses of a coin type that were handed out, those for change included: those of the phrase in the order of their
-    /// making, then those of imported descriptors.
+    /// Returns a coin type's revealed addresses, including change: HD addresses, oldest first, then
+    /// those of imported descriptors.
     #[must_use]
     pub fn addresses(&self, coin_type: u32) -> Vec<OwnedAddress> {
         let accounts = self.file.accounts.iter();
@@ -196,7 +206,8 @@ impl Wallet {
             .collect()
     }
 
-    /// Every hash of a coin type that the wallet watches, handed out or not, in no order, some perhaps twice.
+    /// Returns every public key hash that the wallet watches for a coin type, revealed or not. The
+    /// result is unordered and may contain duplicates.
     pub fn watched(&self, coin_type: u32) -> impl Iterator<Item = PubkeyHash> {
         self.places
             .iter()
@@ -204,7 +215,7 @@ impl Wallet {
             .map(|(hash, _)| *hash)
     }
 
-    /// Where an address stands for networks of a coin type.
+    /// Finds an address's record in the wallet file, for one coin type.
     pub(super) fn place_on(&self, coin_type: u32, hash: &PubkeyHash) -> Option<Place> {
         let mut places = self.places.all(hash);
         places.find(|place| self.coin_type_of(*place) == Some(coin_type))
@@ -217,13 +228,13 @@ impl Wallet {
         }
     }
 
-    /// Whether this is an address of the wallet, on any network.
+    /// Returns whether the address belongs to the wallet under any coin type.
     #[must_use]
     pub fn owns(&self, hash: &PubkeyHash) -> bool {
         self.places.get(hash).is_some()
     }
 
-    /// What the wallet knows about an address of its own on networks of a coin type.
+    /// Returns the details of one of the wallet's addresses under a coin type.
     #[must_use]
     pub fn address(&self, coin_type: u32, hash: &PubkeyHash) -> Option<OwnedAddress> {
         match self.place_on(coin_type, hash)? {
@@ -239,13 +250,13 @@ impl Wallet {
         }
     }
 
-    /// Whether this is an address of the wallet on networks of a coin type.
+    /// Returns whether the address belongs to the wallet under this coin type.
     #[must_use]
     pub fn watches(&self, coin_type: u32, hash: &PubkeyHash) -> bool {
         self.place_on(coin_type, hash).is_some()
     }
 
-    /// Whether it belongs to an imported range of a coin type and was not handed out yet.
+    /// Returns whether the address is in an imported range of this coin type but not yet revealed.
     #[must_use]
     pub fn is_unissued(&self, coin_type: u32, hash: &PubkeyHash) -> bool {
         match self.place_on(coin_type, hash) {
@@ -254,7 +265,7 @@ impl Wallet {
         }
     }
 
-    /// How far the addresses of a coin type go: the next index of each branch, and the range of each import.
+    /// Returns the next index of each branch and the range of each import, for a coin type.
     #[must_use]
     pub fn extent(&self, coin_type: u32) -> Extent {
         let account = self.file.account(coin_type);
@@ -268,21 +279,23 @@ impl Wallet {
         }
     }
 
-    /// The public key of an address of the wallet and where it comes from; `None` for what is known by its hash alone.
+    /// Returns the public key and key origin of a wallet address, or `None` if only its hash is
+    /// known.
     #[must_use]
     pub fn public_key(&self, hash: &PubkeyHash) -> Option<DerivedKey> {
         let (descriptor, index) = self.descriptor_of(hash)?;
         descriptor.public_key(index)
     }
 
-    /// The descriptor that an address of the wallet comes from, and its index there. Without private keys.
+    /// Returns the public descriptor that a wallet address derives from, and the address's index.
     #[must_use]
     pub fn descriptor_of(&self, hash: &PubkeyHash) -> Option<(Descriptor, u32)> {
         let (source, index) = self.source_of(hash)?;
         Some((self.descriptor(source)?, index))
     }
 
-    /// The same without reading the descriptor, for who asks about many addresses.
+    /// Like [`descriptor_of`](Self::descriptor_of), but does not parse the descriptor, which is
+    /// faster for bulk lookups.
     #[must_use]
     pub fn source_of(&self, hash: &PubkeyHash) -> Option<(Source, u32)> {
         match self.places.get(hash)? {
@@ -296,7 +309,7 @@ impl Wallet {
         }
     }
 
-    /// The descriptor that addresses come from. Without private keys.
+    /// Returns the public descriptor identified by `source`.
     #[must_use]
     pub fn descriptor(&self, source: Source) -> Option<Descriptor> {
         match source {
@@ -307,12 +320,14 @@ impl Wallet {
         }
     }
 
-    /// Chooses coins, builds the transaction and signs it; see [`build_and_sign`](super::build_and_sign). Of the coins that may
-    /// be used it leaves those that are reserved: who pays without a node does not see what waits. Changes nothing: the caller
-    /// sends it, and sees to it that the next payment is not built from the same coins.
+    /// Selects coins, then builds and signs a transaction; see [`build_and_sign`].
+    ///
+    /// Locked coins and coins spent by recorded outgoing transactions are skipped, because a caller
+    /// without a running node cannot see the mempool. The wallet is not modified: the caller must
+    /// broadcast the transaction and keep the next payment from reusing its inputs.
     ///
     /// # Errors
-    /// [`PaymentError`] says what is wrong with the payment, or that the wallet is locked.
+    /// Fails if the payment is invalid or cannot be funded, or if the wallet is locked.
     pub fn pay(&self, spec: &ChainSpec, payment: &Payment) -> Result<SignedPayment, PaymentError> {
         let free = Payment {
             from: self.not_reserved(&spec.chain_id(), &payment.from),
@@ -327,10 +342,11 @@ impl Wallet {
         }
     }
 
-    /// The private key of an address of this wallet; `None` if it is not its own.
+    /// Returns the private key of an address, or `None` if the address is not the wallet's.
     ///
     /// # Errors
-    /// [`WalletError::Locked`], [`WalletError::WatchOnly`], [`WalletError::Corrupt`] if the file names another key.
+    /// [`WalletError::Locked`], [`WalletError::WatchOnly`], or [`WalletError::Corrupt`] if the
+    /// derived key does not match the address.
     pub fn secret_key_for(&self, hash: &PubkeyHash) -> Result<Option<SecretKey>, WalletError> {
         let Some(place) = self.places.get(hash) else {
             return Ok(None);
@@ -358,15 +374,15 @@ impl Wallet {
             Some(key) => Ok(Some(key)),
             None => Err(WalletError::Corrupt {
                 path: self.path.clone(),
-                what: format!("the key of hash {hash} is not this wallet's"),
+                what: format!("the key derived for public key hash {hash} does not match it"),
             }),
         }
     }
 }
 
 impl Wallet {
-    /// The private key that the recovery phrase has at a place, if it is that of an address; also of one that was not handed out
-    /// here.
+    /// Derives the private key at `origin` from the recovery phrase, and returns it if it matches
+    /// `hash`. This also works for addresses that this copy of the wallet has not revealed.
     ///
     /// # Errors
     /// [`WalletError::Locked`], [`WalletError::WatchOnly`].
@@ -392,7 +408,7 @@ impl Wallet {
     }
 }
 
-/// The account of a coin type, begun if there is none and the wallet is unlocked.
+/// Returns the account of a coin type, creating it if needed. Creation needs an unlocked wallet.
 fn account<'a>(
     file: &'a mut WalletFile,
     unlocked: Option<&mut Unlocked>,
@@ -416,7 +432,8 @@ fn account<'a>(
         .ok_or(WalletError::Derivation { coin_type })
 }
 
-/// Takes up every address up to the last one used, until [`gap_limit`] in a row are unused. Returns how many were added.
+/// Reveals each branch up to its last used address within the [`gap_limit`]. Returns the number of
+/// addresses added.
 fn take_up_used(
     account: &mut Account,
     is_used: &mut impl FnMut(&PubkeyHash) -> bool,
@@ -432,7 +449,7 @@ fn take_up_used(
     Ok(account.addresses.len() - before)
 }
 
-/// One more than the last used index of a branch, or the next index if none beyond it is used.
+/// Returns the index after a branch's last used address, but at least its next unrevealed index.
 fn used_beyond(
     account: &Account,
     branch: Branch,

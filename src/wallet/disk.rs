@@ -1,12 +1,13 @@
-//! The wallet file on disk: read with suspicion, written whole or not at all, changed by one process at a time.
+//! Wallet file I/O: permission checks, atomic replacement and the inter-process write lock.
 //!
 //! # Invariants
-//! - A reader sees the old or the new file, never a part ([`files`]). What a crash left of a write is ignored and
-//!   replaced.
-//! - Writers hold the exclusive lock on `<file>.lock` from reading to renaming. The lock file stays; it has no content.
-//! - No wallet file is written that could not be read again.
-//! - All these files have mode 0600 from the moment they exist. So has the log of payments beside them (`log`), which is changed
-//!   under the same lock.
+//! - Readers see either the old or the new file, never a partial one (see [`files`]). A temporary
+//!   file left by a crash is ignored and later replaced.
+//! - Writers hold an exclusive lock on `<file>.lock` from reading until renaming. The lock file is
+//!   empty and is never deleted.
+//! - A wallet file too large to be read back is never written.
+//! - The wallet file, the lock file and the journal are created with mode 0600. The same lock
+//!   protects the journal.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata, OpenOptions};
@@ -21,21 +22,21 @@ use zeroize::Zeroizing;
 use super::error::WalletError;
 use crate::os::files::{self, NewFile, Readers};
 
-/// Largest wallet file that is read and written: 64 MiB, some 300,000 addresses. A larger one is refused before it fills memory.
+/// Maximum size of a wallet file: 64 MiB, about 300,000 addresses. This bounds memory use on load.
 const MAX_FILE_BYTES: u64 = 64 << 20;
-/// Bytes that are in memory at a time while a file is written or hashed.
+/// Buffer size for writing and hashing files.
 const BUFFER_BYTES: usize = 32 << 10;
-/// How long a writer waits for others. Writing takes milliseconds, on a busy disk tenths of a second, so only a stopped
-/// process holds out longer.
+/// Timeout for acquiring the write lock. A write takes under a second even on a busy disk, so only
+/// a stopped process holds the lock this long.
 const LOCK_WAIT: Duration = Duration::from_secs(30);
-/// Pause between two tries to get the lock.
+/// Delay between attempts to acquire the write lock.
 const LOCK_PAUSE: Duration = Duration::from_millis(1);
-/// How often `read` starts again because a writer replaced the file under it.
+/// Number of attempts to open a file that writers keep replacing.
 const READ_TRIES: u32 = 16;
-/// Permission bits that must be off: everything for group and others.
+/// Permission bits that must be clear: all group and other bits.
 const FORBIDDEN_MODE: u32 = 0o077;
 
-/// By what a file that was replaced is told from the one before.
+/// File metadata that cheaply detects whether a file was replaced or modified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Stamp {
     identity: (u64, u64),
@@ -45,10 +46,10 @@ pub(super) struct Stamp {
 }
 
 impl Stamp {
-    /// Of what is at `path` now, be it a link; `None` if there is nothing to be seen.
+    /// Returns the stamp of `path` without following symlinks, or `None` if it cannot be read.
     ///
-    /// Two files of one length that took the same place on the disk within one tick of its clock look alike, so whoever writes the
-    /// file reads it anew in any case.
+    /// Two files of equal length that reuse an inode within one timestamp tick have equal stamps,
+    /// so writers must compare the content instead.
     pub(super) fn of(path: &Path) -> Option<Self> {
         use std::os::unix::fs::MetadataExt;
         let seen = fs::symlink_metadata(path).ok()?;
@@ -67,10 +68,10 @@ pub(super) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, WalletError> {
     read_bounded(&file, seen.len(), path)
 }
 
-/// SHA-256 of the bytes of a file.
+/// The SHA-256 hash of a file's content.
 pub(super) type FileHash = [u8; 32];
 
-/// The hash of what [`read`] would return, without the memory for it.
+/// Hashes the content that [`read`] would return, without loading it into memory.
 pub(super) fn hash(path: &Path) -> Result<FileHash, WalletError> {
     let (file, _) = open_plain(path, OpenOptions::new().read(true))?;
     let mut file = file.take(MAX_FILE_BYTES + 1);
@@ -85,11 +86,11 @@ pub(super) fn hash(path: &Path) -> Result<FileHash, WalletError> {
     }
 }
 
-/// Opens a file that is there.
+/// Opens an existing regular file.
 ///
 /// # Security
-/// Refuses links, anything but plain files, and files that others may use. The file that was checked is the file that
-/// is opened: a swap between the two is noticed by its identity.
+/// Rejects symlinks, special files and files accessible to other users. Comparing device and inode
+/// numbers detects a file swapped between the check and the open.
 pub(super) fn open_plain(
     path: &Path,
     options: &OpenOptions,
@@ -138,15 +139,15 @@ fn read_bounded(file: &File, len: u64, path: &Path) -> Result<Zeroizing<Vec<u8>>
     Ok(bytes)
 }
 
-/// The right to change one wallet file; given back when dropped, or by the system when the process dies.
-#[must_use = "the file may be changed only while this lives"]
+/// An exclusive lock on a wallet file, released on drop or when the process exits.
+#[must_use = "the lock is released when dropped"]
 pub(super) struct WriteLock {
     _file: File,
     path: PathBuf,
 }
 
 impl WriteLock {
-    /// Waits for the lock of the wallet at `path`. The folder must exist.
+    /// Blocks until it has locked the wallet at `path`, whose directory must exist.
     pub(super) fn acquire(path: &Path) -> Result<Self, WalletError> {
         let lock_path = beside(path, ".lock");
         let file = open_lock_file(&lock_path)?;
@@ -173,7 +174,7 @@ impl WriteLock {
         }
     }
 
-    /// Fails if anything, a dangling link included, is where a new wallet shall go.
+    /// Fails if anything exists at the wallet's path, including a dangling symlink.
     pub(super) fn check_vacant(&self) -> Result<(), WalletError> {
         match fs::symlink_metadata(&self.path) {
             Ok(_) => Err(WalletError::AlreadyExists {
@@ -184,11 +185,11 @@ impl WriteLock {
         }
     }
 
-    /// Makes what `write` writes the content of the wallet file, durably. On error the file is the old one, or, if
-    /// only the last sync failed, the new one.
+    /// Atomically and durably replaces the wallet file with the output of `write`. On error the old
+    /// file is intact, unless only the final directory fsync failed.
     ///
     /// # Errors
-    /// [`WalletError::TooLarge`] for more than is read again, or why the disk refused.
+    /// [`WalletError::TooLarge`] if the result could not be read back, or an I/O error.
     pub(super) fn replace_with(
         &self,
         write: impl FnOnce(&mut Draft) -> io::Result<()>,
@@ -212,7 +213,8 @@ impl WriteLock {
         Ok(draft.hasher.finalize().into())
     }
 
-    /// The same for the file of that ending beside it, of any size.
+    /// Atomically replaces the file named by the wallet's path plus `suffix`. There is no size
+    /// limit.
     pub(super) fn replace_beside(&self, ending: &str, bytes: &[u8]) -> Result<(), WalletError> {
         let path = beside(&self.path, ending);
         files::write_whole(&path, bytes, Readers::Owner)
@@ -220,11 +222,11 @@ impl WriteLock {
     }
 }
 
-/// A wallet file that is being written. It has a buffer of its own because that of a `BufWriter` is not wiped.
+/// Writes and hashes a new wallet file. Unlike `BufWriter`, it zeroizes its buffer.
 pub(super) struct Draft {
     file: NewFile,
     buffer: Zeroizing<Vec<u8>>,
-    /// Hash and length are of what has left the buffer.
+    /// The hash and length cover only the bytes flushed so far.
     hasher: Sha256,
     len: u64,
 }
@@ -248,10 +250,10 @@ impl Write for Draft {
     }
 }
 
-/// Makes the folder of a wallet that is about to be created, for its owner alone.
+/// Creates the parent directory of a new wallet file, accessible only to its owner.
 pub(super) fn make_folder(path: &Path) -> Result<(), WalletError> {
     let folder = folder_of(path);
-    files::make_folder(folder).map_err(|source| io_error("create the folder", folder, source))
+    files::make_folder(folder).map_err(|source| io_error("create the directory", folder, source))
 }
 
 fn open_lock_file(path: &Path) -> Result<File, WalletError> {
@@ -269,7 +271,7 @@ fn open_lock_file(path: &Path) -> Result<File, WalletError> {
         .map_err(|source| io_error("open", path, source))
 }
 
-/// Fails for links, and for anything but plain files.
+/// Fails unless the metadata is that of a regular file.
 fn check_plain(seen: &Metadata, path: &Path) -> Result<(), WalletError> {
     let path = || path.to_owned();
     if seen.file_type().is_symlink() {
@@ -321,14 +323,14 @@ fn mode(metadata: &Metadata) -> Option<u32> {
     Some(std::os::unix::fs::PermissionsExt::mode(&metadata.permissions()) & 0o7777)
 }
 
-/// Whether both are of one file, whatever it is called.
+/// Returns whether both refer to the same device and inode.
 #[cfg(unix)]
 pub(super) fn same_file(one: &Metadata, other: &Metadata) -> bool {
     use std::os::unix::fs::MetadataExt;
     (one.dev(), one.ino()) == (other.dev(), other.ino())
 }
 
-// Elsewhere the folder's own access list protects the file.
+// On other platforms, the directory's access control list protects the file.
 #[cfg(not(unix))]
 fn owner_only(options: &mut OpenOptions) -> &mut OpenOptions {
     options
@@ -394,7 +396,8 @@ mod tests {
         }
     }
 
-    /// A crash between writing and renaming leaves a file beside; a link planted there must not be written through.
+    /// A crash before the rename leaves a temporary file. A symlink at that path must not be
+    /// followed.
     #[test]
     fn a_leftover_or_planted_temporary_file_does_no_harm() {
         let folder = tempfile::tempdir().expect("folder");
@@ -434,7 +437,7 @@ mod tests {
         let path = folder.path().join("wallet.json");
         let lock = WriteLock::acquire(&path).expect("lock");
         lock.replace(b"old").expect("replace");
-        // A folder in the temporary file's place makes the write fail, for root too.
+        // A directory at the temporary path makes the write fail, even for root.
         fs::create_dir(unfinished(&path)).expect("folder");
         assert!(matches!(lock.replace(b"new"), Err(WalletError::Io { .. })));
         assert_eq!(read(&path).expect("read").as_slice(), b"old");

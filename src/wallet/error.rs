@@ -1,6 +1,6 @@
-//! What can go wrong with the wallet file and its keys, and with a payment.
+//! Errors of wallet storage, key handling and payments.
 //!
-//! Every message says what to do next, and none holds a secret: no word, no passphrase, no key.
+//! No message contains a secret: a recovery phrase word, a passphrase or a key.
 
 use std::io;
 use std::path::PathBuf;
@@ -8,290 +8,289 @@ use std::path::PathBuf;
 use crate::consensus::RuleError;
 use crate::primitives::{Amount, OutPoint, PubkeyHash};
 
-/// A failure of the wallet file, its encryption or its key derivation.
+/// An error in wallet storage, encryption or key derivation.
 ///
-/// Failures of one payment are [`PaymentError`].
+/// Errors in building a transaction are [`PaymentError`]s.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum WalletError {
-    /// There is no file at the path.
-    #[error("no wallet at {}: make one with `quarry create-wallet` and the same --datadir", .path.display())]
+    /// The wallet file does not exist.
+    #[error("no wallet at {}: create one with `quarry create-wallet` and the same --datadir", .path.display())]
     NotFound {
-        /// Where it was looked for.
+        /// The expected path of the wallet file.
         path: PathBuf,
     },
-    /// `create` and `restore` never overwrite.
-    #[error("{} exists already; move it away first if you really want another wallet here", .path.display())]
+    /// The target path exists. Creating, restoring and backing up never overwrite a file.
+    #[error("{} already exists; move it away first or choose another path", .path.display())]
     AlreadyExists {
-        /// The file in the way.
+        /// The existing file.
         path: PathBuf,
     },
     /// The path is a symbolic link.
-    #[error("{} is a symbolic link; a wallet must be a plain file, so put the file itself there", .path.display())]
+    #[error("{} is a symbolic link; a wallet must be a regular file, so replace the link with the file itself", .path.display())]
     Symlink {
         /// The link.
         path: PathBuf,
     },
-    /// The path is a folder, a pipe or a device.
-    #[error("{} is not a plain file", .path.display())]
+    /// The path is a directory, pipe or device.
+    #[error("{} is not a regular file", .path.display())]
     NotAFile {
         /// The path.
         path: PathBuf,
     },
-    /// Others may read or write the file.
-    #[error("{} can be used by other users (mode {mode:04o}); close it with: chmod 600 {}", .path.display(), .path.display())]
+    /// The file is accessible to other users.
+    #[error("{} is accessible to other users (mode {mode:04o}); restrict it with: chmod 600 {}", .path.display(), .path.display())]
     WrongMode {
         /// The file.
         path: PathBuf,
-        /// Its permission bits.
+        /// The file's permission bits.
         mode: u32,
     },
-    /// The file is not what this program wrote: damaged, cut short or edited.
-    #[error("the wallet file {} is damaged ({what}); restore it from a backup, or from the recovery phrase into a new file", .path.display())]
+    /// The wallet file is corrupt, truncated or was edited.
+    #[error("the wallet file {} is corrupt ({what}); restore it from a backup, or from the recovery phrase into a new file", .path.display())]
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// What did not fit.
+        /// The check that failed.
         what: String,
     },
-    /// A change would make the file larger than what is read.
-    #[error("the wallet file {} would grow beyond {max_mib} MiB and could not be opened again, so it was left as it is; go on with another wallet", .path.display())]
+    /// The change would make the wallet file too large to load.
+    #[error("the wallet file {} would exceed the limit of {max_mib} MiB and was not changed; use another wallet", .path.display())]
     TooLarge {
         /// The file.
         path: PathBuf,
-        /// Most MiB.
+        /// The size limit in MiB.
         max_mib: u64,
     },
-    /// A format version this program does not know.
-    #[error("{} has wallet format {found}, this program knows format {known}; use the newer version of quarry that wrote it", .path.display())]
+    /// The file's format version is not supported.
+    #[error("{} has wallet format {found}, but this version of quarry supports up to format {known}; use the newer version that wrote it", .path.display())]
     UnknownVersion {
         /// The file.
         path: PathBuf,
         /// The version in the file.
         found: u64,
-        /// The version this program writes.
+        /// The newest supported version.
         known: u32,
     },
-    /// The passphrase is wrong. A changed header cannot be told from a wrong passphrase.
+    /// Decryption failed. A wrong passphrase is indistinguishable from a modified header or
+    /// ciphertext.
     #[error("wrong passphrase (or the encrypted part of the wallet file was changed)")]
     WrongPassphrase,
-    /// A passphrase of length zero.
+    /// The new passphrase is empty.
     #[error(
-        "the passphrase is empty: give at least one character; `quarry wallet passphrase --remove` does away with one"
+        "the passphrase is empty: enter at least one character, or remove the passphrase with `quarry wallet passphrase --remove`"
     )]
     EmptyPassphrase,
-    /// The private keys are needed and the wallet is locked.
+    /// The operation needs private keys, but the wallet is locked.
     #[error("the wallet is locked; unlock it with its passphrase first")]
     Locked,
-    /// A locked wallet does not know the public keys of a network it was never used on.
+    /// The first address of a coin type needs an unlocked wallet, to derive the account xpub.
     #[error(
-        "the wallet is locked and has no address for coin type {coin_type} yet; unlock it once to make the first one"
+        "the wallet is locked and has no address for coin type {coin_type} yet; unlock it once to derive the first one"
     )]
     LockedForNewNetwork {
-        /// The BIP44 coin type asked for.
+        /// The requested BIP44 coin type.
         coin_type: u32,
     },
-    /// The wallet watches only.
-    #[error(
-        "the wallet has no private keys; it can watch and prepare payments, and another wallet must sign"
-    )]
+    /// The operation needs private keys, but the wallet is watch-only.
+    #[error("the wallet has no private keys (watch-only); sign with the wallet that has them")]
     WatchOnly,
-    /// A descriptor without private key, for a wallet that has those of all others.
+    /// A descriptor without private keys was imported into a wallet with private keys.
     #[error(
-        "this wallet has private keys, so it takes descriptors with private keys only; make a wallet without (createwallet with disable_private_keys) to watch"
+        "cannot import a descriptor without private keys into a wallet with private keys; create a watch-only wallet (createwallet with disable_private_keys)"
     )]
     ImportWithoutKey,
-    /// A descriptor with a private key, for a wallet that watches.
+    /// A descriptor with private keys was imported into a watch-only wallet.
     #[error(
-        "this wallet has no private keys and takes none; give the public form of the descriptor"
+        "cannot import private keys into a watch-only wallet; import the public descriptor instead"
     )]
     ImportWithKey,
-    /// A range that is none.
+    /// An imported range is empty, too large or out of bounds, or an unranged descriptor is active.
     #[error(
-        "the range must begin below its end, end below 2147483648 and add at most {max} indexes at a time"
+        "invalid range: it must begin below its end, end below 2147483648 and add at most {max} indexes at a time"
     )]
     ImportRange {
-        /// Most indexes.
+        /// The maximum number of indexes that one import may add.
         max: u32,
     },
-    /// A wallet that makes no addresses.
+    /// A watch-only wallet has no active descriptor to derive the address from.
     #[error(
-        "the wallet has no keys to make this address of; import a descriptor with a range and make it active"
+        "the wallet has no active descriptor for this kind of address; import a ranged descriptor and make it active"
     )]
     NoActiveDescriptor,
-    /// A label or comment that would fill the file.
-    #[error("the {what} has {found} bytes; at most {max} are kept")]
+    /// A label or comment exceeds its length limit.
+    #[error("the {what} is too long: {found} bytes, limit {max}")]
     TextTooLong {
-        /// What it is.
+        /// The kind of text: "label" or "comment".
         what: &'static str,
-        /// Its bytes.
+        /// The length in bytes.
         found: usize,
-        /// Most bytes.
+        /// The limit in bytes.
         max: usize,
     },
-    /// `unlock` on a wallet without a passphrase.
+    /// `lock` or `unlock` was called on an unencrypted wallet.
     #[error("the wallet has no passphrase, so there is nothing to unlock")]
     NotEncrypted,
-    /// A key-derivation cost that would exhaust memory or time; refused before anything is allocated.
+    /// A KDF parameter is out of bounds. This is checked before any memory is allocated.
     #[error(
-        "key-derivation cost {what} is {found}, outside {min}..={max}; the wallet file was damaged or tampered with"
+        "key derivation parameter {what} is {found}, outside {min}..={max}; the wallet file is corrupt or was tampered with"
     )]
     KdfOutOfBounds {
-        /// Which parameter.
+        /// The parameter's name.
         what: &'static str,
         /// The value found.
         found: u64,
-        /// Least allowed value.
+        /// The minimum allowed value.
         min: u64,
-        /// Greatest allowed value.
+        /// The maximum allowed value.
         max: u64,
     },
-    /// The machine has too little memory for the key derivation.
+    /// The KDF could not allocate its memory.
     #[error("not enough memory for the key derivation ({kib} KiB needed)")]
     KdfMemory {
-        /// What was asked for, in KiB.
+        /// The memory required, in KiB.
         kib: u64,
     },
-    /// A recovery phrase that is not one.
-    #[error("not a recovery phrase: {0}")]
+    /// The recovery phrase is not valid BIP39.
+    #[error("invalid recovery phrase: {0}")]
     BadPhrase(#[from] PhraseError),
     /// Another process held the wallet's lock for too long.
-    #[error("another process has been changing the wallet for {seconds} s (lock file {}); try again when it is done", .path.display())]
+    #[error("timed out after {seconds} s waiting for another process to release the wallet lock {}; try again when it has finished", .path.display())]
     Busy {
         /// The lock file.
         path: PathBuf,
-        /// How long was waited.
+        /// The time spent waiting.
         seconds: u64,
     },
-    /// The file now holds another wallet than the one that was opened.
+    /// The file now contains a different wallet from the one that was opened.
     #[error("{} was replaced by another wallet while it was open; restart to use that one", .path.display())]
     Replaced {
         /// The file.
         path: PathBuf,
     },
-    /// All 2^31 indices of a branch are used, or a coin type is not below 2^31.
+    /// An address index or coin type is not below 2^31.
     #[error("{what} {found} is outside the range of BIP32 (below 2147483648)")]
     IndexOutOfRange {
-        /// What was too large.
+        /// The name of the value.
         what: &'static str,
         /// The value.
         found: u32,
     },
-    /// BIP32 gave no key at this place (chance below 2^-127).
+    /// BIP32 derivation produced an invalid key (probability below 2^-127).
     #[error("key derivation failed at coin type {coin_type}")]
     Derivation {
         /// The BIP44 coin type.
         coin_type: u32,
     },
-    /// The operating system gave no randomness.
-    #[error("the operating system gave no randomness: {0}")]
+    /// The operating system's random number generator failed.
+    #[error("cannot get random bytes from the operating system: {0}")]
     Random(String),
-    /// The disk.
+    /// A file operation failed.
     #[error("cannot {action} {}: {source}", .path.display())]
     Io {
-        /// What was being done.
+        /// The operation, as a verb.
         action: &'static str,
-        /// On which file.
+        /// The file or directory.
         path: PathBuf,
-        /// Why it failed.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// Why a payment cannot be made. Nothing was changed or sent.
+/// An error in building or signing a transaction. Nothing was changed or broadcast.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PaymentError {
-    /// The coins given do not cover amount and fee.
+    /// The available coins do not cover the amount and the fee.
     #[error("not enough funds: {available} available, {needed} needed with the fee")]
     NotEnoughFunds {
-        /// Sum of the coins given.
+        /// The total value of the available coins.
         available: Amount,
-        /// Amount and fee.
+        /// The amount plus the fee.
         needed: Amount,
     },
-    /// No recipient at all.
+    /// The list of recipients is empty.
     #[error("the payment has no recipient")]
     NoRecipients,
-    /// A recipient who gets nothing.
-    #[error("the amount for recipient {position} is 0; the least is 0.00000001")]
+    /// A recipient's amount is zero.
+    #[error("the amount for recipient {position} is 0; the minimum is 0.00000001")]
     AmountZero {
-        /// Position, counted from 1.
+        /// The recipient's position, counted from 1.
         position: usize,
     },
-    /// The amounts (with the fee) add up to more than can exist.
-    #[error("the amounts add up to more than 21000000 coins, which is all there can be")]
+    /// The amounts and the fee exceed the maximum supply.
+    #[error("the amounts add up to more than 21000000 coins, the maximum supply")]
     SumOverflow,
-    /// A rate at which the fee of one transaction exceeds all coins that can exist.
-    #[error("a fee rate of {rate} units per 1000 bytes is more than any transaction can pay")]
+    /// At this fee rate, the fee would exceed the maximum supply.
+    #[error("the fee rate of {rate} sat/kvB is too high: the fee would exceed the maximum supply")]
     FeeRateTooHigh {
-        /// The rate asked for, in base units for 1000 bytes.
+        /// The requested fee rate in sat/kvB.
         rate: u64,
     },
-    /// The fee looks like a mistake.
+    /// The fee is so high that it is probably a mistake; see [`ABSURD_FEE`](super::ABSURD_FEE).
     #[error("the fee would be {fee} for an amount of {amount}; lower the fee rate")]
     AbsurdFee {
         /// The fee.
         fee: Amount,
-        /// What the recipients get.
+        /// The total paid to the recipients.
         amount: Amount,
     },
-    /// More inputs or outputs than a transaction may have.
+    /// The transaction would exceed the size limit.
     #[error(
         "the payment needs {inputs} inputs and {outputs} outputs, which is too large for one transaction ({bytes} bytes); split it"
     )]
     TooLarge {
         /// Size in bytes.
         bytes: u64,
-        /// Number of coins used.
+        /// Number of inputs.
         inputs: u64,
         /// Number of outputs.
         outputs: u64,
     },
-    /// A recipient who would have nothing left of his amount when he has paid the fee.
+    /// A recipient's share of the fee is at least that recipient's amount.
     #[error("the amount for recipient {position} is too small to pay the fee")]
     TooSmallForFee {
-        /// Position, counted from 1.
+        /// The recipient's position, counted from 1.
         position: usize,
     },
-    /// A position that no output has.
+    /// An output index is out of range.
     #[error("there is no output {0} in this payment")]
     NoSuchOutput(usize),
-    /// One coin was offered twice.
-    #[error("coin {0} was offered twice")]
+    /// An outpoint is listed twice among the coins to spend.
+    #[error("coin {0} is listed twice")]
     DuplicateCoin(OutPoint),
-    /// A coin was offered that no key of the wallet can spend.
+    /// The wallet has no private key for a selected coin.
     #[error("the wallet has no key for the coins of {0}; pay from one of its own addresses")]
     NotOurs(PubkeyHash),
-    /// What is missing is kept back, or payments that were sent and wait spend it.
+    /// The balance suffices only with coins that are locked or spent by unconfirmed transactions.
     #[error(
-        "the coins would suffice, but payments that wait spend them, or they are kept back; start the node with `quarry up`, which sends those payments again"
+        "the required coins are locked or spent by unconfirmed transactions; start the node with `quarry up` to rebroadcast those transactions"
     )]
     Reserved,
-    /// The wallet is locked, or its file is not sound.
+    /// The wallet is locked, watch-only or corrupt.
     #[error(transparent)]
     Wallet(#[from] WalletError),
-    /// The transaction built breaks a rule: a fault of this program, caught before it was sent.
+    /// The built transaction violates a consensus rule. This is a bug, caught before broadcast.
     #[error("the transaction built is not valid ({0}); please report this")]
     Invalid(RuleError),
 }
 
-/// Why a text is no BIP39 phrase. Names positions, never words.
+/// An error in a BIP39 phrase. It gives word positions, never the words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PhraseError {
-    /// Neither 12, 15, 18, 21 nor 24 words.
-    #[error("it has {found} words; right are 12, 15, 18, 21 or 24")]
+    /// The phrase does not have 12, 15, 18, 21 or 24 words.
+    #[error("it has {found} words; expected 12, 15, 18, 21 or 24")]
     WordCount {
         /// Number of words found.
         found: usize,
     },
-    /// A word outside the English list of BIP39.
+    /// A word is not in the BIP39 English word list.
     #[error("word {position} is not in the BIP39 English word list; check its spelling")]
     UnknownWord {
-        /// Position, counted from 1.
+        /// The word's position, counted from 1.
         position: usize,
     },
-    /// All words are known and the checksum does not fit.
-    #[error("its checksum does not fit; a word is wrong or two are swapped")]
+    /// All words are valid, but the checksum does not match.
+    #[error("checksum mismatch; a word is wrong or two words are swapped")]
     Checksum,
 }

@@ -1,15 +1,26 @@
-//! The format of wallet files, versions 1 to 3, and what makes a file well-formed.
+//! The JSON wallet file format, versions 1 to 3, and its validation.
 //!
-//! In clear: the header, each network's extended public key and the addresses handed out, so that a locked wallet can list them
-//! and make more. Secret: the entropy, as a phrase in a wallet without passphrase, else sealed. Version 2 adds imported
-//! descriptors, labels, and wallets without private keys; a file that has none of these is written as version 1, so that older
-//! programs can read it. Version 3 adds coins that are kept back, and is written where there are some.
+//! The header, each account's xpub and the revealed addresses are unencrypted, so that a locked
+//! wallet can list and derive addresses. The BIP39 entropy is encrypted, or stored as a plaintext
+//! phrase if the wallet has no passphrase.
+//!
+//! | Version | Adds |
+//! |---|---|
+//! | 1 | the phrase, accounts and addresses |
+//! | 2 | imported descriptors, labels, watch-only wallets |
+//! | 3 | locked coins |
+//!
+//! A file is written with the lowest version that can hold its content, so that older releases can
+//! read it.
 //!
 //! # Invariants
-//! A file that [`WalletFile::parse`] returns is byte for byte what [`WalletFile::save`] writes, its checksum fits,
-//! exactly one of `phrase` and `encryption` is there (neither in a wallet without private keys), and in each account the indices of
-//! a branch count up from 0 without gap to the next index. The checksum finds accidents; intent is found by the seal and by
-//! [`WalletFile::check_accounts`].
+//! For every file that [`WalletFile::parse`] accepts:
+//! - The bytes are exactly those that [`WalletFile::save`] would write, including the checksum.
+//! - Exactly one of `phrase` and `encryption` is present, or neither in a watch-only wallet.
+//! - The indexes of each branch run from 0 to its next index without gaps.
+//!
+//! The checksum detects accidental corruption. Authenticated encryption and
+//! [`WalletFile::check_accounts`] detect tampering.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
@@ -31,16 +42,17 @@ use super::seal::Sealed;
 
 /// The value of `format` in every version.
 const FORMAT: &str = "quarry-wallet";
-/// The newest version this program reads and writes.
+/// The newest supported format version.
 pub(super) const VERSION: u32 = 3;
-/// The version of a file that holds nothing that came with version 3.
+/// The version written if no version 3 field is in use.
 const SECOND_VERSION: u32 = 2;
-/// The version of a file that holds nothing that came with version 2.
+/// The version written if no version 2 or 3 field is in use.
 const FIRST_VERSION: u32 = 1;
-/// The version that seals are bound to. What is sealed has not changed since the first.
+/// The version in the encryption's associated data. It is fixed, because all file versions encrypt
+/// the same data.
 const SEAL_VERSION: u32 = 1;
 
-/// A text that is wiped when dropped and never printed.
+/// A string that is zeroized on drop and redacted in `Debug` output.
 #[derive(Clone)]
 pub(super) struct SecretText(pub(super) Zeroizing<String>);
 
@@ -68,44 +80,45 @@ impl<'de> Deserialize<'de> for SecretText {
     }
 }
 
-/// The whole file.
+/// The content of a wallet file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct WalletFile {
     format: String,
     version: u32,
-    /// Unix time in seconds of the wallet's making.
+    /// Creation time, in Unix seconds.
     created: u64,
-    /// Which wallet this is, see [`wallet_id`](super::hd::wallet_id).
+    /// The wallet ID; see [`wallet_id`](crate::wallet::keychain::hd::wallet_id).
     pub(super) id: PubkeyHash,
-    /// The recovery phrase of a wallet without passphrase.
+    /// The plaintext recovery phrase, if the wallet has no passphrase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) phrase: Option<SecretText>,
-    /// The entropy of a wallet with passphrase.
+    /// The encrypted entropy, if the wallet has a passphrase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) encryption: Option<Sealed>,
-    /// One entry a coin type, in the order of first use.
+    /// One account per coin type, in order of first use.
     pub(super) accounts: Vec<Account>,
-    /// There are no private keys: it watches imported descriptors.
+    /// Whether the wallet has no private keys and only watches imported descriptors.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) watch_only: bool,
-    /// Imported descriptors, in the order of their import.
+    /// Imported descriptors, in import order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) imports: Vec<ImportRecord>,
-    /// Names of addresses, the wallet's own and others'.
+    /// Labels of the wallet's own and external addresses.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) labels: BTreeMap<PubkeyHash, String>,
-    /// Payments that older programs kept here. They are in the [log](super::log) now and leave this file with its next change.
+    /// Outgoing transactions stored by older releases. The next write moves them to the
+    /// [journal](super::journal).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) outgoing: Vec<OutgoingRecord>,
-    /// Coins that payments do not use by themselves.
+    /// Coins excluded from automatic coin selection (persistent `lockunspent`).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) kept_back: Vec<KeptRecord>,
-    /// Double SHA-256, in hex, of the compact JSON of all the above with this field empty.
+    /// Hex double SHA-256 of the file's compact JSON, computed with this field empty.
     checksum: String,
 }
 
-/// The part of the file that the seal authenticates.
+/// The fields that the encryption authenticates as associated data.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Header {
     format: &'static str,
@@ -115,7 +128,8 @@ pub(super) struct Header {
 }
 
 impl WalletFile {
-    /// A file without secret and addresses; the caller sets one of `phrase` and `encryption`.
+    /// Creates a file with no secret or addresses. The caller sets `phrase`, `encryption` or
+    /// `watch_only`.
     pub(super) fn new(id: PubkeyHash, created: u64) -> Self {
         Self {
             format: FORMAT.to_owned(),
@@ -143,7 +157,8 @@ impl WalletFile {
         }
     }
 
-    /// Whether the accounts and imported descriptors are those of another state of the file, however far they go.
+    /// Returns whether another revision of this file has the same accounts and imported
+    /// descriptors, ignoring their index ranges.
     pub(super) fn has_keys_of(&self, other: &Self) -> bool {
         fn key(import: &ImportRecord) -> (u32, &str) {
             (import.coin_type, &import.descriptor)
@@ -152,13 +167,13 @@ impl WalletFile {
         self.accounts.len() == other.accounts.len() && ours.map(key).eq(theirs.map(key))
     }
 
-    /// Makes it the file of a lock, with the version and the checksum that belong to what it holds.
+    /// Updates the version and checksum, then atomically replaces the file that `lock` protects.
     pub(super) fn save(&mut self, lock: &WriteLock) -> Result<FileHash, WalletError> {
         self.complete();
         lock.replace_with(|draft| self.write_to(draft))
     }
 
-    /// The bytes that [`save`](Self::save) writes.
+    /// Returns the bytes that [`save`](Self::save) would write.
     #[cfg(test)]
     pub(super) fn render(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
@@ -179,27 +194,27 @@ impl WalletFile {
         self.checksum = hex::encode(sha256(&hasher.finalize()));
     }
 
-    /// Writes its text piece by piece: that of a large wallet has tens of megabytes.
+    /// Streams the JSON to `writer`, because a large wallet's text has tens of megabytes.
     fn write_to(&self, mut writer: impl Write) -> io::Result<()> {
         serde_json::to_writer_pretty(&mut writer, self)?;
         writer.write_all(b"\n")
     }
 
-    /// Hands over what [`save`](Self::save) would write.
+    /// Passes the bytes that [`save`](Self::save) would write to a callback, in chunks.
     fn each_piece(&self, take: impl FnMut(&[u8])) {
         let mut whole = self.clone();
         whole.complete();
         whole.write_to(Pieces(take)).expect(ALWAYS_JSON);
     }
 
-    /// Whether these are the bytes of [`save`](Self::save).
+    /// Returns whether [`save`](Self::save) would write exactly `bytes`.
     fn renders_as(&self, bytes: &[u8]) -> bool {
         let mut rest = Some(bytes);
         self.each_piece(|piece| rest = rest.and_then(|rest| rest.strip_prefix(piece)));
         rest.is_some_and(<[u8]>::is_empty)
     }
 
-    /// The oldest version that has room for what the file holds.
+    /// Returns the lowest format version that can represent the content.
     fn needed_version(&self) -> u32 {
         let is_first = !self.watch_only
             && self.imports.is_empty()
@@ -212,38 +227,38 @@ impl WalletFile {
         }
     }
 
-    /// Unix time in seconds of the wallet's making.
+    /// Returns the creation time, in Unix seconds.
     pub(super) const fn created(&self) -> u64 {
         self.created
     }
 
-    /// What of the version the file has, for people.
     pub(super) const fn version(&self) -> u32 {
         self.version
     }
 
-    /// Reads and checks the bytes of the file at `path` (which is only named in errors).
+    /// Parses and validates a wallet file. `path` is used only in errors.
     pub(super) fn parse(bytes: &[u8], path: &Path) -> Result<Self, WalletError> {
         let corrupt = |what: String| WalletError::Corrupt {
             path: path.to_owned(),
             what,
         };
         check_version(bytes, path)?;
-        // The parser's message can quote the text, and the text holds the phrase: tell the place only.
+        // serde's message may quote the input, which contains the phrase, so report only the
+        // position.
         let file: Self = serde_json::from_slice(bytes).map_err(|error| {
             corrupt(format!(
-                "it cannot be read at line {}, column {}",
+                "invalid content at line {}, column {}",
                 error.line(),
                 error.column()
             ))
         })?;
-        // What is rendered has the right checksum: to compute it once more is left to a file that is refused.
+        // Matching bytes imply a correct checksum. Recompute it only to explain a mismatch.
         if !file.renders_as(bytes) {
             let mut summed = file.clone();
             summed.put_checksum();
             let what = match file.checksum == summed.checksum {
-                true => "it was changed by another program",
-                false => "its checksum does not fit",
+                true => "it was modified by another program",
+                false => "checksum mismatch",
             };
             return Err(corrupt(what.to_owned()));
         }
@@ -258,7 +273,7 @@ impl WalletFile {
             }
             _ => {
                 return Err(corrupt(
-                    "it needs either a phrase or an encrypted one".to_owned(),
+                    "it must contain either a plaintext or an encrypted recovery phrase".to_owned(),
                 ));
             }
         }
@@ -266,12 +281,14 @@ impl WalletFile {
             import.check().map_err(corrupt)?;
             if import.secret.is_some() == file.watch_only {
                 return Err(corrupt(
-                    "a wallet has private keys for all of its descriptors or for none".to_owned(),
+                    "it mixes descriptors with and without private keys".to_owned(),
                 ));
             }
         }
         if file.outgoing.iter().any(|sent| sent.outgoing().is_none()) {
-            return Err(corrupt("a payment that was sent cannot be read".to_owned()));
+            return Err(corrupt(
+                "an outgoing transaction cannot be decoded".to_owned(),
+            ));
         }
         let mut coin_types = HashSet::new();
         let mut hashes = HashSet::new();
@@ -294,14 +311,14 @@ impl WalletFile {
         Ok(file)
     }
 
-    /// The account of a coin type, if it was begun.
+    /// Returns the account of a coin type, if it exists.
     pub(super) fn account(&self, coin_type: u32) -> Option<&Account> {
         self.accounts
             .iter()
             .find(|account| account.coin_type == coin_type)
     }
 
-    /// Position and next index of the imported descriptor that makes the addresses of a branch, if one does.
+    /// Returns the position and next index of the active imported descriptor for a branch, if any.
     pub(super) fn next_import(&self, coin_type: u32, branch: Branch) -> Option<(usize, u32)> {
         let mut imports = self.imports.iter().enumerate();
         imports
@@ -311,8 +328,9 @@ impl WalletFile {
             .map(|(at, record)| (at, record.next))
     }
 
-    /// Checks that the keys in clear belong to the seed, so that nobody slipped an address of his own into the file:
-    /// every extended public key, and the addresses that `is_new` asks for (some 0.1 ms each).
+    /// Checks that the unencrypted keys derive from the seed, to detect addresses injected by an
+    /// attacker. Covers every account xpub, and the addresses selected by `is_new` (about 0.1 ms
+    /// each).
     pub(super) fn check_accounts<'a>(
         &self,
         path: &Path,
@@ -325,7 +343,7 @@ impl WalletFile {
                 return Err(WalletError::Corrupt {
                     path: path.to_owned(),
                     what: format!(
-                        "keys of coin type {} are not this wallet's",
+                        "keys of coin type {} do not derive from the wallet's seed",
                         account.coin_type
                     ),
                 });
@@ -335,9 +353,9 @@ impl WalletFile {
     }
 }
 
-const ALWAYS_JSON: &str = "a struct of texts and numbers always has a JSON form";
+const ALWAYS_JSON: &str = "strings and numbers always serialize to JSON";
 
-/// Gives what is written to a function, and keeps nothing.
+/// A writer that passes each chunk to a callback, without buffering.
 struct Pieces<F>(F);
 
 impl<F: FnMut(&[u8])> Write for Pieces<F> {
@@ -351,7 +369,8 @@ impl<F: FnMut(&[u8])> Write for Pieces<F> {
     }
 }
 
-/// Looks at format and version alone, so that a newer file is named as such and not as damaged.
+/// Checks only `format` and `version`, so that a newer file is reported as unsupported rather than
+/// corrupt.
 fn check_version(bytes: &[u8], path: &Path) -> Result<(), WalletError> {
     #[derive(Deserialize)]
     struct Probe {
@@ -365,7 +384,7 @@ fn check_version(bytes: &[u8], path: &Path) -> Result<(), WalletError> {
     let probe: Probe = serde_json::from_slice(bytes)
         .map_err(|_| corrupt("it is not JSON with a format and a version"))?;
     if probe.format != FORMAT {
-        return Err(corrupt("it is not a wallet file of quarry"));
+        return Err(corrupt("it is not a Quarry wallet file"));
     }
     if !(u64::from(FIRST_VERSION)..=u64::from(VERSION)).contains(&probe.version) {
         return Err(WalletError::UnknownVersion {

@@ -1,9 +1,9 @@
-//! Key derivation: BIP32 along BIP44's path `m/44'/coin_type'/0'/branch/index`.
+//! BIP32 key derivation along the BIP44 path `m/44'/coin_type'/0'/branch/index`.
 //!
-//! The account level (`m/44'/coin_type'/0'`) is the border between public and secret: its extended public key, kept in
-//! clear in the wallet file, makes every address of a network; its private key is needed only to sign. One leaked child
-//! key together with that extended public key reveals the account's private key (BIP32, "Implications"), so each of the two is
-//! given out only to whoever asks for it by name.
+//! The account xpub (`m/44'/coin_type'/0'`) is stored unencrypted and derives all addresses of a
+//! network; the account's private key is needed only for signing. The xpub and any one child
+//! private key together reveal the account's private key (BIP32, "Implications"), so each is
+//! exported only on explicit request.
 
 use bip32::{ChildNumber, Prefix, XPrv, XPub};
 use serde::{Deserialize, Serialize};
@@ -16,30 +16,30 @@ use super::error::WalletError;
 
 /// BIP44's purpose level.
 const PURPOSE: u32 = 44;
-/// The one account this wallet uses.
+/// The only BIP44 account number that the wallet uses.
 const ACCOUNT: u32 = 0;
 /// Depth of an account key: purpose, coin type, account.
 const ACCOUNT_DEPTH: u8 = 3;
-/// Indices at and above this are hardened (BIP32).
+/// The first hardened index (BIP32), and so the exclusive upper bound of address indexes.
 pub(super) const INDEX_END: u32 = ChildNumber::HARDENED_FLAG;
-/// How many unused addresses in a row end the search for used ones (BIP44, "address gap limit").
+/// The number of consecutive unused addresses that ends address discovery (BIP44, "address gap
+/// limit").
 pub const GAP_LIMIT: u32 = 20;
 
-/// BIP44's change level.
+/// The BIP44 change level: receiving or change addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Branch {
-    /// Addresses to be paid to, level value 0.
+    /// Receiving addresses (child number 0).
     External,
-    /// Change of the wallet's own payments, level value 1.
+    /// Change addresses (child number 1).
     Change,
 }
 
 impl Branch {
-    /// Both branches.
     pub(super) const ALL: [Self; 2] = [Self::External, Self::Change];
 
-    /// The value of the path level.
+    /// Returns the branch's BIP32 child number.
     #[must_use]
     pub fn number(self) -> u32 {
         match self {
@@ -49,7 +49,7 @@ impl Branch {
     }
 }
 
-/// The path of one address, in BIP32's notation.
+/// Formats an address's derivation path in BIP32 notation.
 pub(super) fn path(coin_type: u32, branch: Branch, index: u32) -> String {
     format!(
         "m/{PURPOSE}'/{coin_type}'/{ACCOUNT}'/{}/{index}",
@@ -57,19 +57,20 @@ pub(super) fn path(coin_type: u32, branch: Branch, index: u32) -> String {
     )
 }
 
-/// The steps from the master key to an account.
+/// Returns the child numbers from the master key to an account.
 pub(super) const fn account_path(coin_type: u32) -> [u32; 3] {
     const HARDENED: u32 = ChildNumber::HARDENED_FLAG;
     [PURPOSE | HARDENED, coin_type | HARDENED, ACCOUNT | HARDENED]
 }
 
-/// The fingerprint of the master key whose hash a wallet is named by.
+/// Returns the master key fingerprint, which is the first four bytes of the wallet ID.
 pub(super) const fn fingerprint(id: &PubkeyHash) -> [u8; 4] {
     let [a, b, c, d, ..] = id.to_bytes();
     [a, b, c, d]
 }
 
-/// The public name of a wallet: the hash of its master public key. Tells two wallets apart and reveals nothing else.
+/// Returns the wallet ID: the hash of the master public key. It identifies the wallet without
+/// revealing any key.
 pub(super) fn wallet_id(seed: &Zeroizing<[u8; 64]>) -> Result<PubkeyHash, WalletError> {
     let failed = || WalletError::Derivation { coin_type: 0 };
     let master = XPrv::new(seed.as_slice()).map_err(|_| failed())?;
@@ -77,7 +78,7 @@ pub(super) fn wallet_id(seed: &Zeroizing<[u8; 64]>) -> Result<PubkeyHash, Wallet
     Ok(public.pubkey_hash())
 }
 
-/// The private key of one account. The key inside wipes itself when dropped.
+/// An account's extended private key, zeroized on drop.
 pub(super) struct AccountKey {
     key: XPrv,
     coin_type: u32,
@@ -102,17 +103,15 @@ impl AccountKey {
         Ok(Self { key, coin_type })
     }
 
-    /// The public twin.
     pub(super) fn public(&self) -> AccountPublic {
         AccountPublic(self.key.public_key())
     }
 
-    /// The extended key itself.
     pub(super) const fn extended(&self) -> &XPrv {
         &self.key
     }
 
-    /// The private key of one address.
+    /// Derives the private key of one address.
     pub(super) fn secret_key(&self, branch: Branch, index: u32) -> Result<SecretKey, WalletError> {
         let failed = || WalletError::Derivation {
             coin_type: self.coin_type,
@@ -128,12 +127,12 @@ impl AccountKey {
     }
 }
 
-/// The extended public key of one account.
+/// An account's extended public key.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct AccountPublic(XPub);
 
 impl AccountPublic {
-    /// Reads the `xpub…` text of the wallet file; `None` unless it is a key of account level.
+    /// Parses an xpub from the wallet file. Returns `None` unless it is an account-level key.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let key: XPub = text.parse().ok()?;
         let attrs = key.attrs();
@@ -142,17 +141,16 @@ impl AccountPublic {
         right.then_some(Self(key))
     }
 
-    /// The extended key itself.
     pub(super) const fn extended(&self) -> &XPub {
         &self.0
     }
 
-    /// The `xpub…` text.
+    /// Encodes the key with the `xpub` prefix.
     pub(super) fn to_text(&self) -> String {
         self.0.to_string(Prefix::XPUB)
     }
 
-    /// The parent of one branch's addresses; derive it once for many addresses.
+    /// Derives a branch's xpub, which callers should reuse for many addresses.
     pub(super) fn branch(&self, branch: Branch) -> Option<BranchPublic> {
         self.0
             .derive_child(ChildNumber(branch.number()))
@@ -161,12 +159,12 @@ impl AccountPublic {
     }
 }
 
-/// The extended public key of one branch of one account.
+/// The extended public key of an account's receiving or change branch.
 #[derive(Debug, Clone)]
 pub(super) struct BranchPublic(XPub);
 
 impl BranchPublic {
-    /// The hash that an address of this index shows; `None` for an index of 2^31 and above.
+    /// Derives the public key hash at `index`. Returns `None` for a hardened index.
     pub(super) fn pubkey_hash(&self, index: u32) -> Option<PubkeyHash> {
         let number = ChildNumber::new(index, false).ok()?;
         let child = self.0.derive_child(number).ok()?;
@@ -187,8 +185,8 @@ mod tests {
         Entropy::from_phrase(phrase).expect("phrase").seed()
     }
 
-    /// Addresses of BIP39's first vector without BIP39 passphrase, as Ian Coleman's BIP39 tool and every BIP44 wallet
-    /// show them; coin types 0 and 1 (SLIP-44) with Bitcoin's version bytes 0x00 and 0x6f.
+    /// The addresses of the first BIP39 test vector with an empty BIP39 passphrase, as shown by Ian
+    /// Coleman's BIP39 tool, for SLIP-44 coin types 0 and 1 with version bytes 0x00 and 0x6f.
     #[test]
     fn well_known_bip44_addresses() {
         let expect = [
@@ -236,7 +234,7 @@ mod tests {
         }
     }
 
-    /// BIP32's test vector 1 (bitcoin/bips, bip-0032.mediawiki): the crate below is used as this file uses it.
+    /// Checks the `bip32` crate, as this module uses it, against BIP32's test vector 1.
     #[test]
     fn bip32_vector_1() {
         let seed = hex::decode("000102030405060708090a0b0c0d0e0f").expect("hex");

@@ -1,4 +1,4 @@
-//! Descriptors of the wallet: imported ones, and those that its phrase stands for.
+//! Importing, listing and extending the wallet's descriptors.
 
 use crate::primitives::PubkeyHash;
 
@@ -12,50 +12,51 @@ use super::places::Place;
 use super::records::ImportRecord;
 use super::store::Wallet;
 
-/// Most indexes that one import adds to a range. Each is derived when the wallet is opened, in some 50 µs, so this many take a
-/// second or two.
+/// Maximum number of indexes that one import may add to a range. Each takes about 50 µs to derive
+/// whenever the wallet is opened, so this many take one or two seconds.
 pub const MAX_IMPORT_RANGE: u32 = 20_000;
 
-/// A descriptor to be imported.
+/// A request to import a descriptor.
 #[derive(Debug, Clone)]
 pub struct Import {
-    /// The descriptor, with its private key where the wallet has private keys.
+    /// The descriptor. It must contain private keys unless the wallet is watch-only.
     pub descriptor: Descriptor,
-    /// First index and the one after the last; not looked at without a range.
+    /// The half-open index range; ignored for an unranged descriptor.
     pub range: (u32, u32),
-    /// The index that the next new address gets, if it is not the first.
+    /// The next index to reveal; defaults to the start of the range.
     pub next: Option<u32>,
-    /// Whether new addresses are made from it.
+    /// Whether new addresses are derived from this descriptor.
     pub active: bool,
-    /// Whether its addresses are for change.
+    /// Whether the descriptor's addresses are change addresses.
     pub change: bool,
-    /// Unix time in seconds before which it was not used.
+    /// The descriptor's birth time (earliest possible use), in Unix seconds.
     pub created: u64,
 }
 
-/// A descriptor of the wallet, as it is listed.
+/// A wallet descriptor and its state, as reported by `listdescriptors`.
 #[derive(Debug, Clone)]
 pub struct ListedDescriptor {
     /// The descriptor.
     pub descriptor: Descriptor,
-    /// First index and the one after the last.
+    /// The half-open index range.
     pub range: (u32, u32),
-    /// The index that the next new address gets.
+    /// The next index to reveal.
     pub next: u32,
-    /// Whether new addresses are made from it.
+    /// Whether new addresses are derived from this descriptor.
     pub active: bool,
-    /// Whether its addresses are for change.
+    /// Whether the descriptor's addresses are change addresses.
     pub change: bool,
-    /// Unix time in seconds before which it was not used.
+    /// The descriptor's birth time (earliest possible use), in Unix seconds.
     pub created: u64,
 }
 
 impl Wallet {
-    /// Imports descriptors of a coin type, all or none. One that is here already gets the wider range and the new settings.
+    /// Imports descriptors for a coin type, atomically. Reimporting a descriptor widens its range
+    /// and updates its settings.
     ///
     /// # Errors
     /// [`WalletError::Locked`], [`WalletError::ImportWithoutKey`], [`WalletError::ImportWithKey`],
-    /// [`WalletError::ImportRange`], or why the disk refused.
+    /// [`WalletError::ImportRange`], or an I/O error.
     pub fn import(&mut self, coin_type: u32, imports: &[Import]) -> Result<(), WalletError> {
         self.modify(|file, unlocked| {
             for import in imports {
@@ -75,10 +76,12 @@ impl Wallet {
         })
     }
 
-    /// The descriptors of a coin type: the two of the phrase, then the imported ones. With private keys if asked for.
+    /// Lists a coin type's descriptors: the HD receiving and change descriptors, then the imported
+    /// ones. If `private` is set, they include their private keys.
     ///
     /// # Errors
-    /// With private keys: [`WalletError::Locked`], [`WalletError::WatchOnly`], [`WalletError::Corrupt`].
+    /// If `private` is set: [`WalletError::Locked`], [`WalletError::WatchOnly`],
+    /// [`WalletError::Corrupt`].
     pub fn descriptors(
         &self,
         coin_type: u32,
@@ -142,7 +145,7 @@ impl Wallet {
         }
     }
 
-    /// The descriptor of one branch of the phrase.
+    /// Returns the public descriptor of one branch of an HD account.
     pub(super) fn branch_descriptor(
         &self,
         account: &Account,
@@ -154,7 +157,7 @@ impl Wallet {
         Some(Descriptor::ranged(origin, public, None, steps))
     }
 
-    /// Hands out the next address of the imported descriptor that makes those of a branch.
+    /// Reveals the next address of the active imported descriptor for a branch.
     pub(super) fn next_imported_address(
         &mut self,
         coin_type: u32,
@@ -164,7 +167,7 @@ impl Wallet {
             what: "address index",
             found,
         };
-        // Chosen under the file's lock: another process may have handed out what is next here.
+        // Choose the index under the write lock: another process may have revealed addresses.
         let (import, index) = self.modify(|file, _| {
             let next = file.next_import(coin_type, branch);
             let (import, index) = next.ok_or(WalletError::NoActiveDescriptor)?;
@@ -178,8 +181,8 @@ impl Wallet {
         hash.ok_or_else(|| used_up(index))
     }
 
-    /// The addresses that imported ranges of a coin type have got since they went as far as this; `None` where there are other
-    /// ranges, or some that begin earlier.
+    /// Returns the addresses appended to a coin type's imported ranges since `before`. Returns
+    /// `None` if the imports changed in another way, such as a new descriptor or an earlier start.
     #[must_use]
     pub fn imported_since(&self, coin_type: u32, before: &Extent) -> Option<Vec<PubkeyHash>> {
         let imports = self.file.imports.iter().enumerate();
@@ -197,11 +200,12 @@ impl Wallet {
         known.next().is_none().then_some(since)
     }
 
-    /// Takes up the addresses of imported ranges of a coin type up to the last one that `is_used` says was ever paid, until
-    /// [`GAP_LIMIT`] in a row are unused: what [`take_up`](Self::take_up) comes to after many looks at the chain.
+    /// Runs gap-limit discovery on a coin type's imported ranges: reveals each up to its last used
+    /// address, stopping after [`GAP_LIMIT`] consecutive unused ones. One call replaces repeated
+    /// rounds of rescanning and [`mark_used`](Self::mark_used).
     ///
     /// # Errors
-    /// Why the disk refused.
+    /// Fails if the wallet file cannot be written.
     pub fn discover_imported(
         &mut self,
         coin_type: u32,
@@ -242,7 +246,8 @@ impl Wallet {
         })
     }
 
-    /// Whether a payment to an index of an import asks for more of the range: it was not handed out, and is near the end.
+    /// Returns whether `index` of a ranged import is unrevealed, so that a payment to it must
+    /// advance the range.
     pub(super) fn is_beyond(&self, import: usize, index: u32) -> bool {
         self.file.imports.get(import).is_some_and(|record| {
             let is_ranged = record.end - record.first > 1 || record.active;
@@ -250,7 +255,7 @@ impl Wallet {
         })
     }
 
-    /// Those addresses of imports that were handed out; of what has no range, all.
+    /// Returns the revealed addresses of ranged imports and the addresses of unranged imports.
     pub(super) fn imported_addresses(&self, coin_type: u32) -> Vec<OwnedAddress> {
         let mut listed = Vec::new();
         for (import, record) in self.file.imports.iter().enumerate() {
@@ -261,7 +266,7 @@ impl Wallet {
             let end = if is_single { record.end } else { record.next };
             let hashes = (record.first..end)
                 .filter_map(|index| Some((index, self.places.of_import(import, index)?)));
-            // One that is the phrase's, too, is listed there.
+            // Skip addresses that also belong to an HD account, which lists them itself.
             let own = hashes.filter(|(_, hash)| {
                 matches!(self.place_on(coin_type, hash), Some(Place::Import { .. }))
             });
@@ -299,7 +304,7 @@ fn add(
     let known = records
         .iter_mut()
         .find(|record| record.coin_type == coin_type && record.descriptor == descriptor);
-    // Both ranges stay the wallet's: a coin that it has is not lost for a narrower import.
+    // Keep the union of both ranges, so that a narrower reimport loses no coins.
     let (from, to) = known
         .as_ref()
         .map_or((first, first), |it| (it.first, it.end));
@@ -310,7 +315,7 @@ fn add(
     match known {
         Some(record) => {
             (record.first, record.end) = whole;
-            // A further step of a range hands nothing out.
+            // Extending a range does not by itself reveal addresses.
             let asked_for = import.next.filter(|_| is_ranged);
             record.next = record.next.max(asked_for.unwrap_or_default());
             record.active = import.active;

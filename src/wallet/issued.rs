@@ -14,18 +14,19 @@ use super::places::Place;
 use super::store::Wallet;
 
 impl Wallet {
-    /// Hands out a new address to be paid to on networks of this coin type. It is on disk when this returns.
+    /// Reveals a new receiving address for a coin type. The change is durable when this returns.
     ///
     /// # Errors
-    /// [`WalletError::LockedForNewNetwork`] for the first address of a coin type while locked, or why the disk refused.
+    /// [`WalletError::LockedForNewNetwork`] if the wallet is locked and has no account for the coin
+    /// type, or an I/O error.
     pub fn new_address(&mut self, coin_type: u32) -> Result<PubkeyHash, WalletError> {
         self.hand_out(coin_type, Branch::External)
     }
 
-    /// Hands out a new address for change.
+    /// Reveals a new change address.
     ///
     /// # Errors
-    /// As [`new_address`](Self::new_address).
+    /// See [`new_address`](Self::new_address).
     pub fn new_change_address(&mut self, coin_type: u32) -> Result<PubkeyHash, WalletError> {
         self.hand_out(coin_type, Branch::Change)
     }
@@ -33,7 +34,7 @@ impl Wallet {
     fn hand_out(&mut self, coin_type: u32, branch: Branch) -> Result<PubkeyHash, WalletError> {
         if self.file.next_import(coin_type, branch).is_none() {
             let lock = WriteLock::acquire(&self.path)?;
-            // Others write to the log, too.
+            // Another process may have appended to the journal.
             self.refresh()?;
             if self.has_room_in_log(coin_type, branch)
                 && let Some(hash) = self.issue(&lock, coin_type, branch)?
@@ -44,7 +45,8 @@ impl Wallet {
         self.next_address(coin_type, branch)
     }
 
-    /// Whether the log alone may know one more: no more than are looked for beyond those of the file, so none is lost with it.
+    /// Returns whether another address may be recorded only in the journal. Their number stays
+    /// within the gap limit, so that discovery finds them all if the journal is lost.
     fn has_room_in_log(&self, coin_type: u32, branch: Branch) -> bool {
         let Some(account) = self.file.account(coin_type) else {
             return false;
@@ -55,8 +57,8 @@ impl Wallet {
         in_log < gap_limit(branch, account.next(branch).saturating_sub(in_log))
     }
 
-    /// The addresses for change that were handed out, the newest first; none where they come from an imported descriptor, which
-    /// has a range of its own.
+    /// Returns the revealed HD change addresses, newest first. The result is empty if an imported
+    /// descriptor supplies change addresses.
     pub fn newest_change(&self, coin_type: u32) -> impl Iterator<Item = PubkeyHash> {
         let is_imported = self.file.next_import(coin_type, Branch::Change).is_some();
         let accounts = self.file.accounts.iter();
@@ -67,7 +69,8 @@ impl Wallet {
             .map(|record| record.hash)
     }
 
-    /// `None` where the wallet's file must change for it.
+    /// Reveals an address by appending to the journal. Returns `None` if the wallet file must be
+    /// rewritten instead.
     fn issue(
         &mut self,
         lock: &WriteLock,
@@ -96,7 +99,7 @@ impl Wallet {
         Ok(last.filter(is_new).map(|record| record.hash))
     }
 
-    /// Takes in the addresses that the log knows and the file does not.
+    /// Adds the journal's addresses to the in-memory copy of the wallet file.
     pub(super) fn take_in_issued(&mut self) {
         for issued in self.log.issued() {
             let mut accounts = self.file.accounts.iter_mut().enumerate();
@@ -104,13 +107,13 @@ impl Wallet {
             let Some((account, known)) = found else {
                 continue;
             };
-            // Those before it were handed out, too, even if an older file is back that lacks them.
+            // All lower indexes were revealed too, even if a restored older file lacks them.
             let next = known.next(issued.branch);
             if issued.index.saturating_sub(next) > gap_limit(issued.branch, next) {
                 continue;
             }
             while known.next(issued.branch) <= issued.index {
-                // Fails for no index below the end, and then the next one in line is handed out.
+                // This fails only when the indexes are exhausted or BIP32 yields an invalid key.
                 let Ok(hash) = known.add(issued.branch, issued.created) else {
                     break;
                 };
@@ -120,11 +123,13 @@ impl Wallet {
         }
     }
 
-    /// Drops from the log's list what the file has, which was just read or written.
+    /// Drops the in-memory journal entries for addresses that are in the wallet file just read or
+    /// written.
     pub(super) fn forget_issued(&mut self) {
         self.log.retain_issued(|issued| {
             let known = self.file.account(issued.coin_type);
-            // One of an account that is not there yet: the file was read before another process changed it.
+            // Keep entries of unknown accounts: another process may have added the account since
+            // the file was read.
             known.is_none_or(|account| account.next(issued.branch) <= issued.index)
         });
     }

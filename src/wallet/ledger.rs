@@ -1,7 +1,7 @@
-//! What the wallet has: balances and spendable coins, computed from the chain's coins and the mempool.
+//! Stateless balance calculation from a list of UTXOs and mempool transactions.
 //!
-//! Pure: the same coins and transactions give the same ledger, whatever order they come in. It keeps no history, so a
-//! reorganisation needs no repair: ask again.
+//! The result does not depend on the order of the input. A snapshot keeps no history, so after a
+//! reorg the caller simply builds a new one.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,9 +10,11 @@ use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction, Txid};
 
 use super::select::WalletCoin;
 
-/// Confirmations that a wallet waits for before it spends a mined coin. Bitcoin Core's waits for one more than the rule asks for
-/// (`CWallet::GetTxBlocksToMaturity`), and scripts count on that: 101 blocks on regtest are worth 50 coins. Where the next block
-/// may spend it by the rule, nothing is waited for.
+/// Returns the number of confirmations after which the wallet spends a coinbase output.
+///
+/// Like Bitcoin Core (`CWallet::GetTxBlocksToMaturity`), the wallet waits one block longer than
+/// consensus requires. Scripts rely on this: 101 regtest blocks yield 50 spendable coins. There is
+/// no extra wait on chains with a coinbase maturity of 1.
 #[must_use]
 pub const fn coinbase_confirmations(spec: &ChainSpec) -> u32 {
     match spec.coinbase_maturity {
@@ -21,36 +23,36 @@ pub const fn coinbase_confirmations(spec: &ChainSpec) -> u32 {
     }
 }
 
-/// The state of the chain that maturity is judged by.
+/// The chain state needed to determine coinbase maturity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LedgerContext {
     /// Height of the active tip.
     pub tip_height: u32,
-    /// Confirmations that a mined coin needs, see [`coinbase_confirmations`].
+    /// Confirmations that a coinbase output needs; see [`coinbase_confirmations`].
     pub coinbase_maturity: u32,
 }
 
-/// Sums by state; each coin counts in at most one of the first three and in `total`.
+/// Balances by category. No coin counts in more than one category, apart from `total`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Balances {
-    /// Confirmed, mature and not being spent: can be sent now.
+    /// Confirmed, mature and not spent in the mempool.
     pub spendable: Amount,
-    /// Mined and not old enough.
+    /// Coinbase outputs that have not matured.
     pub immature: Amount,
-    /// On the way in: outputs of mempool transactions to the wallet, its own change included.
+    /// Unspent mempool outputs that pay the wallet, including its own change.
     pub pending: Amount,
-    /// On the way out: confirmed coins that mempool transactions spend. In none of the others.
+    /// Confirmed coins that mempool transactions spend.
     pub being_spent: Amount,
-    /// Spendable, immature and pending: what is left when the mempool is mined.
+    /// The sum of `spendable`, `immature` and `pending`: the balance once the mempool is mined.
     pub total: Amount,
 }
 
-/// The sums exceed what can exist: the coins do not come from one valid chain.
+/// The coins exceed the maximum supply, so they cannot come from one valid chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the wallet's coins add up to more than 21000000; the chain database is not sound")]
+#[error("the wallet's coins add up to more than 21000000; the chain database is corrupt")]
 pub struct LedgerError;
 
-/// The coins of some addresses, sorted by what can be done with them.
+/// The UTXOs of a set of addresses at one moment, classified by spendability.
 #[derive(Debug, Clone)]
 pub struct Ledger {
     spendable: Vec<WalletCoin>,
@@ -62,11 +64,12 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// Sorts the confirmed `coins` (others' are left out by `owns`) in the light of the mempool transactions `pending`
-    /// (all, or those that touch the wallet).
+    /// Classifies the confirmed `coins` that `owns` accepts, given the mempool transactions
+    /// `pending`. `pending` may be the whole mempool or only the transactions that involve the
+    /// wallet.
     ///
     /// # Errors
-    /// [`LedgerError`] if the sums overflow.
+    /// [`BalanceOverflowError`] if a total exceeds the maximum supply.
     pub fn new<'a>(
         context: LedgerContext,
         owns: impl Fn(&PubkeyHash) -> bool,
@@ -98,7 +101,8 @@ impl Ledger {
                 spendable.push(coin);
             }
         }
-        // Chain and mempool are read one after the other: what was mined in between counts once.
+        // The chain and the mempool are not read atomically. Count an output seen in both only
+        // once.
         let unspent = pool.outputs.iter().filter(|(outpoint, _)| {
             !pool.spent.contains(outpoint) && !confirmed.contains_key(outpoint)
         });
@@ -137,7 +141,7 @@ impl Ledger {
         })
     }
 
-    /// The sums.
+    /// Returns the balances.
     #[must_use]
     pub fn balances(&self) -> &Balances {
         &self.balances
@@ -149,8 +153,8 @@ impl Ledger {
         &self.spendable
     }
 
-    /// The spendable coins and the wallet's own pending change: outputs of mempool transactions all of whose inputs
-    /// are the wallet's, so that nobody else can take them back.
+    /// Returns the spendable coins and the wallet's unconfirmed change: outputs of mempool
+    /// transactions funded entirely by the wallet, which no other party can double-spend.
     #[must_use]
     pub fn spendable_with_own_change(&self) -> Vec<WalletCoin> {
         self.spendable
@@ -160,7 +164,7 @@ impl Ledger {
             .collect()
     }
 
-    /// Mined coins that are too young.
+    /// Coinbase outputs that have not matured.
     #[must_use]
     pub fn immature(&self) -> &[WalletCoin] {
         &self.immature
@@ -172,7 +176,7 @@ impl Ledger {
         &self.being_spent
     }
 
-    /// Unspent outputs to the wallet in the mempool, its own change included.
+    /// Unspent mempool outputs that pay the wallet, including its own change.
     #[must_use]
     pub fn pending(&self) -> Vec<WalletCoin> {
         self.own_change
@@ -183,13 +187,13 @@ impl Ledger {
     }
 }
 
-/// The mempool as the wallet sees it.
+/// The parts of the mempool that affect the wallet's balance.
 struct Pool {
-    /// What each transaction spends.
+    /// The outpoints spent by each transaction.
     inputs: HashMap<Txid, Vec<OutPoint>>,
-    /// Everything that any of them spends.
+    /// The outpoints spent by any transaction.
     spent: HashSet<OutPoint>,
-    /// Outputs to the wallet, spent or not.
+    /// Outputs that pay the wallet, spent or unspent.
     outputs: HashMap<OutPoint, Coin>,
 }
 
@@ -213,7 +217,7 @@ impl Pool {
             pool.spent.extend(&inputs);
             pool.inputs.insert(txid, inputs);
             for (vout, output) in (0_u32..).zip(&tx.outputs) {
-                // The mempool holds only P2PKH outputs of valid amounts; anything else is not ours to count.
+                // The mempool admits only P2PKH outputs with valid amounts; skip anything else.
                 let (Some(pubkey_hash), Ok(value)) =
                     (output.script_pubkey.as_p2pkh(), output.value.check())
                 else {
@@ -234,8 +238,9 @@ impl Pool {
         pool
     }
 
-    /// Transactions that spend only the wallet's own coins, directly or through other such transactions. Each pass
-    /// settles one more generation; a mempool limits those.
+    /// Returns the transactions funded only by the wallet, directly or through other such
+    /// transactions. Each pass resolves at least one generation, so the mempool's ancestor limit
+    /// bounds the passes.
     fn trusted(&self, confirmed: &HashMap<OutPoint, Coin>) -> HashSet<Txid> {
         let mut trusted = HashSet::new();
         loop {
@@ -256,7 +261,7 @@ impl Pool {
     }
 }
 
-/// Blocks from the coin's own to the tip. A coin of the tip has 1, one from above it (the tip moved meanwhile) 0.
+/// Returns a coin's confirmations: 1 at the tip, and 0 above it (if the tip moved between reads).
 fn confirmations(coin: &Coin, tip_height: u32) -> u32 {
     tip_height
         .checked_sub(coin.height)

@@ -1,16 +1,21 @@
-//! The log of the payments that a wallet sent: a file beside the wallet's, `<wallet>.sent`, to which each payment adds a line,
-//! and so does each new address.
+//! The wallet journal: an append-only file, `<wallet>.sent`, of changes too frequent to justify
+//! rewriting the wallet file.
 //!
-//! So a payment costs the same however many there were, and the file with the keys does not grow by what was sent. The log is no
-//! part of the wallet: without it the keys, the coins and the history of the chain are whole; payments that wait nowhere but here are
-//! lost, and the newest addresses are handed out again unless they were paid.
+//! Each line records one change: a transaction was sent, abandoned or rejected, or an address was
+//! revealed. Replaying the lines in order rebuilds the state. A payment therefore has a constant
+//! cost, and the wallet file does not grow with the transactions sent.
+//!
+//! The journal holds no keys. Losing it loses only the outgoing transactions recorded nowhere else,
+//! with their metadata, and the newest addresses are revealed again unless they have received
+//! funds.
 //!
 //! # Invariants
-//! - A line is the beginning of a hash, a space, and an [`Entry`] as JSON. The hash is of the wallet's id and the entry, so lines
-//!   that are damaged or of another wallet do not fit and are passed over.
-//! - Lines are added under the wallet's lock and synced. What a crash left of the last one is ended by the next writer, and fits
-//!   nothing.
-//! - What needs no more care leaves with the first payment after the log has doubled: it is then written anew, whole or not at all.
+//! - A line consists of a hex checksum, a space and an [`Entry`] in JSON. The checksum covers the
+//!   wallet ID and the entry, so corrupt lines and another wallet's lines are skipped.
+//! - Lines are appended under the wallet's write lock and fsynced. The next writer terminates a
+//!   line torn by a crash in a way that invalidates it.
+//! - Once the journal has doubled in size, the next outgoing transaction compacts it: the file is
+//!   rewritten atomically without the settled transactions.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufRead, BufReader, Seek, SeekFrom, Write};
@@ -26,29 +31,29 @@ use super::hd::Branch;
 use super::records::OutgoingRecord;
 use super::sent::{Outgoing, Sent};
 
-/// What the name of the wallet's file is followed by.
+/// Suffix appended to the wallet file's path.
 const ENDING: &str = ".sent";
-/// Bytes of the hash before each entry.
+/// Length of a line's checksum in bytes, before hex encoding.
 const CHECK_BYTES: usize = 8;
-/// A log of less bytes is never written anew.
+/// Minimum journal size for compaction, in bytes.
 const LEAST_TO_COMPACT: u64 = 1 << 20;
 
-/// What a line says.
+/// One change recorded in the journal.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Entry {
-    /// A payment as it is now.
+    /// Adds or updates an outgoing transaction.
     Sent(OutgoingRecord),
-    /// It was given up.
+    /// Marks an outgoing transaction as abandoned.
     Abandoned { chain: ChainId, txid: Txid },
-    /// It was refused, so it is none.
+    /// Removes an outgoing transaction that the mempool rejected.
     Refused { chain: ChainId, txid: Txid },
-    /// An address was handed out. Older programs noted those for change alone.
+    /// Reveals an address. Older releases wrote this entry as `change`, for change addresses only.
     #[serde(alias = "change")]
     Issued(Issued),
 }
 
-/// An address that was handed out since the wallet's file was written last.
+/// An address revealed since the wallet file was last written.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Issued {
     #[serde(default = "change")]
@@ -63,35 +68,36 @@ const fn change() -> Branch {
     Branch::Change
 }
 
-/// See the description of its module.
+/// An open journal file and the state obtained by replaying it.
 #[derive(Debug)]
 pub(super) struct SentLog {
     path: PathBuf,
-    /// Whose it is.
+    /// The wallet ID, which every line's checksum covers.
     wallet: PubkeyHash,
-    /// Held open so that no other file can take its identity.
+    /// Kept open so that another file cannot reuse its inode number.
     file: Option<File>,
-    /// The end of the last whole line that was taken in.
+    /// File offset after the last complete line replayed.
     read: u64,
-    /// The size from which on it is written anew.
+    /// The file size that triggers the next compaction.
     compact_from: u64,
-    /// Whether it was written anew for an address, when nobody could say which payments are settled: the next payment asks.
+    /// Set when revealing an address triggered a rewrite. That path cannot identify settled
+    /// transactions, so the next outgoing transaction prunes them.
     owes_pruning: bool,
-    /// Lines that were passed over.
+    /// Number of lines skipped as invalid.
     damaged: u64,
     known: Known,
 }
 
-/// What the lines say together.
+/// The result of replaying the journal.
 #[derive(Debug, Default)]
 struct Known {
     sent: Sent,
-    /// In the order of their making.
+    /// Revealed addresses, oldest first.
     issued: Vec<Issued>,
 }
 
 impl SentLog {
-    /// Of the wallet in the file at `wallet_path`. Nothing is read before [`refresh`](Self::refresh).
+    /// Creates the handle for a wallet's journal. Nothing is read until [`refresh`](Self::refresh).
     pub(super) fn new(wallet_path: &Path, wallet: PubkeyHash) -> Self {
         Self {
             path: disk::beside(wallet_path, ENDING),
@@ -105,27 +111,27 @@ impl SentLog {
         }
     }
 
-    /// The payments.
+    /// Returns the outgoing transactions.
     pub(super) const fn sent(&self) -> &Sent {
         &self.known.sent
     }
 
-    /// How many lines were passed over.
+    /// Returns the number of lines skipped as invalid.
     pub(super) const fn damaged(&self) -> u64 {
         self.damaged
     }
 
-    /// The addresses that the wallet's file may lack, oldest first.
+    /// Returns the revealed addresses that the wallet file may lack, oldest first.
     pub(super) fn issued(&self) -> &[Issued] {
         &self.known.issued
     }
 
-    /// Forgets those of them that the file has.
+    /// Keeps in memory only the revealed addresses that are still missing from the wallet file.
     pub(super) fn retain_issued(&mut self, is_missing: impl Fn(&Issued) -> bool) {
         self.known.issued.retain(is_missing);
     }
 
-    /// Notes one more.
+    /// Appends an entry for a revealed address.
     pub(super) fn issue(&mut self, lock: &WriteLock, issued: Issued) -> Result<(), WalletError> {
         if self.read >= self.compact_from {
             self.write_anew(lock)?;
@@ -134,7 +140,8 @@ impl SentLog {
         self.append(lock, vec![Entry::Issued(issued)])
     }
 
-    /// Takes in a payment that a wallet's file of an older version holds; what the log says of it counts more.
+    /// Loads an outgoing transaction that an older release stored in the wallet file, unless the
+    /// journal already has it.
     pub(super) fn take_over(&mut self, record: &OutgoingRecord) {
         let sent = record.outgoing();
         let sent = sent.filter(|sent| self.known.sent.get(&record.chain, &sent.txid).is_none());
@@ -143,10 +150,11 @@ impl SentLog {
         }
     }
 
-    /// Takes in what was added, by this process or another; `true` if all was read anew.
+    /// Replays the lines appended by any process since the last call. Returns `true` if the file
+    /// was replaced or removed, so that the state was rebuilt from scratch.
     ///
     /// # Errors
-    /// A file that others may use, or a failure of the disk.
+    /// Fails if the file is accessible to other users, and on I/O errors.
     pub(super) fn refresh(&mut self) -> Result<bool, WalletError> {
         let there = fs::symlink_metadata(&self.path).ok();
         let known = match &self.file {
@@ -190,7 +198,7 @@ impl SentLog {
             line.clear();
             let count = lines.read_until(b'\n', &mut line).map_err(failed)?;
             if line.pop() != Some(b'\n') {
-                // The end, or a line that is being written.
+                // End of file, or an incomplete line.
                 break;
             }
             self.read += count as u64;
@@ -201,17 +209,18 @@ impl SentLog {
         }
         let lines = self.damaged - damaged;
         if lines > 0 {
-            // Once for all: of a wallet that was moved away there may be thousands.
+            // Warn once, not per line: a journal left by another wallet may have thousands.
             tracing::warn!(
                 file = %self.path.display(),
                 lines,
-                "lines are damaged or of another wallet: payments that wait, or new addresses, may be missing"
+                "skipped wallet journal lines that are corrupt or belong to another wallet; unconfirmed transactions or recent addresses may be missing"
             );
         }
         Ok(())
     }
 
-    /// Adds payments. Where the log has become long, those that `is_settled` says need no more care leave it.
+    /// Appends outgoing transactions. If compaction is due, first drops those for which
+    /// `is_settled` returns `true`.
     pub(super) fn add(
         &mut self,
         lock: &WriteLock,
@@ -233,7 +242,7 @@ impl SentLog {
         self.append(lock, sent.iter().map(record).collect())
     }
 
-    /// Marks payments as given up.
+    /// Marks outgoing transactions as abandoned.
     pub(super) fn abandon(
         &mut self,
         lock: &WriteLock,
@@ -246,7 +255,7 @@ impl SentLog {
         self.append(lock, entries)
     }
 
-    /// Takes back a payment that nobody took.
+    /// Removes an outgoing transaction that the mempool rejected.
     pub(super) fn refuse(
         &mut self,
         lock: &WriteLock,
@@ -267,7 +276,7 @@ impl SentLog {
         let (mut file, seen) = disk::open_plain(&self.path, OpenOptions::new().append(true))?;
         let mut bytes = Vec::new();
         if seen.len() > self.read {
-            // Ends what a crash left unfinished, so that it does not fit even if only its end is missing.
+            // Terminate a torn line. The `?` invalidates it even if only its newline was missing.
             bytes.extend(b"?\n");
         }
         for entry in &entries {
@@ -275,7 +284,8 @@ impl SentLog {
         }
         let written = file.write_all(&bytes).and_then(|()| file.sync_data());
         if let Err(source) = written {
-            // What fails must not come back at the next start. Where this fails, too, the first error is the one to tell.
+            // Truncate, so that a failed append is not replayed at the next start. If that fails
+            // too, report the original error.
             let _ = file.set_len(seen.len());
             return Err(failed(source));
         }
@@ -286,7 +296,7 @@ impl SentLog {
         Ok(())
     }
 
-    /// Writes what is known, and nothing else.
+    /// Atomically rewrites the journal from the in-memory state.
     pub(super) fn write_anew(&mut self, lock: &WriteLock) -> Result<(), WalletError> {
         let bytes = self.render();
         lock.replace_beside(ENDING, &bytes)?;
@@ -298,7 +308,7 @@ impl SentLog {
         Ok(())
     }
 
-    /// Writes what is known beside a copy of the wallet's file.
+    /// Writes the in-memory state as the journal of the wallet copy that `lock` protects.
     pub(super) fn copy_to(&self, lock: &WriteLock) -> Result<(), WalletError> {
         lock.replace_beside(ENDING, &self.render())
     }
@@ -337,7 +347,7 @@ fn check(wallet: &PubkeyHash, entry: &[u8]) -> String {
 }
 
 fn write_line(bytes: &mut Vec<u8>, wallet: &PubkeyHash, entry: &Entry) {
-    let entry = serde_json::to_vec(entry).expect("texts and numbers always have a JSON form");
+    let entry = serde_json::to_vec(entry).expect("strings and numbers always serialize to JSON");
     bytes.extend(check(wallet, &entry).bytes());
     bytes.push(b' ');
     bytes.extend(entry);

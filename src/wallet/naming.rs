@@ -1,27 +1,28 @@
-//! Where wallets are in a data folder: the default one in `wallet.json`, others by their names in `wallets`.
+//! Wallet paths in the data directory: `wallet.json` for the default wallet, and
+//! `wallets/<name>.json` for named wallets.
 
 use std::path::{Path, PathBuf};
 
-/// The file of the default wallet.
+/// File name of the default wallet.
 const DEFAULT: &str = "wallet.json";
-/// The folder of the others.
+/// Directory of the named wallets.
 const FOLDER: &str = "wallets";
-/// How their files end.
+/// File extension of named wallets.
 const ENDING: &str = "json";
-/// Longest name in bytes.
+/// Maximum length of a wallet name, in bytes.
 const MAX_NAME: usize = 64;
 
-/// Why a name is none.
+/// A wallet name is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "a wallet's name has 1 to {MAX_NAME} letters, digits, spaces, '.', '_' and '-', and begins with a letter or digit"
+    "invalid wallet name: use 1 to {MAX_NAME} letters, digits, spaces, '.', '_' and '-', starting with a letter or digit"
 )]
 pub struct WalletNameError;
 
-/// The file of a wallet in a data folder; the default one's name is empty.
+/// Returns the path of a wallet's file in a data directory. The empty name is the default wallet.
 ///
 /// # Errors
-/// [`WalletNameError`] for a name that could lead out of the folder or be taken for something else.
+/// [`WalletNameError`] for a name that could escape the directory or be ambiguous.
 pub fn wallet_file(data_folder: &Path, name: &str) -> Result<PathBuf, WalletNameError> {
     match name {
         "" => Ok(data_folder.join(DEFAULT)),
@@ -30,13 +31,14 @@ pub fn wallet_file(data_folder: &Path, name: &str) -> Result<PathBuf, WalletName
     }
 }
 
-/// The folder of the wallets that have names.
+/// Returns the directory of the named wallets.
 #[must_use]
 pub fn named_folder(data_folder: &Path) -> PathBuf {
     data_folder.join(FOLDER)
 }
 
-/// The name of the wallet that a file in that folder holds; `None` for other files.
+/// Returns the wallet name for a file in [`wallets_dir`], or `None` if it is not a wallet file's
+/// name.
 #[must_use]
 pub fn name_of_file(path: &Path) -> Option<&str> {
     let is_wallet = path.extension().is_some_and(|ending| ending == ENDING);

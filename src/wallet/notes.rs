@@ -1,4 +1,4 @@
-//! What the wallet notes beside its keys: labels of addresses, and payments that it sent.
+//! Wallet metadata: address labels, outgoing transactions and locked coins.
 
 use std::collections::HashSet;
 
@@ -12,28 +12,28 @@ use super::select::WalletCoin;
 use super::sent::Outgoing;
 use super::store::Wallet;
 
-/// Longest label in bytes. Longer ones would fill the file.
+/// Maximum length of a label in bytes, which keeps labels from filling the wallet file.
 pub const MAX_LABEL_BYTES: usize = 1_000;
-/// Longest comment in bytes.
+/// Maximum length of a transaction comment in bytes.
 pub const MAX_COMMENT_BYTES: usize = 1_000;
 
 impl Wallet {
-    /// The label of an address, the wallet's own or another's.
+    /// Returns the label of an address, which need not belong to the wallet.
     #[must_use]
     pub fn label(&self, hash: &PubkeyHash) -> Option<&str> {
         self.file.labels.get(hash).map(String::as_str)
     }
 
-    /// All labels.
+    /// Returns all labels with their addresses.
     pub fn labels(&self) -> impl Iterator<Item = (&PubkeyHash, &str)> {
         let labels = self.file.labels.iter();
         labels.map(|(hash, label)| (hash, label.as_str()))
     }
 
-    /// Labels addresses.
+    /// Sets the label of each address in `hashes`.
     ///
     /// # Errors
-    /// [`WalletError::TextTooLong`], or why the disk refused.
+    /// [`WalletError::TextTooLong`], or an I/O error.
     pub fn set_label(&mut self, hashes: &[PubkeyHash], label: &str) -> Result<(), WalletError> {
         check_label(label)?;
         self.modify(|file, _| {
@@ -44,25 +44,26 @@ impl Wallet {
         })
     }
 
-    /// The payments sent on a network that need care, oldest first: those that are not buried in the chain, and some that are.
+    /// Returns the recorded outgoing transactions of a chain, oldest first: all that are not deeply
+    /// confirmed, and any others that compaction has not yet pruned.
     pub fn outgoing(&self, chain: &ChainId) -> impl Iterator<Item = &Outgoing> {
         let all = self.log.sent().iter();
         all.filter(move |(of, _)| of == chain).map(|(_, sent)| sent)
     }
 
-    /// One of them.
+    /// Returns a recorded outgoing transaction.
     #[must_use]
     pub fn outgoing_payment(&self, chain: &ChainId, txid: &Txid) -> Option<&Outgoing> {
         self.log.sent().get(chain, txid)
     }
 
-    /// Those of them that spend a coin.
+    /// Returns the recorded outgoing transactions that spend an outpoint.
     #[must_use]
     pub fn outgoing_spenders(&self, chain: &ChainId, point: &OutPoint) -> &[Txid] {
         self.log.sent().spenders(chain, point)
     }
 
-    /// Those of some coins that no payment spends which was sent and not given up, and that are not kept back.
+    /// Returns the coins that are neither locked nor spent by a non-abandoned outgoing transaction.
     pub(super) fn not_reserved(&self, chain: &ChainId, coins: &[WalletCoin]) -> Vec<WalletCoin> {
         let kept: HashSet<OutPoint> = self.kept_back(chain).collect();
         let is_meant = |txid: &Txid| {
@@ -76,11 +77,12 @@ impl Wallet {
         coins.iter().filter(is_free).copied().collect()
     }
 
-    /// Notes payments before they are sent, or that were sent elsewhere. Now and then it forgets those that `is_settled` says
-    /// need no more care, which is asked about the newest first.
+    /// Records outgoing transactions in the journal, either before broadcast or after they were
+    /// sent by other means. When the journal is compacted, `is_settled` is called on each recorded
+    /// transaction, newest first, and those for which it returns `true` are dropped.
     ///
     /// # Errors
-    /// [`WalletError::TextTooLong`], or why the disk refused.
+    /// [`WalletError::TextTooLong`], or an I/O error.
     pub fn note_outgoing(
         &mut self,
         chain: ChainId,
@@ -94,10 +96,10 @@ impl Wallet {
         self.change_log(|log, lock| log.add(lock, chain, sent, is_settled))
     }
 
-    /// Takes back the note of a payment that was refused.
+    /// Removes the record of an outgoing transaction that the mempool rejected.
     ///
     /// # Errors
-    /// Why the disk refused.
+    /// Fails if the journal cannot be written.
     pub fn forget_outgoing(&mut self, chain: ChainId, txid: Txid) -> Result<(), WalletError> {
         self.change_log(|log, lock| log.refuse(lock, chain, txid))
     }
@@ -107,7 +109,7 @@ impl Wallet {
         change: impl FnOnce(&mut SentLog, &WriteLock) -> Result<(), WalletError>,
     ) -> Result<(), WalletError> {
         if !self.file.outgoing.is_empty() {
-            // Moves them to the log.
+            // An empty change migrates the wallet file's outgoing transactions to the journal.
             self.modify(|_, _| Ok(()))?;
         }
         let lock = WriteLock::acquire(&self.path)?;
@@ -115,17 +117,17 @@ impl Wallet {
         change(&mut self.log, &lock)
     }
 
-    /// The coins of a network that payments do not use by themselves.
+    /// Returns a chain's locked coins, which automatic coin selection skips.
     pub fn kept_back(&self, chain: &ChainId) -> impl Iterator<Item = OutPoint> {
         let kept = self.file.kept_back.iter();
         kept.filter(move |kept| kept.chain == *chain)
             .map(KeptRecord::outpoint)
     }
 
-    /// Keeps coins back, until [`Wallet::let_go`].
+    /// Locks coins persistently, until [`Wallet::unlock_coins`].
     ///
     /// # Errors
-    /// Why the disk refused.
+    /// Fails if the wallet file cannot be written.
     pub fn keep_back(&mut self, chain: ChainId, points: &[OutPoint]) -> Result<(), WalletError> {
         self.modify(|file, _| {
             let kept = file.kept_back.iter().filter(|kept| kept.chain == chain);
@@ -140,10 +142,11 @@ impl Wallet {
         })
     }
 
-    /// Keeps some coins, or all of a network, back no more. Writes nothing where none of them is kept back.
+    /// Unlocks the given coins, or all coins of the chain if `points` is `None`. Writes nothing if
+    /// none of them is locked.
     ///
     /// # Errors
-    /// Why the disk refused.
+    /// Fails if the wallet file cannot be written.
     pub fn let_go(
         &mut self,
         chain: &ChainId,
@@ -161,16 +164,16 @@ impl Wallet {
         })
     }
 
-    /// Gives up payments: their coins may be spent again.
+    /// Abandons outgoing transactions, so that their inputs can be spent again.
     ///
     /// # Errors
-    /// Why the disk refused.
+    /// Fails if the journal cannot be written.
     pub fn abandon(&mut self, chain: &ChainId, txids: &[Txid]) -> Result<(), WalletError> {
         self.change_log(|log, lock| log.abandon(lock, *chain, txids))
     }
 }
 
-/// Checks a label, for whoever is to change something else before it is given.
+/// Validates a label, so that a caller can fail early, before making other changes.
 ///
 /// # Errors
 /// [`WalletError::TextTooLong`].

@@ -6,20 +6,20 @@ use super::account::AddressRecord;
 use super::hd::{self, Branch};
 use super::records::ImportRecord;
 
-/// One address of the wallet.
+/// A wallet address and its derivation details.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OwnedAddress {
-    /// What the address shows; the chain spec's version byte makes it a text.
+    /// The public key hash. Encoding it as an address needs the chain spec's version byte.
     pub hash: PubkeyHash,
-    /// BIP44 coin type of the networks it belongs to.
+    /// The BIP44 coin type.
     pub coin_type: u32,
-    /// For being paid, or for change.
+    /// The receiving or change branch.
     pub branch: Branch,
-    /// Last level of the path; of an imported descriptor, its index there.
+    /// The address index in its branch or imported descriptor.
     pub index: u32,
-    /// Unix time in seconds when it was handed out, or before which it was not used.
+    /// When the address was revealed, or its imported descriptor's birth time, in Unix seconds.
     pub created: u64,
-    /// Whether it comes from an imported descriptor and not from the phrase.
+    /// Whether the address comes from an imported descriptor rather than the recovery phrase.
     pub is_imported: bool,
 }
 
@@ -52,14 +52,14 @@ impl OwnedAddress {
         }
     }
 
-    /// The BIP32 path, as `m/44'/1'/0'/0/7`, of an address of the phrase.
+    /// Returns the BIP32 path, such as `m/44'/1'/0'/0/7`, or `None` for an imported address.
     #[must_use]
     pub fn path(&self) -> Option<String> {
         let from_phrase = !self.is_imported;
         from_phrase.then(|| hd::path(self.coin_type, self.branch, self.index))
     }
 
-    /// Whether it was made for change.
+    /// Returns whether this is a change address.
     #[must_use]
     pub fn is_change(&self) -> bool {
         self.branch == Branch::Change

@@ -1,7 +1,8 @@
-//! Payments: from wish to signed transaction, as pure functions.
+//! Building and signing transactions, as pure functions.
 //!
-//! The caller says which coins may be used (see [`Ledger`](super::Ledger) for those that are mature and not already
-//! being spent), where change goes, and sends the result.
+//! The caller supplies the spendable coins (see
+//! [`BalanceSnapshot`](crate::wallet::BalanceSnapshot)) and the change address, and broadcasts the
+//! result.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -18,45 +19,48 @@ use super::select::{
     FeeRate, INPUT_BYTES, MAX_TX_BYTES, Selection, Target, WalletCoin, select_with, tx_bytes,
 };
 
-/// A fee is absurd if it is above this (0.1 coin) and above [`ABSURD_FEE_SHARE`].
+/// A fee is rejected as absurd if it exceeds both this many satoshis (0.1 coin) and the amount
+/// divided by [`ABSURD_FEE_SHARE`].
 pub const ABSURD_FEE: u64 = COIN / 10;
-/// A fee is absurd if it is above [`ABSURD_FEE`] and its tenfold is above the amount.
+/// A fee above [`ABSURD_FEE`] is rejected if it also exceeds the amount divided by this number.
 pub const ABSURD_FEE_SHARE: u64 = 10;
 
-/// Transactions are of version 2, which switches relative locks on (BIP68) and changes nothing else here.
+/// Transaction version 2 enables relative lock times (BIP68) and has no other effect here.
 const VERSION: i32 = 2;
 
-/// A wish to pay.
+/// A spend request: recipients, fee policy and the coins to choose from.
 #[derive(Debug, Clone)]
 pub struct Payment {
-    /// To whom and how much, in the order of the outputs.
+    /// The recipients and their amounts, in output order.
     pub recipients: Vec<(PubkeyHash, Amount)>,
-    /// Positions of the recipients who pay the fee in equal parts; none if the payer does.
+    /// Indexes of the recipients whose amounts the fee is subtracted from, in equal shares. If
+    /// empty, the sender pays the fee.
     pub fee_payers: Vec<usize>,
-    /// What a byte costs; nothing is allowed.
+    /// The fee rate, which may be zero.
     pub fee_rate: FeeRate,
-    /// Where change goes.
+    /// The change address.
     pub change: PubkeyHash,
-    /// Where the change output stands; last if not said.
+    /// The index of the change output; last by default.
     pub change_position: Option<usize>,
-    /// Coins that are used in any case, first and in this order.
+    /// Preselected coins, which are always spent, first and in this order.
     pub fixed: Vec<WalletCoin>,
-    /// The coins that may be used beside those.
+    /// Further coins that coin selection may add.
     pub from: Vec<WalletCoin>,
-    /// The height or time before which no block takes the transaction; 0 for none.
+    /// The transaction's lock time, or 0 for none.
     pub lock_time: u32,
-    /// The least fee, whatever the rate: for a replacement.
+    /// The minimum absolute fee, regardless of the rate. Used for replacements.
     pub least_fee: Amount,
-    /// Whether its sequence numbers say that it may be replaced (BIP125). Every waiting transaction may be.
+    /// Whether to signal BIP125 replaceability. The mempool allows replacement either way (full
+    /// RBF).
     pub replaceable: bool,
-    /// Most bytes of the transaction, up to [`MAX_TX_BYTES`].
+    /// The maximum transaction size in bytes, at most [`MAX_TX_BYTES`].
     pub max_bytes: u64,
-    /// Pay a fee that looks like a mistake.
+    /// Whether to skip the [`ABSURD_FEE`] check.
     pub allow_absurd_fee: bool,
 }
 
 impl Payment {
-    /// The usual payment: the payer pays the fee, change is the last output.
+    /// Creates a payment with the defaults: the sender pays the fee, and change is the last output.
     #[must_use]
     pub const fn new(
         recipients: Vec<(PubkeyHash, Amount)>,
@@ -81,53 +85,53 @@ impl Payment {
     }
 }
 
-/// A transaction that lacks only its signatures.
+/// A funded but unsigned transaction.
 #[derive(Debug, Clone)]
 pub struct PreparedPayment {
-    /// The transaction, its input scripts empty.
+    /// The transaction, with empty scriptSigs.
     pub tx: Transaction,
-    /// The coins it spends, in the order of its inputs.
+    /// The coins spent, in input order.
     pub coins: Vec<WalletCoin>,
-    /// What the miner gets.
+    /// The fee.
     pub fee: Amount,
-    /// What comes back.
+    /// The change amount, if there is a change output.
     pub change: Option<Amount>,
-    /// The output that comes back.
+    /// The index of the change output.
     pub change_position: Option<usize>,
 }
 
 impl PreparedPayment {
-    /// How many bytes it has at most when it is signed.
+    /// Returns the maximum size of the signed transaction in bytes.
     ///
     /// # Errors
-    /// More than can be counted.
+    /// [`PaymentError::TooLarge`] if the size exceeds [`MAX_TX_BYTES`].
     pub fn signed_bytes(&self) -> Result<u64, PaymentError> {
         let (inputs, outputs) = (self.tx.inputs.len(), self.tx.outputs.len());
         tx_bytes(inputs as u64, outputs as u64)
     }
 }
 
-/// A transaction ready to be sent.
+/// A signed transaction, ready for broadcast.
 #[derive(Debug, Clone)]
 pub struct SignedPayment {
     /// The signed transaction.
     pub tx: Transaction,
-    /// Its id.
+    /// The transaction ID.
     pub txid: Txid,
-    /// What the miner gets.
+    /// The fee.
     pub fee: Amount,
-    /// What comes back.
+    /// The change amount, if there is a change output.
     pub change: Option<Amount>,
 }
 
-/// Chooses coins, builds the transaction and signs every input. The same payment gives the same transaction
-/// (signatures are deterministic, RFC 6979).
+/// Selects coins, builds the transaction and signs every input. The result is deterministic (RFC
+/// 6979 signatures).
 ///
-/// `spec` is the network's, for a last check of the rules. `key_for` gives the private key of an address, or `None` if it is not
-/// the wallet's.
+/// `key_for` returns the private key of an address, or `None` if the wallet does not own it. The
+/// signed transaction is checked against the context-free consensus rules of `spec`.
 ///
 /// # Errors
-/// [`PaymentError`], before anything is signed except for the last two kinds.
+/// The errors of [`prepare`] and [`sign_prepared`].
 pub fn build_and_sign(
     spec: &ChainSpec,
     payment: &Payment,
@@ -136,7 +140,7 @@ pub fn build_and_sign(
     sign_prepared(spec, prepare(payment)?, key_for)
 }
 
-/// Signs every input of a prepared payment.
+/// Signs every input of a prepared transaction.
 ///
 /// # Errors
 /// [`PaymentError::NotOurs`], [`PaymentError::Wallet`], [`PaymentError::Invalid`].
@@ -163,7 +167,7 @@ pub fn sign_prepared(
     })
 }
 
-/// Chooses coins and builds the transaction.
+/// Selects coins and builds the unsigned transaction.
 ///
 /// # Errors
 /// [`PaymentError`].
@@ -178,7 +182,7 @@ pub fn prepare(payment: &Payment) -> Result<PreparedPayment, PaymentError> {
     let input = |coin: &WalletCoin| TxIn {
         previous_output: coin.outpoint,
         script_sig: Script::from(Vec::new()),
-        // A lock time counts only where some input says so.
+        // The lock time is enforced only if some input has a non-final sequence number.
         sequence: match (payment.replaceable, payment.lock_time) {
             (true, _) => SEQUENCE_FINAL - 2,
             (false, 0) => SEQUENCE_FINAL,
@@ -209,7 +213,7 @@ pub fn prepare(payment: &Payment) -> Result<PreparedPayment, PaymentError> {
     })
 }
 
-/// The same choice made again at the rate that gives the least fee for its size.
+/// Repeats coin selection at the fee rate at which `selection`'s size pays `payment.least_fee`.
 fn with_least_fee(
     payment: &Payment,
     target: &Target,
@@ -233,11 +237,11 @@ fn pays(hash: PubkeyHash, amount: Amount) -> TxOut {
     }
 }
 
-/// What the recipients get: their amounts, less `part` in all for those who pay the fee.
+/// Builds the recipients' outputs, subtracting a total of `part` satoshis from the fee payers.
 fn outputs(payment: &Payment, part: u64) -> Result<Vec<TxOut>, PaymentError> {
     let payers = u64::try_from(payment.fee_payers.len()).unwrap_or(u64::MAX);
     let mut made = Vec::with_capacity(payment.recipients.len() + 1);
-    // What does not divide is the first payer's.
+    // The first fee payer also pays the remainder of the division.
     let mut odd = part.checked_rem(payers).unwrap_or(0);
     for (at, (hash, amount)) in payment.recipients.iter().enumerate() {
         let mut left = *amount;
@@ -291,10 +295,10 @@ fn check_fee(selection: &Selection, target: &Target, allowed: bool) -> Result<()
     Ok(())
 }
 
-/// Those of some coins that bring more than they cost at this rate.
+/// Keeps only the coins whose value exceeds the fee for spending them at `fee_rate`.
 ///
 /// # Errors
-/// [`PaymentError`] for a rate that is too high.
+/// [`PaymentError::FeeRateTooHigh`].
 pub fn worth_spending(
     mut coins: Vec<WalletCoin>,
     fee_rate: FeeRate,
@@ -304,7 +308,8 @@ pub fn worth_spending(
     Ok(coins)
 }
 
-/// Everything that some coins are worth, sent away: the recipients with an amount get it, the others share the rest.
+/// Builds a transaction that sweeps all `coins`, as `sendall` does. Recipients with an amount
+/// receive it, and the others share the rest equally.
 ///
 /// # Errors
 /// [`PaymentError`].
@@ -342,7 +347,7 @@ pub fn prepare_all(
             needed: needed.unwrap_or(Amount::MAX),
         });
     }
-    // The first of them has what does not divide.
+    // The first recipient without an amount also receives the remainder of the division.
     let mut odd = rest - share * sharers;
     let mut paid = Vec::with_capacity(recipients.len());
     for (hash, amount) in recipients {
@@ -366,7 +371,7 @@ fn sign(
     coins: &[WalletCoin],
     key_for: impl Fn(&PubkeyHash) -> Result<Option<SecretKey>, WalletError>,
 ) -> Result<(), PaymentError> {
-    // A miner's coins are often all on one address: derive its key once.
+    // Cache the keys: a miner's coins are often all on one address.
     let mut known: HashMap<PubkeyHash, SecretKey> = HashMap::new();
     for (input, coin) in coins.iter().enumerate() {
         let hash = coin.coin.pubkey_hash;

@@ -1,8 +1,8 @@
-//! Recovery phrases: BIP39, English list.
+//! BIP39 recovery phrases, with the English word list.
 //!
-//! The wallet makes phrases of 12 words and restores any length of the standard. BIP39's own optional passphrase (the
-//! "25th word") is not used: the wallet's passphrase encrypts the file and is no part of the keys, so the words alone
-//! restore every coin.
+//! New phrases have 12 words; any standard length can be restored. The optional BIP39 passphrase
+//! (the "25th word") is not used. The wallet passphrase only encrypts the file and does not affect
+//! the keys, so the phrase alone restores them.
 
 use bip39::{Language, Mnemonic};
 use zeroize::{Zeroize, Zeroizing};
@@ -12,25 +12,25 @@ use super::error::{PhraseError, WalletError};
 /// Entropy of a new wallet in bytes: 12 words, 128 bits, the strength of a secp256k1 key.
 const NEW_ENTROPY_BYTES: usize = 16;
 
-/// The randomness behind a phrase; wiped when dropped, never printed.
+/// The entropy that a recovery phrase encodes. It is zeroized on drop and never printed.
 #[derive(Clone)]
 pub(super) struct Entropy(Zeroizing<Vec<u8>>);
 
 impl Entropy {
-    /// New randomness from the operating system.
+    /// Generates entropy with the operating system's random number generator.
     pub(super) fn generate() -> Result<Self, WalletError> {
         let mut bytes = Zeroizing::new(vec![0; NEW_ENTROPY_BYTES]);
         fill_random(&mut bytes)?;
         Ok(Self(bytes))
     }
 
-    /// Takes the bytes that were encrypted in the file; `None` if no phrase has this length.
+    /// Wraps decrypted entropy. Returns `None` if its length is not valid for BIP39.
     pub(super) fn from_bytes(bytes: Zeroizing<Vec<u8>>) -> Option<Self> {
         Mnemonic::from_entropy_in(Language::English, &bytes).ok()?;
         Some(Self(bytes))
     }
 
-    /// Reads a phrase as typed: any case, any white space.
+    /// Parses a phrase, ignoring case and extra white space.
     pub(super) fn from_phrase(phrase: &str) -> Result<Self, PhraseError> {
         let lower = Zeroizing::new(phrase.to_lowercase());
         let mnemonic = Mnemonic::parse_in_normalized(Language::English, &lower).map_err(
@@ -38,7 +38,7 @@ impl Entropy {
                 bip39::Error::BadWordCount(found) => PhraseError::WordCount { found },
                 bip39::Error::UnknownWord(at) => PhraseError::UnknownWord { position: at + 1 },
                 bip39::Error::InvalidChecksum => PhraseError::Checksum,
-                // Neither can come from parsing in a given language.
+                // Unreachable when parsing with a fixed language.
                 bip39::Error::BadEntropyBitCount(_) | bip39::Error::AmbiguousLanguages(_) => {
                     PhraseError::Checksum
                 }
@@ -47,14 +47,13 @@ impl Entropy {
         Ok(Self(Zeroizing::new(mnemonic.to_entropy())))
     }
 
-    /// The bytes to encrypt.
     pub(super) fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// The words, lower case, one space between.
+    /// Returns the phrase in lower case, with single spaces.
     pub(super) fn phrase(&self) -> Zeroizing<String> {
-        // Room for 24 words of at most 8 letters, so that growing leaves no copies behind.
+        // Reserve 24 words of up to 8 letters: a reallocation would leave an unwiped copy.
         let mut text = Zeroizing::new(String::with_capacity(24 * 9));
         for word in self.mnemonic().words() {
             if !text.is_empty() {
@@ -65,7 +64,7 @@ impl Entropy {
         text
     }
 
-    /// The 64-byte seed of BIP32, with BIP39's passphrase left empty.
+    /// Returns the 64-byte BIP32 seed, with an empty BIP39 passphrase.
     pub(super) fn seed(&self) -> Zeroizing<[u8; 64]> {
         self.seed_with("")
     }
@@ -79,11 +78,11 @@ impl Entropy {
 
     fn mnemonic(&self) -> Mnemonic {
         Mnemonic::from_entropy_in(Language::English, &self.0)
-            .expect("every constructor made or checked an entropy of a BIP39 length")
+            .expect("every constructor ensures a valid BIP39 entropy length")
     }
 }
 
-/// Fills `bytes` with randomness of the operating system.
+/// Fills `bytes` from the operating system's random number generator.
 pub(super) fn fill_random(bytes: &mut [u8]) -> Result<(), WalletError> {
     getrandom::fill(bytes).map_err(|error| WalletError::Random(error.to_string()))
 }

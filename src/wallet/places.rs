@@ -1,4 +1,4 @@
-//! Where the wallet's addresses stand in its file, by hash.
+//! In-memory index from public key hashes to their records in the wallet file.
 
 use std::collections::HashMap;
 
@@ -6,22 +6,23 @@ use crate::primitives::PubkeyHash;
 
 use super::file::WalletFile;
 
-/// Where one address stands.
+/// The location of an address's record in the wallet file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
-    /// Position of its account, position in the account.
+    /// An HD address: the position of its account, and its position in that account's address list.
     Phrase { account: usize, address: usize },
-    /// Position of the imported descriptor, index in it.
+    /// An imported address: the position of its descriptor, and its derivation index.
     Import { import: usize, index: u32 },
 }
 
-/// All addresses of a file.
+/// The locations of all addresses in a wallet file.
 #[derive(Debug, Default)]
 pub(super) struct Places {
     by_hash: HashMap<PubkeyHash, Place>,
-    /// The other places of the few that have several, the earliest first: a key may be imported for each coin type.
+    /// Further locations of addresses that have several, oldest first. For example, a key can be
+    /// imported once per coin type.
     others: HashMap<PubkeyHash, Vec<Place>>,
-    /// The hashes of each import with the index of the first. Deriving one takes some 50 µs, so they are kept.
+    /// The derived hashes of each import, cached because each takes about 50 µs to derive.
     derived: Vec<Derived>,
 }
 
@@ -33,10 +34,10 @@ struct Derived {
 }
 
 impl Places {
-    /// Of a file, with what is known of an earlier state of it.
+    /// Indexes `file`, reusing the hashes already derived for an earlier revision.
     pub(super) fn of(file: &WalletFile, before: Self) -> Self {
         let mut known = before.derived;
-        // In the old table: a large wallet's has megabytes.
+        // Reuse the old map's allocation, which is megabytes in a large wallet.
         let mut places = Self {
             by_hash: before.by_hash,
             ..Self::default()
@@ -65,7 +66,7 @@ impl Places {
             }
             places.derived.push(all);
         }
-        // Last, so that an address of the phrase that was imported, too, is the phrase's.
+        // Insert HD addresses last, so that they take precedence over imports of the same address.
         for (account, known) in file.accounts.iter().enumerate() {
             for (address, record) in known.addresses.iter().enumerate() {
                 places.insert(record.hash, Place::Phrase { account, address });
@@ -78,20 +79,20 @@ impl Places {
         self.by_hash.get(hash).copied()
     }
 
-    /// All places of an address, first that of [`get`](Self::get).
+    /// Returns all locations of an address, starting with the result of [`get`](Self::get).
     pub(super) fn all(&self, hash: &PubkeyHash) -> impl Iterator<Item = Place> {
         let others = self.others.get(hash).into_iter().flatten().rev();
         self.get(hash).into_iter().chain(others.copied())
     }
 
-    /// Adds a place of an address, which goes before those that it has.
+    /// Adds a location, which takes precedence over the address's existing ones.
     pub(super) fn insert(&mut self, hash: PubkeyHash, place: Place) {
         if let Some(before) = self.by_hash.insert(hash, place) {
             self.others.entry(hash).or_default().push(before);
         }
     }
 
-    /// How many places there are.
+    /// Returns the number of locations, which can exceed the number of distinct addresses.
     pub(super) fn len(&self) -> usize {
         self.by_hash.len() + self.others.values().map(Vec::len).sum::<usize>()
     }
@@ -103,7 +104,7 @@ impl Places {
         self.by_hash.iter().chain(others)
     }
 
-    /// The hash at an index of an import.
+    /// Returns the cached hash at a derivation index of an import.
     pub(super) fn of_import(&self, import: usize, index: u32) -> Option<PubkeyHash> {
         let derived = self.derived.get(import)?;
         let at = index.checked_sub(derived.first)?;

@@ -1,8 +1,9 @@
-//! Partially signed transactions (BIP174, version 0), for signers without network: this chain's part of them.
+//! Partially signed transactions (BIP174, version 0) with P2PKH inputs, for offline signing.
 //!
-//! The container is rust-bitcoin's, which knows every field and keeps those that it does not know; this file and `psbt/join.rs`
-//! are the only ones of the product that name that crate, and no key of the wallet ever goes into it. Signatures are made and
-//! checked by [`keys`]. An input counts only with the whole transaction that it spends: its id proves the amount.
+//! rust-bitcoin provides the container, which preserves unknown fields. No other product code uses
+//! that crate, and private keys are never passed to it: [`keys`] creates and verifies the
+//! signatures. An input needs its full previous transaction (`non_witness_utxo`), whose txid proves
+//! the amount.
 
 mod join;
 
@@ -22,29 +23,30 @@ use crate::primitives::{Amount, Decode, Encode, OutPoint, PubkeyHash, Script, Tr
 
 use super::descriptor::{DerivedKey, KeyOrigin};
 
-/// Longest text that is read: two blocks of the largest size in Base64. An input holds the transaction it spends.
+/// Maximum length of a Base64 PSBT. Inputs embed their previous transactions, so this allows for
+/// two maximum-size blocks.
 const MAX_TEXT: usize = 4 << 20;
 
-/// Why a text is no such transaction, or two do not belong together.
+/// An error in parsing, creating, combining or joining PSBTs.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PsbtError {
-    /// Not Base64, or not of the format.
+    /// The input is not a Base64-encoded PSBT.
     #[error("TX decode failed: {0}")]
     Malformed(String),
-    /// The transaction inside is not one of this chain.
-    #[error("the transaction inside is not of this chain's form")]
+    /// The unsigned transaction cannot be represented on this chain.
+    #[error("the PSBT's transaction is not in this chain's format")]
     Transaction,
-    /// Two of different transactions.
+    /// The PSBTs are for different transactions.
     #[error("PSBTs not compatible (different transactions)")]
     Different,
-    /// A transaction that is signed already.
+    /// The transaction already has scriptSigs.
     #[error("Inputs must not have scriptSigs and scriptWitnesses")]
     Signed,
-    /// An input that is there twice.
-    #[error("TX decode failed: input {0} is there twice")]
+    /// The transaction spends an outpoint twice.
+    #[error("TX decode failed: duplicate input {0}")]
     Repeated(OutPoint),
-    /// An input that two of those to be joined have.
+    /// Two of the PSBTs to be joined spend the same outpoint.
     #[error("Input {0} exists in multiple PSBTs")]
     Twice(OutPoint),
 }
@@ -53,9 +55,9 @@ pub enum PsbtError {
 #[derive(Debug, Clone)]
 pub struct Psbt {
     inner: bitcoin::Psbt,
-    /// The one of `inner`. It never changes.
+    /// The unsigned transaction of `inner`, in Quarry's type. It never changes.
     tx: Transaction,
-    /// What its signatures sign, once that is asked for.
+    /// The signature hash cache, created on first use.
     digests: OnceLock<Arc<SighashCache>>,
 }
 
@@ -67,45 +69,45 @@ impl PartialEq for Psbt {
 
 impl Eq for Psbt {}
 
-/// How far an input is.
+/// The signing progress of a PSBT input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InputState {
-    /// The transaction that it spends is not there, or does not pay this chain's form.
+    /// The previous transaction is missing, or the spent output is not P2PKH.
     NoCoin,
-    /// It lacks its signature.
+    /// The input has no valid signature.
     Unsigned,
-    /// It has its signature.
+    /// The input has a valid signature but is not finalized.
     Signed,
-    /// Its script is complete.
+    /// The input has its final scriptSig.
     Final,
 }
 
-/// What an input or output says of a key.
+/// A BIP32 derivation entry of a PSBT input or output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PsbtKey {
-    /// The key.
+    /// The serialized public key.
     pub public: Vec<u8>,
-    /// Where it comes from.
+    /// The master key fingerprint and derivation path.
     pub origin: KeyOrigin,
 }
 
-/// What an input holds, to be shown.
+/// The fields of a PSBT input, for display.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PsbtInput {
-    /// The transaction that it spends.
+    /// The previous transaction (`non_witness_utxo`).
     pub previous: Option<Transaction>,
-    /// Public keys and signatures.
+    /// Partial signatures, as (public key, signature) pairs.
     pub signatures: Vec<(Vec<u8>, Vec<u8>)>,
-    /// The hash type that a signature must have.
+    /// The required sighash type.
     pub sighash: Option<String>,
-    /// Keys that sign it.
+    /// The BIP32 derivations of the signing keys.
     pub keys: Vec<PsbtKey>,
-    /// The complete script.
+    /// The final scriptSig.
     pub final_script: Option<Script>,
 }
 
 impl Psbt {
-    /// Of a transaction without input scripts.
+    /// Creates a PSBT from an unsigned transaction.
     ///
     /// # Errors
     /// [`PsbtError::Signed`], [`PsbtError::Repeated`], [`PsbtError::Transaction`].
@@ -119,13 +121,13 @@ impl Psbt {
         Ok(Self::with(inner, tx.clone()))
     }
 
-    /// Reads the Base64 form.
+    /// Parses a Base64-encoded PSBT.
     ///
     /// # Errors
     /// [`PsbtError`].
     pub fn parse(text: &str) -> Result<Self, PsbtError> {
         if text.len() > MAX_TEXT {
-            return Err(PsbtError::Malformed("it is too long".to_owned()));
+            return Err(PsbtError::Malformed("the PSBT is too long".to_owned()));
         }
         let bytes = STANDARD.decode(text.trim());
         let bytes = bytes.map_err(|_| PsbtError::Malformed("invalid base64".to_owned()))?;
@@ -141,19 +143,19 @@ impl Psbt {
         Self { inner, tx, digests }
     }
 
-    /// The Base64 form.
+    /// Encodes the PSBT in Base64.
     #[must_use]
     pub fn to_text(&self) -> String {
         STANDARD.encode(self.inner.serialize())
     }
 
-    /// The transaction without its signatures.
+    /// Returns the unsigned transaction.
     #[must_use]
     pub const fn transaction(&self) -> &Transaction {
         &self.tx
     }
 
-    /// Takes over what another one of the same transaction holds.
+    /// Merges in the fields of another PSBT for the same transaction (BIP174, "Combiner").
     ///
     /// # Errors
     /// [`PsbtError::Different`].
@@ -162,7 +164,8 @@ impl Psbt {
         combined.map_err(|_| PsbtError::Different)
     }
 
-    /// Adds the transaction that an input spends, if it is the right one.
+    /// Attaches an input's previous transaction. Does nothing unless it contains the input's
+    /// outpoint.
     pub fn put_previous(&mut self, input: usize, previous: &Transaction) {
         let Some(point) = self.point(input) else {
             return;
@@ -174,7 +177,7 @@ impl Psbt {
         }
     }
 
-    /// Says which key signs an input.
+    /// Adds the BIP32 derivation of the key that signs an input.
     pub fn put_input_key(&mut self, input: usize, key: &DerivedKey) {
         if let (Some(input), Some((public, source))) =
             (self.inner.inputs.get_mut(input), source(key))
@@ -183,7 +186,7 @@ impl Psbt {
         }
     }
 
-    /// Says which key of the payer an output pays, so that a signer can tell change from payment.
+    /// Adds the BIP32 derivation of an output's key, so that a signer can recognize change.
     pub fn put_output_key(&mut self, output: usize, key: &DerivedKey) {
         if let (Some(output), Some((public, source))) =
             (self.inner.outputs.get_mut(output), source(key))
@@ -192,13 +195,14 @@ impl Psbt {
         }
     }
 
-    /// The outpoint that an input spends.
+    /// Returns the outpoint that an input spends.
     #[must_use]
     pub fn point(&self, input: usize) -> Option<OutPoint> {
         self.tx.inputs.get(input).map(|input| input.previous_output)
     }
 
-    /// Value and owner of the coin that an input spends, as the transaction that it spends proves them.
+    /// Returns the value and public key hash of the output that an input spends, as proven by the
+    /// attached previous transaction.
     #[must_use]
     pub fn coin(&self, input: usize) -> Option<(Amount, PubkeyHash)> {
         let previous = self.inner.inputs.get(input)?.non_witness_utxo.as_ref()?;
@@ -211,14 +215,14 @@ impl Psbt {
         Some((output.value.check().ok()?, output.script_pubkey.as_p2pkh()?))
     }
 
-    /// Whether an input is complete; [`Psbt::state`] verifies signatures, and this does not.
+    /// Returns whether an input is finalized. Unlike [`Psbt::state`], this verifies no signatures.
     #[must_use]
     pub fn is_final(&self, input: usize) -> bool {
         let fields = self.inner.inputs.get(input);
         fields.is_some_and(|fields| fields.final_script_sig.is_some())
     }
 
-    /// How far an input is.
+    /// Returns an input's signing progress.
     #[must_use]
     pub fn state(&self, input: usize) -> InputState {
         if self.is_final(input) {
@@ -233,7 +237,8 @@ impl Psbt {
         }
     }
 
-    /// Signs an input that pays the key's hash; `false` if it is not one, is complete, or asks for another hash type.
+    /// Signs an input. Returns `false` if it does not spend an output of `key`, is finalized, or
+    /// requires a sighash type other than `SIGHASH_ALL`.
     pub fn sign(&mut self, input: usize, key: &SecretKey) -> bool {
         let hash = key.public_key().pubkey_hash();
         let is_ours = self.coin(input).is_some_and(|(_, owner)| owner == hash);
@@ -254,14 +259,14 @@ impl Psbt {
         }
     }
 
-    /// Whether an input may be signed with the one hash type of this chain.
+    /// Returns whether an input allows `SIGHASH_ALL`, the only sighash type on this chain.
     fn takes_all(&self, input: usize) -> bool {
         let fields = self.inner.inputs.get(input);
         let asked = fields.and_then(|fields| fields.sighash_type);
         asked.is_none_or(|asked| asked.to_u32() == u32::from(SIGHASH_ALL))
     }
 
-    /// What the signature of an input signs that pays `hash`.
+    /// Returns the signature hash of an input that spends a P2PKH output to `hash`.
     fn digest(&self, input: usize, hash: &PubkeyHash) -> [u8; 32] {
         let digests = self
             .digests
@@ -269,7 +274,7 @@ impl Psbt {
         digests.signature_hash(input, &Script::p2pkh(hash))
     }
 
-    /// The input script of a signature that is there and right.
+    /// Builds an input's scriptSig from a valid partial signature, if it has one.
     fn right_signature(&self, input: usize, hash: &PubkeyHash) -> Option<Script> {
         let fields = self.inner.inputs.get(input)?;
         fields.partial_sigs.iter().find_map(|(public, signature)| {
@@ -283,14 +288,15 @@ impl Psbt {
             if public.pubkey_hash() != *hash {
                 return None;
             }
-            // Of the whole transaction: for each of 70,000 inputs that nobody has signed it took minutes.
+            // The sighash covers the whole transaction, so compute it only for a matching key.
+            // Doing so for 70,000 unsigned inputs would take minutes.
             let digest = self.digest(input, hash);
             keys::verify(&public, &digest, &signature).then_some(script)
         })
     }
 
-    /// Completes an input if it has its signature, and forgets what only signers needed (BIP174, "Input Finalizer"). Many inputs
-    /// take long: their signatures are verified, and each signs the whole transaction.
+    /// Finalizes an input that has a valid signature, and clears its signing fields (BIP174, "Input
+    /// Finalizer"). Verification hashes the whole transaction, so finalizing many inputs is slow.
     pub fn finalize(&mut self, input: usize) {
         let owner = self.coin(input).map(|(_, hash)| hash);
         let script = owner.and_then(|hash| self.right_signature(input, &hash));
@@ -299,10 +305,10 @@ impl Psbt {
         }
     }
 
-    /// Completes every input as a signed copy of the transaction is, so that nothing is signed twice.
+    /// Finalizes every input with the scriptSigs of `signed`, which avoids signing twice.
     ///
     /// # Errors
-    /// [`PsbtError::Different`] for the copy of another transaction.
+    /// [`PsbtError::Different`] if `signed` is a different transaction.
     pub fn finalize_as(&mut self, signed: &Transaction) -> Result<(), PsbtError> {
         let mut bare = signed.clone();
         for input in &mut bare.inputs {
@@ -327,14 +333,14 @@ impl Psbt {
         }
     }
 
-    /// Whether every input is complete.
+    /// Returns whether every input is finalized.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         let inputs = &self.inner.inputs;
         inputs.iter().all(|input| input.final_script_sig.is_some())
     }
 
-    /// The signed transaction, once every input is complete.
+    /// Returns the signed transaction, or `None` unless every input is finalized.
     #[must_use]
     pub fn extract(&self) -> Option<Transaction> {
         let mut tx = self.tx.clone();
@@ -345,7 +351,7 @@ impl Psbt {
         Some(tx)
     }
 
-    /// What an input holds.
+    /// Returns the fields of an input.
     #[must_use]
     pub fn input(&self, input: usize) -> PsbtInput {
         let Some(fields) = self.inner.inputs.get(input) else {
@@ -364,21 +370,21 @@ impl Psbt {
         }
     }
 
-    /// The keys that an input names.
+    /// Returns the BIP32 derivations of an input.
     #[must_use]
     pub fn input_keys(&self, input: usize) -> Vec<PsbtKey> {
         let fields = self.inner.inputs.get(input);
         fields.map_or_else(Vec::new, |fields| shown_keys(&fields.bip32_derivation))
     }
 
-    /// The keys that an output names.
+    /// Returns the BIP32 derivations of an output.
     #[must_use]
     pub fn output_keys(&self, output: usize) -> Vec<PsbtKey> {
         let fields = self.inner.outputs.get(output);
         fields.map_or_else(Vec::new, |fields| shown_keys(&fields.bip32_derivation))
     }
 
-    /// What the miner gets, if every coin is known.
+    /// Returns the fee, if the values of all inputs are known.
     #[must_use]
     pub fn fee(&self) -> Option<Amount> {
         let coins = (0..self.tx.inputs.len()).map(|input| self.coin(input).map(|(value, _)| value));
@@ -415,7 +421,8 @@ fn source(key: &DerivedKey) -> Option<(secp256k1::PublicKey, (Fingerprint, Deriv
     Some((public, (fingerprint, steps.collect())))
 }
 
-/// No input is there twice: no block takes such a transaction, and each would hold the whole transaction that it spends.
+/// Rejects duplicate inputs. They are invalid by consensus, and each would embed another copy of
+/// the previous transaction.
 fn check_inputs(tx: &Transaction) -> Result<(), PsbtError> {
     let mut points = HashSet::new();
     for input in &tx.inputs {
@@ -430,8 +437,8 @@ fn output_at(tx: &Transaction, point: OutPoint) -> Option<&TxOut> {
     tx.outputs.get(usize::try_from(point.vout).ok()?)
 }
 
-/// The transaction in the container's type. Part by part, as in [`ours`]: written as a whole, one without inputs looks as if it had
-/// witnesses (BIP144).
+/// Converts to rust-bitcoin's type, field by field: serialized whole, a transaction without inputs
+/// would be mistaken for the segwit format (BIP144).
 fn theirs(tx: &Transaction) -> Result<bitcoin::Transaction, PsbtError> {
     fn part<T: Decodable>(ours: &impl Encode) -> Result<T, PsbtError> {
         bitcoin::consensus::deserialize(&ours.to_bytes()).map_err(|_| PsbtError::Transaction)
@@ -444,7 +451,7 @@ fn theirs(tx: &Transaction) -> Result<bitcoin::Transaction, PsbtError> {
     })
 }
 
-/// The transaction in our type; `None` for one with witnesses.
+/// Converts from rust-bitcoin's type. Returns `None` if the transaction has witnesses.
 fn ours(tx: &bitcoin::Transaction) -> Option<Transaction> {
     fn part<T: Decode>(theirs: &impl Encodable) -> Option<T> {
         T::from_bytes(&bitcoin::consensus::serialize(theirs)).ok()

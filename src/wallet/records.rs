@@ -8,27 +8,27 @@ use super::descriptor::Descriptor;
 use super::hd::{Branch, GAP_LIMIT, INDEX_END};
 use super::sent::Outgoing;
 
-/// An imported descriptor.
+/// An imported descriptor, as stored in the wallet file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ImportRecord {
-    /// BIP44 coin type of the networks that it belongs to.
+    /// The BIP44 coin type that the descriptor was imported for.
     pub(super) coin_type: u32,
-    /// The public form, the same on all networks.
+    /// The public descriptor, in the network-independent encoding.
     pub(super) descriptor: String,
-    /// The private form, sealed under a key of the wallet's own, in hex.
+    /// The private descriptor, encrypted under a key derived from the seed, in hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) secret: Option<String>,
-    /// The indexes that belong to the wallet; of a descriptor without range 0 and 1.
+    /// The wallet owns the indexes `first..end`; `0..1` for an unranged descriptor.
     pub(super) first: u32,
     pub(super) end: u32,
-    /// The index that the next new address gets.
+    /// The next index to reveal.
     pub(super) next: u32,
-    /// Whether new addresses are made from it.
+    /// Whether new addresses are derived from this descriptor.
     pub(super) active: bool,
-    /// Whether its addresses are for change.
+    /// Whether the descriptor's addresses are change addresses.
     pub(super) change: bool,
-    /// Unix time in seconds before which it was not used.
+    /// The descriptor's birth time (earliest possible use), in Unix seconds.
     pub(super) created: u64,
 }
 
@@ -41,14 +41,14 @@ impl ImportRecord {
         }
     }
 
-    /// Says that the indexes before `next` were handed out or paid, and keeps [`GAP_LIMIT`] after them.
+    /// Marks the indexes below `next` as revealed, and extends the range [`GAP_LIMIT`] beyond them.
     pub(super) fn take_up(&mut self, next: u32) {
         self.next = self.next.max(next);
         let end = self.next.saturating_add(GAP_LIMIT).min(INDEX_END);
         self.end = self.end.max(end);
     }
 
-    /// The descriptor; the file was checked when it was read.
+    /// Parses the descriptor, which was validated when the file was loaded.
     pub(super) fn parsed(&self) -> Option<Descriptor> {
         Descriptor::from_file(&self.descriptor)
     }
@@ -63,49 +63,48 @@ impl ImportRecord {
             false => (self.first, self.end) == (0, 1) && !self.active,
         };
         if !range_is_right || !range.contains(&self.next) || self.coin_type >= INDEX_END {
-            return Err("the range of an imported descriptor is none".to_owned());
+            return Err("an imported descriptor has an invalid range".to_owned());
         }
         match &self.secret {
             Some(sealed) if hex::decode(sealed).is_err() => {
-                Err("a sealed private key is not hex".to_owned())
+                Err("an encrypted private key is not valid hex".to_owned())
             }
             Some(_) | None => Ok(()),
         }
     }
 }
 
-/// A payment that this wallet sent, as a file has it.
+/// The stored form of an outgoing transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct OutgoingRecord {
-    /// The network it was sent on.
+    /// The chain on which the transaction was sent.
     pub(super) chain: ChainId,
     /// The signed transaction in hex.
     pub(super) tx: String,
     /// Unix time in seconds.
     pub(super) time: u64,
-    /// Given up: its coins may be spent again.
+    /// Whether the transaction was abandoned, which releases its inputs.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) abandoned: bool,
-    /// What the payer noted.
+    /// The sender's comment.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) comment: String,
-    /// Whom the payer noted.
+    /// The sender's name for the recipient (`comment_to`).
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) to: String,
-    /// The payment that it takes the place of.
+    /// The transaction that this one replaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) replaces: Option<Txid>,
-    /// The payment that took its place.
+    /// The transaction that replaced this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) replaced_by: Option<Txid>,
 }
 
-/// A coin that payments do not use by themselves.
+/// A locked coin, which automatic coin selection skips.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct KeptRecord {
-    /// The network it is on.
     pub(super) chain: ChainId,
     pub(super) txid: Txid,
     pub(super) vout: u32,
@@ -134,7 +133,7 @@ impl OutgoingRecord {
         }
     }
 
-    /// The payment; `None` where the transaction cannot be read.
+    /// Decodes the record. Returns `None` if the transaction is malformed.
     pub(super) fn outgoing(&self) -> Option<Outgoing> {
         let tx = Transaction::from_bytes(&hex::decode(&self.tx).ok()?).ok()?;
         Some(Outgoing {
@@ -150,10 +149,10 @@ impl OutgoingRecord {
     }
 }
 
-/// For serde: what is usual is not written.
+/// Lets serde omit flags that have their default value.
 #[allow(
     clippy::trivially_copy_pass_by_ref,
-    reason = "serde asks for a reference"
+    reason = "serde passes a reference"
 )]
 pub(super) fn is_false(value: &bool) -> bool {
     !*value

@@ -1,9 +1,10 @@
-//! Encryption of the wallet's entropy: Argon2id (RFC 9106) makes a key of the passphrase, XChaCha20-Poly1305 seals.
+//! Encryption of wallet secrets with XChaCha20-Poly1305, and passphrase key derivation with
+//! Argon2id (RFC 9106).
 //!
 //! # Security
-//! Everything in clear that says how to read the box (format, version, wallet id, creation time, costs, salt) is
-//! authenticated as associated data. Costs are checked before memory is asked for, so a hostile file cannot exhaust
-//! the machine. Each sealing takes a new salt and a new nonce.
+//! The format, version, wallet ID, creation time, KDF parameters and salt are authenticated as
+//! associated data. KDF parameters are checked before memory is allocated, so a malicious file
+//! cannot exhaust the machine. Every encryption uses a fresh salt and nonce.
 
 use std::borrow::Cow;
 
@@ -17,27 +18,27 @@ use zeroize::{Zeroize, Zeroizing};
 use super::error::WalletError;
 use super::phrase::fill_random;
 
-/// Most memory a file may ask for: 1 GiB. A machine that opens a hostile file loses no more than this, for a moment.
+/// Maximum Argon2 memory: 1 GiB. This bounds what unlocking a malicious file can allocate.
 const MAX_MEMORY_KIB: u64 = 1 << 20;
-/// Least memory of Argon2: two blocks in each of four slices, per lane.
+/// Minimum Argon2 memory per lane: two 1 KiB blocks in each of four slices.
 const MIN_MEMORY_KIB: u64 = 8;
-/// Most passes over the memory.
+/// Maximum number of Argon2 passes.
 const MAX_PASSES: u64 = 64;
-/// Most lanes; they are computed one after another here.
+/// Maximum number of Argon2 lanes. They are computed sequentially.
 const MAX_LANES: u64 = 16;
-/// Most work, in KiB times passes: 4 GiB, some seconds of one core.
+/// Maximum of memory (KiB) times passes: 4 GiB, a few seconds on one core.
 const MAX_WORK: u64 = 1 << 22;
 
 const SALT_BYTES: usize = 16;
 const NONCE_BYTES: usize = 24;
 const KEY_BYTES: usize = 32;
-/// Longest ciphertext: 32 bytes of entropy (24 words) and the 16-byte tag.
+/// Maximum ciphertext length: 32 bytes of entropy (24 words) and the 16-byte tag.
 const MAX_CIPHERTEXT_BYTES: usize = 48;
 
 const KDF_NAME: &str = "argon2id";
 const CIPHER_NAME: &str = "xchacha20poly1305";
 
-/// The cost of turning a passphrase into a key.
+/// The Argon2id cost parameters for deriving a key from a passphrase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KdfParams {
     memory_kib: u32,
@@ -46,18 +47,19 @@ pub struct KdfParams {
 }
 
 impl KdfParams {
-    /// 64 MiB, 3 passes, 1 lane: RFC 9106's choice for machines short of memory, with the lanes of one core. Some
-    /// tenths of a second.
+    /// 64 MiB and 3 passes, RFC 9106's recommendation for memory-constrained machines, with one
+    /// lane. Takes a few tenths of a second.
     pub const DEFAULT: Self = Self {
         memory_kib: 64 * 1024,
         passes: 3,
         lanes: 1,
     };
 
-    /// Chooses another cost: memory in KiB (at most 1 GiB), passes over it (at most 64), lanes (at most 16).
+    /// Creates custom parameters: memory in KiB (at most 1 GiB), passes (at most 64) and lanes (at
+    /// most 16).
     ///
     /// # Errors
-    /// [`WalletError::KdfOutOfBounds`] names the value outside its range.
+    /// [`WalletError::KdfOutOfBounds`] if a value is out of range.
     pub fn new(memory_kib: u64, passes: u64, lanes: u64) -> Result<Self, WalletError> {
         let bounded = |what: &'static str, found: u64, min: u64, max: u64| {
             let small = u32::try_from(found)
@@ -84,7 +86,7 @@ impl KdfParams {
     }
 }
 
-/// The sealed entropy as the wallet file holds it.
+/// The encrypted entropy, as stored in the wallet file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Sealed {
@@ -92,11 +94,12 @@ pub(super) struct Sealed {
     cipher: String,
     /// 24 bytes, hex.
     nonce: String,
-    /// Entropy and tag, hex.
+    /// The encrypted entropy and authentication tag, in hex.
     ciphertext: String,
 }
 
-/// Costs are 64 bits wide here so that an absurd one is named and not merely unreadable.
+/// The stored KDF parameters. They are 64 bits wide so that an absurd value is reported as out of
+/// bounds rather than as a parse error.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Kdf {
@@ -108,7 +111,7 @@ struct Kdf {
     salt: String,
 }
 
-/// What is authenticated and not encrypted: the file's header and the parameters of the box.
+/// The AEAD associated data: the file header, the KDF parameters and the cipher name.
 #[derive(Serialize)]
 struct AssociatedData<'a, H: Serialize> {
     header: &'a H,
@@ -117,7 +120,7 @@ struct AssociatedData<'a, H: Serialize> {
 }
 
 impl Sealed {
-    /// Encrypts `secret` under `passphrase`, bound to `header`.
+    /// Encrypts `secret` under `passphrase`, authenticating `header`.
     pub(super) fn seal<H: Serialize>(
         secret: &[u8],
         passphrase: &str,
@@ -157,7 +160,8 @@ impl Sealed {
         })
     }
 
-    /// Decrypts. Fails with [`WalletError::WrongPassphrase`] when passphrase, box or `header` is not the one sealed.
+    /// Decrypts the secret. Fails with [`WalletError::WrongPassphrase`] if the passphrase is wrong,
+    /// or if the stored data or `header` was modified.
     pub(super) fn open<H: Serialize>(
         &self,
         passphrase: &str,
@@ -186,12 +190,13 @@ impl Sealed {
             .map_err(|_| WalletError::WrongPassphrase)
     }
 
-    /// The cost in the file, checked against the bounds.
+    /// Returns the stored KDF parameters, after checking their bounds.
     pub(super) fn params(&self) -> Result<KdfParams, WalletError> {
         KdfParams::new(self.kdf.memory_kib, self.kdf.passes, self.kdf.lanes)
     }
 
-    /// Names what is malformed, for the check at opening; `Ok` does not mean that it decrypts.
+    /// Checks the algorithm names and field encodings. Success does not imply that decryption will
+    /// succeed.
     pub(super) fn check_shape(&self) -> Result<(), &'static str> {
         if self.kdf.algorithm != KDF_NAME {
             return Err("unknown key derivation");
@@ -207,12 +212,13 @@ impl Sealed {
         }
         match hex::decode(&self.ciphertext) {
             Ok(bytes) if bytes.len() <= MAX_CIPHERTEXT_BYTES => Ok(()),
-            _ => Err("the ciphertext is not hex of a possible length"),
+            _ => Err("the ciphertext is not hex or is too long"),
         }
     }
 }
 
-/// Seals a text under a key of the wallet's own, bound to what it belongs to; in hex, nonce first.
+/// Encrypts `secret` under `key`, with `bound_to` as associated data. Returns the nonce followed by
+/// the ciphertext, in hex.
 pub(super) fn seal_under(
     key: &Zeroizing<[u8; KEY_BYTES]>,
     secret: &str,
@@ -230,7 +236,7 @@ pub(super) fn seal_under(
     Ok(hex::encode([&nonce[..], &sealed].concat()))
 }
 
-/// What [`seal_under`] sealed under this key, bound to the same; `None` for anything else.
+/// Reverses [`encrypt_with_key`]. Returns `None` if authentication or decoding fails.
 pub(super) fn open_under(
     key: &Zeroizing<[u8; KEY_BYTES]>,
     sealed: &str,
@@ -268,10 +274,10 @@ fn associated_data<H: Serialize>(header: &H, kdf: &Kdf, cipher: &str) -> Vec<u8>
         kdf,
         cipher,
     })
-    .expect("a struct of texts and numbers always has a JSON form")
+    .expect("strings and numbers always serialize to JSON")
 }
 
-/// Argon2id with memory that is asked for politely and wiped afterwards.
+/// Runs Argon2id. Its memory is allocated fallibly and zeroized afterwards.
 fn derive_key(
     passphrase: &str,
     params: KdfParams,
@@ -293,7 +299,7 @@ fn derive_key(
         .map_err(|_| out_of_memory())?;
     memory.resize(count, Block::new());
 
-    // The same characters typed on two systems can differ in bytes; BIP39's normal form (NFKD) settles that.
+    // Normalize to NFKD, as BIP39 does: systems can encode the same characters differently.
     let mut normal = Cow::Borrowed(passphrase);
     Mnemonic::normalize_utf8_cow(&mut normal);
     let mut key = Zeroizing::new([0; KEY_BYTES]);
@@ -305,7 +311,7 @@ fn derive_key(
     for block in &mut memory {
         AsMut::<[u64]>::as_mut(block).zeroize();
     }
-    // Lengths are fixed above and a passphrase of 4 GiB cannot be typed: what is left is memory.
+    // Lengths are fixed above and no passphrase reaches 4 GiB, so only memory can be at fault.
     done.map_err(|_| out_of_memory())?;
     Ok(key)
 }
@@ -382,7 +388,7 @@ mod tests {
         }
     }
 
-    /// Row W2: a cost of 2^40 is refused by arithmetic, before any memory is asked for.
+    /// W2 in `tests/faults.md`: a cost such as 2^40 is rejected before any memory is allocated.
     #[test]
     fn absurd_costs_are_refused_before_allocation() {
         let sealed = Sealed::seal(&[7; 16], "p", CHEAP, &0).expect("seal");
@@ -432,9 +438,9 @@ mod tests {
         assert_ne!(one.ciphertext, two.ciphertext);
     }
 
-    /// RFC 9106 leaves no vector without secret and associated data; this is the reference implementation's
-    /// (P-H-C/phc-winner-argon2, src/test.c: Argon2id v19, t=2, m=2^8 KiB, p=1, "password", "somesalt"), here only to
-    /// show that costs reach the function in the right order.
+    /// Checks the order of the cost parameters. RFC 9106 has no vector without a secret and
+    /// associated data, so this one is from the reference implementation (P-H-C/phc-winner-argon2,
+    /// src/test.c: Argon2id v19, t=2, m=2^8 KiB, p=1).
     #[test]
     fn argon2_reference_vector() {
         let costs = Params::new(256, 2, 1, Some(32)).expect("params");

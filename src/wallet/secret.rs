@@ -1,4 +1,5 @@
-//! The secret of an open wallet: unlocked, locked, put under another passphrase, shown.
+//! Locking and unlocking the wallet, changing its passphrase, and the secrets held in memory while
+//! it is unlocked.
 
 use std::path::Path;
 
@@ -12,10 +13,11 @@ use super::store::Wallet;
 use super::unlocked::Unlocked;
 
 impl Wallet {
-    /// Decrypts the secret into memory, and checks that every address in the file is this wallet's.
+    /// Decrypts the secret into memory, and verifies that the file's HD addresses derive from it.
     ///
     /// # Errors
-    /// [`WalletError::WrongPassphrase`], [`WalletError::NotEncrypted`], [`WalletError::Corrupt`] for foreign keys.
+    /// [`WalletError::WrongPassphrase`], [`WalletError::NotEncrypted`], or [`WalletError::Corrupt`]
+    /// if the file contains foreign keys.
     pub fn unlock(&mut self, passphrase: &str) -> Result<(), WalletError> {
         self.reload()?;
         let sealed = self
@@ -26,7 +28,7 @@ impl Wallet {
         let bytes = sealed.open(passphrase, &self.file.header())?;
         let entropy = Entropy::from_bytes(bytes).ok_or_else(|| WalletError::Corrupt {
             path: self.path.clone(),
-            what: "the secret has no length of BIP39".to_owned(),
+            what: "the decrypted entropy has an invalid length for BIP39".to_owned(),
         })?;
         let mut unlocked = Unlocked::new(entropy);
         unlocked.check(&self.file, &self.path, |hash| !self.checked.contains(hash))?;
@@ -39,7 +41,7 @@ impl Wallet {
     /// Wipes the secret from memory.
     ///
     /// # Errors
-    /// [`WalletError::NotEncrypted`]: a wallet without passphrase cannot be locked.
+    /// [`WalletError::NotEncrypted`] if the wallet has no passphrase.
     pub fn lock(&mut self) -> Result<(), WalletError> {
         if !self.is_encrypted() {
             return Err(WalletError::NotEncrypted);
@@ -48,19 +50,22 @@ impl Wallet {
         Ok(())
     }
 
-    /// Encrypts the file under a new passphrase, or stores it in clear. The wallet stays unlocked here; other
-    /// processes find theirs locked. Copies of the old file keep the old protection.
+    /// Encrypts the secret under a new passphrase, or stores it in plaintext if `passphrase` is
+    /// `None`.
+    ///
+    /// This handle stays unlocked; other processes find a newly encrypted wallet locked. Existing
+    /// backups keep their old passphrase.
     ///
     /// # Errors
-    /// [`WalletError::Locked`], [`WalletError::EmptyPassphrase`], or why the disk refused.
+    /// [`WalletError::Locked`], [`WalletError::EmptyPassphrase`], or an I/O error.
     pub fn set_passphrase(&mut self, passphrase: Option<&str>) -> Result<(), WalletError> {
         self.set_passphrase_with(passphrase, KdfParams::DEFAULT)
     }
 
-    /// [`set_passphrase`](Self::set_passphrase) with a chosen cost.
+    /// Like [`set_passphrase`](Self::set_passphrase), with custom KDF parameters.
     ///
     /// # Errors
-    /// As `set_passphrase`.
+    /// See [`set_passphrase`](Self::set_passphrase).
     pub fn set_passphrase_with(
         &mut self,
         passphrase: Option<&str>,
@@ -75,10 +80,10 @@ impl Wallet {
         })
     }
 
-    /// The words that restore this wallet anywhere.
+    /// Returns the BIP39 recovery phrase.
     ///
     /// # Security
-    /// Whoever reads them owns every coin. Show them; never log or store them.
+    /// The phrase can spend all of the wallet's coins. Display it, but never log or store it.
     ///
     /// # Errors
     /// [`WalletError::Locked`], [`WalletError::WatchOnly`].
@@ -88,7 +93,7 @@ impl Wallet {
         Ok(unlocked.entropy.phrase())
     }
 
-    /// Fails for a wallet without private keys.
+    /// Fails if the wallet is watch-only.
     pub(super) const fn check_private_keys(&self) -> Result<(), WalletError> {
         match self.file.watch_only {
             true => Err(WalletError::WatchOnly),
@@ -97,7 +102,8 @@ impl Wallet {
     }
 }
 
-/// Puts the secret into the file, sealed or in clear.
+/// Stores the entropy in `file`: encrypted if there is a passphrase, otherwise as a plaintext
+/// phrase.
 pub(super) fn put_secret(
     file: &mut WalletFile,
     entropy: &Entropy,
@@ -118,8 +124,10 @@ pub(super) fn put_secret(
     Ok(())
 }
 
-/// The secret of a file without passphrase. Who can write such a file can put another secret there, so the checksum is
-/// all that guards its addresses until one of them signs.
+/// Loads the secret of an unencrypted wallet file; returns `None` for other files.
+///
+/// Individual addresses are not verified until they sign, since an attacker who can write the file
+/// could replace the secret as well. Until then only the checksum protects them.
 pub(super) fn checked_plain_secret(
     file: &WalletFile,
     path: &Path,
@@ -129,7 +137,7 @@ pub(super) fn checked_plain_secret(
     };
     let entropy = Entropy::from_phrase(&phrase.0).map_err(|error| WalletError::Corrupt {
         path: path.to_owned(),
-        what: format!("its recovery phrase: {error}"),
+        what: format!("invalid recovery phrase: {error}"),
     })?;
     let mut unlocked = Unlocked::new(entropy);
     unlocked.check(file, path, |_| false)?;

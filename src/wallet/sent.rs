@@ -1,35 +1,36 @@
-//! The payments that a wallet sent, found by their ids and by what they spend.
+//! The wallet's outgoing transactions in memory, as replayed from the journal.
 //!
 //! # Invariants
-//! A payment that another one replaces names it, for as long as that one is here.
+//! A replaced transaction's `replaced_by` names its replacement for as long as the replacement is
+//! in the set.
 
 use std::collections::{BTreeMap, HashMap};
 
 use crate::primitives::{ChainId, OutPoint, Transaction, Txid};
 
-/// A payment that the wallet sent.
+/// A transaction that the wallet sent, with its metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outgoing {
     /// The signed transaction.
     pub tx: Transaction,
-    /// Its id.
+    /// The transaction ID.
     pub txid: Txid,
-    /// Unix time in seconds.
+    /// When the transaction was sent, in Unix seconds.
     pub time: u64,
-    /// Given up: its coins may be spent again.
+    /// Whether the transaction was abandoned, which releases its inputs.
     pub abandoned: bool,
-    /// What the payer noted.
+    /// The sender's comment.
     pub comment: String,
-    /// Whom the payer noted.
+    /// The sender's name for the recipient (`comment_to`).
     pub to: String,
-    /// The payment that it takes the place of.
+    /// The transaction that this one replaces.
     pub replaces: Option<Txid>,
-    /// The payment that took its place.
+    /// The transaction that replaced this one.
     pub replaced_by: Option<Txid>,
 }
 
 impl Outgoing {
-    /// One with nothing noted.
+    /// Creates a record without comments or replacement links.
     #[must_use]
     pub fn new(tx: Transaction, time: u64) -> Self {
         Self {
@@ -45,10 +46,10 @@ impl Outgoing {
     }
 }
 
-/// See the description of its module.
+/// Outgoing transactions of all chains, indexed by txid and by spent outpoint.
 #[derive(Debug, Default)]
 pub(super) struct Sent {
-    /// In the order of their sending.
+    /// Keyed by sequence number, so in the order sent.
     payments: BTreeMap<u64, (ChainId, Outgoing)>,
     places: HashMap<(ChainId, Txid), u64>,
     by_input: HashMap<(ChainId, OutPoint), Vec<Txid>>,
@@ -56,7 +57,7 @@ pub(super) struct Sent {
 }
 
 impl Sent {
-    /// All, oldest first.
+    /// Iterates oldest first.
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &(ChainId, Outgoing)> {
         self.payments.values()
     }
@@ -71,13 +72,13 @@ impl Sent {
         self.payments.get_mut(place).map(|(_, sent)| sent)
     }
 
-    /// The payments that spend a coin, oldest first.
+    /// Returns the transactions that spend an outpoint, oldest first.
     pub(super) fn spenders(&self, chain: &ChainId, point: &OutPoint) -> &[Txid] {
         let found = self.by_input.get(&(*chain, *point));
         found.map_or(&[], Vec::as_slice)
     }
 
-    /// Takes in a payment; one that is known keeps its place.
+    /// Adds a transaction, or updates an existing one without changing the order.
     pub(super) fn insert(&mut self, chain: ChainId, sent: Outgoing) {
         let txid = sent.txid;
         let replaced = sent.replaces.and_then(|old| self.get_mut(&chain, &old));
@@ -97,7 +98,6 @@ impl Sent {
         self.next += 1;
     }
 
-    /// Marks a payment as given up.
     pub(super) fn abandon(&mut self, chain: &ChainId, txid: &Txid) {
         if let Some(known) = self.get_mut(chain, txid) {
             known.abandoned = true;

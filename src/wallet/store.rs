@@ -1,8 +1,12 @@
-//! The wallet itself: one HD key tree in one file, open in this process and perhaps in others.
+//! The [`Wallet`] handle: creating, opening, backing up and modifying a wallet file that several
+//! processes may share.
 //!
-//! Every change takes the file's lock, takes up what others wrote, writes, and only then changes what this handle shows. So two
-//! processes never hand out one address, and a failed write changes nothing. The calls block on the disk, and those that take a
-//! passphrase compute for some tenths of a second: keep them off the async executor.
+//! Every modification takes the write lock, reloads other processes' changes, writes, and only then
+//! updates the in-memory state. Two processes therefore never reveal the same address, and a failed
+//! write changes nothing.
+//!
+//! Methods block on disk I/O, and those that take a passphrase compute for a few tenths of a
+//! second. Do not call them on the async executor.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -24,23 +28,24 @@ use super::unlocked::Unlocked;
 /// An open wallet.
 ///
 /// # Security
-/// An encrypted wallet opens locked: it lists and makes addresses and tells what it owns, and cannot sign. Secrets are
-/// wiped when the wallet is locked or dropped, and are in no `Debug` form and no error.
+/// An encrypted wallet opens locked: it can list, derive and recognize addresses, but cannot sign.
+/// Secrets are zeroized when the wallet is locked or dropped, and never appear in `Debug` output or
+/// errors.
 pub struct Wallet {
     pub(super) path: PathBuf,
     pub(super) file: WalletFile,
-    /// Where in `file` an address stands.
+    /// The location of each address in `file`.
     pub(super) places: Places,
-    /// The payments that were sent.
+    /// Outgoing transactions, and addresses not yet written to the wallet file.
     pub(super) log: SentLog,
-    /// How often the set of descriptors has changed since the wallet was opened.
+    /// Number of changes to the set of descriptors since the wallet was opened.
     key_changes: u64,
     pub(super) unlocked: Option<Unlocked>,
-    /// Addresses that an unlocking has checked: the next one need not.
+    /// Addresses already verified against the seed, which later unlocks skip.
     pub(super) checked: HashSet<PubkeyHash>,
-    /// Of the file that was read or written last.
+    /// Metadata of the wallet file when it was last read or written.
     stamp: Option<Stamp>,
-    /// Of the same file: while that is there, it need not be parsed again.
+    /// Hash of the wallet file when it was last read or written, to avoid parsing it again.
     hash: FileHash,
 }
 
@@ -55,21 +60,21 @@ impl fmt::Debug for Wallet {
     }
 }
 
-/// Making, opening and reloading.
+/// Creating, opening and reloading.
 impl Wallet {
-    /// Makes a new wallet, with a new phrase of 12 words, at a place where nothing is. Creates the folder if needed.
-    /// The wallet is unlocked.
+    /// Creates an unlocked wallet with a new 12-word recovery phrase, creating its directory if
+    /// needed.
     ///
     /// # Errors
-    /// [`WalletError::AlreadyExists`], [`WalletError::EmptyPassphrase`], or why the disk refused.
+    /// [`WalletError::AlreadyExists`], [`WalletError::EmptyPassphrase`], or an I/O error.
     pub fn create(path: impl AsRef<Path>, passphrase: Option<&str>) -> Result<Self, WalletError> {
         Self::create_with(path, passphrase, KdfParams::DEFAULT)
     }
 
-    /// [`create`](Self::create) with a chosen cost of the passphrase.
+    /// Like [`create`](Self::create), with custom KDF parameters.
     ///
     /// # Errors
-    /// As `create`.
+    /// See [`create`](Self::create).
     pub fn create_with(
         path: impl AsRef<Path>,
         passphrase: Option<&str>,
@@ -78,11 +83,11 @@ impl Wallet {
         Self::write_new(path.as_ref(), Entropy::generate()?, passphrase, kdf)
     }
 
-    /// Makes the wallet of an existing BIP39 phrase (English; 12, 15, 18, 21 or 24 words). It knows no addresses yet:
-    /// see [`discover`](Self::discover).
+    /// Creates a wallet from an English BIP39 phrase of 12, 15, 18, 21 or 24 words. Call
+    /// [`discover`](Self::discover) afterwards to find its used addresses.
     ///
     /// # Errors
-    /// [`WalletError::BadPhrase`], and as [`create`](Self::create).
+    /// [`WalletError::BadPhrase`], and the errors of [`create`](Self::create).
     pub fn restore(
         path: impl AsRef<Path>,
         phrase: &str,
@@ -91,10 +96,10 @@ impl Wallet {
         Self::restore_with(path, phrase, passphrase, KdfParams::DEFAULT)
     }
 
-    /// [`restore`](Self::restore) with a chosen cost of the passphrase.
+    /// Like [`restore`](Self::restore), with custom KDF parameters.
     ///
     /// # Errors
-    /// As `restore`.
+    /// See [`restore`](Self::restore).
     pub fn restore_with(
         path: impl AsRef<Path>,
         phrase: &str,
@@ -128,10 +133,10 @@ impl Wallet {
         Self::of_file(path, file, hash, Some(unlocked))
     }
 
-    /// Makes a wallet that has no private keys and watches what is imported into it.
+    /// Creates a watch-only wallet, which has no private keys and watches imported descriptors.
     ///
     /// # Errors
-    /// [`WalletError::AlreadyExists`], or why the disk refused.
+    /// [`WalletError::AlreadyExists`], or an I/O error.
     pub fn create_watch_only(path: impl AsRef<Path>) -> Result<Self, WalletError> {
         let path = path.as_ref();
         disk::make_folder(path)?;
@@ -145,22 +150,23 @@ impl Wallet {
         Self::of_file(path, file, hash, None)
     }
 
-    /// Makes a copy of a wallet file the wallet of another place, after the same checks as [`open`](Self::open). Payments are taken
-    /// along where their log is beside the copy.
+    /// Restores the backup `copy` to `path`, validating it as [`open`](Self::open) does. Outgoing
+    /// transactions are restored too if the backup has a journal.
     ///
     /// # Errors
-    /// [`WalletError::AlreadyExists`], those of opening the copy, or why the disk refused.
+    /// [`WalletError::AlreadyExists`], the errors of opening the backup, or an I/O error.
     pub fn restore_file(
         path: impl AsRef<Path>,
         copy: impl AsRef<Path>,
     ) -> Result<Self, WalletError> {
         let path = path.as_ref();
-        // With the addresses that its log alone knows.
+        // Opening the backup also applies the addresses recorded only in its journal.
         let mut copied = Self::open(copy)?;
         disk::make_folder(path)?;
         let lock = WriteLock::acquire(path)?;
         lock.check_vacant()?;
-        // A log that outlived its wallet knows more than the copy's.
+        // If this wallet's journal survives at the destination, keep it: it is newer than the
+        // backup's.
         let mut there = SentLog::new(path, copied.file.id);
         there.refresh()?;
         let has_payments = |log: &SentLog| log.sent().iter().next().is_some();
@@ -193,14 +199,14 @@ impl Wallet {
         Ok(wallet)
     }
 
-    /// Opens the wallet of a file. An encrypted one is locked.
+    /// Opens a wallet file. An encrypted wallet opens locked.
     ///
     /// # Errors
     /// [`WalletError::NotFound`], [`WalletError::Symlink`], [`WalletError::WrongMode`], [`WalletError::Corrupt`],
-    /// [`WalletError::UnknownVersion`], [`WalletError::KdfOutOfBounds`], or why the disk refused.
+    /// [`WalletError::UnknownVersion`], [`WalletError::KdfOutOfBounds`], or an I/O error.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, WalletError> {
         let path = path.as_ref();
-        // Before reading: a file that comes in between is read again later.
+        // Take the stamp before reading, so that a concurrent replacement triggers a later reload.
         let stamp = Stamp::of(path);
         let (file, hash) = read(path)?;
         let unlocked = checked_plain_secret(&file, path)?;
@@ -210,13 +216,13 @@ impl Wallet {
         })
     }
 
-    /// Writes a copy of the file to a place where nothing is, and beside it the log of payments that need care.
+    /// Writes a backup to the new path `copy`, with a journal if there are outgoing transactions.
     ///
     /// # Security
-    /// The copy is as secret as the wallet, and has the passphrase that the wallet has now.
+    /// The backup contains the wallet's secrets, protected by the current passphrase, if any.
     ///
     /// # Errors
-    /// [`WalletError::AlreadyExists`], or why the disk refused.
+    /// [`WalletError::AlreadyExists`], or an I/O error.
     pub fn back_up(&mut self, copy: impl AsRef<Path>) -> Result<(), WalletError> {
         self.refresh_log()?;
         self.reload()?;
@@ -228,10 +234,12 @@ impl Wallet {
         self.file.save(&lock).map(drop)
     }
 
-    /// Takes up what another process changed. A wallet whose passphrase was changed or set elsewhere is locked after.
+    /// Loads changes made by other processes. If another process set or changed the passphrase,
+    /// this handle becomes locked.
     ///
     /// # Errors
-    /// As [`open`](Self::open); [`WalletError::Replaced`] if the file now holds another wallet.
+    /// The errors of [`open`](Self::open), or [`WalletError::Replaced`] if the file now contains a
+    /// different wallet.
     pub fn refresh(&mut self) -> Result<(), WalletError> {
         self.refresh_log()?;
         match self.stamp {
@@ -240,7 +248,7 @@ impl Wallet {
         }
     }
 
-    /// Takes in what was added to the log.
+    /// Applies new journal entries.
     pub(super) fn refresh_log(&mut self) -> Result<(), WalletError> {
         if self.log.refresh()? {
             self.take_over_payments();
@@ -249,7 +257,7 @@ impl Wallet {
         Ok(())
     }
 
-    /// Takes up the file if a byte of it has changed, whatever its stamp says.
+    /// Reloads the wallet file if its content hash changed, regardless of its stamp.
     pub(super) fn reload(&mut self) -> Result<(), WalletError> {
         let stamp = Stamp::of(&self.path);
         if self.hash != disk::hash(&self.path)? {
@@ -280,7 +288,7 @@ impl Wallet {
         Ok(())
     }
 
-    /// Changes the file under its lock: what `change` returns was written.
+    /// Applies `change` to the wallet file under the write lock. On success the change is durable.
     pub(super) fn modify<T>(
         &mut self,
         change: impl FnOnce(&mut WalletFile, Option<&mut Unlocked>) -> Result<T, WalletError>,
@@ -309,14 +317,14 @@ impl Wallet {
         self.take_in_log();
     }
 
-    /// What the log knows beyond a file that was just read or written.
+    /// Reapplies the journal on top of a wallet file that was just read or written.
     fn take_in_log(&mut self) {
         self.take_over_payments();
         self.forget_issued();
         self.take_in_issued();
     }
 
-    /// Payments that an older program kept in the wallet's file.
+    /// Loads the outgoing transactions that an older release stored in the wallet file.
     fn take_over_payments(&mut self) {
         for record in &self.file.outgoing {
             self.log.take_over(record);
@@ -324,58 +332,60 @@ impl Wallet {
     }
 }
 
-/// What kind of wallet it is.
+/// Properties of the wallet.
 impl Wallet {
-    /// Where the wallet is.
+    /// Returns the path of the wallet file.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// How many lines of the log of payments, the file beside the wallet's, are damaged.
+    /// Returns the number of journal lines skipped because they are corrupt or belong to another
+    /// wallet.
     #[must_use]
     pub const fn damaged_log_lines(&self) -> u64 {
         self.log.damaged()
     }
 
-    /// Whether the file is protected by a passphrase.
+    /// Returns whether the wallet has a passphrase.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {
         self.file.encryption.is_some()
     }
 
-    /// Whether the private keys are out of reach until [`unlock`](Self::unlock). A wallet that has none is not locked.
+    /// Returns whether signing needs [`unlock`](Self::unlock) first. A watch-only wallet is never
+    /// locked.
     #[must_use]
     pub fn is_locked(&self) -> bool {
         self.unlocked.is_none() && self.has_private_keys()
     }
 
-    /// Whether there are private keys, within reach or not.
+    /// Returns whether the wallet has private keys, locked or not.
     #[must_use]
     pub const fn has_private_keys(&self) -> bool {
         !self.file.watch_only
     }
 
-    /// How often the set of its descriptors has changed since it was opened here: as long as it has not, what was worked out from
-    /// one of its keys holds.
+    /// Returns how often the set of descriptors has changed since the wallet was opened. Data
+    /// cached from the descriptors stays valid while this number is unchanged.
     #[must_use]
     pub const fn key_changes(&self) -> u64 {
         self.key_changes
     }
 
-    /// Unix time in seconds of the wallet's making.
+    /// Returns the wallet's creation time, in Unix seconds.
     #[must_use]
     pub const fn created(&self) -> u64 {
         self.file.created()
     }
 
-    /// The version of the file's format.
+    /// Returns the wallet file's format version.
     #[must_use]
     pub const fn format_version(&self) -> u32 {
         self.file.version()
     }
 
-    /// The fingerprint of the master key (BIP32), by which signers know their keys.
+    /// Returns the BIP32 master key fingerprint, by which PSBT signers recognize their keys.
     #[must_use]
     pub const fn fingerprint(&self) -> [u8; 4] {
         hd::fingerprint(&self.file.id)

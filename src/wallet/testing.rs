@@ -1,10 +1,10 @@
-//! Transactions for tests of the wallet's parts.
+//! Transaction builder shared by the wallet's tests.
 
 use crate::primitives::{
     OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut, UncheckedAmount,
 };
 
-/// Spends from these, without signatures, and pays each of those so many base units.
+/// Builds an unsigned transaction that spends `from` and pays each (hash, satoshis) pair in `to`.
 pub(super) fn transaction(
     from: &[OutPoint],
     to: impl IntoIterator<Item = (PubkeyHash, u64)>,

@@ -17,10 +17,10 @@ use super::phrase::Entropy;
 use super::records::ImportRecord;
 use super::seal;
 
-/// What the key of imported secrets is derived with.
+/// Domain separator for the key that encrypts imported descriptors. It is part of the file format.
 const IMPORTS: &[u8] = b"quarry wallet, imported keys";
 
-/// The secrets of an unlocked wallet; each part wipes itself.
+/// The secrets of an unlocked wallet. Each field is zeroized on drop.
 pub(super) struct Unlocked {
     pub(super) entropy: Entropy,
     seed: Zeroizing<[u8; 64]>,
@@ -28,7 +28,7 @@ pub(super) struct Unlocked {
 }
 
 impl Unlocked {
-    /// Stretches the phrase into the seed (some milliseconds).
+    /// Derives the BIP39 seed, which takes a few milliseconds.
     pub(super) fn new(entropy: Entropy) -> Self {
         let seed = entropy.seed();
         Self {
@@ -38,7 +38,7 @@ impl Unlocked {
         }
     }
 
-    /// The key of a coin type's account, derived once.
+    /// Returns a coin type's account key, deriving and caching it on first use.
     pub(super) fn account(&mut self, coin_type: u32) -> Result<&AccountKey, WalletError> {
         if !self.accounts.contains_key(&coin_type) {
             let key = AccountKey::derive(&self.seed, coin_type)?;
@@ -49,8 +49,8 @@ impl Unlocked {
             .ok_or(WalletError::Derivation { coin_type })
     }
 
-    /// Derives the accounts of a file and checks that its clear part belongs to this seed: the extended public keys, and
-    /// those addresses that `is_new` says were not checked before.
+    /// Derives the file's account keys, and verifies the wallet ID, the xpubs and the addresses
+    /// selected by `is_new` against the seed.
     pub(super) fn check(
         &mut self,
         file: &WalletFile,
@@ -58,7 +58,7 @@ impl Unlocked {
         is_new: impl Fn(&PubkeyHash) -> bool,
     ) -> Result<(), WalletError> {
         if self.id()? != file.id {
-            let what = "its id is not that of its secret".to_owned();
+            let what = "the wallet ID does not match the seed".to_owned();
             return Err(WalletError::Corrupt {
                 path: path.to_owned(),
                 what,
@@ -70,12 +70,13 @@ impl Unlocked {
         file.check_accounts(path, is_new, |coin_type| self.accounts.get(&coin_type))
     }
 
-    /// Which wallet this secret belongs to.
+    /// Returns the wallet ID of this seed.
     pub(super) fn id(&self) -> Result<PubkeyHash, WalletError> {
         hd::wallet_id(&self.seed)
     }
 
-    /// The private key of an address of an account that [`check`](Self::check) or [`account`](Self::account) saw.
+    /// Derives an address's private key. [`check`](Self::check) or [`account`](Self::account) must
+    /// have cached its account key.
     pub(super) fn secret_key(
         &self,
         coin_type: u32,
@@ -87,12 +88,14 @@ impl Unlocked {
             .secret_key(record.branch(), record.index)
     }
 
-    /// The private key of a coin type's account, if [`check`](Self::check) or [`account`](Self::account) saw it.
+    /// Returns a coin type's account key, if [`check`](Self::check) or [`account`](Self::account)
+    /// has cached it.
     pub(super) fn known_account(&self, coin_type: u32) -> Option<&AccountKey> {
         self.accounts.get(&coin_type)
     }
 
-    /// Seals the private form of a descriptor for the file.
+    /// Encrypts a private descriptor for the wallet file, with the public descriptor as associated
+    /// data.
     pub(super) fn seal_import(
         &self,
         descriptor: &Descriptor,
@@ -103,14 +106,15 @@ impl Unlocked {
             .transpose()
     }
 
-    /// The private form of an imported descriptor; `None` if it was not sealed by this wallet.
+    /// Decrypts an imported private descriptor. Returns `None` unless this wallet encrypted it.
     pub(super) fn open_import(&self, record: &ImportRecord) -> Option<Descriptor> {
         let sealed = record.secret.as_ref()?;
         let text = seal::open_under(&self.import_key(), sealed, &record.descriptor)?;
         Descriptor::from_file(&text)
     }
 
-    /// A key that follows from the phrase: who has the phrase has all, and a change of the passphrase need not touch imports.
+    /// Derives the encryption key for imported descriptors from the seed, so that changing the
+    /// passphrase does not require re-encrypting them.
     fn import_key(&self) -> Zeroizing<[u8; 32]> {
         let mut bytes = Zeroizing::new([0; IMPORTS.len() + 64]);
         bytes[..IMPORTS.len()].copy_from_slice(IMPORTS);

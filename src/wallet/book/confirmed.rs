@@ -1,13 +1,16 @@
-//! The wallet's transactions that are in the chain, and the coins that they leave.
+//! Compact storage for the wallet's confirmed transactions and UTXOs.
 //!
-//! They stay for as long as the wallet is loaded, so what one takes decides how a node's memory grows over the days. A chain
-//! changes at its end alone: they are rows of a few tables that grow and shrink there, and refer to each other by number. No hash
-//! of a block or transaction is held twice. A [`WalletTx`] is put together when it is asked for.
+//! These stay in memory while the wallet is loaded, so their size determines a node's long-term
+//! memory growth. The chain changes only at its tip, so they are kept in stack-like tables whose
+//! rows refer to each other by index. Each block hash and txid is stored once, and a [`WalletTx`]
+//! is assembled on demand.
+//!
+//! A *credit* is an output that pays the wallet; a *debit* is an input that spends a credit.
 //!
 //! # Invariants
-//! - Every table is in the order of the chain, and the credits of one transaction in that of its outputs.
-//! - A credit is in `coins` exactly if it has no spender.
-//! - [`Confirmed::pop`] returns what [`Confirmed::push`] was given, and leaves what was there before (a property test).
+//! - Every table is in chain order, and a transaction's credits are in output order.
+//! - A credit is in `coins` if and only if it has no spender.
+//! - [`Confirmed::pop`] exactly undoes [`Confirmed::push`] and returns its argument.
 
 mod coins;
 #[cfg(test)]
@@ -23,15 +26,15 @@ use crate::primitives::{Amount, BlockHash, Coin, OutPoint, Txid};
 
 use coins::Coins;
 
-/// See the description of its module.
+/// The wallet's confirmed transactions, with indexes of their unspent outputs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Confirmed {
-    /// Those that hold a transaction of the wallet.
+    /// The blocks that contain a wallet transaction.
     blocks: Vec<BlockRow>,
     transactions: IndexMap<Txid, TxRow>,
-    /// Outputs to the wallet, spent or not.
+    /// Outputs that pay the wallet, spent or unspent.
     credits: Vec<CreditRow>,
-    /// The numbers of those that are spent.
+    /// Indexes into `credits`, one for each input that spends a wallet output.
     debits: Vec<u32>,
     coins: Coins,
 }
@@ -43,13 +46,13 @@ struct BlockRow {
     time: u32,
 }
 
-/// What the other tables do not tell of a [`WalletTx`].
+/// The fields of a [`WalletTx`] that are not stored in the other tables.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct TxRow {
     block: u32,
-    /// Its place in that block.
+    /// The transaction's position in its block.
     index: u32,
-    /// Its credits and debits end where those of the next one begin.
+    /// A transaction's credits and debits end where those of the next transaction begin.
     first_credit: u32,
     first_debit: u32,
     payees: Box<[Payee]>,
@@ -65,20 +68,21 @@ struct TxRow {
 struct CreditRow {
     output: Payee,
     tx: u32,
-    /// Never the first transaction, which has nothing to spend.
+    /// Index of the spending transaction. Never 0, since the first transaction has no credit to
+    /// spend.
     spender: Option<NonZeroU32>,
 }
 
-/// The number of a row.
+/// Converts a table index to its stored width.
 fn number(index: usize) -> u32 {
     u32::try_from(index).expect("2^32 rows would take 160 GB")
 }
 
 impl Confirmed {
-    /// Adds the chain's next transaction of the wallet, which is not here yet.
+    /// Appends the wallet's next transaction in chain order. It must not be stored already.
     ///
     /// # Panics
-    /// If its place is no block, or one of its debits is no credit of those before it.
+    /// If the transaction is unconfirmed, or one of its debits is not an earlier credit.
     pub(super) fn push(&mut self, tx: WalletTx) {
         let Place::Block {
             hash,
@@ -87,7 +91,7 @@ impl Confirmed {
             time,
         } = tx.place
         else {
-            unreachable!("only a block confirms");
+            unreachable!("callers push only confirmed transactions");
         };
         let block = BlockRow { hash, height, time };
         if self.blocks.last() != Some(&block) {
@@ -109,7 +113,9 @@ impl Confirmed {
         };
         self.transactions.insert(tx.txid, row);
         for (point, coin) in &tx.debits {
-            let credit = self.find(point).expect("debits are found among the coins");
+            let credit = self
+                .find(point)
+                .expect("every debit spends a stored credit");
             self.credits[credit as usize].spender = NonZeroU32::new(at);
             self.coins.remove(credit, coin);
             self.debits.push(credit);
@@ -125,7 +131,7 @@ impl Confirmed {
         }
     }
 
-    /// Takes back the last transaction, if it is of this block.
+    /// Removes and returns the last transaction, if it is in `block`.
     pub(super) fn pop(&mut self, block: &BlockHash) -> Option<WalletTx> {
         self.blocks.last().filter(|last| last.hash == *block)?;
         let at = number(self.transactions.len() - 1);
@@ -146,7 +152,8 @@ impl Confirmed {
         Some(tx)
     }
 
-    /// Takes over what was learnt about the sending of a transaction that is here.
+    /// Updates a stored transaction's wallet metadata (sent, abandoned, first seen, payees) from
+    /// `tx`.
     pub(super) fn amend(&mut self, tx: WalletTx) {
         if let Some(row) = self.transactions.get_mut(&tx.txid) {
             (row.is_own, row.is_given_up) = (tx.is_own, tx.is_given_up);
@@ -162,7 +169,7 @@ impl Confirmed {
         self.transactions.contains_key(txid)
     }
 
-    /// Takes time by the inputs and outputs that it has.
+    /// Assembles a transaction, in time linear in its inputs and outputs.
     pub(super) fn get(&self, txid: &Txid) -> Option<WalletTx> {
         let at = self.transactions.get_index_of(txid)?;
         Some(self.transaction(number(at)))
@@ -172,25 +179,25 @@ impl Confirmed {
         self.transactions.get(txid).map(|row| self.place_of(row))
     }
 
-    /// Those of a height and above, the oldest first.
+    /// Returns the transactions at or above `height`, oldest first.
     pub(super) fn since(&self, height: u32) -> impl DoubleEndedIterator<Item = WalletTx> {
         let is_below = |_: &Txid, row: &TxRow| self.height_of(row) < height;
         let first = self.transactions.partition_point(is_below);
         (first..self.len()).map(|at| self.transaction(number(at)))
     }
 
-    /// An output to the wallet, spent or not.
+    /// Returns an output that pays the wallet, spent or unspent.
     pub(super) fn output(&self, point: &OutPoint) -> Option<Coin> {
         Some(self.credit(self.find(point)?).1)
     }
 
-    /// The transaction that spends an output to the wallet.
+    /// Returns the confirmed transaction that spends a wallet output.
     pub(super) fn spender(&self, point: &OutPoint) -> Option<&Txid> {
         let spender = self.credits[self.find(point)? as usize].spender?;
         Some(self.row(spender.get()).0)
     }
 
-    /// The number of a credit.
+    /// Returns the index in `credits` of an outpoint.
     fn find(&self, point: &OutPoint) -> Option<u32> {
         let at = self.transactions.get_index_of(&point.txid)?;
         let (rows, _) = self.rows_of(number(at));
@@ -237,10 +244,10 @@ impl Confirmed {
 
     fn row(&self, at: u32) -> (&Txid, &TxRow) {
         let found = self.transactions.get_index(at as usize);
-        found.expect("a row goes after all that refer to it")
+        found.expect("a row outlives the rows that refer to it")
     }
 
-    /// Where the credits and the debits of a transaction are.
+    /// Returns a transaction's index ranges in `credits` and `debits`.
     fn rows_of(&self, at: u32) -> (Range<usize>, Range<usize>) {
         let starts = |at: usize| match self.transactions.get_index(at) {
             Some((_, row)) => (row.first_credit as usize, row.first_debit as usize),

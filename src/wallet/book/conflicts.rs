@@ -1,4 +1,4 @@
-//! What cannot be mined together: payments that spend the same coins, and what depends on them.
+//! Double spends among wallet transactions: conflicts, abandonment and rebroadcast candidates.
 
 use std::collections::HashSet;
 
@@ -6,8 +6,11 @@ use super::{Book, Place, WalletTx};
 use crate::primitives::{BlockHash, OutPoint, Transaction, Txid};
 
 impl Book {
-    /// What the wallet sent that is neither in the chain nor waiting and was not given up, in the order of their sending. Without
-    /// those whose coins were spent again since: the last word counts, and one of a higher fee would take its place.
+    /// Returns the outgoing transactions that are not confirmed, in the mempool, conflicted or
+    /// abandoned, in the order sent.
+    ///
+    /// Transactions whose inputs the wallet has since respent are omitted: rebroadcasting one with
+    /// a higher fee would replace the newer spend.
     #[must_use]
     pub fn sent_in_vain(&self) -> Vec<Txid> {
         let lost = self.unconfirmed.iter().filter(|tx| tx.place == Place::Sent);
@@ -15,7 +18,8 @@ impl Book {
         lost.map(|tx| tx.txid).collect()
     }
 
-    /// Whether something that waits, or was sent later, spends what a payment spends.
+    /// Returns whether a mempool transaction or a later outgoing transaction spends one of `tx`'s
+    /// inputs.
     fn is_outdated(&self, tx: &WalletTx) -> bool {
         let holders = tx
             .debits
@@ -25,8 +29,9 @@ impl Book {
         holders.any(|other| other.place == Place::Mempool || other.sent_as > tx.sent_as)
     }
 
-    /// What would be given up with a transaction that is neither in the chain nor waiting: it, what the wallet sent that depends
-    /// on it, and what it sent of the same coins before, each once. None if it is not such a transaction.
+    /// Returns the transactions that [`abandon`](Self::abandon) would affect, without duplicates:
+    /// `txid`, its outgoing descendants, and earlier outgoing spends of the same inputs. The result
+    /// is empty unless `txid` has the status [`TxStatus::Sent`].
     #[must_use]
     pub fn to_give_up(&self, txid: &Txid) -> Vec<Txid> {
         let mut found = Vec::new();
@@ -46,7 +51,7 @@ impl Book {
         found
     }
 
-    /// Gives up a transaction with all that [`Book::to_give_up`] tells, which it returns.
+    /// Abandons and returns the transactions listed by [`abandon_set`](Self::abandon_set).
     pub fn abandon(&mut self, txid: &Txid) -> Vec<Txid> {
         let given_up = self.to_give_up(txid);
         for txid in &given_up {
@@ -58,13 +63,14 @@ impl Book {
         given_up
     }
 
-    /// Takes in that a block up to the book's tip spends a coin of somebody else that a payment of the wallet spends, too.
+    /// Marks a transaction as conflicted because `block`, at or below the store's tip, spends one
+    /// of its non-wallet inputs.
     pub fn rule_out(&mut self, txid: &Txid, block: (BlockHash, u32)) {
         self.conflict(txid, Some(block));
     }
 
-    /// What spends the coins of a transaction and was sent before it, which took its place. Left alone, that would hold the coins,
-    /// and be sent again.
+    /// Returns the earlier outgoing transactions that `known` replaced. Unless they are abandoned
+    /// with it, they would keep its inputs reserved and be rebroadcast.
     fn sent_before(&self, known: &WalletTx) -> Vec<Txid> {
         let points: Vec<OutPoint> = known.debits.iter().map(|(point, _)| *point).collect();
         let mut rivals = self.rivals(&points);
@@ -75,14 +81,15 @@ impl Book {
         rivals
     }
 
-    /// What waits or was sent and spends the outputs of a transaction to the wallet: several may spend one.
+    /// Returns the unconfirmed spenders of a transaction's wallet outputs. An output can have
+    /// several.
     fn children(&self, known: &WalletTx) -> Vec<Txid> {
         let outputs = known.credits.iter().map(|credit| known.point(credit));
         self.rivals(&outputs.collect::<Vec<_>>())
     }
 
-    /// The first block because of which a transaction cannot be mined: it spends what this one spends, or what this one depends on.
-    /// Others are left before it.
+    /// Returns the lowest block that conflicts with `tx` or one of its ancestors. A reorg
+    /// disconnects that block last.
     pub(super) fn rival_block(&self, tx: &Transaction) -> Option<(BlockHash, u32)> {
         let spent = tx.inputs.iter().map(|input| input.previous_output);
         let blocks = spent.filter_map(|point| match self.place(&point.txid)? {
@@ -93,20 +100,21 @@ impl Book {
         blocks.min_by_key(|(_, height)| *height)
     }
 
-    /// What spends an output to the wallet: in the chain, in the mempool or sent by the wallet.
+    /// Returns the confirmed, mempool and outgoing transactions that spend a wallet output.
     pub fn spenders(&self, point: &OutPoint) -> impl Iterator<Item = &Txid> {
         let confirmed = self.confirmed.spender(point);
         confirmed.into_iter().chain(self.holders.of(point))
     }
 
-    /// What cannot be mined any more when a block spends these outputs.
+    /// Returns the mempool and outgoing transactions that spend any of `points`.
     pub(super) fn rivals(&self, points: &[OutPoint]) -> Vec<Txid> {
         let holders = points.iter().flat_map(|point| self.holders.of(point));
         holders.copied().collect()
     }
 
-    /// A block spends what this one spends; what the wallet sent that depends on it cannot be mined either. What depends on a
-    /// payment of somebody else is left alone: that one is forgotten, and a rescan would not know it.
+    /// Marks a double-spent outgoing transaction and its descendants as conflicted. A transaction
+    /// that the wallet did not send is removed instead, and its descendants are left unchanged,
+    /// because a rescan would not know about it.
     pub(super) fn conflict(&mut self, txid: &Txid, block: Option<(BlockHash, u32)>) {
         let mut open = vec![*txid];
         let mut done = HashSet::new();
@@ -118,7 +126,7 @@ impl Book {
                 continue;
             }
             if known.is_given_up {
-                // As where it was given up and nobody sent it again: what depends on it is left alone, too.
+                // Treat it as if it had never been rebroadcast: its descendants are unaffected.
                 self.set_place(txid, Place::Abandoned);
             } else if known.is_own {
                 open.extend(self.children(&known));

@@ -1,28 +1,27 @@
-//! Which waiting and sent payments hold a coin of the wallet. Several may: one that was replaced, and the one in its place.
+//! Index of the unconfirmed transactions that spend each wallet output.
 
 use std::collections::HashMap;
 
 use crate::primitives::{OutPoint, Txid};
 
-/// See the description of its module.
+/// Maps wallet outputs to the mempool and outgoing transactions that reserve them. An output can
+/// have several spenders, such as a replaced transaction and its replacement.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Holders {
-    /// In the order in which they took it; none without a holder.
+    /// Spenders in insertion order. No list is empty.
     by_coin: HashMap<OutPoint, Vec<Txid>>,
 }
 
 impl Holders {
-    /// Whether anything holds a coin.
     pub(super) fn holds(&self, point: &OutPoint) -> bool {
         self.by_coin.contains_key(point)
     }
 
-    /// All that hold a coin.
     pub(super) fn of(&self, point: &OutPoint) -> &[Txid] {
         self.by_coin.get(point).map_or(&[], Vec::as_slice)
     }
 
-    /// A payment takes a coin; `true` if nothing held it before.
+    /// Adds a spender. Returns `true` if the output was not reserved before.
     pub(super) fn take(&mut self, point: OutPoint, txid: Txid) -> bool {
         let holders = self.by_coin.entry(point).or_default();
         if holders.contains(&txid) {
@@ -32,7 +31,7 @@ impl Holders {
         holders.len() == 1
     }
 
-    /// A payment lets a coin go; `true` if that makes it free.
+    /// Removes a spender. Returns `true` if it was the output's last one.
     pub(super) fn let_go(&mut self, point: &OutPoint, txid: &Txid) -> bool {
         let Some(holders) = self.by_coin.get_mut(point) else {
             return false;

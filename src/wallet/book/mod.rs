@@ -1,13 +1,17 @@
-//! The wallet's book: its coins and transactions, kept in step with the chain and the mempool block by block.
+//! The transaction store: the wallet's transactions and UTXOs, kept in sync with the chain and the
+//! mempool.
 //!
-//! Pure: the owner feeds it what happens and tells it which hashes are the wallet's. Nothing in it is kept on disk; it is made
-//! from the blocks that touch the wallet's addresses, by the same calls that later follow the chain.
+//! The store does no I/O and is not persisted. Its owner feeds it blocks and mempool changes, with
+//! a predicate that identifies the wallet's addresses. The initial rescan uses the same methods as
+//! later updates.
 //!
 //! # Invariants
-//! - Its coins are the outputs to the wallet that are unspent in the chain up to `tip`, whatever waits in the mempool.
-//! - The book depends on the blocks and waiting transactions alone: fed block by block through any reorganisation, it is
-//!   equal to one made anew at the end (row W6; a property test).
-//! - A transaction that is neither in the chain nor waiting is kept only if this wallet sent it.
+//! - The confirmed UTXOs are the wallet's outputs that are unspent at `tip`, regardless of the
+//!   mempool.
+//! - After any sequence of reorgs, the store equals one rebuilt by a rescan (W6 in
+//!   `tests/faults.md`, checked by a property test).
+//! - A transaction that is neither confirmed nor in the mempool is kept only if this wallet sent
+//!   it.
 
 mod confirmed;
 mod conflicts;
@@ -34,7 +38,7 @@ use unconfirmed::Unconfirmed;
 pub use sums::{BookBalances, ListedCoin};
 pub use transaction::{Payee, Place, WalletTx};
 
-/// See the description of its module.
+/// An in-memory view of the wallet's transactions, UTXOs and balances at one chain tip.
 #[derive(Debug, Clone)]
 pub struct Book {
     maturity: u32,
@@ -42,16 +46,16 @@ pub struct Book {
     confirmed: Confirmed,
     unconfirmed: Unconfirmed,
     orphans: Orphans,
-    /// Which waiting and sent transactions spend an output to the wallet.
+    /// The mempool and outgoing transactions that spend each wallet output.
     holders: Holders,
-    /// Sum of the coins that nothing holds, in base units.
+    /// Total value of the confirmed UTXOs that no unconfirmed transaction reserves, in satoshis.
     free: u64,
-    /// Number of the last payment that the wallet sent.
+    /// Sequence number of the most recent outgoing transaction.
     last_sent: u32,
 }
 
 impl Book {
-    /// An empty book that begins at a block. `maturity` is how many confirmations a mined coin needs.
+    /// Creates an empty store at the given tip. Coinbase outputs need `maturity` confirmations.
     #[must_use]
     pub fn new(tip: BlockHash, height: u32, maturity: u32) -> Self {
         Self {
@@ -66,14 +70,14 @@ impl Book {
         }
     }
 
-    /// The last block that the book knows of, and its height.
+    /// Returns the hash and height of the last block processed.
     #[must_use]
     pub const fn tip(&self) -> (BlockHash, u32) {
         self.tip
     }
 
-    /// Takes in a block of the chain. While a book is made, blocks that do not touch the wallet may be left out; they must come
-    /// in the order of their heights.
+    /// Applies a connected block. Blocks must come in height order, but a rescan may skip those
+    /// without wallet transactions.
     pub fn connect(
         &mut self,
         hash: BlockHash,
@@ -95,13 +99,13 @@ impl Book {
         self.tip = (hash, height);
     }
 
-    /// Says that the chain goes on to a block which does not touch the wallet, or ends at one that was taken in.
+    /// Moves the tip without applying a block. Any skipped blocks must have no wallet transactions.
     pub const fn set_tip(&mut self, hash: BlockHash, height: u32) {
         self.tip = (hash, height);
     }
 
-    /// Takes back the last block. Its transactions are neither in the chain nor waiting then, until they are
-    /// [`seen`](Self::seen) again.
+    /// Undoes the tip block. Its transactions do not count as mempool transactions until they are
+    /// passed to [`add_mempool_tx`](Self::add_mempool_tx).
     pub fn disconnect(&mut self, hash: &BlockHash, height: u32, block: &Block) {
         while let Some(known) = self.confirmed.pop(hash) {
             self.unconfirm(known);
@@ -121,7 +125,7 @@ impl Book {
         }
     }
 
-    /// Takes in a transaction that waits in the mempool, at a time in seconds since 1970.
+    /// Records a mempool transaction, first seen at Unix time `time`, if it involves the wallet.
     pub fn seen(
         &mut self,
         tx: &Transaction,
@@ -132,8 +136,8 @@ impl Book {
         self.take_unconfirmed(tx, txid, time, Place::Mempool, owns);
     }
 
-    /// Takes in a transaction that the wallet sent. If it is neither in the chain nor waiting, its coins stay reserved, unless
-    /// it was `abandoned`. Payments come in the order of their sending.
+    /// Records a transaction that the wallet sent. Call this in the order of sending. Its inputs
+    /// stay reserved even outside the mempool, unless it is `abandoned`.
     pub fn sent(
         &mut self,
         tx: &Transaction,
@@ -167,8 +171,9 @@ impl Book {
         }
     }
 
-    /// A transaction left the mempool. What the wallet sent keeps its coins reserved, unless it was given up: somebody else had
-    /// sent it again.
+    /// Handles a transaction's removal from the mempool. An outgoing transaction keeps its inputs
+    /// reserved, unless it had been abandoned and was rebroadcast by a third party. Any other
+    /// transaction is dropped from the store.
     pub fn left(&mut self, txid: &Txid) {
         let Some(known) = self.unconfirmed.get(txid) else {
             return;
@@ -183,8 +188,8 @@ impl Book {
         }
     }
 
-    /// A payment to the wallet of a block that left the chain, which the book has forgotten since, as it is neither in the chain nor
-    /// waiting. `None` for one that pays others.
+    /// Builds a conflicted [`WalletTx`] for an incoming transaction that the store dropped when a
+    /// reorg disconnected its block. Returns `None` if it does not pay the wallet.
     #[must_use]
     pub fn lost(
         &self,
@@ -202,7 +207,7 @@ impl Book {
         })
     }
 
-    /// Whether a transaction pays the wallet or spends its coins.
+    /// Returns whether a transaction pays the wallet or spends one of its outputs.
     fn touches(&self, tx: &Transaction, owns: &dyn Fn(&PubkeyHash) -> bool) -> bool {
         let spends = |point: &OutPoint| {
             self.confirmed.coin(point).is_some() || self.unconfirmed_output(point).is_some()
@@ -215,7 +220,7 @@ impl Book {
         inputs.any(|point| spends(&point)) || hashes.any(|hash| owns(&hash))
     }
 
-    /// An output to the wallet of a transaction that is not in the chain.
+    /// Returns a wallet output of an unconfirmed transaction.
     fn unconfirmed_output(&self, point: &OutPoint) -> Option<Coin> {
         let tx = self.unconfirmed.get(&point.txid)?;
         let credit = tx.credits.iter().find(|credit| credit.vout == point.vout)?;
@@ -227,7 +232,7 @@ impl Book {
         })
     }
 
-    /// An output to the wallet, wherever its transaction is, and spent or not.
+    /// Returns a wallet output, whether confirmed or not and whether spent or not.
     #[must_use]
     pub fn output(&self, point: &OutPoint) -> Option<Coin> {
         let confirmed = self.confirmed.output(point);
@@ -257,7 +262,7 @@ impl Book {
         self.complete_children(txid, owns);
     }
 
-    /// Lets the payments that came before their parent hold its outputs.
+    /// Reprocesses the orphans that were waiting for `parent`, so that they reserve its outputs.
     fn complete_children(&mut self, parent: Txid, owns: &dyn Fn(&PubkeyHash) -> bool) {
         while let Some((txid, tx)) = self.orphans.pop_child(parent) {
             if let Some(&WalletTx { seen, place, .. }) = self.unconfirmed.get(&txid) {
@@ -266,7 +271,7 @@ impl Book {
         }
     }
 
-    /// Takes in that a transaction has left the chain.
+    /// Updates the balance for a disconnected transaction, and keeps it if the wallet sent it.
     fn unconfirm(&mut self, known: WalletTx) {
         let (spent, made) = self.free_units(&known);
         self.free = self.free - made + spent;
@@ -280,7 +285,7 @@ impl Book {
         }
     }
 
-    /// The sums of those debits and of those credits of a transaction that nothing holds, in base units.
+    /// Returns the values of a transaction's unreserved debits and unreserved credits, in satoshis.
     fn free_units(&self, tx: &WalletTx) -> (u64, u64) {
         let is_free = |credit: &&Payee| !self.holders.holds(&tx.point(credit));
         let made = tx.credits.iter().filter(is_free);
@@ -305,7 +310,7 @@ impl Book {
         self.complete_children(txid, owns);
     }
 
-    /// Notes a transaction outside the chain, in place of what was known of it.
+    /// Inserts an unconfirmed transaction, replacing any earlier entry for it.
     fn put_unconfirmed(
         &mut self,
         tx: &Transaction,
@@ -315,7 +320,8 @@ impl Book {
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
         let before = self.unconfirmed.get(&txid).cloned();
-        // What it spends may have come after it: a book can begin while a branch is the best one that lacks it.
+        // Recompute the debits: if the store was built on a branch without the parent, the parent
+        // can arrive after this transaction.
         let known = before.iter().flat_map(|known| &known.debits);
         let known: HashMap<OutPoint, Coin> = known.copied().collect();
         let debits: Vec<(OutPoint, Coin)> = tx
@@ -323,7 +329,8 @@ impl Book {
             .iter()
             .filter_map(|input| {
                 let point = input.previous_output;
-                // Also one that the chain has spent: this holds it once the block of its spender is left.
+                // Include outputs spent on chain: a reorg of their spender lets this transaction
+                // reserve them.
                 let coin = self.output(&point);
                 Some((point, coin.or_else(|| known.get(&point).copied())?))
             })
@@ -346,7 +353,7 @@ impl Book {
         self.unconfirmed.insert(known);
     }
 
-    /// Its inputs are taken.
+    /// Reserves a transaction's inputs.
     fn reserve(&mut self, known: &WalletTx) {
         for (point, _) in &known.debits {
             if self.holders.take(*point, known.txid) {
@@ -356,7 +363,7 @@ impl Book {
         }
     }
 
-    /// Its inputs are free again, but for those that another payment of the wallet holds, too.
+    /// Releases a transaction's inputs. Those that another transaction also spends stay reserved.
     fn release(&mut self, known: &WalletTx) {
         for (point, _) in &known.debits {
             if self.holders.let_go(point, &known.txid) {
@@ -380,20 +387,21 @@ impl Book {
         }
     }
 
-    /// Forgets what waits in the mempool, to be told all of it anew. What the wallet sent stays.
+    /// Removes all mempool transactions, so that the caller can reload the mempool. Outgoing
+    /// transactions are kept.
     pub fn forget_waiting(&mut self) {
         let waiting = self.unconfirmed.iter();
         let waiting: Vec<Txid> = waiting
             .filter(|tx| tx.place == Place::Mempool)
             .map(|tx| tx.txid)
             .collect();
-        // Children first: what they spend is still known.
+        // Remove children first, while their parents are still in the store.
         for txid in waiting.iter().rev() {
             self.left(txid);
         }
     }
 
-    /// Takes out a transaction that is not in the chain.
+    /// Removes an unconfirmed transaction and releases its inputs.
     fn forget(&mut self, txid: &Txid) -> Option<WalletTx> {
         let known = self.unconfirmed.remove(txid)?;
         if known.place.holds_coins() {
@@ -403,14 +411,14 @@ impl Book {
     }
 }
 
-/// How many inputs of a transaction name a key of the wallet.
+/// Counts the inputs whose scriptSig contains one of the wallet's public keys.
 fn own_inputs(tx: &Transaction, owns: &dyn Fn(&PubkeyHash) -> bool) -> usize {
     let inputs = tx.inputs.iter();
     let signed = inputs.filter_map(|input| parse_script_sig(&input.script_sig).ok());
     signed.filter(|(_, key)| owns(&key.pubkey_hash())).count()
 }
 
-/// The outputs of a transaction that pay the wallet.
+/// Returns the outputs of a transaction that pay the wallet.
 fn credits(tx: &Transaction, txid: Txid, owns: &dyn Fn(&PubkeyHash) -> bool) -> Vec<Payee> {
     coins_of(tx, txid, UNCONFIRMED, false)
         .filter(|(_, coin)| owns(&coin.pubkey_hash))

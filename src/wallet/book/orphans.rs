@@ -1,18 +1,19 @@
-//! Payments of the wallet that came into the book before what they spend.
+//! Outgoing transactions whose parents are not in the transaction store.
 //!
-//! A book may be made while the best chain lacks the coin of a payment. When that coin comes back, the payment must hold it.
+//! The store may be built while the active chain lacks a transaction's parent. If a reorg brings
+//! the parent back, the transaction must reserve the outputs that it spends.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::primitives::{Transaction, Txid};
 
-/// By the id of a missing parent, and their own.
+/// Orphan transactions, keyed by (missing parent's txid, own txid).
 #[derive(Debug, Clone, Default)]
 pub(super) struct Orphans(BTreeMap<(Txid, Txid), Arc<Transaction>>);
 
 impl Orphans {
-    /// Keeps a payment until its `missing` parents have come.
+    /// Keeps a transaction until its `missing` parents arrive.
     pub(super) fn insert(&mut self, tx: &Transaction, txid: Txid, missing: Vec<Txid>) {
         let mut shared = None;
         for parent in missing {
@@ -21,14 +22,14 @@ impl Orphans {
         }
     }
 
-    /// Forgets a payment that was mined: parents that are still missing are those of somebody else's coins.
+    /// Removes a transaction that has confirmed. Any parents still missing do not pay the wallet.
     pub(super) fn remove(&mut self, tx: &Transaction, txid: Txid) {
         for input in &tx.inputs {
             self.0.remove(&(input.previous_output.txid, txid));
         }
     }
 
-    /// Takes out one of those that wait for a parent.
+    /// Removes and returns one orphan that is waiting for `parent`.
     pub(super) fn pop_child(&mut self, parent: Txid) -> Option<(Txid, Arc<Transaction>)> {
         let (&key, _) = self.0.range((parent, Txid::ZERO)..).next()?;
         let (_, child) = Some(key).filter(|(of, _)| *of == parent)?;

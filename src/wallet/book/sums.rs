@@ -1,4 +1,4 @@
-//! What the book says: balances, coins, history.
+//! Read-only queries on the transaction store: balances, UTXOs and history.
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
@@ -7,39 +7,40 @@ use std::ops::RangeInclusive;
 use super::{Book, Payee, Place, WalletTx};
 use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Txid};
 
-/// Sums of a wallet, as Bitcoin Core sorts them (`getbalances`). Each coin is in one of them at most.
+/// The wallet's balances, in the categories of Bitcoin Core's `getbalances`. No coin counts twice.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct BookBalances {
-    /// Can be sent now: confirmed and mature coins, and the wallet's own unconfirmed change.
+    /// Spendable now: confirmed, mature coins and the wallet's own unconfirmed change.
     pub trusted: Amount,
-    /// Unconfirmed money from others.
+    /// Unconfirmed outputs of transactions that depend on other parties' inputs.
     pub pending: Amount,
-    /// Mined and not old enough.
+    /// Coinbase outputs that have not matured.
     pub immature: Amount,
 }
 
-/// An output to the wallet that nothing spends.
+/// An unspent wallet output, as reported by `listunspent`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ListedCoin {
-    /// Where it is.
+    /// The output's txid and index.
     pub outpoint: OutPoint,
-    /// What it is; of an unconfirmed one, the height is that of the next block.
+    /// The output. If it is unconfirmed, its height is that of the next block.
     pub coin: Coin,
-    /// Blocks on top of it and its own; 0 in the mempool.
+    /// Number of confirmations; 0 in the mempool.
     pub confirmations: u32,
-    /// Whether it is confirmed, or change of the wallet's own payments.
+    /// Whether the output is confirmed or is the wallet's own unconfirmed change.
     pub is_trusted: bool,
-    /// Whether it was mined and is not old enough.
+    /// Whether this is a coinbase output that has not matured.
     pub is_immature: bool,
 }
 
-/// A chain whose coins add up to more than can exist is refused before its blocks come here.
+/// Saturation is unreachable: consensus rejects blocks that would exceed the maximum supply.
 fn amount(units: u64) -> Amount {
     Amount::from_units(units).unwrap_or(Amount::MAX)
 }
 
 impl Book {
-    /// The sums. Takes time by what is young or unconfirmed, not by what the wallet has.
+    /// Returns the balances. The cost depends on the number of immature and unconfirmed outputs,
+    /// not on the size of the wallet.
     #[must_use]
     pub fn balances(&self) -> BookBalances {
         let immature = self.immature_units(0);
@@ -59,8 +60,8 @@ impl Book {
         }
     }
 
-    /// Sum of the confirmed coins that can be sent now and have at least so many confirmations, 1 or more. Takes time by what has
-    /// less.
+    /// Returns the value of the spendable coins with at least `confirmations` (1 or more)
+    /// confirmations. The cost depends on the number of coins with fewer.
     #[must_use]
     pub fn spendable(&self, confirmations: u32) -> Amount {
         let above = self.height_below(confirmations);
@@ -70,7 +71,8 @@ impl Book {
         amount(self.free.saturating_sub(young).saturating_sub(immature))
     }
 
-    /// Sum of the free coins that were mined, are too young, and have at least so many confirmations.
+    /// Returns the value of the unreserved immature coinbase outputs with at least `confirmations`
+    /// confirmations, in satoshis.
     fn immature_units(&self, confirmations: u32) -> u64 {
         let first = self.height_below(self.maturity);
         let last = self.height_below(confirmations);
@@ -78,32 +80,35 @@ impl Book {
         self.units_of(mined.filter(|(_, coin)| coin.height < last))
     }
 
-    /// The lowest height whose blocks have less confirmations than these.
+    /// Returns the lowest height that has fewer than `confirmations` confirmations.
     const fn height_below(&self, confirmations: u32) -> u32 {
         self.tip.1.saturating_add(2).saturating_sub(confirmations)
     }
 
-    /// Sum of those of some coins that nothing waiting spends, in base units.
+    /// Returns the total value of the unreserved coins among `coins`, in satoshis.
     pub(super) fn units_of(&self, coins: impl Iterator<Item = (OutPoint, Coin)>) -> u64 {
         let free = coins.filter(|(point, _)| !self.holders.holds(point));
         free.map(|(_, coin)| coin.value.units()).sum()
     }
 
-    /// Every output to the wallet that nothing in chain or mempool spends: confirmed ones, the oldest first, then the others.
+    /// Returns all unspent wallet outputs: confirmed ones, oldest first, then those in the mempool.
     pub fn unspent(&self) -> impl Iterator<Item = ListedCoin> {
         self.listed_all(self.confirmed.coins_at(0..=u32::MAX))
             .chain(self.waiting_coins())
     }
 
-    /// The same without confirmed ones that are worth nothing, which take no time then.
+    /// Like [`unspent`](Self::unspent), but skips confirmed zero-value outputs at no cost.
     pub fn unspent_of_value(&self) -> impl Iterator<Item = ListedCoin> {
         self.listed_all(self.confirmed.coins_of_value())
             .chain(self.waiting_coins())
     }
 
-    /// The unspent ones with so many confirmations, of some addresses alone if these are named. Found by index: takes time by what
-    /// there is at the addresses, or in so many blocks. Confirmed ones come first, by address if these are named; then in
-    /// the order of the chain.
+    /// Returns the unspent outputs within a range of confirmations, optionally only those of
+    /// `addresses`.
+    ///
+    /// The lookup is indexed, so its cost depends on the number of outputs at those addresses or in
+    /// those blocks. Confirmed outputs come first, sorted by address (if given), then in chain
+    /// order.
     pub fn unspent_with<'b>(
         &'b self,
         confirmations: RangeInclusive<u32>,
@@ -140,7 +145,7 @@ impl Book {
         free.map(|(point, coin)| self.listed(point, coin))
     }
 
-    /// A coin of the wallet that nothing spends.
+    /// Returns the wallet output at `point`, if it is unspent and unreserved.
     #[must_use]
     pub fn coin(&self, point: &OutPoint) -> Option<ListedCoin> {
         if self.holders.holds(point) {
@@ -156,8 +161,8 @@ impl Book {
         Some(self.listed_waiting(waiting, credit, &mut HashMap::new()))
     }
 
-    /// Whether something spends an output to the wallet, in the chain, in the mempool or sent by the wallet. What spends one that
-    /// is not known, as after a reorganisation, is not known either.
+    /// Returns whether a confirmed, mempool or outgoing transaction spends a wallet output. Returns
+    /// `false` for an output that the store does not know, such as one removed by a reorg.
     #[must_use]
     pub fn is_spent(&self, point: &OutPoint) -> bool {
         let is_confirmed = self.confirmed.contains(&point.txid);
@@ -174,7 +179,7 @@ impl Book {
         }
     }
 
-    /// Unspent outputs to the wallet of transactions in the mempool.
+    /// Returns the unspent wallet outputs of mempool transactions.
     fn waiting_coins(&self) -> Vec<ListedCoin> {
         let waiting = self
             .unconfirmed
@@ -193,7 +198,7 @@ impl Book {
         listed
     }
 
-    /// An output of a transaction in the mempool. `trust` has what is known of the trust in others.
+    /// Lists an output of a mempool transaction. `trust` caches the results of `is_trusted`.
     fn listed_waiting(
         &self,
         tx: &WalletTx,
@@ -214,15 +219,16 @@ impl Book {
         }
     }
 
-    /// Whether a transaction waits and nobody but the wallet can take it back.
+    /// Returns whether a transaction is in the mempool and only this wallet could double-spend it.
     #[must_use]
     pub fn trusts(&self, tx: &WalletTx) -> bool {
         tx.place == Place::Mempool && self.is_trusted(tx, &mut HashMap::new())
     }
 
-    /// Whether all that a waiting transaction spends is the wallet's, and so down to the chain: nobody else can take it back.
+    /// Returns whether a mempool transaction and all its unconfirmed ancestors spend only wallet
+    /// outputs, so that no other party can double-spend it.
     fn is_trusted(&self, tx: &WalletTx, known: &mut HashMap<Txid, bool>) -> bool {
-        // A mempool limits how many generations wait; a stack of our own needs no such limit.
+        // An explicit stack avoids relying on the mempool's ancestor limit to bound recursion.
         let (mut open, mut seen) = (vec![tx], Vec::new());
         while let Some(next) = open.pop() {
             let trusted = known.get(&next.txid).copied();
@@ -233,7 +239,7 @@ impl Book {
             match parents.filter(|_| trusted.is_none() && next.fee.is_some()) {
                 Some(parents) => open.extend(parents),
                 None => {
-                    // Of the others that were seen, some may be trusted.
+                    // Cache only `tx`: some of the ancestors visited may be trusted.
                     known.insert(tx.txid, false);
                     return false;
                 }
@@ -244,7 +250,8 @@ impl Book {
         true
     }
 
-    /// The waiting transactions that one spends from; `None` where it spends from one that is neither waiting nor in the chain.
+    /// Returns a transaction's mempool parents, or `None` if a parent is neither confirmed nor in
+    /// the mempool.
     fn waiting_parents(&self, tx: &WalletTx) -> Option<Vec<&WalletTx>> {
         let mut parents = Vec::new();
         for (point, _) in &tx.debits {
@@ -259,14 +266,14 @@ impl Book {
         Some(parents)
     }
 
-    /// Blocks from one of a height to the tip, both included; 0 for a height above it.
+    /// Returns the confirmations of the block at `height`: 1 for the tip, 0 above it.
     #[must_use]
     pub fn confirmations_at(&self, height: u32) -> u32 {
         let above = self.tip.1.checked_sub(height);
         above.map_or(0, |above| above.saturating_add(1))
     }
 
-    /// The confirmations of a transaction at a place: below 0 if a block conflicts with it.
+    /// Returns the confirmations for a transaction status; negative if a block conflicts with it.
     #[must_use]
     pub fn confirmations(&self, place: Place) -> i64 {
         match place {
@@ -278,39 +285,42 @@ impl Book {
         }
     }
 
-    /// Whether a coin mined at a height has too few confirmations to be spent.
+    /// Returns whether a coinbase output created at `height` has too few confirmations to be spent.
     #[must_use]
     pub fn is_too_young(&self, height: u32) -> bool {
         self.confirmations_at(height) < self.maturity
     }
 
-    /// A transaction of the wallet. Takes time by its inputs and outputs, which [`place`](Self::place) does not.
+    /// Returns a wallet transaction. Unlike [`status`](Self::status), this takes time linear in its
+    /// inputs and outputs.
     #[must_use]
     pub fn transaction(&self, txid: &Txid) -> Option<Cow<'_, WalletTx>> {
         let unconfirmed = self.unconfirmed.get(txid).map(Cow::Borrowed);
         unconfirmed.or_else(|| self.confirmed.get(txid).map(Cow::Owned))
     }
 
-    /// Where a transaction of the wallet is.
+    /// Returns the status of a wallet transaction.
     #[must_use]
     pub fn place(&self, txid: &Txid) -> Option<Place> {
         let unconfirmed = self.unconfirmed.get(txid).map(|tx| tx.place);
         unconfirmed.or_else(|| self.confirmed.place(txid))
     }
 
-    /// How many transactions there are.
+    /// Returns the number of wallet transactions.
     #[must_use]
     pub fn transaction_count(&self) -> usize {
         self.confirmed.len() + self.unconfirmed.len()
     }
 
-    /// All transactions, the oldest first: those in the chain by their place, then the others in the order they were seen.
+    /// Returns all transactions: confirmed ones in chain order, then the rest in the order first
+    /// seen.
     pub fn history(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
         self.history_since(0)
     }
 
-    /// The same as people look for it, the newest first: what waits comes before the chain's, and what is nowhere any more stands
-    /// where its time is among those.
+    /// Returns all transactions in display order: mempool transactions first, then confirmed ones,
+    /// newest first. Evicted, abandoned and conflicted transactions are merged among the confirmed
+    /// ones by time.
     pub fn newest_first(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
         let (waiting, mut nowhere): (Vec<_>, Vec<_>) = self
             .unconfirmed
@@ -331,7 +341,7 @@ impl Book {
         waiting.into_iter().rev().map(Cow::Borrowed).chain(merged)
     }
 
-    /// The [`history`](Self::history) without the blocks below a height.
+    /// Like [`history`](Self::history), but omits transactions confirmed below `height`.
     pub fn history_since(&self, height: u32) -> impl Iterator<Item = Cow<'_, WalletTx>> {
         let confirmed = self.confirmed.since(height).map(Cow::Owned);
         confirmed.chain(self.unconfirmed.iter().map(Cow::Borrowed))
@@ -355,12 +365,12 @@ mod tests {
         PubkeyHash::from_bytes([number; 20])
     }
 
-    /// All but number 9 is the wallet's.
+    /// The wallet owns every hash except number 9.
     fn owns(owner: &PubkeyHash) -> bool {
         *owner != hash(9)
     }
 
-    /// Spends from these and pays each of those so much.
+    /// Builds a transaction that spends `from` and pays `units` satoshis to each hash in `to`.
     fn tx(from: &[OutPoint], to: &[u8], units: u64) -> Transaction {
         transaction(from, to.iter().map(|number| (hash(*number), units)), 0)
     }
@@ -372,7 +382,7 @@ mod tests {
         }
     }
 
-    /// After one block of these transactions.
+    /// Returns a store that has connected one block with these transactions.
     fn book_of(transactions: Vec<Transaction>) -> Book {
         let header = BlockHeader {
             version: 4,
@@ -433,7 +443,8 @@ mod tests {
         assert_eq!(book.unspent_with(0..=0, Some(&addresses)).count(), 0);
     }
 
-    /// What is spent together with money from others was taken for theirs, and so was what else came of it.
+    /// An untrusted transaction (`mixed`) must not make its trusted parent (`own`), or that
+    /// parent's other children, untrusted.
     ///
     /// ```text
     /// paid ── own ─┬── mixed

@@ -1,52 +1,53 @@
-//! One transaction of the wallet.
+//! A wallet transaction and its confirmation status.
 
 use crate::primitives::{
     Amount, BlockHash, Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of,
 };
 
-/// The height that stands for "not in the chain".
+/// Placeholder height of unconfirmed outputs.
 pub(super) const UNCONFIRMED: u32 = u32::MAX;
 
-/// Where a transaction is.
+/// The confirmation status of a wallet transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
-    /// In the chain.
+    /// Confirmed in the active chain.
     Block {
-        /// The block.
+        /// The block's hash.
         hash: BlockHash,
-        /// Its height.
+        /// The block's height.
         height: u32,
-        /// The place in it.
+        /// The transaction's position in the block.
         index: u32,
-        /// Its time.
+        /// The block's timestamp.
         time: u32,
     },
     /// In the mempool.
     Mempool,
-    /// Nowhere, although the wallet sent it: it was evicted, expired or replaced. Its coins stay reserved.
+    /// Sent by the wallet but not in the mempool (evicted, expired or replaced). Its inputs stay
+    /// reserved.
     Sent,
-    /// Nowhere, and given up.
+    /// Abandoned, and neither confirmed nor in the mempool. Its inputs are released.
     Abandoned,
-    /// A block of the chain spends what it spends.
+    /// Double-spent by a confirmed transaction.
     Conflicted {
-        /// That block and its height.
+        /// The hash and height of the conflicting block, if known.
         with: Option<(BlockHash, u32)>,
     },
 }
 
 impl Place {
-    /// Whether it is in the chain.
+    /// Returns whether the transaction is in the active chain.
     #[must_use]
     pub const fn is_confirmed(&self) -> bool {
         matches!(self, Self::Block { .. })
     }
 
-    /// Whether what it spends is not to be spent by another payment.
+    /// Returns whether the transaction's inputs are unavailable to other payments.
     pub(super) const fn holds_coins(&self) -> bool {
         matches!(self, Self::Mempool | Self::Sent)
     }
 
-    /// The block that it is in.
+    /// Returns the hash and height of the confirming block.
     pub(super) const fn block(&self) -> Option<(BlockHash, u32)> {
         match self {
             Self::Block { hash, height, .. } => Some((*hash, *height)),
@@ -55,14 +56,14 @@ impl Place {
     }
 }
 
-/// An output of a transaction of the wallet.
+/// An output of a wallet transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Payee {
-    /// Its place in the transaction.
+    /// The output index.
     pub vout: u32,
-    /// Whom it pays.
+    /// The recipient's public key hash.
     pub hash: PubkeyHash,
-    /// How much.
+    /// The output's value.
     pub value: Amount,
 }
 
@@ -76,37 +77,40 @@ impl Payee {
     }
 }
 
-/// A transaction that pays the wallet or spends its coins.
+/// A transaction that pays the wallet or spends its outputs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WalletTx {
-    /// Its id.
+    /// The transaction ID.
     pub txid: Txid,
-    /// Where it is.
+    /// The confirmation status.
     pub place: Place,
-    /// When it was first seen, in seconds since 1970; of one that was seen in a block only, the block's time.
+    /// Unix time when the transaction was first seen, or the block time if it was first seen in a
+    /// block.
     pub seen: u64,
-    /// Whether it made new coins.
+    /// Whether this is a coinbase transaction.
     pub is_coinbase: bool,
-    /// Whether this wallet sent it, as its file says.
+    /// Whether the wallet recorded this as a transaction that it sent.
     pub is_own: bool,
-    /// Its number among those that it sent. The order of the history tells nothing of that: after a start what waits is seen first.
+    /// Sequence number among outgoing transactions. The history order cannot replace it, because
+    /// the mempool is loaded first at startup.
     pub(super) sent_as: u32,
-    /// Whether the wallet gave it up. It may be in the chain or the mempool all the same: others have it, too.
+    /// Whether the wallet abandoned the transaction. Other nodes may still relay or mine it.
     pub(super) is_given_up: bool,
-    /// Whether it spends more of the wallet's coins than its debits: the book was made after a reorganisation took the others.
+    /// Whether `debits` is incomplete, because the store was built after a reorg removed some of
+    /// the wallet outputs that the transaction spends.
     pub(super) lacks_debits: bool,
-    /// Outputs to the wallet.
+    /// The outputs that pay the wallet.
     pub credits: Box<[Payee]>,
-    /// The coins of the wallet that it spends.
+    /// The wallet outputs that the transaction spends.
     pub debits: Box<[(OutPoint, Coin)]>,
-    /// Outputs to others, if it [is outgoing](Self::is_outgoing).
+    /// The outputs that pay others; empty unless the transaction [is outgoing](Self::is_outgoing).
     pub payees: Box<[Payee]>,
-    /// What the miner gets, if all it spends is the wallet's.
+    /// The fee, known only if all inputs are the wallet's.
     pub fee: Option<Amount>,
 }
 
 impl WalletTx {
-    /// Where one of its outputs is.
+    /// Returns the outpoint of one of the transaction's outputs.
     #[must_use]
     pub const fn point(&self, output: &Payee) -> OutPoint {
         OutPoint {
@@ -151,13 +155,15 @@ impl WalletTx {
             lacks_debits: false,
             credits: credits.into(),
             debits: debits.into(),
-            // A copy: a list that shrinks where it is leaves a hole beside it, for as long as the wallet is loaded.
+            // Copy to an exact-size allocation: shrinking in place would fragment the heap for as
+            // long as the wallet is loaded.
             payees: payees.as_slice().into(),
             fee,
         }
     }
 
-    /// Notes that the wallet sent it. Whom it pays is of interest then, even where a reorganisation took all that it spends.
+    /// Marks the transaction as sent by the wallet, and records its payees even if a reorg removed
+    /// all the outputs that it spends.
     pub(super) fn make_own(&mut self, tx: &Transaction, number: u32) {
         (self.is_own, self.sent_as) = (true, number);
         if self.debits.is_empty() {
@@ -165,13 +171,13 @@ impl WalletTx {
         }
     }
 
-    /// Whether the wallet pays by it, alone or with others.
+    /// Returns whether the wallet sent the transaction or funds at least one of its inputs.
     #[must_use]
     pub fn is_outgoing(&self) -> bool {
         self.is_own || !self.debits.is_empty()
     }
 
-    /// Takes over what does not follow from the transaction itself.
+    /// Copies the wallet metadata (first seen, sent, abandoned) from an earlier entry.
     pub(super) fn keep_notes(&mut self, tx: &Transaction, before: &Self) {
         self.seen = self.seen.min(before.seen);
         if before.is_own {
@@ -180,7 +186,7 @@ impl WalletTx {
         self.is_given_up = before.is_given_up;
     }
 
-    /// Where a payment of the wallet is that is neither in the chain nor waiting.
+    /// Returns the status of an outgoing transaction that is neither confirmed nor in the mempool.
     pub(super) const fn place_outside(&self) -> Place {
         match self.is_given_up {
             true => Place::Abandoned,
@@ -188,7 +194,8 @@ impl WalletTx {
         }
     }
 
-    /// What the wallet got by it, in base units: less than nothing where it paid. Without the fee.
+    /// Returns the net effect on the wallet's balance, in satoshis: credits minus debits. If the
+    /// debits are not all known, returns minus the amount paid to others, which excludes the fee.
     #[must_use]
     pub fn balance_change(&self) -> i128 {
         let sum = |outputs: &[Payee]| -> u64 { outputs.iter().map(|it| it.value.units()).sum() };
@@ -200,7 +207,7 @@ impl WalletTx {
     }
 }
 
-/// The outputs of a transaction that are not among its `credits`.
+/// Returns the outputs of a transaction that are not among its `credits`.
 fn payees(tx: &Transaction, txid: Txid, credits: &[Payee]) -> Vec<Payee> {
     coins_of(tx, txid, UNCONFIRMED, false)
         .map(|(point, coin)| Payee::of(&point, &coin))

@@ -1,11 +1,11 @@
-//! The wallet's transactions that are not in the chain, in the order in which they were seen and by their ids.
+//! Storage for the wallet's unconfirmed transactions.
 
 use std::collections::{BTreeMap, HashMap};
 
 use super::transaction::WalletTx;
 use crate::primitives::Txid;
 
-/// See the description of its module.
+/// Unconfirmed wallet transactions, indexed by txid and ordered by first insertion.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Unconfirmed {
     in_order: BTreeMap<u64, WalletTx>,
@@ -13,7 +13,7 @@ pub(super) struct Unconfirmed {
 }
 
 impl Unconfirmed {
-    /// Puts a transaction in place of what was known of it, or else at the end.
+    /// Appends a transaction, or replaces its existing entry without changing the order.
     pub(super) fn insert(&mut self, tx: WalletTx) {
         let last = self.in_order.keys().next_back();
         let next = last.map_or(0, |last| last + 1);
@@ -33,7 +33,7 @@ impl Unconfirmed {
         self.in_order.get_mut(self.numbers.get(txid)?)
     }
 
-    /// All, the oldest first.
+    /// Iterates oldest first.
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &WalletTx> {
         self.in_order.values()
     }

@@ -1,10 +1,11 @@
-//! The checksum of descriptors: eight characters behind `#` (BIP380).
+//! The BIP380 descriptor checksum: the eight characters after `#`.
 
-/// Characters of descriptors in groups of 32, those that are likely to be mistaken for each other apart.
+/// BIP380's `INPUT_CHARSET`: the characters allowed in descriptors, in groups of 32.
 const INPUT: &[u8] = b"0123456789()[],'/*abcdefgh@:$%{}\
 IJKLMNOPQRSTUVWXYZ&+-.;<=>?!^_|~\
 ijklmnopqrstuvwxyzABCDEFGH`#\"\\ ";
-/// The place of each ASCII character in [`INPUT`]: every output of a shown block has a checksum.
+/// The position of each ASCII character in [`INPUT`]. A lookup table pays off because verbose block
+/// output needs a checksum for every transaction output.
 const PLACES: [u64; 128] = {
     let mut places = [NOWHERE; 128];
     let (mut at, mut place) = (0, 0);
@@ -15,11 +16,11 @@ const PLACES: [u64; 128] = {
     }
     places
 };
-/// The place of characters that stand in no descriptor.
+/// Marks characters that are not allowed in descriptors.
 const NOWHERE: u64 = u64::MAX;
-/// Characters of checksums: those of Bech32.
+/// BIP380's `CHECKSUM_CHARSET`, the Bech32 alphabet.
 const OUTPUT: &[u8] = b"qpzry9x8gf2tvdw0s3jn54khce6mua7l";
-/// What the top five bits of the state add back.
+/// The generator constants, selected by the top five bits of the state.
 const GENERATORS: [u64; 5] = [
     0xf5_dee5_1989,
     0xa9_fdca_3312,
@@ -27,10 +28,10 @@ const GENERATORS: [u64; 5] = [
     0x37_06b1_677a,
     0x64_4d62_6ffd,
 ];
-/// Characters of a checksum.
+/// Length of a checksum in characters.
 pub(super) const LEN: usize = 8;
 
-/// One step of the code over GF(32).
+/// One step of BIP380's polymod over GF(32).
 fn step(state: u64, value: u64) -> u64 {
     let top = state >> 35;
     let mut next = ((state & 0x07_ffff_ffff) << 5) ^ value;
@@ -42,7 +43,7 @@ fn step(state: u64, value: u64) -> u64 {
     next
 }
 
-/// The checksum of a descriptor; `None` if a character stands in none.
+/// Returns a descriptor's checksum, or `None` if it contains an invalid character.
 pub(super) fn of(text: &str) -> Option<String> {
     let mut state = 1;
     let (mut class, mut count) = (0, 0);

@@ -6,7 +6,8 @@ use super::{Descriptor, Key, Versions};
 use crate::consensus::ChainSpec;
 
 impl Descriptor {
-    /// The extended public key that it names, as a network writes it; `None` for one of a single key or an address.
+    /// Returns the descriptor's extended public key in the network's encoding, or `None` for a
+    /// single key or an address.
     #[must_use]
     pub fn extended_key(&self, spec: &ChainSpec) -> Option<String> {
         match &self.key {
@@ -15,10 +16,10 @@ impl Descriptor {
         }
     }
 
-    /// The same with the private key, if the descriptor holds it.
+    /// Returns the descriptor's extended private key, if it has one.
     ///
     /// # Security
-    /// Whoever reads it owns all coins below it.
+    /// The result can spend the coins of every key derived from it.
     #[must_use]
     pub fn extended_private_key(&self, spec: &ChainSpec) -> Option<Zeroizing<String>> {
         match &self.key {

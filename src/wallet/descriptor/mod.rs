@@ -1,9 +1,9 @@
-//! Output descriptors (BIP380, BIP381) of the one form that pays this chain: `pkh(KEY)`, and `addr(ADDRESS)` for what is known by
-//! its hash alone.
+//! Output descriptors (BIP380, BIP381) for P2PKH, the only script type on this chain: `pkh(KEY)`,
+//! and `addr(ADDRESS)` where only the hash is known.
 //!
-//! A key is a compressed public key, a private key in wallet import format, or an extended key (BIP32) with a path that may
-//! end in `/*`. A private extended key is derived at once down to its last hardened step, so that everything after can be
-//! derived in public; its origin keeps the steps.
+//! `KEY` is a compressed public key, a WIF private key, or a BIP32 extended key with a path that
+//! may end in `/*`. An extended private key is derived to its last hardened step when parsed, so
+//! that the remaining steps need only the public key. The hardened steps move to the key origin.
 
 mod checksum;
 mod hd_key;
@@ -21,24 +21,24 @@ use crate::primitives::PubkeyHash;
 
 pub use parse::DescriptorError;
 
-/// Where a key comes from: the fingerprint of the master key and the path to it (BIP380, "Key Origin Information").
+/// A key origin (BIP380): the master key's fingerprint and the derivation path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyOrigin {
     /// The first four bytes of the hash of the master public key.
     pub fingerprint: [u8; 4],
-    /// The steps; hardened ones have the top bit.
+    /// The child numbers. Hardened ones have the top bit set.
     pub path: Vec<u32>,
 }
 
 impl KeyOrigin {
-    /// The path as text, `44h/1h/0h`.
+    /// Formats the path, for example as `44h/1h/0h`.
     #[must_use]
     pub fn path_text(&self) -> String {
         path_text(&self.path)
     }
 }
 
-/// A descriptor.
+/// A parsed P2PKH output descriptor, with or without its private key.
 #[derive(Clone)]
 pub struct Descriptor {
     key: Key,
@@ -46,7 +46,7 @@ pub struct Descriptor {
 
 #[derive(Clone)]
 enum Key {
-    /// Of `addr(…)`: the key is unknown.
+    /// From `addr(…)` or `raw(…)`: the public key is unknown.
     Hash(PubkeyHash),
     Single(Box<Single>),
     Extended(Box<Extended>),
@@ -62,26 +62,27 @@ struct Single {
 #[derive(Clone)]
 struct Extended {
     origin: Option<KeyOrigin>,
-    /// The key that the steps below begin at.
+    /// The key from which `path` is derived.
     public: XPub,
     secret: Option<XPrv>,
-    /// Steps that are not hardened.
+    /// Unhardened derivation steps.
     path: Vec<u32>,
     is_ranged: bool,
-    /// What [`Extended::parent`] found, which takes some 50 µs a step.
+    /// Cache for [`Extended::parent`], which costs about 50 µs per step.
     parent: OnceLock<Option<XPub>>,
 }
 
-/// A key that a descriptor names at some index.
+/// The public key that a descriptor yields at one index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DerivedKey {
-    /// The key.
+    /// The public key.
     pub public: PublicKey,
-    /// Where it comes from; without a master key known, from itself or the extended key in the descriptor.
+    /// The key origin. If the descriptor gives none, the descriptor's own key counts as the master
+    /// key.
     pub origin: KeyOrigin,
 }
 
-/// How keys are written on a network.
+/// A network's version prefixes for encoded keys.
 #[derive(Clone, Copy)]
 struct Versions {
     public: Prefix,
@@ -90,7 +91,7 @@ struct Versions {
 }
 
 impl Versions {
-    /// Those that files are written with.
+    /// The prefixes used in wallet files, regardless of network.
     const NEUTRAL: Self = Self {
         public: Prefix::XPUB,
         private: Prefix::XPRV,
@@ -109,7 +110,7 @@ impl Versions {
     }
 }
 
-/// Networks whose private keys have this version byte write extended keys as `xpub` and `xprv`, others as `tpub` and `tprv`.
+/// Networks with this WIF version byte use `xpub` and `xprv`; all others use `tpub` and `tprv`.
 const MAIN_WIF: u8 = 0x80;
 
 impl fmt::Debug for Descriptor {
@@ -118,11 +119,11 @@ impl fmt::Debug for Descriptor {
     }
 }
 
-/// The version byte of addresses in the neutral form.
+/// The address version byte used in wallet files, regardless of network.
 const ADDRESS_IN_FILES: u8 = 0;
 
 impl Descriptor {
-    /// Of one key with the secret.
+    /// Creates a `pkh` descriptor for a private key.
     pub fn of_secret(secret: SecretKey) -> Self {
         Self {
             key: Key::Single(Box::new(Single {
@@ -133,7 +134,7 @@ impl Descriptor {
         }
     }
 
-    /// Of one public key.
+    /// Creates a `pkh` descriptor for a public key.
     pub fn of_public(public: PublicKey) -> Self {
         Self {
             key: Key::Single(Box::new(Single {
@@ -144,14 +145,14 @@ impl Descriptor {
         }
     }
 
-    /// Of an address alone.
+    /// Creates an `addr` descriptor for a public key hash.
     pub const fn of_hash(hash: PubkeyHash) -> Self {
         Self {
             key: Key::Hash(hash),
         }
     }
 
-    /// Of all addresses below an extended key.
+    /// Creates a ranged `pkh` descriptor for the children of `public` at `path`.
     pub(super) fn ranged(
         origin: KeyOrigin,
         public: XPub,
@@ -170,13 +171,13 @@ impl Descriptor {
         }
     }
 
-    /// Whether it names a key for every index.
+    /// Returns whether the descriptor's path ends in `/*`.
     #[must_use]
     pub fn is_ranged(&self) -> bool {
         matches!(&self.key, Key::Extended(extended) if extended.is_ranged)
     }
 
-    /// Whether it holds a private key.
+    /// Returns whether the descriptor contains a private key.
     #[must_use]
     pub fn has_secret(&self) -> bool {
         match &self.key {
@@ -186,14 +187,15 @@ impl Descriptor {
         }
     }
 
-    /// Whether the public key is known, so that a signer can be told.
+    /// Returns whether the public key is known, which an external signer needs.
     #[must_use]
     pub const fn is_solvable(&self) -> bool {
         !matches!(self.key, Key::Hash(_))
     }
 
-    /// The hashes at the indexes from `first` to `end` exclusive, in order; of one without range, its only one. An index
-    /// at which BIP32 gives no key (chance below 2^-127) or that is hardened ends the list.
+    /// Returns the public key hashes at indexes `first..end`, or the single hash of an unranged
+    /// descriptor. The list ends early at a hardened index or an invalid BIP32 child (probability
+    /// below 2^-127).
     #[must_use]
     pub fn hashes(&self, first: u32, end: u32) -> Vec<PubkeyHash> {
         match &self.key {
@@ -216,7 +218,7 @@ impl Descriptor {
         }
     }
 
-    /// The public key at an index, where it is known.
+    /// Returns the public key at `index`, if it is known.
     #[must_use]
     pub fn public_key(&self, index: u32) -> Option<DerivedKey> {
         match &self.key {
@@ -245,7 +247,7 @@ impl Descriptor {
         }
     }
 
-    /// The private key at an index, if the descriptor holds one.
+    /// Returns the private key at `index`, if the descriptor contains one.
     #[must_use]
     pub fn secret_key(&self, index: u32) -> Option<SecretKey> {
         match &self.key {
@@ -263,13 +265,13 @@ impl Descriptor {
         }
     }
 
-    /// The public form on a network, with its checksum.
+    /// Formats the public descriptor for a network, with its checksum.
     #[must_use]
     pub fn to_text(&self, spec: &ChainSpec) -> String {
         with_checksum(self.public_body(Versions::of(spec), spec.address_version))
     }
 
-    /// The public form of the key at one index, with its checksum.
+    /// Formats the single-key public descriptor at `index`, with its checksum.
     #[must_use]
     pub fn text_at(&self, index: u32, spec: &ChainSpec) -> String {
         match self.public_key(index) {
@@ -285,32 +287,33 @@ impl Descriptor {
         }
     }
 
-    /// The form with the private key, if there is one, with its checksum.
+    /// Formats the descriptor with its private key and checksum, or returns `None` if it has no
+    /// private key.
     ///
     /// # Security
-    /// Whoever reads it owns the coins.
+    /// The result can spend the descriptor's coins.
     #[must_use]
     pub fn to_private_text(&self, spec: &ChainSpec) -> Option<Zeroizing<String>> {
         self.private_body(Versions::of(spec)).map(|mut body| {
             let sum = checksum::of(&body).unwrap_or_default();
-            // Room was made for both.
+            // `private_body` reserved capacity for the checksum, so this does not reallocate.
             body.push('#');
             body.push_str(&sum);
             body
         })
     }
 
-    /// The public form for a file, which is the same on all networks.
+    /// Formats the public descriptor for the wallet file, independently of the network.
     pub(super) fn to_file(&self) -> String {
         self.public_body(Versions::NEUTRAL, ADDRESS_IN_FILES)
     }
 
-    /// The private form for a file, to be sealed.
+    /// Formats the private descriptor for the wallet file. The caller must encrypt it.
     pub(super) fn secret_to_file(&self) -> Option<Zeroizing<String>> {
         self.private_body(Versions::NEUTRAL)
     }
 
-    /// What [`to_file`](Self::to_file) and [`secret_to_file`](Self::secret_to_file) wrote.
+    /// Parses the output of [`to_file`](Self::to_file) or [`secret_to_file`](Self::secret_to_file).
     pub(super) fn from_file(text: &str) -> Option<Self> {
         parse::body(text, Versions::NEUTRAL, ADDRESS_IN_FILES).ok()
     }
@@ -346,7 +349,7 @@ impl Descriptor {
             }
         };
         let origin = origin_text(origin);
-        // One piece of memory, so that growing leaves no copy of the key behind.
+        // Allocate once: a reallocation would leave an unwiped copy of the key.
         let length = origin.len() + key.len() + steps.len() + 16;
         let mut text = Zeroizing::new(String::with_capacity(length));
         for part in ["pkh(", &origin, &key, &steps, ")"] {
@@ -357,7 +360,7 @@ impl Descriptor {
 }
 
 impl Extended {
-    /// The key at the end of the path, the parent of those in the range.
+    /// Returns the key at the end of `path`, which is the parent of a range's keys.
     fn parent(&self) -> Option<&XPub> {
         let derive = || {
             let mut key = self.public.clone();
@@ -390,7 +393,7 @@ fn child_key(parent: &XPub, index: u32) -> Option<PublicKey> {
     public_key(&parent.derive_child(number).ok()?)
 }
 
-/// The first four bytes of a key's hash (BIP32, "Key identifiers").
+/// Returns the first four bytes of the key's hash (BIP32, "Key identifiers").
 fn fingerprint(public: &PublicKey) -> [u8; 4] {
     let [a, b, c, d, ..] = public.pubkey_hash().to_bytes();
     [a, b, c, d]
@@ -413,7 +416,7 @@ fn path_text(path: &[u32]) -> String {
     path.iter().map(step).collect::<Vec<_>>().join("/")
 }
 
-/// A descriptor with its checksum.
+/// Appends `#` and the checksum to a descriptor.
 #[must_use]
 pub fn with_checksum(body: String) -> String {
     let sum = checksum::of(&body).unwrap_or_default();

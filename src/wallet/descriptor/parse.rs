@@ -1,4 +1,4 @@
-//! Descriptors from text.
+//! Descriptor parsing.
 
 use std::sync::OnceLock;
 
@@ -9,52 +9,56 @@ use crate::consensus::ChainSpec;
 use crate::keys::{Address, PublicKey, SecretKey};
 use crate::primitives::Script;
 
-/// The longest text that is looked at: an origin, an extended key and a path are below 400 characters.
+/// Maximum length of a descriptor. A typical origin, extended key and path need under 400
+/// characters.
 const MAX_TEXT: usize = 2_000;
-/// Steps that a path may have: BIP32's depth is one byte.
+/// Maximum length of a derivation path, because BIP32 stores the depth in one byte.
 const MAX_STEPS: usize = 255;
-/// Steps of a `<…>`, each of which makes a descriptor. Wallets have two; a long list would multiply what every range costs.
+/// Maximum number of alternatives in a multipath step `<…>`. Wallets use two, and each one adds a
+/// range to derive.
 const MAX_ALTERNATIVES: usize = 10;
 
-/// Why a text is no descriptor that this chain's wallet can use. It never quotes the text, which may hold a private key.
+/// A descriptor parsing error. It never quotes the input, which may contain a private key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DescriptorError {
-    /// No checksum where one is needed.
+    /// A required checksum is missing.
     #[error("Missing checksum")]
     MissingChecksum,
-    /// A checksum that does not fit, or a character that stands in no descriptor.
-    #[error("the checksum does not fit the descriptor (mistyped?)")]
+    /// The checksum does not match, or the descriptor contains an invalid character.
+    #[error("descriptor checksum mismatch; check the descriptor for typos")]
     Checksum,
-    /// Another function than those of this chain.
+    /// The script function is not supported on this chain.
     #[error(
-        "only pkh(KEY), addr(ADDRESS) and raw(HEX) of a P2PKH script can be used: this chain has no other outputs"
+        "unsupported descriptor: this chain has only P2PKH outputs; use pkh(KEY), addr(ADDRESS) or raw(HEX)"
     )]
     Function,
-    /// The address or script is none of this network.
-    #[error("the address or script is not one of this network")]
+    /// The address or script is not valid on this network.
+    #[error("the address or script is not valid on this network")]
     Address,
-    /// The key is none of this network.
+    /// The key is not valid on this network.
     #[error(
-        "the key is neither a compressed public key, nor a private key or extended key of this network"
+        "invalid key: expected a compressed public key, or a private or extended key of this network"
     )]
     Key,
     /// The origin is not `[fingerprint/path]`.
-    #[error("the origin of the key is not of the form [d34db33f/44h/0h/0h]")]
+    #[error("invalid key origin: expected the form [d34db33f/44h/0h/0h]")]
     Origin,
-    /// A step is no number below 2^31, or there are too many.
-    #[error("a step of the path is not a number below 2147483648, with or without h")]
+    /// A path step is not a number below 2^31, or the path or descriptor is too long.
+    #[error(
+        "invalid derivation path: expected at most 255 numbers below 2147483648, each with an optional h"
+    )]
     Path,
-    /// A hardened step below a public key, or a range of hardened keys.
-    #[error("hardened steps below a public key, and ranges of hardened keys, cannot be derived")]
+    /// A hardened step follows a public key, or the range is hardened.
+    #[error("hardened steps after a public key and hardened ranges are not supported")]
     Hardened,
-    /// `<a;b>` is not a list of 2 to 10 different numbers, or is there twice.
-    #[error("<…> must be 2 to 10 different steps, once in a descriptor")]
+    /// A multipath step `<a;b>` does not have 2 to 10 distinct values, or occurs twice.
+    #[error("invalid multipath step: <…> must list 2 to 10 distinct steps and occur only once")]
     Multipath,
 }
 
 impl Descriptor {
-    /// Reads a descriptor of a network. A checksum is checked where there is one.
+    /// Parses a descriptor for a network, verifying the checksum if there is one.
     ///
     /// # Errors
     /// [`DescriptorError`].
@@ -62,7 +66,8 @@ impl Descriptor {
         body(unchecked(text)?, Versions::of(spec), spec.address_version)
     }
 
-    /// The same, taking a text with a list of steps (`<0;1>`, BIP389) for as many descriptors. There is at least one.
+    /// Like [`parse`](Self::parse), but expands a BIP389 multipath step such as `<0;1>`. Returns at
+    /// least one descriptor.
     ///
     /// # Errors
     /// [`DescriptorError`].
@@ -71,7 +76,7 @@ impl Descriptor {
         expand(unchecked(text)?)?.iter().map(single).collect()
     }
 
-    /// The same, refusing a text without checksum.
+    /// Like [`parse_all`](Self::parse_all), but requires a checksum.
     ///
     /// # Errors
     /// [`DescriptorError`].
@@ -82,7 +87,7 @@ impl Descriptor {
         }
     }
 
-    /// The checksum that belongs to a text, which may have one already.
+    /// Computes the checksum of a descriptor, verifying the one that it already has, if any.
     ///
     /// # Errors
     /// [`DescriptorError`].
@@ -91,7 +96,7 @@ impl Descriptor {
     }
 }
 
-/// The text without its checksum, which is checked if there is one.
+/// Verifies and removes the checksum, if there is one.
 fn unchecked(text: &str) -> Result<&str, DescriptorError> {
     if text.len() > MAX_TEXT {
         return Err(DescriptorError::Path);
@@ -105,7 +110,7 @@ fn unchecked(text: &str) -> Result<&str, DescriptorError> {
     }
 }
 
-/// A text for each of the steps in `<…>`.
+/// Expands a multipath step `<…>` into one descriptor string per alternative.
 fn expand(text: &str) -> Result<Vec<String>, DescriptorError> {
     let Some((before, rest)) = text.split_once('<') else {
         return Ok(vec![text.to_owned()]);
@@ -123,14 +128,14 @@ fn expand(text: &str) -> Result<Vec<String>, DescriptorError> {
         .collect())
 }
 
-/// A descriptor without checksum.
+/// Parses a descriptor that has no checksum.
 pub(super) fn body(
     text: &str,
     versions: Versions,
     address_version: u8,
 ) -> Result<Descriptor, DescriptorError> {
     let inside = |name: &str| text.strip_prefix(name)?.strip_suffix(')');
-    // `combo` stands for all that pays a key (BIP384), of which this chain has the one form.
+    // `combo` (BIP384) covers every script type for a key, which here is only P2PKH.
     let key = if let Some(key) = inside("pkh(").or_else(|| inside("combo(")) {
         key_expression(key, versions)?
     } else if let Some(address) = inside("addr(") {
@@ -249,7 +254,7 @@ fn extended_key(
         };
         let whole = &mut origin.get_or_insert(own).path;
         whole.extend(hardened);
-        // Written to a wallet's file, it could not be read again.
+        // A longer origin would be written to the wallet file but fail to parse on reload.
         if whole.len() > MAX_STEPS {
             return Err(DescriptorError::Path);
         }
@@ -282,7 +287,8 @@ mod tests {
         parse(text).map(|_| ()).expect_err(text)
     }
 
-    /// One more step than a wallet's file may have, which could not be read again.
+    /// Hardened steps move to the origin, and must not make it too long to reload from a wallet
+    /// file.
     #[test]
     fn the_path_of_a_key_has_an_end() {
         let before = "/0".repeat(MAX_STEPS - 1);
@@ -291,7 +297,7 @@ mod tests {
         assert_eq!(fails(&of("/0h/0h")), DescriptorError::Path);
     }
 
-    /// Derived with rust-bitcoin as BIP32 says, hardened steps and all.
+    /// Compares with rust-bitcoin's BIP32 derivation, including hardened steps.
     #[test]
     fn a_private_key_and_its_public_form_name_the_same_keys() {
         let text = format!("pkh({TPRV}/44h/1'/0h/0/*)");

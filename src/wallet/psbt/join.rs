@@ -1,21 +1,22 @@
-//! Several PSBTs as one transaction.
+//! Joining several PSBTs into one transaction (`joinpsbts`).
 
 use std::collections::HashSet;
 
 use super::{Psbt, PsbtError, theirs};
 use crate::primitives::{Transaction, sha256};
 
-/// What the order of the inputs is drawn with, beside the salt.
+/// Domain separator for shuffling the inputs.
 const INPUTS: u8 = 0;
-/// The same for the outputs: one order says nothing of the other.
+/// Domain separator for shuffling the outputs, which makes the two orders independent.
 const OUTPUTS: u8 = 1;
 
 impl Psbt {
-    /// One with the inputs and outputs of all, in an order that a random `salt` decides: nobody sees which belonged together. Its
-    /// version is the highest and its lock time the lowest. Signatures are left out, as they were for other transactions.
+    /// Joins the inputs and outputs of `parts`, shuffled by the random `salt` to hide which
+    /// belonged together. The result has the highest version and the lowest lock time. Signatures
+    /// are dropped, because they signed other transactions.
     ///
     /// # Errors
-    /// [`PsbtError::Twice`]; [`PsbtError::Transaction`] for no inputs at all.
+    /// [`PsbtError::Twice`] if two parts share an input, or [`PsbtError::Transaction`].
     pub fn join(parts: &[Self], salt: &[u8; 32]) -> Result<Self, PsbtError> {
         let mut points = HashSet::new();
         let (mut inputs, mut outputs) = (Vec::new(), Vec::new());
@@ -56,7 +57,7 @@ impl Psbt {
     }
 }
 
-/// In an order that nobody foresees who does not know the salt.
+/// Shuffles `items` into an order that is unpredictable without the salt.
 fn shuffled<T>(items: Vec<T>, salt: &[u8; 32], kind: u8) -> Vec<T> {
     let keyed = (0_u64..).zip(items).map(|(at, item)| {
         let drawn = [&salt[..], &[kind], &at.to_le_bytes()].concat();
@@ -74,7 +75,7 @@ mod tests {
         OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, TxIn, TxOut, Txid, UncheckedAmount,
     };
 
-    /// A payment of one coin to as many outputs as there are values.
+    /// Builds a PSBT with one input, and one output per value.
     fn part(coin: u8, values: &[u64], version: i32, lock_time: u32) -> Psbt {
         let input = TxIn {
             previous_output: OutPoint {

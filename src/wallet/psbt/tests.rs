@@ -1,4 +1,4 @@
-//! Partially signed transactions are made, signed, joined and finished; a damaged or foreign one is refused.
+//! Tests of creating, signing, combining and finalizing PSBTs, and of rejecting invalid ones.
 
 use super::*;
 use crate::wallet::testing::transaction;
@@ -17,7 +17,7 @@ fn tx(from: &[OutPoint], to: &[(u8, u64)]) -> Transaction {
     transaction(from, to, 0)
 }
 
-/// Completes what is signed; `true` if that is all.
+/// Finalizes all signed inputs, and returns whether the PSBT is complete.
 fn finalize(psbt: &mut Psbt) -> bool {
     for input in 0..psbt.transaction().inputs.len() {
         psbt.finalize(input);
@@ -25,7 +25,7 @@ fn finalize(psbt: &mut Psbt) -> bool {
     psbt.is_complete()
 }
 
-/// A payment of two coins, of keys 1 and 2, with all that signers need.
+/// Returns a PSBT that spends outputs of keys 1 and 2, and its attached previous transaction.
 fn unsigned() -> (Psbt, Transaction) {
     let nowhere = OutPoint {
         txid: tx(&[], &[]).txid(),
@@ -41,7 +41,8 @@ fn unsigned() -> (Psbt, Transaction) {
     (psbt, before)
 }
 
-/// `createpsbt '[]' '{}'` failed: read as a whole, such a transaction begins like one with witnesses.
+/// `createpsbt '[]' '{}'` must work, although a transaction without inputs serializes like the
+/// segwit marker.
 #[test]
 fn one_without_inputs_or_outputs_is_a_beginning() {
     for begun in [tx(&[], &[]), tx(&[], &[(1, 500)])] {
@@ -94,13 +95,13 @@ fn an_input_that_is_there_twice_is_refused() {
     twice.inputs[1] = twice.inputs[0].clone();
     let refused = PsbtError::Repeated(twice.inputs[0].previous_output);
     assert_eq!(Psbt::of(&twice), Err(refused.clone()));
-    // Other programs write it.
+    // Other software can produce such a PSBT.
     let written = bitcoin::Psbt::from_unsigned_tx(theirs(&twice).expect("readable"));
     let text = STANDARD.encode(written.expect("unsigned").serialize());
     assert_eq!(Psbt::parse(&text), Err(refused));
 }
 
-/// A payment of so many coins of key 1.
+/// Returns a PSBT that spends `count` outputs of key 1.
 fn with_inputs(count: u64) -> Psbt {
     let nowhere = OutPoint {
         txid: tx(&[], &[]).txid(),
@@ -121,21 +122,21 @@ fn with_inputs(count: u64) -> Psbt {
     psbt
 }
 
-/// The whole transaction was hashed anew for each signed input, up to it and from it on.
+/// Signing must reuse the hash state of the transaction's prefix instead of rehashing it per input.
 #[test]
 fn signed_inputs_share_the_hash_of_what_is_before_them() {
     let mut psbt = with_inputs(200);
     assert!((0..200).all(|input| psbt.sign(input, &key(1))));
     assert!(finalize(&mut psbt));
     let digests = psbt.digests.get().expect("it was signed");
-    // Signed and verified: of each input the half of the transaction on average, and its script.
+    // Signing and verifying each hash, per input, its script and on average half the transaction.
     let half = psbt.transaction().encoded_len() / 2;
     let hashed = digests.hashed_bytes();
     assert!(hashed < 2 * 200 * (half + 100), "{hashed} bytes");
 }
 
-/// What is signed is the whole transaction, which was hashed for each input, signed or not: somebody's PSBT of many inputs kept
-/// the wallet busy for minutes.
+/// Hashing the transaction for every unsigned input would let a large PSBT block the wallet for
+/// minutes.
 #[test]
 fn inputs_without_signatures_cost_no_hash_of_the_transaction() {
     let mut psbt = with_inputs(1_000);
@@ -159,7 +160,7 @@ fn wrong_coins_keys_and_hash_types_sign_nothing() {
     assert!(!asked.sign(0, &key(1)));
     let mut good = psbt.clone();
     assert!(good.sign(0, &key(1)));
-    // A signature over another transaction is none.
+    // A signature over a different transaction does not count.
     let mut changed = psbt.transaction().clone();
     changed.lock_time = 5;
     let mut wrong = Psbt::of(&changed).expect("unsigned");

@@ -1,17 +1,19 @@
-//! Coins that pay without change: a search by branch and bound.
+//! Branch-and-bound search for a changeless coin selection.
 //!
-//! Change costs its own bytes now and those of an input later, and shows which output went back. A choice of coins whose sum
-//! lies between what is needed and that much more pays the difference to the miner and is no worse. The idea is Bitcoin Core's
-//! (`SelectCoinsBnB`, after M. Erhardt, "An Evaluation of Coin Selection Strategies").
+//! A change output costs fees now and again when it is spent, and reveals which output is the
+//! sender's. A selection that exceeds the target by less than that cost can give the excess to the
+//! miner and be no worse. This follows Bitcoin Core's `SelectCoinsBnB` (after M. Erhardt, "An
+//! Evaluation of Coin Selection Strategies").
 
-/// Nodes that are looked at. Few coins are searched through; of many, the search ends without an answer after some milliseconds.
+/// Maximum number of search nodes. Small sets are searched exhaustively; for large ones the search
+/// stops after a few milliseconds.
 const MAX_NODES: u32 = 100_000;
 
-/// Finds numbers that add up to at least `least` and at most `most`, as near to `least` as the search gets, and none of which
-/// could be left out. `values` fall; the answer are positions in it, rising.
+/// Finds a subset of `values` whose sum is in `min..=max`, as close to `min` as the search gets and
+/// with no redundant member. `values` must be in descending order. Returns ascending indexes.
 pub(super) fn search(values: &[u64], least: u64, most: u64) -> Option<Vec<usize>> {
-    // For each position what is left from it on, and where smaller values begin: so a node costs the same among many equals, as
-    // a miner's rewards are.
+    // Precompute suffix sums and the position of the next smaller value, so that a node takes
+    // constant time even among many equal values, such as block rewards.
     let mut left = vec![0; values.len() + 1];
     let mut smaller = vec![0; values.len()];
     for (at, value) in values.iter().enumerate().rev() {
@@ -38,25 +40,25 @@ pub(super) fn search(values: &[u64], least: u64, most: u64) -> Option<Vec<usize>
             }
         }
         if sum < least && sum + left[next] >= least {
-            // Take the next one.
+            // Inclusion branch.
             sum += values[next];
             chosen.push(next);
             next += 1;
             continue;
         }
-        // Nothing better below: go on with the last one taken left out.
+        // Backtrack: exclude the last value included.
         let Some(last) = chosen.pop() else {
             break;
         };
         sum -= values[last];
-        // Leaving out the first of equals and taking the second is the same choice again.
+        // Skip equal values, which would only repeat the same selection.
         next = smaller[last];
     }
     let (sum, chosen) = best?;
     Some(without_idle(values, chosen, sum, least))
 }
 
-/// Leaves out what is not needed, the smallest first.
+/// Removes the values that are not needed to reach `min`, smallest first.
 fn without_idle(values: &[u64], mut chosen: Vec<usize>, mut sum: u64, least: u64) -> Vec<usize> {
     let mut at = chosen.len();
     while at > 0 {
@@ -84,7 +86,7 @@ mod tests {
         assert_eq!(search(&[], 1, 1), None);
     }
 
-    /// Many equal coins are one choice, not 2^n.
+    /// Equal values must not cause an exponential number of equivalent branches.
     #[test]
     fn equals_do_not_exhaust_the_search() {
         let mut values = vec![7; 5_000];
@@ -97,7 +99,7 @@ mod tests {
     }
 
     proptest! {
-        /// Where all subsets can be tried, the best is found, and nothing in it is idle.
+        /// On small inputs, the result matches brute force and has no redundant member.
         #[test]
         fn finds_the_best_of_all_subsets(
             values in proptest::collection::vec(1_u64..60, 0..11), least in 1_u64..300, more in 0_u64..20,

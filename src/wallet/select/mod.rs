@@ -1,7 +1,7 @@
-//! Which coins pay: a pure, deterministic choice.
+//! Deterministic coin selection.
 //!
-//! Sizes are those of a transaction in this chain's format with the largest possible signatures, so the fee paid is
-//! never below the rate asked for, and at most one unit per byte and input above it.
+//! Size estimates assume maximum-length signatures. The fee rate paid is therefore never below the
+//! requested rate, and exceeds it only by the bytes that shorter signatures save.
 
 mod branch_and_bound;
 
@@ -12,61 +12,63 @@ use crate::primitives::{Amount, Coin, OutPoint, compact_size_len};
 
 use super::error::PaymentError;
 
-/// Smallest change that is made. A smaller rest goes to the fee: Bitcoin Core's dust limit for P2PKH, the cost of
-/// making and spending the output at 3 units a byte (`GetDustThreshold`, src/policy/policy.cpp).
+/// Minimum change amount in satoshis; a smaller remainder is added to the fee. This is Bitcoin
+/// Core's P2PKH dust limit, the cost of creating and spending an output at 3 sat/vB
+/// (`GetDustThreshold`).
 pub const DUST_LIMIT: u64 = 546;
-/// Largest transaction that is built, in bytes: Bitcoin Core relays none above it (`MAX_STANDARD_TX_WEIGHT` / 4).
+/// Maximum size of a built transaction in bytes: Bitcoin Core's relay limit
+/// (`MAX_STANDARD_TX_WEIGHT` / 4).
 pub const MAX_TX_BYTES: u64 = 100_000;
 
 /// Version and lock time.
 const FIXED_BYTES: u64 = 4 + 4;
-/// Outpoint 36, script length 1, push and signature 1 + 72, push and key 1 + 33, sequence 4. A low-S signature in DER
-/// has at most 71 bytes, and one more names the hash type.
+/// Outpoint 36, script length 1, signature push 1 + 72, key push 1 + 33, sequence 4. A low-S DER
+/// signature has at most 71 bytes, plus one for the sighash type.
 pub(super) const INPUT_BYTES: u64 = 36 + 1 + 73 + 34 + 4;
 /// Value 8, script length 1, script 25.
 pub(super) const OUTPUT_BYTES: u64 = 8 + 1 + 25;
 
-/// A coin that the wallet may spend.
+/// A UTXO available to coin selection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WalletCoin {
-    /// Where it is.
+    /// The output's txid and index.
     pub outpoint: OutPoint,
-    /// What it is.
+    /// The output's value, address and height.
     pub coin: Coin,
-    /// Blocks on top of it and its own; 0 for a coin of a transaction that waits in the mempool.
+    /// Number of confirmations; 0 in the mempool.
     pub confirmations: u32,
 }
 
-/// What a byte costs, in base units for 1000 bytes.
+/// A fee rate in satoshis per 1,000 bytes (sat/kvB).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FeeRate(u64);
 
 impl FeeRate {
-    /// Nothing.
+    /// The zero fee rate.
     pub const ZERO: Self = Self(0);
 
-    /// Base units for 1000 bytes.
+    /// Creates a fee rate from sat/kvB.
     #[must_use]
     pub const fn per_kilobyte(units: u64) -> Self {
         Self(units)
     }
 
-    /// Base units a byte; a rate that no fee can have stays one.
+    /// Creates a fee rate from sat/vB, saturating on overflow.
     #[must_use]
     pub const fn per_byte(units: u64) -> Self {
         Self(units.saturating_mul(1000))
     }
 
-    /// Base units for 1000 bytes.
+    /// Returns the fee rate in sat/kvB.
     #[must_use]
     pub const fn units_per_kilobyte(self) -> u64 {
         self.0
     }
 
-    /// The fee of so many bytes, rounded up.
+    /// Returns the fee for `bytes` bytes, rounded up.
     ///
     /// # Errors
-    /// [`PaymentError::FeeRateTooHigh`] above all coins that can exist.
+    /// [`PaymentError::FeeRateTooHigh`] if the fee exceeds the maximum supply.
     pub fn fee(self, bytes: u64) -> Result<Amount, PaymentError> {
         let too_high = || PaymentError::FeeRateTooHigh { rate: self.0 };
         let units = (u128::from(bytes) * u128::from(self.0)).div_ceil(1000);
@@ -75,23 +77,24 @@ impl FeeRate {
     }
 }
 
-/// What shall be paid.
+/// The amount and constraints that a coin selection must satisfy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Target {
     /// Sum of all recipients' amounts.
     pub amount: Amount,
     /// Number of recipients.
     pub outputs: u64,
-    /// What the miner gets.
+    /// The fee rate to pay.
     pub fee_rate: FeeRate,
-    /// Whether the recipients pay the fee, and so get less.
+    /// Whether the fee is subtracted from the recipients' amounts.
     pub recipients_pay: bool,
-    /// Most bytes of the transaction, up to [`MAX_TX_BYTES`].
+    /// The maximum transaction size in bytes, at most [`MAX_TX_BYTES`].
     pub max_bytes: u64,
 }
 
 impl Target {
-    /// Greatest size in bytes of a transaction of so many inputs and outputs, if it may have it.
+    /// Returns the maximum signed size for these input and output counts, or fails if it exceeds
+    /// `max_bytes`.
     fn bytes(&self, inputs: u64, outputs: u64) -> Result<u64, PaymentError> {
         match tx_bytes(inputs, outputs)? {
             bytes if bytes > self.max_bytes => Err(PaymentError::TooLarge {
@@ -104,19 +107,20 @@ impl Target {
     }
 }
 
-/// The coins that pay a target. The sum of their values is amount + fee + change, less what the recipients pay of the fee.
+/// The result of coin selection. The coins sum to amount + fee + change, minus any part of the fee
+/// that the recipients pay.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Selection {
-    /// At least one; those that had to be used come first.
+    /// The selected coins, preselected ones first. Never empty.
     pub coins: Vec<WalletCoin>,
-    /// What is left to the miner.
+    /// The fee.
     pub fee: Amount,
-    /// What comes back; never below [`DUST_LIMIT`].
+    /// The change amount, which is never below [`DUST_LIMIT`].
     pub change: Option<Amount>,
 }
 
 impl Selection {
-    /// By how much the recipients get less than `amount`: the part of the fee that the coins do not pay.
+    /// Returns the part of the fee to subtract from the recipients' `amount`, in satoshis.
     pub(super) fn recipients_part(&self, amount: Amount) -> u64 {
         let coins: u64 = self.coins.iter().map(|coin| coin.coin.value.units()).sum();
         let change = self.change.map_or(0, Amount::units);
@@ -124,8 +128,8 @@ impl Selection {
     }
 }
 
-/// Chooses coins for `target`, in this order: coins that need no change, the smallest single coin that covers it, the
-/// largest coins until they cover it. The order of `coins` does not matter.
+/// Selects coins for `target`. Tries a changeless selection, then the smallest sufficient single
+/// coin, then largest-first. The order of `coins` does not affect the result.
 ///
 /// # Errors
 /// [`PaymentError::NotEnoughFunds`], [`PaymentError::TooLarge`], [`PaymentError::FeeRateTooHigh`],
@@ -134,10 +138,11 @@ pub fn select_coins(coins: &[WalletCoin], target: &Target) -> Result<Selection, 
     select_with(&[], coins, target)
 }
 
-/// The same where the coins in `fixed` are used in any case, in their order, and others only if they do not suffice.
+/// Like [`select_coins`], but always spends the `fixed` coins, in order, and adds others only if
+/// needed.
 ///
 /// # Errors
-/// As [`select_coins`].
+/// See [`select_coins`].
 pub fn select_with(
     fixed: &[WalletCoin],
     coins: &[WalletCoin],
@@ -152,7 +157,8 @@ pub fn select_with(
     if !fixed.is_empty() && fixed_sum >= needed(target, count(fixed))? {
         return finish(fixed.to_vec(), fixed_sum, target);
     }
-    // Total order: value falling, age falling, then the outpoint, so that every input order gives one choice.
+    // Sort by descending value, descending age, then outpoint. A total order makes the result
+    // deterministic.
     let mut sorted = coins.to_vec();
     sorted.sort_by_key(|c| (Reverse(c.coin.value), Reverse(c.confirmations), c.outpoint));
     let start = (fixed, fixed_sum);
@@ -171,13 +177,13 @@ pub fn select_with(
     select_largest(start, &sorted, target)
 }
 
-/// Coins that pay without change, if a search finds some.
+/// Searches for a changeless selection by branch and bound.
 fn without_change(
     (fixed, fixed_sum): (&[WalletCoin], Amount),
     sorted: &[WalletCoin],
     target: &Target,
 ) -> Result<Option<Selection>, PaymentError> {
-    // Each coin is worth its value without the fee of its own input.
+    // Use effective values: each coin's value minus the fee for its input.
     let own_fee = own_fee(target)?;
     let values: Vec<u64> = sorted
         .iter()
@@ -185,14 +191,15 @@ fn without_change(
         .map(Amount::units)
         .take_while(|worth| *worth > 0)
         .collect();
-    // One count of inputs is as long as another, but for 252 and more; what was found is checked below.
+    // This ignores that the input count's CompactSize grows beyond 252; the result is rechecked
+    // below.
     let least = needed(target, count(fixed))?.checked_sub(fixed_sum);
     let Some(least) = least.map(Amount::units) else {
         return Ok(None);
     };
     let change_costs = target.fee_rate.fee(OUTPUT_BYTES + INPUT_BYTES)?.units();
     let most = match target.recipients_pay {
-        // What is over would be taken from nobody and given to the miner.
+        // The recipients pay the fee, so any excess would be the sender's pure loss.
         true => least,
         false => least.saturating_add(change_costs),
     };
@@ -210,7 +217,7 @@ fn without_change(
     Ok(Some(leave_rest(chosen, total, target)?))
 }
 
-/// Fewest coins: no other choice gives a smaller transaction.
+/// Selects largest-first, which minimizes the number of inputs.
 fn select_largest(
     (fixed, fixed_sum): (&[WalletCoin], Amount),
     sorted: &[WalletCoin],
@@ -225,7 +232,7 @@ fn select_largest(
     }
     let mut chosen = fixed.to_vec();
     let mut total = fixed_sum;
-    // A coin that costs more than it brings never helps, nor do the smaller ones after it.
+    // Stop at the first coin that costs more to spend than it is worth; the rest are smaller.
     let input_cost = own_fee(target)?;
     for coin in sorted
         .iter()
@@ -243,7 +250,7 @@ fn select_largest(
     Err(PaymentError::NotEnoughFunds { available, needed })
 }
 
-/// Splits what is left over between change and fee. `total` covers the target without change.
+/// Splits the excess between change and fee. `total` must cover the target without a change output.
 fn finish(
     coins: Vec<WalletCoin>,
     total: Amount,
@@ -253,7 +260,7 @@ fn finish(
     let rest = total
         .checked_sub(target.amount)
         .ok_or(PaymentError::SumOverflow)?;
-    // Without change there is more room.
+    // Check for dust first: the transaction may fit the size limit only without a change output.
     if rest.units() < DUST_LIMIT {
         return leave_rest(coins, total, target);
     }
@@ -274,7 +281,8 @@ fn finish(
     }
 }
 
-/// No change: what is left over goes to the miner. Recipients who pay the fee need not pay that part of it.
+/// Completes a selection without change. The excess goes to the fee, and reduces what fee-paying
+/// recipients owe.
 fn leave_rest(
     coins: Vec<WalletCoin>,
     total: Amount,
@@ -299,7 +307,7 @@ fn leave_rest(
     })
 }
 
-/// What the payer pays for an input: nothing where the recipients pay the whole fee.
+/// Returns the sender's fee for one input, which is zero if the recipients pay the fee.
 fn own_fee(target: &Target) -> Result<Amount, PaymentError> {
     match target.recipients_pay {
         true => Ok(Amount::ZERO),
@@ -307,7 +315,8 @@ fn own_fee(target: &Target) -> Result<Amount, PaymentError> {
     }
 }
 
-/// What so many inputs without change must be worth: the amount, and the fee if it is not the recipients' part.
+/// Returns the value that `inputs` inputs must have without change: the amount, plus the fee if the
+/// sender pays it.
 fn needed(target: &Target, inputs: u64) -> Result<Amount, PaymentError> {
     let fee = target.fee_rate.fee(target.bytes(inputs, target.outputs)?)?;
     if target.recipients_pay {
@@ -323,7 +332,7 @@ fn sum<'a>(coins: impl Iterator<Item = &'a WalletCoin>) -> Result<Amount, Paymen
     Amount::checked_sum(coins.map(|coin| coin.coin.value)).ok_or(PaymentError::SumOverflow)
 }
 
-/// Greatest size in bytes of a transaction of so many inputs and outputs.
+/// Returns the maximum signed size in bytes of a transaction with these input and output counts.
 pub(super) fn tx_bytes(inputs: u64, outputs: u64) -> Result<u64, PaymentError> {
     let bytes = || {
         let inputs_bytes = inputs
@@ -347,7 +356,7 @@ pub(super) fn tx_bytes(inputs: u64, outputs: u64) -> Result<u64, PaymentError> {
     Ok(bytes)
 }
 
-/// Length of the number that stands before a list.
+/// Returns the length of a CompactSize encoding.
 fn count_bytes(number: u64) -> u64 {
     let bytes = usize::try_from(number).map_or(9, compact_size_len);
     u64::try_from(bytes).unwrap_or(u64::MAX)

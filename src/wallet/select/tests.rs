@@ -1,4 +1,4 @@
-//! Which coins are chosen, and that nothing is lost on the way.
+//! Tests of coin selection order, fees, change and conservation of value.
 
 use super::*;
 use crate::primitives::{COIN, PubkeyHash, Txid};
@@ -60,7 +60,7 @@ fn no_change_wins_then_the_smallest_that_covers_then_the_largest_ones() {
     );
 }
 
-/// The recipients get what is asked for less the fee, and change is what the coins are over.
+/// The recipients receive the amount minus the fee, and the change is the coins minus the amount.
 #[test]
 fn recipients_can_pay_the_fee() {
     let coins = [coin(1, 50_000), coin(2, 20_000)];
@@ -79,12 +79,12 @@ fn recipients_can_pay_the_fee() {
     assert_eq!(less.fee.units(), 10 * tx_bytes(1, 2).expect("small"));
     assert_eq!(less.change.map(Amount::units), Some(5_000));
     assert_eq!(part(&less, 45_000), less.fee.units());
-    // Change would be dust: the recipients have it, as part of the fee that they need not pay.
+    // The change would be dust, so it goes to the fee and reduces the recipients' share.
     let dust = select_coins(&coins, &subtracted(49_900)).expect("enough");
     assert_eq!(dust.change, None);
     assert_eq!(dust.fee.units(), 10 * tx_bytes(1, 1).expect("small"));
     assert_eq!(part(&dust, 49_900), dust.fee.units() - 100);
-    // It is more than the fee that was asked for, and the miner's all the same.
+    // Dust goes to the fee even if that exceeds the requested fee.
     let free = Target {
         fee_rate: FeeRate::ZERO,
         ..subtracted(49_900)
@@ -105,7 +105,7 @@ fn fixed_coins_are_used_first_and_others_only_if_needed() {
     assert!(matches!(twice, Err(PaymentError::DuplicateCoin(_))));
 }
 
-/// The walk-through: 50 of 50 can be sent at rate 0, 51 cannot.
+/// As in the README's walk-through: with 50 coins and no fee, sending 50 succeeds and 51 fails.
 #[test]
 fn all_can_be_sent_and_no_more() {
     let coins = [coin(1, 50 * COIN)];
@@ -137,7 +137,7 @@ fn change_at_the_dust_limit_is_made_and_below_it_is_not() {
     assert_eq!(with_rest(DUST_LIMIT - 1).fee.units(), DUST_LIMIT - 1);
 }
 
-/// It was counted in, and such a payment refused.
+/// The size limit must not count a change output that is never created.
 #[test]
 fn a_payment_without_change_needs_no_room_for_it() {
     let coins = [coin(1, COIN)];
@@ -206,7 +206,7 @@ fn coins_that_cost_more_than_they_bring_stay() {
     assert!(matches!(error, PaymentError::NotEnoughFunds { .. }));
 }
 
-/// They were left out although the recipients pay for them, and 101,000 units were not enough for 100,550.
+/// Coins worth less than their input fee still count if the recipients pay that fee.
 #[test]
 fn small_coins_help_where_the_recipients_pay_the_fee() {
     let small = (2..12).map(|tag| coin(tag, 100));
@@ -233,8 +233,8 @@ fn coins_strategy() -> impl Strategy<Value = Vec<WalletCoin>> {
 }
 
 proptest! {
-    /// The laws of every choice: the sums agree, the fee pays for the size, change is no dust, no coin is used
-    /// twice or invented, no chosen coin could be left out, and the order of the input does not matter.
+    /// For every selection: value is conserved, the fee covers the size, change is not dust, coins
+    /// are distinct and come from the input, no coin is redundant, and input order is irrelevant.
     #[test]
     fn laws(
         coins in coins_strategy(), amount in 1..100 * COIN, fee_rate in 0..200_u64,
@@ -260,7 +260,7 @@ proptest! {
                 let made = outputs + u64::from(chosen.change.is_some());
                 prop_assert!(chosen.fee.units() >= tx_bytes(inputs, made).expect("small") * fee_rate);
                 prop_assert!(chosen.change.is_none_or(|change| change.units() >= DUST_LIMIT));
-                // Without change, no more is lost than a dust output and its bytes.
+                // The overpayment is bounded by the dust limit and the cost of a change output.
                 let bare = tx_bytes(inputs, outputs).expect("small") * fee_rate;
                 let change_costs = (OUTPUT_BYTES + INPUT_BYTES + 2) * fee_rate;
                 prop_assert!(chosen.fee.units() < bare + DUST_LIMIT.max(change_costs) + 36 * fee_rate + 1);
@@ -276,7 +276,7 @@ proptest! {
             Err(PaymentError::NotEnoughFunds { available, needed }) => {
                 let sum: u64 = coins.iter().map(|c| c.coin.value.units()).sum();
                 prop_assert_eq!(available.units(), sum);
-                // Even the coins worth their bytes do not cover it.
+                // Even all coins with a positive effective value do not cover the target.
                 let worth: Vec<u64> = coins.iter().map(|c| c.coin.value.units())
                     .filter(|units| *units > INPUT_BYTES * fee_rate).collect();
                 let inputs = u64::try_from(worth.len()).expect("few").max(1);

@@ -1,4 +1,5 @@
-//! The wallet's book, followed block by block through reorganisations, is the book of a rescan (row W6).
+//! Checks that a transaction store updated through reorgs equals one built by a rescan (W6 in
+//! `tests/faults.md`).
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -15,7 +16,7 @@ mod cases;
 
 const MATURITY: u32 = 3;
 
-/// Hashes below 3 are the wallet's.
+/// The wallet owns the hashes numbered below 3.
 fn hash(number: u8) -> PubkeyHash {
     PubkeyHash::from_bytes([number; 20])
 }
@@ -29,7 +30,7 @@ fn tx(from: &[OutPoint], to: &[(u8, u64)], salt: u32) -> Transaction {
     transaction(from, to, salt)
 }
 
-/// A chain, a mempool, and a book that is told of everything.
+/// A model chain and mempool, and a transaction store that receives all their changes.
 struct World {
     blocks: Vec<Block>,
     pool: Vec<Transaction>,
@@ -56,7 +57,7 @@ impl World {
         self.salt
     }
 
-    /// The unspent outputs of the chain.
+    /// Returns the chain's UTXO set.
     fn coins(&self) -> HashMap<OutPoint, Coin> {
         let mut coins = HashMap::new();
         for (height, block) in (1..).zip(&self.blocks) {
@@ -70,7 +71,7 @@ impl World {
         coins
     }
 
-    /// Drops from the pool what is not valid on the chain any more, and all that depends on it.
+    /// Removes mempool transactions with missing or spent inputs, and their descendants.
     fn clean_pool(&mut self) {
         let mut coins = self.coins();
         self.pool.retain(|tx| {
@@ -95,7 +96,9 @@ impl World {
         self.blocks.push(block);
     }
 
-    /// A block that pays `to` and takes the transactions of the pool that `takes` says, with a rival of one of them if asked for.
+    /// Mines a block that pays `to` and includes the mempool transactions selected by the bit mask
+    /// `include`. If `double_spend` is set, every second one is replaced by a conflicting
+    /// transaction.
     fn mine(&mut self, to: u8, takes: u64, rival: bool) {
         let salt = self.salt();
         let mut transactions = vec![tx(&[OutPoint::NULL], &[(to, 50 * COIN)], salt)];
@@ -148,7 +151,7 @@ impl World {
         }
     }
 
-    /// Leaves the last blocks; what they held waits again where it can.
+    /// Disconnects `depth` blocks and returns their transactions to the model mempool.
     fn leave(&mut self, depth: usize) {
         let mut back = Vec::new();
         for _ in 0..depth.min(self.blocks.len()) {
@@ -163,7 +166,7 @@ impl World {
         self.pool = back;
     }
 
-    /// After a reorganisation the mempool is told anew.
+    /// Reloads the store's view of the mempool, as the node does after a reorg.
     fn settle(&mut self) {
         self.clean_pool();
         self.book.forget_waiting();
@@ -172,7 +175,8 @@ impl World {
         }
     }
 
-    /// A payment of a coin of the chain or the pool; the wallet's own if it spends what is the wallet's.
+    /// Adds a mempool transaction that spends some UTXO. It is outgoing if the wallet owns that
+    /// UTXO.
     fn pay(&mut self, pick: usize, to: u8, change: u8) {
         let mut coins = self.coins();
         for tx in &self.pool {
@@ -200,19 +204,20 @@ impl World {
         self.pool.push(payment);
     }
 
-    /// The wallet sends a payment, and the mempool takes it for now.
+    /// Reports a transaction to the store as sent by the wallet and accepted to the mempool.
     fn send(&mut self, payment: &Transaction) {
         let txid = payment.txid();
         self.book.seen(payment, txid, 5, &owns);
         self.book.sent(payment, txid, 5, false, &owns);
-        // Who sends it again wants it again.
+        // Resending a transaction clears its abandoned flag.
         self.abandoned.remove(&txid);
         if !self.sent.contains(payment) {
             self.sent.push(payment.clone());
         }
     }
 
-    /// Somebody else sends again what the wallet sent, be it that it was given up, and the mempool takes it where it can.
+    /// Has a third party rebroadcast an outgoing, possibly abandoned, transaction. The mempool
+    /// accepts it if it is valid.
     fn come_back(&mut self, pick: usize) {
         let sent = self.sent.get(pick % self.sent.len().max(1)).cloned();
         let Some(payment) = sent.filter(|payment| !self.pool.contains(payment)) else {
@@ -225,7 +230,7 @@ impl World {
         }
     }
 
-    /// The wallet sends a payment in place of one of its own that waits, which leaves the mempool with all that depends on it.
+    /// Replaces one of the wallet's mempool transactions, evicting it and its descendants.
     fn replace(&mut self, pick: usize) {
         let own = self.pool.iter().filter(|tx| self.sent.contains(tx));
         let own: Vec<Transaction> = own.cloned().collect();
@@ -239,14 +244,14 @@ impl World {
             *waiting = new.clone();
         }
         self.clean_pool();
-        // It knows of its own payment before the mempool tells what left.
+        // The store learns of the replacement before the mempool reports the evictions.
         self.send(&new);
         for gone in before.iter().filter(|tx| !self.pool.contains(tx)) {
             self.book.left(&gone.txid());
         }
     }
 
-    /// The mempool drops a transaction and all that depends on it.
+    /// Evicts a mempool transaction and its descendants.
     fn evict(&mut self, pick: usize) {
         if self.pool.is_empty() {
             return;
@@ -275,7 +280,7 @@ impl World {
         book
     }
 
-    /// What chain and pool say without any book.
+    /// Computes the expected balances from the model chain and mempool.
     fn counted(&self) -> BookBalances {
         let height = u32::try_from(self.blocks.len()).expect("few");
         let mut coins = self.coins();
@@ -345,7 +350,8 @@ impl World {
     }
 }
 
-/// All that a book says; of what waits nowhere only that it is so.
+/// Returns a store's balances, UTXOs and history. For transactions outside the chain and the
+/// mempool, only the status is included.
 fn said(book: &Book) -> (BookBalances, Vec<String>, BTreeSet<String>) {
     let unspent = book.unspent().map(|coin| format!("{coin:?}"));
     let mut unspent: Vec<String> = unspent.collect();
@@ -369,7 +375,7 @@ fn said(book: &Book) -> (BookBalances, Vec<String>, BTreeSet<String>) {
     (book.balances(), unspent, history.collect())
 }
 
-/// What is found by index is what a look at every coin finds.
+/// Asserts that indexed queries agree with a linear scan of the UTXOs.
 fn check_indexes(book: &Book, confirmations: std::ops::RangeInclusive<u32>) {
     let sorted = |coins: &mut dyn Iterator<Item = ListedCoin>| {
         let mut coins: Vec<ListedCoin> = coins.collect();
@@ -397,7 +403,7 @@ fn check_indexes(book: &Book, confirmations: std::ops::RangeInclusive<u32>) {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
-    /// Whatever happens, the book is that of a rescan, and both are what the chain and the mempool say.
+    /// After any sequence of events, the store equals a rescan and has the model's balances.
     #[test]
     fn w06_balances_equal_a_rescan(steps in proptest::collection::vec((0_u8..15, any::<u64>()), 1..60)) {
         let mut world = World::new();
@@ -411,10 +417,10 @@ proptest! {
                 9 => world.evict(pick),
                 12 => world.replace(pick),
                 13 => world.come_back(pick),
-                // The node starts again.
+                // Simulate a restart.
                 14 => world.book = world.rescan(),
                 10 => {
-                    // To a longer branch, as reorganisations go.
+                    // Reorg to a longer branch.
                     let depth = 1 + pick % 4;
                     world.leave(depth);
                     for more in 0..=depth {

@@ -1,4 +1,4 @@
-//! Several writers at one file, and writers that die (row W3 of `docs/faults.md`).
+//! Concurrent and killed writers of one wallet file (W3 in `tests/faults.md`).
 
 use std::collections::HashSet;
 use std::io::{BufRead, BufReader};
@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use super::*;
 
-/// Names the wallet that a child process shall work on.
+/// Environment variable with the path of the child process's wallet.
 const CHILD_WALLET: &str = "QUARRY_TEST_CHILD_WALLET";
-/// How many addresses it shall make.
+/// Environment variable with the number of addresses that the child process reveals.
 const CHILD_COUNT: &str = "QUARRY_TEST_CHILD_COUNT";
 
-/// Not a test of its own: the other process of the tests below, which start it by name.
+/// Entry point of the child process that the tests below spawn; not a test itself.
 #[test]
 #[ignore = "started as a child process by the other tests of this file"]
 fn child_makes_addresses() {
@@ -47,7 +47,7 @@ fn start_child(wallet: &Wallet, count: u32) -> Child {
         .expect("start")
 }
 
-/// The addresses a child reports, as it makes them; a line cut off by a kill is left out.
+/// Yields the addresses that a child prints, skipping a line truncated by a kill.
 fn made_by(child: &mut Child) -> impl Iterator<Item = String> + use<> {
     let lines = BufReader::new(child.stdout.take().expect("piped")).lines();
     // The test harness may write before the first address, on the same line.
@@ -117,7 +117,7 @@ fn w03_two_processes_never_hand_out_one_address() {
     assert_eq!(listed(&wallet).len(), 60);
 }
 
-/// The file is whole after every kill, and holds every address that was handed out.
+/// After every kill, the wallet is valid and contains every address that the child reported.
 #[test]
 fn w03_a_killed_writer_loses_nothing() {
     let (_folder, mut wallet) = plain();

@@ -1,4 +1,4 @@
-//! Imported descriptors, wallets that only watch, labels, and files of both versions.
+//! Tests of imported descriptors, watch-only wallets, labels, backups and file format versions.
 
 use std::fs;
 
@@ -35,7 +35,7 @@ fn single() -> (SecretKey, Descriptor) {
     (key.clone(), Descriptor::of_secret(key))
 }
 
-/// The file of this version was written by version 0.1.0 of the program; its phrase is BIP39's first vector.
+/// A format version 1 file written by Quarry 0.1.0, with the first BIP39 test vector as its phrase.
 const FIRST_FILE: &str = include_str!("wallet-v1.json");
 
 #[test]
@@ -67,7 +67,7 @@ fn a_file_of_the_first_version_opens_and_stays_one_until_it_must_hold_more() {
     assert_eq!(again.addresses(COIN_TYPE), wallet.addresses(COIN_TYPE));
 }
 
-// W3, where the addresses come from an imported descriptor: each handle took what was next when it had last read the file.
+// W3 for imported descriptors: each handle must reread the next index under the write lock.
 #[test]
 fn w03_two_handles_hand_out_different_imported_addresses() {
     let (_folder, mut one) = plain();
@@ -82,7 +82,7 @@ fn w03_two_handles_hand_out_different_imported_addresses() {
     assert_eq!(made, ranged(true).hashes(0, 6));
 }
 
-/// An address had one place in the file: with the second import its coins vanished from the first network.
+/// Importing a key for a second coin type must not remove it from the first.
 #[test]
 fn a_key_is_the_wallets_on_each_network_that_it_was_imported_on() {
     let (_folder, mut wallet) = plain();
@@ -138,7 +138,7 @@ fn imported_keys_sign_and_are_sealed_in_the_file() {
         let listed = again.descriptors(COIN_TYPE, false).expect("public");
         assert!(!listed.iter().any(|one| one.descriptor.has_secret()));
 
-        // Another passphrase seals the phrase anew, and imports are still open to it.
+        // Imported keys must remain decryptable after a passphrase change.
         again
             .set_passphrase_with(Some("another"), cheap())
             .expect("unlocked");
@@ -180,7 +180,7 @@ fn a_wallet_without_private_keys_watches_and_makes_addresses() {
         .map(|one| one.hash)
         .collect();
     assert_eq!(listed, hashes[..15]);
-    // The range stays ahead of what was handed out.
+    // The range stays a gap limit ahead of the revealed addresses.
     assert!(wallet.owns(&hashes[34]) && !wallet.owns(&hashes[35]));
     assert!(matches!(
         wallet.secret_key_for(&hashes[0]),
@@ -211,7 +211,7 @@ fn a_wallet_without_private_keys_watches_and_makes_addresses() {
     );
 }
 
-/// There, a range that had outgrown what one import may add could not be brought to another wallet.
+/// A range longer than the per-import limit can still be imported, in several calls.
 #[test]
 fn a_long_range_is_imported_in_steps() {
     let (_folder, path) = place();
@@ -234,7 +234,8 @@ fn a_long_range_is_imported_in_steps() {
     assert!(matches!(too_much, Err(WalletError::ImportRange { .. })));
 }
 
-/// What was paid without being handed out is taken up, with what comes before it (row W7: the look-ahead moves on).
+/// W7: a payment to a lookahead address reveals it and all earlier ones, and advances the
+/// lookahead.
 #[test]
 fn w07_payments_ahead_of_the_last_address_are_taken_up() {
     let (_folder, path) = place();
@@ -264,7 +265,8 @@ fn w07_payments_ahead_of_the_last_address_are_taken_up() {
     );
 }
 
-/// A wallet that imported a range shorter than what was used read the blocks anew for each 20 addresses more.
+/// One discovery call must extend an imported range over all used addresses, without a rescan per
+/// 20 addresses.
 #[test]
 fn w07_all_that_was_paid_of_an_imported_range_is_found_at_once() {
     let (_folder, path) = place();
@@ -275,7 +277,7 @@ fn w07_all_that_was_paid_of_an_imported_range_is_found_at_once() {
     let hashes = ranged(false).hashes(0, 400);
     let last = 15 * usize::try_from(GAP_LIMIT).expect("small");
     let mut used: Vec<_> = hashes.iter().take(last + 1).step_by(20).copied().collect();
-    // One more unused than is bridged.
+    // This address is one beyond the gap limit.
     used.push(hashes[last + 21]);
     let before = wallet.extent(COIN_TYPE);
     wallet

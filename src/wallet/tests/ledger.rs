@@ -1,4 +1,4 @@
-//! Balances: each coin in the right sum, whatever the mempool does with it.
+//! Tests of how a balance snapshot classifies confirmed and mempool outputs.
 
 use proptest::prelude::*;
 
@@ -71,7 +71,7 @@ fn ledger(
     Ledger::new(context, |hash| *hash == ours(), coins.iter().copied(), pool).expect("sums fit")
 }
 
-/// Coins, not units: (spendable, immature, pending, being spent).
+/// Returns (spendable, immature, pending, being spent) in whole coins.
 fn sums(ledger: &Ledger) -> (u64, u64, u64, u64) {
     let all = ledger.balances();
     let coins = |amount: Amount| amount.units() / COIN;
@@ -87,14 +87,14 @@ fn sums(ledger: &Ledger) -> (u64, u64, u64, u64) {
     )
 }
 
-/// 101 blocks on regtest were worth 100 coins, and are 50 to Bitcoin Core.
+/// As in Bitcoin Core, 101 regtest blocks must yield 50 spendable coins, not 100.
 #[test]
 fn a_mined_coin_counts_from_the_block_on_that_it_does_in_bitcoin_core() {
     assert_eq!(coinbase_confirmations(&ChainSpec::regtest()), 101);
     assert_eq!(coinbase_confirmations(&ChainSpec::dev()), 1);
 }
 
-/// A coin of height h may be spent in the next block if that is at least `maturity` above h.
+/// A coinbase output is spendable once the next block is at least `maturity` above its height.
 #[test]
 fn maturity_counts_to_the_next_block() {
     let one = |height| ledger(MATURITY_100, &[(point(1), coin(50, height, true))], &[]);
@@ -143,12 +143,13 @@ fn own_change_is_followed_through_the_mempool() {
     }
 }
 
-/// Money from others is pending and never offered for spending: they could still take it back.
+/// Unconfirmed outputs from other parties are pending, not spendable: the sender could double-spend
+/// them.
 #[test]
 fn foreign_money_is_not_own_change() {
     let coins = [(point(1), coin(50, 1, false))];
     let gift = spend(&[point(9)], &[(ours(), 5)]);
-    // Built on the gift and on an own coin: not trusted either.
+    // A transaction that mixes that output with a wallet coin is untrusted too.
     let mixed = spend(
         &[
             OutPoint {
@@ -168,7 +169,7 @@ fn foreign_money_is_not_own_change() {
     assert_eq!(both.pending().len(), 1);
 }
 
-/// Row W4: what one payment uses, the next is not offered.
+/// W4: a coin spent in the mempool is not available to the next payment.
 #[test]
 fn a_coin_in_the_mempool_is_not_offered_again() {
     let coins = [
@@ -185,7 +186,7 @@ fn a_coin_in_the_mempool_is_not_offered_again() {
     assert_eq!(offered, [point(2)]);
 }
 
-/// A block came between reading the chain and reading the mempool.
+/// Simulates a block that arrives between reading the chain and reading the mempool.
 #[test]
 fn a_transaction_seen_in_both_counts_once() {
     let (txid, tx) = spend(&[point(1)], &[(ours(), 40)]);
@@ -216,7 +217,7 @@ fn others_coins_do_not_count_and_impossible_sums_are_an_error() {
 }
 
 proptest! {
-    /// Mining the mempool turns pending into confirmed: `total` before is `total` after.
+    /// Confirming all mempool transactions leaves `total` unchanged.
     #[test]
     fn mining_the_mempool_keeps_the_total(
         coins in proptest::collection::vec((1..50_u64, 90..200_u32, any::<bool>()), 1..12),

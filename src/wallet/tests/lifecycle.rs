@@ -1,4 +1,4 @@
-//! Making, opening, locking, restoring.
+//! Tests of creating, opening, locking and restoring wallets.
 
 use std::fs;
 
@@ -165,7 +165,7 @@ fn the_passphrase_can_be_set_changed_and_removed() {
     assert_eq!(again.recovery_phrase().expect("plain"), phrase);
 }
 
-/// Copies of an old file stay readable with the old passphrase, so a change of passphrase is not a change of keys.
+/// A passphrase set by one handle locks the others when they refresh; the keys stay the same.
 #[test]
 fn another_process_finds_a_changed_passphrase_and_locks() {
     let (_folder, mut one) = plain();
@@ -217,7 +217,7 @@ fn a_refused_creation_leaves_no_wallet() {
     ));
 }
 
-/// The address every BIP44 wallet shows for this phrase on a test network (see `hd`).
+/// The expected address is the standard BIP44 testnet address for this phrase (see `keychain::hd`).
 #[test]
 fn a_phrase_restores_the_same_addresses_as_anywhere() {
     let (_folder, path) = place();
@@ -239,10 +239,10 @@ fn a_phrase_restores_the_same_addresses_as_anywhere() {
     assert_eq!(wallet.recovery_phrase().expect("unlocked").as_str(), long);
 }
 
-/// Row W7, drawn for a gap limit of 20: `u` is used, digits count unused ones.
+/// W7, with a gap limit of 20. `u` is a used address, and the numbers count unused ones.
 /// ```text
 /// u 1..19 u        both found
-/// u 1..20 u        the second lies beyond the gap: not found, until it is known by other means
+/// u 1..20 u        the second is beyond the gap limit and is not found
 /// ```
 #[test]
 fn w07_discovery_bridges_gaps_below_the_limit() {

@@ -1,4 +1,4 @@
-//! Tests of the wallet as its users see it; each file of the module tests its own part.
+//! Tests of the wallet's public behaviour. Unit tests are next to the code that they test.
 
 mod book;
 mod concurrency;
@@ -15,14 +15,14 @@ use tempfile::TempDir;
 
 use super::{KdfParams, Wallet};
 
-/// A coin type for tests: "all testnets" in SLIP-44.
+/// The SLIP-44 coin type of all testnets.
 const COIN_TYPE: u32 = 1;
 const PASSPHRASE: &str = "correct horse battery staple";
-/// BIP39's first vector.
+/// The first BIP39 test vector.
 const PHRASE: &str =
     "abandon abandon abandon abandon abandon abandon abandon abandon abandon abandon abandon about";
 
-/// Least cost that Argon2 allows, so that a test may derive thousands of keys.
+/// The minimum Argon2 cost, so that a test can derive thousands of keys.
 fn cheap() -> KdfParams {
     KdfParams::new(8, 1, 1).expect("allowed")
 }

@@ -1,4 +1,4 @@
-//! Payments from a real wallet: signed so that the rules of `keys` accept every input.
+//! Tests of building and signing transactions with a real wallet.
 
 use proptest::prelude::*;
 
@@ -43,7 +43,8 @@ fn payment(from: Vec<WalletCoin>, units: u64) -> Payment {
     Payment::new(recipients, FeeRate::ZERO, payee(0xcc), from)
 }
 
-/// Every input carries a signature of the right key over the right hash, and the sums agree.
+/// Asserts that every input has a valid signature by its owner, and that inputs equal outputs plus
+/// the fee.
 fn assert_valid(signed: &SignedPayment, from: &[WalletCoin]) {
     let tx = &signed.tx;
     let mut total = 0;
@@ -106,7 +107,7 @@ fn signs_every_input_with_its_own_key() {
     }
 }
 
-/// The walk-through: `send 50` of 50 needs no change and no fee; `send 51` is refused.
+/// As in the README's walk-through: with 50 coins, sending 50 needs no change or fee, and 51 fails.
 #[test]
 fn the_walk_through() {
     let (_folder, mut wallet) = plain();
@@ -129,8 +130,8 @@ fn the_walk_through() {
     assert_valid(&signed, &from);
 }
 
-/// A payment waited when its node was stopped. The next one, which was made without a node, spent the same coin and was mined at
-/// once, so that the first never was.
+/// A transaction was unconfirmed when the node stopped. A later offline payment must not
+/// double-spend its input.
 #[test]
 fn w04_a_payment_without_a_node_spends_no_coin_of_one_that_waits() {
     let (_folder, mut wallet) = plain();
@@ -187,7 +188,7 @@ fn w05_wrong_wishes_are_named() {
     assert!(matches!(refused(&payment(foreign, COIN)), PaymentError::NotOurs(h) if h == payee(9)));
 }
 
-/// What is too little for change was the miner's, and the fee that was told lacked it.
+/// The reported fee must include any dust that was dropped instead of becoming change.
 #[test]
 fn the_fee_is_what_is_spent_and_not_paid_whoever_pays_it() {
     let (_folder, mut wallet) = plain();
@@ -205,7 +206,7 @@ fn the_fee_is_what_is_spent_and_not_paid_whoever_pays_it() {
     }
 }
 
-/// Only change has a least amount: whoever is paid gets what is left, down to one unit.
+/// The dust limit applies only to change: a recipient may receive as little as one satoshi.
 #[test]
 fn a_recipient_may_get_less_than_the_least_change() {
     let hash = payee(1);
@@ -222,7 +223,7 @@ fn a_recipient_may_get_less_than_the_least_change() {
     assert!(matches!(all(1), Err(PaymentError::NotEnoughFunds { .. })));
 }
 
-/// Row W5. The bounds: 0.1 coin, and a tenth of the amount.
+/// W5: a fee is absurd if it exceeds both 0.1 coin and a tenth of the amount.
 #[test]
 fn w05_an_absurd_fee_needs_a_second_word() {
     let (_folder, mut wallet) = plain();
@@ -233,7 +234,7 @@ fn w05_an_absurd_fee_needs_a_second_word() {
         ..payment(from.clone(), units)
     };
 
-    // 226 bytes at 100,000 units: 0.226 coins.
+    // 226 bytes at 100,000 sat/vB cost 0.226 coins.
     let mut wish = with_rate(COIN, 100_000);
     assert!(matches!(
         wallet.pay(&ChainSpec::regtest(), &wish),
@@ -279,7 +280,7 @@ fn a_locked_wallet_pays_nothing() {
     assert!(wallet.pay(&ChainSpec::regtest(), &wish).is_ok());
 }
 
-/// A wrong key from the caller's function must not make an invalid transaction.
+/// A wrong key from the callback must cause an error, not an invalid transaction.
 #[test]
 fn a_key_of_another_address_is_not_used() {
     let (_folder, mut wallet) = plain();
@@ -294,7 +295,7 @@ fn a_key_of_another_address_is_not_used() {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
-    /// Whatever can be paid is paid by a valid transaction whose change is no dust.
+    /// Every fundable payment yields a valid transaction without dust change.
     #[test]
     fn payments_are_valid(
         values in proptest::collection::vec(1_000..COIN, 1..6),

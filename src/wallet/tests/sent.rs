@@ -1,4 +1,4 @@
-//! Payments that were sent: what the wallet knows of them after restarts, crashes and damage, and what they cost it.
+//! Tests of the journal: persistence, compaction, concurrent writers, crashes and corruption.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -12,7 +12,7 @@ use crate::primitives::{ChainId, OutPoint, PubkeyHash, Txid};
 
 const CHAIN: ChainId = ChainId::from_bytes([1; 32]);
 
-/// Payments that differ by their number.
+/// Returns a distinct outgoing transaction for each `number`.
 fn sent(number: u32) -> Outgoing {
     let to = (PubkeyHash::ZERO, 1_000);
     let from = OutPoint {
@@ -75,7 +75,8 @@ fn they_are_kept_by_network_with_what_was_noted() {
     ));
 }
 
-/// Payments once lay in the wallet's file: some 335 large ones made it too large to be opened again.
+/// Outgoing transactions go to the journal. About 335 large ones would exceed the wallet file's
+/// size limit.
 #[test]
 fn the_file_with_the_keys_does_not_grow_by_them() {
     let (_folder, mut wallet) = plain();
@@ -92,7 +93,7 @@ fn the_file_with_the_keys_does_not_grow_by_them() {
     assert!(size > 3_000_000);
     assert_eq!(fs::read(wallet.path()).expect("readable"), keys);
 
-    // The next one finds that the others are settled.
+    // The next transaction triggers compaction, which drops the settled ones.
     let mut again = Wallet::open(wallet.path()).expect("open");
     assert_eq!(ids(&again).len(), 20);
     let noted = again.note_outgoing(CHAIN, &[sent(1)], |_| true);
@@ -103,8 +104,8 @@ fn the_file_with_the_keys_does_not_grow_by_them() {
     assert_eq!(ids(&wallet), [sent(1).txid], "another process sees it, too");
 }
 
-/// The address for change comes before its payment. It found the log long, wrote it anew with all that was settled, and let it
-/// double again: a wallet kept nearly every payment that it ever made, on the disk and in memory.
+/// Each payment first reveals a change address, which can trigger a rewrite that prunes nothing.
+/// The payment must then prune, or the journal would grow without bound.
 #[test]
 fn s04_settled_payments_leave_although_each_takes_an_address() {
     let (_folder, mut wallet) = plain();
@@ -119,7 +120,7 @@ fn s04_settled_payments_leave_although_each_takes_an_address() {
     }
 }
 
-/// The file with the keys takes in new addresses many at a time.
+/// New addresses go to the journal, and reach the wallet file in batches.
 #[test]
 fn w03_an_address_costs_a_line_and_none_comes_twice() {
     for (folder, mut one) in [plain(), encrypted()] {
@@ -150,12 +151,12 @@ fn w03_an_address_costs_a_line_and_none_comes_twice() {
         assert_ne!(fs::read(one.path()).expect("readable"), keys);
         made.push(other.new_address(COIN_TYPE).expect("writable"));
         assert_eq!(listed(one.path()), made);
-        // Where an older file is back, the log tells how far the wallet was.
+        // If an older wallet file is restored, the journal supplies the missing addresses.
         let file = fs::read(one.path()).expect("readable");
         fs::write(one.path(), &keys).expect("writable");
         assert_eq!(listed(one.path()), made);
         fs::write(one.path(), file).expect("writable");
-        // All but what came after is in the file now.
+        // Only the address revealed after the last rewrite is missing from the wallet file.
         fs::remove_file(log_of(&one)).expect("it was there");
         assert_eq!(listed(one.path()), made[..42]);
         made.sort_unstable();
@@ -164,7 +165,8 @@ fn w03_an_address_costs_a_line_and_none_comes_twice() {
     }
 }
 
-/// Each twenty-first payment wrote the whole file, however large: after a day of payments that was most of their cost.
+/// The change gap limit grows with the wallet, so that rewriting a large file does not dominate the
+/// cost of payments.
 #[test]
 fn w03_a_large_file_takes_in_change_more_seldom_and_none_is_lost_with_the_log() {
     let (_folder, mut wallet) = plain();
@@ -209,7 +211,8 @@ fn two_processes_add_to_one_log() {
     assert_eq!((ids(&one), ids(&other)), (all.clone(), all));
 }
 
-/// Cuts the log at every byte of its last line: what was there before stays, and the next payment is noted.
+/// Truncates the journal at every byte of its last line. Earlier entries survive, and appending
+/// still works.
 #[test]
 fn w03_a_crash_amid_a_note_loses_that_note_alone() {
     let (_folder, mut wallet) = plain();
@@ -246,7 +249,7 @@ fn w02_damaged_and_foreign_lines_are_passed_over() {
     let again = Wallet::open(wallet.path()).expect("open");
     assert_eq!(ids(&again), [sent(0).txid, sent(2).txid]);
 
-    // Another wallet in the same place has sent none of them.
+    // A different wallet at the same path ignores the old journal's entries.
     fs::remove_file(wallet.path()).expect("it was there");
     let other = Wallet::create(wallet.path(), None).expect("vacant");
     assert!(ids(&other).is_empty());
@@ -296,14 +299,14 @@ fn they_go_with_a_copy_of_the_wallet() {
     let restored = Wallet::restore_file(&place, &copy).expect("vacant");
     assert_eq!(ids(&restored), [sent(1).txid]);
 
-    // The copy of the keys alone is a whole wallet.
+    // A backup without its journal is still a valid wallet.
     fs::remove_file(folder.path().join("copy.json.sent")).expect("it was there");
     let place = folder.path().join("again.json");
     let restored = Wallet::restore_file(&place, &copy).expect("vacant");
     assert!(ids(&restored).is_empty());
 }
 
-/// A line can end where a write was cut, so that the next one begins on it.
+/// An entry appended after a torn write must start on a new line.
 #[test]
 fn what_follows_a_cut_line_is_a_line_of_its_own() {
     let (_folder, mut wallet) = plain();

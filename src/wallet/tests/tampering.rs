@@ -1,4 +1,5 @@
-//! Damaged and hostile files (rows W2 and W9 of `docs/faults.md`): every one is refused by name, none is half accepted.
+//! Corrupt and malicious wallet files must be rejected with a specific error (W2 and W9 in
+//! `tests/faults.md`).
 
 use std::fs;
 use std::path::Path;
@@ -17,7 +18,8 @@ fn kinds() -> [(TempDir, Wallet); 2] {
     kinds
 }
 
-/// The error is of those that a damaged file may give, says where, and quotes no secret.
+/// Asserts that opening fails with a corruption or version error that names the file and leaks no
+/// secret.
 fn assert_refused(path: &Path, phrase: &str, what: &str) {
     let error = Wallet::open(path)
         .err()
@@ -31,7 +33,7 @@ fn assert_refused(path: &Path, phrase: &str, what: &str) {
     );
     let text = format!("{error} {error:?}");
     assert!(text.contains("wallet.json"), "{text}");
-    // Single words of the list ("file", "into") are words of the message, too; two in a row would be a quote.
+    // BIP39 words such as "file" occur in ordinary messages, so only two in a row count as a leak.
     let words: Vec<_> = phrase.split(' ').collect();
     let quoted = |pair: &[&str]| text.contains(&pair.join(" "));
     assert!(!words.windows(2).any(quoted), "{text}");
@@ -43,7 +45,7 @@ fn w02_every_flipped_byte_is_noticed() {
         let good = fs::read(wallet.path()).expect("read");
         let phrase = wallet.recovery_phrase().expect("unlocked");
         for at in 0..good.len() {
-            // The lowest bit makes another letter or digit, the sixth another case, the highest no UTF-8.
+            // These bits change the character, change its case, and make it invalid UTF-8.
             for bit in [0x01, 0x20, 0x80] {
                 let mut bad = good.clone();
                 bad[at] ^= bit;
@@ -81,14 +83,14 @@ fn other_files_are_named_for_what_they_are() {
     for (text, part) in [
         (
             newer.as_str(),
-            "wallet format 4, this program knows format 3",
+            "wallet format 4, but this version of quarry supports up to format 3",
         ),
-        (other.as_str(), "not a wallet file of quarry"),
+        (other.as_str(), "not a Quarry wallet file"),
         ("", "not JSON"),
         ("[]", "not JSON"),
         (
             "{\"format\":\"quarry-wallet\",\"version\":1}",
-            "cannot be read",
+            "invalid content at line",
         ),
     ] {
         fs::write(wallet.path(), text).expect("write");
@@ -105,7 +107,8 @@ fn other_files_are_named_for_what_they_are() {
     ));
 }
 
-/// Someone who can write the file can also repair its checksum. `edit` works on the file's text.
+/// Applies `edit` to the wallet file's text and recomputes the checksum, as an attacker with write
+/// access could.
 fn forge(wallet: &Wallet, edit: impl FnOnce(String) -> String) {
     let text = fs::read_to_string(wallet.path()).expect("read");
     let edited: WalletFile = serde_json::from_str(&edit(text)).expect("still JSON");
@@ -151,7 +154,7 @@ fn w02_a_forged_header_does_not_unlock() {
     ));
 }
 
-/// A thief who can write the file puts his own address where the owner's was: unlocking tells.
+/// An attacker with write access substitutes an address or xpub. Unlocking must detect it.
 #[test]
 fn foreign_addresses_and_keys_are_found_at_unlocking() {
     let (_other_folder, mut other) = plain();
@@ -174,12 +177,12 @@ fn foreign_addresses_and_keys_are_found_at_unlocking() {
         });
         let mut opened = Wallet::open(wallet.path()).expect("the checksum fits");
         let error = opened.unlock(PASSPHRASE).expect_err("refused");
-        assert!(error.to_string().contains("not this wallet's"), "{error}");
+        assert!(error.to_string().contains("do not derive from"), "{error}");
         assert!(opened.is_locked());
     }
 }
 
-/// The same, under the eyes of a process that is unlocked.
+/// An already unlocked wallet must detect a substituted address when it reloads the file.
 #[test]
 fn a_foreign_address_is_found_by_an_unlocked_wallet() {
     let (_other_folder, mut other) = plain();
@@ -194,7 +197,7 @@ fn a_foreign_address_is_found_by_an_unlocked_wallet() {
             text.replace(&ours.to_string(), &theirs.to_string())
         });
         let error = wallet.new_address(COIN_TYPE).expect_err("refused");
-        assert!(error.to_string().contains("not this wallet's"), "{error}");
+        assert!(error.to_string().contains("do not derive from"), "{error}");
         assert!(!wallet.owns(&theirs));
     }
 }

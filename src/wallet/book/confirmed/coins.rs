@@ -8,15 +8,17 @@ use itertools::Itertools;
 use super::{Confirmed, CreditRow, number};
 use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash};
 
-/// The numbers of the credits that are unspent.
+/// Indexes of the wallet's confirmed UTXOs. Entries are positions in `credits`, so they sort in
+/// chain order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Coins {
-    /// Those that can pay something.
+    /// UTXOs with a nonzero value.
     of_value: BTreeSet<u32>,
-    /// The others: ever more rewards once the subsidy has ended, on regtest after 4,950 blocks.
+    /// Zero-value UTXOs. Coinbase outputs accumulate here once the subsidy ends (after 4,950 blocks
+    /// on regtest).
     worthless: BTreeSet<u32>,
     by_address: BTreeSet<(PubkeyHash, u32)>,
-    /// Those that were mined: the youngest may not be spent yet.
+    /// Coinbase UTXOs, of which the newest may be immature.
     mined: BTreeSet<u32>,
 }
 
@@ -44,14 +46,14 @@ impl Coins {
 }
 
 impl Confirmed {
-    /// An output to the wallet that the chain has not spent.
+    /// Returns a wallet output that no confirmed transaction spends.
     pub fn coin(&self, point: &OutPoint) -> Option<Coin> {
         let credit = self.find(point)?;
         let is_unspent = self.credits[credit as usize].spender.is_none();
         is_unspent.then(|| self.credit(credit).1)
     }
 
-    /// The coins of these heights.
+    /// Returns the UTXOs created in a range of heights.
     pub fn coins_at(&self, heights: RangeInclusive<u32>) -> impl Iterator<Item = (OutPoint, Coin)> {
         let first = self.credits_below(*heights.start());
         let of_value = self.coins.of_value.range(first..);
@@ -60,19 +62,19 @@ impl Confirmed {
             .take_while(move |(_, coin)| coin.height <= *heights.end())
     }
 
-    /// The coins that are worth something.
+    /// Returns the UTXOs with a nonzero value.
     pub fn coins_of_value(&self) -> impl Iterator<Item = (OutPoint, Coin)> {
         let credits = self.coins.of_value.iter();
         credits.map(|credit| self.credit(*credit))
     }
 
-    /// The coins of an address.
+    /// Returns the UTXOs of an address.
     pub fn coins_of(&self, hash: PubkeyHash) -> impl Iterator<Item = (OutPoint, Coin)> {
         let credits = self.coins.by_address.range((hash, 0)..=(hash, u32::MAX));
         credits.map(|(_, credit)| self.credit(*credit))
     }
 
-    /// The coins that were mined at these heights.
+    /// Returns the coinbase UTXOs created in a range of heights.
     pub fn coins_mined_at(
         &self,
         heights: RangeFrom<u32>,

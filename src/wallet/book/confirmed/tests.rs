@@ -1,11 +1,11 @@
-//! The tables against a plain list of the same transactions.
+//! Compares the confirmed-transaction tables with a plain list of the same transactions.
 
 use proptest::prelude::*;
 
 use super::*;
 use crate::primitives::PubkeyHash;
 
-/// The coins that some transactions leave, in their order.
+/// Returns the UTXOs left by a list of transactions, in chain order.
 fn unspent(list: &[WalletTx]) -> Vec<(OutPoint, Coin)> {
     let mut coins = Vec::new();
     for tx in list {
@@ -27,7 +27,8 @@ fn block_of(tx: &WalletTx) -> (BlockHash, u32) {
     tx.place.block().expect("confirmed")
 }
 
-/// One more after these, in the same block or a later one; bits choose its inputs, its outputs and all else.
+/// Generates the transaction that follows `list`, in the same or a later block. The three bytes
+/// select its inputs, outputs and other fields.
 fn next(list: &[WalletTx], [spends, pays, bits]: [u8; 3]) -> WalletTx {
     let has = |bits: u8, bit: u8| bits >> bit & 1 == 1;
     let id = u8::try_from(list.len()).expect("few");
@@ -102,7 +103,8 @@ fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
 }
 
 proptest! {
-    /// Whatever is added and taken back, each index finds what a look at every transaction finds, and nothing is left behind.
+    /// After any sequence of pushes and pops, each index agrees with a linear scan, and a pop
+    /// restores the earlier state.
     #[test]
     fn the_indexes_agree(steps in prop::collection::vec((0..3, any::<[u8; 3]>(), 0_u32..12, 0_u32..24), 0..60)) {
         let (mut tables, mut list, mut earlier) = (Confirmed::default(), Vec::new(), Vec::new());

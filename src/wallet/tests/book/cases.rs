@@ -1,16 +1,16 @@
-//! Cases of the book that are worth their own tests.
+//! Specific reorg, conflict and abandonment scenarios for the transaction store.
 
 use super::*;
 use crate::keys::{SecretKey, sign_input};
 
-/// A coin of the wallet in the chain.
+/// Returns a confirmed UTXO of the wallet.
 fn our_coin(world: &World) -> OutPoint {
     let mut coins = world.coins().into_iter();
     let ours = coins.find(|(_, coin)| owns(&coin.pubkey_hash));
     ours.expect("ours").0
 }
 
-/// A world whose wallet can spend one coin.
+/// Returns a model in which the wallet has one mature coin, and that coin.
 fn world_with_a_coin() -> (World, OutPoint) {
     let mut world = World::new();
     world.mine(0, 0, false);
@@ -21,7 +21,6 @@ fn world_with_a_coin() -> (World, OutPoint) {
     (world, coin)
 }
 
-/// The first output of a transaction.
 fn first_output(tx: &Transaction) -> OutPoint {
     OutPoint {
         txid: tx.txid(),
@@ -29,7 +28,7 @@ fn first_output(tx: &Transaction) -> OutPoint {
     }
 }
 
-/// A payment of 50 coins to the wallet itself, and two that spend its output.
+/// Returns a 50-coin self-transfer and two conflicting children that spend its output.
 fn family(coin: OutPoint) -> [Transaction; 3] {
     let parent = tx(&[coin], &[(1, 50 * COIN)], 1);
     let child = |salt| tx(&[first_output(&parent)], &[(8, 40 * COIN)], salt);
@@ -37,7 +36,7 @@ fn family(coin: OutPoint) -> [Transaction; 3] {
     [parent, children.0, children.1]
 }
 
-/// The wallet sends a family, and the mempool drops each: it holds one spender of an output at most.
+/// Sends each transaction and evicts it at once, since the mempool cannot hold conflicting ones.
 fn send_and_drop(world: &mut World, family: &[Transaction]) {
     for tx in family {
         world.send(tx);
@@ -121,7 +120,7 @@ fn what_nobody_holds_is_given_up_with_what_depends_on_it() {
     assert_eq!(world.book.balances().trusted.units(), 50 * COIN);
 }
 
-/// Two payments that were sent spend one output of a third: both go with it, each once.
+/// Abandoning a parent also abandons its two conflicting children, and lists each once.
 #[test]
 fn what_is_given_up_is_told_once() {
     let (mut world, coin) = world_with_a_coin();
@@ -133,7 +132,7 @@ fn what_is_given_up_is_told_once() {
     assert_eq!((given_up.len(), told.len()), (3, 3));
 }
 
-/// Two payments that were sent spend one output of a third, which a block conflicts with: none of them can be mined.
+/// When a block conflicts with a parent, both of its conflicting children become conflicted too.
 #[test]
 fn w06_a_conflict_reaches_every_payment_that_was_sent() {
     let (mut world, coin) = world_with_a_coin();
@@ -148,8 +147,8 @@ fn w06_a_conflict_reaches_every_payment_that_was_sent() {
     assert_eq!(said(&world.book), said(&world.rescan()));
 }
 
-/// A payment was replaced twice, and a miner who had heard of neither mines the first. The third held the coin beside the second,
-/// so that the coin was never free when it was spent, and the balance fell short by it or below nothing.
+/// A transaction is replaced twice, and then the original is mined. The coin has several
+/// unconfirmed spenders, but must be subtracted from the balance only once.
 #[test]
 fn w06_the_first_of_three_payments_that_replace_each_other_is_mined() {
     let (mut world, coin) = world_with_a_coin();
@@ -167,8 +166,9 @@ fn w06_the_first_of_three_payments_that_replace_each_other_is_mined() {
     assert_eq!(said(&world.book), said(&world.rescan()));
 }
 
-/// Somebody else's payment of the wallet's coin, back from a block that was left, is the parent of one that the wallet sent. Once a
-/// block conflicts with it, nobody knows it any more.
+/// An outgoing transaction's parent spends a wallet coin but was not sent by this wallet. When a
+/// block conflicts with the parent, the store drops it, and the child must have the same status as
+/// after a rescan.
 #[test]
 fn w06_what_depends_on_a_forgotten_payment_is_as_after_a_rescan() {
     let (mut world, coin) = world_with_a_coin();
@@ -186,8 +186,8 @@ fn w06_what_depends_on_a_forgotten_payment_is_as_after_a_rescan() {
     assert_eq!(said(&world.book), said(&world.rescan()));
 }
 
-/// The mempool dropped a payment and the one in its place. When the second was given up, the first still held the coin, and was
-/// sent again if it had been replaced by other means than `bumpfee`.
+/// Abandoning an evicted replacement must also abandon the transactions that it replaced. Otherwise
+/// they would keep the coin reserved and could be rebroadcast.
 #[test]
 fn what_is_given_up_takes_along_what_it_replaced() {
     let (mut world, coin) = world_with_a_coin();
@@ -202,9 +202,9 @@ fn what_is_given_up_takes_along_what_it_replaced() {
     assert!(world.book.sent_in_vain().is_empty());
 }
 
-/// The node was started again while a payment waited that had taken the place of another. What waits was read first, so that the
-/// old one counted as the newer: when the mempool dropped the new one, it was not sent again, and giving it up left the coin with
-/// the old one.
+/// At startup the mempool is loaded before the outgoing transactions, so a replacement is seen
+/// before its original. The replacement must still count as the newer one, for both rebroadcast and
+/// abandonment.
 #[test]
 fn payments_keep_the_order_of_their_sending_after_a_start() {
     let (mut world, coin) = world_with_a_coin();
@@ -219,8 +219,8 @@ fn payments_keep_the_order_of_their_sending_after_a_start() {
     assert_eq!(world.book.balances().trusted.units(), 50 * COIN);
 }
 
-/// Somebody else had a payment that the wallet gave up, and sent it. When the mempool dropped it again, or its block was left,
-/// the wallet held the coin for it and sent it itself, until the next start.
+/// A third party rebroadcasts an abandoned transaction. After it is evicted or its block is
+/// disconnected, it must be abandoned again and release its coin.
 #[test]
 fn w06_a_payment_that_was_given_up_and_comes_back_stays_given_up() {
     let (mut world, coin) = world_with_a_coin();
@@ -247,8 +247,8 @@ fn w06_a_payment_that_was_given_up_and_comes_back_stays_given_up() {
     assert_eq!(said(&world.book), said(&world.rescan()));
 }
 
-/// A node was started on a branch that lacks the coin of a payment, and went over to the one that has it. The coin was listed as
-/// free while the payment that spends it waited in the mempool.
+/// The store is built on a branch that lacks an outgoing transaction's input. After a reorg to the
+/// branch that has the input, the transaction must reserve it.
 #[test]
 fn w06_a_payment_holds_a_coin_that_came_after_it() {
     let (mut world, coin) = world_with_a_coin();
@@ -267,11 +267,11 @@ fn w06_a_payment_holds_a_coin_that_came_after_it() {
     assert_eq!(said(&world.book), said(&world.rescan()));
 }
 
-/// A book that was made anew did not know what a payment spends with which a block conflicts. After that block was left, the coin
-/// was listed as free, and the payment was sent again over whatever had taken its place.
+/// The store is rebuilt while a block conflicts with an outgoing transaction. Once that block is
+/// disconnected, the transaction must reserve its input again.
 ///
 /// ```text
-/// 4 ── 5 (somebody spends the coin of our payment), the node starts again
+/// 4 ── 5 (double-spends our transaction's input), then the node restarts
 ///   └─ 5' ── 6'
 /// ```
 #[test]
@@ -286,8 +286,8 @@ fn w06_a_payment_holds_its_coin_again_when_what_conflicts_is_left() {
     assert_eq!(said(&world.book), said(&world.rescan()));
 }
 
-/// Two blocks conflict with one payment. After a start it was marked with the one that spends its first input, here the later.
-/// When that was left, the payment held the coin again, although it could still not be mined.
+/// Two blocks conflict with a transaction, and the later one spends its first input. After a
+/// restart, disconnecting only the later block must leave the transaction conflicted.
 #[test]
 fn w06_a_payment_stays_in_conflict_until_the_first_of_two_blocks_is_left() {
     let mut world = World::new();
@@ -307,7 +307,8 @@ fn w06_a_payment_stays_in_conflict_until_the_first_of_two_blocks_is_left() {
     assert_eq!(said(&world.book), said(&world.rescan()));
 }
 
-/// After a start nothing told that the coin had been the wallet's, and the change was listed as money received.
+/// After a reorg removes an outgoing transaction's only input, its change must not be reported as
+/// income, even after a restart.
 #[test]
 fn w06_a_payment_whose_coin_has_gone_stays_a_payment() {
     let (mut world, coin) = world_with_a_coin();
@@ -323,7 +324,8 @@ fn w06_a_payment_whose_coin_has_gone_stays_a_payment() {
     }
 }
 
-/// One of its two coins had gone. After a start the change, less the coin that was left, was told as money received.
+/// After a reorg removes one of an outgoing transaction's two inputs, its change minus the
+/// remaining input must not be reported as income.
 #[test]
 fn w06_a_payment_that_lacks_one_of_its_coins_stays_a_payment() {
     let (world, coin) = world_with_a_coin();
@@ -337,7 +339,7 @@ fn w06_a_payment_that_lacks_one_of_its_coins_stays_a_payment() {
         sign_input(&mut payment, index, &key);
     }
     let (txid, signer) = (payment.txid(), key.public_key().pubkey_hash());
-    // Where the other coin is somebody else's, the wallet does gain by it.
+    // If the missing input belongs to another party, the wallet really does gain.
     for (is_ours, coins) in [(true, -10), (false, 40)] {
         let is_own = |hash: &PubkeyHash| match *hash == signer {
             true => is_ours,
@@ -350,7 +352,8 @@ fn w06_a_payment_that_lacks_one_of_its_coins_stays_a_payment() {
     }
 }
 
-/// The coin counted as free, and the next payment spent it again.
+/// A coin that a reorg restores must be reserved by its outgoing spender, or the next payment would
+/// spend it again.
 #[test]
 fn w06_a_payment_holds_a_coin_that_was_away_when_the_book_was_made() {
     let (mut world, coin) = world_with_a_coin();
@@ -367,7 +370,7 @@ fn w06_a_payment_holds_a_coin_that_was_away_when_the_book_was_made() {
     assert_eq!(said(&book), said(&before));
 }
 
-/// Once it was mined, it paid nobody until the next start.
+/// An outgoing transaction without wallet inputs must keep its payees when it confirms.
 #[test]
 fn w06_a_payment_of_foreign_coins_keeps_its_payees() {
     let mut world = World::new();
@@ -386,7 +389,7 @@ fn w06_a_payment_of_foreign_coins_keeps_its_payees() {
     assert_eq!(said(&world.book), said(&world.rescan()));
 }
 
-/// The last block is left for two that hold nothing, while nothing waits.
+/// Replaces the tip with two empty blocks, and empties the mempool.
 fn leave_for_empty_blocks(world: &mut World) {
     world.leave(1);
     world.pool.clear();
