@@ -19,7 +19,7 @@ pub struct HostPolicy {
 
 /// The reason why [`HostPolicy`] rejected a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum HostRejection {
     /// The `Host` header is missing, repeated, or not of the form `name[:port]`.
     #[error("the Host header is missing or malformed")]
     BadHost,
@@ -46,24 +46,24 @@ impl HostPolicy {
     ///
     /// # Errors
     /// Returns a [`HostRejection`], to which the caller should respond with status 403.
-    pub fn check(&self, headers: &HeaderMap) -> Result<(), Refusal> {
-        let host = single(headers, &HOST)?.ok_or(Refusal::BadHost)?;
-        let authority: Authority = host.parse().map_err(|_| Refusal::BadHost)?;
+    pub fn check(&self, headers: &HeaderMap) -> Result<(), HostRejection> {
+        let host = single(headers, &HOST)?.ok_or(HostRejection::BadHost)?;
+        let authority: Authority = host.parse().map_err(|_| HostRejection::BadHost)?;
         if host.contains('@') {
-            return Err(Refusal::BadHost);
+            return Err(HostRejection::BadHost);
         }
-        if !self.is_ours(authority.host()) {
-            return Err(Refusal::ForeignHost(
+        if !self.is_allowed(authority.host()) {
+            return Err(HostRejection::ForeignHost(
                 authority.host().chars().take(64).collect(),
             ));
         }
-        match single(headers, &ORIGIN).map_err(|_| Refusal::ForeignOrigin)? {
-            Some(origin) if !is_same_origin(origin, host) => Err(Refusal::ForeignOrigin),
+        match single(headers, &ORIGIN).map_err(|_| HostRejection::ForeignOrigin)? {
+            Some(origin) if !is_same_origin(origin, host) => Err(HostRejection::ForeignOrigin),
             Some(_) | None => Ok(()),
         }
     }
 
-    fn is_ours(&self, host: &str) -> bool {
+    fn is_allowed(&self, host: &str) -> bool {
         let bare = host.trim_start_matches('[').trim_end_matches(']');
         let name = host.to_ascii_lowercase();
         bare.parse::<IpAddr>().is_ok()
@@ -74,14 +74,14 @@ impl HostPolicy {
 }
 
 /// Returns the header's value, if present. Fails if the header is repeated or is not text.
-fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, Refusal> {
+fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, HostRejection> {
     let mut values = headers.get_all(name).iter();
     let Some(value) = values.next() else {
         return Ok(None);
     };
     match (value.to_str(), values.next()) {
         (Ok(text), None) => Ok(Some(text)),
-        (Ok(_) | Err(_), _) => Err(Refusal::BadHost),
+        (Ok(_) | Err(_), _) => Err(HostRejection::BadHost),
     }
 }
 
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
     use axum::http::HeaderValue;
 
-    fn check(host: &[&str], origin: Option<&str>) -> Result<(), Refusal> {
+    fn check(host: &[&str], origin: Option<&str>) -> Result<(), HostRejection> {
         let mut headers = HeaderMap::new();
         for host in host {
             headers.append(
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_localhost_and_configured_names_are_answered() {
+    fn allows_ip_addresses_localhost_and_configured_names() {
         for host in [
             "127.0.0.1:7668",
             "localhost",
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn other_names_are_refused() {
+    fn rejects_unknown_and_malformed_hosts() {
         for host in [
             "evil.example",
             "evil.example:7668",
@@ -139,7 +139,7 @@ mod tests {
             "node.evil",
         ] {
             assert!(
-                matches!(check(&[host], None), Err(Refusal::ForeignHost(_))),
+                matches!(check(&[host], None), Err(HostRejection::ForeignHost(_))),
                 "{host}"
             );
         }
@@ -150,12 +150,12 @@ mod tests {
             &["a@localhost"],
             &["local host"],
         ] {
-            assert_eq!(check(hosts, None), Err(Refusal::BadHost), "{hosts:?}");
+            assert_eq!(check(hosts, None), Err(HostRejection::BadHost), "{hosts:?}");
         }
     }
 
     #[test]
-    fn only_the_own_origin_is_answered() {
+    fn rejects_cross_origin_requests() {
         assert_eq!(
             check(&["127.0.0.1:7668"], Some("http://127.0.0.1:7668")),
             Ok(())
@@ -170,7 +170,7 @@ mod tests {
         ] {
             assert_eq!(
                 check(&["127.0.0.1:7668"], Some(origin)),
-                Err(Refusal::ForeignOrigin),
+                Err(HostRejection::ForeignOrigin),
                 "{origin}"
             );
         }

@@ -14,6 +14,6 @@ mod stream;
 pub(crate) mod testing;
 mod waiting;
 
-pub use guard::{HostPolicy, Refusal};
-pub use places::{Place, Places};
-pub use serve::{HEADER_BYTES, Limits, serve, turn_away};
+pub use guard::{HostPolicy, HostRejection};
+pub use places::{Permit, PermitPool};
+pub use serve::{HEADER_BYTES, Limits, reject_connection, serve};

@@ -15,42 +15,42 @@ use tokio::time::timeout;
 
 /// A semaphore with an acquisition timeout, which limits one server's concurrent blocking handlers.
 #[derive(Debug)]
-pub struct Places {
+pub struct PermitPool {
     free: Arc<Semaphore>,
     count: u32,
-    patience: Duration,
+    acquire_timeout: Duration,
 }
 
 /// One or more permits of a [`PermitPool`], held until dropped or until the work run on them ends.
 #[derive(Debug)]
-pub struct Place(RefCell<Option<OwnedSemaphorePermit>>);
+pub struct Permit(RefCell<Option<OwnedSemaphorePermit>>);
 
-impl Places {
+impl PermitPool {
     /// Creates a pool of `count` permits. A request waits at most `acquire_timeout` for its
     /// permits.
-    pub fn new(count: u16, patience: Duration) -> Self {
+    pub fn new(count: u16, acquire_timeout: Duration) -> Self {
         Self {
             free: Arc::new(Semaphore::new(count.into())),
             count: count.into(),
-            patience,
+            acquire_timeout,
         }
     }
 
     /// Acquires one permit, or returns `None` on timeout.
-    pub async fn take(&self) -> Option<Place> {
-        self.take_many(1).await
+    pub async fn acquire(&self) -> Option<Permit> {
+        self.acquire_many(1).await
     }
 
     /// Acquires `wanted` permits at once, capped at the size of the pool, or returns `None` on
     /// timeout. Requests are served in FIFO order.
-    pub async fn take_many(&self, wanted: u32) -> Option<Place> {
+    pub async fn acquire_many(&self, wanted: u32) -> Option<Permit> {
         let permit = Arc::clone(&self.free).acquire_many_owned(wanted.min(self.count));
-        let permit = timeout(self.patience, permit).await.ok()?.ok()?;
-        Some(Place(RefCell::new(Some(permit))))
+        let permit = timeout(self.acquire_timeout, permit).await.ok()?.ok()?;
+        Some(Permit(RefCell::new(Some(permit))))
     }
 }
 
-impl Place {
+impl Permit {
     /// Runs `work` on a blocking thread. Dropping the future neither cancels the work nor releases
     /// the permit.
     ///
@@ -107,49 +107,61 @@ mod tests {
 
     /// Simulates a client that disconnects while its handler is still running.
     #[tokio::test]
-    async fn work_keeps_its_place_when_nobody_waits_for_it() {
-        let places = Places::new(1, Duration::from_millis(50));
+    async fn permit_is_held_after_client_disconnects() {
+        let pool = PermitPool::new(1, Duration::from_millis(50));
         let (finish, finished) = mpsc::channel::<()>();
-        let place = places.take().await.expect("it is free");
-        let work = place.run(move || finished.recv().is_ok());
+        let permit = pool.acquire().await.expect("a permit is available");
+        let work = permit.run(move || finished.recv().is_ok());
         let gone = timeout(Duration::from_millis(10), work).await;
-        assert!(gone.is_err(), "the work goes on");
-        assert!(places.take().await.is_none());
-        finish.send(()).expect("the work waits for it");
-        let patient = Places {
-            patience: Duration::from_secs(20),
-            ..places
+        assert!(gone.is_err(), "the handler is still running");
+        assert!(pool.acquire().await.is_none());
+        finish.send(()).expect("the handler is still running");
+        let long_timeout = PermitPool {
+            acquire_timeout: Duration::from_secs(20),
+            ..pool
         };
-        assert!(patient.take().await.is_some());
+        assert!(long_timeout.acquire().await.is_some());
     }
 
     #[tokio::test]
-    async fn work_that_waits_lends_its_place() {
-        let places = Places::new(1, Duration::from_secs(20));
+    async fn lend_releases_permit_while_waiting() {
+        let pool = PermitPool::new(1, Duration::from_secs(20));
         let (finish, finished) = mpsc::channel::<()>();
-        let place = places.take().await.expect("it is free");
-        let waiting = tokio::spawn(place.run_lending(move |place| {
-            let waited = place.lend(|| finished.recv().is_ok());
-            (waited, place.0.borrow().is_some())
+        let permit = pool.acquire().await.expect("a permit is available");
+        let waiting = tokio::spawn(permit.run_lending(move |permit| {
+            let waited = permit.lend(|| finished.recv().is_ok());
+            (waited, permit.0.borrow().is_some())
         }));
-        let other = places.take().await.expect("it is lent");
-        finish.send(()).expect("the work waits for it");
+        let other = pool.acquire().await.expect("the permit was lent");
+        finish.send(()).expect("the handler is still running");
         drop(other);
         let ended = waiting.await.expect("no panic").expect("no panic");
         assert_eq!(ended, (true, true));
-        assert!(places.take().await.is_some(), "and given back");
+        assert!(
+            pool.acquire().await.is_some(),
+            "the permit is released afterwards"
+        );
     }
 
     #[tokio::test]
-    async fn large_work_runs_alone() {
-        let places = Places::new(4, Duration::from_millis(20));
-        let large = places.take_many(3).await.expect("they are free");
-        assert!(places.take_many(3).await.is_none());
-        let small = places.take().await.expect("one is left");
+    async fn acquire_many_and_shrink_respect_pool_size() {
+        let pool = PermitPool::new(4, Duration::from_millis(20));
+        let large = pool
+            .acquire_many(3)
+            .await
+            .expect("the permits are available");
+        assert!(pool.acquire_many(3).await.is_none());
+        let small = pool.acquire().await.expect("one is left");
         large.shrink(1);
-        let others = places.take_many(2).await.expect("it was less than said");
-        assert!(places.take().await.is_none());
+        let others = pool
+            .acquire_many(2)
+            .await
+            .expect("shrinking released two permits");
+        assert!(pool.acquire().await.is_none());
         drop((large, small, others));
-        assert!(places.take_many(u32::MAX).await.is_some(), "all of them");
+        assert!(
+            pool.acquire_many(u32::MAX).await.is_some(),
+            "capped at the pool size"
+        );
     }
 }

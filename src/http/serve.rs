@@ -23,8 +23,8 @@ use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::stream::ImpatientStream;
-use super::waiting::{BusyBody, Connection, WaitingList};
+use super::stream::WriteTimeoutStream;
+use super::waiting::{BusyBody, Connection, IdleList};
 
 /// Maximum size of the request line and headers, in bytes (Bitcoin Core's `MAX_HEADERS_SIZE`).
 /// Larger requests get status 431.
@@ -35,9 +35,9 @@ const HEADER_COUNT: usize = 64;
 /// connections rely on it matching Bitcoin Core's `DEFAULT_HTTP_SERVER_TIMEOUT`.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// A connection is closed if the client reads none of a pending response for this long.
-const WRITE_PATIENCE: Duration = Duration::from_secs(30);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time that in-flight requests get to finish at shutdown.
-const GRACE: Duration = Duration::from_secs(3);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 /// Delay after a failed accept (usually "too many open files"), so that the loop does not spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Response sent, best effort, to a connection over the limit.
@@ -74,7 +74,7 @@ async fn accept(
     cancel: CancellationToken,
 ) {
     let slots = Arc::new(Semaphore::new(limits.connections));
-    let waiting = Arc::<WaitingList>::default();
+    let idle = Arc::<IdleList>::default();
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -93,16 +93,16 @@ async fn accept(
                 continue;
             }
         };
-        if slots.available_permits() == 0 && !waiting.close_longest() {
-            turn_away(stream, BUSY);
+        if slots.available_permits() == 0 && !idle.evict_oldest() {
+            reject_connection(stream, BUSY);
             continue;
         }
         // A slot is free now, or will be once the evicted connection's task has run.
         let Ok(slot) = slots.clone().acquire_owned().await else {
             break;
         };
-        let waiting = Arc::clone(&waiting);
-        let connection = connection(stream, app.clone(), waiting, cancel.clone());
+        let idle = Arc::clone(&idle);
+        let connection = connection(stream, app.clone(), idle, cancel.clone());
         connections.spawn(async move {
             connection.await;
             drop(slot);
@@ -118,11 +118,11 @@ async fn accept(
 ///
 /// The write bypasses tokio, which does not write to a new socket until its reactor has reported
 /// the socket as writable.
-pub fn turn_away(stream: TcpStream, answer: &[u8]) {
+pub fn reject_connection(stream: TcpStream, response: &[u8]) {
     // The response fits in the empty send buffer, so the write does not block.
     let _ = stream
         .into_std()
-        .and_then(|mut stream| stream.write_all(answer));
+        .and_then(|mut stream| stream.write_all(response));
 }
 
 /// Logs a panic in a connection task. Such a panic is a bug, but closes only that connection.
@@ -135,12 +135,12 @@ fn report(name: &'static str, ended: Result<(), JoinError>) {
 async fn connection(
     stream: TcpStream,
     app: Router,
-    waiting: Arc<WaitingList>,
+    idle: Arc<IdleList>,
     cancel: CancellationToken,
 ) {
     // Disable Nagle's algorithm. A failure only adds latency to small responses.
     let _ = stream.set_nodelay(true);
-    let io = TokioIo::new(ImpatientStream::new(stream, WRITE_PATIENCE));
+    let io = TokioIo::new(WriteTimeoutStream::new(stream, WRITE_TIMEOUT));
     let mut builder = http1::Builder::new();
     builder
         .timer(TokioTimer::new())
@@ -150,14 +150,14 @@ async fn connection(
         .max_headers(HEADER_COUNT)
         .max_buf_size(HEADER_BYTES);
     let close = CancellationToken::new();
-    let turns = Connection::new(waiting, close.clone());
+    let state = Connection::new(idle, close.clone());
     let app = TowerToHyperService::new(app);
     let service = service_fn(move |request: Request<Incoming>| {
-        let busy = turns.begin();
-        let answer = app.call(request);
+        let busy = state.begin();
+        let response = app.call(request);
         async move {
-            let answer = answer.await?;
-            Ok::<_, Infallible>(answer.map(|body| BusyBody::new(body, busy)))
+            let response = response.await?;
+            Ok::<_, Infallible>(response.map(|body| BusyBody::new(body, busy)))
         }
     });
     let mut connection = pin!(builder.serve_connection(io, service));
@@ -172,7 +172,7 @@ async fn connection(
         () = close.cancelled() => return,
         () = cancel.cancelled() => connection.as_mut().graceful_shutdown(),
     }
-    let _ = timeout(GRACE, connection).await;
+    let _ = timeout(SHUTDOWN_GRACE, connection).await;
 }
 
 #[cfg(test)]
@@ -182,7 +182,7 @@ mod tests {
 
     // The 503 response must reach the client although the socket was only just accepted.
     #[test]
-    fn r07_whoever_finds_no_place_is_told_so() {
+    fn r07_connection_over_limit_gets_503() {
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         let cancel = CancellationToken::new();
         let address = runtime.block_on(async {
@@ -192,9 +192,9 @@ mod tests {
             serve("test", listener, Router::new(), limits, cancel.clone());
             address
         });
-        let answer = get(address, "/");
-        assert_eq!(answer.status, 503);
-        assert_eq!(answer.body, "too many connections\n");
+        let response = get(address, "/");
+        assert_eq!(response.status, 503);
+        assert_eq!(response.body, "too many connections\n");
         cancel.cancel();
     }
 }

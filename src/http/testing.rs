@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// A parsed HTTP response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct Response {
     pub status: u16,
     /// The status line and headers, in lower case.
     pub head: String,
@@ -15,7 +15,7 @@ pub(crate) struct Answer {
 
 /// Sends `request` and reads until the server closes the connection. The write half stays open,
 /// because the server treats a half-close as a disconnect.
-pub(crate) fn exchange(address: SocketAddr, request: &[u8]) -> Answer {
+pub(crate) fn exchange(address: SocketAddr, request: &[u8]) -> Response {
     let mut stream = TcpStream::connect(address).expect("the server listens");
     let limit = Some(Duration::from_secs(30));
     stream.set_read_timeout(limit).expect("a timeout above 0");
@@ -31,7 +31,7 @@ pub(crate) fn exchange(address: SocketAddr, request: &[u8]) -> Answer {
         .nth(1)
         .and_then(|status| status.parse().ok())
         .unwrap_or(0);
-    Answer {
+    Response {
         status,
         head: head.to_ascii_lowercase(),
         body: body.to_owned(),
@@ -52,7 +52,7 @@ pub(crate) fn allow_many_connections() {
 }
 
 /// Sends a `GET` request for `path`.
-pub(crate) fn get(address: SocketAddr, path: &str) -> Answer {
+pub(crate) fn get(address: SocketAddr, path: &str) -> Response {
     exchange(
         address,
         format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes(),

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 /// A server's idle connections, in the order in which they became idle.
 #[derive(Debug, Default)]
-pub(super) struct WaitingList(Mutex<Entries>);
+pub(super) struct IdleList(Mutex<Entries>);
 
 #[derive(Debug, Default)]
 struct Entries {
@@ -24,9 +24,9 @@ struct Entries {
     close: BTreeMap<u64, CancellationToken>,
 }
 
-impl WaitingList {
+impl IdleList {
     /// Signals the longest-idle connection to close. Returns `false` if no connection is idle.
-    pub(super) fn close_longest(&self) -> bool {
+    pub(super) fn evict_oldest(&self) -> bool {
         let longest = self.entries().close.pop_first();
         longest.is_some_and(|(_, close)| {
             close.cancel();
@@ -55,7 +55,7 @@ impl WaitingList {
 /// A connection's idle state. It is in the [`IdleList`] whenever it has no [`Busy`] guard.
 #[derive(Debug)]
 pub(super) struct Connection {
-    list: Arc<WaitingList>,
+    list: Arc<IdleList>,
     /// Cancelled to evict the connection.
     close: CancellationToken,
     number: AtomicU64,
@@ -65,7 +65,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(list: Arc<WaitingList>, close: CancellationToken) -> Arc<Self> {
+    pub(super) fn new(list: Arc<IdleList>, close: CancellationToken) -> Arc<Self> {
         let number = AtomicU64::new(list.enter(&close));
         Arc::new(Self {
             list,
@@ -124,12 +124,12 @@ impl BusyBody {
 
 /// A body chunk with its own reference to the [`Busy`] guard, because hyper drops the body as soon
 /// as it has taken the last chunk.
-struct Piece {
+struct Chunk {
     bytes: Bytes,
     _busy: Arc<Busy>,
 }
 
-impl AsRef<[u8]> for Piece {
+impl AsRef<[u8]> for Chunk {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -145,7 +145,7 @@ impl HttpBody for BusyBody {
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         let _busy = Arc::clone(&self.busy);
         let frame = Pin::new(&mut self.body).poll_frame(context);
-        frame.map_ok(|frame| frame.map_data(|bytes| Bytes::from_owner(Piece { bytes, _busy })))
+        frame.map_ok(|frame| frame.map_data(|bytes| Bytes::from_owner(Chunk { bytes, _busy })))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -163,34 +163,31 @@ mod tests {
 
     /// Eviction must not cut off a response that is still being sent.
     #[test]
-    fn an_answer_is_busy_until_its_bytes_are_gone() {
-        let list = Arc::<WaitingList>::default();
+    fn connection_is_busy_until_response_is_flushed() {
+        let list = Arc::<IdleList>::default();
         let connection = Connection::new(Arc::clone(&list), CancellationToken::new());
         let mut body = BusyBody::new(Body::from("an answer"), connection.begin());
         let mut context = Context::from_waker(std::task::Waker::noop());
         let Poll::Ready(Some(Ok(frame))) = Pin::new(&mut body).poll_frame(&mut context) else {
             panic!("the body has a data frame ready");
         };
-        let bytes = frame.into_data().expect("it has no trailers");
+        let bytes = frame.into_data().expect("a data frame");
         drop(body);
         assert_eq!(bytes, "an answer");
-        assert!(!list.close_longest());
+        assert!(!list.evict_oldest());
         // The next request arrives before the response has been flushed.
         let next = connection.begin();
         drop(bytes);
-        assert!(!list.close_longest());
+        assert!(!list.evict_oldest());
         drop(next);
-        assert!(list.close_longest());
+        assert!(list.evict_oldest());
         drop(connection);
-        assert!(
-            !list.close_longest(),
-            "a dropped connection leaves the list"
-        );
+        assert!(!list.evict_oldest(), "a dropped connection leaves the list");
     }
 
     #[test]
-    fn the_longest_waiting_makes_way_and_the_busy_do_not() {
-        let list = Arc::<WaitingList>::default();
+    fn evicts_longest_idle_connection_but_not_busy_ones() {
+        let list = Arc::<IdleList>::default();
         let close: Vec<_> = (0..3).map(|_| CancellationToken::new()).collect();
         let open = |at: usize| Connection::new(Arc::clone(&list), close[at].clone());
         let (first, second, third) = (open(0), open(1), open(2));
@@ -199,11 +196,11 @@ mod tests {
         drop(first.begin());
         let busy = second.begin();
         drop(third);
-        assert!(list.close_longest(), "the first connection is idle again");
+        assert!(list.evict_oldest(), "the first connection is idle again");
         assert_eq!(closed(), [true, false, false]);
-        assert!(!list.close_longest(), "the others are busy or dropped");
+        assert!(!list.evict_oldest(), "the others are busy or dropped");
         drop(busy);
-        assert!(list.close_longest());
+        assert!(list.evict_oldest());
         assert_eq!(closed(), [true, true, false]);
     }
 }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 /// Suffix of temporary files. It is unusual on purpose: a user's file of that name would be
 /// deleted.
-const ENDING: &str = ".unfinished";
+const TEMP_SUFFIX: &str = ".unfinished";
 
 /// The read permissions of a new file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,18 +23,18 @@ pub enum Readers {
 
 /// Returns the path of the temporary file used to replace `path`.
 #[must_use]
-pub fn unfinished(path: &Path) -> PathBuf {
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(ENDING);
-    PathBuf::from(beside)
+pub fn temp_path(path: &Path) -> PathBuf {
+    let mut temp = path.as_os_str().to_owned();
+    temp.push(TEMP_SUFFIX);
+    PathBuf::from(temp)
 }
 
 /// Returns whether `path` has the suffix of a temporary file.
 #[must_use]
-pub fn is_unfinished(path: &Path) -> bool {
+pub fn is_temp_path(path: &Path) -> bool {
     path.as_os_str()
         .as_encoded_bytes()
-        .ends_with(ENDING.as_bytes())
+        .ends_with(TEMP_SUFFIX.as_bytes())
 }
 
 /// Atomically replaces the file at `path` with `content`. A symlink is replaced, never followed.
@@ -42,8 +42,8 @@ pub fn is_unfinished(path: &Path) -> bool {
 /// # Errors
 /// On an I/O error the old file is intact, unless only the final directory fsync failed, in which
 /// case the new file is in place.
-pub fn write_whole(path: &Path, content: &[u8], readers: Readers) -> io::Result<()> {
-    let mut new = NewFile::create(path, readers)?;
+pub fn write_atomic(path: &Path, content: &[u8], readers: Readers) -> io::Result<()> {
+    let mut new = AtomicFile::create(path, readers)?;
     new.write_all(content)?;
     new.finish()
 }
@@ -53,8 +53,8 @@ pub fn write_whole(path: &Path, content: &[u8], readers: Readers) -> io::Result<
 ///
 /// # Errors
 /// Fails on I/O errors.
-pub fn make_folder(path: &Path) -> io::Result<()> {
-    private_folder().recursive(true).create(path)
+pub fn create_private_dir_all(path: &Path) -> io::Result<()> {
+    private_dir_builder().recursive(true).create(path)
 }
 
 /// Creates a directory, with mode 0700 on Unix. Of several concurrent callers, exactly one
@@ -62,12 +62,12 @@ pub fn make_folder(path: &Path) -> io::Result<()> {
 ///
 /// # Errors
 /// Fails if the path exists, and on other I/O errors.
-pub fn make_new_folder(path: &Path) -> io::Result<()> {
-    private_folder().create(path)
+pub fn create_private_dir(path: &Path) -> io::Result<()> {
+    private_dir_builder().create(path)
 }
 
 #[cfg_attr(not(unix), allow(unused_mut, reason = "modes are Unix-only"))]
-fn private_folder() -> fs::DirBuilder {
+fn private_dir_builder() -> fs::DirBuilder {
     let mut builder = fs::DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
@@ -77,31 +77,31 @@ fn private_folder() -> fs::DirBuilder {
 /// A temporary file that atomically replaces its target on [`finish`](Self::finish). If dropped
 /// before that, it is deleted.
 #[derive(Debug)]
-pub struct NewFile {
+pub struct AtomicFile {
     file: File,
     path: PathBuf,
     /// The path of the temporary file; `None` once it has been renamed.
-    beside: Option<PathBuf>,
+    temp: Option<PathBuf>,
 }
 
-impl NewFile {
+impl AtomicFile {
     /// Creates the temporary file for `path`, replacing any left by an interrupted write.
     ///
     /// # Errors
     /// Fails if another writer is replacing the same file, and on I/O errors.
     pub fn create(path: &Path, readers: Readers) -> io::Result<Self> {
-        let beside = unfinished(path);
-        if is_being_written(&beside) {
-            let what = format!("{} is being written by another command", beside.display());
-            return Err(io::Error::new(io::ErrorKind::ResourceBusy, what));
+        let temp = temp_path(path);
+        if is_being_written(&temp) {
+            let message = format!("{} is being written by another command", temp.display());
+            return Err(io::Error::new(io::ErrorKind::ResourceBusy, message));
         }
-        match fs::remove_file(&beside) {
+        match fs::remove_file(&temp) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                let what = format!(
+                let message = format!(
                     "cannot remove the temporary file {}: {error}",
-                    beside.display()
+                    temp.display()
                 );
-                return Err(io::Error::new(error.kind(), what));
+                return Err(io::Error::new(error.kind(), message));
             }
             Ok(()) | Err(_) => {}
         }
@@ -115,13 +115,13 @@ impl NewFile {
         }
         #[cfg(not(unix))]
         let _ = readers;
-        let file = options.open(&beside)?;
+        let file = options.open(&temp)?;
         // Best effort: on a file system without locks, concurrent writers can corrupt the file.
         let _ = file.try_lock();
         Ok(Self {
             file,
             path: path.to_owned(),
-            beside: Some(beside),
+            temp: Some(temp),
         })
     }
 
@@ -131,24 +131,24 @@ impl NewFile {
     /// See [`write_atomic`].
     pub fn finish(mut self) -> io::Result<()> {
         self.file.sync_all()?;
-        if let Some(beside) = &self.beside {
-            fs::rename(beside, &self.path)?;
+        if let Some(temp) = &self.temp {
+            fs::rename(temp, &self.path)?;
         }
-        self.beside = None;
-        let folder = self.path.parent();
-        let folder = folder.filter(|folder| *folder != Path::new(""));
-        sync_folder(folder.unwrap_or(Path::new(".")))
+        self.temp = None;
+        let dir = self.path.parent();
+        let dir = dir.filter(|dir| *dir != Path::new(""));
+        sync_dir(dir.unwrap_or(Path::new(".")))
     }
 }
 
 /// Returns whether another writer holds the lock on a temporary file.
-fn is_being_written(beside: &Path) -> bool {
-    let is_file = fs::symlink_metadata(beside).is_ok_and(|found| found.is_file());
-    let found = is_file.then(|| File::open(beside).ok()).flatten();
+fn is_being_written(temp: &Path) -> bool {
+    let is_file = fs::symlink_metadata(temp).is_ok_and(|found| found.is_file());
+    let found = is_file.then(|| File::open(temp).ok()).flatten();
     found.is_some_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
 }
 
-impl Write for NewFile {
+impl Write for AtomicFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.file.write(bytes)
     }
@@ -158,23 +158,23 @@ impl Write for NewFile {
     }
 }
 
-impl Drop for NewFile {
+impl Drop for AtomicFile {
     fn drop(&mut self) {
-        if let Some(beside) = &self.beside {
+        if let Some(temp) = &self.temp {
             // Ignore a failure: the caller reports the error that aborted the write.
-            let _ = fs::remove_file(beside);
+            let _ = fs::remove_file(temp);
         }
     }
 }
 
 #[cfg(unix)]
-fn sync_folder(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
+fn sync_dir(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
 }
 
 // Other platforms cannot open a directory as a file.
 #[cfg(not(unix))]
-fn sync_folder(_: &Path) -> io::Result<()> {
+fn sync_dir(_: &Path) -> io::Result<()> {
     Ok(())
 }
 
@@ -182,36 +182,38 @@ fn sync_folder(_: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn files_in(folder: &Path) -> usize {
-        fs::read_dir(folder).expect("a folder").count()
+    fn files_in(dir: &Path) -> usize {
+        fs::read_dir(dir).expect("a temporary directory").count()
     }
 
     #[test]
-    fn a_file_is_replaced_whole_and_nothing_is_left_beside_it() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("file.json");
-        assert!(is_unfinished(&unfinished(&path)) && !is_unfinished(&path));
+    fn atomic_write_leaves_no_temp_file() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("file.json");
+        assert!(is_temp_path(&temp_path(&path)) && !is_temp_path(&path));
         for text in ["one", "a longer two", ""] {
-            fs::write(unfinished(&path), "half").expect("written");
-            write_whole(&path, text.as_bytes(), Readers::AsUsual).expect("written");
+            fs::write(temp_path(&path), "half").expect("written");
+            write_atomic(&path, text.as_bytes(), Readers::AsUsual).expect("written");
             assert_eq!(fs::read_to_string(&path).expect("read"), text);
-            assert_eq!(files_in(folder.path()), 1);
+            assert_eq!(files_in(dir.path()), 1);
         }
     }
 
     #[test]
     fn a_failed_or_abandoned_write_keeps_the_old_file() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("file");
-        write_whole(&path, b"old", Readers::AsUsual).expect("written");
-        let mut abandoned = NewFile::create(&path, Readers::AsUsual).expect("begun");
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("file");
+        write_atomic(&path, b"old", Readers::AsUsual).expect("written");
+        let mut abandoned =
+            AtomicFile::create(&path, Readers::AsUsual).expect("the temporary file is created");
         abandoned.write_all(b"half").expect("written");
-        assert_eq!(files_in(folder.path()), 2);
+        assert_eq!(files_in(dir.path()), 2);
         drop(abandoned);
-        assert_eq!(files_in(folder.path()), 1);
+        assert_eq!(files_in(dir.path()), 1);
         // A directory at the temporary path makes the write fail, even for root.
-        fs::create_dir(unfinished(&path)).expect("a folder");
-        let error = write_whole(&path, b"new", Readers::AsUsual).expect_err("it is in the way");
+        fs::create_dir(temp_path(&path)).expect("a temporary directory");
+        let error = write_atomic(&path, b"new", Readers::AsUsual)
+            .expect_err("a directory occupies the temporary path");
         assert!(error.to_string().contains("file.unfinished"), "{error}");
         assert_eq!(fs::read(&path).expect("read"), b"old");
     }
@@ -219,44 +221,55 @@ mod tests {
     /// Otherwise one writer could rename the other's half-written file into place and report
     /// success.
     #[test]
-    fn a_file_is_written_by_one_at_a_time() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("file");
-        let mut first = NewFile::create(&path, Readers::AsUsual).expect("begun");
-        let error = NewFile::create(&path, Readers::AsUsual).expect_err("it is being written");
+    fn concurrent_writer_is_rejected() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("file");
+        let mut first =
+            AtomicFile::create(&path, Readers::AsUsual).expect("the temporary file is created");
+        let error =
+            AtomicFile::create(&path, Readers::AsUsual).expect_err("another writer holds the file");
         assert_eq!(error.kind(), io::ErrorKind::ResourceBusy);
-        first.write_all(b"whole").expect("written");
-        first.finish().expect("nobody is in the way");
-        assert_eq!(fs::read(&path).expect("read"), b"whole");
-        NewFile::create(&path, Readers::AsUsual).expect("it is free again");
+        first.write_all(b"the wallet is intact").expect("written");
+        first.finish().expect("no other writer");
+        assert_eq!(fs::read(&path).expect("read"), b"the wallet is intact");
+        AtomicFile::create(&path, Readers::AsUsual).expect("the lock was released");
     }
 
     #[cfg(unix)]
     #[test]
-    fn folders_that_are_made_are_their_owners_and_others_stay_as_they_are() {
+    fn new_directories_are_private_and_existing_ones_unchanged() {
         use std::os::unix::fs::PermissionsExt;
-        let folder = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let open = fs::Permissions::from_mode(0o755);
-        fs::set_permissions(folder.path(), open).expect("it is ours");
-        let inner = folder.path().join("one/two");
-        make_folder(&inner).expect("it can be made");
-        make_folder(&inner).expect("it is there");
-        let mode = |path: &Path| fs::metadata(path).expect("there").permissions().mode() & 0o777;
+        fs::set_permissions(dir.path(), open).expect("the test owns the directory");
+        let inner = dir.path().join("one/two");
+        create_private_dir_all(&inner).expect("the directory is created");
+        create_private_dir_all(&inner).expect("an existing directory is accepted");
+        let mode = |path: &Path| {
+            fs::metadata(path)
+                .expect("the file exists")
+                .permissions()
+                .mode()
+                & 0o777
+        };
         assert_eq!(mode(&inner), 0o700);
-        assert_eq!(mode(&folder.path().join("one")), 0o700);
-        assert_eq!(mode(folder.path()), 0o755);
+        assert_eq!(mode(&dir.path().join("one")), 0o700);
+        assert_eq!(mode(dir.path()), 0o755);
     }
 
     #[cfg(unix)]
     #[test]
-    fn a_private_file_is_its_owners_and_a_link_beside_it_is_not_followed() {
+    fn private_write_uses_mode_0600_and_ignores_temp_symlink() {
         use std::os::unix::fs::{PermissionsExt, symlink};
-        let folder = tempfile::tempdir().expect("a folder");
-        let (path, victim) = (folder.path().join("file"), folder.path().join("victim"));
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let (path, victim) = (dir.path().join("file"), dir.path().join("victim"));
         fs::write(&victim, "mine").expect("written");
-        symlink(&victim, unfinished(&path)).expect("a link");
-        write_whole(&path, b"secret", Readers::Owner).expect("written");
-        let mode = fs::metadata(&path).expect("there").permissions().mode();
+        symlink(&victim, temp_path(&path)).expect("a link");
+        write_atomic(&path, b"secret", Readers::Owner).expect("written");
+        let mode = fs::metadata(&path)
+            .expect("the file exists")
+            .permissions()
+            .mode();
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(fs::read(&victim).expect("read"), b"mine");
     }

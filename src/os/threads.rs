@@ -2,14 +2,14 @@
 
 /// Nice value of the threads that process blocks and verify signatures. Their work is long-running,
 /// so short interactive requests should be scheduled first.
-pub const BUSY: u8 = 5;
+pub const BACKGROUND_NICENESS: u8 = 5;
 
 /// Raises the calling thread's nice value to at least `niceness` (0 to 19).
 ///
 /// Linux keeps a nice value per thread, and raising it needs no privileges. A higher value is left
 /// unchanged, so that a node started with `nice` as root does not regain priority.
 #[cfg(target_os = "linux")]
-pub fn yield_to_others(niceness: u8) {
+pub fn lower_priority(niceness: u8) {
     let niceness = i32::from(niceness);
     if rustix::process::getpriority_process(None).is_ok_and(|own| own >= niceness) {
         return;
@@ -21,7 +21,7 @@ pub fn yield_to_others(niceness: u8) {
 
 /// Does nothing: on this platform, nice values apply only to whole processes.
 #[cfg(not(target_os = "linux"))]
-pub const fn yield_to_others(_: u8) {}
+pub const fn lower_priority(_: u8) {}
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
@@ -29,15 +29,15 @@ mod tests {
     use rustix::process::getpriority_process;
 
     #[test]
-    fn a_thread_that_yields_more_goes_on_doing_so() {
+    fn higher_nice_value_is_kept() {
         let yields = || {
-            [19, BUSY].map(|niceness| {
-                yield_to_others(niceness);
-                getpriority_process(None).expect("it is asked of itself")
+            [19, BACKGROUND_NICENESS].map(|niceness| {
+                lower_priority(niceness);
+                getpriority_process(None).expect("a thread can read its own priority")
             })
         };
         // Use a separate thread, because only root can lower a nice value again.
         let thread = std::thread::spawn(yields);
-        assert_eq!(thread.join().expect("it does not panic"), [19, 19]);
+        assert_eq!(thread.join().expect("the thread does not panic"), [19, 19]);
     }
 }

@@ -10,7 +10,7 @@ use super::error::WalletError;
 use super::hd::{AccountPublic, Branch, BranchPublic, GAP_LIMIT, INDEX_END};
 
 /// The change branch's gap limit is its address count divided by this, but at least [`GAP_LIMIT`].
-const CHANGE_FOR_EACH_IN_GAP: u32 = 64;
+const CHANGE_GAP_DIVISOR: u32 = 64;
 
 /// Returns the gap limit of a branch that has `known` addresses.
 ///
@@ -20,7 +20,7 @@ const CHANGE_FOR_EACH_IN_GAP: u32 = 64;
 pub(super) fn gap_limit(branch: Branch, known: u32) -> u32 {
     match branch {
         Branch::External => GAP_LIMIT,
-        Branch::Change => GAP_LIMIT.max(known / CHANGE_FOR_EACH_IN_GAP),
+        Branch::Change => GAP_LIMIT.max(known / CHANGE_GAP_DIVISOR),
     }
 }
 

@@ -17,14 +17,14 @@ use super::error::{PaymentError, WalletError};
 use super::file::WalletFile;
 use super::hd::{self, Branch, GAP_LIMIT};
 use super::owned::OwnedAddress;
-use super::payment::{self, Payment, SignedPayment};
-use super::places::Place;
+use super::payment::{self, Payment, SignedTransaction};
+use super::places::AddressLocation;
 use super::store::Wallet;
 use super::unlocked::Unlocked;
 
 /// The derivation state of one coin type: next indexes and imported ranges.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Extent {
+pub struct AddressRanges {
     /// The next index of the receiving branch.
     pub external: u32,
     /// The next index of the change branch.
@@ -68,7 +68,7 @@ impl Wallet {
     ///
     /// # Errors
     /// See [`new_address`](Self::new_address).
-    pub fn begin_account(&mut self, coin_type: u32) -> Result<(), WalletError> {
+    pub fn ensure_account(&mut self, coin_type: u32) -> Result<(), WalletError> {
         self.modify(|file, unlocked| account(file, unlocked, coin_type).map(drop))
     }
 
@@ -84,24 +84,24 @@ impl Wallet {
     /// the wallet may already have revealed. Imported ranges are excluded, because all their
     /// addresses already belong to the wallet.
     #[must_use]
-    pub fn ahead(&self, coin_type: u32) -> Vec<PubkeyHash> {
-        self.ahead_from(coin_type, [0, 0])
+    pub fn lookahead(&self, coin_type: u32) -> Vec<PubkeyHash> {
+        self.lookahead_from(coin_type, [0, 0])
     }
 
     /// Returns the addresses that have entered the lookahead since `before`. Each takes about 50 µs
     /// to derive.
     #[must_use]
-    pub fn ahead_since(&self, coin_type: u32, before: &Extent) -> Vec<PubkeyHash> {
+    pub fn lookahead_since(&self, coin_type: u32, before: &AddressRanges) -> Vec<PubkeyHash> {
         let ends = [before.external, before.change].map(|next| next.saturating_add(GAP_LIMIT));
-        self.ahead_from(coin_type, ends)
+        self.lookahead_from(coin_type, ends)
     }
 
     /// Returns the lookahead addresses at or above the index given for each branch.
-    fn ahead_from(&self, coin_type: u32, lowest: [u32; 2]) -> Vec<PubkeyHash> {
+    fn lookahead_from(&self, coin_type: u32, lowest: [u32; 2]) -> Vec<PubkeyHash> {
         let Some(account) = self.file.account(coin_type) else {
             return Vec::new();
         };
-        let mut ahead = Vec::new();
+        let mut lookahead = Vec::new();
         for (branch, lowest) in Branch::ALL.into_iter().zip(lowest) {
             let next = account.next(branch);
             let (first, end) = (
@@ -109,10 +109,10 @@ impl Wallet {
                 next.saturating_add(GAP_LIMIT).min(hd::INDEX_END),
             );
             if let Some(hash) = account.hashes(branch) {
-                ahead.extend((first..end).map_while(hash));
+                lookahead.extend((first..end).map_while(hash));
             }
         }
-        ahead
+        lookahead
     }
 
     /// Reveals the addresses in `paid` that are in the [`lookahead`](Self::lookahead) or in an
@@ -121,34 +121,34 @@ impl Wallet {
     ///
     /// # Errors
     /// Fails if the wallet file cannot be written.
-    pub fn take_up(&mut self, coin_type: u32, paid: &[PubkeyHash]) -> Result<bool, WalletError> {
-        let before = self.places.len();
+    pub fn mark_used(&mut self, coin_type: u32, paid: &[PubkeyHash]) -> Result<bool, WalletError> {
+        let before = self.address_index.len();
         let imports: Vec<(usize, u32)> = paid
             .iter()
-            .filter_map(|hash| match self.place_on(coin_type, hash)? {
-                Place::Import { import, index } => Some((import, index)),
-                Place::Phrase { .. } => None,
+            .filter_map(|hash| match self.locate(coin_type, hash)? {
+                AddressLocation::Import { import, index } => Some((import, index)),
+                AddressLocation::Phrase { .. } => None,
             })
-            .filter(|(import, index)| self.is_beyond(*import, *index))
+            .filter(|(import, index)| self.is_unrevealed_import(*import, *index))
             .collect();
-        let ahead = self.ahead(coin_type);
-        let is_ahead = paid.iter().any(|hash| ahead.contains(hash));
-        if imports.is_empty() && !is_ahead {
+        let lookahead = self.lookahead(coin_type);
+        let in_lookahead = paid.iter().any(|hash| lookahead.contains(hash));
+        if imports.is_empty() && !in_lookahead {
             return Ok(false);
         }
         self.modify(|file, unlocked| {
             for (import, index) in imports {
                 if let Some(record) = file.imports.get_mut(import) {
-                    record.take_up(index.saturating_add(1));
+                    record.mark_used(index.saturating_add(1));
                 }
             }
-            if is_ahead {
+            if in_lookahead {
                 let account = account(file, unlocked, coin_type)?;
-                take_up_used(account, &mut |hash: &PubkeyHash| paid.contains(hash))?;
+                reveal_used(account, &mut |hash: &PubkeyHash| paid.contains(hash))?;
             }
             Ok(())
         })?;
-        Ok(self.places.len() > before)
+        Ok(self.address_index.len() > before)
     }
 
     /// Runs gap-limit discovery, typically after [`restore`](Self::restore), and returns the number
@@ -168,7 +168,7 @@ impl Wallet {
     ) -> Result<usize, WalletError> {
         self.modify(|file, unlocked| {
             let account = account(file, unlocked, coin_type)?;
-            take_up_used(account, &mut is_used)
+            reveal_used(account, &mut is_used)
         })
     }
 
@@ -183,10 +183,10 @@ impl Wallet {
         mut is_used: impl FnMut(&PubkeyHash) -> bool,
     ) -> Result<Vec<PubkeyHash>, WalletError> {
         let mut found = Vec::new();
-        let mut note = |hash: &PubkeyHash| is_used(hash).then(|| found.push(*hash)).is_some();
+        let mut collect = |hash: &PubkeyHash| is_used(hash).then(|| found.push(*hash)).is_some();
         if let Some(account) = self.file.account(coin_type) {
             for branch in Branch::ALL {
-                used_beyond(account, branch, &mut note)?;
+                used_beyond(account, branch, &mut collect)?;
             }
         }
         Ok(found)
@@ -209,41 +209,45 @@ impl Wallet {
     /// Returns every public key hash that the wallet watches for a coin type, revealed or not. The
     /// result is unordered and may contain duplicates.
     pub fn watched(&self, coin_type: u32) -> impl Iterator<Item = PubkeyHash> {
-        self.places
+        self.address_index
             .iter()
-            .filter(move |(_, place)| self.coin_type_of(**place) == Some(coin_type))
+            .filter(move |(_, location)| self.coin_type_of(**location) == Some(coin_type))
             .map(|(hash, _)| *hash)
     }
 
     /// Finds an address's record in the wallet file, for one coin type.
-    pub(super) fn place_on(&self, coin_type: u32, hash: &PubkeyHash) -> Option<Place> {
-        let mut places = self.places.all(hash);
-        places.find(|place| self.coin_type_of(*place) == Some(coin_type))
+    pub(super) fn locate(&self, coin_type: u32, hash: &PubkeyHash) -> Option<AddressLocation> {
+        let mut locations = self.address_index.all(hash);
+        locations.find(|location| self.coin_type_of(*location) == Some(coin_type))
     }
 
-    fn coin_type_of(&self, place: Place) -> Option<u32> {
-        match place {
-            Place::Phrase { account, .. } => self.file.accounts.get(account).map(|a| a.coin_type),
-            Place::Import { import, .. } => self.file.imports.get(import).map(|i| i.coin_type),
+    fn coin_type_of(&self, location: AddressLocation) -> Option<u32> {
+        match location {
+            AddressLocation::Phrase { account, .. } => {
+                self.file.accounts.get(account).map(|a| a.coin_type)
+            }
+            AddressLocation::Import { import, .. } => {
+                self.file.imports.get(import).map(|i| i.coin_type)
+            }
         }
     }
 
     /// Returns whether the address belongs to the wallet under any coin type.
     #[must_use]
     pub fn owns(&self, hash: &PubkeyHash) -> bool {
-        self.places.get(hash).is_some()
+        self.address_index.get(hash).is_some()
     }
 
     /// Returns the details of one of the wallet's addresses under a coin type.
     #[must_use]
     pub fn address(&self, coin_type: u32, hash: &PubkeyHash) -> Option<OwnedAddress> {
-        match self.place_on(coin_type, hash)? {
-            Place::Phrase { account, address } => {
+        match self.locate(coin_type, hash)? {
+            AddressLocation::Phrase { account, address } => {
                 let account = self.file.accounts.get(account)?;
                 let record = account.addresses.get(address)?;
                 Some(OwnedAddress::new(account.coin_type, record))
             }
-            Place::Import { import, index } => {
+            AddressLocation::Import { import, index } => {
                 let record = self.file.imports.get(import)?;
                 Some(OwnedAddress::imported(*hash, record, index))
             }
@@ -253,26 +257,28 @@ impl Wallet {
     /// Returns whether the address belongs to the wallet under this coin type.
     #[must_use]
     pub fn watches(&self, coin_type: u32, hash: &PubkeyHash) -> bool {
-        self.place_on(coin_type, hash).is_some()
+        self.locate(coin_type, hash).is_some()
     }
 
     /// Returns whether the address is in an imported range of this coin type but not yet revealed.
     #[must_use]
-    pub fn is_unissued(&self, coin_type: u32, hash: &PubkeyHash) -> bool {
-        match self.place_on(coin_type, hash) {
-            Some(Place::Import { import, index }) => self.is_beyond(import, index),
-            Some(Place::Phrase { .. }) | None => false,
+    pub fn is_unrevealed(&self, coin_type: u32, hash: &PubkeyHash) -> bool {
+        match self.locate(coin_type, hash) {
+            Some(AddressLocation::Import { import, index }) => {
+                self.is_unrevealed_import(import, index)
+            }
+            Some(AddressLocation::Phrase { .. }) | None => false,
         }
     }
 
     /// Returns the next index of each branch and the range of each import, for a coin type.
     #[must_use]
-    pub fn extent(&self, coin_type: u32) -> Extent {
+    pub fn address_ranges(&self, coin_type: u32) -> AddressRanges {
         let account = self.file.account(coin_type);
         let next = |branch| account.map_or(0, |account| account.next(branch));
         let imports = self.file.imports.iter();
         let imports = imports.filter(|record| record.coin_type == coin_type);
-        Extent {
+        AddressRanges {
             external: next(Branch::External),
             change: next(Branch::Change),
             imports: imports.map(|record| (record.first, record.end)).collect(),
@@ -298,14 +304,14 @@ impl Wallet {
     /// faster for bulk lookups.
     #[must_use]
     pub fn source_of(&self, hash: &PubkeyHash) -> Option<(Source, u32)> {
-        match self.places.get(hash)? {
-            Place::Phrase { account, address } => {
+        match self.address_index.get(hash)? {
+            AddressLocation::Phrase { account, address } => {
                 let known = self.file.accounts.get(account)?;
                 let record = known.addresses.get(address)?;
                 let branch = record.branch();
                 Some((Source::Phrase { account, branch }, record.index))
             }
-            Place::Import { import, index } => Some((Source::Import(import), index)),
+            AddressLocation::Import { import, index } => Some((Source::Import(import), index)),
         }
     }
 
@@ -328,7 +334,11 @@ impl Wallet {
     ///
     /// # Errors
     /// Fails if the payment is invalid or cannot be funded, or if the wallet is locked.
-    pub fn pay(&self, spec: &ChainSpec, payment: &Payment) -> Result<SignedPayment, PaymentError> {
+    pub fn pay(
+        &self,
+        spec: &ChainSpec,
+        payment: &Payment,
+    ) -> Result<SignedTransaction, PaymentError> {
         let free = Payment {
             from: self.not_reserved(&spec.chain_id(), &payment.from),
             ..payment.clone()
@@ -348,13 +358,13 @@ impl Wallet {
     /// [`WalletError::Locked`], [`WalletError::WatchOnly`], or [`WalletError::Corrupt`] if the
     /// derived key does not match the address.
     pub fn secret_key_for(&self, hash: &PubkeyHash) -> Result<Option<SecretKey>, WalletError> {
-        let Some(place) = self.places.get(hash) else {
+        let Some(location) = self.address_index.get(hash) else {
             return Ok(None);
         };
         self.check_private_keys()?;
         let unlocked = self.unlocked.as_ref().ok_or(WalletError::Locked)?;
-        let key = match place {
-            Place::Phrase { account, address } => {
+        let key = match location {
+            AddressLocation::Phrase { account, address } => {
                 let account = self.file.accounts.get(account);
                 let record = account.and_then(|account| account.addresses.get(address));
                 match account.zip(record) {
@@ -364,9 +374,9 @@ impl Wallet {
                     None => None,
                 }
             }
-            Place::Import { import, index } => {
+            AddressLocation::Import { import, index } => {
                 let record = self.file.imports.get(import);
-                let opened = record.and_then(|record| unlocked.open_import(record));
+                let opened = record.and_then(|record| unlocked.decrypt_import(record));
                 opened.and_then(|descriptor| descriptor.secret_key(index))
             }
         };
@@ -434,7 +444,7 @@ fn account<'a>(
 
 /// Reveals each branch up to its last used address within the [`gap_limit`]. Returns the number of
 /// addresses added.
-fn take_up_used(
+fn reveal_used(
     account: &mut Account,
     is_used: &mut impl FnMut(&PubkeyHash) -> bool,
 ) -> Result<usize, WalletError> {

@@ -20,7 +20,7 @@ use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use super::error::WalletError;
-use crate::os::files::{self, NewFile, Readers};
+use crate::os::files::{self, AtomicFile, Readers};
 
 /// Maximum size of a wallet file: 64 MiB, about 300,000 addresses. This bounds memory use on load.
 const MAX_FILE_BYTES: u64 = 64 << 20;
@@ -38,34 +38,34 @@ const FORBIDDEN_MODE: u32 = 0o077;
 
 /// File metadata that cheaply detects whether a file was replaced or modified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Stamp {
+pub(super) struct FileStamp {
     identity: (u64, u64),
     len: u64,
     mode: u32,
     changed: (i64, i64),
 }
 
-impl Stamp {
+impl FileStamp {
     /// Returns the stamp of `path` without following symlinks, or `None` if it cannot be read.
     ///
     /// Two files of equal length that reuse an inode within one timestamp tick have equal stamps,
     /// so writers must compare the content instead.
     pub(super) fn of(path: &Path) -> Option<Self> {
         use std::os::unix::fs::MetadataExt;
-        let seen = fs::symlink_metadata(path).ok()?;
+        let metadata = fs::symlink_metadata(path).ok()?;
         Some(Self {
-            identity: (seen.dev(), seen.ino()),
-            len: seen.len(),
-            mode: seen.mode(),
-            changed: (seen.ctime(), seen.ctime_nsec()),
+            identity: (metadata.dev(), metadata.ino()),
+            len: metadata.len(),
+            mode: metadata.mode(),
+            changed: (metadata.ctime(), metadata.ctime_nsec()),
         })
     }
 }
 
 /// Reads the whole file.
 pub(super) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, WalletError> {
-    let (file, seen) = open_plain(path, OpenOptions::new().read(true))?;
-    read_bounded(&file, seen.len(), path)
+    let (file, metadata) = open_checked(path, OpenOptions::new().read(true))?;
+    read_bounded(&file, metadata.len(), path)
 }
 
 /// The SHA-256 hash of a file's content.
@@ -73,7 +73,7 @@ pub(super) type FileHash = [u8; 32];
 
 /// Hashes the content that [`read`] would return, without loading it into memory.
 pub(super) fn hash(path: &Path) -> Result<FileHash, WalletError> {
-    let (file, _) = open_plain(path, OpenOptions::new().read(true))?;
+    let (file, _) = open_checked(path, OpenOptions::new().read(true))?;
     let mut file = file.take(MAX_FILE_BYTES + 1);
     let (mut hasher, mut buffer) = (Sha256::new(), Zeroizing::new([0; BUFFER_BYTES]));
     loop {
@@ -91,21 +91,21 @@ pub(super) fn hash(path: &Path) -> Result<FileHash, WalletError> {
 /// # Security
 /// Rejects symlinks, special files and files accessible to other users. Comparing device and inode
 /// numbers detects a file swapped between the check and the open.
-pub(super) fn open_plain(
+pub(super) fn open_checked(
     path: &Path,
     options: &OpenOptions,
 ) -> Result<(File, Metadata), WalletError> {
     for _ in 0..READ_TRIES {
-        let seen =
+        let metadata =
             fs::symlink_metadata(path).map_err(|source| io_or_missing("find", path, source))?;
-        check_plain(&seen, path)?;
+        check_regular(&metadata, path)?;
         let file = options
             .open(path)
             .map_err(|source| io_or_missing("open", path, source))?;
         let opened = file
             .metadata()
             .map_err(|source| io_error("examine", path, source))?;
-        if !same_file(&seen, &opened) {
+        if !same_file(&metadata, &opened) {
             continue;
         }
         if let Some(mode) = mode(&opened).filter(|mode| mode & FORBIDDEN_MODE != 0) {
@@ -149,7 +149,7 @@ pub(super) struct WriteLock {
 impl WriteLock {
     /// Blocks until it has locked the wallet at `path`, whose directory must exist.
     pub(super) fn acquire(path: &Path) -> Result<Self, WalletError> {
-        let lock_path = beside(path, ".lock");
+        let lock_path = with_suffix(path, ".lock");
         let file = open_lock_file(&lock_path)?;
         let start = Instant::now();
         loop {
@@ -192,52 +192,52 @@ impl WriteLock {
     /// [`WalletError::TooLarge`] if the result could not be read back, or an I/O error.
     pub(super) fn replace_with(
         &self,
-        write: impl FnOnce(&mut Draft) -> io::Result<()>,
+        write: impl FnOnce(&mut HashingWriter) -> io::Result<()>,
     ) -> Result<FileHash, WalletError> {
-        let refused = |source| io_error("write", &self.path, source);
-        let mut draft = Draft {
-            file: NewFile::create(&self.path, Readers::Owner).map_err(refused)?,
+        let failed = |source| io_error("write", &self.path, source);
+        let mut writer = HashingWriter {
+            file: AtomicFile::create(&self.path, Readers::Owner).map_err(failed)?,
             buffer: Zeroizing::new(Vec::with_capacity(BUFFER_BYTES)),
             hasher: Sha256::new(),
             len: 0,
         };
-        write(&mut draft).map_err(refused)?;
-        draft.flush().map_err(refused)?;
-        if draft.len > MAX_FILE_BYTES {
+        write(&mut writer).map_err(failed)?;
+        writer.flush().map_err(failed)?;
+        if writer.len > MAX_FILE_BYTES {
             return Err(WalletError::TooLarge {
                 path: self.path.clone(),
                 max_mib: MAX_FILE_BYTES >> 20,
             });
         }
-        draft.file.finish().map_err(refused)?;
-        Ok(draft.hasher.finalize().into())
+        writer.file.finish().map_err(failed)?;
+        Ok(writer.hasher.finalize().into())
     }
 
     /// Atomically replaces the file named by the wallet's path plus `suffix`. There is no size
     /// limit.
-    pub(super) fn replace_beside(&self, ending: &str, bytes: &[u8]) -> Result<(), WalletError> {
-        let path = beside(&self.path, ending);
-        files::write_whole(&path, bytes, Readers::Owner)
+    pub(super) fn replace_sibling(&self, suffix: &str, bytes: &[u8]) -> Result<(), WalletError> {
+        let path = with_suffix(&self.path, suffix);
+        files::write_atomic(&path, bytes, Readers::Owner)
             .map_err(|source| io_error("write", &path, source))
     }
 }
 
 /// Writes and hashes a new wallet file. Unlike `BufWriter`, it zeroizes its buffer.
-pub(super) struct Draft {
-    file: NewFile,
+pub(super) struct HashingWriter {
+    file: AtomicFile,
     buffer: Zeroizing<Vec<u8>>,
     /// The hash and length cover only the bytes flushed so far.
     hasher: Sha256,
     len: u64,
 }
 
-impl Write for Draft {
-    fn write(&mut self, piece: &[u8]) -> io::Result<usize> {
+impl Write for HashingWriter {
+    fn write(&mut self, chunk: &[u8]) -> io::Result<usize> {
         if self.buffer.len() == BUFFER_BYTES {
             self.flush()?;
         }
-        let count = piece.len().min(BUFFER_BYTES - self.buffer.len());
-        self.buffer.extend_from_slice(&piece[..count]);
+        let count = chunk.len().min(BUFFER_BYTES - self.buffer.len());
+        self.buffer.extend_from_slice(&chunk[..count]);
         Ok(count)
     }
 
@@ -251,9 +251,10 @@ impl Write for Draft {
 }
 
 /// Creates the parent directory of a new wallet file, accessible only to its owner.
-pub(super) fn make_folder(path: &Path) -> Result<(), WalletError> {
-    let folder = folder_of(path);
-    files::make_folder(folder).map_err(|source| io_error("create the directory", folder, source))
+pub(super) fn create_parent_dir(path: &Path) -> Result<(), WalletError> {
+    let dir = parent_dir(path);
+    files::create_private_dir_all(dir)
+        .map_err(|source| io_error("create the directory", dir, source))
 }
 
 fn open_lock_file(path: &Path) -> Result<File, WalletError> {
@@ -262,8 +263,8 @@ fn open_lock_file(path: &Path) -> Result<File, WalletError> {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
         other => return other.map_err(|source| io_error("create", path, source)),
     }
-    let seen = fs::symlink_metadata(path).map_err(|source| io_error("find", path, source))?;
-    check_plain(&seen, path)?;
+    let metadata = fs::symlink_metadata(path).map_err(|source| io_error("find", path, source))?;
+    check_regular(&metadata, path)?;
     OpenOptions::new()
         .read(true)
         .write(true)
@@ -272,25 +273,26 @@ fn open_lock_file(path: &Path) -> Result<File, WalletError> {
 }
 
 /// Fails unless the metadata is that of a regular file.
-fn check_plain(seen: &Metadata, path: &Path) -> Result<(), WalletError> {
+fn check_regular(metadata: &Metadata, path: &Path) -> Result<(), WalletError> {
     let path = || path.to_owned();
-    if seen.file_type().is_symlink() {
+    if metadata.file_type().is_symlink() {
         return Err(WalletError::Symlink { path: path() });
     }
-    match seen.is_file() {
-        true => Ok(()),
-        false => Err(WalletError::NotAFile { path: path() }),
+    if metadata.is_file() {
+        Ok(())
+    } else {
+        Err(WalletError::NotAFile { path: path() })
     }
 }
 
-fn folder_of(path: &Path) -> &Path {
+fn parent_dir(path: &Path) -> &Path {
     match path.parent() {
-        Some(folder) if !folder.as_os_str().is_empty() => folder,
+        Some(dir) if !dir.as_os_str().is_empty() => dir,
         _ => Path::new("."),
     }
 }
 
-pub(super) fn beside(path: &Path, suffix: &str) -> PathBuf {
+pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = OsString::from(path);
     name.push(suffix);
     PathBuf::from(name)
@@ -349,12 +351,12 @@ pub(super) fn same_file(_: &Metadata, _: &Metadata) -> bool {
 #[cfg(all(test, unix))]
 mod tests {
     use super::*;
-    use crate::os::files::unfinished;
+    use crate::os::files::temp_path;
     use std::os::unix::fs::{PermissionsExt, symlink};
 
     impl WriteLock {
         fn replace(&self, bytes: &[u8]) -> Result<FileHash, WalletError> {
-            self.replace_with(|draft| draft.write_all(bytes))
+            self.replace_with(|writer| writer.write_all(bytes))
         }
     }
 
@@ -363,9 +365,9 @@ mod tests {
     }
 
     #[test]
-    fn replaces_whole_with_mode_0600_and_leaves_nothing_behind() {
-        let folder = tempfile::tempdir().expect("folder");
-        let path = folder.path().join("wallet.json");
+    fn replace_uses_mode_0600_and_leaves_no_temp_file() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("wallet.json");
         let lock = WriteLock::acquire(&path).expect("lock");
         lock.check_vacant().expect("vacant");
         for text in ["one", "a longer two", ""] {
@@ -377,19 +379,20 @@ mod tests {
             lock.check_vacant(),
             Err(WalletError::AlreadyExists { .. })
         ));
-        assert!(!unfinished(&path).exists());
-        assert_eq!(mode_of(&beside(&path, ".lock")), 0o600);
+        assert!(!temp_path(&path).exists());
+        assert_eq!(mode_of(&with_suffix(&path, ".lock")), 0o600);
     }
 
     #[test]
-    fn what_is_written_in_pieces_is_read_whole_and_has_one_hash() {
-        let folder = tempfile::tempdir().expect("folder");
-        let path = folder.path().join("wallet.json");
+    fn chunk_size_does_not_affect_content_or_hash() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("wallet.json");
         let lock = WriteLock::acquire(&path).expect("lock");
         let bytes: Vec<u8> = (0..251).cycle().take(3 * BUFFER_BYTES).collect();
         for size in [1, 1_000, BUFFER_BYTES, BUFFER_BYTES + 1] {
             let mut pieces = bytes.chunks(size);
-            let written = lock.replace_with(|draft| pieces.try_for_each(|it| draft.write_all(it)));
+            let written =
+                lock.replace_with(|writer| pieces.try_for_each(|it| writer.write_all(it)));
             assert_eq!(*read(&path).expect("read"), bytes);
             let expected = crate::primitives::sha256(&bytes);
             assert_eq!([written.ok(), hash(&path).ok()], [Some(expected); 2]);
@@ -400,17 +403,17 @@ mod tests {
     /// followed.
     #[test]
     fn a_leftover_or_planted_temporary_file_does_no_harm() {
-        let folder = tempfile::tempdir().expect("folder");
-        let path = folder.path().join("wallet.json");
-        let victim = folder.path().join("victim");
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("wallet.json");
+        let victim = dir.path().join("victim");
         fs::write(&victim, "mine").expect("write");
         let lock = WriteLock::acquire(&path).expect("lock");
         lock.replace(b"old").expect("replace");
 
-        fs::write(unfinished(&path), "half").expect("write");
+        fs::write(temp_path(&path), "half").expect("write");
         assert_eq!(read(&path).expect("read").as_slice(), b"old");
         lock.replace(b"new").expect("replace");
-        symlink(&victim, unfinished(&path)).expect("link");
+        symlink(&victim, temp_path(&path)).expect("link");
         lock.replace(b"newer").expect("replace");
 
         assert_eq!(read(&path).expect("read").as_slice(), b"newer");
@@ -418,35 +421,35 @@ mod tests {
     }
 
     #[test]
-    fn what_could_not_be_read_again_is_not_written() {
-        let folder = tempfile::tempdir().expect("folder");
-        let path = folder.path().join("wallet.json");
+    fn oversized_file_is_not_written() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("wallet.json");
         let lock = WriteLock::acquire(&path).expect("lock");
         let most = usize::try_from(MAX_FILE_BYTES).expect("64 bits");
         let bytes = vec![b' '; most + 1];
-        lock.replace(&bytes[1..]).expect("just what is read");
+        lock.replace(&bytes[1..]).expect("exactly the size limit");
         assert_eq!(read(&path).expect("read").len(), most);
-        let refused = lock.replace(&bytes);
-        assert!(matches!(refused, Err(WalletError::TooLarge { .. })));
+        let failed = lock.replace(&bytes);
+        assert!(matches!(failed, Err(WalletError::TooLarge { .. })));
         assert_eq!(read(&path).expect("the old one").len(), most);
     }
 
     #[test]
     fn a_failed_write_keeps_the_old_file() {
-        let folder = tempfile::tempdir().expect("folder");
-        let path = folder.path().join("wallet.json");
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("wallet.json");
         let lock = WriteLock::acquire(&path).expect("lock");
         lock.replace(b"old").expect("replace");
         // A directory at the temporary path makes the write fail, even for root.
-        fs::create_dir(unfinished(&path)).expect("folder");
+        fs::create_dir(temp_path(&path)).expect("a temporary directory");
         assert!(matches!(lock.replace(b"new"), Err(WalletError::Io { .. })));
         assert_eq!(read(&path).expect("read").as_slice(), b"old");
     }
 
     #[test]
-    fn links_folders_and_open_modes_are_refused() {
-        let folder = tempfile::tempdir().expect("folder");
-        let path = folder.path().join("wallet.json");
+    fn rejects_symlinks_directories_and_loose_permissions() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("wallet.json");
         assert!(matches!(read(&path), Err(WalletError::NotFound { .. })));
 
         WriteLock::acquire(&path)
@@ -455,27 +458,27 @@ mod tests {
             .expect("replace");
         for mode in [0o644, 0o640, 0o604, 0o660, 0o601] {
             fs::set_permissions(&path, PermissionsExt::from_mode(mode)).expect("chmod");
-            let error = read(&path).expect_err("refused");
+            let error = read(&path).expect_err("must be rejected");
             assert!(matches!(error, WalletError::WrongMode { mode: found, .. } if found == mode));
             assert!(error.to_string().contains("chmod 600 "), "{error}");
         }
         fs::set_permissions(&path, PermissionsExt::from_mode(0o400)).expect("chmod");
         assert!(read(&path).is_ok(), "stricter than needed is fine");
 
-        let link = folder.path().join("link.json");
+        let link = dir.path().join("link.json");
         symlink(&path, &link).expect("link");
         assert!(matches!(read(&link), Err(WalletError::Symlink { .. })));
         assert!(matches!(
-            read(folder.path()),
+            read(dir.path()),
             Err(WalletError::NotAFile { .. })
         ));
     }
 
     #[test]
-    fn a_dangling_link_is_not_a_vacant_place() {
-        let folder = tempfile::tempdir().expect("folder");
-        let path = folder.path().join("wallet.json");
-        symlink(folder.path().join("elsewhere"), &path).expect("link");
+    fn dangling_symlink_counts_as_existing() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("wallet.json");
+        symlink(dir.path().join("elsewhere"), &path).expect("link");
         let lock = WriteLock::acquire(&path).expect("lock");
         assert!(matches!(
             lock.check_vacant(),
@@ -485,10 +488,10 @@ mod tests {
 
     #[test]
     fn the_lock_excludes_and_is_released_on_drop() {
-        let folder = tempfile::tempdir().expect("folder");
-        let path = folder.path().join("wallet.json");
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("wallet.json");
         let held = WriteLock::acquire(&path).expect("lock");
-        let other = open_lock_file(&beside(&path, ".lock")).expect("open");
+        let other = open_lock_file(&with_suffix(&path, ".lock")).expect("open");
         assert!(matches!(
             FileExt::try_lock(&other),
             Err(TryLockError::WouldBlock)

@@ -37,8 +37,8 @@ use super::account::Account;
 use super::disk::{FileHash, WriteLock};
 use super::error::WalletError;
 use super::hd::{AccountKey, Branch};
-use super::records::{ImportRecord, KeptRecord, OutgoingRecord, is_false};
-use super::seal::Sealed;
+use super::records::{ImportRecord, LockedCoinRecord, OutgoingRecord, is_false};
+use super::seal::EncryptedSecret;
 
 /// The value of `format` in every version.
 const FORMAT: &str = "quarry-wallet";
@@ -50,7 +50,7 @@ const SECOND_VERSION: u32 = 2;
 const FIRST_VERSION: u32 = 1;
 /// The version in the encryption's associated data. It is fixed, because all file versions encrypt
 /// the same data.
-const SEAL_VERSION: u32 = 1;
+const ENCRYPTION_VERSION: u32 = 1;
 
 /// A string that is zeroized on drop and redacted in `Debug` output.
 #[derive(Clone)]
@@ -95,7 +95,7 @@ pub(super) struct WalletFile {
     pub(super) phrase: Option<SecretText>,
     /// The encrypted entropy, if the wallet has a passphrase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) encryption: Option<Sealed>,
+    pub(super) encryption: Option<EncryptedSecret>,
     /// One account per coin type, in order of first use.
     pub(super) accounts: Vec<Account>,
     /// Whether the wallet has no private keys and only watches imported descriptors.
@@ -112,8 +112,8 @@ pub(super) struct WalletFile {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) outgoing: Vec<OutgoingRecord>,
     /// Coins excluded from automatic coin selection (persistent `lockunspent`).
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) kept_back: Vec<KeptRecord>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty", rename = "kept_back")]
+    pub(super) locked_coins: Vec<LockedCoinRecord>,
     /// Hex double SHA-256 of the file's compact JSON, computed with this field empty.
     checksum: String,
 }
@@ -143,7 +143,7 @@ impl WalletFile {
             imports: Vec::new(),
             labels: BTreeMap::new(),
             outgoing: Vec::new(),
-            kept_back: Vec::new(),
+            locked_coins: Vec::new(),
             checksum: String::new(),
         }
     }
@@ -151,7 +151,7 @@ impl WalletFile {
     pub(super) fn header(&self) -> Header {
         Header {
             format: FORMAT,
-            version: SEAL_VERSION,
+            version: ENCRYPTION_VERSION,
             created: self.created,
             id: self.id,
         }
@@ -170,14 +170,14 @@ impl WalletFile {
     /// Updates the version and checksum, then atomically replaces the file that `lock` protects.
     pub(super) fn save(&mut self, lock: &WriteLock) -> Result<FileHash, WalletError> {
         self.complete();
-        lock.replace_with(|draft| self.write_to(draft))
+        lock.replace_with(|writer| self.write_to(writer))
     }
 
     /// Returns the bytes that [`save`](Self::save) would write.
     #[cfg(test)]
     pub(super) fn render(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
-        self.each_piece(|piece| bytes.extend_from_slice(piece));
+        self.for_each_chunk(|chunk| bytes.extend_from_slice(chunk));
         bytes
     }
 
@@ -189,7 +189,7 @@ impl WalletFile {
     fn put_checksum(&mut self) {
         self.checksum.clear();
         let mut hasher = Sha256::new();
-        serde_json::to_writer(Pieces(|piece: &[u8]| hasher.update(piece)), self)
+        serde_json::to_writer(CallbackWriter(|chunk: &[u8]| hasher.update(chunk)), self)
             .expect(ALWAYS_JSON);
         self.checksum = hex::encode(sha256(&hasher.finalize()));
     }
@@ -201,16 +201,16 @@ impl WalletFile {
     }
 
     /// Passes the bytes that [`save`](Self::save) would write to a callback, in chunks.
-    fn each_piece(&self, take: impl FnMut(&[u8])) {
+    fn for_each_chunk(&self, take: impl FnMut(&[u8])) {
         let mut whole = self.clone();
         whole.complete();
-        whole.write_to(Pieces(take)).expect(ALWAYS_JSON);
+        whole.write_to(CallbackWriter(take)).expect(ALWAYS_JSON);
     }
 
     /// Returns whether [`save`](Self::save) would write exactly `bytes`.
     fn renders_as(&self, bytes: &[u8]) -> bool {
         let mut rest = Some(bytes);
-        self.each_piece(|piece| rest = rest.and_then(|rest| rest.strip_prefix(piece)));
+        self.for_each_chunk(|chunk| rest = rest.and_then(|rest| rest.strip_prefix(chunk)));
         rest.is_some_and(<[u8]>::is_empty)
     }
 
@@ -220,7 +220,7 @@ impl WalletFile {
             && self.imports.is_empty()
             && self.labels.is_empty()
             && self.outgoing.is_empty();
-        match (self.kept_back.is_empty(), is_first) {
+        match (self.locked_coins.is_empty(), is_first) {
             (true, true) => FIRST_VERSION,
             (true, false) => SECOND_VERSION,
             (false, _) => VERSION,
@@ -256,20 +256,21 @@ impl WalletFile {
         if !file.renders_as(bytes) {
             let mut summed = file.clone();
             summed.put_checksum();
-            let what = match file.checksum == summed.checksum {
-                true => "it was modified by another program",
-                false => "checksum mismatch",
+            let what = if file.checksum == summed.checksum {
+                "it was modified by another program"
+            } else {
+                "checksum mismatch"
             };
             return Err(corrupt(what.to_owned()));
         }
         match (&file.phrase, &file.encryption) {
             (None, None) if file.watch_only && file.accounts.is_empty() => {}
             (Some(_), None) if !file.watch_only => {}
-            (None, Some(sealed)) if !file.watch_only => {
-                sealed
-                    .check_shape()
+            (None, Some(encrypted)) if !file.watch_only => {
+                encrypted
+                    .check_encoding()
                     .map_err(|what| corrupt(what.to_owned()))?;
-                sealed.params()?;
+                encrypted.params()?;
             }
             _ => {
                 return Err(corrupt(
@@ -356,12 +357,12 @@ impl WalletFile {
 const ALWAYS_JSON: &str = "strings and numbers always serialize to JSON";
 
 /// A writer that passes each chunk to a callback, without buffering.
-struct Pieces<F>(F);
+struct CallbackWriter<F>(F);
 
-impl<F: FnMut(&[u8])> Write for Pieces<F> {
-    fn write(&mut self, piece: &[u8]) -> io::Result<usize> {
-        self.0(piece);
-        Ok(piece.len())
+impl<F: FnMut(&[u8])> Write for CallbackWriter<F> {
+    fn write(&mut self, chunk: &[u8]) -> io::Result<usize> {
+        self.0(chunk);
+        Ok(chunk.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

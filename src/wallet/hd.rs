@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn hardened_numbers_are_refused() {
+    fn rejects_hardened_indexes() {
         let seed = seed_of(ABANDON);
         assert!(AccountKey::derive(&seed, INDEX_END).is_err());
         let account = AccountKey::derive(&seed, 0).expect("account");

@@ -3,12 +3,12 @@
 use crate::primitives::PubkeyHash;
 
 use super::account::Account;
-use super::addresses::Extent;
+use super::addresses::AddressRanges;
 use super::descriptor::{Descriptor, KeyOrigin};
 use super::error::WalletError;
 use super::hd::{self, Branch, GAP_LIMIT, INDEX_END};
 use super::owned::OwnedAddress;
-use super::places::Place;
+use super::places::AddressLocation;
 use super::records::ImportRecord;
 use super::store::Wallet;
 
@@ -67,7 +67,7 @@ impl Wallet {
                     (true, false) => None,
                     (false, true) => {
                         let unlocked = unlocked.as_ref().ok_or(WalletError::Locked)?;
-                        unlocked.seal_import(descriptor)?
+                        unlocked.encrypt_import(descriptor)?
                     }
                 };
                 add(&mut file.imports, coin_type, import, secret)?;
@@ -87,12 +87,11 @@ impl Wallet {
         coin_type: u32,
         private: bool,
     ) -> Result<Vec<ListedDescriptor>, WalletError> {
-        let unlocked = match private {
-            false => None,
-            true => {
-                self.check_private_keys()?;
-                Some(self.unlocked.as_ref().ok_or(WalletError::Locked)?)
-            }
+        let unlocked = if private {
+            self.check_private_keys()?;
+            Some(self.unlocked.as_ref().ok_or(WalletError::Locked)?)
+        } else {
+            None
         };
         let unreadable = || WalletError::Corrupt {
             path: self.path.clone(),
@@ -124,7 +123,7 @@ impl Wallet {
         for record in imports.filter(|record| record.coin_type == coin_type) {
             let descriptor = match unlocked {
                 None => record.parsed(),
-                Some(unlocked) => unlocked.open_import(record),
+                Some(unlocked) => unlocked.decrypt_import(record),
             };
             listed.push(ListedDescriptor {
                 descriptor: descriptor.ok_or_else(unreadable)?,
@@ -174,17 +173,21 @@ impl Wallet {
             if index >= INDEX_END {
                 return Err(used_up(index));
             }
-            file.imports[import].take_up(index + 1);
+            file.imports[import].mark_used(index + 1);
             Ok((import, index))
         })?;
-        let hash = self.places.of_import(import, index);
+        let hash = self.address_index.of_import(import, index);
         hash.ok_or_else(|| used_up(index))
     }
 
     /// Returns the addresses appended to a coin type's imported ranges since `before`. Returns
     /// `None` if the imports changed in another way, such as a new descriptor or an earlier start.
     #[must_use]
-    pub fn imported_since(&self, coin_type: u32, before: &Extent) -> Option<Vec<PubkeyHash>> {
+    pub fn imported_since(
+        &self,
+        coin_type: u32,
+        before: &AddressRanges,
+    ) -> Option<Vec<PubkeyHash>> {
         let imports = self.file.imports.iter().enumerate();
         let imports = imports.filter(|(_, record)| record.coin_type == coin_type);
         let mut known = before.imports.iter();
@@ -195,7 +198,7 @@ impl Wallet {
                 return None;
             }
             let new = end..record.end;
-            since.extend(new.filter_map(|index| self.places.of_import(import, index)));
+            since.extend(new.filter_map(|index| self.address_index.of_import(import, index)));
         }
         known.next().is_none().then_some(since)
     }
@@ -219,7 +222,7 @@ impl Wallet {
             };
             let (mut index, mut next) = (record.next, record.next);
             while index < INDEX_END && (index < record.end || index - next < GAP_LIMIT) {
-                let known = self.places.of_import(import, index);
+                let known = self.address_index.of_import(import, index);
                 let derive = || descriptor.hashes(index, index + 1).pop();
                 let Some(hash) = known.or_else(derive) else {
                     break;
@@ -239,7 +242,7 @@ impl Wallet {
         self.modify(|file, _| {
             for (import, next) in found {
                 if let Some(record) = file.imports.get_mut(import) {
-                    record.take_up(next);
+                    record.mark_used(next);
                 }
             }
             Ok(())
@@ -248,7 +251,7 @@ impl Wallet {
 
     /// Returns whether `index` of a ranged import is unrevealed, so that a payment to it must
     /// advance the range.
-    pub(super) fn is_beyond(&self, import: usize, index: u32) -> bool {
+    pub(super) fn is_unrevealed_import(&self, import: usize, index: u32) -> bool {
         self.file.imports.get(import).is_some_and(|record| {
             let is_ranged = record.end - record.first > 1 || record.active;
             is_ranged && index >= record.next
@@ -265,10 +268,13 @@ impl Wallet {
             let is_single = !record.active && (record.first, record.end) == (0, 1);
             let end = if is_single { record.end } else { record.next };
             let hashes = (record.first..end)
-                .filter_map(|index| Some((index, self.places.of_import(import, index)?)));
+                .filter_map(|index| Some((index, self.address_index.of_import(import, index)?)));
             // Skip addresses that also belong to an HD account, which lists them itself.
             let own = hashes.filter(|(_, hash)| {
-                matches!(self.place_on(coin_type, hash), Some(Place::Import { .. }))
+                matches!(
+                    self.locate(coin_type, hash),
+                    Some(AddressLocation::Import { .. })
+                )
             });
             listed.extend(own.map(|(index, hash)| OwnedAddress::imported(hash, record, index)));
         }

@@ -25,7 +25,7 @@ pub const fn coinbase_confirmations(spec: &ChainSpec) -> u32 {
 
 /// The chain state needed to determine coinbase maturity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LedgerContext {
+pub struct BalanceContext {
     /// Height of the active tip.
     pub tip_height: u32,
     /// Confirmations that a coinbase output needs; see [`coinbase_confirmations`].
@@ -50,11 +50,11 @@ pub struct Balances {
 /// The coins exceed the maximum supply, so they cannot come from one valid chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the wallet's coins add up to more than 21000000; the chain database is corrupt")]
-pub struct LedgerError;
+pub struct BalanceOverflowError;
 
 /// The UTXOs of a set of addresses at one moment, classified by spendability.
 #[derive(Debug, Clone)]
-pub struct Ledger {
+pub struct BalanceSnapshot {
     spendable: Vec<WalletCoin>,
     immature: Vec<WalletCoin>,
     being_spent: Vec<WalletCoin>,
@@ -63,7 +63,7 @@ pub struct Ledger {
     balances: Balances,
 }
 
-impl Ledger {
+impl BalanceSnapshot {
     /// Classifies the confirmed `coins` that `owns` accepts, given the mempool transactions
     /// `pending`. `pending` may be the whole mempool or only the transactions that involve the
     /// wallet.
@@ -71,16 +71,16 @@ impl Ledger {
     /// # Errors
     /// [`BalanceOverflowError`] if a total exceeds the maximum supply.
     pub fn new<'a>(
-        context: LedgerContext,
+        context: BalanceContext,
         owns: impl Fn(&PubkeyHash) -> bool,
         coins: impl IntoIterator<Item = (OutPoint, Coin)>,
         pending: impl IntoIterator<Item = (Txid, &'a Transaction)>,
-    ) -> Result<Self, LedgerError> {
+    ) -> Result<Self, BalanceOverflowError> {
         let confirmed: HashMap<OutPoint, Coin> = coins
             .into_iter()
             .filter(|(_, coin)| owns(&coin.pubkey_hash))
             .collect();
-        let pool = Pool::new(context, owns, pending);
+        let pool = MempoolView::new(context, owns, pending);
         let trusted = pool.trusted(&confirmed);
 
         let mut spendable = Vec::new();
@@ -130,7 +130,7 @@ impl Ledger {
             total: Amount::ZERO,
         };
         let left = [balances.spendable, balances.immature, balances.pending];
-        balances.total = Amount::checked_sum(left).ok_or(LedgerError)?;
+        balances.total = Amount::checked_sum(left).ok_or(BalanceOverflowError)?;
         Ok(Self {
             spendable,
             immature,
@@ -188,7 +188,7 @@ impl Ledger {
 }
 
 /// The parts of the mempool that affect the wallet's balance.
-struct Pool {
+struct MempoolView {
     /// The outpoints spent by each transaction.
     inputs: HashMap<Txid, Vec<OutPoint>>,
     /// The outpoints spent by any transaction.
@@ -197,9 +197,9 @@ struct Pool {
     outputs: HashMap<OutPoint, Coin>,
 }
 
-impl Pool {
+impl MempoolView {
     fn new<'a>(
-        context: LedgerContext,
+        context: BalanceContext,
         owns: impl Fn(&PubkeyHash) -> bool,
         pending: impl IntoIterator<Item = (Txid, &'a Transaction)>,
     ) -> Self {
@@ -268,6 +268,8 @@ fn confirmations(coin: &Coin, tip_height: u32) -> u32 {
         .map_or(0, |above| above.saturating_add(1))
 }
 
-fn sum<'a>(coins: impl IntoIterator<Item = &'a WalletCoin>) -> Result<Amount, LedgerError> {
-    Amount::checked_sum(coins.into_iter().map(|coin| coin.coin.value)).ok_or(LedgerError)
+fn sum<'a>(
+    coins: impl IntoIterator<Item = &'a WalletCoin>,
+) -> Result<Amount, BalanceOverflowError> {
+    Amount::checked_sum(coins.into_iter().map(|coin| coin.coin.value)).ok_or(BalanceOverflowError)
 }

@@ -29,14 +29,14 @@ use super::disk::{self, WriteLock};
 use super::error::WalletError;
 use super::hd::Branch;
 use super::records::OutgoingRecord;
-use super::sent::{Outgoing, Sent};
+use super::sent::{Outgoing, OutgoingSet};
 
 /// Suffix appended to the wallet file's path.
-const ENDING: &str = ".sent";
+const SUFFIX: &str = ".sent";
 /// Length of a line's checksum in bytes, before hex encoding.
-const CHECK_BYTES: usize = 8;
+const CHECKSUM_BYTES: usize = 8;
 /// Minimum journal size for compaction, in bytes.
-const LEAST_TO_COMPACT: u64 = 1 << 20;
+const MIN_COMPACT_BYTES: u64 = 1 << 20;
 
 /// One change recorded in the journal.
 #[derive(Debug, Serialize, Deserialize)]
@@ -47,15 +47,16 @@ enum Entry {
     /// Marks an outgoing transaction as abandoned.
     Abandoned { chain: ChainId, txid: Txid },
     /// Removes an outgoing transaction that the mempool rejected.
-    Refused { chain: ChainId, txid: Txid },
+    #[serde(rename = "refused")]
+    Rejected { chain: ChainId, txid: Txid },
     /// Reveals an address. Older releases wrote this entry as `change`, for change addresses only.
-    #[serde(alias = "change")]
-    Issued(Issued),
+    #[serde(rename = "issued", alias = "change")]
+    Revealed(RevealedAddress),
 }
 
 /// An address revealed since the wallet file was last written.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Issued {
+pub(super) struct RevealedAddress {
     #[serde(default = "change")]
     pub(super) branch: Branch,
     pub(super) coin_type: u32,
@@ -70,7 +71,7 @@ const fn change() -> Branch {
 
 /// An open journal file and the state obtained by replaying it.
 #[derive(Debug)]
-pub(super) struct SentLog {
+pub(super) struct Journal {
     path: PathBuf,
     /// The wallet ID, which every line's checksum covers.
     wallet: PubkeyHash,
@@ -82,71 +83,75 @@ pub(super) struct SentLog {
     compact_from: u64,
     /// Set when revealing an address triggered a rewrite. That path cannot identify settled
     /// transactions, so the next outgoing transaction prunes them.
-    owes_pruning: bool,
+    prune_pending: bool,
     /// Number of lines skipped as invalid.
-    damaged: u64,
-    known: Known,
+    corrupt_lines: u64,
+    state: JournalState,
 }
 
 /// The result of replaying the journal.
 #[derive(Debug, Default)]
-struct Known {
-    sent: Sent,
+struct JournalState {
+    sent: OutgoingSet,
     /// Revealed addresses, oldest first.
-    issued: Vec<Issued>,
+    revealed: Vec<RevealedAddress>,
 }
 
-impl SentLog {
+impl Journal {
     /// Creates the handle for a wallet's journal. Nothing is read until [`refresh`](Self::refresh).
     pub(super) fn new(wallet_path: &Path, wallet: PubkeyHash) -> Self {
         Self {
-            path: disk::beside(wallet_path, ENDING),
+            path: disk::with_suffix(wallet_path, SUFFIX),
             wallet,
             file: None,
             read: 0,
-            compact_from: LEAST_TO_COMPACT,
-            owes_pruning: false,
-            damaged: 0,
-            known: Known::default(),
+            compact_from: MIN_COMPACT_BYTES,
+            prune_pending: false,
+            corrupt_lines: 0,
+            state: JournalState::default(),
         }
     }
 
     /// Returns the outgoing transactions.
-    pub(super) const fn sent(&self) -> &Sent {
-        &self.known.sent
+    pub(super) const fn sent(&self) -> &OutgoingSet {
+        &self.state.sent
     }
 
     /// Returns the number of lines skipped as invalid.
-    pub(super) const fn damaged(&self) -> u64 {
-        self.damaged
+    pub(super) const fn corrupt_lines(&self) -> u64 {
+        self.corrupt_lines
     }
 
     /// Returns the revealed addresses that the wallet file may lack, oldest first.
-    pub(super) fn issued(&self) -> &[Issued] {
-        &self.known.issued
+    pub(super) fn revealed(&self) -> &[RevealedAddress] {
+        &self.state.revealed
     }
 
     /// Keeps in memory only the revealed addresses that are still missing from the wallet file.
-    pub(super) fn retain_issued(&mut self, is_missing: impl Fn(&Issued) -> bool) {
-        self.known.issued.retain(is_missing);
+    pub(super) fn retain_revealed(&mut self, is_missing: impl Fn(&RevealedAddress) -> bool) {
+        self.state.revealed.retain(is_missing);
     }
 
     /// Appends an entry for a revealed address.
-    pub(super) fn issue(&mut self, lock: &WriteLock, issued: Issued) -> Result<(), WalletError> {
+    pub(super) fn append_revealed(
+        &mut self,
+        lock: &WriteLock,
+        revealed: RevealedAddress,
+    ) -> Result<(), WalletError> {
         if self.read >= self.compact_from {
-            self.write_anew(lock)?;
-            self.owes_pruning = true;
+            self.rewrite(lock)?;
+            self.prune_pending = true;
         }
-        self.append(lock, vec![Entry::Issued(issued)])
+        self.append(lock, vec![Entry::Revealed(revealed)])
     }
 
     /// Loads an outgoing transaction that an older release stored in the wallet file, unless the
     /// journal already has it.
-    pub(super) fn take_over(&mut self, record: &OutgoingRecord) {
+    pub(super) fn load_legacy(&mut self, record: &OutgoingRecord) {
         let sent = record.outgoing();
-        let sent = sent.filter(|sent| self.known.sent.get(&record.chain, &sent.txid).is_none());
+        let sent = sent.filter(|sent| self.state.sent.get(&record.chain, &sent.txid).is_none());
         if let Some(sent) = sent {
-            self.known.sent.insert(record.chain, sent);
+            self.state.sent.insert(record.chain, sent);
         }
     }
 
@@ -156,36 +161,38 @@ impl SentLog {
     /// # Errors
     /// Fails if the file is accessible to other users, and on I/O errors.
     pub(super) fn refresh(&mut self) -> Result<bool, WalletError> {
-        let there = fs::symlink_metadata(&self.path).ok();
+        let on_disk = fs::symlink_metadata(&self.path).ok();
         let known = match &self.file {
             Some(file) => file.metadata().ok(),
             None => None,
         };
-        let is_same = match (&known, &there) {
+        let is_same = match (&known, &on_disk) {
             (None, None) => return Ok(false),
-            (Some(known), Some(there)) => disk::same_file(known, there) && there.len() >= self.read,
+            (Some(known), Some(on_disk)) => {
+                disk::same_file(known, on_disk) && on_disk.len() >= self.read
+            }
             (Some(_), None) | (None, Some(_)) => false,
         };
-        match there {
-            Some(there) if is_same && there.len() == self.read => return Ok(false),
+        match on_disk {
+            Some(on_disk) if is_same && on_disk.len() == self.read => return Ok(false),
             Some(_) if is_same => {}
             Some(_) => {
-                let (file, seen) = disk::open_plain(&self.path, OpenOptions::new().read(true))?;
-                self.begin(Some(file));
-                self.compact_from = seen.len().max(LEAST_TO_COMPACT);
+                let (file, seen) = disk::open_checked(&self.path, OpenOptions::new().read(true))?;
+                self.reset(Some(file));
+                self.compact_from = seen.len().max(MIN_COMPACT_BYTES);
             }
-            None => self.begin(None),
+            None => self.reset(None),
         }
-        self.read_on()?;
+        self.replay()?;
         Ok(!is_same)
     }
 
-    fn begin(&mut self, file: Option<File>) {
-        (self.file, self.read, self.known) = (file, 0, Known::default());
-        self.damaged = 0;
+    fn reset(&mut self, file: Option<File>) {
+        (self.file, self.read, self.state) = (file, 0, JournalState::default());
+        self.corrupt_lines = 0;
     }
 
-    fn read_on(&mut self) -> Result<(), WalletError> {
+    fn replay(&mut self) -> Result<(), WalletError> {
         let Some(file) = &self.file else {
             return Ok(());
         };
@@ -193,7 +200,7 @@ impl SentLog {
         let mut lines = BufReader::new(file);
         lines.seek(SeekFrom::Start(self.read)).map_err(failed)?;
         let mut line = Vec::new();
-        let damaged = self.damaged;
+        let corrupt_lines = self.corrupt_lines;
         loop {
             line.clear();
             let count = lines.read_until(b'\n', &mut line).map_err(failed)?;
@@ -203,11 +210,11 @@ impl SentLog {
             }
             self.read += count as u64;
             match parse(&self.wallet, &line) {
-                Some(entry) => self.known.take_in(entry),
-                None => self.damaged += 1,
+                Some(entry) => self.state.apply(entry),
+                None => self.corrupt_lines += 1,
             }
         }
-        let lines = self.damaged - damaged;
+        let lines = self.corrupt_lines - corrupt_lines;
         if lines > 0 {
             // Warn once, not per line: a journal left by another wallet may have thousands.
             tracing::warn!(
@@ -228,15 +235,15 @@ impl SentLog {
         sent: &[Outgoing],
         mut is_settled: impl FnMut(&Outgoing) -> bool,
     ) -> Result<(), WalletError> {
-        if self.owes_pruning || self.read >= self.compact_from {
+        if self.prune_pending || self.read >= self.compact_from {
             let settled = |(of, sent): &&(ChainId, Outgoing)| *of == chain && is_settled(sent);
-            let settled = self.known.sent.iter().rev().filter(settled);
+            let settled = self.state.sent.iter().rev().filter(settled);
             let settled: Vec<Txid> = settled.map(|(_, sent)| sent.txid).collect();
             for txid in &settled {
-                self.known.sent.remove(&chain, txid);
+                self.state.sent.remove(&chain, txid);
             }
-            self.write_anew(lock)?;
-            self.owes_pruning = false;
+            self.rewrite(lock)?;
+            self.prune_pending = false;
         }
         let record = |sent| Entry::Sent(OutgoingRecord::of(chain, sent));
         self.append(lock, sent.iter().map(record).collect())
@@ -250,19 +257,19 @@ impl SentLog {
         txids: &[Txid],
     ) -> Result<(), WalletError> {
         let known = txids.iter().copied();
-        let known = known.filter(|txid| self.known.sent.get(&chain, txid).is_some());
+        let known = known.filter(|txid| self.state.sent.get(&chain, txid).is_some());
         let entries: Vec<Entry> = known.map(|txid| Entry::Abandoned { chain, txid }).collect();
         self.append(lock, entries)
     }
 
     /// Removes an outgoing transaction that the mempool rejected.
-    pub(super) fn refuse(
+    pub(super) fn reject(
         &mut self,
         lock: &WriteLock,
         chain: ChainId,
         txid: Txid,
     ) -> Result<(), WalletError> {
-        self.append(lock, vec![Entry::Refused { chain, txid }])
+        self.append(lock, vec![Entry::Rejected { chain, txid }])
     }
 
     fn append(&mut self, lock: &WriteLock, entries: Vec<Entry>) -> Result<(), WalletError> {
@@ -270,10 +277,10 @@ impl SentLog {
             return Ok(());
         }
         if self.file.is_none() {
-            self.write_anew(lock)?;
+            self.rewrite(lock)?;
         }
         let failed = |source| disk::io_error("write", &self.path, source);
-        let (mut file, seen) = disk::open_plain(&self.path, OpenOptions::new().append(true))?;
+        let (mut file, seen) = disk::open_checked(&self.path, OpenOptions::new().append(true))?;
         let mut bytes = Vec::new();
         if seen.len() > self.read {
             // Terminate a torn line. The `?` invalidates it even if only its newline was missing.
@@ -291,43 +298,43 @@ impl SentLog {
         }
         self.read = seen.len() + bytes.len() as u64;
         for entry in entries {
-            self.known.take_in(entry);
+            self.state.apply(entry);
         }
         Ok(())
     }
 
     /// Atomically rewrites the journal from the in-memory state.
-    pub(super) fn write_anew(&mut self, lock: &WriteLock) -> Result<(), WalletError> {
+    pub(super) fn rewrite(&mut self, lock: &WriteLock) -> Result<(), WalletError> {
         let bytes = self.render();
-        lock.replace_beside(ENDING, &bytes)?;
-        let (file, seen) = disk::open_plain(&self.path, OpenOptions::new().read(true))?;
+        lock.replace_sibling(SUFFIX, &bytes)?;
+        let (file, seen) = disk::open_checked(&self.path, OpenOptions::new().read(true))?;
         self.file = Some(file);
         self.read = seen.len();
-        self.damaged = 0;
-        self.compact_from = seen.len().saturating_mul(2).max(LEAST_TO_COMPACT);
+        self.corrupt_lines = 0;
+        self.compact_from = seen.len().saturating_mul(2).max(MIN_COMPACT_BYTES);
         Ok(())
     }
 
     /// Writes the in-memory state as the journal of the wallet copy that `lock` protects.
     pub(super) fn copy_to(&self, lock: &WriteLock) -> Result<(), WalletError> {
-        lock.replace_beside(ENDING, &self.render())
+        lock.replace_sibling(SUFFIX, &self.render())
     }
 
     fn render(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
-        for (chain, sent) in self.known.sent.iter() {
+        for (chain, sent) in self.state.sent.iter() {
             let entry = Entry::Sent(OutgoingRecord::of(*chain, sent));
             write_line(&mut bytes, &self.wallet, &entry);
         }
-        for issued in &self.known.issued {
-            write_line(&mut bytes, &self.wallet, &Entry::Issued(*issued));
+        for revealed in &self.state.revealed {
+            write_line(&mut bytes, &self.wallet, &Entry::Revealed(*revealed));
         }
         bytes
     }
 }
 
-impl Known {
-    fn take_in(&mut self, entry: Entry) {
+impl JournalState {
+    fn apply(&mut self, entry: Entry) {
         match entry {
             Entry::Sent(record) => {
                 if let Some(payment) = record.outgoing() {
@@ -335,28 +342,28 @@ impl Known {
                 }
             }
             Entry::Abandoned { chain, txid } => self.sent.abandon(&chain, &txid),
-            Entry::Refused { chain, txid } => self.sent.remove(&chain, &txid),
-            Entry::Issued(issued) => self.issued.push(issued),
+            Entry::Rejected { chain, txid } => self.sent.remove(&chain, &txid),
+            Entry::Revealed(revealed) => self.revealed.push(revealed),
         }
     }
 }
 
-fn check(wallet: &PubkeyHash, entry: &[u8]) -> String {
+fn checksum(wallet: &PubkeyHash, entry: &[u8]) -> String {
     let hash = sha256d(&[wallet.as_bytes().as_slice(), entry].concat());
-    hex::encode(&hash[..CHECK_BYTES])
+    hex::encode(&hash[..CHECKSUM_BYTES])
 }
 
 fn write_line(bytes: &mut Vec<u8>, wallet: &PubkeyHash, entry: &Entry) {
     let entry = serde_json::to_vec(entry).expect("strings and numbers always serialize to JSON");
-    bytes.extend(check(wallet, &entry).bytes());
+    bytes.extend(checksum(wallet, &entry).bytes());
     bytes.push(b' ');
     bytes.extend(entry);
     bytes.push(b'\n');
 }
 
 fn parse(wallet: &PubkeyHash, line: &[u8]) -> Option<Entry> {
-    let (found, entry) = line.split_at_checked(2 * CHECK_BYTES)?;
+    let (found, entry) = line.split_at_checked(2 * CHECKSUM_BYTES)?;
     let entry = entry.strip_prefix(b" ")?;
-    let fits = check(wallet, entry).as_bytes() == found;
+    let fits = checksum(wallet, entry).as_bytes() == found;
     fits.then(|| serde_json::from_slice(entry).ok()).flatten()
 }

@@ -51,19 +51,21 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use addresses::{Extent, Source};
-pub use book::{Book, BookBalances, ListedCoin, Payee, Place, WalletTx};
+pub use addresses::{AddressRanges, Source};
+pub use book::{ListedCoin, Payee, TxStatus, TxStore, WalletBalances, WalletTx};
 pub use descriptor::{DerivedKey, Descriptor, DescriptorError, KeyOrigin, with_checksum};
 pub use error::{PaymentError, PhraseError, WalletError};
 pub use hd::{Branch, GAP_LIMIT};
 pub use imports::{Import, ListedDescriptor, MAX_IMPORT_RANGE};
-pub use ledger::{Balances, Ledger, LedgerContext, LedgerError, coinbase_confirmations};
-pub use naming::{WalletNameError, name_of_file, named_folder, wallet_file};
+pub use ledger::{
+    BalanceContext, BalanceOverflowError, BalanceSnapshot, Balances, coinbase_confirmations,
+};
+pub use naming::{WalletNameError, name_of_file, wallet_file, wallets_dir};
 pub use notes::{MAX_COMMENT_BYTES, MAX_LABEL_BYTES, check_label};
 pub use owned::OwnedAddress;
 pub use payment::{
-    ABSURD_FEE, ABSURD_FEE_SHARE, Payment, PreparedPayment, SignedPayment, build_and_sign, prepare,
-    prepare_all, sign_prepared, worth_spending,
+    ABSURD_FEE, ABSURD_FEE_SHARE, Payment, PreparedTransaction, SignedTransaction, build_and_sign,
+    prepare, prepare_all, sign_prepared, worth_spending,
 };
 pub use psbt::{InputState, Psbt, PsbtError, PsbtInput, PsbtKey};
 pub use seal::KdfParams;

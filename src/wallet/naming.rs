@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 /// File name of the default wallet.
 const DEFAULT: &str = "wallet.json";
 /// Directory of the named wallets.
-const FOLDER: &str = "wallets";
+const WALLETS_DIR: &str = "wallets";
 /// File extension of named wallets.
-const ENDING: &str = "json";
+const EXTENSION: &str = "json";
 /// Maximum length of a wallet name, in bytes.
 const MAX_NAME: usize = 64;
 
@@ -23,35 +23,39 @@ pub struct WalletNameError;
 ///
 /// # Errors
 /// [`WalletNameError`] for a name that could escape the directory or be ambiguous.
-pub fn wallet_file(data_folder: &Path, name: &str) -> Result<PathBuf, WalletNameError> {
+pub fn wallet_file(data_dir: &Path, name: &str) -> Result<PathBuf, WalletNameError> {
     match name {
-        "" => Ok(data_folder.join(DEFAULT)),
-        name if is_name(name) => Ok(named_folder(data_folder).join(format!("{name}.{ENDING}"))),
+        "" => Ok(data_dir.join(DEFAULT)),
+        name if is_valid_name(name) => {
+            Ok(wallets_dir(data_dir).join(format!("{name}.{EXTENSION}")))
+        }
         _ => Err(WalletNameError),
     }
 }
 
 /// Returns the directory of the named wallets.
 #[must_use]
-pub fn named_folder(data_folder: &Path) -> PathBuf {
-    data_folder.join(FOLDER)
+pub fn wallets_dir(data_dir: &Path) -> PathBuf {
+    data_dir.join(WALLETS_DIR)
 }
 
 /// Returns the wallet name for a file in [`wallets_dir`], or `None` if it is not a wallet file's
 /// name.
 #[must_use]
 pub fn name_of_file(path: &Path) -> Option<&str> {
-    let is_wallet = path.extension().is_some_and(|ending| ending == ENDING);
+    let is_wallet = path
+        .extension()
+        .is_some_and(|extension| extension == EXTENSION);
     let name = path.file_stem()?.to_str()?;
-    (is_wallet && is_name(name)).then_some(name)
+    (is_wallet && is_valid_name(name)).then_some(name)
 }
 
-fn is_name(name: &str) -> bool {
-    let right = |byte: u8| byte.is_ascii_alphanumeric() || b" ._-".contains(&byte);
+fn is_valid_name(name: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b" ._-".contains(&byte);
     let first = name.bytes().next();
     first.is_some_and(|byte| byte.is_ascii_alphanumeric())
         && name.len() <= MAX_NAME
-        && name.bytes().all(right)
+        && name.bytes().all(is_allowed)
 }
 
 #[cfg(test)]
@@ -59,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_names_of_files_in_one_folder() {
+    fn wallet_names_cannot_escape_wallets_dir() {
         let data = Path::new("/data");
         let path = wallet_file(data, "my wallet-2.x").expect("a name");
         assert_eq!(path, Path::new("/data/wallets/my wallet-2.x.json"));

@@ -6,8 +6,8 @@ use crate::primitives::{ChainId, OutPoint, PubkeyHash, Txid};
 
 use super::disk::WriteLock;
 use super::error::WalletError;
-use super::log::SentLog;
-use super::records::KeptRecord;
+use super::log::Journal;
+use super::records::LockedCoinRecord;
 use super::select::WalletCoin;
 use super::sent::Outgoing;
 use super::store::Wallet;
@@ -47,32 +47,32 @@ impl Wallet {
     /// Returns the recorded outgoing transactions of a chain, oldest first: all that are not deeply
     /// confirmed, and any others that compaction has not yet pruned.
     pub fn outgoing(&self, chain: &ChainId) -> impl Iterator<Item = &Outgoing> {
-        let all = self.log.sent().iter();
+        let all = self.journal.sent().iter();
         all.filter(move |(of, _)| of == chain).map(|(_, sent)| sent)
     }
 
     /// Returns a recorded outgoing transaction.
     #[must_use]
     pub fn outgoing_payment(&self, chain: &ChainId, txid: &Txid) -> Option<&Outgoing> {
-        self.log.sent().get(chain, txid)
+        self.journal.sent().get(chain, txid)
     }
 
     /// Returns the recorded outgoing transactions that spend an outpoint.
     #[must_use]
     pub fn outgoing_spenders(&self, chain: &ChainId, point: &OutPoint) -> &[Txid] {
-        self.log.sent().spenders(chain, point)
+        self.journal.sent().spenders(chain, point)
     }
 
     /// Returns the coins that are neither locked nor spent by a non-abandoned outgoing transaction.
     pub(super) fn not_reserved(&self, chain: &ChainId, coins: &[WalletCoin]) -> Vec<WalletCoin> {
-        let kept: HashSet<OutPoint> = self.kept_back(chain).collect();
-        let is_meant = |txid: &Txid| {
+        let locked: HashSet<OutPoint> = self.locked_coins(chain).collect();
+        let matches = |txid: &Txid| {
             let sent = self.outgoing_payment(chain, txid);
             sent.is_some_and(|sent| !sent.abandoned)
         };
         let is_free = |coin: &&WalletCoin| {
             let spenders = self.outgoing_spenders(chain, &coin.outpoint);
-            !kept.contains(&coin.outpoint) && !spenders.iter().any(is_meant)
+            !locked.contains(&coin.outpoint) && !spenders.iter().any(matches)
         };
         coins.iter().filter(is_free).copied().collect()
     }
@@ -83,7 +83,7 @@ impl Wallet {
     ///
     /// # Errors
     /// [`WalletError::TextTooLong`], or an I/O error.
-    pub fn note_outgoing(
+    pub fn record_outgoing(
         &mut self,
         chain: ChainId,
         sent: &[Outgoing],
@@ -93,7 +93,7 @@ impl Wallet {
             check_length("comment", &sent.comment, MAX_COMMENT_BYTES)?;
             check_length("comment", &sent.to, MAX_COMMENT_BYTES)?;
         }
-        self.change_log(|log, lock| log.add(lock, chain, sent, is_settled))
+        self.modify_journal(|journal, lock| journal.add(lock, chain, sent, is_settled))
     }
 
     /// Removes the record of an outgoing transaction that the mempool rejected.
@@ -101,41 +101,46 @@ impl Wallet {
     /// # Errors
     /// Fails if the journal cannot be written.
     pub fn forget_outgoing(&mut self, chain: ChainId, txid: Txid) -> Result<(), WalletError> {
-        self.change_log(|log, lock| log.refuse(lock, chain, txid))
+        self.modify_journal(|journal, lock| journal.reject(lock, chain, txid))
     }
 
-    fn change_log(
+    fn modify_journal(
         &mut self,
-        change: impl FnOnce(&mut SentLog, &WriteLock) -> Result<(), WalletError>,
+        change: impl FnOnce(&mut Journal, &WriteLock) -> Result<(), WalletError>,
     ) -> Result<(), WalletError> {
         if !self.file.outgoing.is_empty() {
             // An empty change migrates the wallet file's outgoing transactions to the journal.
             self.modify(|_, _| Ok(()))?;
         }
         let lock = WriteLock::acquire(&self.path)?;
-        self.refresh_log()?;
-        change(&mut self.log, &lock)
+        self.refresh_journal()?;
+        change(&mut self.journal, &lock)
     }
 
     /// Returns a chain's locked coins, which automatic coin selection skips.
-    pub fn kept_back(&self, chain: &ChainId) -> impl Iterator<Item = OutPoint> {
-        let kept = self.file.kept_back.iter();
-        kept.filter(move |kept| kept.chain == *chain)
-            .map(KeptRecord::outpoint)
+    pub fn locked_coins(&self, chain: &ChainId) -> impl Iterator<Item = OutPoint> {
+        let locked = self.file.locked_coins.iter();
+        locked
+            .filter(move |locked| locked.chain == *chain)
+            .map(LockedCoinRecord::outpoint)
     }
 
     /// Locks coins persistently, until [`Wallet::unlock_coins`].
     ///
     /// # Errors
     /// Fails if the wallet file cannot be written.
-    pub fn keep_back(&mut self, chain: ChainId, points: &[OutPoint]) -> Result<(), WalletError> {
+    pub fn lock_coins(&mut self, chain: ChainId, points: &[OutPoint]) -> Result<(), WalletError> {
         self.modify(|file, _| {
-            let kept = file.kept_back.iter().filter(|kept| kept.chain == chain);
-            let mut known: HashSet<OutPoint> = kept.map(KeptRecord::outpoint).collect();
+            let locked = file
+                .locked_coins
+                .iter()
+                .filter(|locked| locked.chain == chain);
+            let mut known: HashSet<OutPoint> = locked.map(LockedCoinRecord::outpoint).collect();
             for point in points {
                 let (txid, vout) = (point.txid, point.vout);
                 if known.insert(*point) {
-                    file.kept_back.push(KeptRecord { chain, txid, vout });
+                    file.locked_coins
+                        .push(LockedCoinRecord { chain, txid, vout });
                 }
             }
             Ok(())
@@ -147,19 +152,20 @@ impl Wallet {
     ///
     /// # Errors
     /// Fails if the wallet file cannot be written.
-    pub fn let_go(
+    pub fn unlock_coins(
         &mut self,
         chain: &ChainId,
         points: Option<&[OutPoint]>,
     ) -> Result<(), WalletError> {
-        let meant: Option<HashSet<&OutPoint>> = points.map(|points| points.iter().collect());
-        let is_meant = |point: &OutPoint| meant.as_ref().is_none_or(|meant| meant.contains(point));
-        if !self.kept_back(chain).any(|point| is_meant(&point)) {
+        let wanted: Option<HashSet<&OutPoint>> = points.map(|points| points.iter().collect());
+        let matches =
+            |point: &OutPoint| wanted.as_ref().is_none_or(|wanted| wanted.contains(point));
+        if !self.locked_coins(chain).any(|point| matches(&point)) {
             return Ok(());
         }
         self.modify(|file, _| {
-            file.kept_back
-                .retain(|kept| kept.chain != *chain || !is_meant(&kept.outpoint()));
+            file.locked_coins
+                .retain(|locked| locked.chain != *chain || !matches(&locked.outpoint()));
             Ok(())
         })
     }
@@ -169,7 +175,7 @@ impl Wallet {
     /// # Errors
     /// Fails if the journal cannot be written.
     pub fn abandon(&mut self, chain: &ChainId, txids: &[Txid]) -> Result<(), WalletError> {
-        self.change_log(|log, lock| log.abandon(lock, *chain, txids))
+        self.modify_journal(|journal, lock| journal.abandon(lock, *chain, txids))
     }
 }
 

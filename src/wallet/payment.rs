@@ -87,7 +87,7 @@ impl Payment {
 
 /// A funded but unsigned transaction.
 #[derive(Debug, Clone)]
-pub struct PreparedPayment {
+pub struct PreparedTransaction {
     /// The transaction, with empty scriptSigs.
     pub tx: Transaction,
     /// The coins spent, in input order.
@@ -100,7 +100,7 @@ pub struct PreparedPayment {
     pub change_position: Option<usize>,
 }
 
-impl PreparedPayment {
+impl PreparedTransaction {
     /// Returns the maximum size of the signed transaction in bytes.
     ///
     /// # Errors
@@ -113,7 +113,7 @@ impl PreparedPayment {
 
 /// A signed transaction, ready for broadcast.
 #[derive(Debug, Clone)]
-pub struct SignedPayment {
+pub struct SignedTransaction {
     /// The signed transaction.
     pub tx: Transaction,
     /// The transaction ID.
@@ -136,7 +136,7 @@ pub fn build_and_sign(
     spec: &ChainSpec,
     payment: &Payment,
     key_for: impl Fn(&PubkeyHash) -> Result<Option<SecretKey>, WalletError>,
-) -> Result<SignedPayment, PaymentError> {
+) -> Result<SignedTransaction, PaymentError> {
     sign_prepared(spec, prepare(payment)?, key_for)
 }
 
@@ -146,10 +146,10 @@ pub fn build_and_sign(
 /// [`PaymentError::NotOurs`], [`PaymentError::Wallet`], [`PaymentError::Invalid`].
 pub fn sign_prepared(
     spec: &ChainSpec,
-    prepared: PreparedPayment,
+    prepared: PreparedTransaction,
     key_for: impl Fn(&PubkeyHash) -> Result<Option<SecretKey>, WalletError>,
-) -> Result<SignedPayment, PaymentError> {
-    let PreparedPayment {
+) -> Result<SignedTransaction, PaymentError> {
+    let PreparedTransaction {
         mut tx,
         coins,
         fee,
@@ -159,7 +159,7 @@ pub fn sign_prepared(
     sign(&mut tx, &coins, key_for)?;
     consensus::check_transaction_in_isolation(spec, &tx).map_err(PaymentError::Invalid)?;
     let txid = tx.txid();
-    Ok(SignedPayment {
+    Ok(SignedTransaction {
         tx,
         txid,
         fee,
@@ -171,11 +171,11 @@ pub fn sign_prepared(
 ///
 /// # Errors
 /// [`PaymentError`].
-pub fn prepare(payment: &Payment) -> Result<PreparedPayment, PaymentError> {
+pub fn prepare(payment: &Payment) -> Result<PreparedTransaction, PaymentError> {
     let target = check_recipients(payment)?;
     let mut selection = select_with(&payment.fixed, &payment.from, &target)?;
     if selection.fee < payment.least_fee {
-        selection = with_least_fee(payment, &target, &selection)?;
+        selection = with_min_fee(payment, &target, &selection)?;
     }
     check_fee(&selection, &target, payment.allow_absurd_fee)?;
     let outputs = outputs(payment, selection.recipients_part(target.amount))?;
@@ -204,7 +204,7 @@ pub fn prepare(payment: &Payment) -> Result<PreparedPayment, PaymentError> {
         tx.outputs.insert(at, pays(payment.change, amount));
         change_position = Some(at);
     }
-    Ok(PreparedPayment {
+    Ok(PreparedTransaction {
         tx,
         coins: selection.coins,
         fee: selection.fee,
@@ -214,7 +214,7 @@ pub fn prepare(payment: &Payment) -> Result<PreparedPayment, PaymentError> {
 }
 
 /// Repeats coin selection at the fee rate at which `selection`'s size pays `payment.least_fee`.
-fn with_least_fee(
+fn with_min_fee(
     payment: &Payment,
     target: &Target,
     selection: &Selection,
@@ -318,7 +318,7 @@ pub fn prepare_all(
     recipients: &[(PubkeyHash, Option<Amount>)],
     fee_rate: FeeRate,
     lock_time: u32,
-) -> Result<PreparedPayment, PaymentError> {
+) -> Result<PreparedTransaction, PaymentError> {
     let count = |length: usize| u64::try_from(length).unwrap_or(u64::MAX);
     let fee = fee_rate.fee(tx_bytes(count(coins.len()), count(recipients.len()))?)?;
     let total = Amount::checked_sum(coins.iter().map(|coin| coin.coin.value));

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn typing_habits_do_not_matter() {
+    fn parsing_ignores_case_and_whitespace() {
         let (entropy, phrase, _) = VECTORS[1];
         let typed = format!("  {}\n", phrase.to_uppercase().replace(' ', " \t "));
         let read = Entropy::from_phrase(&typed).expect("phrase");
@@ -137,8 +137,8 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named_without_repeating_words() {
-        let find = |text: &str| Entropy::from_phrase(text).err().expect("refused");
+    fn phrase_errors_do_not_quote_words() {
+        let find = |text: &str| Entropy::from_phrase(text).err().expect("must be rejected");
         assert_eq!(find("legal winner"), PhraseError::WordCount { found: 2 });
         assert_eq!(find(""), PhraseError::WordCount { found: 0 });
         let misspelt = VECTORS[1].1.replace("thank", "thankk");

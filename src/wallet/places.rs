@@ -8,7 +8,7 @@ use super::file::WalletFile;
 
 /// The location of an address's record in the wallet file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum AddressLocation {
     /// An HD address: the position of its account, and its position in that account's address list.
     Phrase { account: usize, address: usize },
     /// An imported address: the position of its descriptor, and its derivation index.
@@ -17,11 +17,11 @@ pub(super) enum Place {
 
 /// The locations of all addresses in a wallet file.
 #[derive(Debug, Default)]
-pub(super) struct Places {
-    by_hash: HashMap<PubkeyHash, Place>,
+pub(super) struct AddressIndex {
+    by_hash: HashMap<PubkeyHash, AddressLocation>,
     /// Further locations of addresses that have several, oldest first. For example, a key can be
     /// imported once per coin type.
-    others: HashMap<PubkeyHash, Vec<Place>>,
+    others: HashMap<PubkeyHash, Vec<AddressLocation>>,
     /// The derived hashes of each import, cached because each takes about 50 µs to derive.
     derived: Vec<Derived>,
 }
@@ -33,16 +33,16 @@ struct Derived {
     hashes: Vec<PubkeyHash>,
 }
 
-impl Places {
+impl AddressIndex {
     /// Indexes `file`, reusing the hashes already derived for an earlier revision.
     pub(super) fn of(file: &WalletFile, before: Self) -> Self {
         let mut known = before.derived;
         // Reuse the old map's allocation, which is megabytes in a large wallet.
-        let mut places = Self {
+        let mut locations = Self {
             by_hash: before.by_hash,
             ..Self::default()
         };
-        places.by_hash.clear();
+        locations.by_hash.clear();
         for (import, record) in file.imports.iter().enumerate() {
             let at = known
                 .iter()
@@ -62,32 +62,32 @@ impl Places {
             }
             let end = usize::try_from(record.end - record.first).unwrap_or(usize::MAX);
             for (index, hash) in (record.first..).zip(all.hashes.iter().take(end)) {
-                places.insert(*hash, Place::Import { import, index });
+                locations.insert(*hash, AddressLocation::Import { import, index });
             }
-            places.derived.push(all);
+            locations.derived.push(all);
         }
         // Insert HD addresses last, so that they take precedence over imports of the same address.
         for (account, known) in file.accounts.iter().enumerate() {
             for (address, record) in known.addresses.iter().enumerate() {
-                places.insert(record.hash, Place::Phrase { account, address });
+                locations.insert(record.hash, AddressLocation::Phrase { account, address });
             }
         }
-        places
+        locations
     }
 
-    pub(super) fn get(&self, hash: &PubkeyHash) -> Option<Place> {
+    pub(super) fn get(&self, hash: &PubkeyHash) -> Option<AddressLocation> {
         self.by_hash.get(hash).copied()
     }
 
     /// Returns all locations of an address, starting with the result of [`get`](Self::get).
-    pub(super) fn all(&self, hash: &PubkeyHash) -> impl Iterator<Item = Place> {
+    pub(super) fn all(&self, hash: &PubkeyHash) -> impl Iterator<Item = AddressLocation> {
         let others = self.others.get(hash).into_iter().flatten().rev();
         self.get(hash).into_iter().chain(others.copied())
     }
 
     /// Adds a location, which takes precedence over the address's existing ones.
-    pub(super) fn insert(&mut self, hash: PubkeyHash, place: Place) {
-        if let Some(before) = self.by_hash.insert(hash, place) {
+    pub(super) fn insert(&mut self, hash: PubkeyHash, location: AddressLocation) {
+        if let Some(before) = self.by_hash.insert(hash, location) {
             self.others.entry(hash).or_default().push(before);
         }
     }
@@ -97,10 +97,10 @@ impl Places {
         self.by_hash.len() + self.others.values().map(Vec::len).sum::<usize>()
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&PubkeyHash, &Place)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&PubkeyHash, &AddressLocation)> {
         let others = self.others.iter();
-        let others =
-            others.flat_map(|(hash, places)| places.iter().map(move |place| (hash, place)));
+        let others = others
+            .flat_map(|(hash, locations)| locations.iter().map(move |location| (hash, location)));
         self.by_hash.iter().chain(others)
     }
 

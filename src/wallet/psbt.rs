@@ -116,7 +116,7 @@ impl Psbt {
         if tx.inputs.iter().any(|input| !input.script_sig.is_empty()) {
             return Err(PsbtError::Signed);
         }
-        let inner = bitcoin::Psbt::from_unsigned_tx(theirs(tx)?);
+        let inner = bitcoin::Psbt::from_unsigned_tx(to_rust_bitcoin(tx)?);
         let inner = inner.map_err(|_| PsbtError::Signed)?;
         Ok(Self::with(inner, tx.clone()))
     }
@@ -133,7 +133,7 @@ impl Psbt {
         let bytes = bytes.map_err(|_| PsbtError::Malformed("invalid base64".to_owned()))?;
         let inner = bitcoin::Psbt::deserialize(&bytes);
         let inner = inner.map_err(|error| PsbtError::Malformed(error.to_string()))?;
-        let tx = ours(&inner.unsigned_tx).ok_or(PsbtError::Transaction)?;
+        let tx = from_rust_bitcoin(&inner.unsigned_tx).ok_or(PsbtError::Transaction)?;
         check_inputs(&tx)?;
         Ok(Self::with(inner, tx))
     }
@@ -172,7 +172,7 @@ impl Psbt {
         };
         let is_right = previous.txid() == point.txid && output_at(previous, point).is_some();
         let fields = self.inner.inputs.get_mut(input).filter(|_| is_right);
-        if let (Some(fields), Ok(previous)) = (fields, theirs(previous)) {
+        if let (Some(fields), Ok(previous)) = (fields, to_rust_bitcoin(previous)) {
             fields.non_witness_utxo = Some(previous);
         }
     }
@@ -206,7 +206,7 @@ impl Psbt {
     #[must_use]
     pub fn coin(&self, input: usize) -> Option<(Amount, PubkeyHash)> {
         let previous = self.inner.inputs.get(input)?.non_witness_utxo.as_ref()?;
-        let previous = ours(previous)?;
+        let previous = from_rust_bitcoin(previous)?;
         let point = self.point(input)?;
         if previous.txid() != point.txid {
             return None;
@@ -231,7 +231,7 @@ impl Psbt {
         let Some((_, hash)) = self.coin(input) else {
             return InputState::NoCoin;
         };
-        match self.right_signature(input, &hash) {
+        match self.valid_script_sig(input, &hash) {
             Some(_) => InputState::Signed,
             None => InputState::Unsigned,
         }
@@ -242,7 +242,7 @@ impl Psbt {
     pub fn sign(&mut self, input: usize, key: &SecretKey) -> bool {
         let hash = key.public_key().pubkey_hash();
         let is_ours = self.coin(input).is_some_and(|(_, owner)| owner == hash);
-        if !is_ours || self.is_final(input) || !self.takes_all(input) {
+        if !is_ours || self.is_final(input) || !self.allows_sighash_all(input) {
             return false;
         }
         let digest = self.digest(input, &hash);
@@ -260,7 +260,7 @@ impl Psbt {
     }
 
     /// Returns whether an input allows `SIGHASH_ALL`, the only sighash type on this chain.
-    fn takes_all(&self, input: usize) -> bool {
+    fn allows_sighash_all(&self, input: usize) -> bool {
         let fields = self.inner.inputs.get(input);
         let asked = fields.and_then(|fields| fields.sighash_type);
         asked.is_none_or(|asked| asked.to_u32() == u32::from(SIGHASH_ALL))
@@ -275,7 +275,7 @@ impl Psbt {
     }
 
     /// Builds an input's scriptSig from a valid partial signature, if it has one.
-    fn right_signature(&self, input: usize, hash: &PubkeyHash) -> Option<Script> {
+    fn valid_script_sig(&self, input: usize, hash: &PubkeyHash) -> Option<Script> {
         let fields = self.inner.inputs.get(input)?;
         fields.partial_sigs.iter().find_map(|(public, signature)| {
             let public = PublicKey::from_bytes(&public.to_bytes()).ok()?;
@@ -299,7 +299,7 @@ impl Psbt {
     /// Finalizer"). Verification hashes the whole transaction, so finalizing many inputs is slow.
     pub fn finalize(&mut self, input: usize) {
         let owner = self.coin(input).map(|(_, hash)| hash);
-        let script = owner.and_then(|hash| self.right_signature(input, &hash));
+        let script = owner.and_then(|hash| self.valid_script_sig(input, &hash));
         if let Some(script) = script {
             self.complete(input, &script);
         }
@@ -360,7 +360,7 @@ impl Psbt {
         let signatures = fields.partial_sigs.iter();
         let script = fields.final_script_sig.as_ref();
         PsbtInput {
-            previous: fields.non_witness_utxo.as_ref().and_then(ours),
+            previous: fields.non_witness_utxo.as_ref().and_then(from_rust_bitcoin),
             signatures: signatures
                 .map(|(public, signature)| (public.to_bytes(), signature.to_vec()))
                 .collect(),
@@ -439,7 +439,7 @@ fn output_at(tx: &Transaction, point: OutPoint) -> Option<&TxOut> {
 
 /// Converts to rust-bitcoin's type, field by field: serialized whole, a transaction without inputs
 /// would be mistaken for the segwit format (BIP144).
-fn theirs(tx: &Transaction) -> Result<bitcoin::Transaction, PsbtError> {
+fn to_rust_bitcoin(tx: &Transaction) -> Result<bitcoin::Transaction, PsbtError> {
     fn part<T: Decodable>(ours: &impl Encode) -> Result<T, PsbtError> {
         bitcoin::consensus::deserialize(&ours.to_bytes()).map_err(|_| PsbtError::Transaction)
     }
@@ -452,7 +452,7 @@ fn theirs(tx: &Transaction) -> Result<bitcoin::Transaction, PsbtError> {
 }
 
 /// Converts from rust-bitcoin's type. Returns `None` if the transaction has witnesses.
-fn ours(tx: &bitcoin::Transaction) -> Option<Transaction> {
+fn from_rust_bitcoin(tx: &bitcoin::Transaction) -> Option<Transaction> {
     fn part<T: Decode>(theirs: &impl Encodable) -> Option<T> {
         T::from_bytes(&bitcoin::consensus::serialize(theirs)).ok()
     }

@@ -42,7 +42,7 @@ impl ImportRecord {
     }
 
     /// Marks the indexes below `next` as revealed, and extends the range [`GAP_LIMIT`] beyond them.
-    pub(super) fn take_up(&mut self, next: u32) {
+    pub(super) fn mark_used(&mut self, next: u32) {
         self.next = self.next.max(next);
         let end = self.next.saturating_add(GAP_LIMIT).min(INDEX_END);
         self.end = self.end.max(end);
@@ -58,15 +58,16 @@ impl ImportRecord {
             return Err("an imported descriptor cannot be read".to_owned());
         };
         let range = self.first..=self.end;
-        let range_is_right = match descriptor.is_ranged() {
-            true => self.first < self.end && self.end <= INDEX_END,
-            false => (self.first, self.end) == (0, 1) && !self.active,
+        let range_is_right = if descriptor.is_ranged() {
+            self.first < self.end && self.end <= INDEX_END
+        } else {
+            (self.first, self.end) == (0, 1) && !self.active
         };
         if !range_is_right || !range.contains(&self.next) || self.coin_type >= INDEX_END {
             return Err("an imported descriptor has an invalid range".to_owned());
         }
         match &self.secret {
-            Some(sealed) if hex::decode(sealed).is_err() => {
+            Some(encrypted) if hex::decode(encrypted).is_err() => {
                 Err("an encrypted private key is not valid hex".to_owned())
             }
             Some(_) | None => Ok(()),
@@ -104,13 +105,13 @@ pub(super) struct OutgoingRecord {
 /// A locked coin, which automatic coin selection skips.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct KeptRecord {
+pub(super) struct LockedCoinRecord {
     pub(super) chain: ChainId,
     pub(super) txid: Txid,
     pub(super) vout: u32,
 }
 
-impl KeptRecord {
+impl LockedCoinRecord {
     pub(super) const fn outpoint(&self) -> OutPoint {
         OutPoint {
             txid: self.txid,

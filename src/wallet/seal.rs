@@ -89,7 +89,7 @@ impl KdfParams {
 /// The encrypted entropy, as stored in the wallet file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Sealed {
+pub(super) struct EncryptedSecret {
     kdf: Kdf,
     cipher: String,
     /// 24 bytes, hex.
@@ -119,9 +119,9 @@ struct AssociatedData<'a, H: Serialize> {
     cipher: &'a str,
 }
 
-impl Sealed {
+impl EncryptedSecret {
     /// Encrypts `secret` under `passphrase`, authenticating `header`.
-    pub(super) fn seal<H: Serialize>(
+    pub(super) fn encrypt<H: Serialize>(
         secret: &[u8],
         passphrase: &str,
         params: KdfParams,
@@ -162,7 +162,7 @@ impl Sealed {
 
     /// Decrypts the secret. Fails with [`WalletError::WrongPassphrase`] if the passphrase is wrong,
     /// or if the stored data or `header` was modified.
-    pub(super) fn open<H: Serialize>(
+    pub(super) fn decrypt<H: Serialize>(
         &self,
         passphrase: &str,
         header: &H,
@@ -197,7 +197,7 @@ impl Sealed {
 
     /// Checks the algorithm names and field encodings. Success does not imply that decryption will
     /// succeed.
-    pub(super) fn check_shape(&self) -> Result<(), &'static str> {
+    pub(super) fn check_encoding(&self) -> Result<(), &'static str> {
         if self.kdf.algorithm != KDF_NAME {
             return Err("unknown key derivation");
         }
@@ -219,7 +219,7 @@ impl Sealed {
 
 /// Encrypts `secret` under `key`, with `bound_to` as associated data. Returns the nonce followed by
 /// the ciphertext, in hex.
-pub(super) fn seal_under(
+pub(super) fn encrypt_with_key(
     key: &Zeroizing<[u8; KEY_BYTES]>,
     secret: &str,
     bound_to: &str,
@@ -230,22 +230,22 @@ pub(super) fn seal_under(
         msg: secret.as_bytes(),
         aad: bound_to.as_bytes(),
     };
-    let sealed = cipher(key)
+    let encrypted = cipher(key)
         .encrypt(&XNonce::from(nonce), payload)
         .expect("XChaCha20-Poly1305 encrypts any message below 256 GiB");
-    Ok(hex::encode([&nonce[..], &sealed].concat()))
+    Ok(hex::encode([&nonce[..], &encrypted].concat()))
 }
 
 /// Reverses [`encrypt_with_key`]. Returns `None` if authentication or decoding fails.
-pub(super) fn open_under(
+pub(super) fn decrypt_with_key(
     key: &Zeroizing<[u8; KEY_BYTES]>,
-    sealed: &str,
+    encrypted: &str,
     bound_to: &str,
 ) -> Option<Zeroizing<String>> {
-    let bytes = hex::decode(sealed).ok()?;
-    let (nonce, sealed) = bytes.split_first_chunk::<NONCE_BYTES>()?;
+    let bytes = hex::decode(encrypted).ok()?;
+    let (nonce, encrypted) = bytes.split_first_chunk::<NONCE_BYTES>()?;
     let payload = Payload {
-        msg: sealed,
+        msg: encrypted,
         aad: bound_to.as_bytes(),
     };
     let opened = cipher(key).decrypt(&XNonce::from(*nonce), payload).ok()?;
@@ -333,11 +333,12 @@ mod tests {
     }
 
     #[test]
-    fn opens_what_it_sealed_and_nothing_else() {
-        let sealed =
-            Sealed::seal(b"sixteen byte key", "correct horse", CHEAP, &"head").expect("seal");
-        assert_eq!(sealed.check_shape(), Ok(()));
-        let opened = sealed.open("correct horse", &"head").expect("open");
+    fn decryption_needs_same_passphrase_and_header() {
+        let encrypted =
+            EncryptedSecret::encrypt(b"sixteen byte key", "correct horse", CHEAP, &"head")
+                .expect("encrypt");
+        assert_eq!(encrypted.check_encoding(), Ok(()));
+        let opened = encrypted.decrypt("correct horse", &"head").expect("open");
         assert_eq!(opened.as_slice(), b"sixteen byte key");
         for (passphrase, header) in [
             ("correct horsf", "head"),
@@ -345,44 +346,46 @@ mod tests {
             ("correct horse ", "head"),
             ("correct horse", "heae"),
         ] {
-            let error = sealed.open(passphrase, &header).expect_err("refused");
+            let error = encrypted
+                .decrypt(passphrase, &header)
+                .expect_err("must be rejected");
             assert!(matches!(error, WalletError::WrongPassphrase));
         }
     }
 
     #[test]
-    fn every_byte_of_the_box_is_authenticated() {
-        let sealed = Sealed::seal(&[7; 16], "p", CHEAP, &0).expect("seal");
+    fn every_stored_byte_is_authenticated() {
+        let encrypted = EncryptedSecret::encrypt(&[7; 16], "p", CHEAP, &0).expect("encrypt");
         let mut changed = Vec::new();
         for at in 0..SALT_BYTES {
-            let mut copy = sealed.clone();
-            copy.kdf.salt = flip_hex(&sealed.kdf.salt, at);
+            let mut copy = encrypted.clone();
+            copy.kdf.salt = flip_hex(&encrypted.kdf.salt, at);
             changed.push(copy);
         }
         for at in 0..NONCE_BYTES {
-            let mut copy = sealed.clone();
-            copy.nonce = flip_hex(&sealed.nonce, at);
+            let mut copy = encrypted.clone();
+            copy.nonce = flip_hex(&encrypted.nonce, at);
             changed.push(copy);
         }
         for at in 0..16 + 16 {
-            let mut copy = sealed.clone();
-            copy.ciphertext = flip_hex(&sealed.ciphertext, at);
+            let mut copy = encrypted.clone();
+            copy.ciphertext = flip_hex(&encrypted.ciphertext, at);
             changed.push(copy);
         }
         for (memory_kib, passes) in [(9, 1), (8, 2)] {
-            let mut copy = sealed.clone();
+            let mut copy = encrypted.clone();
             copy.kdf.memory_kib = memory_kib;
             copy.kdf.passes = passes;
             changed.push(copy);
         }
         for cut in [0, 2, 30, 62] {
-            let mut copy = sealed.clone();
+            let mut copy = encrypted.clone();
             copy.ciphertext.truncate(cut);
             changed.push(copy);
         }
         for copy in changed {
             assert!(
-                matches!(copy.open("p", &0), Err(WalletError::WrongPassphrase)),
+                matches!(copy.decrypt("p", &0), Err(WalletError::WrongPassphrase)),
                 "{copy:?}"
             );
         }
@@ -390,8 +393,8 @@ mod tests {
 
     /// W2 in `tests/faults.md`: a cost such as 2^40 is rejected before any memory is allocated.
     #[test]
-    fn absurd_costs_are_refused_before_allocation() {
-        let sealed = Sealed::seal(&[7; 16], "p", CHEAP, &0).expect("seal");
+    fn rejects_absurd_kdf_costs_before_allocation() {
+        let encrypted = EncryptedSecret::encrypt(&[7; 16], "p", CHEAP, &0).expect("encrypt");
         let absurd = [
             (1 << 40, 1, 1),
             (u64::MAX, 1, 1),
@@ -405,11 +408,11 @@ mod tests {
             (8, 1, 2),
         ];
         for (memory_kib, passes, lanes) in absurd {
-            let mut copy = sealed.clone();
+            let mut copy = encrypted.clone();
             copy.kdf.memory_kib = memory_kib;
             copy.kdf.passes = passes;
             copy.kdf.lanes = lanes;
-            let error = copy.open("p", &0).expect_err("refused");
+            let error = copy.decrypt("p", &0).expect_err("must be rejected");
             assert!(
                 matches!(error, WalletError::KdfOutOfBounds { .. }),
                 "{error}"
@@ -418,21 +421,23 @@ mod tests {
     }
 
     #[test]
-    fn normal_form_of_the_passphrase_decides() {
-        let sealed = Sealed::seal(&[1; 16], "caf\u{e9}", CHEAP, &0).expect("seal");
-        assert!(sealed.open("cafe\u{301}", &0).is_ok());
+    fn passphrase_is_unicode_normalized() {
+        let encrypted =
+            EncryptedSecret::encrypt(&[1; 16], "caf\u{e9}", CHEAP, &0).expect("encrypt");
+        assert!(encrypted.decrypt("cafe\u{301}", &0).is_ok());
     }
 
     #[test]
-    fn an_empty_passphrase_is_no_passphrase() {
-        let error = Sealed::seal(&[1; 16], "", CHEAP, &0).expect_err("refused");
+    fn rejects_empty_passphrase() {
+        let error =
+            EncryptedSecret::encrypt(&[1; 16], "", CHEAP, &0).expect_err("must be rejected");
         assert!(matches!(error, WalletError::EmptyPassphrase));
     }
 
     #[test]
-    fn sealing_twice_gives_different_boxes() {
-        let one = Sealed::seal(&[1; 16], "p", CHEAP, &0).expect("seal");
-        let two = Sealed::seal(&[1; 16], "p", CHEAP, &0).expect("seal");
+    fn encryption_uses_fresh_salt_and_nonce() {
+        let one = EncryptedSecret::encrypt(&[1; 16], "p", CHEAP, &0).expect("encrypt");
+        let two = EncryptedSecret::encrypt(&[1; 16], "p", CHEAP, &0).expect("encrypt");
         assert_ne!(one.nonce, two.nonce);
         assert_ne!(one.kdf.salt, two.kdf.salt);
         assert_ne!(one.ciphertext, two.ciphertext);

@@ -8,7 +8,7 @@ use zeroize::Zeroizing;
 use super::error::WalletError;
 use super::file::{SecretText, WalletFile};
 use super::phrase::Entropy;
-use super::seal::{KdfParams, Sealed};
+use super::seal::{EncryptedSecret, KdfParams};
 use super::store::Wallet;
 use super::unlocked::Unlocked;
 
@@ -20,12 +20,12 @@ impl Wallet {
     /// if the file contains foreign keys.
     pub fn unlock(&mut self, passphrase: &str) -> Result<(), WalletError> {
         self.reload()?;
-        let sealed = self
+        let encrypted = self
             .file
             .encryption
             .as_ref()
             .ok_or(WalletError::NotEncrypted)?;
-        let bytes = sealed.open(passphrase, &self.file.header())?;
+        let bytes = encrypted.decrypt(passphrase, &self.file.header())?;
         let entropy = Entropy::from_bytes(bytes).ok_or_else(|| WalletError::Corrupt {
             path: self.path.clone(),
             what: "the decrypted entropy has an invalid length for BIP39".to_owned(),
@@ -95,9 +95,10 @@ impl Wallet {
 
     /// Fails if the wallet is watch-only.
     pub(super) const fn check_private_keys(&self) -> Result<(), WalletError> {
-        match self.file.watch_only {
-            true => Err(WalletError::WatchOnly),
-            false => Ok(()),
+        if self.file.watch_only {
+            Err(WalletError::WatchOnly)
+        } else {
+            Ok(())
         }
     }
 }
@@ -116,9 +117,10 @@ pub(super) fn put_secret(
             file.encryption = None;
         }
         Some(passphrase) => {
-            let sealed = Sealed::seal(entropy.as_bytes(), passphrase, kdf, &file.header())?;
+            let encrypted =
+                EncryptedSecret::encrypt(entropy.as_bytes(), passphrase, kdf, &file.header())?;
             file.phrase = None;
-            file.encryption = Some(sealed);
+            file.encryption = Some(encrypted);
         }
     }
     Ok(())

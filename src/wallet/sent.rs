@@ -48,28 +48,28 @@ impl Outgoing {
 
 /// Outgoing transactions of all chains, indexed by txid and by spent outpoint.
 #[derive(Debug, Default)]
-pub(super) struct Sent {
+pub(super) struct OutgoingSet {
     /// Keyed by sequence number, so in the order sent.
-    payments: BTreeMap<u64, (ChainId, Outgoing)>,
-    places: HashMap<(ChainId, Txid), u64>,
+    transactions: BTreeMap<u64, (ChainId, Outgoing)>,
+    sequences: HashMap<(ChainId, Txid), u64>,
     by_input: HashMap<(ChainId, OutPoint), Vec<Txid>>,
     next: u64,
 }
 
-impl Sent {
+impl OutgoingSet {
     /// Iterates oldest first.
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &(ChainId, Outgoing)> {
-        self.payments.values()
+        self.transactions.values()
     }
 
     pub(super) fn get(&self, chain: &ChainId, txid: &Txid) -> Option<&Outgoing> {
-        let place = self.places.get(&(*chain, *txid))?;
-        self.payments.get(place).map(|(_, sent)| sent)
+        let sequence = self.sequences.get(&(*chain, *txid))?;
+        self.transactions.get(sequence).map(|(_, sent)| sent)
     }
 
     fn get_mut(&mut self, chain: &ChainId, txid: &Txid) -> Option<&mut Outgoing> {
-        let place = self.places.get(&(*chain, *txid))?;
-        self.payments.get_mut(place).map(|(_, sent)| sent)
+        let sequence = self.sequences.get(&(*chain, *txid))?;
+        self.transactions.get_mut(sequence).map(|(_, sent)| sent)
     }
 
     /// Returns the transactions that spend an outpoint, oldest first.
@@ -93,8 +93,8 @@ impl Sent {
             let spenders = self.by_input.entry((chain, input.previous_output));
             spenders.or_default().push(txid);
         }
-        self.places.insert((chain, txid), self.next);
-        self.payments.insert(self.next, (chain, sent));
+        self.sequences.insert((chain, txid), self.next);
+        self.transactions.insert(self.next, (chain, sent));
         self.next += 1;
     }
 
@@ -105,8 +105,9 @@ impl Sent {
     }
 
     pub(super) fn remove(&mut self, chain: &ChainId, txid: &Txid) {
-        let place = self.places.remove(&(*chain, *txid));
-        let Some((_, sent)) = place.and_then(|place| self.payments.remove(&place)) else {
+        let sequence = self.sequences.remove(&(*chain, *txid));
+        let Some((_, sent)) = sequence.and_then(|sequence| self.transactions.remove(&sequence))
+        else {
             return;
         };
         for input in &sent.tx.inputs {

@@ -14,13 +14,13 @@ use std::path::{Path, PathBuf};
 
 use crate::primitives::{PubkeyHash, sha256, unix_now};
 
-use super::disk::{self, FileHash, Stamp, WriteLock};
+use super::disk::{self, FileHash, FileStamp, WriteLock};
 use super::error::WalletError;
 use super::file::WalletFile;
 use super::hd;
-use super::log::SentLog;
+use super::log::Journal;
 use super::phrase::{self, Entropy};
-use super::places::Places;
+use super::places::AddressIndex;
 use super::seal::KdfParams;
 use super::secret::{checked_plain_secret, put_secret};
 use super::unlocked::Unlocked;
@@ -35,16 +35,16 @@ pub struct Wallet {
     pub(super) path: PathBuf,
     pub(super) file: WalletFile,
     /// The location of each address in `file`.
-    pub(super) places: Places,
+    pub(super) address_index: AddressIndex,
     /// Outgoing transactions, and addresses not yet written to the wallet file.
-    pub(super) log: SentLog,
+    pub(super) journal: Journal,
     /// Number of changes to the set of descriptors since the wallet was opened.
     key_changes: u64,
     pub(super) unlocked: Option<Unlocked>,
     /// Addresses already verified against the seed, which later unlocks skip.
     pub(super) checked: HashSet<PubkeyHash>,
     /// Metadata of the wallet file when it was last read or written.
-    stamp: Option<Stamp>,
+    stamp: Option<FileStamp>,
     /// Hash of the wallet file when it was last read or written, to avoid parsing it again.
     hash: FileHash,
 }
@@ -55,7 +55,7 @@ impl fmt::Debug for Wallet {
             .field("path", &self.path)
             .field("encrypted", &self.is_encrypted())
             .field("locked", &self.is_locked())
-            .field("addresses", &self.places.len())
+            .field("addresses", &self.address_index.len())
             .finish_non_exhaustive()
     }
 }
@@ -123,7 +123,7 @@ impl Wallet {
         if passphrase == Some("") {
             return Err(WalletError::EmptyPassphrase);
         }
-        disk::make_folder(path)?;
+        disk::create_parent_dir(path)?;
         let lock = WriteLock::acquire(path)?;
         lock.check_vacant()?;
         let unlocked = Unlocked::new(entropy);
@@ -139,7 +139,7 @@ impl Wallet {
     /// [`WalletError::AlreadyExists`], or an I/O error.
     pub fn create_watch_only(path: impl AsRef<Path>) -> Result<Self, WalletError> {
         let path = path.as_ref();
-        disk::make_folder(path)?;
+        disk::create_parent_dir(path)?;
         let lock = WriteLock::acquire(path)?;
         lock.check_vacant()?;
         let mut id = [0; 20];
@@ -162,16 +162,16 @@ impl Wallet {
         let path = path.as_ref();
         // Opening the backup also applies the addresses recorded only in its journal.
         let mut copied = Self::open(copy)?;
-        disk::make_folder(path)?;
+        disk::create_parent_dir(path)?;
         let lock = WriteLock::acquire(path)?;
         lock.check_vacant()?;
         // If this wallet's journal survives at the destination, keep it: it is newer than the
         // backup's.
-        let mut there = SentLog::new(path, copied.file.id);
+        let mut there = Journal::new(path, copied.file.id);
         there.refresh()?;
-        let has_payments = |log: &SentLog| log.sent().iter().next().is_some();
-        if !has_payments(&there) && has_payments(&copied.log) {
-            copied.log.copy_to(&lock)?;
+        let has_payments = |journal: &Journal| journal.sent().iter().next().is_some();
+        if !has_payments(&there) && has_payments(&copied.journal) {
+            copied.journal.copy_to(&lock)?;
         }
         let hash = copied.file.save(&lock)?;
         Self::of_file(path, copied.file, hash, copied.unlocked)
@@ -184,18 +184,18 @@ impl Wallet {
         unlocked: Option<Unlocked>,
     ) -> Result<Self, WalletError> {
         let mut wallet = Self {
-            stamp: Stamp::of(path),
+            stamp: FileStamp::of(path),
             hash,
             path: path.to_owned(),
-            places: Places::of(&file, Places::default()),
-            log: SentLog::new(path, file.id),
+            address_index: AddressIndex::of(&file, AddressIndex::default()),
+            journal: Journal::new(path, file.id),
             key_changes: 0,
             file,
             unlocked,
             checked: HashSet::new(),
         };
-        wallet.log.refresh()?;
-        wallet.take_in_log();
+        wallet.journal.refresh()?;
+        wallet.apply_journal();
         Ok(wallet)
     }
 
@@ -207,7 +207,7 @@ impl Wallet {
     pub fn open(path: impl AsRef<Path>) -> Result<Self, WalletError> {
         let path = path.as_ref();
         // Take the stamp before reading, so that a concurrent replacement triggers a later reload.
-        let stamp = Stamp::of(path);
+        let stamp = FileStamp::of(path);
         let (file, hash) = read(path)?;
         let unlocked = checked_plain_secret(&file, path)?;
         Ok(Self {
@@ -224,12 +224,12 @@ impl Wallet {
     /// # Errors
     /// [`WalletError::AlreadyExists`], or an I/O error.
     pub fn back_up(&mut self, copy: impl AsRef<Path>) -> Result<(), WalletError> {
-        self.refresh_log()?;
+        self.refresh_journal()?;
         self.reload()?;
         let lock = WriteLock::acquire(copy.as_ref())?;
         lock.check_vacant()?;
-        if self.log.sent().iter().next().is_some() {
-            self.log.copy_to(&lock)?;
+        if self.journal.sent().iter().next().is_some() {
+            self.journal.copy_to(&lock)?;
         }
         self.file.save(&lock).map(drop)
     }
@@ -241,25 +241,25 @@ impl Wallet {
     /// The errors of [`open`](Self::open), or [`WalletError::Replaced`] if the file now contains a
     /// different wallet.
     pub fn refresh(&mut self) -> Result<(), WalletError> {
-        self.refresh_log()?;
+        self.refresh_journal()?;
         match self.stamp {
-            Some(seen) if Stamp::of(&self.path) == Some(seen) => Ok(()),
+            Some(seen) if FileStamp::of(&self.path) == Some(seen) => Ok(()),
             _ => self.reload(),
         }
     }
 
     /// Applies new journal entries.
-    pub(super) fn refresh_log(&mut self) -> Result<(), WalletError> {
-        if self.log.refresh()? {
-            self.take_over_payments();
+    pub(super) fn refresh_journal(&mut self) -> Result<(), WalletError> {
+        if self.journal.refresh()? {
+            self.load_legacy_outgoing();
         }
-        self.take_in_issued();
+        self.apply_revealed();
         Ok(())
     }
 
     /// Reloads the wallet file if its content hash changed, regardless of its stamp.
     pub(super) fn reload(&mut self) -> Result<(), WalletError> {
-        let stamp = Stamp::of(&self.path);
+        let stamp = FileStamp::of(&self.path);
         if self.hash != disk::hash(&self.path)? {
             let (file, hash) = read(&self.path)?;
             self.adopt(file)?;
@@ -279,7 +279,9 @@ impl Wallet {
             file.phrase == self.file.phrase && file.encryption == self.file.encryption;
         if same_secret {
             if let Some(unlocked) = &mut self.unlocked {
-                unlocked.check(&file, &self.path, |hash| self.places.get(hash).is_none())?;
+                unlocked.check(&file, &self.path, |hash| {
+                    self.address_index.get(hash).is_none()
+                })?;
             }
         } else {
             self.unlocked = checked_plain_secret(&file, &self.path)?;
@@ -294,40 +296,40 @@ impl Wallet {
         change: impl FnOnce(&mut WalletFile, Option<&mut Unlocked>) -> Result<T, WalletError>,
     ) -> Result<T, WalletError> {
         let lock = WriteLock::acquire(&self.path)?;
-        self.refresh_log()?;
+        self.refresh_journal()?;
         self.reload()?;
         let mut file = self.file.clone();
         let result = change(&mut file, self.unlocked.as_mut())?;
         if !file.outgoing.is_empty() {
-            self.log.write_anew(&lock)?;
+            self.journal.rewrite(&lock)?;
             file.outgoing.clear();
         }
         self.hash = file.save(&lock)?;
-        self.stamp = Stamp::of(&self.path);
+        self.stamp = FileStamp::of(&self.path);
         self.put(file);
         Ok(result)
     }
 
     fn put(&mut self, file: WalletFile) {
-        self.places = Places::of(&file, std::mem::take(&mut self.places));
+        self.address_index = AddressIndex::of(&file, std::mem::take(&mut self.address_index));
         if !file.has_keys_of(&self.file) {
             self.key_changes = self.key_changes.wrapping_add(1);
         }
         self.file = file;
-        self.take_in_log();
+        self.apply_journal();
     }
 
     /// Reapplies the journal on top of a wallet file that was just read or written.
-    fn take_in_log(&mut self) {
-        self.take_over_payments();
-        self.forget_issued();
-        self.take_in_issued();
+    fn apply_journal(&mut self) {
+        self.load_legacy_outgoing();
+        self.prune_revealed();
+        self.apply_revealed();
     }
 
     /// Loads the outgoing transactions that an older release stored in the wallet file.
-    fn take_over_payments(&mut self) {
+    fn load_legacy_outgoing(&mut self) {
         for record in &self.file.outgoing {
-            self.log.take_over(record);
+            self.journal.load_legacy(record);
         }
     }
 }
@@ -343,8 +345,8 @@ impl Wallet {
     /// Returns the number of journal lines skipped because they are corrupt or belong to another
     /// wallet.
     #[must_use]
-    pub const fn damaged_log_lines(&self) -> u64 {
-        self.log.damaged()
+    pub const fn corrupt_journal_lines(&self) -> u64 {
+        self.journal.corrupt_lines()
     }
 
     /// Returns whether the wallet has a passphrase.

@@ -18,7 +18,7 @@ use super::records::ImportRecord;
 use super::seal;
 
 /// Domain separator for the key that encrypts imported descriptors. It is part of the file format.
-const IMPORTS: &[u8] = b"quarry wallet, imported keys";
+const IMPORT_KEY_DOMAIN: &[u8] = b"quarry wallet, imported keys";
 
 /// The secrets of an unlocked wallet. Each field is zeroized on drop.
 pub(super) struct Unlocked {
@@ -96,29 +96,31 @@ impl Unlocked {
 
     /// Encrypts a private descriptor for the wallet file, with the public descriptor as associated
     /// data.
-    pub(super) fn seal_import(
+    pub(super) fn encrypt_import(
         &self,
         descriptor: &Descriptor,
     ) -> Result<Option<String>, WalletError> {
         let secret = descriptor.secret_to_file();
         secret
-            .map(|secret| seal::seal_under(&self.import_key(), &secret, &descriptor.to_file()))
+            .map(|secret| {
+                seal::encrypt_with_key(&self.import_key(), &secret, &descriptor.to_file())
+            })
             .transpose()
     }
 
     /// Decrypts an imported private descriptor. Returns `None` unless this wallet encrypted it.
-    pub(super) fn open_import(&self, record: &ImportRecord) -> Option<Descriptor> {
-        let sealed = record.secret.as_ref()?;
-        let text = seal::open_under(&self.import_key(), sealed, &record.descriptor)?;
+    pub(super) fn decrypt_import(&self, record: &ImportRecord) -> Option<Descriptor> {
+        let encrypted = record.secret.as_ref()?;
+        let text = seal::decrypt_with_key(&self.import_key(), encrypted, &record.descriptor)?;
         Descriptor::from_file(&text)
     }
 
     /// Derives the encryption key for imported descriptors from the seed, so that changing the
     /// passphrase does not require re-encrypting them.
     fn import_key(&self) -> Zeroizing<[u8; 32]> {
-        let mut bytes = Zeroizing::new([0; IMPORTS.len() + 64]);
-        bytes[..IMPORTS.len()].copy_from_slice(IMPORTS);
-        bytes[IMPORTS.len()..].copy_from_slice(self.seed.as_slice());
+        let mut bytes = Zeroizing::new([0; IMPORT_KEY_DOMAIN.len() + 64]);
+        bytes[..IMPORT_KEY_DOMAIN.len()].copy_from_slice(IMPORT_KEY_DOMAIN);
+        bytes[IMPORT_KEY_DOMAIN.len()..].copy_from_slice(self.seed.as_slice());
         Zeroizing::new(sha256(bytes.as_slice()))
     }
 }

@@ -21,7 +21,7 @@ use std::ops::Range;
 
 use indexmap::IndexMap;
 
-use super::transaction::{Payee, Place, WalletTx};
+use super::transaction::{Payee, TxStatus, WalletTx};
 use crate::primitives::{Amount, BlockHash, Coin, OutPoint, Txid};
 
 use coins::Coins;
@@ -58,10 +58,10 @@ struct TxRow {
     payees: Box<[Payee]>,
     fee: Option<Amount>,
     seen: u64,
-    sent_as: u32,
+    send_sequence: u32,
     is_coinbase: bool,
     is_own: bool,
-    is_given_up: bool,
+    is_abandoned: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,7 +75,7 @@ struct CreditRow {
 
 /// Converts a table index to its stored width.
 fn number(index: usize) -> u32 {
-    u32::try_from(index).expect("2^32 rows would take 160 GB")
+    u32::try_from(index).expect("a table has fewer than 2^32 rows, which would take 160 GB")
 }
 
 impl Confirmed {
@@ -84,7 +84,7 @@ impl Confirmed {
     /// # Panics
     /// If the transaction is unconfirmed, or one of its debits is not an earlier credit.
     pub(super) fn push(&mut self, tx: WalletTx) {
-        let Place::Block {
+        let TxStatus::Block {
             hash,
             height,
             index,
@@ -106,10 +106,10 @@ impl Confirmed {
             payees: tx.payees,
             fee: tx.fee,
             seen: tx.seen,
-            sent_as: tx.sent_as,
+            send_sequence: tx.send_sequence,
             is_coinbase: tx.is_coinbase,
             is_own: tx.is_own,
-            is_given_up: tx.is_given_up,
+            is_abandoned: tx.is_abandoned,
         };
         self.transactions.insert(tx.txid, row);
         for (point, coin) in &tx.debits {
@@ -154,10 +154,10 @@ impl Confirmed {
 
     /// Updates a stored transaction's wallet metadata (sent, abandoned, first seen, payees) from
     /// `tx`.
-    pub(super) fn amend(&mut self, tx: WalletTx) {
+    pub(super) fn update_metadata(&mut self, tx: WalletTx) {
         if let Some(row) = self.transactions.get_mut(&tx.txid) {
-            (row.is_own, row.is_given_up) = (tx.is_own, tx.is_given_up);
-            (row.seen, row.sent_as, row.payees) = (tx.seen, tx.sent_as, tx.payees);
+            (row.is_own, row.is_abandoned) = (tx.is_own, tx.is_abandoned);
+            (row.seen, row.send_sequence, row.payees) = (tx.seen, tx.send_sequence, tx.payees);
         }
     }
 
@@ -175,8 +175,8 @@ impl Confirmed {
         Some(self.transaction(number(at)))
     }
 
-    pub(super) fn place(&self, txid: &Txid) -> Option<Place> {
-        self.transactions.get(txid).map(|row| self.place_of(row))
+    pub(super) fn status(&self, txid: &Txid) -> Option<TxStatus> {
+        self.transactions.get(txid).map(|row| self.status_of(row))
     }
 
     /// Returns the transactions at or above `height`, oldest first.
@@ -228,12 +228,12 @@ impl Confirmed {
         let (credits, debits) = (self.credits[credits].iter(), self.debits[debits].iter());
         WalletTx {
             txid: *txid,
-            place: self.place_of(row),
+            place: self.status_of(row),
             seen: row.seen,
             is_coinbase: row.is_coinbase,
             is_own: row.is_own,
-            sent_as: row.sent_as,
-            is_given_up: row.is_given_up,
+            send_sequence: row.send_sequence,
+            is_abandoned: row.is_abandoned,
             lacks_debits: false,
             credits: credits.map(|credit| credit.output).collect(),
             debits: debits.map(|credit| self.credit(*credit)).collect(),
@@ -261,9 +261,9 @@ impl Confirmed {
         self.blocks[row.block as usize].height
     }
 
-    fn place_of(&self, row: &TxRow) -> Place {
+    fn status_of(&self, row: &TxRow) -> TxStatus {
         let BlockRow { hash, height, time } = self.blocks[row.block as usize];
-        Place::Block {
+        TxStatus::Block {
             hash,
             height,
             index: row.index,

@@ -7,13 +7,13 @@ use crate::primitives::{OutPoint, Txid};
 /// Maps wallet outputs to the mempool and outgoing transactions that reserve them. An output can
 /// have several spenders, such as a replaced transaction and its replacement.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Holders {
+pub(super) struct SpenderIndex {
     /// Spenders in insertion order. No list is empty.
     by_coin: HashMap<OutPoint, Vec<Txid>>,
 }
 
-impl Holders {
-    pub(super) fn holds(&self, point: &OutPoint) -> bool {
+impl SpenderIndex {
+    pub(super) fn contains(&self, point: &OutPoint) -> bool {
         self.by_coin.contains_key(point)
     }
 
@@ -22,22 +22,22 @@ impl Holders {
     }
 
     /// Adds a spender. Returns `true` if the output was not reserved before.
-    pub(super) fn take(&mut self, point: OutPoint, txid: Txid) -> bool {
-        let holders = self.by_coin.entry(point).or_default();
-        if holders.contains(&txid) {
+    pub(super) fn insert(&mut self, point: OutPoint, txid: Txid) -> bool {
+        let spenders = self.by_coin.entry(point).or_default();
+        if spenders.contains(&txid) {
             return false;
         }
-        holders.push(txid);
-        holders.len() == 1
+        spenders.push(txid);
+        spenders.len() == 1
     }
 
     /// Removes a spender. Returns `true` if it was the output's last one.
-    pub(super) fn let_go(&mut self, point: &OutPoint, txid: &Txid) -> bool {
-        let Some(holders) = self.by_coin.get_mut(point) else {
+    pub(super) fn remove(&mut self, point: &OutPoint, txid: &Txid) -> bool {
+        let Some(spenders) = self.by_coin.get_mut(point) else {
             return false;
         };
-        holders.retain(|holder| holder != txid);
-        let is_free = holders.is_empty();
+        spenders.retain(|spender| spender != txid);
+        let is_free = spenders.is_empty();
         if is_free {
             self.by_coin.remove(point);
         }

@@ -30,31 +30,31 @@ use crate::primitives::{
 };
 
 use confirmed::Confirmed;
-use holders::Holders;
+use holders::SpenderIndex;
 use orphans::Orphans;
 use transaction::UNCONFIRMED;
 use unconfirmed::Unconfirmed;
 
-pub use sums::{BookBalances, ListedCoin};
-pub use transaction::{Payee, Place, WalletTx};
+pub use sums::{ListedCoin, WalletBalances};
+pub use transaction::{Payee, TxStatus, WalletTx};
 
 /// An in-memory view of the wallet's transactions, UTXOs and balances at one chain tip.
 #[derive(Debug, Clone)]
-pub struct Book {
+pub struct TxStore {
     maturity: u32,
     tip: (BlockHash, u32),
     confirmed: Confirmed,
     unconfirmed: Unconfirmed,
     orphans: Orphans,
     /// The mempool and outgoing transactions that spend each wallet output.
-    holders: Holders,
+    reserved: SpenderIndex,
     /// Total value of the confirmed UTXOs that no unconfirmed transaction reserves, in satoshis.
     free: u64,
     /// Sequence number of the most recent outgoing transaction.
     last_sent: u32,
 }
 
-impl Book {
+impl TxStore {
     /// Creates an empty store at the given tip. Coinbase outputs need `maturity` confirmations.
     #[must_use]
     pub fn new(tip: BlockHash, height: u32, maturity: u32) -> Self {
@@ -64,7 +64,7 @@ impl Book {
             confirmed: Confirmed::default(),
             unconfirmed: Unconfirmed::default(),
             orphans: Orphans::default(),
-            holders: Holders::default(),
+            reserved: SpenderIndex::default(),
             free: 0,
             last_sent: 0,
         }
@@ -87,7 +87,7 @@ impl Book {
     ) {
         for (index, tx) in (0_u32..).zip(&block.transactions) {
             if self.touches(tx, owns) {
-                let place = Place::Block {
+                let place = TxStatus::Block {
                     hash,
                     height,
                     index,
@@ -111,34 +111,34 @@ impl Book {
             self.unconfirm(known);
         }
         self.tip = (block.header.prev_block, height.saturating_sub(1));
-        let no_more = Place::Conflicted {
+        let conflicted_by_block = TxStatus::Conflicted {
             with: Some((*hash, height)),
         };
-        let free_again: Vec<Txid> = self
+        let unconflicted: Vec<Txid> = self
             .unconfirmed
             .iter()
-            .filter(|tx| tx.place == no_more)
+            .filter(|tx| tx.place == conflicted_by_block)
             .map(|tx| tx.txid)
             .collect();
-        for txid in free_again {
-            self.set_place(txid, Place::Sent);
+        for txid in unconflicted {
+            self.set_status(txid, TxStatus::Sent);
         }
     }
 
     /// Records a mempool transaction, first seen at Unix time `time`, if it involves the wallet.
-    pub fn seen(
+    pub fn add_mempool_tx(
         &mut self,
         tx: &Transaction,
         txid: Txid,
         time: u64,
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
-        self.take_unconfirmed(tx, txid, time, Place::Mempool, owns);
+        self.add_unconfirmed(tx, txid, time, TxStatus::Mempool, owns);
     }
 
     /// Records a transaction that the wallet sent. Call this in the order of sending. Its inputs
     /// stay reserved even outside the mempool, unless it is `abandoned`.
-    pub fn sent(
+    pub fn add_sent_tx(
         &mut self,
         tx: &Transaction,
         txid: Txid,
@@ -146,27 +146,28 @@ impl Book {
         abandoned: bool,
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
-        if self.place(&txid).is_none() {
-            let place = match (abandoned, self.rival_block(tx)) {
-                (true, _) => Place::Abandoned,
-                (false, with @ Some(_)) => Place::Conflicted { with },
-                (false, None) => Place::Sent,
+        if self.status(&txid).is_none() {
+            let place = match (abandoned, self.conflicting_block(tx)) {
+                (true, _) => TxStatus::Abandoned,
+                (false, with @ Some(_)) => TxStatus::Conflicted { with },
+                (false, None) => TxStatus::Sent,
             };
-            self.take_unconfirmed(tx, txid, time, place, owns);
+            self.add_unconfirmed(tx, txid, time, place, owns);
             let parents = tx.inputs.iter().map(|input| input.previous_output.txid);
-            let missing = parents.filter(|id| self.place(id).is_none()).collect();
+            let missing = parents.filter(|id| self.status(id).is_none()).collect();
             self.orphans.insert(tx, txid, missing);
         }
         if let Some(mut known) = self.transaction(&txid).map(Cow::into_owned) {
             if !known.is_own {
                 self.last_sent = self.last_sent.saturating_add(1);
-                known.make_own(tx, self.last_sent);
+                known.mark_sent(tx, self.last_sent);
             }
-            known.is_given_up = abandoned;
+            known.is_abandoned = abandoned;
             known.seen = known.seen.min(time);
-            match known.place.is_confirmed() {
-                true => self.confirmed.amend(known),
-                false => self.unconfirmed.insert(known),
+            if known.place.is_confirmed() {
+                self.confirmed.update_metadata(known)
+            } else {
+                self.unconfirmed.insert(known)
             }
         }
     }
@@ -174,24 +175,24 @@ impl Book {
     /// Handles a transaction's removal from the mempool. An outgoing transaction keeps its inputs
     /// reserved, unless it had been abandoned and was rebroadcast by a third party. Any other
     /// transaction is dropped from the store.
-    pub fn left(&mut self, txid: &Txid) {
+    pub fn remove_mempool_tx(&mut self, txid: &Txid) {
         let Some(known) = self.unconfirmed.get(txid) else {
             return;
         };
-        if known.place != Place::Mempool {
+        if known.place != TxStatus::Mempool {
             return;
         }
         if known.is_own {
-            self.set_place(*txid, known.place_outside());
+            self.set_status(*txid, known.evicted_status());
         } else {
-            self.forget(txid);
+            self.remove_unconfirmed(txid);
         }
     }
 
     /// Builds a conflicted [`WalletTx`] for an incoming transaction that the store dropped when a
     /// reorg disconnected its block. Returns `None` if it does not pay the wallet.
     #[must_use]
-    pub fn lost(
+    pub fn reorged_out_tx(
         &self,
         tx: &Transaction,
         txid: Txid,
@@ -199,8 +200,8 @@ impl Book {
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) -> Option<WalletTx> {
         let credits = credits(tx, txid, owns);
-        let with = self.rival_block(tx);
-        let place = Place::Conflicted { with };
+        let with = self.conflicting_block(tx);
+        let place = TxStatus::Conflicted { with };
         (!credits.is_empty()).then(|| WalletTx {
             seen: time,
             ..WalletTx::new(tx, txid, place, credits, Vec::new())
@@ -239,31 +240,31 @@ impl Book {
         confirmed.or_else(|| self.unconfirmed_output(point))
     }
 
-    fn confirm(&mut self, tx: &Transaction, place: Place, owns: &dyn Fn(&PubkeyHash) -> bool) {
+    fn confirm(&mut self, tx: &Transaction, place: TxStatus, owns: &dyn Fn(&PubkeyHash) -> bool) {
         let txid = tx.txid();
         if self.confirmed.contains(&txid) {
             return;
         }
-        let before = self.forget(&txid);
+        let before = self.remove_unconfirmed(&txid);
         let points: Vec<OutPoint> = tx.inputs.iter().map(|i| i.previous_output).collect();
-        for rival in self.rivals(&points) {
-            self.conflict(&rival, place.block());
+        for double_spend in self.conflicting_spenders(&points) {
+            self.conflict(&double_spend, place.block());
         }
         let debit = |point| Some((point, self.confirmed.coin(&point)?));
         let debits = points.into_iter().filter_map(debit).collect();
         let mut known = WalletTx::new(tx, txid, place, credits(tx, txid, owns), debits);
         if let Some(before) = before {
-            known.keep_notes(tx, &before);
+            known.copy_metadata(tx, &before);
         }
-        let (spent, made) = self.free_units(&known);
+        let (spent, made) = self.unreserved_values(&known);
         self.free = self.free - spent + made;
         self.confirmed.push(known);
         self.orphans.remove(tx, txid);
-        self.complete_children(txid, owns);
+        self.resolve_orphans(txid, owns);
     }
 
     /// Reprocesses the orphans that were waiting for `parent`, so that they reserve its outputs.
-    fn complete_children(&mut self, parent: Txid, owns: &dyn Fn(&PubkeyHash) -> bool) {
+    fn resolve_orphans(&mut self, parent: Txid, owns: &dyn Fn(&PubkeyHash) -> bool) {
         while let Some((txid, tx)) = self.orphans.pop_child(parent) {
             if let Some(&WalletTx { seen, place, .. }) = self.unconfirmed.get(&txid) {
                 self.put_unconfirmed(&tx, txid, seen, place, owns);
@@ -273,12 +274,12 @@ impl Book {
 
     /// Updates the balance for a disconnected transaction, and keeps it if the wallet sent it.
     fn unconfirm(&mut self, known: WalletTx) {
-        let (spent, made) = self.free_units(&known);
+        let (spent, made) = self.unreserved_values(&known);
         self.free = self.free - made + spent;
         if known.is_own && !known.is_coinbase {
-            let place = known.place_outside();
+            let place = known.evicted_status();
             let known = WalletTx { place, ..known };
-            if place.holds_coins() {
+            if place.reserves_inputs() {
                 self.reserve(&known);
             }
             self.unconfirmed.insert(known);
@@ -286,28 +287,28 @@ impl Book {
     }
 
     /// Returns the values of a transaction's unreserved debits and unreserved credits, in satoshis.
-    fn free_units(&self, tx: &WalletTx) -> (u64, u64) {
-        let is_free = |credit: &&Payee| !self.holders.holds(&tx.point(credit));
+    fn unreserved_values(&self, tx: &WalletTx) -> (u64, u64) {
+        let is_free = |credit: &&Payee| !self.reserved.contains(&tx.outpoint(credit));
         let made = tx.credits.iter().filter(is_free);
         let made = made.map(|credit| credit.value.units()).sum();
-        (self.units_of(tx.debits.iter().copied()), made)
+        (self.unreserved_value(tx.debits.iter().copied()), made)
     }
 
-    fn take_unconfirmed(
+    fn add_unconfirmed(
         &mut self,
         tx: &Transaction,
         txid: Txid,
         time: u64,
-        place: Place,
+        place: TxStatus,
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
-        match self.place(&txid) {
-            Some(Place::Block { .. } | Place::Mempool) => return,
-            None if place == Place::Mempool && !self.touches(tx, owns) => return,
-            Some(Place::Sent | Place::Abandoned | Place::Conflicted { .. }) | None => {}
+        match self.status(&txid) {
+            Some(TxStatus::Block { .. } | TxStatus::Mempool) => return,
+            None if place == TxStatus::Mempool && !self.touches(tx, owns) => return,
+            Some(TxStatus::Sent | TxStatus::Abandoned | TxStatus::Conflicted { .. }) | None => {}
         }
         self.put_unconfirmed(tx, txid, time, place, owns);
-        self.complete_children(txid, owns);
+        self.resolve_orphans(txid, owns);
     }
 
     /// Inserts an unconfirmed transaction, replacing any earlier entry for it.
@@ -316,7 +317,7 @@ impl Book {
         tx: &Transaction,
         txid: Txid,
         time: u64,
-        place: Place,
+        place: TxStatus,
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
         let before = self.unconfirmed.get(&txid).cloned();
@@ -342,12 +343,12 @@ impl Book {
             ..WalletTx::new(tx, txid, place, credits(tx, txid, owns), debits)
         };
         if let Some(before) = &before {
-            if before.place.holds_coins() {
+            if before.place.reserves_inputs() {
                 self.release(before);
             }
-            known.keep_notes(tx, before);
+            known.copy_metadata(tx, before);
         }
-        if place.holds_coins() {
+        if place.reserves_inputs() {
             self.reserve(&known);
         }
         self.unconfirmed.insert(known);
@@ -356,7 +357,7 @@ impl Book {
     /// Reserves a transaction's inputs.
     fn reserve(&mut self, known: &WalletTx) {
         for (point, _) in &known.debits {
-            if self.holders.take(*point, known.txid) {
+            if self.reserved.insert(*point, known.txid) {
                 let coin = self.confirmed.coin(point);
                 self.free -= coin.map_or(0, |coin| coin.value.units());
             }
@@ -366,18 +367,18 @@ impl Book {
     /// Releases a transaction's inputs. Those that another transaction also spends stay reserved.
     fn release(&mut self, known: &WalletTx) {
         for (point, _) in &known.debits {
-            if self.holders.let_go(point, &known.txid) {
+            if self.reserved.remove(point, &known.txid) {
                 let coin = self.confirmed.coin(point);
                 self.free += coin.map_or(0, |coin| coin.value.units());
             }
         }
     }
 
-    fn set_place(&mut self, txid: Txid, place: Place) {
+    fn set_status(&mut self, txid: Txid, place: TxStatus) {
         let Some(known) = self.unconfirmed.get_mut(&txid) else {
             return;
         };
-        let (held, holds) = (known.place.holds_coins(), place.holds_coins());
+        let (held, holds) = (known.place.reserves_inputs(), place.reserves_inputs());
         known.place = place;
         let known = known.clone();
         match (held, holds) {
@@ -389,22 +390,22 @@ impl Book {
 
     /// Removes all mempool transactions, so that the caller can reload the mempool. Outgoing
     /// transactions are kept.
-    pub fn forget_waiting(&mut self) {
-        let waiting = self.unconfirmed.iter();
-        let waiting: Vec<Txid> = waiting
-            .filter(|tx| tx.place == Place::Mempool)
+    pub fn clear_mempool(&mut self) {
+        let in_mempool = self.unconfirmed.iter();
+        let in_mempool: Vec<Txid> = in_mempool
+            .filter(|tx| tx.place == TxStatus::Mempool)
             .map(|tx| tx.txid)
             .collect();
         // Remove children first, while their parents are still in the store.
-        for txid in waiting.iter().rev() {
-            self.left(txid);
+        for txid in in_mempool.iter().rev() {
+            self.remove_mempool_tx(txid);
         }
     }
 
     /// Removes an unconfirmed transaction and releases its inputs.
-    fn forget(&mut self, txid: &Txid) -> Option<WalletTx> {
+    fn remove_unconfirmed(&mut self, txid: &Txid) -> Option<WalletTx> {
         let known = self.unconfirmed.remove(txid)?;
-        if known.place.holds_coins() {
+        if known.place.reserves_inputs() {
             self.release(&known);
         }
         Some(known)

@@ -4,12 +4,12 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 
-use super::{Book, Payee, Place, WalletTx};
+use super::{Payee, TxStatus, TxStore, WalletTx};
 use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Txid};
 
 /// The wallet's balances, in the categories of Bitcoin Core's `getbalances`. No coin counts twice.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct BookBalances {
+pub struct WalletBalances {
     /// Spendable now: confirmed, mature coins and the wallet's own unconfirmed change.
     pub trusted: Amount,
     /// Unconfirmed outputs of transactions that depend on other parties' inputs.
@@ -38,14 +38,14 @@ fn amount(units: u64) -> Amount {
     Amount::from_units(units).unwrap_or(Amount::MAX)
 }
 
-impl Book {
+impl TxStore {
     /// Returns the balances. The cost depends on the number of immature and unconfirmed outputs,
     /// not on the size of the wallet.
     #[must_use]
-    pub fn balances(&self) -> BookBalances {
+    pub fn balances(&self) -> WalletBalances {
         let immature = self.immature_units(0);
         let (mut own, mut pending) = (0_u64, 0_u64);
-        for coin in self.waiting_coins() {
+        for coin in self.mempool_coins() {
             let sum = if coin.is_trusted {
                 &mut own
             } else {
@@ -53,7 +53,7 @@ impl Book {
             };
             *sum += coin.coin.value.units();
         }
-        BookBalances {
+        WalletBalances {
             trusted: amount((self.free - immature).saturating_add(own)),
             pending: amount(pending),
             immature: amount(immature),
@@ -66,7 +66,7 @@ impl Book {
     pub fn spendable(&self, confirmations: u32) -> Amount {
         let above = self.height_below(confirmations);
         let young = self.confirmed.coins_at(above..=u32::MAX);
-        let young = self.units_of(young);
+        let young = self.unreserved_value(young);
         let immature = self.immature_units(confirmations);
         amount(self.free.saturating_sub(young).saturating_sub(immature))
     }
@@ -77,7 +77,7 @@ impl Book {
         let first = self.height_below(self.maturity);
         let last = self.height_below(confirmations);
         let mined = self.confirmed.coins_mined_at(first..);
-        self.units_of(mined.filter(|(_, coin)| coin.height < last))
+        self.unreserved_value(mined.filter(|(_, coin)| coin.height < last))
     }
 
     /// Returns the lowest height that has fewer than `confirmations` confirmations.
@@ -86,21 +86,21 @@ impl Book {
     }
 
     /// Returns the total value of the unreserved coins among `coins`, in satoshis.
-    pub(super) fn units_of(&self, coins: impl Iterator<Item = (OutPoint, Coin)>) -> u64 {
-        let free = coins.filter(|(point, _)| !self.holders.holds(point));
+    pub(super) fn unreserved_value(&self, coins: impl Iterator<Item = (OutPoint, Coin)>) -> u64 {
+        let free = coins.filter(|(point, _)| !self.reserved.contains(point));
         free.map(|(_, coin)| coin.value.units()).sum()
     }
 
     /// Returns all unspent wallet outputs: confirmed ones, oldest first, then those in the mempool.
     pub fn unspent(&self) -> impl Iterator<Item = ListedCoin> {
         self.listed_all(self.confirmed.coins_at(0..=u32::MAX))
-            .chain(self.waiting_coins())
+            .chain(self.mempool_coins())
     }
 
     /// Like [`unspent`](Self::unspent), but skips confirmed zero-value outputs at no cost.
-    pub fn unspent_of_value(&self) -> impl Iterator<Item = ListedCoin> {
-        self.listed_all(self.confirmed.coins_of_value())
-            .chain(self.waiting_coins())
+    pub fn unspent_nonzero(&self) -> impl Iterator<Item = ListedCoin> {
+        self.listed_all(self.confirmed.nonzero_coins())
+            .chain(self.mempool_coins())
     }
 
     /// Returns the unspent outputs within a range of confirmations, optionally only those of
@@ -126,9 +126,10 @@ impl Book {
             }
             None => Box::new(self.confirmed.coins_at(lowest..=highest)),
         };
-        let unconfirmed = match confirmations.contains(&0) {
-            true => self.waiting_coins(),
-            false => Vec::new(),
+        let unconfirmed = if confirmations.contains(&0) {
+            self.mempool_coins()
+        } else {
+            Vec::new()
         };
         let found = self.listed_all(confirmed).chain(unconfirmed);
         Box::new(found.filter(move |coin| {
@@ -141,24 +142,24 @@ impl Book {
         &'b self,
         coins: impl Iterator<Item = (OutPoint, Coin)> + 'b,
     ) -> impl Iterator<Item = ListedCoin> + 'b {
-        let free = coins.filter(|(point, _)| !self.holders.holds(point));
+        let free = coins.filter(|(point, _)| !self.reserved.contains(point));
         free.map(|(point, coin)| self.listed(point, coin))
     }
 
     /// Returns the wallet output at `point`, if it is unspent and unreserved.
     #[must_use]
     pub fn coin(&self, point: &OutPoint) -> Option<ListedCoin> {
-        if self.holders.holds(point) {
+        if self.reserved.contains(point) {
             return None;
         }
         if let Some(coin) = self.confirmed.coin(point) {
             return Some(self.listed(*point, coin));
         }
         let made = self.unconfirmed.get(&point.txid);
-        let waiting = made.filter(|tx| tx.place == Place::Mempool)?;
-        let mut credits = waiting.credits.iter();
+        let in_mempool = made.filter(|tx| tx.place == TxStatus::Mempool)?;
+        let mut credits = in_mempool.credits.iter();
         let credit = credits.find(|credit| credit.vout == point.vout)?;
-        Some(self.listed_waiting(waiting, credit, &mut HashMap::new()))
+        Some(self.listed_unconfirmed(in_mempool, credit, &mut HashMap::new()))
     }
 
     /// Returns whether a confirmed, mempool or outgoing transaction spends a wallet output. Returns
@@ -166,7 +167,7 @@ impl Book {
     #[must_use]
     pub fn is_spent(&self, point: &OutPoint) -> bool {
         let is_confirmed = self.confirmed.contains(&point.txid);
-        self.holders.holds(point) || (is_confirmed && self.confirmed.coin(point).is_none())
+        self.reserved.contains(point) || (is_confirmed && self.confirmed.coin(point).is_none())
     }
 
     fn listed(&self, outpoint: OutPoint, coin: Coin) -> ListedCoin {
@@ -175,38 +176,38 @@ impl Book {
             coin,
             confirmations: self.confirmations_at(coin.height),
             is_trusted: true,
-            is_immature: coin.is_coinbase && self.is_too_young(coin.height),
+            is_immature: coin.is_coinbase && self.is_immature(coin.height),
         }
     }
 
     /// Returns the unspent wallet outputs of mempool transactions.
-    fn waiting_coins(&self) -> Vec<ListedCoin> {
-        let waiting = self
+    fn mempool_coins(&self) -> Vec<ListedCoin> {
+        let in_mempool = self
             .unconfirmed
             .iter()
-            .filter(|tx| tx.place == Place::Mempool);
+            .filter(|tx| tx.place == TxStatus::Mempool);
         let mut trust = HashMap::new();
         let mut listed = Vec::new();
-        for tx in waiting {
+        for tx in in_mempool {
             for credit in &tx.credits {
-                if self.holders.holds(&tx.point(credit)) {
+                if self.reserved.contains(&tx.outpoint(credit)) {
                     continue;
                 }
-                listed.push(self.listed_waiting(tx, credit, &mut trust));
+                listed.push(self.listed_unconfirmed(tx, credit, &mut trust));
             }
         }
         listed
     }
 
     /// Lists an output of a mempool transaction. `trust` caches the results of `is_trusted`.
-    fn listed_waiting(
+    fn listed_unconfirmed(
         &self,
         tx: &WalletTx,
         credit: &Payee,
         trust: &mut HashMap<Txid, bool>,
     ) -> ListedCoin {
         ListedCoin {
-            outpoint: tx.point(credit),
+            outpoint: tx.outpoint(credit),
             coin: Coin {
                 value: credit.value,
                 pubkey_hash: credit.hash,
@@ -222,7 +223,7 @@ impl Book {
     /// Returns whether a transaction is in the mempool and only this wallet could double-spend it.
     #[must_use]
     pub fn trusts(&self, tx: &WalletTx) -> bool {
-        tx.place == Place::Mempool && self.is_trusted(tx, &mut HashMap::new())
+        tx.place == TxStatus::Mempool && self.is_trusted(tx, &mut HashMap::new())
     }
 
     /// Returns whether a mempool transaction and all its unconfirmed ancestors spend only wallet
@@ -235,7 +236,7 @@ impl Book {
             if trusted == Some(true) || seen.contains(&next.txid) {
                 continue;
             }
-            let parents = self.waiting_parents(next);
+            let parents = self.mempool_parents(next);
             match parents.filter(|_| trusted.is_none() && next.fee.is_some()) {
                 Some(parents) => open.extend(parents),
                 None => {
@@ -252,14 +253,14 @@ impl Book {
 
     /// Returns a transaction's mempool parents, or `None` if a parent is neither confirmed nor in
     /// the mempool.
-    fn waiting_parents(&self, tx: &WalletTx) -> Option<Vec<&WalletTx>> {
+    fn mempool_parents(&self, tx: &WalletTx) -> Option<Vec<&WalletTx>> {
         let mut parents = Vec::new();
         for (point, _) in &tx.debits {
             if self.confirmed.contains(&point.txid) {
                 continue;
             }
             match self.unconfirmed.get(&point.txid) {
-                Some(parent) if parent.place == Place::Mempool => parents.push(parent),
+                Some(parent) if parent.place == TxStatus::Mempool => parents.push(parent),
                 Some(_) | None => return None,
             }
         }
@@ -275,19 +276,22 @@ impl Book {
 
     /// Returns the confirmations for a transaction status; negative if a block conflicts with it.
     #[must_use]
-    pub fn confirmations(&self, place: Place) -> i64 {
+    pub fn confirmations(&self, place: TxStatus) -> i64 {
         match place {
-            Place::Block { height, .. } => i64::from(self.confirmations_at(height)),
-            Place::Conflicted {
+            TxStatus::Block { height, .. } => i64::from(self.confirmations_at(height)),
+            TxStatus::Conflicted {
                 with: Some((_, height)),
             } => -i64::from(self.confirmations_at(height)),
-            Place::Mempool | Place::Sent | Place::Abandoned | Place::Conflicted { with: None } => 0,
+            TxStatus::Mempool
+            | TxStatus::Sent
+            | TxStatus::Abandoned
+            | TxStatus::Conflicted { with: None } => 0,
         }
     }
 
     /// Returns whether a coinbase output created at `height` has too few confirmations to be spent.
     #[must_use]
-    pub fn is_too_young(&self, height: u32) -> bool {
+    pub fn is_immature(&self, height: u32) -> bool {
         self.confirmations_at(height) < self.maturity
     }
 
@@ -301,9 +305,9 @@ impl Book {
 
     /// Returns the status of a wallet transaction.
     #[must_use]
-    pub fn place(&self, txid: &Txid) -> Option<Place> {
+    pub fn status(&self, txid: &Txid) -> Option<TxStatus> {
         let unconfirmed = self.unconfirmed.get(txid).map(|tx| tx.place);
-        unconfirmed.or_else(|| self.confirmed.place(txid))
+        unconfirmed.or_else(|| self.confirmed.status(txid))
     }
 
     /// Returns the number of wallet transactions.
@@ -322,23 +326,28 @@ impl Book {
     /// newest first. Evicted, abandoned and conflicted transactions are merged among the confirmed
     /// ones by time.
     pub fn newest_first(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
-        let (waiting, mut nowhere): (Vec<_>, Vec<_>) = self
+        let (in_mempool, mut inactive): (Vec<_>, Vec<_>) = self
             .unconfirmed
             .iter()
-            .partition(|tx| tx.place == Place::Mempool);
-        nowhere.sort_by_key(|tx| tx.seen);
+            .partition(|tx| tx.place == TxStatus::Mempool);
+        inactive.sort_by_key(|tx| tx.seen);
         let mut confirmed = self.confirmed.since(0).rev().peekable();
         let merged = std::iter::from_fn(move || {
             let next = confirmed.peek().map(|tx| match tx.place {
-                Place::Block { time, .. } => u64::from(time),
+                TxStatus::Block { time, .. } => u64::from(time),
                 _ => tx.seen,
             });
-            match nowhere.last().map(|tx| tx.seen) > next {
-                true => nowhere.pop().map(Cow::Borrowed),
-                false => confirmed.next().map(Cow::Owned),
+            if inactive.last().map(|tx| tx.seen) > next {
+                inactive.pop().map(Cow::Borrowed)
+            } else {
+                confirmed.next().map(Cow::Owned)
             }
         });
-        waiting.into_iter().rev().map(Cow::Borrowed).chain(merged)
+        in_mempool
+            .into_iter()
+            .rev()
+            .map(Cow::Borrowed)
+            .chain(merged)
     }
 
     /// Like [`history`](Self::history), but omits transactions confirmed below `height`.
@@ -356,7 +365,7 @@ mod tests {
     };
     use crate::wallet::testing::transaction;
 
-    const NOWHERE: OutPoint = OutPoint {
+    const EXTERNAL: OutPoint = OutPoint {
         txid: Txid::from_bytes([7; 32]),
         vout: 0,
     };
@@ -383,7 +392,7 @@ mod tests {
     }
 
     /// Returns a store that has connected one block with these transactions.
-    fn book_of(transactions: Vec<Transaction>) -> Book {
+    fn store_of(transactions: Vec<Transaction>) -> TxStore {
         let header = BlockHeader {
             version: 4,
             prev_block: BlockHash::ZERO,
@@ -396,51 +405,58 @@ mod tests {
             header,
             transactions,
         };
-        let mut book = Book::new(BlockHash::ZERO, 0, 1);
-        book.connect(block.hash(), 1, &block, &owns);
-        book
+        let mut store = TxStore::new(BlockHash::ZERO, 0, 1);
+        store.connect(block.hash(), 1, &block, &owns);
+        store
     }
 
     #[test]
-    fn what_is_spent_is_told_from_what_is_not_and_what_is_not_known() {
-        let paid = tx(&[NOWHERE], &[0, 1, 2], 1_000);
+    fn is_spent_is_false_for_unspent_and_unknown_outputs() {
+        let paid = tx(&[EXTERNAL], &[0, 1, 2], 1_000);
         let spender = tx(&[point(&paid, 0)], &[9], 1_000);
-        let mut book = book_of(vec![paid.clone(), spender]);
-        let waiting = tx(&[point(&paid, 1)], &[9, 1], 500);
-        book.seen(&waiting, waiting.txid(), 5, &owns);
-        assert!(book.is_spent(&point(&paid, 0)), "in the chain");
-        assert!(book.is_spent(&point(&paid, 1)), "in the mempool");
-        for unspent in [point(&paid, 2), point(&waiting, 1), NOWHERE] {
-            assert!(!book.is_spent(&unspent), "{unspent}");
+        let mut store = store_of(vec![paid.clone(), spender]);
+        let in_mempool = tx(&[point(&paid, 1)], &[9, 1], 500);
+        store.add_mempool_tx(&in_mempool, in_mempool.txid(), 5, &owns);
+        assert!(store.is_spent(&point(&paid, 0)), "in the chain");
+        assert!(store.is_spent(&point(&paid, 1)), "in the mempool");
+        for unspent in [point(&paid, 2), point(&in_mempool, 1), EXTERNAL] {
+            assert!(!store.is_spent(&unspent), "{unspent}");
         }
     }
 
     #[test]
-    fn a_coin_by_its_outpoint_is_the_one_that_is_listed() {
-        let paid = tx(&[NOWHERE], &[0, 1, 9], 1_000);
-        let mut book = book_of(vec![paid.clone()]);
-        let waiting = tx(&[point(&paid, 1)], &[9, 1], 500);
-        book.seen(&waiting, waiting.txid(), 5, &owns);
-        let of_others = tx(&[OutPoint { vout: 1, ..NOWHERE }], &[2], 1_000);
-        book.seen(&of_others, of_others.txid(), 6, &owns);
-        let listed: Vec<ListedCoin> = book.unspent().collect();
+    fn outpoint_lookup_matches_unspent_list() {
+        let paid = tx(&[EXTERNAL], &[0, 1, 9], 1_000);
+        let mut store = store_of(vec![paid.clone()]);
+        let in_mempool = tx(&[point(&paid, 1)], &[9, 1], 500);
+        store.add_mempool_tx(&in_mempool, in_mempool.txid(), 5, &owns);
+        let of_others = tx(
+            &[OutPoint {
+                vout: 1,
+                ..EXTERNAL
+            }],
+            &[2],
+            1_000,
+        );
+        store.add_mempool_tx(&of_others, of_others.txid(), 6, &owns);
+        let listed: Vec<ListedCoin> = store.unspent().collect();
         assert_eq!(listed.len(), 3);
         for coin in listed {
-            assert_eq!(book.coin(&coin.outpoint), Some(coin));
+            assert_eq!(store.coin(&coin.outpoint), Some(coin));
         }
-        for none in [point(&paid, 1), point(&paid, 2), point(&waiting, 0)] {
-            assert_eq!(book.coin(&none), None, "{none}");
+        for none in [point(&paid, 1), point(&paid, 2), point(&in_mempool, 0)] {
+            assert_eq!(store.coin(&none), None, "{none}");
         }
     }
 
     #[test]
-    fn coins_of_addresses_come_in_one_order() {
-        let book = book_of(vec![tx(&[NOWHERE], &[2, 1, 0, 1, 2], 1_000)]);
+    fn address_filter_sorts_by_address_then_chain_order() {
+        let store = store_of(vec![tx(&[EXTERNAL], &[2, 1, 0, 1, 2], 1_000)]);
         let addresses = HashSet::from([0, 1, 2].map(hash));
-        let found = book.unspent_with(0..=9, Some(&addresses));
-        let places: Vec<u32> = found.map(|coin| coin.outpoint.vout).collect();
-        assert_eq!(places, [2, 1, 3, 0, 4]);
-        assert_eq!(book.unspent_with(0..=0, Some(&addresses)).count(), 0);
+        let found = store.unspent_with(0..=9, Some(&addresses));
+        let vouts: Vec<u32> = found.map(|coin| coin.outpoint.vout).collect();
+        assert_eq!(vouts, [2, 1, 3, 0, 4]);
+        assert_eq!(store.unspent_with(0..=0, Some(&addresses)).count(), 0);
     }
 
     /// An untrusted transaction (`mixed`) must not make its trusted parent (`own`), or that
@@ -452,19 +468,26 @@ mod tests {
     ///         own ──── after
     /// ```
     #[test]
-    fn what_is_spent_beside_money_from_others_stays_trusted() {
-        let paid = tx(&[NOWHERE], &[0], 1_000);
+    fn untrusted_child_does_not_taint_trusted_parent() {
+        let paid = tx(&[EXTERNAL], &[0], 1_000);
         let own = tx(&[point(&paid, 0)], &[1, 1], 500);
-        let theirs = tx(&[OutPoint { vout: 1, ..NOWHERE }], &[2], 1_000);
+        let theirs = tx(
+            &[OutPoint {
+                vout: 1,
+                ..EXTERNAL
+            }],
+            &[2],
+            1_000,
+        );
         let mixed = tx(&[point(&theirs, 0), point(&own, 0)], &[1], 1_500);
         let after = tx(&[point(&own, 1)], &[2], 500);
-        let mut book = book_of(vec![paid]);
+        let mut store = store_of(vec![paid]);
         for tx in [&own, &theirs, &mixed, &after] {
-            book.seen(tx, tx.txid(), 5, &owns);
+            store.add_mempool_tx(tx, tx.txid(), 5, &owns);
         }
-        let trust = |tx: &Transaction| book.coin(&point(tx, 0)).map(|coin| coin.is_trusted);
+        let trust = |tx: &Transaction| store.coin(&point(tx, 0)).map(|coin| coin.is_trusted);
         assert_eq!((trust(&mixed), trust(&after)), (Some(false), Some(true)));
-        let sums = book.balances();
+        let sums = store.balances();
         assert_eq!((sums.trusted.units(), sums.pending.units()), (500, 1_500));
     }
 }

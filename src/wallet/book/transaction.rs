@@ -9,7 +9,7 @@ pub(super) const UNCONFIRMED: u32 = u32::MAX;
 
 /// The confirmation status of a wallet transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum TxStatus {
     /// Confirmed in the active chain.
     Block {
         /// The block's hash.
@@ -35,7 +35,7 @@ pub enum Place {
     },
 }
 
-impl Place {
+impl TxStatus {
     /// Returns whether the transaction is in the active chain.
     #[must_use]
     pub const fn is_confirmed(&self) -> bool {
@@ -43,7 +43,7 @@ impl Place {
     }
 
     /// Returns whether the transaction's inputs are unavailable to other payments.
-    pub(super) const fn holds_coins(&self) -> bool {
+    pub(super) const fn reserves_inputs(&self) -> bool {
         matches!(self, Self::Mempool | Self::Sent)
     }
 
@@ -83,7 +83,7 @@ pub struct WalletTx {
     /// The transaction ID.
     pub txid: Txid,
     /// The confirmation status.
-    pub place: Place,
+    pub place: TxStatus,
     /// Unix time when the transaction was first seen, or the block time if it was first seen in a
     /// block.
     pub seen: u64,
@@ -93,9 +93,9 @@ pub struct WalletTx {
     pub is_own: bool,
     /// Sequence number among outgoing transactions. The history order cannot replace it, because
     /// the mempool is loaded first at startup.
-    pub(super) sent_as: u32,
+    pub(super) send_sequence: u32,
     /// Whether the wallet abandoned the transaction. Other nodes may still relay or mine it.
-    pub(super) is_given_up: bool,
+    pub(super) is_abandoned: bool,
     /// Whether `debits` is incomplete, because the store was built after a reorg removed some of
     /// the wallet outputs that the transaction spends.
     pub(super) lacks_debits: bool,
@@ -112,7 +112,7 @@ pub struct WalletTx {
 impl WalletTx {
     /// Returns the outpoint of one of the transaction's outputs.
     #[must_use]
-    pub const fn point(&self, output: &Payee) -> OutPoint {
+    pub const fn outpoint(&self, output: &Payee) -> OutPoint {
         OutPoint {
             txid: self.txid,
             vout: output.vout,
@@ -122,13 +122,14 @@ impl WalletTx {
     pub(super) fn new(
         tx: &Transaction,
         txid: Txid,
-        place: Place,
+        place: TxStatus,
         credits: Vec<Payee>,
         debits: Vec<(OutPoint, Coin)>,
     ) -> Self {
-        let payees = match debits.is_empty() {
-            true => Vec::new(),
-            false => payees(tx, txid, &credits),
+        let payees = if debits.is_empty() {
+            Vec::new()
+        } else {
+            payees(tx, txid, &credits)
         };
         let spent = Amount::checked_sum(debits.iter().map(|(_, coin)| coin.value));
         let outputs = tx.outputs.iter().map(|output| output.value.check().ok());
@@ -141,8 +142,11 @@ impl WalletTx {
             .filter(|_| all_ours)
             .and_then(|(spent, made)| spent.checked_sub(made));
         let seen = match place {
-            Place::Block { time, .. } => u64::from(time),
-            Place::Mempool | Place::Sent | Place::Abandoned | Place::Conflicted { .. } => 0,
+            TxStatus::Block { time, .. } => u64::from(time),
+            TxStatus::Mempool
+            | TxStatus::Sent
+            | TxStatus::Abandoned
+            | TxStatus::Conflicted { .. } => 0,
         };
         Self {
             txid,
@@ -150,8 +154,8 @@ impl WalletTx {
             seen,
             is_coinbase: tx.is_coinbase(),
             is_own: false,
-            sent_as: 0,
-            is_given_up: false,
+            send_sequence: 0,
+            is_abandoned: false,
             lacks_debits: false,
             credits: credits.into(),
             debits: debits.into(),
@@ -164,8 +168,8 @@ impl WalletTx {
 
     /// Marks the transaction as sent by the wallet, and records its payees even if a reorg removed
     /// all the outputs that it spends.
-    pub(super) fn make_own(&mut self, tx: &Transaction, number: u32) {
-        (self.is_own, self.sent_as) = (true, number);
+    pub(super) fn mark_sent(&mut self, tx: &Transaction, number: u32) {
+        (self.is_own, self.send_sequence) = (true, number);
         if self.debits.is_empty() {
             self.payees = payees(tx, self.txid, &self.credits).into();
         }
@@ -178,19 +182,20 @@ impl WalletTx {
     }
 
     /// Copies the wallet metadata (first seen, sent, abandoned) from an earlier entry.
-    pub(super) fn keep_notes(&mut self, tx: &Transaction, before: &Self) {
+    pub(super) fn copy_metadata(&mut self, tx: &Transaction, before: &Self) {
         self.seen = self.seen.min(before.seen);
         if before.is_own {
-            self.make_own(tx, before.sent_as);
+            self.mark_sent(tx, before.send_sequence);
         }
-        self.is_given_up = before.is_given_up;
+        self.is_abandoned = before.is_abandoned;
     }
 
     /// Returns the status of an outgoing transaction that is neither confirmed nor in the mempool.
-    pub(super) const fn place_outside(&self) -> Place {
-        match self.is_given_up {
-            true => Place::Abandoned,
-            false => Place::Sent,
+    pub(super) const fn evicted_status(&self) -> TxStatus {
+        if self.is_abandoned {
+            TxStatus::Abandoned
+        } else {
+            TxStatus::Sent
         }
     }
 

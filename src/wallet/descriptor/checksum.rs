@@ -6,18 +6,18 @@ IJKLMNOPQRSTUVWXYZ&+-.;<=>?!^_|~\
 ijklmnopqrstuvwxyzABCDEFGH`#\"\\ ";
 /// The position of each ASCII character in [`INPUT`]. A lookup table pays off because verbose block
 /// output needs a checksum for every transaction output.
-const PLACES: [u64; 128] = {
-    let mut places = [NOWHERE; 128];
-    let (mut at, mut place) = (0, 0);
+const POSITIONS: [u64; 128] = {
+    let mut positions = [INVALID; 128];
+    let (mut at, mut position) = (0, 0);
     while at < INPUT.len() {
-        places[INPUT[at] as usize] = place;
+        positions[INPUT[at] as usize] = position;
         at += 1;
-        place += 1;
+        position += 1;
     }
-    places
+    positions
 };
 /// Marks characters that are not allowed in descriptors.
-const NOWHERE: u64 = u64::MAX;
+const INVALID: u64 = u64::MAX;
 /// BIP380's `CHECKSUM_CHARSET`, the Bech32 alphabet.
 const OUTPUT: &[u8] = b"qpzry9x8gf2tvdw0s3jn54khce6mua7l";
 /// The generator constants, selected by the top five bits of the state.
@@ -32,7 +32,7 @@ const GENERATORS: [u64; 5] = [
 pub(super) const LEN: usize = 8;
 
 /// One step of BIP380's polymod over GF(32).
-fn step(state: u64, value: u64) -> u64 {
+fn polymod(state: u64, value: u64) -> u64 {
     let top = state >> 35;
     let mut next = ((state & 0x07_ffff_ffff) << 5) ^ value;
     for (bit, generator) in GENERATORS.iter().enumerate() {
@@ -48,27 +48,27 @@ pub(super) fn of(text: &str) -> Option<String> {
     let mut state = 1;
     let (mut class, mut count) = (0, 0);
     for byte in text.bytes() {
-        let place = *PLACES.get(usize::from(byte))?;
-        if place == NOWHERE {
+        let position = *POSITIONS.get(usize::from(byte))?;
+        if position == INVALID {
             return None;
         }
-        state = step(state, place & 31);
-        class = class * 3 + (place >> 5);
+        state = polymod(state, position & 31);
+        class = class * 3 + (position >> 5);
         count += 1;
         if count == 3 {
-            state = step(state, class);
+            state = polymod(state, class);
             (class, count) = (0, 0);
         }
     }
     if count > 0 {
-        state = step(state, class);
+        state = polymod(state, class);
     }
     for _ in 0..LEN {
-        state = step(state, 0);
+        state = polymod(state, 0);
     }
     state ^= 1;
-    let character = |place: usize| {
-        let value = (state >> (5 * (LEN - 1 - place))) & 31;
+    let character = |position: usize| {
+        let value = (state >> (5 * (LEN - 1 - position))) & 31;
         usize::try_from(value)
             .ok()
             .and_then(|value| OUTPUT.get(value))

@@ -232,9 +232,10 @@ impl Descriptor {
             }),
             Key::Extended(extended) => {
                 let parent = extended.parent()?;
-                let public = match extended.is_ranged {
-                    true => child_key(parent, index)?,
-                    false => public_key(parent)?,
+                let public = if extended.is_ranged {
+                    child_key(parent, index)?
+                } else {
+                    public_key(parent)?
                 };
                 let mut origin = extended.origin.clone().unwrap_or_else(|| KeyOrigin {
                     fingerprint: extended.public.fingerprint(),

@@ -63,7 +63,11 @@ impl Descriptor {
     /// # Errors
     /// [`DescriptorError`].
     pub fn parse(text: &str, spec: &ChainSpec) -> Result<Self, DescriptorError> {
-        body(unchecked(text)?, Versions::of(spec), spec.address_version)
+        body(
+            strip_checksum(text)?,
+            Versions::of(spec),
+            spec.address_version,
+        )
     }
 
     /// Like [`parse`](Self::parse), but expands a BIP389 multipath step such as `<0;1>`. Returns at
@@ -73,7 +77,7 @@ impl Descriptor {
     /// [`DescriptorError`].
     pub fn parse_all(text: &str, spec: &ChainSpec) -> Result<Vec<Self>, DescriptorError> {
         let single = |text: &String| body(text, Versions::of(spec), spec.address_version);
-        expand(unchecked(text)?)?.iter().map(single).collect()
+        expand(strip_checksum(text)?)?.iter().map(single).collect()
     }
 
     /// Like [`parse_all`](Self::parse_all), but requires a checksum.
@@ -81,9 +85,10 @@ impl Descriptor {
     /// # Errors
     /// [`DescriptorError`].
     pub fn parse_checked(text: &str, spec: &ChainSpec) -> Result<Vec<Self>, DescriptorError> {
-        match text.contains('#') {
-            true => Self::parse_all(text, spec),
-            false => Err(DescriptorError::MissingChecksum),
+        if text.contains('#') {
+            Self::parse_all(text, spec)
+        } else {
+            Err(DescriptorError::MissingChecksum)
         }
     }
 
@@ -92,12 +97,12 @@ impl Descriptor {
     /// # Errors
     /// [`DescriptorError`].
     pub fn checksum_of(text: &str) -> Result<String, DescriptorError> {
-        checksum::of(unchecked(text)?).ok_or(DescriptorError::Checksum)
+        checksum::of(strip_checksum(text)?).ok_or(DescriptorError::Checksum)
     }
 }
 
 /// Verifies and removes the checksum, if there is one.
-fn unchecked(text: &str) -> Result<&str, DescriptorError> {
+fn strip_checksum(text: &str) -> Result<&str, DescriptorError> {
     if text.len() > MAX_TEXT {
         return Err(DescriptorError::Path);
     }
@@ -290,7 +295,7 @@ mod tests {
     /// Hardened steps move to the origin, and must not make it too long to reload from a wallet
     /// file.
     #[test]
-    fn the_path_of_a_key_has_an_end() {
+    fn origin_path_length_is_limited() {
         let before = "/0".repeat(MAX_STEPS - 1);
         let of = |steps: &str| format!("pkh([d34db33f{before}]{TPRV}{steps}/*)");
         assert!(parse(&of("/0h")).is_ok());
@@ -299,17 +304,17 @@ mod tests {
 
     /// Compares with rust-bitcoin's BIP32 derivation, including hardened steps.
     #[test]
-    fn a_private_key_and_its_public_form_name_the_same_keys() {
+    fn private_and_public_descriptors_derive_same_keys() {
         let text = format!("pkh({TPRV}/44h/1'/0h/0/*)");
-        let private = parse(&text).expect("right");
+        let private = parse(&text).expect("valid input");
         let public_text = private.to_text(&ChainSpec::regtest());
-        let public = parse(&public_text).expect("written by us");
+        let public = parse(&public_text).expect("round trip");
         assert!(private.has_secret() && !public.has_secret() && public.is_ranged());
         assert_eq!(public.to_text(&ChainSpec::regtest()), public_text);
         assert!(!format!("{private:?}").contains("prv"));
 
         let secp = bitcoin::secp256k1::Secp256k1::new();
-        let master: bitcoin::bip32::Xpriv = TPRV.parse().expect("right");
+        let master: bitcoin::bip32::Xpriv = TPRV.parse().expect("valid input");
         let fingerprint = master.fingerprint(&secp).to_bytes();
         let hashes = public.hashes(0, 20);
         assert_eq!(hashes.len(), 20);
@@ -317,7 +322,7 @@ mod tests {
             let path: bitcoin::bip32::DerivationPath =
                 format!("m/44h/1h/0h/0/{index}").parse().expect("a path");
             let theirs = master.derive_priv(&secp, &path).expect("a key");
-            let key = private.secret_key(index).expect("held");
+            let key = private.secret_key(index).expect("has the private key");
             assert_eq!(*key.to_bytes(), theirs.private_key.secret_bytes());
             assert_eq!(key.public_key().pubkey_hash(), *hash);
             assert_eq!(public.secret_key(index).map(|_| ()), None);
@@ -328,24 +333,28 @@ mod tests {
         }
         let back = private
             .to_private_text(&ChainSpec::regtest())
-            .expect("held");
-        let back = parse(&back).expect("written by us");
+            .expect("has the private key");
+        let back = parse(&back).expect("round trip");
         assert_eq!(back.hashes(5, 6), hashes[5..6]);
         assert!(back.secret_key(3).is_some());
-        let file = private.secret_to_file().expect("held");
-        let file = Descriptor::from_file(&file).expect("written by us");
+        let file = private.secret_to_file().expect("has the private key");
+        let file = Descriptor::from_file(&file).expect("round trip");
         assert_eq!(file.hashes(0, 20), hashes);
     }
 
     #[test]
-    fn single_keys_addresses_and_scripts_are_one_hash() {
-        let secret = parse(&format!("pkh({WIF})")).expect("right");
+    fn pkh_addr_and_raw_yield_same_hash() {
+        let secret = parse(&format!("pkh({WIF})")).expect("valid input");
         let public = secret.to_text(&ChainSpec::regtest());
         let hash = secret.hashes(0, 0)[0];
         let address = Address::new(hash, 0x6f);
         let script = hex::encode(Script::p2pkh(&hash).as_bytes());
         for text in [public, format!("addr({address})"), format!("raw({script})")] {
-            assert_eq!(parse(&text).expect("right").hashes(7, 9), [hash], "{text}");
+            assert_eq!(
+                parse(&text).expect("valid input").hashes(7, 9),
+                [hash],
+                "{text}"
+            );
         }
         assert_eq!(
             secret
@@ -357,11 +366,11 @@ mod tests {
     }
 
     #[test]
-    fn lists_of_steps_are_as_many_descriptors() {
+    fn multipath_expands_to_one_descriptor_per_step() {
         let body = format!("pkh({TPRV}/44h/1h/0h/<0;1>/*)");
-        let sum = Descriptor::checksum_of(&body).expect("right");
+        let sum = Descriptor::checksum_of(&body).expect("valid input");
         let both = Descriptor::parse_checked(&format!("{body}#{sum}"), &ChainSpec::regtest());
-        let both = both.expect("right");
+        let both = both.expect("valid input");
         assert_eq!(both.len(), 2);
         assert_ne!(both[0].hashes(0, 1), both[1].hashes(0, 1));
         let missing = Descriptor::parse_checked(&body, &ChainSpec::regtest()).map(|_| ());
@@ -369,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_and_no_key_is() {
+    fn parse_errors_are_specific_and_leak_no_key() {
         let xpub = "xpub661MyMwAqRbcFtXgS5sYJABqqG9YLmC4Q1Rdap9gSE8NqtwybGhePY2gZ29ESFjqJoCu1Rupje8YtGqsefD265TMg7usUDFdp6W1EGMcet8";
         for (text, error) in [
             (format!("wpkh({WIF})"), DescriptorError::Function),

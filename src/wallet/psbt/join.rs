@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use super::{Psbt, PsbtError, theirs};
+use super::{Psbt, PsbtError, to_rust_bitcoin};
 use crate::primitives::{Transaction, sha256};
 
 /// Domain separator for shuffling the inputs.
@@ -44,7 +44,7 @@ impl Psbt {
             outputs: tx_outputs,
             lock_time: lock_times.min().unwrap_or(0),
         };
-        let inner = bitcoin::Psbt::from_unsigned_tx(theirs(&tx)?);
+        let inner = bitcoin::Psbt::from_unsigned_tx(to_rust_bitcoin(&tx)?);
         let mut inner = inner.map_err(|_| PsbtError::Signed)?;
         inner.inputs = inputs;
         inner.outputs = outputs;
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn joined_is_everything_once_in_one_of_many_orders() {
+    fn join_keeps_all_inputs_and_outputs_and_shuffles() {
         let parts = [
             part(1, &[10, 11], 1, 7),
             part(2, &[20], 2, 5),
@@ -113,7 +113,7 @@ mod tests {
         let mut orders = HashSet::new();
         for salt in 0..20 {
             let joined = Psbt::join(&parts, &[salt; 32]).expect("different coins");
-            let read = Psbt::parse(&joined.to_text()).expect("written by us");
+            let read = Psbt::parse(&joined.to_text()).expect("round trip");
             assert_eq!(read, joined);
             let tx = joined.transaction();
             assert_eq!((tx.version, tx.lock_time), (2, 5));
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn one_coin_is_not_spent_twice() {
+    fn join_rejects_shared_input() {
         let (one, same) = (part(1, &[10], 2, 0), part(1, &[20], 2, 0));
         let coin = one.point(0).expect("an input");
         assert_eq!(

@@ -44,16 +44,16 @@ fn unsigned() -> (Psbt, Transaction) {
 /// `createpsbt '[]' '{}'` must work, although a transaction without inputs serializes like the
 /// segwit marker.
 #[test]
-fn one_without_inputs_or_outputs_is_a_beginning() {
+fn psbt_without_inputs_round_trips() {
     for begun in [tx(&[], &[]), tx(&[], &[(1, 500)])] {
         let psbt = Psbt::of(&begun).expect("unsigned");
-        let read = Psbt::parse(&psbt.to_text()).expect("written by us");
+        let read = Psbt::parse(&psbt.to_text()).expect("round trip");
         assert_eq!(read.transaction(), &begun);
     }
 }
 
 #[test]
-fn two_signers_make_one_transaction_that_rust_bitcoin_takes() {
+fn two_signers_combine_and_match_rust_bitcoin() {
     let (psbt, _) = unsigned();
     assert_eq!(psbt.fee(), Amount::from_units(100).ok());
     let (mut one, mut two) = (psbt.clone(), psbt.clone());
@@ -64,8 +64,8 @@ fn two_signers_make_one_transaction_that_rust_bitcoin_takes() {
         (InputState::Signed, InputState::Unsigned)
     );
     assert!(!finalize(&mut one.clone()));
-    let mut both = Psbt::parse(&one.to_text()).expect("written by us");
-    both.combine(&Psbt::parse(&two.to_text()).expect("written by us"))
+    let mut both = Psbt::parse(&one.to_text()).expect("round trip");
+    both.combine(&Psbt::parse(&two.to_text()).expect("round trip"))
         .expect("the same");
     assert_eq!(both.extract(), None);
     assert!(finalize(&mut both));
@@ -84,19 +84,19 @@ fn two_signers_make_one_transaction_that_rust_bitcoin_takes() {
     other.lock_time = 1;
     assert_eq!(copy.finalize_as(&other), Err(PsbtError::Different));
     let theirs = bitcoin::Psbt::deserialize(&STANDARD.decode(both.to_text()).expect("base64"));
-    let extracted = theirs.expect("right").extract_tx_unchecked_fee_rate();
+    let extracted = theirs.expect("valid input").extract_tx_unchecked_fee_rate();
     assert_eq!(bitcoin::consensus::serialize(&extracted), signed.to_bytes());
 }
 
 #[test]
-fn an_input_that_is_there_twice_is_refused() {
+fn rejects_duplicate_input() {
     let (psbt, _) = unsigned();
     let mut twice = psbt.transaction().clone();
     twice.inputs[1] = twice.inputs[0].clone();
     let refused = PsbtError::Repeated(twice.inputs[0].previous_output);
     assert_eq!(Psbt::of(&twice), Err(refused.clone()));
     // Other software can produce such a PSBT.
-    let written = bitcoin::Psbt::from_unsigned_tx(theirs(&twice).expect("readable"));
+    let written = bitcoin::Psbt::from_unsigned_tx(to_rust_bitcoin(&twice).expect("readable"));
     let text = STANDARD.encode(written.expect("unsigned").serialize());
     assert_eq!(Psbt::parse(&text), Err(refused));
 }
@@ -124,11 +124,11 @@ fn with_inputs(count: u64) -> Psbt {
 
 /// Signing must reuse the hash state of the transaction's prefix instead of rehashing it per input.
 #[test]
-fn signed_inputs_share_the_hash_of_what_is_before_them() {
+fn signing_reuses_sighash_midstate() {
     let mut psbt = with_inputs(200);
     assert!((0..200).all(|input| psbt.sign(input, &key(1))));
     assert!(finalize(&mut psbt));
-    let digests = psbt.digests.get().expect("it was signed");
+    let digests = psbt.digests.get().expect("signing created the cache");
     // Signing and verifying each hash, per input, its script and on average half the transaction.
     let half = psbt.transaction().encoded_len() / 2;
     let hashed = digests.hashed_bytes();
@@ -138,7 +138,7 @@ fn signed_inputs_share_the_hash_of_what_is_before_them() {
 /// Hashing the transaction for every unsigned input would let a large PSBT block the wallet for
 /// minutes.
 #[test]
-fn inputs_without_signatures_cost_no_hash_of_the_transaction() {
+fn unsigned_inputs_compute_no_sighash() {
     let mut psbt = with_inputs(1_000);
     assert!(!finalize(&mut psbt));
     assert!((0..1_000).all(|input| psbt.state(input) == InputState::Unsigned));

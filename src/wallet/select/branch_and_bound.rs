@@ -11,19 +11,20 @@ const MAX_NODES: u32 = 100_000;
 
 /// Finds a subset of `values` whose sum is in `min..=max`, as close to `min` as the search gets and
 /// with no redundant member. `values` must be in descending order. Returns ascending indexes.
-pub(super) fn search(values: &[u64], least: u64, most: u64) -> Option<Vec<usize>> {
+pub(super) fn search(values: &[u64], min: u64, max: u64) -> Option<Vec<usize>> {
     // Precompute suffix sums and the position of the next smaller value, so that a node takes
     // constant time even among many equal values, such as block rewards.
     let mut left = vec![0; values.len() + 1];
     let mut smaller = vec![0; values.len()];
     for (at, value) in values.iter().enumerate().rev() {
         left[at] = left[at + 1] + value;
-        smaller[at] = match values.get(at + 1) == Some(value) {
-            true => smaller[at + 1],
-            false => at + 1,
+        smaller[at] = if values.get(at + 1) == Some(value) {
+            smaller[at + 1]
+        } else {
+            at + 1
         };
     }
-    if left[0] < least || least == 0 {
+    if left[0] < min || min == 0 {
         return None;
     }
     let mut chosen: Vec<usize> = Vec::new();
@@ -32,14 +33,14 @@ pub(super) fn search(values: &[u64], least: u64, most: u64) -> Option<Vec<usize>
     let mut best: Option<(u64, Vec<usize>)> = None;
     for _ in 0..MAX_NODES {
         let cannot_win = best.as_ref().is_some_and(|(found, _)| sum >= *found);
-        let is_found = sum >= least && sum <= most && !cannot_win;
+        let is_found = sum >= min && sum <= max && !cannot_win;
         if is_found {
             best = Some((sum, chosen.clone()));
-            if sum == least {
+            if sum == min {
                 break;
             }
         }
-        if sum < least && sum + left[next] >= least {
+        if sum < min && sum + left[next] >= min {
             // Inclusion branch.
             sum += values[next];
             chosen.push(next);
@@ -55,16 +56,16 @@ pub(super) fn search(values: &[u64], least: u64, most: u64) -> Option<Vec<usize>
         next = smaller[last];
     }
     let (sum, chosen) = best?;
-    Some(without_idle(values, chosen, sum, least))
+    Some(remove_redundant(values, chosen, sum, min))
 }
 
 /// Removes the values that are not needed to reach `min`, smallest first.
-fn without_idle(values: &[u64], mut chosen: Vec<usize>, mut sum: u64, least: u64) -> Vec<usize> {
+fn remove_redundant(values: &[u64], mut chosen: Vec<usize>, mut sum: u64, min: u64) -> Vec<usize> {
     let mut at = chosen.len();
     while at > 0 {
         at -= 1;
         let value = values[chosen[at]];
-        if sum - value >= least {
+        if sum - value >= min {
             sum -= value;
             chosen.remove(at);
         }
@@ -88,7 +89,7 @@ mod tests {
 
     /// Equal values must not cause an exponential number of equivalent branches.
     #[test]
-    fn equals_do_not_exhaust_the_search() {
+    fn equal_values_do_not_exhaust_search() {
         let mut values = vec![7; 5_000];
         values.extend([4, 3]);
         assert_eq!(
@@ -102,7 +103,7 @@ mod tests {
         /// On small inputs, the result matches brute force and has no redundant member.
         #[test]
         fn finds_the_best_of_all_subsets(
-            values in proptest::collection::vec(1_u64..60, 0..11), least in 1_u64..300, more in 0_u64..20,
+            values in proptest::collection::vec(1_u64..60, 0..11), min in 1_u64..300, more in 0_u64..20,
         ) {
             let mut values = values;
             values.sort_unstable();
@@ -110,12 +111,12 @@ mod tests {
             let sum = |mask: u32| -> u64 {
                 values.iter().enumerate().filter(|(at, _)| (mask >> at) & 1 == 1).map(|(_, value)| value).sum()
             };
-            let best = (0_u32..1 << values.len()).map(sum).filter(|sum| (least..=least + more).contains(sum)).min();
-            let found = search(&values, least, least + more);
+            let best = (0_u32..1 << values.len()).map(sum).filter(|sum| (min..=min + more).contains(sum)).min();
+            let found = search(&values, min, min + more);
             let found_sum = found.as_ref().map(|chosen| chosen.iter().map(|at| values[*at]).sum::<u64>());
             prop_assert_eq!(found_sum, best);
             for at in found.iter().flatten() {
-                prop_assert!(found_sum.unwrap_or(0) - values[*at] < least);
+                prop_assert!(found_sum.unwrap_or(0) - values[*at] < min);
             }
         }
     }

@@ -184,26 +184,27 @@ fn without_change(
     target: &Target,
 ) -> Result<Option<Selection>, PaymentError> {
     // Use effective values: each coin's value minus the fee for its input.
-    let own_fee = own_fee(target)?;
+    let sender_input_fee = sender_input_fee(target)?;
     let values: Vec<u64> = sorted
         .iter()
-        .map_while(|coin| coin.coin.value.checked_sub(own_fee))
+        .map_while(|coin| coin.coin.value.checked_sub(sender_input_fee))
         .map(Amount::units)
         .take_while(|worth| *worth > 0)
         .collect();
     // This ignores that the input count's CompactSize grows beyond 252; the result is rechecked
     // below.
-    let least = needed(target, count(fixed))?.checked_sub(fixed_sum);
-    let Some(least) = least.map(Amount::units) else {
+    let min = needed(target, count(fixed))?.checked_sub(fixed_sum);
+    let Some(min) = min.map(Amount::units) else {
         return Ok(None);
     };
     let change_costs = target.fee_rate.fee(OUTPUT_BYTES + INPUT_BYTES)?.units();
-    let most = match target.recipients_pay {
+    let max = if target.recipients_pay {
         // The recipients pay the fee, so any excess would be the sender's pure loss.
-        true => least,
-        false => least.saturating_add(change_costs),
+        min
+    } else {
+        min.saturating_add(change_costs)
     };
-    let Some(found) = branch_and_bound::search(&values, least, most) else {
+    let Some(found) = branch_and_bound::search(&values, min, max) else {
         return Ok(None);
     };
     let chosen = found.into_iter().filter_map(|at| sorted.get(at));
@@ -214,7 +215,7 @@ fn without_change(
         Ok(_) | Err(PaymentError::TooLarge { .. }) => return Ok(None),
         Err(error) => return Err(error),
     }
-    Ok(Some(leave_rest(chosen, total, target)?))
+    Ok(Some(finish_without_change(chosen, total, target)?))
 }
 
 /// Selects largest-first, which minimizes the number of inputs.
@@ -233,7 +234,7 @@ fn select_largest(
     let mut chosen = fixed.to_vec();
     let mut total = fixed_sum;
     // Stop at the first coin that costs more to spend than it is worth; the rest are smaller.
-    let input_cost = own_fee(target)?;
+    let input_cost = sender_input_fee(target)?;
     for coin in sorted
         .iter()
         .take_while(|coin| coin.coin.value > input_cost)
@@ -262,14 +263,15 @@ fn finish(
         .ok_or(PaymentError::SumOverflow)?;
     // Check for dust first: the transaction may fit the size limit only without a change output.
     if rest.units() < DUST_LIMIT {
-        return leave_rest(coins, total, target);
+        return finish_without_change(coins, total, target);
     }
     let fee = target
         .fee_rate
         .fee(target.bytes(inputs, target.outputs + 1)?)?;
-    let change = match target.recipients_pay {
-        true => Some(rest),
-        false => rest.checked_sub(fee),
+    let change = if target.recipients_pay {
+        Some(rest)
+    } else {
+        rest.checked_sub(fee)
     };
     match change.filter(|change| change.units() >= DUST_LIMIT) {
         Some(change) => Ok(Selection {
@@ -277,13 +279,13 @@ fn finish(
             fee,
             change: Some(change),
         }),
-        None => leave_rest(coins, total, target),
+        None => finish_without_change(coins, total, target),
     }
 }
 
 /// Completes a selection without change. The excess goes to the fee, and reduces what fee-paying
 /// recipients owe.
-fn leave_rest(
+fn finish_without_change(
     coins: Vec<WalletCoin>,
     total: Amount,
     target: &Target,
@@ -291,14 +293,13 @@ fn leave_rest(
     let rest = total
         .checked_sub(target.amount)
         .ok_or(PaymentError::SumOverflow)?;
-    let fee = match target.recipients_pay {
-        false => rest,
-        true => {
-            let whole = target
-                .fee_rate
-                .fee(target.bytes(count(&coins), target.outputs)?)?;
-            whole.max(rest)
-        }
+    let fee = if target.recipients_pay {
+        let whole = target
+            .fee_rate
+            .fee(target.bytes(count(&coins), target.outputs)?)?;
+        whole.max(rest)
+    } else {
+        rest
     };
     Ok(Selection {
         coins,
@@ -308,10 +309,11 @@ fn leave_rest(
 }
 
 /// Returns the sender's fee for one input, which is zero if the recipients pay the fee.
-fn own_fee(target: &Target) -> Result<Amount, PaymentError> {
-    match target.recipients_pay {
-        true => Ok(Amount::ZERO),
-        false => target.fee_rate.fee(INPUT_BYTES),
+fn sender_input_fee(target: &Target) -> Result<Amount, PaymentError> {
+    if target.recipients_pay {
+        Ok(Amount::ZERO)
+    } else {
+        target.fee_rate.fee(INPUT_BYTES)
     }
 }
 

@@ -39,14 +39,14 @@ fn values(selection: &Selection) -> Vec<u64> {
 }
 
 #[test]
-fn no_change_wins_then_the_smallest_that_covers_then_the_largest_ones() {
+fn prefers_changeless_then_smallest_sufficient_then_largest_first() {
     let coins = [
         coin(1, 10 * COIN),
         coin(2, 50 * COIN),
         coin(3, 20 * COIN),
         coin(4, 30 * COIN),
     ];
-    let pick = |units| select_coins(&coins, &target(units, 0)).expect("enough");
+    let pick = |units| select_coins(&coins, &target(units, 0)).expect("sufficient funds");
     assert_eq!(values(&pick(20 * COIN)), [20 * COIN]);
     assert_eq!(pick(20 * COIN).change, None);
     assert_eq!(values(&pick(21 * COIN)), [30 * COIN]);
@@ -68,19 +68,19 @@ fn recipients_can_pay_the_fee() {
         recipients_pay: true,
         ..target(units, 10)
     };
-    let exact = select_coins(&coins, &subtracted(70_000)).expect("enough");
+    let exact = select_coins(&coins, &subtracted(70_000)).expect("sufficient funds");
     assert_eq!(exact.fee.units(), 10 * tx_bytes(2, 1).expect("small"));
     assert_eq!(exact.change, None);
     let part = |chosen: &Selection, units| {
         chosen.recipients_part(Amount::from_units(units).expect("amount"))
     };
     assert_eq!(part(&exact, 70_000), exact.fee.units());
-    let less = select_coins(&coins, &subtracted(45_000)).expect("enough");
+    let less = select_coins(&coins, &subtracted(45_000)).expect("sufficient funds");
     assert_eq!(less.fee.units(), 10 * tx_bytes(1, 2).expect("small"));
     assert_eq!(less.change.map(Amount::units), Some(5_000));
     assert_eq!(part(&less, 45_000), less.fee.units());
     // The change would be dust, so it goes to the fee and reduces the recipients' share.
-    let dust = select_coins(&coins, &subtracted(49_900)).expect("enough");
+    let dust = select_coins(&coins, &subtracted(49_900)).expect("sufficient funds");
     assert_eq!(dust.change, None);
     assert_eq!(dust.fee.units(), 10 * tx_bytes(1, 1).expect("small"));
     assert_eq!(part(&dust, 49_900), dust.fee.units() - 100);
@@ -89,7 +89,7 @@ fn recipients_can_pay_the_fee() {
         fee_rate: FeeRate::ZERO,
         ..subtracted(49_900)
     };
-    let free = select_coins(&coins, &free).expect("enough");
+    let free = select_coins(&coins, &free).expect("sufficient funds");
     assert_eq!((free.fee.units(), part(&free, 49_900)), (100, 0));
 }
 
@@ -97,7 +97,7 @@ fn recipients_can_pay_the_fee() {
 fn fixed_coins_are_used_first_and_others_only_if_needed() {
     let fixed = [coin(1, 30_000), coin(2, 1_000)];
     let others = [coin(3, 50_000), coin(4, 8_000)];
-    let pick = |units| select_with(&fixed, &others, &target(units, 0)).expect("enough");
+    let pick = |units| select_with(&fixed, &others, &target(units, 0)).expect("sufficient funds");
     assert_eq!(values(&pick(10_000)), [30_000, 1_000]);
     assert_eq!(values(&pick(39_000)), [30_000, 1_000, 8_000]);
     assert_eq!(values(&pick(40_000)), [30_000, 1_000, 50_000]);
@@ -107,11 +107,11 @@ fn fixed_coins_are_used_first_and_others_only_if_needed() {
 
 /// As in the README's walk-through: with 50 coins and no fee, sending 50 succeeds and 51 fails.
 #[test]
-fn all_can_be_sent_and_no_more() {
+fn entire_balance_is_spendable_at_zero_fee() {
     let coins = [coin(1, 50 * COIN)];
-    let all = select_coins(&coins, &target(50 * COIN, 0)).expect("enough");
+    let all = select_coins(&coins, &target(50 * COIN, 0)).expect("sufficient funds");
     assert_eq!((all.fee, all.change), (Amount::ZERO, None));
-    let error = select_coins(&coins, &target(51 * COIN, 0)).expect_err("too much");
+    let error = select_coins(&coins, &target(51 * COIN, 0)).expect_err("insufficient funds");
     let (available, needed) = (
         coins[0].coin.value,
         Amount::from_units(51 * COIN).expect("amount"),
@@ -128,7 +128,8 @@ fn all_can_be_sent_and_no_more() {
 
 #[test]
 fn change_at_the_dust_limit_is_made_and_below_it_is_not() {
-    let with_rest = |rest| select_coins(&[coin(1, COIN + rest)], &target(COIN, 0)).expect("enough");
+    let with_rest =
+        |rest| select_coins(&[coin(1, COIN + rest)], &target(COIN, 0)).expect("sufficient funds");
     assert_eq!(
         with_rest(DUST_LIMIT).change,
         Amount::from_units(DUST_LIMIT).ok()
@@ -139,13 +140,13 @@ fn change_at_the_dust_limit_is_made_and_below_it_is_not() {
 
 /// The size limit must not count a change output that is never created.
 #[test]
-fn a_payment_without_change_needs_no_room_for_it() {
+fn size_limit_ignores_absent_change_output() {
     let coins = [coin(1, COIN)];
     let exact = Target {
         max_bytes: tx_bytes(1, 1).expect("small"),
         ..target(COIN, 0)
     };
-    let chosen = select_with(&coins, &[], &exact).expect("it fits");
+    let chosen = select_with(&coins, &[], &exact).expect("the transaction fits the size limit");
     assert_eq!(chosen.change, None);
     let less = Target {
         amount: Amount::from_units(COIN / 2).expect("amount"),
@@ -158,9 +159,9 @@ fn a_payment_without_change_needs_no_room_for_it() {
 }
 
 #[test]
-fn absurd_input_is_named() {
+fn invalid_targets_and_duplicate_coins_are_rejected() {
     let coins = [coin(1, 50 * COIN)];
-    let refused = |target| select_coins(&coins, &target).expect_err("refused");
+    let refused = |target| select_coins(&coins, &target).expect_err("must be rejected");
     assert!(matches!(
         refused(target(1, u64::MAX)),
         PaymentError::FeeRateTooHigh { .. }
@@ -179,7 +180,7 @@ fn absurd_input_is_named() {
 }
 
 #[test]
-fn more_inputs_than_fit_a_transaction_are_refused() {
+fn rejects_selection_over_size_limit() {
     let coins: Vec<_> = (0..800_u32)
         .map(|vout| {
             let mut coin = coin(1, COIN);
@@ -188,9 +189,9 @@ fn more_inputs_than_fit_a_transaction_are_refused() {
         })
         .collect();
     assert!(select_coins(&coins, &target(600 * COIN, 1)).is_ok());
-    let error = select_coins(&coins, &target(790 * COIN, 1)).expect_err("refused");
+    let error = select_coins(&coins, &target(790 * COIN, 1)).expect_err("must be rejected");
     assert!(matches!(error, PaymentError::TooLarge { .. }), "{error}");
-    let error = select_coins(&coins, &target(801 * COIN, 1)).expect_err("refused");
+    let error = select_coins(&coins, &target(801 * COIN, 1)).expect_err("must be rejected");
     assert!(
         matches!(error, PaymentError::NotEnoughFunds { .. }),
         "{error}"
@@ -198,11 +199,11 @@ fn more_inputs_than_fit_a_transaction_are_refused() {
 }
 
 #[test]
-fn coins_that_cost_more_than_they_bring_stay() {
+fn skips_uneconomical_coins() {
     let coins = [coin(1, 100_000), coin(2, 1_000), coin(3, 90_000)];
-    let chosen = select_coins(&coins, &target(150_000, 10)).expect("enough");
+    let chosen = select_coins(&coins, &target(150_000, 10)).expect("sufficient funds");
     assert_eq!(values(&chosen), [100_000, 90_000]);
-    let error = select_coins(&coins, &target(187_000, 10)).expect_err("too much");
+    let error = select_coins(&coins, &target(187_000, 10)).expect_err("insufficient funds");
     assert!(matches!(error, PaymentError::NotEnoughFunds { .. }));
 }
 
@@ -215,7 +216,7 @@ fn small_coins_help_where_the_recipients_pay_the_fee() {
         recipients_pay: true,
         ..target(100_550, 10)
     };
-    let chosen = select_coins(&coins, &subtracted).expect("enough");
+    let chosen = select_coins(&coins, &subtracted).expect("sufficient funds");
     assert_eq!(values(&chosen).iter().sum::<u64>(), 100_600);
 }
 
@@ -236,7 +237,7 @@ proptest! {
     /// For every selection: value is conserved, the fee covers the size, change is not dust, coins
     /// are distinct and come from the input, no coin is redundant, and input order is irrelevant.
     #[test]
-    fn laws(
+    fn selection_invariants_hold(
         coins in coins_strategy(), amount in 1..100 * COIN, fee_rate in 0..200_u64,
         outputs in 1..5_u64, rotate in 0..30_usize,
     ) {
@@ -267,10 +268,10 @@ proptest! {
                 let points: HashSet<_> = chosen.coins.iter().map(|c| c.outpoint).collect();
                 prop_assert_eq!(points.len(), chosen.coins.len());
                 prop_assert!(chosen.coins.iter().all(|c| coins.contains(c)));
-                let least = values(&chosen).iter().min().copied().unwrap_or(0);
+                let min = values(&chosen).iter().min().copied().unwrap_or(0);
                 if chosen.coins.len() > 1 {
                     let bare_less = tx_bytes(inputs - 1, outputs).expect("small") * fee_rate;
-                    prop_assert!(sum - least < amount + bare_less);
+                    prop_assert!(sum - min < amount + bare_less);
                 }
             }
             Err(PaymentError::NotEnoughFunds { available, needed }) => {
@@ -279,7 +280,7 @@ proptest! {
                 // Even all coins with a positive effective value do not cover the target.
                 let worth: Vec<u64> = coins.iter().map(|c| c.coin.value.units())
                     .filter(|units| *units > INPUT_BYTES * fee_rate).collect();
-                let inputs = u64::try_from(worth.len()).expect("few").max(1);
+                let inputs = u64::try_from(worth.len()).expect("the count is small").max(1);
                 let cost = amount + tx_bytes(inputs, outputs).expect("small") * fee_rate;
                 prop_assert!(worth.iter().sum::<u64>() < cost);
                 prop_assert!(needed.units() >= amount);

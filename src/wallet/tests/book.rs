@@ -10,7 +10,7 @@ use crate::primitives::{
     PubkeyHash, Transaction, Txid, coins_of,
 };
 use crate::wallet::testing::transaction;
-use crate::wallet::{Book, BookBalances, ListedCoin, Place};
+use crate::wallet::{ListedCoin, TxStatus, TxStore, WalletBalances};
 
 mod cases;
 
@@ -31,23 +31,23 @@ fn tx(from: &[OutPoint], to: &[(u8, u64)], salt: u32) -> Transaction {
 }
 
 /// A model chain and mempool, and a transaction store that receives all their changes.
-struct World {
+struct Model {
     blocks: Vec<Block>,
     pool: Vec<Transaction>,
     sent: Vec<Transaction>,
     abandoned: HashSet<Txid>,
-    book: Book,
+    store: TxStore,
     salt: u32,
 }
 
-impl World {
+impl Model {
     fn new() -> Self {
         Self {
             blocks: Vec::new(),
             pool: Vec::new(),
             sent: Vec::new(),
             abandoned: HashSet::new(),
-            book: Book::new(BlockHash::ZERO, 0, MATURITY),
+            store: TxStore::new(BlockHash::ZERO, 0, MATURITY),
             salt: 0,
         }
     }
@@ -90,8 +90,8 @@ impl World {
     }
 
     fn connect(&mut self, block: Block) {
-        let height = u32::try_from(self.blocks.len()).expect("few") + 1;
-        self.book
+        let height = u32::try_from(self.blocks.len()).expect("the count is small") + 1;
+        self.store
             .connect(block.header.hash(), height, &block, &owns);
         self.blocks.push(block);
     }
@@ -99,20 +99,20 @@ impl World {
     /// Mines a block that pays `to` and includes the mempool transactions selected by the bit mask
     /// `include`. If `double_spend` is set, every second one is replaced by a conflicting
     /// transaction.
-    fn mine(&mut self, to: u8, takes: u64, rival: bool) {
+    fn mine(&mut self, to: u8, include: u64, double_spend: bool) {
         let salt = self.salt();
         let mut transactions = vec![tx(&[OutPoint::NULL], &[(to, 50 * COIN)], salt)];
         let mut coins = self.coins();
-        for (at, waiting) in self.pool.clone().iter().enumerate() {
-            let known = waiting
+        for (at, in_mempool) in self.pool.clone().iter().enumerate() {
+            let known = in_mempool
                 .inputs
                 .iter()
                 .all(|i| coins.contains_key(&i.previous_output));
-            if (takes >> (at % 64)) & 1 == 0 || !known {
+            if (include >> (at % 64)) & 1 == 0 || !known {
                 continue;
             }
-            let mut taken = waiting.clone();
-            if rival && at.is_multiple_of(2) {
+            let mut taken = in_mempool.clone();
+            if double_spend && at.is_multiple_of(2) {
                 taken.lock_time += 1_000_000;
             }
             for input in &taken.inputs {
@@ -147,17 +147,20 @@ impl World {
         self.pool.retain(|tx| !mined.contains(&tx.txid()));
         self.clean_pool();
         for gone in before.iter().filter(|tx| !self.pool.contains(tx)) {
-            self.book.left(&gone.txid());
+            self.store.remove_mempool_tx(&gone.txid());
         }
     }
 
     /// Disconnects `depth` blocks and returns their transactions to the model mempool.
-    fn leave(&mut self, depth: usize) {
+    fn disconnect_blocks(&mut self, depth: usize) {
         let mut back = Vec::new();
         for _ in 0..depth.min(self.blocks.len()) {
-            let height = u32::try_from(self.blocks.len()).expect("few");
-            let block = self.blocks.pop().expect("there are as many");
-            self.book.disconnect(&block.header.hash(), height, &block);
+            let height = u32::try_from(self.blocks.len()).expect("the count is small");
+            let block = self
+                .blocks
+                .pop()
+                .expect("depth is capped at the chain length");
+            self.store.disconnect(&block.header.hash(), height, &block);
             let mut held: Vec<_> = block.transactions.into_iter().skip(1).collect();
             held.append(&mut back);
             back = held;
@@ -167,11 +170,11 @@ impl World {
     }
 
     /// Reloads the store's view of the mempool, as the node does after a reorg.
-    fn settle(&mut self) {
+    fn reload_mempool(&mut self) {
         self.clean_pool();
-        self.book.forget_waiting();
+        self.store.clear_mempool();
         for tx in &self.pool {
-            self.book.seen(tx, tx.txid(), 5, &owns);
+            self.store.add_mempool_tx(tx, tx.txid(), 5, &owns);
         }
     }
 
@@ -199,7 +202,8 @@ impl World {
         if owns(&coin.pubkey_hash) {
             self.send(&payment);
         } else {
-            self.book.seen(&payment, payment.txid(), 5, &owns);
+            self.store
+                .add_mempool_tx(&payment, payment.txid(), 5, &owns);
         }
         self.pool.push(payment);
     }
@@ -207,8 +211,8 @@ impl World {
     /// Reports a transaction to the store as sent by the wallet and accepted to the mempool.
     fn send(&mut self, payment: &Transaction) {
         let txid = payment.txid();
-        self.book.seen(payment, txid, 5, &owns);
-        self.book.sent(payment, txid, 5, false, &owns);
+        self.store.add_mempool_tx(payment, txid, 5, &owns);
+        self.store.add_sent_tx(payment, txid, 5, false, &owns);
         // Resending a transaction clears its abandoned flag.
         self.abandoned.remove(&txid);
         if !self.sent.contains(payment) {
@@ -218,7 +222,7 @@ impl World {
 
     /// Has a third party rebroadcast an outgoing, possibly abandoned, transaction. The mempool
     /// accepts it if it is valid.
-    fn come_back(&mut self, pick: usize) {
+    fn rebroadcast(&mut self, pick: usize) {
         let sent = self.sent.get(pick % self.sent.len().max(1)).cloned();
         let Some(payment) = sent.filter(|payment| !self.pool.contains(payment)) else {
             return;
@@ -226,7 +230,8 @@ impl World {
         self.pool.push(payment.clone());
         self.clean_pool();
         if self.pool.contains(&payment) {
-            self.book.seen(&payment, payment.txid(), 5, &owns);
+            self.store
+                .add_mempool_tx(&payment, payment.txid(), 5, &owns);
         }
     }
 
@@ -240,14 +245,14 @@ impl World {
         let mut new = old.clone();
         new.lock_time += 2_000_000;
         let before = self.pool.clone();
-        for waiting in self.pool.iter_mut().filter(|tx| *tx == old) {
-            *waiting = new.clone();
+        for in_mempool in self.pool.iter_mut().filter(|tx| *tx == old) {
+            *in_mempool = new.clone();
         }
         self.clean_pool();
         // The store learns of the replacement before the mempool reports the evictions.
         self.send(&new);
         for gone in before.iter().filter(|tx| !self.pool.contains(tx)) {
-            self.book.left(&gone.txid());
+            self.store.remove_mempool_tx(&gone.txid());
         }
     }
 
@@ -261,33 +266,33 @@ impl World {
         self.pool.remove(at);
         self.clean_pool();
         for gone in before.iter().filter(|tx| !self.pool.contains(tx)) {
-            self.book.left(&gone.txid());
+            self.store.remove_mempool_tx(&gone.txid());
         }
     }
 
-    fn rescan(&self) -> Book {
-        let mut book = Book::new(BlockHash::ZERO, 0, MATURITY);
+    fn rescan(&self) -> TxStore {
+        let mut store = TxStore::new(BlockHash::ZERO, 0, MATURITY);
         for (height, block) in (1..).zip(&self.blocks) {
-            book.connect(block.header.hash(), height, block, &owns);
+            store.connect(block.header.hash(), height, block, &owns);
         }
         for tx in &self.pool {
-            book.seen(tx, tx.txid(), 5, &owns);
+            store.add_mempool_tx(tx, tx.txid(), 5, &owns);
         }
         for tx in &self.sent {
             let txid = tx.txid();
-            book.sent(tx, txid, 5, self.abandoned.contains(&txid), &owns);
+            store.add_sent_tx(tx, txid, 5, self.abandoned.contains(&txid), &owns);
         }
-        book
+        store
     }
 
     /// Computes the expected balances from the model chain and mempool.
-    fn counted(&self) -> BookBalances {
-        let height = u32::try_from(self.blocks.len()).expect("few");
+    fn expected_balances(&self) -> WalletBalances {
+        let height = u32::try_from(self.blocks.len()).expect("the count is small");
         let mut coins = self.coins();
         let reserved: HashSet<OutPoint> = self
             .rescan()
             .history()
-            .filter(|tx| matches!(tx.place, Place::Mempool | Place::Sent))
+            .filter(|tx| matches!(tx.place, TxStatus::Mempool | TxStatus::Sent))
             .flat_map(|tx| {
                 tx.debits
                     .iter()
@@ -342,7 +347,7 @@ impl World {
             }
         }
         let amount = |units| Amount::from_units(units).expect("no more than exists");
-        BookBalances {
+        WalletBalances {
             trusted: amount(trusted),
             pending: amount(pending),
             immature: amount(immature),
@@ -352,12 +357,12 @@ impl World {
 
 /// Returns a store's balances, UTXOs and history. For transactions outside the chain and the
 /// mempool, only the status is included.
-fn said(book: &Book) -> (BookBalances, Vec<String>, BTreeSet<String>) {
-    let unspent = book.unspent().map(|coin| format!("{coin:?}"));
+fn observable_state(store: &TxStore) -> (WalletBalances, Vec<String>, BTreeSet<String>) {
+    let unspent = store.unspent().map(|coin| format!("{coin:?}"));
     let mut unspent: Vec<String> = unspent.collect();
     unspent.sort();
-    let history = book.history().map(|tx| match tx.place {
-        Place::Block { .. } | Place::Mempool => {
+    let history = store.history().map(|tx| match tx.place {
+        TxStatus::Block { .. } | TxStatus::Mempool => {
             let spent: Vec<_> = tx
                 .debits
                 .iter()
@@ -368,34 +373,34 @@ fn said(book: &Book) -> (BookBalances, Vec<String>, BTreeSet<String>) {
                 tx.txid, tx.place, tx.credits, tx.payees, tx.fee
             )
         }
-        Place::Sent => format!("{} sent", tx.txid),
-        Place::Abandoned => format!("{} abandoned", tx.txid),
-        Place::Conflicted { .. } => format!("{} conflicted", tx.txid),
+        TxStatus::Sent => format!("{} sent", tx.txid),
+        TxStatus::Abandoned => format!("{} abandoned", tx.txid),
+        TxStatus::Conflicted { .. } => format!("{} conflicted", tx.txid),
     });
-    (book.balances(), unspent, history.collect())
+    (store.balances(), unspent, history.collect())
 }
 
 /// Asserts that indexed queries agree with a linear scan of the UTXOs.
-fn check_indexes(book: &Book, confirmations: std::ops::RangeInclusive<u32>) {
+fn check_indexes(store: &TxStore, confirmations: std::ops::RangeInclusive<u32>) {
     let sorted = |coins: &mut dyn Iterator<Item = ListedCoin>| {
         let mut coins: Vec<ListedCoin> = coins.collect();
         coins.sort_by_key(|coin| coin.outpoint);
         coins
     };
     let least = *confirmations.start().max(&1);
-    let enough = book
+    let enough = store
         .unspent()
         .filter(|coin| coin.is_trusted && !coin.is_immature && coin.confirmations >= least);
     let sum: u64 = enough.map(|coin| coin.coin.value.units()).sum();
-    assert_eq!(book.spendable(least).units(), sum, "{least} confirmations");
+    assert_eq!(store.spendable(least).units(), sum, "{least} confirmations");
     let addresses = HashSet::from([hash(0), hash(2)]);
     for wanted in [None, Some(&addresses)] {
         for range in [confirmations.clone(), 0..=u32::MAX] {
-            let mut every = book.unspent().filter(|coin| {
+            let mut every = store.unspent().filter(|coin| {
                 range.contains(&coin.confirmations)
                     && wanted.is_none_or(|wanted| wanted.contains(&coin.coin.pubkey_hash))
             });
-            let found = sorted(&mut book.unspent_with(range.clone(), wanted));
+            let found = sorted(&mut store.unspent_with(range.clone(), wanted));
             assert_eq!(found, sorted(&mut every), "{range:?} {wanted:?}");
         }
     }
@@ -406,40 +411,40 @@ proptest! {
     /// After any sequence of events, the store equals a rescan and has the model's balances.
     #[test]
     fn w06_balances_equal_a_rescan(steps in proptest::collection::vec((0_u8..15, any::<u64>()), 1..60)) {
-        let mut world = World::new();
-        for (step, dice) in steps {
-            let pick = usize::try_from((dice >> 8) & 0xffff).expect("small");
-            let who = |shift: u32| u8::try_from((dice >> shift) & 7).expect("small");
+        let mut model = Model::new();
+        for (step, random) in steps {
+            let pick = usize::try_from((random >> 8) & 0xffff).expect("small");
+            let who = |shift: u32| u8::try_from((random >> shift) & 7).expect("small");
             match step {
-                0..=3 => world.mine(who(0), dice, false),
-                4 => world.mine(who(0), dice, true),
-                5..=8 => world.pay(pick, who(0), who(3)),
-                9 => world.evict(pick),
-                12 => world.replace(pick),
-                13 => world.come_back(pick),
+                0..=3 => model.mine(who(0), random, false),
+                4 => model.mine(who(0), random, true),
+                5..=8 => model.pay(pick, who(0), who(3)),
+                9 => model.evict(pick),
+                12 => model.replace(pick),
+                13 => model.rebroadcast(pick),
                 // Simulate a restart.
-                14 => world.book = world.rescan(),
+                14 => model.store = model.rescan(),
                 10 => {
                     // Reorg to a longer branch.
                     let depth = 1 + pick % 4;
-                    world.leave(depth);
+                    model.disconnect_blocks(depth);
                     for more in 0..=depth {
-                        world.mine(who(0), dice >> more, false);
+                        model.mine(who(0), random >> more, false);
                     }
-                    world.settle();
+                    model.reload_mempool();
                 }
                 _ => {
-                    let sent = world.sent.get(pick % world.sent.len().max(1)).map(Transaction::txid);
+                    let sent = model.sent.get(pick % model.sent.len().max(1)).map(Transaction::txid);
                     if let Some(txid) = sent {
-                        world.abandoned.extend(world.book.abandon(&txid));
+                        model.abandoned.extend(model.store.abandon(&txid));
                     }
                 }
             }
-            let rescan = world.rescan();
-            prop_assert_eq!(said(&world.book), said(&rescan));
-            prop_assert_eq!(world.book.balances(), world.counted());
-            let least = u32::try_from(dice & 3).expect("small");
-            check_indexes(&world.book, least..=least + u32::try_from(dice >> 60).expect("small"));
+            let rescan = model.rescan();
+            prop_assert_eq!(observable_state(&model.store), observable_state(&rescan));
+            prop_assert_eq!(model.store.balances(), model.expected_balances());
+            let least = u32::try_from(random & 3).expect("small");
+            check_indexes(&model.store, least..=least + u32::try_from(random >> 60).expect("small"));
         }
     }
 }

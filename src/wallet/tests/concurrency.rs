@@ -67,9 +67,9 @@ fn listed(wallet: &Wallet) -> Vec<String> {
 }
 
 #[test]
-fn w03_two_handles_never_hand_out_one_address() {
+fn w03_concurrent_handles_reveal_distinct_addresses() {
     const EACH: usize = 15;
-    let (_folder, first) = plain();
+    let (_dir, first) = plain();
     let path = first.path().to_owned();
     let threads: Vec<_> = (0..4)
         .map(|_| {
@@ -98,8 +98,8 @@ fn w03_two_handles_never_hand_out_one_address() {
 }
 
 #[test]
-fn w03_two_processes_never_hand_out_one_address() {
-    let (_folder, mut wallet) = plain();
+fn w03_concurrent_processes_reveal_distinct_addresses() {
+    let (_dir, mut wallet) = plain();
     let mut children = [start_child(&wallet, 20), start_child(&wallet, 20)];
     let mut made: Vec<_> = (0..20)
         .map(|_| wallet.new_address(COIN_TYPE).expect("new").to_string())
@@ -120,7 +120,7 @@ fn w03_two_processes_never_hand_out_one_address() {
 /// After every kill, the wallet is valid and contains every address that the child reported.
 #[test]
 fn w03_a_killed_writer_loses_nothing() {
-    let (_folder, mut wallet) = plain();
+    let (_dir, mut wallet) = plain();
     let mut all = HashSet::new();
     for round in 0..12_u64 {
         let mut child = start_child(&wallet, 100_000);
@@ -129,7 +129,7 @@ fn w03_a_killed_writer_loses_nothing() {
         std::thread::sleep(Duration::from_micros(1_700 * round));
         child.kill().expect("kill");
         child.wait().expect("child");
-        wallet.refresh().expect("whole");
+        wallet.refresh().expect("the wallet is intact");
         all.extend(made);
         let known: HashSet<_> = listed(&wallet).into_iter().collect();
         assert!(all.is_subset(&known), "round {round}");

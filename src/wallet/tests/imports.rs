@@ -5,17 +5,20 @@ use std::fs;
 use super::*;
 use crate::consensus::ChainSpec;
 use crate::keys::SecretKey;
-use crate::wallet::{Branch, Descriptor, Extent, GAP_LIMIT, Import, MAX_IMPORT_RANGE, WalletError};
+use crate::wallet::{
+    AddressRanges, Branch, Descriptor, GAP_LIMIT, Import, MAX_IMPORT_RANGE, WalletError,
+};
 
 const TPRV: &str = "tprv8ZgxMBicQKsPd7Uf69XL1XwhmjHopUGep8GuEiJDZmbQz6o58LninorQAfcKZWARbtRtfnLcJ5MQ2AtHcQJCCRUcMRvmDUjyEmNUWwx8UbK";
 
 fn ranged(private: bool) -> Descriptor {
     let spec = ChainSpec::regtest();
     let text = format!("pkh({TPRV}/44h/1h/7h/0/*)");
-    let descriptor = Descriptor::parse(&text, &spec).expect("right");
-    match private {
-        true => descriptor,
-        false => Descriptor::parse(&descriptor.to_text(&spec), &spec).expect("written by us"),
+    let descriptor = Descriptor::parse(&text, &spec).expect("valid input");
+    if private {
+        descriptor
+    } else {
+        Descriptor::parse(&descriptor.to_text(&spec), &spec).expect("round trip")
     }
 }
 
@@ -39,14 +42,17 @@ fn single() -> (SecretKey, Descriptor) {
 const FIRST_FILE: &str = include_str!("wallet-v1.json");
 
 #[test]
-fn a_file_of_the_first_version_opens_and_stays_one_until_it_must_hold_more() {
+fn v1_file_is_upgraded_only_when_needed() {
     use std::os::unix::fs::PermissionsExt;
-    let folder = tempfile::tempdir().expect("folder");
-    let path = folder.path().join("wallet.json");
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("wallet.json");
     fs::write(&path, FIRST_FILE).expect("write");
     fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).expect("mode");
     let mut wallet = Wallet::open(&path).expect("the first version");
-    assert_eq!(wallet.recovery_phrase().expect("in clear").as_str(), PHRASE);
+    assert_eq!(
+        wallet.recovery_phrase().expect("not encrypted").as_str(),
+        PHRASE
+    );
     assert_eq!(wallet.format_version(), 1);
     let first = wallet.addresses(COIN_TYPE)[0].hash;
     wallet.new_address(COIN_TYPE).expect("new");
@@ -69,8 +75,8 @@ fn a_file_of_the_first_version_opens_and_stays_one_until_it_must_hold_more() {
 
 // W3 for imported descriptors: each handle must reread the next index under the write lock.
 #[test]
-fn w03_two_handles_hand_out_different_imported_addresses() {
-    let (_folder, mut one) = plain();
+fn w03_two_handles_reveal_distinct_imported_addresses() {
+    let (_dir, mut one) = plain();
     let imports = [import(ranged(true), true)];
     one.import(COIN_TYPE, &imports).expect("import");
     let mut other = Wallet::open(one.path()).expect("open");
@@ -84,8 +90,8 @@ fn w03_two_handles_hand_out_different_imported_addresses() {
 
 /// Importing a key for a second coin type must not remove it from the first.
 #[test]
-fn a_key_is_the_wallets_on_each_network_that_it_was_imported_on() {
-    let (_folder, mut wallet) = plain();
+fn key_can_be_imported_for_several_coin_types() {
+    let (_dir, mut wallet) = plain();
     let (key, descriptor) = single();
     let hash = key.public_key().pubkey_hash();
     for coin_type in [0, 1] {
@@ -100,8 +106,8 @@ fn a_key_is_the_wallets_on_each_network_that_it_was_imported_on() {
 }
 
 #[test]
-fn imported_keys_sign_and_are_sealed_in_the_file() {
-    for (_folder, mut wallet) in [plain(), encrypted()] {
+fn imported_keys_are_usable_and_encrypted_on_disk() {
+    for (_dir, mut wallet) in [plain(), encrypted()] {
         let (key, descriptor) = single();
         let hash = key.public_key().pubkey_hash();
         wallet
@@ -149,8 +155,8 @@ fn imported_keys_sign_and_are_sealed_in_the_file() {
 }
 
 #[test]
-fn a_wallet_without_private_keys_watches_and_makes_addresses() {
-    let (_folder, path) = place();
+fn watch_only_wallet_derives_addresses_but_cannot_sign() {
+    let (_dir, path) = temp_wallet_path();
     let mut wallet = Wallet::create_watch_only(&path).expect("create");
     assert!(!wallet.is_locked() && !wallet.has_private_keys() && !wallet.is_encrypted());
     assert!(matches!(
@@ -165,8 +171,8 @@ fn a_wallet_without_private_keys_watches_and_makes_addresses() {
         wallet.set_passphrase_with(Some("x"), cheap()),
         Err(WalletError::WatchOnly)
     ));
-    let refused = wallet.import(COIN_TYPE, &[import(ranged(true), true)]);
-    assert!(matches!(refused, Err(WalletError::ImportWithKey)));
+    let rejected = wallet.import(COIN_TYPE, &[import(ranged(true), true)]);
+    assert!(matches!(rejected, Err(WalletError::ImportWithKey)));
     wallet
         .import(COIN_TYPE, &[import(ranged(false), true)])
         .expect("import");
@@ -189,9 +195,9 @@ fn a_wallet_without_private_keys_watches_and_makes_addresses() {
     let again = Wallet::open(&path).expect("open");
     assert!(again.owns(&hashes[34]) && !again.has_private_keys());
 
-    let (_folder, mut with_keys) = plain();
-    let refused = with_keys.import(COIN_TYPE, &[import(ranged(false), true)]);
-    assert!(matches!(refused, Err(WalletError::ImportWithoutKey)));
+    let (_dir, mut with_keys) = plain();
+    let rejected = with_keys.import(COIN_TYPE, &[import(ranged(false), true)]);
+    assert!(matches!(rejected, Err(WalletError::ImportWithoutKey)));
     for range in [(5, 5), (0, 1 << 31), (0, 30_000)] {
         let wrong = Import {
             range,
@@ -214,7 +220,7 @@ fn a_wallet_without_private_keys_watches_and_makes_addresses() {
 /// A range longer than the per-import limit can still be imported, in several calls.
 #[test]
 fn a_long_range_is_imported_in_steps() {
-    let (_folder, path) = place();
+    let (_dir, path) = temp_wallet_path();
     let mut wallet = Wallet::create_watch_only(&path).expect("create");
     let of = |first, end| Import {
         range: (first, end),
@@ -225,11 +231,11 @@ fn a_long_range_is_imported_in_steps() {
         (MAX_IMPORT_RANGE, MAX_IMPORT_RANGE + 5),
     ] {
         let step = wallet.import(COIN_TYPE, &[of(range.0, range.1)]);
-        step.expect("not more than one may add");
+        step.expect("within the per-import limit");
     }
     let listed = wallet.descriptors(COIN_TYPE, false).expect("public");
     assert_eq!(listed[0].range, (0, MAX_IMPORT_RANGE + 5));
-    assert_eq!(listed[0].next, 0, "nothing was handed out");
+    assert_eq!(listed[0].next, 0, "no address was revealed");
     let too_much = wallet.import(COIN_TYPE, &[of(0, 3 * MAX_IMPORT_RANGE)]);
     assert!(matches!(too_much, Err(WalletError::ImportRange { .. })));
 }
@@ -237,28 +243,31 @@ fn a_long_range_is_imported_in_steps() {
 /// W7: a payment to a lookahead address reveals it and all earlier ones, and advances the
 /// lookahead.
 #[test]
-fn w07_payments_ahead_of_the_last_address_are_taken_up() {
-    let (_folder, path) = place();
+fn w07_payment_to_lookahead_reveals_addresses() {
+    let (_dir, path) = temp_wallet_path();
     let mut all = Wallet::restore(&path, PHRASE, None).expect("restore");
     let made: Vec<_> = (0..45)
         .map(|_| all.new_address(COIN_TYPE).expect("new"))
         .collect();
-    let (_folder, path) = place();
+    let (_dir, path) = temp_wallet_path();
     let mut copy = Wallet::restore(&path, PHRASE, None).expect("restore");
     assert_eq!(copy.new_address(COIN_TYPE).expect("new"), made[0]);
-    let ahead = copy.ahead(COIN_TYPE);
-    assert_eq!(ahead.len(), 2 * usize::try_from(GAP_LIMIT).expect("small"));
-    assert!(ahead.contains(&made[20]) && !ahead.contains(&made[21]));
+    let lookahead = copy.lookahead(COIN_TYPE);
+    assert_eq!(
+        lookahead.len(),
+        2 * usize::try_from(GAP_LIMIT).expect("small")
+    );
+    assert!(lookahead.contains(&made[20]) && !lookahead.contains(&made[21]));
     assert!(
-        !copy.take_up(COIN_TYPE, &[made[30]]).expect("written"),
+        !copy.mark_used(COIN_TYPE, &[made[30]]).expect("written"),
         "beyond the gap"
     );
-    let before = copy.extent(COIN_TYPE);
-    assert!(copy.take_up(COIN_TYPE, &[made[5]]).expect("written"));
-    assert_eq!(copy.ahead_since(COIN_TYPE, &before), made[21..=25]);
-    assert!(copy.take_up(COIN_TYPE, &[made[20]]).expect("written"));
-    assert_eq!(copy.extent(COIN_TYPE).external, 21);
-    assert!(copy.ahead(COIN_TYPE).contains(&made[40]));
+    let before = copy.address_ranges(COIN_TYPE);
+    assert!(copy.mark_used(COIN_TYPE, &[made[5]]).expect("written"));
+    assert_eq!(copy.lookahead_since(COIN_TYPE, &before), made[21..=25]);
+    assert!(copy.mark_used(COIN_TYPE, &[made[20]]).expect("written"));
+    assert_eq!(copy.address_ranges(COIN_TYPE).external, 21);
+    assert!(copy.lookahead(COIN_TYPE).contains(&made[40]));
     assert_eq!(
         copy.address(COIN_TYPE, &made[7]).map(|one| one.branch),
         Some(Branch::External)
@@ -268,8 +277,8 @@ fn w07_payments_ahead_of_the_last_address_are_taken_up() {
 /// One discovery call must extend an imported range over all used addresses, without a rescan per
 /// 20 addresses.
 #[test]
-fn w07_all_that_was_paid_of_an_imported_range_is_found_at_once() {
-    let (_folder, path) = place();
+fn w07_discovery_extends_imported_range_in_one_pass() {
+    let (_dir, path) = temp_wallet_path();
     let mut wallet = Wallet::create_watch_only(&path).expect("create");
     wallet
         .import(COIN_TYPE, &[import(ranged(false), true)])
@@ -279,29 +288,36 @@ fn w07_all_that_was_paid_of_an_imported_range_is_found_at_once() {
     let mut used: Vec<_> = hashes.iter().take(last + 1).step_by(20).copied().collect();
     // This address is one beyond the gap limit.
     used.push(hashes[last + 21]);
-    let before = wallet.extent(COIN_TYPE);
+    let before = wallet.address_ranges(COIN_TYPE);
     wallet
         .discover_imported(0, |hash| used.contains(hash))
         .expect("nothing to do");
-    assert_eq!(wallet.extent(COIN_TYPE), before, "another network's");
+    assert_eq!(
+        wallet.address_ranges(COIN_TYPE),
+        before,
+        "another coin type is unaffected"
+    );
     wallet
         .discover_imported(COIN_TYPE, |hash| used.contains(hash))
         .expect("written");
-    assert_eq!(wallet.extent(COIN_TYPE).imports, [(0, 321)]);
+    assert_eq!(wallet.address_ranges(COIN_TYPE).imports, [(0, 321)]);
     assert_eq!(
         wallet.new_address(COIN_TYPE).expect("active"),
         hashes[last + 1]
     );
     let since = wallet.imported_since(COIN_TYPE, &before).expect("the same");
     assert_eq!(since, hashes[30..322]);
-    assert_eq!(wallet.imported_since(COIN_TYPE, &Extent::default()), None);
+    assert_eq!(
+        wallet.imported_since(COIN_TYPE, &AddressRanges::default()),
+        None
+    );
 }
 
 #[test]
-fn copies_are_whole_and_never_replace_a_file() {
-    for (folder, mut wallet) in [plain(), encrypted()] {
+fn backups_are_complete_and_never_overwrite() {
+    for (dir, mut wallet) in [plain(), encrypted()] {
         let hash = wallet.new_address(COIN_TYPE).expect("new");
-        let copy = folder.path().join("copy.json");
+        let copy = dir.path().join("copy.json");
         wallet.back_up(&copy).expect("written");
         assert!(matches!(
             wallet.back_up(&copy),
@@ -311,12 +327,12 @@ fn copies_are_whole_and_never_replace_a_file() {
             fs::read(&copy).expect("read"),
             fs::read(wallet.path()).expect("read")
         );
-        let place = folder.path().join("wallets").join("again.json");
-        let restored = Wallet::restore_file(&place, &copy).expect("restored");
+        let target = dir.path().join("wallets").join("again.json");
+        let restored = Wallet::restore_file(&target, &copy).expect("restored");
         assert!(restored.owns(&hash));
-        let again = Wallet::restore_file(&place, &copy);
+        let again = Wallet::restore_file(&target, &copy);
         assert!(matches!(again, Err(WalletError::AlreadyExists { .. })));
         fs::write(&copy, "{}").expect("write");
-        assert!(Wallet::restore_file(folder.path().join("x.json"), &copy).is_err());
+        assert!(Wallet::restore_file(dir.path().join("x.json"), &copy).is_err());
     }
 }

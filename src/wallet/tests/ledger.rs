@@ -7,9 +7,11 @@ use crate::primitives::{
     Amount, COIN, Coin, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut,
     Txid, UncheckedAmount,
 };
-use crate::wallet::{Ledger, LedgerContext, LedgerError, coinbase_confirmations};
+use crate::wallet::{
+    BalanceContext, BalanceOverflowError, BalanceSnapshot, coinbase_confirmations,
+};
 
-const MATURITY_100: LedgerContext = LedgerContext {
+const MATURITY_100: BalanceContext = BalanceContext {
     tip_height: 200,
     coinbase_maturity: 100,
 };
@@ -62,18 +64,19 @@ fn spend(from: &[OutPoint], to: &[(PubkeyHash, u64)]) -> (Txid, Transaction) {
     (tx.txid(), tx)
 }
 
-fn ledger(
-    context: LedgerContext,
+fn snapshot(
+    context: BalanceContext,
     coins: &[(OutPoint, Coin)],
     pool: &[(Txid, Transaction)],
-) -> Ledger {
+) -> BalanceSnapshot {
     let pool = pool.iter().map(|(txid, tx)| (*txid, tx));
-    Ledger::new(context, |hash| *hash == ours(), coins.iter().copied(), pool).expect("sums fit")
+    BalanceSnapshot::new(context, |hash| *hash == ours(), coins.iter().copied(), pool)
+        .expect("sums fit")
 }
 
 /// Returns (spendable, immature, pending, being spent) in whole coins.
-fn sums(ledger: &Ledger) -> (u64, u64, u64, u64) {
-    let all = ledger.balances();
+fn sums(snapshot: &BalanceSnapshot) -> (u64, u64, u64, u64) {
+    let all = snapshot.balances();
     let coins = |amount: Amount| amount.units() / COIN;
     assert_eq!(
         coins(all.total),
@@ -89,7 +92,7 @@ fn sums(ledger: &Ledger) -> (u64, u64, u64, u64) {
 
 /// As in Bitcoin Core, 101 regtest blocks must yield 50 spendable coins, not 100.
 #[test]
-fn a_mined_coin_counts_from_the_block_on_that_it_does_in_bitcoin_core() {
+fn coinbase_maturity_matches_bitcoin_core() {
     assert_eq!(coinbase_confirmations(&ChainSpec::regtest()), 101);
     assert_eq!(coinbase_confirmations(&ChainSpec::dev()), 1);
 }
@@ -97,7 +100,7 @@ fn a_mined_coin_counts_from_the_block_on_that_it_does_in_bitcoin_core() {
 /// A coinbase output is spendable once the next block is at least `maturity` above its height.
 #[test]
 fn maturity_counts_to_the_next_block() {
-    let one = |height| ledger(MATURITY_100, &[(point(1), coin(50, height, true))], &[]);
+    let one = |height| snapshot(MATURITY_100, &[(point(1), coin(50, height, true))], &[]);
     assert_eq!(sums(&one(101)), (50, 0, 0, 0), "100 confirmations");
     assert_eq!(sums(&one(102)), (0, 50, 0, 0), "99 confirmations");
     assert_eq!(
@@ -105,18 +108,18 @@ fn maturity_counts_to_the_next_block() {
         (0, 50, 0, 0),
         "above a tip that moved back"
     );
-    let payment = ledger(MATURITY_100, &[(point(1), coin(50, 200, false))], &[]);
+    let payment = snapshot(MATURITY_100, &[(point(1), coin(50, 200, false))], &[]);
     assert_eq!(
         sums(&payment),
         (50, 0, 0, 0),
-        "only mined coins must mature"
+        "only coinbase outputs must mature"
     );
 
-    let dev = LedgerContext {
+    let dev = BalanceContext {
         tip_height: 0,
         coinbase_maturity: 1,
     };
-    let genesis = ledger(dev, &[(point(1), coin(50, 0, true))], &[]);
+    let genesis = snapshot(dev, &[(point(1), coin(50, 0, true))], &[]);
     assert_eq!(sums(&genesis), (50, 0, 0, 0));
     assert_eq!(genesis.spendable()[0].confirmations, 1);
 }
@@ -136,10 +139,10 @@ fn own_change_is_followed_through_the_mempool() {
         &[(theirs(), 15), (ours(), 25)],
     );
     for pool in [[a.clone(), b.clone()], [b, a]] {
-        let ledger = ledger(MATURITY_100, &coins, &pool);
-        assert_eq!(sums(&ledger), (7, 0, 25, 50));
-        assert_eq!(ledger.spendable_with_own_change().len(), 2);
-        assert_eq!(ledger.being_spent().len(), 1);
+        let snapshot = snapshot(MATURITY_100, &coins, &pool);
+        assert_eq!(sums(&snapshot), (7, 0, 25, 50));
+        assert_eq!(snapshot.spendable_with_own_change().len(), 2);
+        assert_eq!(snapshot.being_spent().len(), 1);
     }
 }
 
@@ -160,10 +163,10 @@ fn foreign_money_is_not_own_change() {
         ],
         &[(ours(), 55)],
     );
-    let alone = ledger(MATURITY_100, &coins, std::slice::from_ref(&gift));
+    let alone = snapshot(MATURITY_100, &coins, std::slice::from_ref(&gift));
     assert_eq!(sums(&alone), (50, 0, 5, 0));
     assert_eq!(alone.spendable_with_own_change(), alone.spendable());
-    let both = ledger(MATURITY_100, &coins, &[gift, mixed]);
+    let both = snapshot(MATURITY_100, &coins, &[gift, mixed]);
     assert_eq!(sums(&both), (0, 0, 55, 50));
     assert!(both.spendable_with_own_change().is_empty());
     assert_eq!(both.pending().len(), 1);
@@ -171,14 +174,14 @@ fn foreign_money_is_not_own_change() {
 
 /// W4: a coin spent in the mempool is not available to the next payment.
 #[test]
-fn a_coin_in_the_mempool_is_not_offered_again() {
+fn coin_spent_in_mempool_is_not_spendable() {
     let coins = [
         (point(1), coin(50, 1, false)),
         (point(2), coin(30, 1, false)),
     ];
     let first = spend(&[point(1)], &[(theirs(), 50)]);
-    let ledger = ledger(MATURITY_100, &coins, &[first]);
-    let offered: Vec<_> = ledger
+    let snapshot = snapshot(MATURITY_100, &coins, &[first]);
+    let offered: Vec<_> = snapshot
         .spendable_with_own_change()
         .iter()
         .map(|c| c.outpoint)
@@ -188,11 +191,11 @@ fn a_coin_in_the_mempool_is_not_offered_again() {
 
 /// Simulates a block that arrives between reading the chain and reading the mempool.
 #[test]
-fn a_transaction_seen_in_both_counts_once() {
+fn tx_in_both_chain_and_mempool_counts_once() {
     let (txid, tx) = spend(&[point(1)], &[(ours(), 40)]);
     let mined = [(OutPoint { txid, vout: 0 }, coin(40, 200, false))];
     assert_eq!(
-        sums(&ledger(MATURITY_100, &mined, &[(txid, tx)])),
+        sums(&snapshot(MATURITY_100, &mined, &[(txid, tx)])),
         (40, 0, 0, 0)
     );
 }
@@ -204,7 +207,7 @@ fn others_coins_do_not_count_and_impossible_sums_are_an_error() {
         ..coin(50, 1, false)
     };
     assert_eq!(
-        sums(&ledger(MATURITY_100, &[(point(1), foreign)], &[])),
+        sums(&snapshot(MATURITY_100, &[(point(1), foreign)], &[])),
         (0, 0, 0, 0)
     );
     let all = Coin {
@@ -212,8 +215,8 @@ fn others_coins_do_not_count_and_impossible_sums_are_an_error() {
         ..coin(1, 1, false)
     };
     let twice = [(point(1), all), (point(2), all)];
-    let result = Ledger::new(MATURITY_100, |_| true, twice, []);
-    assert_eq!(result.err(), Some(LedgerError));
+    let result = BalanceSnapshot::new(MATURITY_100, |_| true, twice, []);
+    assert_eq!(result.err(), Some(BalanceOverflowError));
 }
 
 proptest! {
@@ -239,15 +242,15 @@ proptest! {
             unspent.push((OutPoint { txid, vout: 1 }, coin(kept, 201, false)));
             pool.push((txid, tx));
         }
-        let before = ledger(MATURITY_100, &confirmed, &pool);
-        let mined = LedgerContext { tip_height: 201, ..MATURITY_100 };
-        let after = ledger(mined, &unspent, &[]);
+        let before = snapshot(MATURITY_100, &confirmed, &pool);
+        let mined = BalanceContext { tip_height: 201, ..MATURITY_100 };
+        let after = snapshot(mined, &unspent, &[]);
         prop_assert_eq!(before.balances().total, after.balances().total);
         prop_assert_eq!(before.balances().pending.units() == 0 || !pool.is_empty(), true);
         let shown = before.spendable_with_own_change().len() + before.immature().len();
         prop_assert_eq!(shown, unspent.len(), "every unspent coin is shown once");
         pool.reverse();
-        let reversed = ledger(MATURITY_100, &confirmed, &pool);
+        let reversed = snapshot(MATURITY_100, &confirmed, &pool);
         prop_assert_eq!(before.balances(), reversed.balances());
     }
 }

@@ -8,7 +8,7 @@ use crate::wallet::{Branch, GAP_LIMIT, PhraseError, WalletError};
 
 #[test]
 fn a_reopened_wallet_is_the_same_wallet() {
-    for (_folder, mut wallet) in [plain(), encrypted()] {
+    for (_dir, mut wallet) in [plain(), encrypted()] {
         let made: Vec<_> = (0..3)
             .map(|_| wallet.new_address(COIN_TYPE).expect("new"))
             .collect();
@@ -40,8 +40,8 @@ fn a_reopened_wallet_is_the_same_wallet() {
 }
 
 #[test]
-fn addresses_come_in_the_order_of_their_making_with_their_paths() {
-    let (_folder, mut wallet) = plain();
+fn addresses_are_listed_in_reveal_order_with_paths() {
+    let (_dir, mut wallet) = plain();
     let first = wallet.new_address(COIN_TYPE).expect("new");
     let change = wallet.new_change_address(COIN_TYPE).expect("new");
     let second = wallet.new_address(COIN_TYPE).expect("new");
@@ -66,8 +66,8 @@ fn addresses_come_in_the_order_of_their_making_with_their_paths() {
 }
 
 #[test]
-fn a_locked_wallet_makes_addresses_of_networks_it_knows() {
-    let (_folder, mut wallet) = encrypted();
+fn locked_wallet_derives_addresses_for_existing_accounts() {
+    let (_dir, mut wallet) = encrypted();
     let before = wallet.new_address(COIN_TYPE).expect("new");
     wallet.lock().expect("lock");
     let locked = wallet.new_address(COIN_TYPE).expect("new while locked");
@@ -91,7 +91,7 @@ fn a_locked_wallet_makes_addresses_of_networks_it_knows() {
 
 #[test]
 fn w02_only_the_passphrase_unlocks() {
-    let (_folder, mut wallet) = encrypted();
+    let (_dir, mut wallet) = encrypted();
     wallet.lock().expect("lock");
     for wrong in [
         "",
@@ -107,7 +107,7 @@ fn w02_only_the_passphrase_unlocks() {
     wallet.unlock(PASSPHRASE).expect("unlock");
     assert!(!wallet.is_locked());
 
-    let (_folder, mut wallet) = plain();
+    let (_dir, mut wallet) = plain();
     assert!(matches!(
         wallet.unlock(PASSPHRASE),
         Err(WalletError::NotEncrypted)
@@ -116,8 +116,8 @@ fn w02_only_the_passphrase_unlocks() {
 }
 
 #[test]
-fn the_default_cost_works_and_is_written_down() {
-    let (_folder, path) = place();
+fn default_kdf_params_are_stored_and_unlock() {
+    let (_dir, path) = temp_wallet_path();
     Wallet::create(&path, Some(PASSPHRASE)).expect("create");
     let text = fs::read_to_string(&path).expect("read");
     for part in ["\"argon2id\"", "\"memory_kib\": 65536", "\"passes\": 3"] {
@@ -129,7 +129,7 @@ fn the_default_cost_works_and_is_written_down() {
 
 #[test]
 fn the_passphrase_can_be_set_changed_and_removed() {
-    let (_folder, mut wallet) = plain();
+    let (_dir, mut wallet) = plain();
     let hash = wallet.new_address(COIN_TYPE).expect("new");
     let phrase = wallet.recovery_phrase().expect("plain");
     let text = |wallet: &Wallet| fs::read_to_string(wallet.path()).expect("read");
@@ -158,7 +158,11 @@ fn the_passphrase_can_be_set_changed_and_removed() {
         wallet.set_passphrase(Some("")),
         Err(WalletError::EmptyPassphrase)
     ));
-    assert_eq!(text(&wallet), before, "a refusal changes nothing");
+    assert_eq!(
+        text(&wallet),
+        before,
+        "a rejected passphrase changes nothing"
+    );
     wallet.set_passphrase(None).expect("remove");
     let again = Wallet::open(wallet.path()).expect("open");
     assert!(!again.is_locked() && again.owns(&hash));
@@ -168,7 +172,7 @@ fn the_passphrase_can_be_set_changed_and_removed() {
 /// A passphrase set by one handle locks the others when they refresh; the keys stay the same.
 #[test]
 fn another_process_finds_a_changed_passphrase_and_locks() {
-    let (_folder, mut one) = plain();
+    let (_dir, mut one) = plain();
     let mut two = Wallet::open(one.path()).expect("open");
     assert!(!two.is_locked());
     one.set_passphrase_with(Some("p"), cheap()).expect("set");
@@ -186,7 +190,7 @@ fn another_process_finds_a_changed_passphrase_and_locks() {
 
 #[test]
 fn nothing_is_overwritten() {
-    let (_folder, wallet) = plain();
+    let (_dir, wallet) = plain();
     let before = fs::read(wallet.path()).expect("read");
     for result in [
         Wallet::create(wallet.path(), None),
@@ -199,18 +203,18 @@ fn nothing_is_overwritten() {
 }
 
 #[test]
-fn a_refused_creation_leaves_no_wallet() {
-    let (folder, path) = place();
+fn failed_creation_leaves_no_file() {
+    let (dir, path) = temp_wallet_path();
     assert!(matches!(
         Wallet::create(&path, Some("")),
         Err(WalletError::EmptyPassphrase)
     ));
-    let error = Wallet::restore(&path, "abandon abandon", None).expect_err("refused");
+    let error = Wallet::restore(&path, "abandon abandon", None).expect_err("must be rejected");
     assert!(matches!(
         error,
         WalletError::BadPhrase(PhraseError::WordCount { found: 2 })
     ));
-    assert_eq!(fs::read_dir(folder.path()).expect("list").count(), 0);
+    assert_eq!(fs::read_dir(dir.path()).expect("list").count(), 0);
     assert!(matches!(
         Wallet::open(&path),
         Err(WalletError::NotFound { .. })
@@ -219,8 +223,8 @@ fn a_refused_creation_leaves_no_wallet() {
 
 /// The expected address is the standard BIP44 testnet address for this phrase (see `keychain::hd`).
 #[test]
-fn a_phrase_restores_the_same_addresses_as_anywhere() {
-    let (_folder, path) = place();
+fn phrase_restores_standard_bip44_addresses() {
+    let (_dir, path) = temp_wallet_path();
     let mut wallet = Wallet::restore(&path, PHRASE, None).expect("restore");
     let hash = wallet.new_address(1).expect("new");
     assert_eq!(
@@ -232,7 +236,7 @@ fn a_phrase_restores_the_same_addresses_as_anywhere() {
     // 24 words: BIP39's vector of 32 bytes 0x7f.
     let long = "legal winner thank year wave sausage worth useful legal winner thank year wave sausage worth \
                 useful legal winner thank year wave sausage worth title";
-    let (_folder, path) = place();
+    let (_dir, path) = temp_wallet_path();
     let mut wallet = Wallet::restore_with(&path, long, Some("p"), cheap()).expect("restore");
     wallet.lock().expect("lock");
     wallet.unlock("p").expect("unlock");
@@ -251,7 +255,7 @@ fn w07_discovery_bridges_gaps_below_the_limit() {
         (GAP_LIMIT - 1, true),
         (GAP_LIMIT, false),
     ] {
-        let (_folder, path) = place();
+        let (_dir, path) = temp_wallet_path();
         let mut old = Wallet::restore(&path, PHRASE, None).expect("restore");
         let addresses: Vec<_> = (0..unused + 2)
             .map(|_| old.new_address(COIN_TYPE).expect("new"))
@@ -259,7 +263,7 @@ fn w07_discovery_bridges_gaps_below_the_limit() {
         let used = [addresses[0], addresses[addresses.len() - 1]];
         let change = old.new_change_address(COIN_TYPE).expect("new");
 
-        let (_folder, path) = place();
+        let (_dir, path) = temp_wallet_path();
         let mut restored = Wallet::restore(&path, PHRASE, None).expect("restore");
         let count = restored
             .discover(COIN_TYPE, |hash| used.contains(hash) || *hash == change)
@@ -275,8 +279,8 @@ fn w07_discovery_bridges_gaps_below_the_limit() {
 }
 
 #[test]
-fn secrets_are_in_no_debug_form() {
-    for (_folder, mut wallet) in [plain(), encrypted()] {
+fn debug_output_contains_no_secrets() {
+    for (_dir, mut wallet) in [plain(), encrypted()] {
         wallet.new_address(COIN_TYPE).expect("new");
         let phrase = wallet.recovery_phrase().expect("unlocked");
         let shown = format!("{wallet:?} {:?}", wallet.file);

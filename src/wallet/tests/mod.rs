@@ -27,21 +27,21 @@ fn cheap() -> KdfParams {
     KdfParams::new(8, 1, 1).expect("allowed")
 }
 
-fn place() -> (TempDir, PathBuf) {
-    let folder = tempfile::tempdir().expect("folder");
-    let path = folder.path().join("data").join("wallet.json");
-    (folder, path)
+fn temp_wallet_path() -> (TempDir, PathBuf) {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("data").join("wallet.json");
+    (dir, path)
 }
 
 fn plain() -> (TempDir, Wallet) {
-    let (folder, path) = place();
-    (folder, Wallet::create(path, None).expect("create"))
+    let (dir, path) = temp_wallet_path();
+    (dir, Wallet::create(path, None).expect("create"))
 }
 
 fn encrypted() -> (TempDir, Wallet) {
-    let (folder, path) = place();
+    let (dir, path) = temp_wallet_path();
     (
-        folder,
+        dir,
         Wallet::create_with(path, Some(PASSPHRASE), cheap()).expect("create"),
     )
 }

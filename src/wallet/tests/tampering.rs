@@ -20,7 +20,7 @@ fn kinds() -> [(TempDir, Wallet); 2] {
 
 /// Asserts that opening fails with a corruption or version error that names the file and leaks no
 /// secret.
-fn assert_refused(path: &Path, phrase: &str, what: &str) {
+fn assert_rejected(path: &Path, phrase: &str, what: &str) {
     let error = Wallet::open(path)
         .err()
         .unwrap_or_else(|| panic!("{what} was accepted"));
@@ -41,7 +41,7 @@ fn assert_refused(path: &Path, phrase: &str, what: &str) {
 
 #[test]
 fn w02_every_flipped_byte_is_noticed() {
-    for (_folder, wallet) in kinds() {
+    for (_dir, wallet) in kinds() {
         let good = fs::read(wallet.path()).expect("read");
         let phrase = wallet.recovery_phrase().expect("unlocked");
         for at in 0..good.len() {
@@ -50,33 +50,33 @@ fn w02_every_flipped_byte_is_noticed() {
                 let mut bad = good.clone();
                 bad[at] ^= bit;
                 fs::write(wallet.path(), &bad).expect("write");
-                assert_refused(wallet.path(), &phrase, &format!("byte {at} ^ {bit:#x}"));
+                assert_rejected(wallet.path(), &phrase, &format!("byte {at} ^ {bit:#x}"));
             }
         }
         fs::write(wallet.path(), &good).expect("write");
-        Wallet::open(wallet.path()).expect("the good file is good");
+        Wallet::open(wallet.path()).expect("the original file opens");
     }
 }
 
 #[test]
-fn w02_every_cut_and_every_addition_is_noticed() {
-    for (_folder, wallet) in kinds() {
+fn w02_truncated_or_extended_file_is_rejected() {
+    for (_dir, wallet) in kinds() {
         let good = fs::read(wallet.path()).expect("read");
         let phrase = wallet.recovery_phrase().expect("unlocked");
         for len in 0..good.len() {
             fs::write(wallet.path(), &good[..len]).expect("write");
-            assert_refused(wallet.path(), &phrase, &format!("cut to {len}"));
+            assert_rejected(wallet.path(), &phrase, &format!("cut to {len}"));
         }
         for tail in ["\n", " ", "{}", "\0"] {
             fs::write(wallet.path(), [&good, tail.as_bytes()].concat()).expect("write");
-            assert_refused(wallet.path(), &phrase, &format!("tail {tail:?}"));
+            assert_rejected(wallet.path(), &phrase, &format!("tail {tail:?}"));
         }
     }
 }
 
 #[test]
-fn other_files_are_named_for_what_they_are() {
-    let (_folder, wallet) = plain();
+fn unsupported_files_get_specific_errors() {
+    let (_dir, wallet) = plain();
     let good = fs::read_to_string(wallet.path()).expect("read");
     let newer = good.replace("\"version\": 1", "\"version\": 4");
     let other = good.replace("quarry-wallet", "other-wallet");
@@ -95,7 +95,7 @@ fn other_files_are_named_for_what_they_are() {
     ] {
         fs::write(wallet.path(), text).expect("write");
         let error = Wallet::open(wallet.path())
-            .expect_err("refused")
+            .expect_err("must be rejected")
             .to_string();
         assert!(error.contains(part), "{error}");
     }
@@ -116,12 +116,12 @@ fn forge(wallet: &Wallet, edit: impl FnOnce(String) -> String) {
 }
 
 #[test]
-fn w02_a_forged_cost_is_refused_at_opening() {
-    let (_folder, wallet) = encrypted();
+fn w02_forged_kdf_cost_is_rejected_on_open() {
+    let (_dir, wallet) = encrypted();
     forge(&wallet, |text| {
         text.replace("\"memory_kib\": 8", "\"memory_kib\": 1099511627776")
     });
-    let error = Wallet::open(wallet.path()).expect_err("refused");
+    let error = Wallet::open(wallet.path()).expect_err("must be rejected");
     assert!(
         matches!(
             error,
@@ -136,7 +136,7 @@ fn w02_a_forged_cost_is_refused_at_opening() {
 
 #[test]
 fn w02_a_forged_header_does_not_unlock() {
-    let (_folder, mut wallet) = encrypted();
+    let (_dir, mut wallet) = encrypted();
     wallet.lock().expect("lock");
     let created = fs::read_to_string(wallet.path())
         .expect("read")
@@ -157,7 +157,7 @@ fn w02_a_forged_header_does_not_unlock() {
 /// An attacker with write access substitutes an address or xpub. Unlocking must detect it.
 #[test]
 fn foreign_addresses_and_keys_are_found_at_unlocking() {
-    let (_other_folder, mut other) = plain();
+    let (_other_dir, mut other) = plain();
     let theirs = other.new_address(COIN_TYPE).expect("new");
     let their_file = fs::read_to_string(other.path()).expect("read");
     let xpub_of = |text: &str| -> String {
@@ -169,14 +169,17 @@ fn foreign_addresses_and_keys_are_found_at_unlocking() {
     };
 
     for forged_key in [false, true] {
-        let (_folder, mut wallet) = encrypted();
+        let (_dir, mut wallet) = encrypted();
         let ours = wallet.new_address(COIN_TYPE).expect("new");
-        forge(&wallet, |text| match forged_key {
-            true => text.replace(&xpub_of(&text), &xpub_of(&their_file)),
-            false => text.replace(&ours.to_string(), &theirs.to_string()),
+        forge(&wallet, |text| {
+            if forged_key {
+                text.replace(&xpub_of(&text), &xpub_of(&their_file))
+            } else {
+                text.replace(&ours.to_string(), &theirs.to_string())
+            }
         });
         let mut opened = Wallet::open(wallet.path()).expect("the checksum fits");
-        let error = opened.unlock(PASSPHRASE).expect_err("refused");
+        let error = opened.unlock(PASSPHRASE).expect_err("must be rejected");
         assert!(error.to_string().contains("do not derive from"), "{error}");
         assert!(opened.is_locked());
     }
@@ -185,9 +188,9 @@ fn foreign_addresses_and_keys_are_found_at_unlocking() {
 /// An already unlocked wallet must detect a substituted address when it reloads the file.
 #[test]
 fn a_foreign_address_is_found_by_an_unlocked_wallet() {
-    let (_other_folder, mut other) = plain();
+    let (_other_dir, mut other) = plain();
     let theirs = other.new_address(COIN_TYPE).expect("new");
-    for (_folder, mut wallet) in [plain(), encrypted()] {
+    for (_dir, mut wallet) in [plain(), encrypted()] {
         wallet.new_address(COIN_TYPE).expect("new");
         let mut writer = Wallet::open(wallet.path()).expect("open");
         let ours = writer
@@ -196,15 +199,15 @@ fn a_foreign_address_is_found_by_an_unlocked_wallet() {
         forge(&wallet, |text| {
             text.replace(&ours.to_string(), &theirs.to_string())
         });
-        let error = wallet.new_address(COIN_TYPE).expect_err("refused");
+        let error = wallet.new_address(COIN_TYPE).expect_err("must be rejected");
         assert!(error.to_string().contains("do not derive from"), "{error}");
         assert!(!wallet.owns(&theirs));
     }
 }
 
 #[test]
-fn lists_that_contradict_themselves_are_refused() {
-    let (_folder, mut wallet) = plain();
+fn inconsistent_address_lists_are_rejected() {
+    let (_dir, mut wallet) = plain();
     let one = wallet.new_address(COIN_TYPE).expect("new");
     let two = wallet
         .next_address(COIN_TYPE, Branch::External)
@@ -251,11 +254,11 @@ fn lists_that_contradict_themselves_are_refused() {
 
 #[cfg(unix)]
 #[test]
-fn w09_a_link_or_an_open_mode_is_refused_by_every_call() {
+fn w09_symlink_or_loose_permissions_are_rejected() {
     use std::os::unix::fs::{PermissionsExt, symlink};
 
-    let (folder, mut wallet) = plain();
-    let link = folder.path().join("link.json");
+    let (dir, mut wallet) = plain();
+    let link = dir.path().join("link.json");
     symlink(wallet.path(), &link).expect("link");
     assert!(matches!(
         Wallet::open(&link),
@@ -267,7 +270,7 @@ fn w09_a_link_or_an_open_mode_is_refused_by_every_call() {
     ));
 
     fs::set_permissions(wallet.path(), PermissionsExt::from_mode(0o644)).expect("chmod");
-    let error = Wallet::open(wallet.path()).expect_err("refused");
+    let error = Wallet::open(wallet.path()).expect_err("must be rejected");
     assert!(matches!(error, WalletError::WrongMode { mode: 0o644, .. }));
     assert!(error.to_string().contains("chmod 600"), "{error}");
     assert!(matches!(
@@ -278,8 +281,8 @@ fn w09_a_link_or_an_open_mode_is_refused_by_every_call() {
 
 #[test]
 fn a_wallet_swapped_or_removed_while_open_is_noticed() {
-    let (_folder, mut wallet) = plain();
-    let (_other_folder, other) = plain();
+    let (_dir, mut wallet) = plain();
+    let (_other_dir, other) = plain();
     let other_bytes = fs::read(other.path()).expect("read");
     fs::write(wallet.path(), &other_bytes).expect("write");
     assert!(matches!(

@@ -13,10 +13,10 @@ use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Coins {
     /// UTXOs with a nonzero value.
-    of_value: BTreeSet<u32>,
+    nonzero: BTreeSet<u32>,
     /// Zero-value UTXOs. Coinbase outputs accumulate here once the subsidy ends (after 4,950 blocks
     /// on regtest).
-    worthless: BTreeSet<u32>,
+    zero_value: BTreeSet<u32>,
     by_address: BTreeSet<(PubkeyHash, u32)>,
     /// Coinbase UTXOs, of which the newest may be immature.
     mined: BTreeSet<u32>,
@@ -38,9 +38,10 @@ impl Coins {
     }
 
     fn by_value(&mut self, coin: &Coin) -> &mut BTreeSet<u32> {
-        match coin.value > Amount::ZERO {
-            true => &mut self.of_value,
-            false => &mut self.worthless,
+        if coin.value > Amount::ZERO {
+            &mut self.nonzero
+        } else {
+            &mut self.zero_value
         }
     }
 }
@@ -56,15 +57,15 @@ impl Confirmed {
     /// Returns the UTXOs created in a range of heights.
     pub fn coins_at(&self, heights: RangeInclusive<u32>) -> impl Iterator<Item = (OutPoint, Coin)> {
         let first = self.credits_below(*heights.start());
-        let of_value = self.coins.of_value.range(first..);
-        let all = of_value.merge(self.coins.worthless.range(first..));
+        let nonzero = self.coins.nonzero.range(first..);
+        let all = nonzero.merge(self.coins.zero_value.range(first..));
         all.map(|credit| self.credit(*credit))
             .take_while(move |(_, coin)| coin.height <= *heights.end())
     }
 
     /// Returns the UTXOs with a nonzero value.
-    pub fn coins_of_value(&self) -> impl Iterator<Item = (OutPoint, Coin)> {
-        let credits = self.coins.of_value.iter();
+    pub fn nonzero_coins(&self) -> impl Iterator<Item = (OutPoint, Coin)> {
+        let credits = self.coins.nonzero.iter();
         credits.map(|credit| self.credit(*credit))
     }
 

@@ -17,7 +17,7 @@ fn unspent(list: &[WalletTx]) -> Vec<(OutPoint, Coin)> {
                 height: block_of(tx).1,
                 is_coinbase: tx.is_coinbase,
             };
-            coins.push((tx.point(credit), coin));
+            coins.push((tx.outpoint(credit), coin));
         }
     }
     coins
@@ -31,7 +31,7 @@ fn block_of(tx: &WalletTx) -> (BlockHash, u32) {
 /// select its inputs, outputs and other fields.
 fn next(list: &[WalletTx], [spends, pays, bits]: [u8; 3]) -> WalletTx {
     let has = |bits: u8, bit: u8| bits >> bit & 1 == 1;
-    let id = u8::try_from(list.len()).expect("few");
+    let id = u8::try_from(list.len()).expect("the count is small");
     let height = list.last().map_or(0, |tx| block_of(tx).1) + u32::from(bits % 3);
     let output = |vout: u8| Payee {
         vout: vout.into(),
@@ -47,7 +47,7 @@ fn next(list: &[WalletTx], [spends, pays, bits]: [u8; 3]) -> WalletTx {
     let debits = debits.filter(|(bit, _)| has(spends, *bit));
     WalletTx {
         txid: Txid::from_bytes([id; 32]),
-        place: Place::Block {
+        place: TxStatus::Block {
             hash: BlockHash::from_bytes([u8::try_from(height).expect("low"); 32]),
             height,
             index: id.into(),
@@ -56,8 +56,8 @@ fn next(list: &[WalletTx], [spends, pays, bits]: [u8; 3]) -> WalletTx {
         seen: spends.into(),
         is_coinbase: has(bits, 4),
         is_own: has(bits, 5),
-        sent_as: pays.into(),
-        is_given_up: has(bits, 6),
+        send_sequence: pays.into(),
+        is_abandoned: has(bits, 6),
         lacks_debits: false,
         credits: outputs(true).collect(),
         debits: debits.map(|(_, debit)| debit).collect(),
@@ -79,7 +79,7 @@ fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
             );
         }
         for payee in &tx.payees {
-            assert_eq!(tables.output(&tx.point(payee)), None);
+            assert_eq!(tables.output(&tx.outpoint(payee)), None);
         }
     }
     let all = unspent(list);
@@ -99,18 +99,18 @@ fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
     itertools::assert_equal(tables.coins_at(low..=high), within);
     let mined = such(&|coin| coin.is_coinbase && coin.height >= low);
     itertools::assert_equal(tables.coins_mined_at(low..), mined);
-    itertools::assert_equal(tables.coins_of_value(), such(&|it| it.value > Amount::ZERO));
+    itertools::assert_equal(tables.nonzero_coins(), such(&|it| it.value > Amount::ZERO));
 }
 
 proptest! {
     /// After any sequence of pushes and pops, each index agrees with a linear scan, and a pop
     /// restores the earlier state.
     #[test]
-    fn the_indexes_agree(steps in prop::collection::vec((0..3, any::<[u8; 3]>(), 0_u32..12, 0_u32..24), 0..60)) {
+    fn indexes_match_linear_scan(steps in prop::collection::vec((0..3, any::<[u8; 3]>(), 0_u32..12, 0_u32..24), 0..60)) {
         let (mut tables, mut list, mut earlier) = (Confirmed::default(), Vec::new(), Vec::new());
-        for (step, dice, low, high) in steps {
+        for (step, random, low, high) in steps {
             if step > 0 {
-                let tx = next(&list, dice);
+                let tx = next(&list, random);
                 earlier.push(tables.clone());
                 tables.push(tx.clone());
                 list.push(tx);
