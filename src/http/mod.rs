@@ -6,14 +6,19 @@
 //! - [`PermitPool`] limits the number of concurrent blocking handlers.
 //! - [`reject_connection`] responds to a connection over the limit, on any TCP listener.
 
-mod guard;
-mod places;
+mod compat;
+mod host_policy;
+mod idle;
+mod permits;
 mod serve;
-mod stream;
 #[cfg(test)]
 pub(crate) mod testing;
-mod waiting;
+#[cfg(test)]
+mod transitional;
+mod write_timeout;
 
-pub use guard::{HostPolicy, HostRejection};
-pub use places::{Permit, PermitPool};
+#[allow(deprecated)]
+pub use compat::*;
+pub use host_policy::{HostPolicy, HostRejection};
+pub use permits::{Permit, PermitPool};
 pub use serve::{HEADER_BYTES, Limits, reject_connection, serve};

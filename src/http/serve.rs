@@ -23,8 +23,8 @@ use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::stream::WriteTimeoutStream;
-use super::waiting::{BusyBody, Connection, IdleList};
+use super::idle::{BusyBody, Connection, IdleList};
+use super::write_timeout::WriteTimeoutStream;
 
 /// Maximum size of the request line and headers, in bytes (Bitcoin Core's `MAX_HEADERS_SIZE`).
 /// Larger requests get status 431.

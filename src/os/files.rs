@@ -8,6 +8,9 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+#[allow(deprecated)]
+pub use super::compat::files::*;
+
 /// Suffix of temporary files. It is unusual on purpose: a user's file of that name would be
 /// deleted.
 const TEMP_SUFFIX: &str = ".unfinished";

@@ -6,7 +6,6 @@
 //! that the remaining steps need only the public key. The hardened steps move to the key origin.
 
 mod checksum;
-mod hd_key;
 mod parse;
 
 use std::fmt;
@@ -422,4 +421,31 @@ fn path_text(path: &[u32]) -> String {
 pub fn with_checksum(body: String) -> String {
     let sum = checksum::of(&body).unwrap_or_default();
     format!("{body}#{sum}")
+}
+
+impl Descriptor {
+    /// Returns the descriptor's extended public key in the network's encoding, or `None` for a
+    /// single key or an address.
+    #[must_use]
+    pub fn extended_key(&self, spec: &ChainSpec) -> Option<String> {
+        match &self.key {
+            Key::Extended(extended) => Some(extended.public.to_string(Versions::of(spec).public)),
+            Key::Single(_) | Key::Hash(_) => None,
+        }
+    }
+
+    /// Returns the descriptor's extended private key, if it has one.
+    ///
+    /// # Security
+    /// The result can spend the coins of every key derived from it.
+    #[must_use]
+    pub fn extended_private_key(&self, spec: &ChainSpec) -> Option<Zeroizing<String>> {
+        match &self.key {
+            Key::Extended(extended) => {
+                let secret = extended.secret.as_ref()?;
+                Some(secret.to_string(Versions::of(spec).private))
+            }
+            Key::Single(_) | Key::Hash(_) => None,
+        }
+    }
 }

@@ -1,13 +1,13 @@
 //! Tests of the wallet's public behaviour. Unit tests are next to the code that they test.
 
-mod book;
+mod balance;
 mod concurrency;
 mod imports;
-mod ledger;
+mod journal;
 mod lifecycle;
-mod payment;
-mod sent;
+mod spend;
 mod tampering;
+mod tx_store;
 
 use std::path::PathBuf;
 

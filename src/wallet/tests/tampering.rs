@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::*;
 use crate::primitives::PubkeyHash;
-use crate::wallet::file::WalletFile;
+use crate::wallet::persist::format::WalletFile;
 use crate::wallet::{Branch, WalletError};
 
 fn kinds() -> [(TempDir, Wallet); 2] {
