@@ -47,8 +47,7 @@ pub use balance::{
 pub use compat::*;
 pub use descriptor::{DerivedKey, Descriptor, DescriptorError, KeyOrigin, with_checksum};
 pub use error::{PaymentError, PhraseError, WalletError};
-pub use keychain::addresses::OwnedAddress;
-pub use keychain::addresses::{AddressRanges, Source};
+pub use keychain::addresses::{AddressRanges, OwnedAddress, Source};
 pub use keychain::encryption::KdfParams;
 pub use keychain::hd::{Branch, GAP_LIMIT};
 pub use keychain::imports::{Import, ListedDescriptor, MAX_IMPORT_RANGE};

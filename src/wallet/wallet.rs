@@ -17,8 +17,7 @@ use crate::primitives::{PubkeyHash, sha256, unix_now};
 use super::error::WalletError;
 use super::keychain::encryption::KdfParams;
 use super::keychain::hd;
-use super::keychain::lock::Unlocked;
-use super::keychain::lock::{checked_plain_secret, put_secret};
+use super::keychain::lock::{Unlocked, checked_plain_secret, put_secret};
 use super::keychain::mnemonic::{self, Entropy};
 use super::persist::address_index::AddressIndex;
 use super::persist::format::WalletFile;
@@ -167,10 +166,10 @@ impl Wallet {
         lock.check_vacant()?;
         // If this wallet's journal survives at the destination, keep it: it is newer than the
         // backup's.
-        let mut there = Journal::new(path, copied.file.id);
-        there.refresh()?;
+        let mut existing = Journal::new(path, copied.file.id);
+        existing.refresh()?;
         let has_payments = |journal: &Journal| journal.sent().iter().next().is_some();
-        if !has_payments(&there) && has_payments(&copied.journal) {
+        if !has_payments(&existing) && has_payments(&copied.journal) {
             copied.journal.copy_to(&lock)?;
         }
         let hash = copied.file.save(&lock)?;

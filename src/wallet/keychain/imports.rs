@@ -3,8 +3,7 @@
 use crate::primitives::PubkeyHash;
 
 use super::account::Account;
-use super::addresses::AddressRanges;
-use super::addresses::OwnedAddress;
+use super::addresses::{AddressRanges, OwnedAddress};
 use super::hd::{self, Branch, GAP_LIMIT, INDEX_END};
 use crate::wallet::descriptor::{Descriptor, KeyOrigin};
 use crate::wallet::error::WalletError;

@@ -7,8 +7,7 @@ use std::path::Path;
 use zeroize::Zeroizing;
 
 use super::account::AddressRecord;
-use super::encryption;
-use super::encryption::{EncryptedSecret, KdfParams};
+use super::encryption::{self, EncryptedSecret, KdfParams};
 use super::hd::{self, AccountKey};
 use super::mnemonic::Entropy;
 use crate::keys::SecretKey;

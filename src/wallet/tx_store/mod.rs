@@ -28,7 +28,6 @@ use crate::primitives::{
     Block, BlockHash, Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of,
 };
 
-use super::{TxStatus, WalletTx};
 use confirmed::Confirmed;
 use orphans::Orphans;
 use spenders::SpenderIndex;

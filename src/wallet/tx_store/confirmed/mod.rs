@@ -20,11 +20,10 @@ use std::num::NonZeroU32;
 use std::ops::{Range, RangeFrom, RangeInclusive};
 
 use indexmap::IndexMap;
+use itertools::Itertools;
 
 use super::transaction::{Payee, TxStatus, WalletTx};
 use crate::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Txid};
-
-use itertools::Itertools;
 
 /// The wallet's confirmed transactions, with indexes of their unspent outputs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
