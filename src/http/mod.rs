@@ -1,17 +1,24 @@
-//! HTTP connections: what the RPC server and the explorer share.
+//! HTTP connection handling shared by the RPC server and the explorer.
 //!
-//! [`serve()`] runs a router on a listener under hard limits (the only place with `hyper`); [`HostPolicy`] turns away web
-//! pages that reach for a local port (DNS rebinding, foreign origins); [`Places`] bounds the work behind it; [`turn_away`] is for
-//! whoever finds no place, on any listener. Nothing here knows what is served.
+//! - [`serve()`] runs a router with limits on connections, headers and idle time. Only this module
+//!   uses `hyper` directly.
+//! - [`HostPolicy`] rejects DNS rebinding and cross-origin requests.
+//! - [`PermitPool`] limits the number of concurrent blocking handlers.
+//! - [`reject_connection`] responds to a connection over the limit, on any TCP listener.
 
-mod guard;
-mod places;
+mod compat;
+mod host_policy;
+mod idle;
+mod permits;
 mod serve;
-mod stream;
 #[cfg(test)]
 pub(crate) mod testing;
-mod waiting;
+#[cfg(test)]
+mod transitional;
+mod write_timeout;
 
-pub use guard::{HostPolicy, Refusal};
-pub use places::{Place, Places};
-pub use serve::{HEADER_BYTES, Limits, serve, turn_away};
+#[allow(deprecated)]
+pub use compat::*;
+pub use host_policy::{HostPolicy, HostRejection};
+pub use permits::{Permit, PermitPool};
+pub use serve::{HEADER_BYTES, Limits, reject_connection, serve};

@@ -1,104 +1,116 @@
-//! Files that are written whole or not at all, also where the power goes; and folders for their owner alone.
+//! Atomic, crash-safe file replacement, and creation of owner-only directories.
 //!
-//! The new content goes to a file beside, is synced, and takes the old one's place by a rename, which is synced too. A kill may
-//! leave the file beside: the next write replaces it, and `quarry doctor` tells of it.
+//! New content is written to a temporary file, fsynced and renamed over the target; then the
+//! directory is fsynced. A crash can leave the temporary file behind. The next write replaces it,
+//! and `quarry doctor` reports it.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-/// What is behind a file's name while it is written. Nobody gives such a name to a file of their own, which would be lost.
-const ENDING: &str = ".unfinished";
+#[allow(deprecated)]
+pub use super::compat::files::*;
 
-/// Who may read a file.
+/// Suffix of temporary files. It is unusual on purpose: a user's file of that name would be
+/// deleted.
+const TEMP_SUFFIX: &str = ".unfinished";
+
+/// The read permissions of a new file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Readers {
-    /// Its owner alone, from the moment it exists.
+    /// Owner only (mode 0600), from the moment of creation.
     Owner,
-    /// Whomever the system lets without being told.
+    /// The default permissions, as restricted by the umask.
     AsUsual,
 }
 
-/// Where the new content of the file at `path` is while it is written.
+/// Returns the path of the temporary file used to replace `path`.
 #[must_use]
-pub fn unfinished(path: &Path) -> PathBuf {
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(ENDING);
-    PathBuf::from(beside)
+pub fn temp_path(path: &Path) -> PathBuf {
+    let mut temp = path.as_os_str().to_owned();
+    temp.push(TEMP_SUFFIX);
+    PathBuf::from(temp)
 }
 
-/// Whether there is such content at `path`, going by its name.
+/// Returns whether `path` has the suffix of a temporary file.
 #[must_use]
-pub fn is_unfinished(path: &Path) -> bool {
+pub fn is_temp_path(path: &Path) -> bool {
     path.as_os_str()
         .as_encoded_bytes()
-        .ends_with(ENDING.as_bytes())
+        .ends_with(TEMP_SUFFIX.as_bytes())
 }
 
-/// Gives a file this content, or leaves the old one. A link is replaced, and never followed.
+/// Atomically replaces the file at `path` with `content`. A symlink is replaced, never followed.
 ///
 /// # Errors
-/// The disk's. The file is the old one then, or, if only the last sync failed, the new one.
-pub fn write_whole(path: &Path, content: &[u8], readers: Readers) -> io::Result<()> {
-    let mut new = NewFile::create(path, readers)?;
+/// On an I/O error the old file is intact, unless only the final directory fsync failed, in which
+/// case the new file is in place.
+pub fn write_atomic(path: &Path, content: &[u8], readers: Readers) -> io::Result<()> {
+    let mut new = AtomicFile::create(path, readers)?;
     new.write_all(content)?;
     new.finish()
 }
 
-/// Makes a folder and those around it, for their owner alone where the system has such rights. One that is there stays as it is.
+/// Creates a directory and its missing parents, with mode 0700 on Unix. Existing directories keep
+/// their permissions.
 ///
 /// # Errors
-/// The disk's.
-pub fn make_folder(path: &Path) -> io::Result<()> {
-    private_folder().recursive(true).create(path)
+/// Fails on I/O errors.
+pub fn create_private_dir_all(path: &Path) -> io::Result<()> {
+    private_dir_builder().recursive(true).create(path)
 }
 
-/// Makes a folder for its owner alone, and fails where something is: of several who try, one has made it.
+/// Creates a directory, with mode 0700 on Unix. Of several concurrent callers, exactly one
+/// succeeds.
 ///
 /// # Errors
-/// The disk's.
-pub fn make_new_folder(path: &Path) -> io::Result<()> {
-    private_folder().create(path)
+/// Fails if the path exists, and on other I/O errors.
+pub fn create_private_dir(path: &Path) -> io::Result<()> {
+    private_dir_builder().create(path)
 }
 
-#[cfg_attr(not(unix), allow(unused_mut, reason = "there are no such rights"))]
-fn private_folder() -> fs::DirBuilder {
+#[cfg_attr(not(unix), allow(unused_mut, reason = "modes are Unix-only"))]
+fn private_dir_builder() -> fs::DirBuilder {
     let mut builder = fs::DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
     builder
 }
 
-/// A file that is being written beside the one whose place it takes in [`finish`](Self::finish). Without that it is removed
-/// when dropped.
+/// A temporary file that atomically replaces its target on [`finish`](Self::finish). If dropped
+/// before that, it is deleted.
 #[derive(Debug)]
-pub struct NewFile {
+pub struct AtomicFile {
     file: File,
     path: PathBuf,
-    /// Where it is; none once it has taken its place.
-    beside: Option<PathBuf>,
+    /// The path of the temporary file; `None` once it has been renamed.
+    temp: Option<PathBuf>,
 }
 
-impl NewFile {
-    /// Begins one for `path`, in place of what an interrupted write left.
+impl AtomicFile {
+    /// Creates the temporary file for `path`, replacing any left by an interrupted write.
     ///
     /// # Errors
-    /// The disk's.
+    /// Fails if another writer is replacing the same file, and on I/O errors.
     pub fn create(path: &Path, readers: Readers) -> io::Result<Self> {
-        let beside = unfinished(path);
-        if is_being_written(&beside) {
-            let what = format!("{} is being written by another command", beside.display());
-            return Err(io::Error::new(io::ErrorKind::ResourceBusy, what));
+        let temp = temp_path(path);
+        if is_being_written(&temp) {
+            let message = format!("{} is being written by another command", temp.display());
+            return Err(io::Error::new(io::ErrorKind::ResourceBusy, message));
         }
-        match fs::remove_file(&beside) {
+        match fs::remove_file(&temp) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                let what = format!("{} is in the way: {error}", beside.display());
-                return Err(io::Error::new(error.kind(), what));
+                let message = format!(
+                    "cannot remove the temporary file {}: {error}",
+                    temp.display()
+                );
+                return Err(io::Error::new(error.kind(), message));
             }
             Ok(()) | Err(_) => {}
         }
         let mut options = OpenOptions::new();
-        // Never follows a link, and never opens what somebody else put there meanwhile.
+        // `create_new` neither follows a symlink nor opens a file that another process just
+        // created.
         options.write(true).create_new(true);
         #[cfg(unix)]
         if readers == Readers::Owner {
@@ -106,40 +118,40 @@ impl NewFile {
         }
         #[cfg(not(unix))]
         let _ = readers;
-        let file = options.open(&beside)?;
-        // Where there are no locks, two that write one file at a time spoil it.
+        let file = options.open(&temp)?;
+        // Best effort: on a file system without locks, concurrent writers can corrupt the file.
         let _ = file.try_lock();
         Ok(Self {
             file,
             path: path.to_owned(),
-            beside: Some(beside),
+            temp: Some(temp),
         })
     }
 
-    /// Puts it in its place, and waits for the disk.
+    /// Fsyncs the file, renames it over the target and fsyncs the directory.
     ///
     /// # Errors
-    /// As [`write_whole`].
+    /// See [`write_atomic`].
     pub fn finish(mut self) -> io::Result<()> {
         self.file.sync_all()?;
-        if let Some(beside) = &self.beside {
-            fs::rename(beside, &self.path)?;
+        if let Some(temp) = &self.temp {
+            fs::rename(temp, &self.path)?;
         }
-        self.beside = None;
-        let folder = self.path.parent();
-        let folder = folder.filter(|folder| *folder != Path::new(""));
-        sync_folder(folder.unwrap_or(Path::new(".")))
+        self.temp = None;
+        let dir = self.path.parent();
+        let dir = dir.filter(|dir| *dir != Path::new(""));
+        sync_dir(dir.unwrap_or(Path::new(".")))
     }
 }
 
-/// Whether somebody holds the lock of an unfinished file.
-fn is_being_written(beside: &Path) -> bool {
-    let is_file = fs::symlink_metadata(beside).is_ok_and(|found| found.is_file());
-    let found = is_file.then(|| File::open(beside).ok()).flatten();
+/// Returns whether another writer holds the lock on a temporary file.
+fn is_being_written(temp: &Path) -> bool {
+    let is_file = fs::symlink_metadata(temp).is_ok_and(|found| found.is_file());
+    let found = is_file.then(|| File::open(temp).ok()).flatten();
     found.is_some_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
 }
 
-impl Write for NewFile {
+impl Write for AtomicFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.file.write(bytes)
     }
@@ -149,23 +161,23 @@ impl Write for NewFile {
     }
 }
 
-impl Drop for NewFile {
+impl Drop for AtomicFile {
     fn drop(&mut self) {
-        if let Some(beside) = &self.beside {
-            // The error to tell is the one that ended the write.
-            let _ = fs::remove_file(beside);
+        if let Some(temp) = &self.temp {
+            // Ignore a failure: the caller reports the error that aborted the write.
+            let _ = fs::remove_file(temp);
         }
     }
 }
 
 #[cfg(unix)]
-fn sync_folder(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
+fn sync_dir(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
 }
 
-// Elsewhere a folder cannot be opened as a file.
+// Other platforms cannot open a directory as a file.
 #[cfg(not(unix))]
-fn sync_folder(_: &Path) -> io::Result<()> {
+fn sync_dir(_: &Path) -> io::Result<()> {
     Ok(())
 }
 
@@ -173,80 +185,94 @@ fn sync_folder(_: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn files_in(folder: &Path) -> usize {
-        fs::read_dir(folder).expect("a folder").count()
+    fn files_in(dir: &Path) -> usize {
+        fs::read_dir(dir).expect("a temporary directory").count()
     }
 
     #[test]
-    fn a_file_is_replaced_whole_and_nothing_is_left_beside_it() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("file.json");
-        assert!(is_unfinished(&unfinished(&path)) && !is_unfinished(&path));
+    fn atomic_write_leaves_no_temp_file() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("file.json");
+        assert!(is_temp_path(&temp_path(&path)) && !is_temp_path(&path));
         for text in ["one", "a longer two", ""] {
-            fs::write(unfinished(&path), "half").expect("written");
-            write_whole(&path, text.as_bytes(), Readers::AsUsual).expect("written");
+            fs::write(temp_path(&path), "half").expect("written");
+            write_atomic(&path, text.as_bytes(), Readers::AsUsual).expect("written");
             assert_eq!(fs::read_to_string(&path).expect("read"), text);
-            assert_eq!(files_in(folder.path()), 1);
+            assert_eq!(files_in(dir.path()), 1);
         }
     }
 
     #[test]
     fn a_failed_or_abandoned_write_keeps_the_old_file() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("file");
-        write_whole(&path, b"old", Readers::AsUsual).expect("written");
-        let mut abandoned = NewFile::create(&path, Readers::AsUsual).expect("begun");
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("file");
+        write_atomic(&path, b"old", Readers::AsUsual).expect("written");
+        let mut abandoned =
+            AtomicFile::create(&path, Readers::AsUsual).expect("the temporary file is created");
         abandoned.write_all(b"half").expect("written");
-        assert_eq!(files_in(folder.path()), 2);
+        assert_eq!(files_in(dir.path()), 2);
         drop(abandoned);
-        assert_eq!(files_in(folder.path()), 1);
-        // A folder in the place of the file beside it makes the write fail, for root too.
-        fs::create_dir(unfinished(&path)).expect("a folder");
-        let error = write_whole(&path, b"new", Readers::AsUsual).expect_err("it is in the way");
+        assert_eq!(files_in(dir.path()), 1);
+        // A directory at the temporary path makes the write fail, even for root.
+        fs::create_dir(temp_path(&path)).expect("a temporary directory");
+        let error = write_atomic(&path, b"new", Readers::AsUsual)
+            .expect_err("a directory occupies the temporary path");
         assert!(error.to_string().contains("file.unfinished"), "{error}");
         assert_eq!(fs::read(&path).expect("read"), b"old");
     }
 
-    /// Of two exports to one file the first put the second's half in its place, and said that it was done.
+    /// Otherwise one writer could rename the other's half-written file into place and report
+    /// success.
     #[test]
-    fn a_file_is_written_by_one_at_a_time() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("file");
-        let mut first = NewFile::create(&path, Readers::AsUsual).expect("begun");
-        let error = NewFile::create(&path, Readers::AsUsual).expect_err("it is being written");
+    fn concurrent_writer_is_rejected() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("file");
+        let mut first =
+            AtomicFile::create(&path, Readers::AsUsual).expect("the temporary file is created");
+        let error =
+            AtomicFile::create(&path, Readers::AsUsual).expect_err("another writer holds the file");
         assert_eq!(error.kind(), io::ErrorKind::ResourceBusy);
-        first.write_all(b"whole").expect("written");
-        first.finish().expect("nobody is in the way");
-        assert_eq!(fs::read(&path).expect("read"), b"whole");
-        NewFile::create(&path, Readers::AsUsual).expect("it is free again");
+        first.write_all(b"the wallet is intact").expect("written");
+        first.finish().expect("no other writer");
+        assert_eq!(fs::read(&path).expect("read"), b"the wallet is intact");
+        AtomicFile::create(&path, Readers::AsUsual).expect("the lock was released");
     }
 
     #[cfg(unix)]
     #[test]
-    fn folders_that_are_made_are_their_owners_and_others_stay_as_they_are() {
+    fn new_directories_are_private_and_existing_ones_unchanged() {
         use std::os::unix::fs::PermissionsExt;
-        let folder = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let open = fs::Permissions::from_mode(0o755);
-        fs::set_permissions(folder.path(), open).expect("it is ours");
-        let inner = folder.path().join("one/two");
-        make_folder(&inner).expect("it can be made");
-        make_folder(&inner).expect("it is there");
-        let mode = |path: &Path| fs::metadata(path).expect("there").permissions().mode() & 0o777;
+        fs::set_permissions(dir.path(), open).expect("the test owns the directory");
+        let inner = dir.path().join("one/two");
+        create_private_dir_all(&inner).expect("the directory is created");
+        create_private_dir_all(&inner).expect("an existing directory is accepted");
+        let mode = |path: &Path| {
+            fs::metadata(path)
+                .expect("the file exists")
+                .permissions()
+                .mode()
+                & 0o777
+        };
         assert_eq!(mode(&inner), 0o700);
-        assert_eq!(mode(&folder.path().join("one")), 0o700);
-        assert_eq!(mode(folder.path()), 0o755);
+        assert_eq!(mode(&dir.path().join("one")), 0o700);
+        assert_eq!(mode(dir.path()), 0o755);
     }
 
     #[cfg(unix)]
     #[test]
-    fn a_private_file_is_its_owners_and_a_link_beside_it_is_not_followed() {
+    fn private_write_uses_mode_0600_and_ignores_temp_symlink() {
         use std::os::unix::fs::{PermissionsExt, symlink};
-        let folder = tempfile::tempdir().expect("a folder");
-        let (path, victim) = (folder.path().join("file"), folder.path().join("victim"));
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let (path, victim) = (dir.path().join("file"), dir.path().join("victim"));
         fs::write(&victim, "mine").expect("written");
-        symlink(&victim, unfinished(&path)).expect("a link");
-        write_whole(&path, b"secret", Readers::Owner).expect("written");
-        let mode = fs::metadata(&path).expect("there").permissions().mode();
+        symlink(&victim, temp_path(&path)).expect("a link");
+        write_atomic(&path, b"secret", Readers::Owner).expect("written");
+        let mode = fs::metadata(&path)
+            .expect("the file exists")
+            .permissions()
+            .mode();
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(fs::read(&victim).expect("read"), b"mine");
     }

@@ -1,25 +1,26 @@
-//! The checksum of descriptors: eight characters behind `#` (BIP380).
+//! The BIP380 descriptor checksum: the eight characters after `#`.
 
-/// Characters of descriptors in groups of 32, those that are likely to be mistaken for each other apart.
+/// BIP380's `INPUT_CHARSET`: the characters allowed in descriptors, in groups of 32.
 const INPUT: &[u8] = b"0123456789()[],'/*abcdefgh@:$%{}\
 IJKLMNOPQRSTUVWXYZ&+-.;<=>?!^_|~\
 ijklmnopqrstuvwxyzABCDEFGH`#\"\\ ";
-/// The place of each ASCII character in [`INPUT`]: every output of a shown block has a checksum.
-const PLACES: [u64; 128] = {
-    let mut places = [NOWHERE; 128];
-    let (mut at, mut place) = (0, 0);
+/// The position of each ASCII character in [`INPUT`]. A lookup table pays off because verbose block
+/// output needs a checksum for every transaction output.
+const POSITIONS: [u64; 128] = {
+    let mut positions = [INVALID; 128];
+    let (mut at, mut position) = (0, 0);
     while at < INPUT.len() {
-        places[INPUT[at] as usize] = place;
+        positions[INPUT[at] as usize] = position;
         at += 1;
-        place += 1;
+        position += 1;
     }
-    places
+    positions
 };
-/// The place of characters that stand in no descriptor.
-const NOWHERE: u64 = u64::MAX;
-/// Characters of checksums: those of Bech32.
+/// Marks characters that are not allowed in descriptors.
+const INVALID: u64 = u64::MAX;
+/// BIP380's `CHECKSUM_CHARSET`, the Bech32 alphabet.
 const OUTPUT: &[u8] = b"qpzry9x8gf2tvdw0s3jn54khce6mua7l";
-/// What the top five bits of the state add back.
+/// The generator constants, selected by the top five bits of the state.
 const GENERATORS: [u64; 5] = [
     0xf5_dee5_1989,
     0xa9_fdca_3312,
@@ -27,11 +28,11 @@ const GENERATORS: [u64; 5] = [
     0x37_06b1_677a,
     0x64_4d62_6ffd,
 ];
-/// Characters of a checksum.
+/// Length of a checksum in characters.
 pub(super) const LEN: usize = 8;
 
-/// One step of the code over GF(32).
-fn step(state: u64, value: u64) -> u64 {
+/// One step of BIP380's polymod over GF(32).
+fn polymod(state: u64, value: u64) -> u64 {
     let top = state >> 35;
     let mut next = ((state & 0x07_ffff_ffff) << 5) ^ value;
     for (bit, generator) in GENERATORS.iter().enumerate() {
@@ -42,32 +43,32 @@ fn step(state: u64, value: u64) -> u64 {
     next
 }
 
-/// The checksum of a descriptor; `None` if a character stands in none.
+/// Returns a descriptor's checksum, or `None` if it contains an invalid character.
 pub(super) fn of(text: &str) -> Option<String> {
     let mut state = 1;
     let (mut class, mut count) = (0, 0);
     for byte in text.bytes() {
-        let place = *PLACES.get(usize::from(byte))?;
-        if place == NOWHERE {
+        let position = *POSITIONS.get(usize::from(byte))?;
+        if position == INVALID {
             return None;
         }
-        state = step(state, place & 31);
-        class = class * 3 + (place >> 5);
+        state = polymod(state, position & 31);
+        class = class * 3 + (position >> 5);
         count += 1;
         if count == 3 {
-            state = step(state, class);
+            state = polymod(state, class);
             (class, count) = (0, 0);
         }
     }
     if count > 0 {
-        state = step(state, class);
+        state = polymod(state, class);
     }
     for _ in 0..LEN {
-        state = step(state, 0);
+        state = polymod(state, 0);
     }
     state ^= 1;
-    let character = |place: usize| {
-        let value = (state >> (5 * (LEN - 1 - place))) & 31;
+    let character = |position: usize| {
+        let value = (state >> (5 * (LEN - 1 - position))) & 31;
         usize::try_from(value)
             .ok()
             .and_then(|value| OUTPUT.get(value))

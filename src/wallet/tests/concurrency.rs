@@ -1,4 +1,4 @@
-//! Several writers at one file, and writers that die (row W3 of `docs/faults.md`).
+//! Concurrent and killed writers of one wallet file (W3 in `tests/faults.md`).
 
 use std::collections::HashSet;
 use std::io::{BufRead, BufReader};
@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use super::*;
 
-/// Names the wallet that a child process shall work on.
+/// Environment variable with the path of the child process's wallet.
 const CHILD_WALLET: &str = "QUARRY_TEST_CHILD_WALLET";
-/// How many addresses it shall make.
+/// Environment variable with the number of addresses that the child process reveals.
 const CHILD_COUNT: &str = "QUARRY_TEST_CHILD_COUNT";
 
-/// Not a test of its own: the other process of the tests below, which start it by name.
+/// Entry point of the child process that the tests below spawn; not a test itself.
 #[test]
 #[ignore = "started as a child process by the other tests of this file"]
 fn child_makes_addresses() {
@@ -47,7 +47,7 @@ fn start_child(wallet: &Wallet, count: u32) -> Child {
         .expect("start")
 }
 
-/// The addresses a child reports, as it makes them; a line cut off by a kill is left out.
+/// Yields the addresses that a child prints, skipping a line truncated by a kill.
 fn made_by(child: &mut Child) -> impl Iterator<Item = String> + use<> {
     let lines = BufReader::new(child.stdout.take().expect("piped")).lines();
     // The test harness may write before the first address, on the same line.
@@ -67,9 +67,9 @@ fn listed(wallet: &Wallet) -> Vec<String> {
 }
 
 #[test]
-fn w03_two_handles_never_hand_out_one_address() {
+fn w03_concurrent_handles_reveal_distinct_addresses() {
     const EACH: usize = 15;
-    let (_folder, first) = plain();
+    let (_dir, first) = plain();
     let path = first.path().to_owned();
     let threads: Vec<_> = (0..4)
         .map(|_| {
@@ -98,8 +98,8 @@ fn w03_two_handles_never_hand_out_one_address() {
 }
 
 #[test]
-fn w03_two_processes_never_hand_out_one_address() {
-    let (_folder, mut wallet) = plain();
+fn w03_concurrent_processes_reveal_distinct_addresses() {
+    let (_dir, mut wallet) = plain();
     let mut children = [start_child(&wallet, 20), start_child(&wallet, 20)];
     let mut made: Vec<_> = (0..20)
         .map(|_| wallet.new_address(COIN_TYPE).expect("new").to_string())
@@ -117,10 +117,10 @@ fn w03_two_processes_never_hand_out_one_address() {
     assert_eq!(listed(&wallet).len(), 60);
 }
 
-/// The file is whole after every kill, and holds every address that was handed out.
+/// After every kill, the wallet is valid and contains every address that the child reported.
 #[test]
 fn w03_a_killed_writer_loses_nothing() {
-    let (_folder, mut wallet) = plain();
+    let (_dir, mut wallet) = plain();
     let mut all = HashSet::new();
     for round in 0..12_u64 {
         let mut child = start_child(&wallet, 100_000);
@@ -129,7 +129,7 @@ fn w03_a_killed_writer_loses_nothing() {
         std::thread::sleep(Duration::from_micros(1_700 * round));
         child.kill().expect("kill");
         child.wait().expect("child");
-        wallet.refresh().expect("whole");
+        wallet.refresh().expect("the wallet is intact");
         all.extend(made);
         let known: HashSet<_> = listed(&wallet).into_iter().collect();
         assert!(all.is_subset(&known), "round {round}");

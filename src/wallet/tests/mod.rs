@@ -1,13 +1,13 @@
-//! Tests of the wallet as its users see it; each file of the module tests its own part.
+//! Tests of the wallet's public behaviour. Unit tests are next to the code that they test.
 
-mod book;
+mod balance;
 mod concurrency;
 mod imports;
-mod ledger;
+mod journal;
 mod lifecycle;
-mod payment;
-mod sent;
+mod spend;
 mod tampering;
+mod tx_store;
 
 use std::path::PathBuf;
 
@@ -15,33 +15,33 @@ use tempfile::TempDir;
 
 use super::{KdfParams, Wallet};
 
-/// A coin type for tests: "all testnets" in SLIP-44.
+/// The SLIP-44 coin type of all testnets.
 const COIN_TYPE: u32 = 1;
 const PASSPHRASE: &str = "correct horse battery staple";
-/// BIP39's first vector.
+/// The first BIP39 test vector.
 const PHRASE: &str =
     "abandon abandon abandon abandon abandon abandon abandon abandon abandon abandon abandon about";
 
-/// Least cost that Argon2 allows, so that a test may derive thousands of keys.
+/// The minimum Argon2 cost, so that a test can derive thousands of keys.
 fn cheap() -> KdfParams {
     KdfParams::new(8, 1, 1).expect("allowed")
 }
 
-fn place() -> (TempDir, PathBuf) {
-    let folder = tempfile::tempdir().expect("folder");
-    let path = folder.path().join("data").join("wallet.json");
-    (folder, path)
+fn temp_wallet_path() -> (TempDir, PathBuf) {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("data").join("wallet.json");
+    (dir, path)
 }
 
 fn plain() -> (TempDir, Wallet) {
-    let (folder, path) = place();
-    (folder, Wallet::create(path, None).expect("create"))
+    let (dir, path) = temp_wallet_path();
+    (dir, Wallet::create(path, None).expect("create"))
 }
 
 fn encrypted() -> (TempDir, Wallet) {
-    let (folder, path) = place();
+    let (dir, path) = temp_wallet_path();
     (
-        folder,
+        dir,
         Wallet::create_with(path, Some(PASSPHRASE), cheap()).expect("create"),
     )
 }

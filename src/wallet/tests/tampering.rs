@@ -1,11 +1,12 @@
-//! Damaged and hostile files (rows W2 and W9 of `docs/faults.md`): every one is refused by name, none is half accepted.
+//! Corrupt and malicious wallet files must be rejected with a specific error (W2 and W9 in
+//! `tests/faults.md`).
 
 use std::fs;
 use std::path::Path;
 
 use super::*;
 use crate::primitives::PubkeyHash;
-use crate::wallet::file::WalletFile;
+use crate::wallet::persist::format::WalletFile;
 use crate::wallet::{Branch, WalletError};
 
 fn kinds() -> [(TempDir, Wallet); 2] {
@@ -17,8 +18,9 @@ fn kinds() -> [(TempDir, Wallet); 2] {
     kinds
 }
 
-/// The error is of those that a damaged file may give, says where, and quotes no secret.
-fn assert_refused(path: &Path, phrase: &str, what: &str) {
+/// Asserts that opening fails with a corruption or version error that names the file and leaks no
+/// secret.
+fn assert_rejected(path: &Path, phrase: &str, what: &str) {
     let error = Wallet::open(path)
         .err()
         .unwrap_or_else(|| panic!("{what} was accepted"));
@@ -31,7 +33,7 @@ fn assert_refused(path: &Path, phrase: &str, what: &str) {
     );
     let text = format!("{error} {error:?}");
     assert!(text.contains("wallet.json"), "{text}");
-    // Single words of the list ("file", "into") are words of the message, too; two in a row would be a quote.
+    // BIP39 words such as "file" occur in ordinary messages, so only two in a row count as a leak.
     let words: Vec<_> = phrase.split(' ').collect();
     let quoted = |pair: &[&str]| text.contains(&pair.join(" "));
     assert!(!words.windows(2).any(quoted), "{text}");
@@ -39,61 +41,61 @@ fn assert_refused(path: &Path, phrase: &str, what: &str) {
 
 #[test]
 fn w02_every_flipped_byte_is_noticed() {
-    for (_folder, wallet) in kinds() {
+    for (_dir, wallet) in kinds() {
         let good = fs::read(wallet.path()).expect("read");
         let phrase = wallet.recovery_phrase().expect("unlocked");
         for at in 0..good.len() {
-            // The lowest bit makes another letter or digit, the sixth another case, the highest no UTF-8.
+            // These bits change the character, change its case, and make it invalid UTF-8.
             for bit in [0x01, 0x20, 0x80] {
                 let mut bad = good.clone();
                 bad[at] ^= bit;
                 fs::write(wallet.path(), &bad).expect("write");
-                assert_refused(wallet.path(), &phrase, &format!("byte {at} ^ {bit:#x}"));
+                assert_rejected(wallet.path(), &phrase, &format!("byte {at} ^ {bit:#x}"));
             }
         }
         fs::write(wallet.path(), &good).expect("write");
-        Wallet::open(wallet.path()).expect("the good file is good");
+        Wallet::open(wallet.path()).expect("the original file opens");
     }
 }
 
 #[test]
-fn w02_every_cut_and_every_addition_is_noticed() {
-    for (_folder, wallet) in kinds() {
+fn w02_truncated_or_extended_file_is_rejected() {
+    for (_dir, wallet) in kinds() {
         let good = fs::read(wallet.path()).expect("read");
         let phrase = wallet.recovery_phrase().expect("unlocked");
         for len in 0..good.len() {
             fs::write(wallet.path(), &good[..len]).expect("write");
-            assert_refused(wallet.path(), &phrase, &format!("cut to {len}"));
+            assert_rejected(wallet.path(), &phrase, &format!("cut to {len}"));
         }
         for tail in ["\n", " ", "{}", "\0"] {
             fs::write(wallet.path(), [&good, tail.as_bytes()].concat()).expect("write");
-            assert_refused(wallet.path(), &phrase, &format!("tail {tail:?}"));
+            assert_rejected(wallet.path(), &phrase, &format!("tail {tail:?}"));
         }
     }
 }
 
 #[test]
-fn other_files_are_named_for_what_they_are() {
-    let (_folder, wallet) = plain();
+fn unsupported_files_get_specific_errors() {
+    let (_dir, wallet) = plain();
     let good = fs::read_to_string(wallet.path()).expect("read");
     let newer = good.replace("\"version\": 1", "\"version\": 4");
     let other = good.replace("quarry-wallet", "other-wallet");
     for (text, part) in [
         (
             newer.as_str(),
-            "wallet format 4, this program knows format 3",
+            "wallet format 4, but this version of quarry supports up to format 3",
         ),
-        (other.as_str(), "not a wallet file of quarry"),
+        (other.as_str(), "not a Quarry wallet file"),
         ("", "not JSON"),
         ("[]", "not JSON"),
         (
             "{\"format\":\"quarry-wallet\",\"version\":1}",
-            "cannot be read",
+            "invalid content at line",
         ),
     ] {
         fs::write(wallet.path(), text).expect("write");
         let error = Wallet::open(wallet.path())
-            .expect_err("refused")
+            .expect_err("must be rejected")
             .to_string();
         assert!(error.contains(part), "{error}");
     }
@@ -105,7 +107,8 @@ fn other_files_are_named_for_what_they_are() {
     ));
 }
 
-/// Someone who can write the file can also repair its checksum. `edit` works on the file's text.
+/// Applies `edit` to the wallet file's text and recomputes the checksum, as an attacker with write
+/// access could.
 fn forge(wallet: &Wallet, edit: impl FnOnce(String) -> String) {
     let text = fs::read_to_string(wallet.path()).expect("read");
     let edited: WalletFile = serde_json::from_str(&edit(text)).expect("still JSON");
@@ -113,12 +116,12 @@ fn forge(wallet: &Wallet, edit: impl FnOnce(String) -> String) {
 }
 
 #[test]
-fn w02_a_forged_cost_is_refused_at_opening() {
-    let (_folder, wallet) = encrypted();
+fn w02_forged_kdf_cost_is_rejected_on_open() {
+    let (_dir, wallet) = encrypted();
     forge(&wallet, |text| {
         text.replace("\"memory_kib\": 8", "\"memory_kib\": 1099511627776")
     });
-    let error = Wallet::open(wallet.path()).expect_err("refused");
+    let error = Wallet::open(wallet.path()).expect_err("must be rejected");
     assert!(
         matches!(
             error,
@@ -133,7 +136,7 @@ fn w02_a_forged_cost_is_refused_at_opening() {
 
 #[test]
 fn w02_a_forged_header_does_not_unlock() {
-    let (_folder, mut wallet) = encrypted();
+    let (_dir, mut wallet) = encrypted();
     wallet.lock().expect("lock");
     let created = fs::read_to_string(wallet.path())
         .expect("read")
@@ -151,10 +154,10 @@ fn w02_a_forged_header_does_not_unlock() {
     ));
 }
 
-/// A thief who can write the file puts his own address where the owner's was: unlocking tells.
+/// An attacker with write access substitutes an address or xpub. Unlocking must detect it.
 #[test]
 fn foreign_addresses_and_keys_are_found_at_unlocking() {
-    let (_other_folder, mut other) = plain();
+    let (_other_dir, mut other) = plain();
     let theirs = other.new_address(COIN_TYPE).expect("new");
     let their_file = fs::read_to_string(other.path()).expect("read");
     let xpub_of = |text: &str| -> String {
@@ -166,25 +169,28 @@ fn foreign_addresses_and_keys_are_found_at_unlocking() {
     };
 
     for forged_key in [false, true] {
-        let (_folder, mut wallet) = encrypted();
+        let (_dir, mut wallet) = encrypted();
         let ours = wallet.new_address(COIN_TYPE).expect("new");
-        forge(&wallet, |text| match forged_key {
-            true => text.replace(&xpub_of(&text), &xpub_of(&their_file)),
-            false => text.replace(&ours.to_string(), &theirs.to_string()),
+        forge(&wallet, |text| {
+            if forged_key {
+                text.replace(&xpub_of(&text), &xpub_of(&their_file))
+            } else {
+                text.replace(&ours.to_string(), &theirs.to_string())
+            }
         });
         let mut opened = Wallet::open(wallet.path()).expect("the checksum fits");
-        let error = opened.unlock(PASSPHRASE).expect_err("refused");
-        assert!(error.to_string().contains("not this wallet's"), "{error}");
+        let error = opened.unlock(PASSPHRASE).expect_err("must be rejected");
+        assert!(error.to_string().contains("do not derive from"), "{error}");
         assert!(opened.is_locked());
     }
 }
 
-/// The same, under the eyes of a process that is unlocked.
+/// An already unlocked wallet must detect a substituted address when it reloads the file.
 #[test]
 fn a_foreign_address_is_found_by_an_unlocked_wallet() {
-    let (_other_folder, mut other) = plain();
+    let (_other_dir, mut other) = plain();
     let theirs = other.new_address(COIN_TYPE).expect("new");
-    for (_folder, mut wallet) in [plain(), encrypted()] {
+    for (_dir, mut wallet) in [plain(), encrypted()] {
         wallet.new_address(COIN_TYPE).expect("new");
         let mut writer = Wallet::open(wallet.path()).expect("open");
         let ours = writer
@@ -193,15 +199,15 @@ fn a_foreign_address_is_found_by_an_unlocked_wallet() {
         forge(&wallet, |text| {
             text.replace(&ours.to_string(), &theirs.to_string())
         });
-        let error = wallet.new_address(COIN_TYPE).expect_err("refused");
-        assert!(error.to_string().contains("not this wallet's"), "{error}");
+        let error = wallet.new_address(COIN_TYPE).expect_err("must be rejected");
+        assert!(error.to_string().contains("do not derive from"), "{error}");
         assert!(!wallet.owns(&theirs));
     }
 }
 
 #[test]
-fn lists_that_contradict_themselves_are_refused() {
-    let (_folder, mut wallet) = plain();
+fn inconsistent_address_lists_are_rejected() {
+    let (_dir, mut wallet) = plain();
     let one = wallet.new_address(COIN_TYPE).expect("new");
     let two = wallet
         .next_address(COIN_TYPE, Branch::External)
@@ -248,11 +254,11 @@ fn lists_that_contradict_themselves_are_refused() {
 
 #[cfg(unix)]
 #[test]
-fn w09_a_link_or_an_open_mode_is_refused_by_every_call() {
+fn w09_symlink_or_loose_permissions_are_rejected() {
     use std::os::unix::fs::{PermissionsExt, symlink};
 
-    let (folder, mut wallet) = plain();
-    let link = folder.path().join("link.json");
+    let (dir, mut wallet) = plain();
+    let link = dir.path().join("link.json");
     symlink(wallet.path(), &link).expect("link");
     assert!(matches!(
         Wallet::open(&link),
@@ -264,7 +270,7 @@ fn w09_a_link_or_an_open_mode_is_refused_by_every_call() {
     ));
 
     fs::set_permissions(wallet.path(), PermissionsExt::from_mode(0o644)).expect("chmod");
-    let error = Wallet::open(wallet.path()).expect_err("refused");
+    let error = Wallet::open(wallet.path()).expect_err("must be rejected");
     assert!(matches!(error, WalletError::WrongMode { mode: 0o644, .. }));
     assert!(error.to_string().contains("chmod 600"), "{error}");
     assert!(matches!(
@@ -275,8 +281,8 @@ fn w09_a_link_or_an_open_mode_is_refused_by_every_call() {
 
 #[test]
 fn a_wallet_swapped_or_removed_while_open_is_noticed() {
-    let (_folder, mut wallet) = plain();
-    let (_other_folder, other) = plain();
+    let (_dir, mut wallet) = plain();
+    let (_other_dir, other) = plain();
     let other_bytes = fs::read(other.path()).expect("read");
     fs::write(wallet.path(), &other_bytes).expect("write");
     assert!(matches!(

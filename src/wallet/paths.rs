@@ -1,0 +1,83 @@
+//! Wallet paths in the data directory: `wallet.json` for the default wallet, and
+//! `wallets/<name>.json` for named wallets.
+
+use std::path::{Path, PathBuf};
+
+/// File name of the default wallet.
+const DEFAULT: &str = "wallet.json";
+/// Directory of the named wallets.
+const WALLETS_DIR: &str = "wallets";
+/// File extension of named wallets.
+const EXTENSION: &str = "json";
+/// Maximum length of a wallet name, in bytes.
+const MAX_NAME: usize = 64;
+
+/// A wallet name is invalid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "invalid wallet name: use 1 to {MAX_NAME} letters, digits, spaces, '.', '_' and '-', starting with a letter or digit"
+)]
+pub struct WalletNameError;
+
+/// Returns the path of a wallet's file in a data directory. The empty name is the default wallet.
+///
+/// # Errors
+/// [`WalletNameError`] for a name that could escape the directory or be ambiguous.
+pub fn wallet_file(data_dir: &Path, name: &str) -> Result<PathBuf, WalletNameError> {
+    match name {
+        "" => Ok(data_dir.join(DEFAULT)),
+        name if is_valid_name(name) => {
+            Ok(wallets_dir(data_dir).join(format!("{name}.{EXTENSION}")))
+        }
+        _ => Err(WalletNameError),
+    }
+}
+
+/// Returns the directory of the named wallets.
+#[must_use]
+pub fn wallets_dir(data_dir: &Path) -> PathBuf {
+    data_dir.join(WALLETS_DIR)
+}
+
+/// Returns the wallet name for a file in [`wallets_dir`], or `None` if it is not a wallet file's
+/// name.
+#[must_use]
+pub fn name_of_file(path: &Path) -> Option<&str> {
+    let is_wallet = path
+        .extension()
+        .is_some_and(|extension| extension == EXTENSION);
+    let name = path.file_stem()?.to_str()?;
+    (is_wallet && is_valid_name(name)).then_some(name)
+}
+
+fn is_valid_name(name: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b" ._-".contains(&byte);
+    let first = name.bytes().next();
+    first.is_some_and(|byte| byte.is_ascii_alphanumeric())
+        && name.len() <= MAX_NAME
+        && name.bytes().all(is_allowed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wallet_names_cannot_escape_wallets_dir() {
+        let data = Path::new("/data");
+        let path = wallet_file(data, "my wallet-2.x").expect("a name");
+        assert_eq!(path, Path::new("/data/wallets/my wallet-2.x.json"));
+        assert_eq!(name_of_file(&path), Some("my wallet-2.x"));
+        assert_eq!(wallet_file(data, ""), Ok(data.join("wallet.json")));
+        for wrong in ["..", ".", "a/b", "/a", "-a", "a\0", "ä", &"a".repeat(65)] {
+            assert_eq!(wallet_file(data, wrong), Err(WalletNameError), "{wrong}");
+        }
+        for other in [
+            "/data/wallets/a.json.lock",
+            "/data/wallets/a.json.unfinished",
+            "/data/wallets/.json",
+        ] {
+            assert_eq!(name_of_file(Path::new(other)), None, "{other}");
+        }
+    }
+}

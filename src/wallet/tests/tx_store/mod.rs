@@ -1,0 +1,450 @@
+//! Checks that a transaction store updated through reorgs equals one built by a rescan (W6 in
+//! `tests/faults.md`).
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use proptest::prelude::*;
+
+use crate::primitives::{
+    Amount, Block, BlockHash, BlockHeader, COIN, Coin, CompactTarget, MerkleRoot, OutPoint,
+    PubkeyHash, Transaction, Txid, coins_of,
+};
+use crate::wallet::testing::transaction;
+use crate::wallet::{ListedCoin, TxStatus, TxStore, WalletBalances};
+
+mod cases;
+
+const MATURITY: u32 = 3;
+
+/// The wallet owns the hashes numbered below 3.
+fn hash(number: u8) -> PubkeyHash {
+    PubkeyHash::from_bytes([number; 20])
+}
+
+fn owns(hash: &PubkeyHash) -> bool {
+    hash.as_bytes()[0] < 3
+}
+
+fn tx(from: &[OutPoint], to: &[(u8, u64)], salt: u32) -> Transaction {
+    let to = to.iter().map(|(number, units)| (hash(*number), *units));
+    transaction(from, to, salt)
+}
+
+/// A model chain and mempool, and a transaction store that receives all their changes.
+struct Model {
+    blocks: Vec<Block>,
+    pool: Vec<Transaction>,
+    sent: Vec<Transaction>,
+    abandoned: HashSet<Txid>,
+    store: TxStore,
+    salt: u32,
+}
+
+impl Model {
+    fn new() -> Self {
+        Self {
+            blocks: Vec::new(),
+            pool: Vec::new(),
+            sent: Vec::new(),
+            abandoned: HashSet::new(),
+            store: TxStore::new(BlockHash::ZERO, 0, MATURITY),
+            salt: 0,
+        }
+    }
+
+    fn salt(&mut self) -> u32 {
+        self.salt += 1;
+        self.salt
+    }
+
+    /// Returns the chain's UTXO set.
+    fn coins(&self) -> HashMap<OutPoint, Coin> {
+        let mut coins = HashMap::new();
+        for (height, block) in (1..).zip(&self.blocks) {
+            for tx in &block.transactions {
+                for input in &tx.inputs {
+                    coins.remove(&input.previous_output);
+                }
+                coins.extend(coins_of(tx, tx.txid(), height, tx.is_coinbase()));
+            }
+        }
+        coins
+    }
+
+    /// Removes mempool transactions with missing or spent inputs, and their descendants.
+    fn clean_pool(&mut self) {
+        let mut coins = self.coins();
+        self.pool.retain(|tx| {
+            let is_valid = tx
+                .inputs
+                .iter()
+                .all(|input| coins.contains_key(&input.previous_output));
+            if is_valid {
+                for input in &tx.inputs {
+                    coins.remove(&input.previous_output);
+                }
+                coins.extend(coins_of(tx, tx.txid(), 0, false));
+            }
+            is_valid
+        });
+    }
+
+    fn connect(&mut self, block: Block) {
+        let height = u32::try_from(self.blocks.len()).expect("the count is small") + 1;
+        self.store
+            .connect(block.header.hash(), height, &block, &owns);
+        self.blocks.push(block);
+    }
+
+    /// Mines a block that pays `to` and includes the mempool transactions selected by the bit mask
+    /// `include`. If `double_spend` is set, every second one is replaced by a conflicting
+    /// transaction.
+    fn mine(&mut self, to: u8, include: u64, double_spend: bool) {
+        let salt = self.salt();
+        let mut transactions = vec![tx(&[OutPoint::NULL], &[(to, 50 * COIN)], salt)];
+        let mut coins = self.coins();
+        for (at, in_mempool) in self.pool.clone().iter().enumerate() {
+            let known = in_mempool
+                .inputs
+                .iter()
+                .all(|i| coins.contains_key(&i.previous_output));
+            if (include >> (at % 64)) & 1 == 0 || !known {
+                continue;
+            }
+            let mut taken = in_mempool.clone();
+            if double_spend && at.is_multiple_of(2) {
+                taken.lock_time += 1_000_000;
+            }
+            for input in &taken.inputs {
+                coins.remove(&input.previous_output);
+            }
+            coins.extend(coins_of(&taken, taken.txid(), 0, false));
+            transactions.push(taken);
+        }
+        let prev_block = self
+            .blocks
+            .last()
+            .map_or(BlockHash::ZERO, |b| b.header.hash());
+        let header = BlockHeader {
+            version: 4,
+            prev_block,
+            merkle_root: MerkleRoot::ZERO,
+            time: salt,
+            bits: CompactTarget(0),
+            nonce: salt,
+        };
+        self.connect(Block {
+            header,
+            transactions,
+        });
+        let before: Vec<Transaction> = self.pool.clone();
+        let mined: HashSet<Txid> = self
+            .blocks
+            .last()
+            .into_iter()
+            .flat_map(|block| block.transactions.iter().map(Transaction::txid))
+            .collect();
+        self.pool.retain(|tx| !mined.contains(&tx.txid()));
+        self.clean_pool();
+        for gone in before.iter().filter(|tx| !self.pool.contains(tx)) {
+            self.store.remove_mempool_tx(&gone.txid());
+        }
+    }
+
+    /// Disconnects `depth` blocks and returns their transactions to the model mempool.
+    fn disconnect_blocks(&mut self, depth: usize) {
+        let mut back = Vec::new();
+        for _ in 0..depth.min(self.blocks.len()) {
+            let height = u32::try_from(self.blocks.len()).expect("the count is small");
+            let block = self
+                .blocks
+                .pop()
+                .expect("depth is capped at the chain length");
+            self.store.disconnect(&block.header.hash(), height, &block);
+            let mut held: Vec<_> = block.transactions.into_iter().skip(1).collect();
+            held.append(&mut back);
+            back = held;
+        }
+        back.append(&mut self.pool);
+        self.pool = back;
+    }
+
+    /// Reloads the store's view of the mempool, as the node does after a reorg.
+    fn reload_mempool(&mut self) {
+        self.clean_pool();
+        self.store.clear_mempool();
+        for tx in &self.pool {
+            self.store.add_mempool_tx(tx, tx.txid(), 5, &owns);
+        }
+    }
+
+    /// Adds a mempool transaction that spends some UTXO. It is outgoing if the wallet owns that
+    /// UTXO.
+    fn pay(&mut self, pick: usize, to: u8, change: u8) {
+        let mut coins = self.coins();
+        for tx in &self.pool {
+            for input in &tx.inputs {
+                coins.remove(&input.previous_output);
+            }
+            coins.extend(coins_of(tx, tx.txid(), 0, false));
+        }
+        let mut points: Vec<(OutPoint, Coin)> = coins.into_iter().collect();
+        points.sort_by_key(|(point, _)| *point);
+        let Some((point, coin)) = points.get(pick % points.len().max(1)).copied() else {
+            return;
+        };
+        let units = coin.value.units();
+        if units < 10 {
+            return;
+        }
+        let salt = self.salt();
+        let payment = tx(&[point], &[(to, units / 2), (change, units / 3)], salt);
+        if owns(&coin.pubkey_hash) {
+            self.send(&payment);
+        } else {
+            self.store
+                .add_mempool_tx(&payment, payment.txid(), 5, &owns);
+        }
+        self.pool.push(payment);
+    }
+
+    /// Reports a transaction to the store as sent by the wallet and accepted to the mempool.
+    fn send(&mut self, payment: &Transaction) {
+        let txid = payment.txid();
+        self.store.add_mempool_tx(payment, txid, 5, &owns);
+        self.store.add_sent_tx(payment, txid, 5, false, &owns);
+        // Resending a transaction clears its abandoned flag.
+        self.abandoned.remove(&txid);
+        if !self.sent.contains(payment) {
+            self.sent.push(payment.clone());
+        }
+    }
+
+    /// Has a third party rebroadcast an outgoing, possibly abandoned, transaction. The mempool
+    /// accepts it if it is valid.
+    fn rebroadcast(&mut self, pick: usize) {
+        let sent = self.sent.get(pick % self.sent.len().max(1)).cloned();
+        let Some(payment) = sent.filter(|payment| !self.pool.contains(payment)) else {
+            return;
+        };
+        self.pool.push(payment.clone());
+        self.clean_pool();
+        if self.pool.contains(&payment) {
+            self.store
+                .add_mempool_tx(&payment, payment.txid(), 5, &owns);
+        }
+    }
+
+    /// Replaces one of the wallet's mempool transactions, evicting it and its descendants.
+    fn replace(&mut self, pick: usize) {
+        let own = self.pool.iter().filter(|tx| self.sent.contains(tx));
+        let own: Vec<Transaction> = own.cloned().collect();
+        let Some(old) = own.get(pick % own.len().max(1)) else {
+            return;
+        };
+        let mut new = old.clone();
+        new.lock_time += 2_000_000;
+        let before = self.pool.clone();
+        for in_mempool in self.pool.iter_mut().filter(|tx| *tx == old) {
+            *in_mempool = new.clone();
+        }
+        self.clean_pool();
+        // The store learns of the replacement before the mempool reports the evictions.
+        self.send(&new);
+        for gone in before.iter().filter(|tx| !self.pool.contains(tx)) {
+            self.store.remove_mempool_tx(&gone.txid());
+        }
+    }
+
+    /// Evicts a mempool transaction and its descendants.
+    fn evict(&mut self, pick: usize) {
+        if self.pool.is_empty() {
+            return;
+        }
+        let at = pick % self.pool.len();
+        let before = self.pool.clone();
+        self.pool.remove(at);
+        self.clean_pool();
+        for gone in before.iter().filter(|tx| !self.pool.contains(tx)) {
+            self.store.remove_mempool_tx(&gone.txid());
+        }
+    }
+
+    fn rescan(&self) -> TxStore {
+        let mut store = TxStore::new(BlockHash::ZERO, 0, MATURITY);
+        for (height, block) in (1..).zip(&self.blocks) {
+            store.connect(block.header.hash(), height, block, &owns);
+        }
+        for tx in &self.pool {
+            store.add_mempool_tx(tx, tx.txid(), 5, &owns);
+        }
+        for tx in &self.sent {
+            let txid = tx.txid();
+            store.add_sent_tx(tx, txid, 5, self.abandoned.contains(&txid), &owns);
+        }
+        store
+    }
+
+    /// Computes the expected balances from the model chain and mempool.
+    fn expected_balances(&self) -> WalletBalances {
+        let height = u32::try_from(self.blocks.len()).expect("the count is small");
+        let mut coins = self.coins();
+        let reserved: HashSet<OutPoint> = self
+            .rescan()
+            .history()
+            .filter(|tx| matches!(tx.place, TxStatus::Mempool | TxStatus::Sent))
+            .flat_map(|tx| {
+                tx.debits
+                    .iter()
+                    .map(|(point, _)| *point)
+                    .collect::<Vec<_>>()
+            })
+            .collect();
+        coins.retain(|point, coin| owns(&coin.pubkey_hash) && !reserved.contains(point));
+        let (mut trusted, mut immature) = (0, 0);
+        for coin in coins.values() {
+            let is_young = coin.is_coinbase && height + 1 - coin.height < MATURITY;
+            let sum = if is_young {
+                &mut immature
+            } else {
+                &mut trusted
+            };
+            *sum += coin.value.units();
+        }
+        let own_coins: HashSet<OutPoint> = self
+            .coins()
+            .iter()
+            .filter(|(_, coin)| owns(&coin.pubkey_hash))
+            .map(|(point, _)| *point)
+            .collect();
+        let mut own = own_coins;
+        let mut pending = 0;
+        let spent: HashSet<OutPoint> = self
+            .pool
+            .iter()
+            .flat_map(|tx| tx.inputs.iter().map(|input| input.previous_output))
+            .collect();
+        for tx in &self.pool {
+            let txid = tx.txid();
+            let is_trusted = tx
+                .inputs
+                .iter()
+                .all(|input| own.contains(&input.previous_output));
+            for (point, coin) in
+                coins_of(tx, txid, 0, false).filter(|(_, coin)| owns(&coin.pubkey_hash))
+            {
+                if is_trusted {
+                    own.insert(point);
+                }
+                if !spent.contains(&point) && !reserved.contains(&point) {
+                    let sum = if is_trusted {
+                        &mut trusted
+                    } else {
+                        &mut pending
+                    };
+                    *sum += coin.value.units();
+                }
+            }
+        }
+        let amount = |units| Amount::from_units(units).expect("no more than exists");
+        WalletBalances {
+            trusted: amount(trusted),
+            pending: amount(pending),
+            immature: amount(immature),
+        }
+    }
+}
+
+/// Returns a store's balances, UTXOs and history. For transactions outside the chain and the
+/// mempool, only the status is included.
+fn observable_state(store: &TxStore) -> (WalletBalances, Vec<String>, BTreeSet<String>) {
+    let unspent = store.unspent().map(|coin| format!("{coin:?}"));
+    let mut unspent: Vec<String> = unspent.collect();
+    unspent.sort();
+    let history = store.history().map(|tx| match tx.place {
+        TxStatus::Block { .. } | TxStatus::Mempool => {
+            let spent: Vec<_> = tx
+                .debits
+                .iter()
+                .map(|(point, coin)| (point, coin.value))
+                .collect();
+            format!(
+                "{} {:?} {:?} {spent:?} {:?} {:?}",
+                tx.txid, tx.place, tx.credits, tx.payees, tx.fee
+            )
+        }
+        TxStatus::Sent => format!("{} sent", tx.txid),
+        TxStatus::Abandoned => format!("{} abandoned", tx.txid),
+        TxStatus::Conflicted { .. } => format!("{} conflicted", tx.txid),
+    });
+    (store.balances(), unspent, history.collect())
+}
+
+/// Asserts that indexed queries agree with a linear scan of the UTXOs.
+fn check_indexes(store: &TxStore, confirmations: std::ops::RangeInclusive<u32>) {
+    let sorted = |coins: &mut dyn Iterator<Item = ListedCoin>| {
+        let mut coins: Vec<ListedCoin> = coins.collect();
+        coins.sort_by_key(|coin| coin.outpoint);
+        coins
+    };
+    let least = *confirmations.start().max(&1);
+    let enough = store
+        .unspent()
+        .filter(|coin| coin.is_trusted && !coin.is_immature && coin.confirmations >= least);
+    let sum: u64 = enough.map(|coin| coin.coin.value.units()).sum();
+    assert_eq!(store.spendable(least).units(), sum, "{least} confirmations");
+    let addresses = HashSet::from([hash(0), hash(2)]);
+    for wanted in [None, Some(&addresses)] {
+        for range in [confirmations.clone(), 0..=u32::MAX] {
+            let mut every = store.unspent().filter(|coin| {
+                range.contains(&coin.confirmations)
+                    && wanted.is_none_or(|wanted| wanted.contains(&coin.coin.pubkey_hash))
+            });
+            let found = sorted(&mut store.unspent_with(range.clone(), wanted));
+            assert_eq!(found, sorted(&mut every), "{range:?} {wanted:?}");
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(200))]
+    /// After any sequence of events, the store equals a rescan and has the model's balances.
+    #[test]
+    fn w06_balances_equal_a_rescan(steps in proptest::collection::vec((0_u8..15, any::<u64>()), 1..60)) {
+        let mut model = Model::new();
+        for (step, random) in steps {
+            let pick = usize::try_from((random >> 8) & 0xffff).expect("small");
+            let who = |shift: u32| u8::try_from((random >> shift) & 7).expect("small");
+            match step {
+                0..=3 => model.mine(who(0), random, false),
+                4 => model.mine(who(0), random, true),
+                5..=8 => model.pay(pick, who(0), who(3)),
+                9 => model.evict(pick),
+                12 => model.replace(pick),
+                13 => model.rebroadcast(pick),
+                // Simulate a restart.
+                14 => model.store = model.rescan(),
+                10 => {
+                    // Reorg to a longer branch.
+                    let depth = 1 + pick % 4;
+                    model.disconnect_blocks(depth);
+                    for more in 0..=depth {
+                        model.mine(who(0), random >> more, false);
+                    }
+                    model.reload_mempool();
+                }
+                _ => {
+                    let sent = model.sent.get(pick % model.sent.len().max(1)).map(Transaction::txid);
+                    if let Some(txid) = sent {
+                        model.abandoned.extend(model.store.abandon(&txid));
+                    }
+                }
+            }
+            let rescan = model.rescan();
+            prop_assert_eq!(observable_state(&model.store), observable_state(&rescan));
+            prop_assert_eq!(model.store.balances(), model.expected_balances());
+            let least = u32::try_from(random & 3).expect("small");
+            check_indexes(&model.store, least..=least + u32::try_from(random >> 60).expect("small"));
+        }
+    }
+}
