@@ -10,7 +10,7 @@ use crate::keys::Address;
 use crate::node::OfflineChain;
 use crate::primitives::{Amount, PubkeyHash, Transaction, Txid};
 use crate::rpc::Client;
-use crate::wallet::{Ledger, LedgerContext, WalletError, coinbase_confirmations};
+use crate::wallet::{BalanceSnapshot, BalanceContext, WalletError, coinbase_confirmations};
 
 /// The balance of one or more addresses, broken down by spendability.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -143,15 +143,15 @@ pub(crate) fn ledger(
     chain: &OfflineChain,
     spec: &ChainSpec,
     address: &Address,
-) -> CliResult<Ledger> {
-    let context = LedgerContext {
+) -> CliResult<BalanceSnapshot> {
+    let context = BalanceContext {
         tip_height: chain.tip().height,
         coinbase_maturity: coinbase_confirmations(spec),
     };
     let owner = address.pubkey_hash();
     let coins = chain.address_coins(&owner).or_fail()?;
     let unconfirmed: [(Txid, &Transaction); 0] = [];
-    Ledger::new(context, |hash| *hash == owner, coins, unconfirmed).or_fail()
+    BalanceSnapshot::new(context, |hash| *hash == owner, coins, unconfirmed).or_fail()
 }
 
 #[cfg(test)]

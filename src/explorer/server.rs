@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::chain::{ChainHandle, ChainReader};
-use crate::http::{self, HostPolicy, Limits, Places};
+use crate::http::{self, HostPolicy, Limits, PermitPool};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, StratumHandle};
 use crate::network::NetworkStatus;
@@ -91,7 +91,7 @@ pub(crate) struct Site {
     pub(super) run: u64,
     pub(super) hosts: HostPolicy,
     /// Concurrency limit for pages that read from disk.
-    pub(super) permits: Places,
+    pub(super) permits: PermitPool,
 }
 
 impl Site {
@@ -146,7 +146,7 @@ pub fn serve(
         // second.
         run: getrandom::u64().unwrap_or_else(|_| unix_now()),
         hosts: HostPolicy::new(config.allowed_hosts),
-        permits: Places::new(MAX_RUNNING, QUEUE_TIMEOUT),
+        permits: PermitPool::new(MAX_RUNNING, QUEUE_TIMEOUT),
     });
     let limits = Limits {
         connections: config

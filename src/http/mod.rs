@@ -13,8 +13,6 @@ mod permits;
 mod serve;
 #[cfg(test)]
 pub(crate) mod testing;
-#[cfg(test)]
-mod transitional;
 mod write_timeout;
 
 #[allow(deprecated)]

@@ -4,9 +4,6 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-#[allow(deprecated)]
-pub(crate) use super::transitional::*;
-
 /// A parsed HTTP response.
 #[derive(Debug)]
 pub(crate) struct Response {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::chain::SubmitError;
 use crate::keys::AddressError;
-use crate::wallet::{DescriptorError, LedgerError, PaymentError, PsbtError, WalletError};
+use crate::wallet::{DescriptorError, BalanceOverflowError, PaymentError, PsbtError, WalletError};
 use crate::wallet_service::{self, BumpError};
 
 /// Defines the error code constants and a table of their descriptions for the reference.
@@ -233,8 +233,8 @@ impl From<PaymentError> for RpcError {
     }
 }
 
-impl From<LedgerError> for RpcError {
-    fn from(error: LedgerError) -> Self {
+impl From<BalanceOverflowError> for RpcError {
+    fn from(error: BalanceOverflowError) -> Self {
         Self::new(code::DATABASE_ERROR, error.to_string())
     }
 }
@@ -262,7 +262,7 @@ impl From<PsbtError> for RpcError {
             PsbtError::Malformed(_)
             | PsbtError::Transaction
             | PsbtError::Signed
-            | PsbtError::DuplicateKey(_) => code::DESERIALIZATION_ERROR,
+            | PsbtError::Repeated(_) => code::DESERIALIZATION_ERROR,
         };
         Self::new(code, error.to_string())
     }

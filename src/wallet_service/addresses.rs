@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::primitives::{Amount, PubkeyHash, Txid};
-use crate::wallet::{Place, Wallet, WalletTx};
+use crate::wallet::{TxStatus, Wallet, WalletTx};
 
 use super::loaded::OpenWallet;
 
@@ -100,11 +100,11 @@ pub(crate) fn received_totals(
 ) -> BTreeMap<PubkeyHash, Received> {
     let mut all: BTreeMap<PubkeyHash, Received> = BTreeMap::new();
     let counts = |tx: &WalletTx| match tx.place {
-        Place::Block { height, .. } => {
+        TxStatus::Block { height, .. } => {
             include_immature || !tx.is_coinbase || !open.tx_store.is_too_young(height)
         }
-        Place::Mempool => true,
-        Place::Sent | Place::Abandoned | Place::Conflicted { .. } => false,
+        TxStatus::Mempool => true,
+        TxStatus::Sent | TxStatus::Abandoned | TxStatus::Conflicted { .. } => false,
     };
     for tx in open.tx_store.history().filter(|tx| counts(tx)) {
         let confirmations = open.tx_store.confirmations(tx.place);

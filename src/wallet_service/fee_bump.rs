@@ -1,7 +1,7 @@
 //! Fee bumping: replace-by-fee (BIP125) and child-pays-for-parent.
 
 use crate::primitives::{Amount, PubkeyHash, Txid};
-use crate::wallet::{self, FeeRate, Payee, SignedPayment, WalletCoin, WalletTx};
+use crate::wallet::{self, FeeRate, Payee, SignedTransaction, WalletCoin, WalletTx};
 
 use super::context::WalletContext;
 use super::error::{BumpError, Error};
@@ -181,7 +181,7 @@ pub(crate) fn send_child(
     open: &mut OpenWallet<'_>,
     txid: Txid,
     rate: FeeRate,
-) -> Result<SignedPayment, Error> {
+) -> Result<SignedTransaction, Error> {
     let unconfirmed = spend::is_in_mempool(open, &txid);
     let entry = context.mempool.entry_blocking(txid).filter(|_| unconfirmed);
     let entry = entry.ok_or(BumpError::ParentNotInMempool)?;

@@ -2,7 +2,7 @@
 //! input without touching any wallet address, so normal sync would miss the conflict.
 
 use crate::primitives::{BlockHash, OutPoint, Transaction, Txid};
-use crate::wallet::{Book, Place, Wallet};
+use crate::wallet::{TxStore, TxStatus, Wallet};
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
@@ -13,12 +13,12 @@ use super::rescan::check_shutdown;
 pub(crate) fn detect_foreign_conflicts(
     context: &WalletContext,
     wallet: &Wallet,
-    tx_store: &mut Book,
+    tx_store: &mut TxStore,
 ) {
     let (reader, chain) = (context.reader(), context.spec().chain_id());
     for sent in wallet.outgoing(&chain) {
         for input in &sent.tx.inputs {
-            if tx_store.place(&sent.txid) != Some(Place::Sent) {
+            if tx_store.place(&sent.txid) != Some(TxStatus::Sent) {
                 break;
             }
             if tx_store.output(&input.previous_output).is_some() {

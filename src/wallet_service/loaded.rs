@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::primitives::{ChainId, OutPoint, PubkeyHash, unix_now};
-use crate::wallet::{Book, OwnedAddress, Wallet, WalletError};
+use crate::wallet::{TxStore, OwnedAddress, Wallet, WalletError};
 
 use super::address_cache::{AddressCache, AddressDisplay};
 use super::context::WalletContext;
@@ -57,7 +57,7 @@ struct State {
 /// Exclusive access to a wallet and its synced transaction store.
 pub(crate) struct OpenWallet<'a> {
     pub(crate) wallet: &'a mut Wallet,
-    pub(crate) tx_store: &'a mut Book,
+    pub(crate) tx_store: &'a mut TxStore,
     /// Coins excluded from automatic selection (`lockunspent`).
     pub(crate) locked_coins: &'a mut BTreeSet<OutPoint>,
     /// Unix time at which the wallet relocks; 0 if it is locked.
@@ -318,7 +318,7 @@ fn open<'a>(wallet: &'a mut Option<Wallet>, path: &Path) -> Result<&'a mut Walle
 /// listed and persisted forever.
 fn unlock_spent_coins(
     locked_coins: &mut BTreeSet<OutPoint>,
-    tx_store: &Book,
+    tx_store: &TxStore,
     wallet: &mut Wallet,
     context: &WalletContext,
 ) {
@@ -356,7 +356,7 @@ impl State {
         if !std::mem::replace(coin_locks_loaded, true) {
             locked_coins.extend(wallet.kept_back(&context.spec().chain_id()));
         }
-        let sync_state = SyncState::up_to_date(sync_state, context, wallet)?;
+        let sync_state = SyncState::sync_to_tip(sync_state, context, wallet)?;
         unlock_spent_coins(locked_coins, &sync_state.tx_store, wallet, context);
         let unlocked_until = if wallet.is_locked() {
             0

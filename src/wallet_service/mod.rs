@@ -75,7 +75,7 @@ impl WalletService {
 
     /// The directory of the named wallets.
     pub(crate) fn dir(&self) -> PathBuf {
-        wallet::named_folder(&self.inner.data_dir)
+        wallet::wallets_dir(&self.inner.data_dir)
     }
 
     /// Returns the named wallet, or the only loaded wallet if no name is given.

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 
 use crate::mempool::TxSource;
 use crate::primitives::{Transaction, Txid};
-use crate::wallet::{Book, Outgoing, Place, Wallet, WalletError};
+use crate::wallet::{TxStore, Outgoing, TxStatus, Wallet, WalletError};
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
@@ -24,7 +24,7 @@ const ABANDONED_RETENTION_SECS: u64 = 2 * 336 * 3600;
 pub(crate) fn record_outgoing(
     context: &WalletContext,
     wallet: &mut Wallet,
-    tx_store: &Book,
+    tx_store: &TxStore,
     sent: &[Outgoing],
 ) -> Result<(), WalletError> {
     let now = context.now();
@@ -35,10 +35,10 @@ pub(crate) fn record_outgoing(
 /// Returns the pruning predicate, which must be called newest first. A conflicted transaction is
 /// kept as long as its descendants are: after a restart nothing else shows that they cannot
 /// confirm.
-fn can_prune(tx_store: &Book, now: u64) -> impl FnMut(&Outgoing) -> bool {
+fn can_prune(tx_store: &TxStore, now: u64) -> impl FnMut(&Outgoing) -> bool {
     let mut needed: HashSet<Txid> = HashSet::new();
     move |sent: &Outgoing| {
-        if !matches!(tx_store.place(&sent.txid), Some(Place::Conflicted { .. })) {
+        if !matches!(tx_store.place(&sent.txid), Some(TxStatus::Conflicted { .. })) {
             return is_settled(tx_store, sent, now);
         }
         let leaves = is_settled(tx_store, sent, now) && !needed.contains(&sent.txid);
@@ -50,7 +50,7 @@ fn can_prune(tx_store: &Book, now: u64) -> impl FnMut(&Outgoing) -> bool {
     }
 }
 
-fn is_settled(tx_store: &Book, sent: &Outgoing, now: u64) -> bool {
+fn is_settled(tx_store: &TxStore, sent: &Outgoing, now: u64) -> bool {
     let place = tx_store.place(&sent.txid);
     let is_buried = place.is_some_and(|place| tx_store.confirmations(place).abs() >= SETTLED_DEPTH);
     let is_over = sent.abandoned && now.saturating_sub(sent.time) > ABANDONED_RETENTION_SECS;
@@ -59,7 +59,7 @@ fn is_settled(tx_store: &Book, sent: &Outgoing, now: u64) -> bool {
 }
 
 /// Resubmits outgoing transactions that are neither confirmed, in the mempool, nor replaced.
-pub(crate) fn rebroadcast(context: &WalletContext, wallet: &Wallet, tx_store: &Book) {
+pub(crate) fn rebroadcast(context: &WalletContext, wallet: &Wallet, tx_store: &TxStore) {
     let chain = context.spec().chain_id();
     for txid in tx_store.sent_in_vain() {
         let sent = wallet.outgoing_payment(&chain, &txid);
@@ -132,7 +132,7 @@ mod tests {
             header: genesis.header,
             transactions: vec![funding, conflict],
         };
-        let mut tx_store = Book::new(genesis.hash(), 0, 1);
+        let mut tx_store = TxStore::new(genesis.hash(), 0, 1);
         tx_store.connect(block.hash(), 1, &block, &|_| true);
         tx_store.set_tip(block.hash(), 100);
         let [parent, mut child] = [parent, child].map(|tx| Outgoing::new(tx, 1));
@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn transaction_with_a_comment_is_never_pruned() {
         let genesis = ChainSpec::regtest().genesis_block();
-        let tx_store = Book::new(genesis.hash(), 0, 1);
+        let tx_store = TxStore::new(genesis.hash(), 0, 1);
         let plain = Outgoing {
             abandoned: true,
             ..Outgoing::new(genesis.transactions[0].clone(), 1)

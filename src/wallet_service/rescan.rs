@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::chain::ChainReader;
 use crate::primitives::{BlockHash, PubkeyHash};
-use crate::wallet::Book;
+use crate::wallet::{TxStore};
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
@@ -103,7 +103,7 @@ pub(crate) fn check_shutdown(context: &WalletContext) -> Result<(), Error> {
 pub(crate) fn connect_relevant(
     context: &WalletContext,
     relevant: RelevantBlocks,
-    tx_store: &mut Book,
+    tx_store: &mut TxStore,
     owns: &dyn Fn(&PubkeyHash) -> bool,
 ) -> Result<bool, Error> {
     let reader = context.reader();
@@ -179,7 +179,7 @@ mod tests {
     fn w06_store_is_discarded_when_its_tip_is_disconnected() {
         let node = Node::without_wallet();
         let blocks = node.chain.extend(3);
-        let mut tx_store = Book::new(blocks[1].hash(), 2, 1);
+        let mut tx_store = TxStore::new(blocks[1].hash(), 2, 1);
         let look =
             |after| find_relevant(&node.context.wallet_context(), std::iter::empty(), 3, after);
         let found = look(tx_store.tip()).expect("database read");

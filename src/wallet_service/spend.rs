@@ -5,10 +5,7 @@ use std::ops::RangeInclusive;
 
 use crate::mempool::TxSource;
 use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Script, Txid};
-use crate::wallet::{
-    self, FeeRate, GAP_LIMIT, ListedCoin, MAX_TX_BYTES, Outgoing, Payment, PaymentError, Place,
-    PreparedPayment, SignedPayment, WalletCoin, WalletError,
-};
+use crate::wallet::{self, FeeRate, GAP_LIMIT, ListedCoin, MAX_TX_BYTES, Outgoing, Payment, PaymentError, TxStatus, PreparedTransaction, SignedTransaction, WalletCoin, WalletError};
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
@@ -166,7 +163,7 @@ pub(crate) fn prepare(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
     request: SpendRequest,
-) -> Result<PreparedPayment, Error> {
+) -> Result<PreparedTransaction, Error> {
     let fixed: BTreeSet<OutPoint> = request.fixed.iter().map(|coin| coin.outpoint).collect();
     let address = request.from.map(|hash| HashSet::from([hash]));
     let found = match &address {
@@ -252,7 +249,7 @@ pub(crate) fn change_address(
 fn prepare_with_unconfirmed(
     context: &WalletContext,
     mut payment: Payment,
-) -> Result<PreparedPayment, Error> {
+) -> Result<PreparedTransaction, Error> {
     let mempool = &context.mempool;
     for excluded in 0..MAX_EXCLUDED_PARENTS {
         let prepared = match wallet::prepare(&payment) {
@@ -317,8 +314,8 @@ fn with_stuck_transaction(context: &WalletContext, open: &OpenWallet<'_>, error:
 pub(crate) fn sign(
     context: &WalletContext,
     open: &OpenWallet<'_>,
-    prepared: PreparedPayment,
-) -> Result<SignedPayment, Error> {
+    prepared: PreparedTransaction,
+) -> Result<SignedTransaction, Error> {
     let key_for = |hash: &PubkeyHash| open.wallet.secret_key_for(hash);
     Ok(wallet::sign_prepared(context.spec(), prepared, key_for)?)
 }
@@ -328,9 +325,9 @@ pub(crate) fn sign(
 pub(crate) fn send(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
-    prepared: PreparedPayment,
+    prepared: PreparedTransaction,
     metadata: TxMetadata,
-) -> Result<SignedPayment, Error> {
+) -> Result<SignedTransaction, Error> {
     let signed = sign(context, open, prepared)?;
     let (txid, now) = (signed.txid, context.now());
     let chain = context.spec().chain_id();
@@ -376,5 +373,5 @@ pub(crate) fn check_unlocked(open: &OpenWallet<'_>) -> Result<(), Error> {
 /// Whether a wallet transaction is in the mempool.
 pub(crate) fn is_in_mempool(open: &OpenWallet<'_>, txid: &Txid) -> bool {
     let place = open.tx_store.place(txid);
-    place == Some(Place::Mempool)
+    place == Some(TxStatus::Mempool)
 }

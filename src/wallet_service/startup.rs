@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::os::files::{Readers, write_whole};
+use crate::os::{files::{Readers, write_atomic};
 
 use super::WalletService;
 use super::error::Error;
@@ -72,7 +72,7 @@ pub(crate) fn set(data_dir: &Path, name: &str, wanted: bool) -> io::Result<()> {
     }
     let mut content = serde_json::to_vec(&names)?;
     content.push(b'\n');
-    write_whole(&list_path(data_dir), &content, Readers::AsUsual)
+    write_atomic(&list_path(data_dir), &content, Readers::AsUsual)
 }
 
 #[cfg(test)]

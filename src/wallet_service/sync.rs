@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::events::{ChainEvent, Event, EventReader, MempoolEvent};
 use crate::primitives::{PubkeyHash, Transaction, Txid};
-use crate::wallet::{Book, Extent, GAP_LIMIT, Outgoing, Wallet, coinbase_confirmations};
+use crate::wallet::{TxStore, AddressRanges, GAP_LIMIT, Outgoing, Wallet, coinbase_confirmations};
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
@@ -31,7 +31,7 @@ const MAX_SYNC_ATTEMPTS: u32 = 100;
 
 /// A wallet's transaction store and the state needed to keep it in sync.
 pub(crate) struct SyncState {
-    pub(crate) tx_store: Book,
+    pub(crate) tx_store: TxStore,
     events: EventReader,
     /// Events buffered until the next `TipChanged`, so that each tip change is applied atomically.
     buffered_events: Vec<Arc<Event>>,
@@ -39,7 +39,7 @@ pub(crate) struct SyncState {
     /// the blocks that created the inputs of its mempool transactions.
     was_rescanned: bool,
     /// The wallet's revealed address counts when `lookahead` was computed.
-    extent: Extent,
+    extent: AddressRanges,
     /// Addresses that are watched but not yet revealed.
     lookahead: HashSet<PubkeyHash>,
     /// Transactions that spend the wallet's coins but may be missing from its journal, because they
@@ -49,7 +49,7 @@ pub(crate) struct SyncState {
 
 impl fmt::Debug for SyncState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Following")
+        f.debug_struct("SyncState")
             .field("tip", &self.tx_store.tip())
             .field("transactions", &self.tx_store.transaction_count())
             .finish_non_exhaustive()
@@ -139,7 +139,7 @@ impl SyncState {
             return Ok(None);
         }
         let mut made = Self {
-            tx_store: Book::new(spec.genesis_block().hash(), 0, coinbase_confirmations(spec)),
+            tx_store: TxStore::new(spec.genesis_block().hash(), 0, coinbase_confirmations(spec)),
             events: context.chain.subscribe(),
             buffered_events: Vec::new(),
             was_rescanned: false,

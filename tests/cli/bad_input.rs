@@ -300,7 +300,7 @@ fn corrupt_wallet_is_rejected_and_left_unchanged() {
             &["send", "--from", &a, "--to", &b, "--amount", "1"],
             &["up"],
         ] {
-            datadir.run(words).fails(1, &["wallet.json", "damaged"]);
+            datadir.run(words).fails(1, &["wallet.json", "corrupt"]);
         }
         assert_eq!(
             std::fs::read_to_string(&file).expect("the path exists"),

@@ -6,20 +6,16 @@ use std::time::Duration;
 
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::identity::Keypair;
-use quarry::{
-    mempool::TxSource,
-    primitives::Encode,
-    wire::{BlockGossip, Protocol, encode_transaction_batch},
-};
+use quarry::mempool::TxSource;
+use quarry::primitives::Encode;
+use quarry::wire::{BlockGossip, Protocol, encode_transaction_batch};
 
-use crate::{
-    fixture::{Fixture, settle},
-    isolated::isolated,
-    mock_peer::{
-        Control, Graft, Message, MockPeer, Prune, Rpc, Subscription, negotiate, protocol_id, secure,
-    },
-    node::{LIMIT, agree, all_hold, pay, solve, to_us, until},
+use crate::fixture::{Fixture, settle};
+use crate::isolated::isolated;
+use crate::mock_peer::{
+    Control, Graft, Message, MockPeer, Prune, Rpc, Subscription, negotiate, protocol_id, secure,
 };
+use crate::node::{LIMIT, agree, all_hold, pay, solve, to_us, until};
 
 /// Three requests that are undecodable or have an illegal length get their sender banned.
 #[test]

@@ -1,16 +1,12 @@
 //! Compact block relay: large blocks are announced by the short IDs of their transactions.
 
 use libp2p::identity::Keypair;
-use quarry::{
-    mempool::TxSource,
-    primitives::{BlockHash, Transaction},
-    wire::{BlockTransactionsRequest, Request, Response},
-};
+use quarry::mempool::TxSource;
+use quarry::primitives::{BlockHash, Transaction};
+use quarry::wire::{BlockTransactionsRequest, Request, Response};
 
-use crate::{
-    mock_peer::{MockPeer, honest},
-    node::{Node, OwnCoin, agree, all_hold, pay, until},
-};
+use crate::mock_peer::{MockPeer, honest};
+use crate::node::{Node, OwnCoin, agree, all_hold, pay, until};
 
 /// Enough transactions to make a block too large to gossip in full.
 const TRANSACTIONS: usize = 500;

@@ -1,16 +1,16 @@
 //! Fixture for attack tests: a victim node, an honest peer, and the checks that must hold
 //! afterwards.
 
-use std::{net::SocketAddr, time::Duration};
+use std::net::SocketAddr;
+use std::time::Duration;
 
 use libp2p::identity::Keypair;
-use quarry::{network::PeerInfo, primitives::Block};
+use quarry::network::PeerInfo;
+use quarry::primitives::Block;
 
-use crate::{
-    isolated::{TestEnv, resident},
-    mock_peer::{MockPeer, Rpc, honest},
-    node::{LIMIT, Node, OwnCoin, agree, spec, to_us},
-};
+use crate::isolated::{TestEnv, resident};
+use crate::mock_peer::{MockPeer, Rpc, honest};
+use crate::node::{LIMIT, Node, OwnCoin, agree, spec, to_us};
 
 /// Allowed memory growth under attack, in MiB: the node's bounded buffers plus memory that the
 /// allocator retains.

@@ -1,31 +1,25 @@
 //! Flooding attacks: oversized requests, responses that are never read, and a million garbage
 //! messages.
 
-use std::{
-    cell::Cell,
-    collections::VecDeque,
-    env,
-    future::pending,
-    time::{Duration, Instant},
-};
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::env;
+use std::future::pending;
+use std::time::{Duration, Instant};
 
-use futures::{AsyncReadExt, AsyncWriteExt, future::join_all};
+use futures::future::join_all;
+use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::identity::Keypair;
-use quarry::{
-    consensus::ChainSpec,
-    wire::{Protocol, Request, Response, Status},
-};
+use quarry::consensus::ChainSpec;
+use quarry::wire::{Protocol, Request, Response, Status};
 use tokio::time::timeout;
 
-use crate::{
-    fixture::{Fixture, settle},
-    isolated::{isolated, resident},
-    mock_peer::{
-        Message, MockPeer, Rpc, Stream, honest, negotiate, protocol_id, read_frame, status,
-        write_frame,
-    },
-    node::{LIMIT, Node, agree, spec, until},
+use crate::fixture::{Fixture, settle};
+use crate::isolated::{isolated, resident};
+use crate::mock_peer::{
+    Message, MockPeer, Rpc, Stream, honest, negotiate, protocol_id, read_frame, status, write_frame,
 };
+use crate::node::{LIMIT, Node, agree, spec, until};
 
 /// Opens a stream and sends a request without reading the response. Returns `None` if the node does
 /// not accept the request.

@@ -4,19 +4,19 @@
 //! Where permitted, the process also gets a private network namespace. The node under test can then
 //! listen on a non-local address, which is needed to test bans: local peers are exempt.
 
-use std::{
-    collections::BTreeMap,
-    env, fs,
-    future::Future,
-    io::{self, Write},
-    net::{IpAddr, Ipv4Addr},
-    process::{Command, exit},
-    sync::{Arc, Mutex},
-};
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::io::{self, Write};
+use std::net::{IpAddr, Ipv4Addr};
+use std::process::{Command, exit};
+use std::sync::{Arc, Mutex};
+use std::{env, fs};
 
 use libp2p::PeerId;
 
-use crate::{namespace, skipped::skipped, watchdog::Watchdog};
+use crate::namespace;
+use crate::skipped::skipped;
+use crate::watchdog::Watchdog;
 
 /// Set in the child process: `public` if it has the address [`PUBLIC`], otherwise `local`.
 const VARIABLE: &str = "QUARRY_TEST_ALONE";

@@ -1,32 +1,24 @@
 //! Regression tests for libp2p pitfalls that appear only on real sockets. The other pitfalls are
 //! tested next to the affected code; see `docs/dev/architecture.md`.
 
-use std::{
-    net::SocketAddr,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::identity::Keypair;
 use prost::Message as _;
-use quarry::{
-    consensus::ChainSpec,
-    mempool::TxSource,
-    network::LinkTimes,
-    wire::{BlockGossip, Request, Response},
-};
+use quarry::consensus::ChainSpec;
+use quarry::mempool::TxSource;
+use quarry::network::LinkTimes;
+use quarry::wire::{BlockGossip, Request, Response};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::{
-    fixture::settle,
-    isolated::isolated,
-    mock_peer::{MockPeer, Responder, Rpc, Stream, accept, honest, secure, status},
-    node::{LIMIT, Node, agree, pay, spec, until},
-};
+use crate::fixture::settle;
+use crate::isolated::isolated;
+use crate::mock_peer::{MockPeer, Responder, Rpc, Stream, accept, honest, secure, status};
+use crate::node::{LIMIT, Node, agree, pay, spec, until};
 
 fn topic(node: &Node, name: &str) -> String {
     format!("/quarry/{}/{name}/1", node.spec.chain_id().short())

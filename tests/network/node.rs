@@ -1,22 +1,18 @@
 //! In-process nodes (chain, mempool, network) on loopback, with mDNS off. Shared by tests and
 //! benchmarks.
 
-use std::{
-    net::SocketAddr,
-    path::PathBuf,
-    time::{Duration, Instant},
-};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
-use quarry::{
-    chain::{self, ChainHandle, ChainOptions, ChainWriter, system_clock},
-    consensus::{BLOCK_VERSION, ChainSpec, height_push, required_bits},
-    keys::{SecretKey, sign_input},
-    mempool::{self, MempoolHandle, MempoolTask, Policy},
-    network::{self, NetworkConfig, NetworkError, NetworkHandle},
-    primitives::{
-        Block, BlockHash, BlockHeader, MerkleRoot, OutPoint, Script, Transaction, TxIn, TxOut,
-        UncheckedAmount,
-    },
+use quarry::chain::{self, ChainHandle, ChainOptions, ChainWriter, system_clock};
+use quarry::consensus::{BLOCK_VERSION, ChainSpec, height_push, required_bits};
+use quarry::keys::{SecretKey, sign_input};
+use quarry::mempool::{self, MempoolHandle, MempoolTask, Policy};
+use quarry::network::{self, NetworkConfig, NetworkError, NetworkHandle};
+use quarry::primitives::{
+    Block, BlockHash, BlockHeader, MerkleRoot, OutPoint, Script, Transaction, TxIn, TxOut,
+    UncheckedAmount,
 };
 use tempfile::TempDir;
 use tokio::task::JoinHandle;

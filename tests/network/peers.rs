@@ -1,22 +1,23 @@
 //! Peer discovery, the address book, bans and connection limits.
 
-use std::{env, net::SocketAddr, time::Duration};
+use std::env;
+use std::net::SocketAddr;
+use std::time::Duration;
 
-use libp2p::{PeerId, identity::Keypair};
-use quarry::{
-    network::BanTarget,
-    primitives::unix_now,
-    wire::{Request, Response},
-};
+use libp2p::PeerId;
+use libp2p::identity::Keypair;
+use quarry::network::BanTarget;
+use quarry::primitives::unix_now;
+use quarry::wire::{Request, Response};
 use serde_json::json;
 use tempfile::TempDir;
-use tokio::{io::AsyncReadExt, net::TcpStream, time::timeout};
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
-use crate::{
-    isolated::{TestEnv, isolated},
-    mock_peer::{MockPeer, honest},
-    node::{DataDir, LIMIT, Node, agree, spec, until},
-};
+use crate::isolated::{TestEnv, isolated};
+use crate::mock_peer::{MockPeer, honest};
+use crate::node::{DataDir, LIMIT, Node, agree, spec, until};
 
 /// Starts a node with address exchange enabled and `peers` as its bootnodes.
 async fn discovering_node(peers: &[&Node]) -> Node {

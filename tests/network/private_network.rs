@@ -1,14 +1,13 @@
 //! Private networks: only nodes with the pre-shared key can connect.
 
-use std::{path::PathBuf, time::Duration};
+use std::path::PathBuf;
+use std::time::Duration;
 
 use quarry::network::create_network_key;
 use tempfile::TempDir;
 
-use crate::{
-    isolated::isolated,
-    node::{Node, agree, spec, until},
-};
+use crate::isolated::isolated;
+use crate::node::{Node, agree, spec, until};
 
 async fn node(key: Option<&PathBuf>, peers: &[&Node]) -> Node {
     let peers = peers.iter().map(|peer| peer.address()).collect();

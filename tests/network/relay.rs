@@ -2,12 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use quarry::{
-    consensus::ChainSpec,
-    mempool::TxSource,
-    network::{self, BanTarget, NetworkConfig, NetworkError, sync::SyncState},
-    primitives::BlockHash,
-};
+use quarry::consensus::ChainSpec;
+use quarry::mempool::TxSource;
+use quarry::network::sync::SyncState;
+use quarry::network::{self, BanTarget, NetworkConfig, NetworkError};
+use quarry::primitives::BlockHash;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 

@@ -1,20 +1,17 @@
 //! Attacks through bad responses, false status claims and unusual header requests. Only the sender
 //! is penalized, and the node keeps syncing from honest peers.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 use libp2p::identity::Keypair;
-use quarry::{
-    primitives::{BlockHash, Work},
-    wire::{HeadersRequest, Protocol, Request, Response, Status},
-};
+use quarry::primitives::{BlockHash, Work};
+use quarry::wire::{HeadersRequest, Protocol, Request, Response, Status};
 
-use crate::{
-    fixture::Fixture,
-    isolated::isolated,
-    mock_peer::{MockPeer, Responder, honest, negotiate, protocol_id, status, write_frame},
-    node::{LIMIT, Node, agree, until},
-};
+use crate::fixture::Fixture;
+use crate::isolated::isolated;
+use crate::mock_peer::{MockPeer, Responder, honest, negotiate, protocol_id, status, write_frame};
+use crate::node::{LIMIT, Node, agree, until};
 
 /// Waits until the peer's misbehavior score at `node` exceeds `least`.
 async fn penalized(node: &Node, peer: &MockPeer, least: f64) {

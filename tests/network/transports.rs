@@ -3,19 +3,15 @@
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use libp2p::identity::Keypair;
-use quarry::{
-    network::NetworkConfig,
-    primitives::unix_now,
-    wire::{Request, Response},
-};
+use quarry::network::NetworkConfig;
+use quarry::primitives::unix_now;
+use quarry::wire::{Request, Response};
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::{
-    mock_peer::{MockPeer, honest},
-    node::{DataDir, Node, agree, spec, until},
-    skipped::skipped,
-};
+use crate::mock_peer::{MockPeer, honest};
+use crate::node::{DataDir, Node, agree, spec, until};
+use crate::skipped::skipped;
 
 async fn with_quic(change: impl FnOnce(&mut NetworkConfig)) -> Node {
     Node::start_with(spec(), None, |config| {

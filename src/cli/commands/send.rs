@@ -19,7 +19,7 @@ use crate::cli::wallet_access;
 use crate::keys::Address;
 use crate::node::OfflineChain;
 use crate::rpc::{Client, ClientError, code};
-use crate::wallet::{FeeRate, Payment, PaymentError, SignedPayment, Wallet, WalletError};
+use crate::wallet::{FeeRate, Payment, PaymentError, SignedTransaction, Wallet, WalletError};
 
 /// Unlock timeout of the node's wallet, in seconds. It matters only if relocking after the payment
 /// fails.
@@ -226,7 +226,7 @@ fn sign(
     context: &Context,
     wallet: &mut Wallet,
     payment: &Payment,
-) -> Result<SignedPayment, SendError> {
+) -> Result<SignedTransaction, SendError> {
     let result = match wallet.pay(&context.spec, payment) {
         Err(PaymentError::Wallet(WalletError::Locked)) => {
             wallet_access::unlock(context, wallet)?;

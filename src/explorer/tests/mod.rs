@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ExplorerConfig, ExplorerContext, serve};
 use crate::chain::testing::{TestChain, coinbase_coin, key_hash, pay};
-use crate::http::testing::{Answer, allow_many_connections, exchange, get};
+use crate::http::testing::{Response, allow_many_connections, exchange, get};
 use crate::keys::Address;
 use crate::mempool::TxSource;
 use crate::mempool::testing::Running;
@@ -88,7 +88,7 @@ impl Drop for Site {
     }
 }
 
-fn assert_safe(response: &Answer) {
+fn assert_safe(response: &Response) {
     for part in [
         "content-security-policy: default-src 'none'",
         "x-content-type-options: nosniff",

@@ -14,7 +14,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use super::{BUCKETS, Estimator, MAX_TARGET};
-use crate::os::files::{Readers, write_whole};
+use crate::os::{files::{Readers, write_atomic};
 use crate::primitives::sha256d;
 
 /// File type and format version. Changing the buckets or the decay requires a new version.
@@ -30,7 +30,7 @@ impl Estimator {
     /// # Errors
     /// Returns any I/O error.
     pub(crate) fn save(&self, path: &Path) -> std::io::Result<()> {
-        write_whole(path, &self.to_bytes(), Readers::AsUsual)
+        write_atomic(path, &self.to_bytes(), Readers::AsUsual)
     }
 
     /// Reads the statistics from `path`. A missing file yields empty statistics.

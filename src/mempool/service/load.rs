@@ -65,7 +65,6 @@ impl Loader {
     }
 
     /// Returns whether loading has work left and no batch is in flight.
-
     pub(super) fn is_ready(&self, pool: &Pool) -> bool {
         self.in_flight.is_empty() && (!pool.is_loaded || self.has_more())
     }

@@ -22,7 +22,7 @@ use super::session::{FoundBlock, Now, Session};
 use super::slot::Slot;
 use super::stats::{Stats, StratumInfo, WorkerInfo};
 use crate::chain::{BlockAccepted, ChainHandle, Clock};
-use crate::http::turn_away;
+use crate::http::{reject_connection};
 use crate::mempool::MempoolHandle;
 use crate::primitives::BlockHash;
 
@@ -153,7 +153,7 @@ async fn accept(
         let now = context.started.elapsed();
         let has_slot = || permits.available_permits() > 0 || connections.evict_for(from, now);
         if !connections.admits(from) || !has_slot() {
-            turn_away(stream, BUSY);
+            reject_connection(stream, BUSY);
             continue;
         }
         // A permit is either free now or will be as soon as the evicted connection's task exits.

@@ -6,7 +6,7 @@ use std::{fs, io};
 use libp2p::identity::{KeyType, Keypair};
 
 use crate::network::NetworkError;
-use crate::os::files::{Readers, write_whole};
+use crate::os::{files::{Readers, write_atomic};
 
 /// Loads the key from `path`, or generates and saves one if the file is missing.
 ///
@@ -22,7 +22,7 @@ pub(crate) fn load_or_create(path: &Path) -> Result<Keypair, NetworkError> {
     let bytes = key
         .to_protobuf_encoding()
         .expect("Ed25519 keys can be encoded");
-    write_whole(path, &bytes, Readers::Owner).map_err(|source| file_error(path, source))?;
+    write_atomic(path, &bytes, Readers::Owner).map_err(|source| file_error(path, source))?;
     Ok(key)
 }
 

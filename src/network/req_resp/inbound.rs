@@ -10,8 +10,8 @@ use super::budget::{BudgetAction, ResponseBudget, SizeRange, Ticket};
 use crate::network::discovery::NetGroup;
 use crate::network::sync::PeerKey;
 use crate::primitives::{Block, BlockHash, BlockHeader, Decode, Encode};
-use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_HEADERS, MAX_WAITING_BYTES};
-use crate::wire::{BlockTransactionsRequest, Bookmark, HeadersRequest, Protocol, Response};
+use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_HEADERS, MAX_MEMPOOL_PAGE_BYTES};
+use crate::wire::{BlockTransactionsRequest, MempoolCursor, HeadersRequest, Protocol, Response};
 
 /// Size of a serialized block header.
 pub(crate) const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;
@@ -24,7 +24,7 @@ pub(crate) enum Query {
     /// Transactions of a block that is not under reconstruction.
     BlockTransactions(BlockTransactionsRequest),
     /// The mempool page that follows this cursor.
-    Mempool(Option<Bookmark>),
+    Mempool(Option<MempoolCursor>),
 }
 
 impl Query {
@@ -51,7 +51,7 @@ impl Query {
                 let bytes = in_memory.map(|in_memory| transactions_size(in_memory, request));
                 SizeRange::exact(bytes.unwrap_or(block))
             }
-            Self::Mempool(_) => SizeRange::exact(MAX_WAITING_BYTES),
+            Self::Mempool(_) => SizeRange::exact(MAX_MEMPOOL_PAGE_BYTES),
         }
     }
 }

@@ -9,7 +9,7 @@ use libp2p::{PeerId, ping};
 
 use super::clock::Timer;
 use super::context::Context;
-use crate::chain::{Event as NodeEvent, PeerEvent};
+use crate::events::{Event as NodeEvent, PeerEvent};
 use crate::network::discovery::{socket_text, strip_peer_id};
 use crate::network::handle::PeerChoice;
 use crate::network::peers::{Connection, Peer, Slots, evict};

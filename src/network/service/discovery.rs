@@ -15,7 +15,7 @@ use crate::network::discovery::{
 };
 use crate::network::limits::{ADDRESSES_PERIOD, OUTBOUND_TARGET};
 use crate::network::peers::{Dialer, Peer, Slots, Source};
-use crate::os::files::{Readers, write_whole};
+use crate::os::{files::{Readers, write_atomic};
 use crate::primitives::unix_now;
 use crate::util::millis;
 use crate::wire::limits::MAX_ADDRESSES;
@@ -230,7 +230,7 @@ impl Discovery {
         self.store
             .set_anchors(outbound.into_iter().map(|(id, _)| *id));
         if let Some((path, content)) = self.store.take_changes() {
-            let write = move || write_whole(&path, &content, Readers::AsUsual);
+            let write = move || write_atomic(&path, &content, Readers::AsUsual);
             ctx.tasks
                 .spawn_blocking(move || TaskResult::PeersFileSaved(write()));
         }

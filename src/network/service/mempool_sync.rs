@@ -12,8 +12,8 @@ use crate::mempool::{Cursor, MempoolHandle};
 use crate::network::peers::Misbehavior;
 use crate::network::sync::{MempoolSync, PeerKey};
 use crate::primitives::Transaction;
-use crate::wire::limits::MAX_WAITING_BYTES;
-use crate::wire::{Bookmark, Request, Response, WaitingTransactions};
+use crate::wire::limits::{MAX_MEMPOOL_PAGE_BYTES};
+use crate::wire::{MempoolCursor, Request, Response, MempoolPage};
 
 /// Maximum new transactions per page that we gossip. After a partition, other nodes may lack them;
 /// but a freshly started node should not echo a whole mempool.
@@ -74,7 +74,7 @@ impl MempoolSyncDriver {
         id: PeerId,
         misbehavior: Option<Misbehavior>,
         new: Vec<Arc<Transaction>>,
-        next: Option<Bookmark>,
+        next: Option<MempoolCursor>,
     ) {
         tracing::debug!(peer = %id, new = new.len(), more = next.is_some(), "mempool page processed");
         if let Some(misbehavior) = misbehavior {
@@ -92,18 +92,18 @@ impl MempoolSyncDriver {
 }
 
 /// Starts validating a page of a peer's mempool.
-pub(super) fn validate_page(ctx: &mut Context, id: PeerId, page: WaitingTransactions) {
+pub(super) fn validate_page(ctx: &mut Context, id: PeerId, page: MempoolPage) {
     let mempool = ctx.mempool.clone();
     ctx.tasks
         .spawn(tx_validation::validate_mempool_page(mempool, id, page));
 }
 
 /// Builds the mempool page that follows `after`, of at most `budget` bytes. Blocking.
-pub(super) fn serve(mempool: &MempoolHandle, after: Option<Bookmark>, budget: usize) -> Response {
-    let max = u64::try_from(budget.min(MAX_WAITING_BYTES)).unwrap_or(u64::MAX);
+pub(super) fn serve(mempool: &MempoolHandle, after: Option<MempoolCursor>, budget: usize) -> Response {
+    let max = u64::try_from(budget.min(MAX_MEMPOOL_PAGE_BYTES)).unwrap_or(u64::MAX);
     let page = mempool.portion_blocking(after.map(Cursor::from_bytes), max);
     let transactions = page.transactions.into_iter();
-    Response::Mempool(WaitingTransactions {
+    Response::Mempool(MempoolPage {
         transactions: transactions.map(|(_, transaction)| transaction).collect(),
         next: page.next.map(Cursor::to_bytes),
     })

@@ -51,7 +51,7 @@ use libp2p::{PeerId, Swarm, identify};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::{ChainEvent, Event as NodeEvent, Lagged, MempoolEvent};
+use crate::events::{ChainEvent, Event as NodeEvent, Lagged, MempoolEvent};
 use crate::network::NetworkError;
 use crate::network::behaviour::{Behaviour, BehaviourEvent};
 use crate::network::compact::{Action as CompactAction, CompactBlocks};

@@ -9,7 +9,7 @@ use super::clock::Timer;
 use super::context::{Context, Effect};
 use super::gossip::GossipRelay;
 use super::sync::SyncDriver;
-use crate::chain::{Event as NodeEvent, PeerEvent};
+use crate::events::{Event as NodeEvent, PeerEvent};
 use crate::network::behaviour::protocol_id;
 use crate::network::peers::Peer;
 use crate::network::sync::{Event as SyncEvent, PeerStatus};

@@ -17,7 +17,7 @@ use crate::network::sync::{
     PeerStatus,
 };
 use crate::primitives::{Block, BlockHash, Transaction};
-use crate::wire::{BlockGossip, Bookmark, Protocol, Response};
+use crate::wire::{BlockGossip, MempoolCursor, Protocol, Response};
 
 /// The result of a background task.
 #[derive(Debug)]
@@ -96,7 +96,7 @@ pub(super) enum TaskResult {
         source: PeerId,
         misbehavior: Option<Misbehavior>,
         new: Vec<Arc<Transaction>>,
-        next: Option<Bookmark>,
+        next: Option<MempoolCursor>,
     },
     /// Our own unconfirmed transactions, for rebroadcast.
     OwnTransactions(Vec<Arc<Transaction>>),

@@ -9,7 +9,7 @@ use super::task_result::{BatchResult, Relay, TaskResult};
 use crate::mempool::{Accepted, MempoolHandle, RejectError, TxSource};
 use crate::network::peers::Misbehavior;
 use crate::primitives::Transaction;
-use crate::wire::{WaitingTransactions, decode_transaction_batch};
+use crate::wire::{MempoolPage, decode_transaction_batch};
 
 /// Validates a gossiped transaction batch.
 ///
@@ -56,7 +56,7 @@ pub(super) async fn validate_batch(
 pub(super) async fn validate_mempool_page(
     mempool: MempoolHandle,
     source: PeerId,
-    page: WaitingTransactions,
+    page: MempoolPage,
 ) -> TaskResult {
     let transactions = page.transactions;
     let from = TxSource::Peer(source.to_string().into());

@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::PeerKey;
 use crate::network::limits::mempool_quota;
 use crate::util::TokenBucket;
-use crate::wire::Bookmark;
+use crate::wire::{MempoolCursor};
 
 /// Peers whose mempools are downloaded per [`PERIOD`]. More would mostly return duplicates.
 const PEERS_PER_PERIOD: u64 = 4;
@@ -30,7 +30,7 @@ const TIMEOUT_BACKOFF: Duration = Duration::from_secs(150);
 struct Download {
     pages: u32,
     /// The cursor of the next page to request, if any. `Some(None)` is the first page.
-    next: Option<Option<Bookmark>>,
+    next: Option<Option<MempoolCursor>>,
     /// Keeps our requests within the peer's quota.
     quota: TokenBucket,
 }
@@ -100,7 +100,7 @@ impl MempoolSync {
         &mut self,
         now: Duration,
         synced: impl Iterator<Item = PeerKey>,
-    ) -> Vec<(PeerKey, Option<Bookmark>)> {
+    ) -> Vec<(PeerKey, Option<MempoolCursor>)> {
         let synced: BTreeSet<_> = synced.collect();
         let downloads = &mut self.downloads;
         self.dropped.retain(|peer, last| {
@@ -129,7 +129,7 @@ impl MempoolSync {
     }
 
     /// Records a received page, with the cursor of the following page if there is one.
-    pub(crate) fn on_page(&mut self, peer: PeerKey, next: Option<Bookmark>) {
+    pub(crate) fn on_page(&mut self, peer: PeerKey, next: Option<MempoolCursor>) {
         // A pending restart takes precedence over the cursor.
         if let Some(download) = self.downloads.get_mut(&peer)
             && download.pages < MAX_PAGES

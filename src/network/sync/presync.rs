@@ -16,7 +16,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::consensus::{ChainSpec, HeaderChain, RuleError, check_header_in_isolation};
+use crate::consensus::{ChainSpec, HeaderChain, RuleError, check_header_context_free};
 use crate::primitives::{BlockHash, BlockHeader, Work, sha256};
 use crate::wire::limits::MAX_HEADERS;
 
@@ -259,7 +259,7 @@ pub fn check_headers_work(
     for header in &headers {
         // Verify proof of work first, or the last header could claim enough work for all the
         // others.
-        check_header_in_isolation(spec, header, &header.hash())?;
+        check_header_context_free(spec, header, &header.hash())?;
         let target = header.bits.to_target();
         let own = target.map_or(Work::ZERO, |target| target.work());
         work = work.checked_add(own).unwrap_or(work);

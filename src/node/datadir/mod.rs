@@ -27,7 +27,7 @@ use std::path::{Path, PathBuf};
 use crate::chain::stored_spec;
 use crate::consensus::{ChainSpec, SpecError};
 use crate::node::config::small_file::read_small_file;
-use crate::os::files::{Readers, make_folder, write_whole};
+use crate::os::{files::{Readers, create_private_dir_all, write_atomic};
 use lock::lock_holder;
 
 /// A data directory, which holds the configuration, wallets and chains.
@@ -96,7 +96,7 @@ impl DataDir {
     /// # Errors
     /// Any I/O error.
     pub fn write_spec(&self, spec: &ChainSpec) -> io::Result<()> {
-        write_whole(
+        write_atomic(
             &self.spec_file(),
             spec.to_toml().as_bytes(),
             Readers::AsUsual,
@@ -213,7 +213,7 @@ impl NetworkDir {
     /// # Errors
     /// Any I/O error.
     pub fn create(&self) -> io::Result<()> {
-        make_folder(&self.0)
+        create_private_dir_all(&self.0)
     }
 }
 

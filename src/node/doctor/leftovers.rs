@@ -7,7 +7,7 @@ use super::{Diagnosis, shell_word};
 use crate::node::datadir::NetworkDir;
 use crate::node::datadir::reindex::{BACKUP_PREFIX, dir_size};
 use crate::os::files::is_unfinished;
-use crate::wallet::named_folder;
+use crate::wallet::{wallets_dir};
 
 /// Suffix of the temporary files that earlier versions wrote for wallets and other JSON files.
 const FORMER_ENDING: &str = ".json.tmp";
@@ -15,7 +15,7 @@ const FORMER_ENDING: &str = ".json.tmp";
 /// Checks the top level of the data directory and the directory of named wallets.
 pub(super) fn check_datadir(found: &mut Diagnosis, path: &Path) {
     unfinished_files(found, path);
-    unfinished_files(found, &named_folder(path));
+    unfinished_files(found, &wallets_dir(path));
 }
 
 /// Checks a network directory for temporary files and extra databases.
@@ -83,7 +83,7 @@ mod tests {
         let dir = DataDir::new(tmp.path());
         let network = dir.network(&ChainSpec::dev());
         network.create().expect("the directory is writable");
-        fs::create_dir(named_folder(tmp.path())).expect("the directory is writable");
+        fs::create_dir(wallets_dir(tmp.path())).expect("the directory is writable");
         let files = [
             unfinished(&dir.spec_file()),
             unfinished(&tmp.path().join("wallets/shop.json")),

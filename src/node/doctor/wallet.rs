@@ -7,7 +7,7 @@ use super::leftovers::entries;
 use super::{Diagnosis, backup_path, move_aside_command, shell_word};
 use crate::consensus::ChainSpec;
 use crate::node::datadir::DataDir;
-use crate::wallet::{Wallet, WalletError, name_of_file, named_folder};
+use crate::wallet::{Wallet, WalletError, name_of_file, wallets_dir};
 
 /// Checks the default wallet and all named wallets, without decrypting them. `asked` is the
 /// `--wallet` value, and `spec` the chain spec if it could be loaded.
@@ -33,7 +33,7 @@ pub(super) fn check_all(
         let name = shell_word(Path::new(name));
         quarry(&format!("--wallet {name} {command}"))
     };
-    let files = entries(&named_folder(dir.path()));
+    let files = entries(&wallets_dir(dir.path()));
     let named = files
         .iter()
         .filter_map(|file| Some((name_of_file(file)?, file)));

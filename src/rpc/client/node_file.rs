@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use crate::os::files::{Readers, write_whole};
+use crate::os::{files::{Readers, write_atomic};
 
 /// Name of the node file in the network's data directory.
 pub const NODE_FILE: &str = "node.json";
@@ -80,7 +80,7 @@ impl NodeFile {
             node: self,
             data_dir: Some(DirIdentity::of(data_dir)?),
         })?;
-        write_whole(&data_dir.join(NODE_FILE), &content, Readers::AsUsual)
+        write_atomic(&data_dir.join(NODE_FILE), &content, Readers::AsUsual)
     }
 
     /// Reads the file. Returns `None` if it is missing or was copied from another data directory.

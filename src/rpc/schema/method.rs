@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::http::Place;
+use crate::http::{Permit};
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code};
 use crate::wallet::Wallet;
@@ -37,7 +37,7 @@ pub(crate) struct Call<'a> {
     /// The wallet name from the request path (`/wallet/NAME`).
     pub(crate) wallet: Option<&'a str>,
     /// The request's concurrency permit, released temporarily by [`Call::wait`].
-    pub(crate) permit: &'a Place,
+    pub(crate) permit: &'a Permit,
     /// Pre-serialized result, set by [`Call::raw_result`].
     pub(crate) raw_json: Cell<Option<String>>,
 }

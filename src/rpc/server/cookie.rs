@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-use crate::os::files::{Readers, write_whole};
+use crate::os::{files::{Readers, write_atomic};
 
 /// Name of the cookie file in the network's data directory.
 pub const COOKIE_FILE: &str = ".cookie";
@@ -85,7 +85,7 @@ impl Cookie {
         let mut secret = Zeroizing::new([0; 32]);
         getrandom::fill(&mut secret[..]).map_err(|error| CookieError::Random(error.to_string()))?;
         let text = Zeroizing::new(format!("{USER}:{}", hex::encode(&secret[..])));
-        let written = write_whole(&path, text.as_bytes(), Readers::Owner);
+        let written = write_atomic(&path, text.as_bytes(), Readers::Owner);
         written.map_err(|error| failed("write", error))?;
         Ok(Self { path, text })
     }

@@ -31,7 +31,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::http::{self, HostPolicy, Limits, Place, Places};
+use crate::http::{self, HostPolicy, Limits, Permit, PermitPool};
 use crate::rpc::context::RpcContext;
 use crate::rpc::schema::openrpc::openrpc;
 
@@ -83,7 +83,7 @@ struct Server {
     cookie: Arc<Cookie>,
     users: Vec<RpcUser>,
     hosts: HostPolicy,
-    permits: Places,
+    permits: PermitPool,
     budget: Arc<ResponseBudget>,
     /// Permits for [`MAX_DELAYED_REJECTIONS`].
     delayed_rejections: Semaphore,
@@ -104,7 +104,7 @@ pub fn serve(
         cookie,
         users: config.users,
         hosts: HostPolicy::new(config.allowed_hosts),
-        permits: Places::new(MAX_PERMITS, QUEUE_TIMEOUT),
+        permits: PermitPool::new(MAX_PERMITS, QUEUE_TIMEOUT),
         budget: Arc::default(),
         delayed_rejections: Semaphore::new(MAX_DELAYED_REJECTIONS),
         cancel: cancel.clone(),
@@ -238,13 +238,13 @@ fn percent_decoded(text: &str) -> Option<String> {
 
 /// Runs the request on a blocking thread. A client disconnect drops this future, which cancels the
 /// handler's token; the handler keeps its permit until it returns.
-async fn run(server: &Server, wallet: Option<String>, permit: Place, body: Bytes) -> Response {
+async fn run(server: &Server, wallet: Option<String>, permit: Permit, body: Bytes) -> Response {
     let cancelled = server.cancel.child_token();
     let _ends_work = cancelled.clone().drop_guard();
     let context = Arc::clone(&server.context);
     let budget = Arc::clone(&server.budget);
     let runtime = Handle::current();
-    let work = move |permit: &Place| {
+    let work = move |permit: &Permit| {
         let scope = RequestScope {
             context: &context,
             wallet: wallet.as_deref(),

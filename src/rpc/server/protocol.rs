@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-use crate::http::Place;
+use crate::http::{Permit};
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code, truncated};
 use crate::rpc::methods;
@@ -76,7 +76,7 @@ pub(crate) struct RequestScope<'a> {
     pub(crate) cancelled: &'a CancellationToken,
     pub(crate) runtime: &'a Handle,
     /// The HTTP request's concurrency permit.
-    pub(crate) permit: &'a Place,
+    pub(crate) permit: &'a Permit,
     pub(crate) budget: &'a Arc<ResponseBudget>,
 }
 

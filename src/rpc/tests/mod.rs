@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::chain::SettableClock;
 use crate::chain::testing::TestChain;
-use crate::http::testing::{Answer, exchange};
+use crate::http::testing::{Response, exchange};
 use crate::mempool::testing::Running;
 use crate::wallet::Wallet;
 use crate::wallet_service::WalletService;
@@ -130,12 +130,12 @@ impl Node {
     }
 
     /// POSTs a body to `/` with valid headers.
-    pub fn post(&self, body: impl AsRef<[u8]>) -> Answer {
+    pub fn post(&self, body: impl AsRef<[u8]>) -> Response {
         self.post_to("/", body)
     }
 
     /// POSTs a body to `path` with valid headers.
-    pub fn post_to(&self, path: &str, body: impl AsRef<[u8]>) -> Answer {
+    pub fn post_to(&self, path: &str, body: impl AsRef<[u8]>) -> Response {
         let body = body.as_ref();
         let head = format!(
             "POST {path} HTTP/1.1\r\nHost: {}\r\n{}Content-Type: application/json\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",

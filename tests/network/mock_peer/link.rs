@@ -1,12 +1,13 @@
 //! Manual libp2p connection setup: TCP, multistream-select, Noise and Yamux.
 
-use std::{io, net::SocketAddr};
+use std::io;
+use std::net::SocketAddr;
 
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use libp2p::{
-    core::upgrade::OutboundConnectionUpgrade, identity::Keypair, noise, tcp::tokio::TcpStream,
-    yamux,
-};
+use libp2p::core::upgrade::OutboundConnectionUpgrade;
+use libp2p::identity::Keypair;
+use libp2p::tcp::tokio::TcpStream;
+use libp2p::{noise, yamux};
 
 /// A connection after the Noise handshake, before a muxer is chosen.
 pub type Secure = noise::Output<TcpStream>;

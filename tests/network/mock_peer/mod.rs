@@ -6,21 +6,19 @@
 mod link;
 mod rpc;
 
-use std::{
-    future::poll_fn,
-    net::SocketAddr,
-    pin::Pin,
-    sync::{Arc, Mutex},
-    task::{Context, Poll},
-    time::Duration,
-};
+use std::future::poll_fn;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures::{AsyncReadExt, AsyncWriteExt};
-use libp2p::{PeerId, core::muxing::StreamMuxer, identity::Keypair, yamux};
-use quarry::{
-    chain::ChainReader,
-    wire::{Protocol, Request, Response, Status},
-};
+use libp2p::core::muxing::StreamMuxer;
+use libp2p::identity::Keypair;
+use libp2p::{PeerId, yamux};
+use quarry::chain::ChainReader;
+use quarry::wire::{Protocol, Request, Response, Status};
 use tokio::sync::{mpsc, oneshot, watch};
 
 pub use link::{Secure, accept, negotiate, read_frame, secure, write_frame};

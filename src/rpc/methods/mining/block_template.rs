@@ -15,7 +15,7 @@ use crate::chain::ProposalError;
 use crate::consensus::ChainSpec;
 use crate::miner::{CoinbaseReserve, Template, build_template_with_reserve_blocking};
 use crate::primitives::{Block, BlockHash, Decode, Encode, PubkeyHash, Txid};
-use crate::rpc::context::RpcContext;
+use crate::rpc::context::{MAX_LONG_POLLS, RpcContext};
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::core_types;
 use crate::rpc::schema::method::{Call, RpcResult};

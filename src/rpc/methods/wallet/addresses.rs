@@ -11,7 +11,7 @@ use crate::rpc::error::{RpcError, code, db_read, truncated};
 use crate::rpc::json::amount::amount;
 use crate::rpc::methods::consistent_read::read_consistent;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::wallet::{self, Ledger, LedgerContext, OwnedAddress, Wallet, check_label};
+use crate::wallet::{self, BalanceSnapshot, BalanceContext, OwnedAddress, Wallet, check_label};
 use crate::wallet_service::OpenWallet;
 use crate::wallet_service::addresses::{groupings, labelled};
 
@@ -392,7 +392,7 @@ pub(crate) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcE
 /// The confirmed and unconfirmed coins of any address, read at one tip unless blocks arrive faster
 /// than the read. The mempool is read first, so a transaction mined in between counts once, as
 /// confirmed.
-fn ledger(context: &RpcContext, address: PubkeyHash) -> Result<Ledger, RpcError> {
+fn ledger(context: &RpcContext, address: PubkeyHash) -> Result<BalanceSnapshot, RpcError> {
     let reader = context.reader();
     let ((pending, coins), stats) = read_consistent(
         // UTXO statistics are written atomically with the coins; the tip is published later.
@@ -402,11 +402,11 @@ fn ledger(context: &RpcContext, address: PubkeyHash) -> Result<Ledger, RpcError>
             Ok((pending, db_read(reader.address_coins(&address))?))
         },
     )?;
-    let ledger_context = LedgerContext {
+    let ledger_context = BalanceContext {
         tip_height: stats.height,
         coinbase_maturity: wallet::coinbase_confirmations(context.spec()),
     };
     let pending = pending.iter().map(|(txid, tx)| (*txid, &**tx));
     let owns = |hash: &PubkeyHash| *hash == address;
-    Ok(Ledger::new(ledger_context, owns, coins, pending)?)
+    Ok(BalanceSnapshot::new(ledger_context, owns, coins, pending)?)
 }

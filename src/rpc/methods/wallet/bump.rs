@@ -6,7 +6,7 @@ use crate::primitives::{Amount, Txid};
 use crate::rpc::error::RpcError;
 use crate::rpc::json::amount::amount;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::{PreparedPayment, Psbt};
+use crate::wallet::{PreparedTransaction, Psbt};
 use crate::wallet_service::fee_bump::Replaceable;
 use crate::wallet_service::{OpenWallet, fee_bump, spend};
 
@@ -123,7 +123,7 @@ fn replacement(
     call: &Call<'_>,
     open: &mut OpenWallet<'_>,
     txid: &Txid,
-) -> Result<(Amount, PreparedPayment), RpcError> {
+) -> Result<(Amount, PreparedTransaction), RpcError> {
     let context = call.wallet_context();
     let original = Replaceable::find(&context, open, txid)?;
     let options = call.args.options("options")?;

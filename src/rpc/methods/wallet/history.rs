@@ -13,7 +13,7 @@ use crate::rpc::json::core_types::TxView;
 use crate::rpc::schema::method::{
     Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
 };
-use crate::wallet::{Payee, Place, WalletTx};
+use crate::wallet::{Payee, TxStatus, WalletTx};
 use crate::wallet_service::{OpenWallet, abandon, wallet_transaction};
 
 use super::options::INCLUDE_WATCHONLY;
@@ -162,7 +162,7 @@ impl<'a, 'w> View<'a, 'w> {
             }
         }
         let category = match tx.place {
-            Place::Block { height, .. } if tx.is_coinbase => {
+            TxStatus::Block { height, .. } if tx.is_coinbase => {
                 if self.open.tx_store.is_too_young(height) {
                     "immature"
                 } else {
@@ -186,7 +186,7 @@ impl<'a, 'w> View<'a, 'w> {
             entries.push(entry);
         }
         for entry in &mut entries {
-            let is_abandoned = tx.place == Place::Abandoned;
+            let is_abandoned = tx.place == TxStatus::Abandoned;
             entry.insert("abandoned".into(), json!(is_abandoned));
             if with_common {
                 self.put_common(entry, tx);
@@ -219,7 +219,7 @@ impl<'a, 'w> View<'a, 'w> {
             put("generated", json!(true));
         }
         match tx.place {
-            Place::Block {
+            TxStatus::Block {
                 hash,
                 height,
                 index,
@@ -230,14 +230,14 @@ impl<'a, 'w> View<'a, 'w> {
                 put("blockindex", json!(index));
                 put("blocktime", json!(time));
             }
-            Place::Mempool | Place::Sent | Place::Abandoned | Place::Conflicted { .. } => {
+            TxStatus::Mempool | TxStatus::Sent | TxStatus::Abandoned | TxStatus::Conflicted { .. } => {
                 put("trusted", json!(self.open.tx_store.trusts(tx)));
             }
         }
         put("txid", json!(tx.txid));
         put("wtxid", json!(tx.txid));
         let conflicts = self.conflicts(tx);
-        let waits = |txid: &&Txid| self.open.tx_store.place(txid) == Some(Place::Mempool);
+        let waits = |txid: &&Txid| self.open.tx_store.place(txid) == Some(TxStatus::Mempool);
         let unconfirmed: Vec<&Txid> = conflicts.iter().filter(waits).collect();
         put("mempoolconflicts", json!(unconfirmed));
         put("walletconflicts", json!(conflicts));
@@ -257,7 +257,7 @@ impl<'a, 'w> View<'a, 'w> {
         }
         put("time", json!(tx.seen));
         put("timereceived", json!(tx.seen));
-        let is_open = matches!(tx.place, Place::Mempool | Place::Sent);
+        let is_open = matches!(tx.place, TxStatus::Mempool | TxStatus::Sent);
         put(
             "bip125-replaceable",
             json!(if is_open { "yes" } else { "no" }),
@@ -312,7 +312,7 @@ fn listtransactions(call: &Call<'_>) -> RpcResult {
 
 /// Whether the transaction conflicts with a block at or below `height`.
 fn conflicts_at_or_below(tx: &WalletTx, height: u32) -> bool {
-    matches!(tx.place, Place::Conflicted { with: Some((_, at)) } if at <= height)
+    matches!(tx.place, TxStatus::Conflicted { with: Some((_, at)) } if at <= height)
 }
 
 fn listsinceblock(call: &Call<'_>) -> RpcResult {
@@ -390,7 +390,7 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
         let view = View::new(call, open, None);
         let mut fields = Map::new();
         let fee = tx.fee.map_or(0, |fee| i128::from(fee.units()));
-        let is_young = matches!(tx.place, Place::Block { height, .. }
+        let is_young = matches!(tx.place, TxStatus::Block { height, .. }
             if tx.is_coinbase && open.tx_store.is_too_young(height));
         // An immature coinbase does not count towards `amount`, but appears in `details`.
         let change = if is_young {

@@ -8,7 +8,7 @@ use crate::rpc::json::amount::amount;
 use crate::rpc::methods::util::ESTIMATE_MODE;
 use crate::rpc::schema::arguments::amount_of;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::SignedPayment;
+use crate::wallet::{SignedTransaction};
 use crate::wallet_service::spend::{SpendRequest, TxMetadata};
 use crate::wallet_service::{OpenWallet, spend};
 
@@ -140,7 +140,7 @@ pub(crate) fn pay(
     open: &mut OpenWallet<'_>,
     request: SpendRequest,
     metadata: TxMetadata,
-) -> Result<SignedPayment, RpcError> {
+) -> Result<SignedTransaction, RpcError> {
     spend::check_unlocked(open)?;
     let prepared = spend::prepare(&call.wallet_context(), open, request)?;
     Ok(spend::send(
@@ -245,7 +245,7 @@ pub(crate) fn recipients(
     Ok(found)
 }
 
-fn send_result(call: &Call<'_>, signed: &SignedPayment) -> Value {
+fn send_result(call: &Call<'_>, signed: &SignedTransaction) -> Value {
     if !call.args.boolean("verbose").unwrap_or(false) {
         return json!(signed.txid);
     }
@@ -260,7 +260,7 @@ fn send_result(call: &Call<'_>, signed: &SignedPayment) -> Value {
     fields
 }
 
-fn describe(signed: &SignedPayment) -> Value {
+fn describe(signed: &SignedTransaction) -> Value {
     json!({
         "txid": signed.txid,
         "fee": amount(signed.fee),

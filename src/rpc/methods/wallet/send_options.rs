@@ -10,7 +10,7 @@ use crate::rpc::json::raw_transaction::{SEQUENCE_REPLACEABLE, TX_VERSION};
 use crate::rpc::methods::util::ESTIMATE_MODE;
 use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::{self, PreparedPayment, Psbt};
+use crate::wallet::{self, PreparedTransaction, Psbt};
 use crate::wallet_service::spend::{SpendRequest, TxMetadata};
 use crate::wallet_service::{OpenWallet, spend};
 
@@ -221,7 +221,7 @@ fn set_sequences(tx: &mut Transaction, named: &[Value]) -> Result<(), RpcError> 
 fn finish(
     call: &Call<'_>,
     open: &mut OpenWallet<'_>,
-    mut prepared: PreparedPayment,
+    mut prepared: PreparedTransaction,
     options: &Arguments<'_>,
 ) -> RpcResult {
     set_sequences(&mut prepared.tx, options.list(INPUTS).unwrap_or_default())?;
