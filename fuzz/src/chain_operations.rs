@@ -37,7 +37,7 @@ pub fn run(data: &[u8]) {
             .reader()
             .audit(&mut |_| ())
             .expect("the database is readable");
-        assert!(audit.is_sound(), "{audit:?}");
+        assert!(audit.is_consistent(), "{audit:?}");
     });
 }
 

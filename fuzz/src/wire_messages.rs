@@ -61,8 +61,8 @@ fn request(protocol: Protocol, bytes: &[u8]) {
         Request::Headers(request) => assert!(request.locator.len() <= MAX_LOCATOR),
         Request::Blocks(hashes) => assert!((1..=MAX_BLOCKS).contains(&hashes.len())),
         Request::BlockTransactions(request) => {
-            assert!((1..=MAX_BLOCK_TRANSACTIONS).contains(&request.places().len()));
-            assert!(request.places().is_sorted_by(|a, b| a < b));
+            assert!((1..=MAX_BLOCK_TRANSACTIONS).contains(&request.indexes().len()));
+            assert!(request.indexes().is_sorted_by(|a, b| a < b));
         }
         Request::Mempool(_) | Request::Addresses(_) => {}
     }

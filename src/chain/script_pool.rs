@@ -12,7 +12,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Builder, JoinHandle};
 
 use crate::consensus::{RuleError, ScriptChecks, SharedScriptChecks};
-use crate::os::{threads::{BUSY, lower_priority};
+use crate::os::threads::{BACKGROUND_NICENESS, lower_priority};
 use crate::primitives::Block;
 
 /// Inputs that a worker claims at once: about 1 ms of work, against under 1 µs to claim it.
@@ -79,7 +79,7 @@ impl ScriptPool {
             let thread = Builder::new()
                 .name(format!("scripts-{number}"))
                 .spawn(move || {
-                    lower_priority(BUSY);
+                    lower_priority(BACKGROUND_NICENESS);
                     while let Some((job, chunk)) = jobs.take() {
                         job.verify_chunk(chunk);
                     }

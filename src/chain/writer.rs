@@ -19,7 +19,7 @@ use super::handle::{ChainHandle, Command, Reply};
 use super::ibd::IbdPipeline;
 use crate::consensus::ChainSpec;
 use crate::events::EventLog;
-use crate::os::{threads::{BUSY, lower_priority};
+use crate::os::threads::{BACKGROUND_NICENESS, lower_priority};
 use crate::storage::{StorageError, Store};
 
 /// Capacity of the command queue. Senders wait when it is full.
@@ -130,7 +130,7 @@ fn run(
     clock: &Clock,
     failed: &watch::Sender<Option<String>>,
 ) -> Result<(), WriterFailure> {
-    lower_priority(BUSY);
+    lower_priority(BACKGROUND_NICENESS);
     let shared = Arc::clone(engine.shared());
     let mut ibd = IbdPipeline::new(&shared);
     let mut more_follow = false;

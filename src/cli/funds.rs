@@ -10,7 +10,7 @@ use crate::keys::Address;
 use crate::node::OfflineChain;
 use crate::primitives::{Amount, PubkeyHash, Transaction, Txid};
 use crate::rpc::Client;
-use crate::wallet::{BalanceSnapshot, BalanceContext, WalletError, coinbase_confirmations};
+use crate::wallet::{BalanceContext, BalanceSnapshot, WalletError, coinbase_confirmations};
 
 /// The balance of one or more addresses, broken down by spendability.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

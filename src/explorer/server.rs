@@ -113,7 +113,7 @@ impl Site {
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> Result<T, PageError> + Send + 'static,
     ) -> Result<T, PageError> {
-        let permit = self.permits.take().await.ok_or_else(PageError::busy)?;
+        let permit = self.permits.acquire().await.ok_or_else(PageError::busy)?;
         let site = Arc::clone(self);
         match permit.run(move || work(&site)).await {
             Ok(result) => result,

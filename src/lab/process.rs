@@ -12,7 +12,7 @@ use std::{env, io, thread};
 use super::{Lab, LabError};
 use crate::consensus::ChainSpec;
 use crate::miner::CpuShare;
-use crate::os::files::make_folder;
+use crate::os::files::create_private_dir_all;
 
 /// The prefix of the fatal error that a `quarry` process prints to standard error. The CLI writes
 /// it, and the supervisor uses it to find that error in a node's log.
@@ -153,7 +153,8 @@ impl Lab {
 /// Locks the lab against a second supervisor. The OS releases the lock when this process exits.
 fn lock(lab: &Lab) -> Result<File, LabError> {
     let dir = lab.path();
-    make_folder(&dir).map_err(io_error(format!("create directory {}", dir.display())))?;
+    create_private_dir_all(&dir)
+        .map_err(io_error(format!("create directory {}", dir.display())))?;
     let path = dir.join(LOCK);
     let file = File::create(&path).map_err(io_error(format!("write {}", path.display())))?;
     match file.try_lock() {

@@ -16,7 +16,7 @@ use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::os::files::{NewFile, Readers};
+use crate::os::files::{AtomicFile, Readers};
 use crate::primitives::{Decode, Encode, Transaction, sha256d};
 
 /// File type and format version.
@@ -45,7 +45,7 @@ pub struct Saved {
 /// # Errors
 /// Returns any I/O error.
 pub(super) fn save<'a>(path: &Path, saved: impl Iterator<Item = &'a Saved>) -> io::Result<()> {
-    let mut out = BufWriter::new(NewFile::create(path, Readers::AsUsual)?);
+    let mut out = BufWriter::new(AtomicFile::create(path, Readers::AsUsual)?);
     write_saved(&mut out, saved)?;
     out.into_inner()?.finish()
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::chain::SubmitError;
 use crate::keys::AddressError;
-use crate::wallet::{DescriptorError, BalanceOverflowError, PaymentError, PsbtError, WalletError};
+use crate::wallet::{BalanceOverflowError, DescriptorError, PaymentError, PsbtError, WalletError};
 use crate::wallet_service::{self, BumpError};
 
 /// Defines the error code constants and a table of their descriptions for the reference.

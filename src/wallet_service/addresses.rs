@@ -101,7 +101,7 @@ pub(crate) fn received_totals(
     let mut all: BTreeMap<PubkeyHash, Received> = BTreeMap::new();
     let counts = |tx: &WalletTx| match tx.place {
         TxStatus::Block { height, .. } => {
-            include_immature || !tx.is_coinbase || !open.tx_store.is_too_young(height)
+            include_immature || !tx.is_coinbase || !open.tx_store.is_immature(height)
         }
         TxStatus::Mempool => true,
         TxStatus::Sent | TxStatus::Abandoned | TxStatus::Conflicted { .. } => false,

@@ -42,7 +42,12 @@ impl Replaceable {
             return Err(BumpError::MempoolDescendants.into());
         }
         // A wallet descendant may be outside the mempool, and could never confirm afterwards.
-        let is_spent = |credit: &Payee| open.tx_store.spenders(&tx.point(credit)).next().is_some();
+        let is_spent = |credit: &Payee| {
+            open.tx_store
+                .spenders(&tx.outpoint(credit))
+                .next()
+                .is_some()
+        };
         if tx.credits.iter().any(is_spent) {
             return Err(BumpError::WalletDescendants.into());
         }
@@ -187,7 +192,7 @@ pub(crate) fn send_child(
     let entry = entry.ok_or(BumpError::ParentNotInMempool)?;
     let known = open.tx_store.transaction(&txid);
     let coins = known.iter().flat_map(|tx| {
-        let points = tx.credits.iter().map(|credit| tx.point(credit));
+        let points = tx.credits.iter().map(|credit| tx.outpoint(credit));
         points.filter_map(|point| open.tx_store.coin(&point))
     });
     let coins: Vec<WalletCoin> = coins.map(|coin| spend::wallet_coin(&coin)).collect();

@@ -2,7 +2,7 @@
 //! input without touching any wallet address, so normal sync would miss the conflict.
 
 use crate::primitives::{BlockHash, OutPoint, Transaction, Txid};
-use crate::wallet::{TxStore, TxStatus, Wallet};
+use crate::wallet::{TxStatus, TxStore, Wallet};
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
@@ -18,7 +18,7 @@ pub(crate) fn detect_foreign_conflicts(
     let (reader, chain) = (context.reader(), context.spec().chain_id());
     for sent in wallet.outgoing(&chain) {
         for input in &sent.tx.inputs {
-            if tx_store.place(&sent.txid) != Some(TxStatus::Sent) {
+            if tx_store.status(&sent.txid) != Some(TxStatus::Sent) {
                 break;
             }
             if tx_store.output(&input.previous_output).is_some() {
@@ -29,7 +29,7 @@ pub(crate) fn detect_foreign_conflicts(
                 Ok(Some((hash, height)))
                     if reader.ancestor(&tx_store.tip().0, height) == Some(hash) =>
                 {
-                    tx_store.rule_out(&sent.txid, (hash, height));
+                    tx_store.mark_conflicted(&sent.txid, (hash, height));
                 }
                 Ok(_) => {}
                 Err(error) => {

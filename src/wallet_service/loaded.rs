@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::primitives::{ChainId, OutPoint, PubkeyHash, unix_now};
-use crate::wallet::{TxStore, OwnedAddress, Wallet, WalletError};
+use crate::wallet::{OwnedAddress, TxStore, Wallet, WalletError};
 
 use super::address_cache::{AddressCache, AddressDisplay};
 use super::context::WalletContext;
@@ -77,13 +77,13 @@ impl OpenWallet<'_> {
     ) -> Result<(), Error> {
         let Some(points) = points else {
             if unlock {
-                self.wallet.let_go(&chain, None)?;
+                self.wallet.unlock_coins(&chain, None)?;
                 self.locked_coins.clear();
             }
             return Ok(());
         };
         for point in &points {
-            if self.tx_store.place(&point.txid).is_none() {
+            if self.tx_store.status(&point.txid).is_none() {
                 return Err(Error::InvalidCoinLock("unknown transaction"));
             }
             if self.tx_store.output(point).is_none() {
@@ -101,8 +101,8 @@ impl OpenWallet<'_> {
             }
         }
         match (unlock, persistent) {
-            (true, _) => self.wallet.let_go(&chain, Some(&points))?,
-            (false, true) => self.wallet.keep_back(chain, &points)?,
+            (true, _) => self.wallet.unlock_coins(&chain, Some(&points))?,
+            (false, true) => self.wallet.lock_coins(chain, &points)?,
             (false, false) => {}
         }
         for point in points {
@@ -329,7 +329,7 @@ fn unlock_spent_coins(
     }
     locked_coins.retain(|point| !tx_store.is_spent(point));
     let chain = context.spec().chain_id();
-    if let Err(error) = wallet.let_go(&chain, Some(&spent)) {
+    if let Err(error) = wallet.unlock_coins(&chain, Some(&spent)) {
         // The cleanup is repeated after the next restart.
         tracing::warn!(%error, "cannot remove spent coins from the wallet's persistent coin locks");
     }
@@ -354,7 +354,7 @@ impl State {
         } = self;
         let wallet = open(wallet, path)?;
         if !std::mem::replace(coin_locks_loaded, true) {
-            locked_coins.extend(wallet.kept_back(&context.spec().chain_id()));
+            locked_coins.extend(wallet.locked_coins(&context.spec().chain_id()));
         }
         let sync_state = SyncState::sync_to_tip(sync_state, context, wallet)?;
         unlock_spent_coins(locked_coins, &sync_state.tx_store, wallet, context);

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 
 use crate::mempool::TxSource;
 use crate::primitives::{Transaction, Txid};
-use crate::wallet::{TxStore, Outgoing, TxStatus, Wallet, WalletError};
+use crate::wallet::{Outgoing, TxStatus, TxStore, Wallet, WalletError};
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
@@ -29,7 +29,7 @@ pub(crate) fn record_outgoing(
 ) -> Result<(), WalletError> {
     let now = context.now();
     let chain = context.spec().chain_id();
-    wallet.note_outgoing(chain, sent, can_prune(tx_store, now))
+    wallet.record_outgoing(chain, sent, can_prune(tx_store, now))
 }
 
 /// Returns the pruning predicate, which must be called newest first. A conflicted transaction is
@@ -38,7 +38,10 @@ pub(crate) fn record_outgoing(
 fn can_prune(tx_store: &TxStore, now: u64) -> impl FnMut(&Outgoing) -> bool {
     let mut needed: HashSet<Txid> = HashSet::new();
     move |sent: &Outgoing| {
-        if !matches!(tx_store.place(&sent.txid), Some(TxStatus::Conflicted { .. })) {
+        if !matches!(
+            tx_store.status(&sent.txid),
+            Some(TxStatus::Conflicted { .. })
+        ) {
             return is_settled(tx_store, sent, now);
         }
         let leaves = is_settled(tx_store, sent, now) && !needed.contains(&sent.txid);
@@ -51,7 +54,7 @@ fn can_prune(tx_store: &TxStore, now: u64) -> impl FnMut(&Outgoing) -> bool {
 }
 
 fn is_settled(tx_store: &TxStore, sent: &Outgoing, now: u64) -> bool {
-    let place = tx_store.place(&sent.txid);
+    let place = tx_store.status(&sent.txid);
     let is_buried = place.is_some_and(|place| tx_store.confirmations(place).abs() >= SETTLED_DEPTH);
     let is_over = sent.abandoned && now.saturating_sub(sent.time) > ABANDONED_RETENTION_SECS;
     let has_comments = !sent.comment.is_empty() || !sent.to.is_empty();
@@ -61,7 +64,7 @@ fn is_settled(tx_store: &TxStore, sent: &Outgoing, now: u64) -> bool {
 /// Resubmits outgoing transactions that are neither confirmed, in the mempool, nor replaced.
 pub(crate) fn rebroadcast(context: &WalletContext, wallet: &Wallet, tx_store: &TxStore) {
     let chain = context.spec().chain_id();
-    for txid in tx_store.sent_in_vain() {
+    for txid in tx_store.rebroadcast_candidates() {
         let sent = wallet.outgoing_payment(&chain, &txid);
         let Some(sent) = sent.filter(|sent| sent.replaced_by.is_none()) else {
             continue;
@@ -98,10 +101,10 @@ pub(crate) fn abandon(
     open: &mut OpenWallet<'_>,
     txid: &Txid,
 ) -> Result<(), Error> {
-    if open.tx_store.place(txid).is_none() {
+    if open.tx_store.status(txid).is_none() {
         return Err(Error::UnknownTransaction);
     }
-    let abandoned = open.tx_store.to_give_up(txid);
+    let abandoned = open.tx_store.abandon_set(txid);
     if abandoned.is_empty() {
         return Err(Error::NotAbandonable);
     }
@@ -137,7 +140,7 @@ mod tests {
         tx_store.set_tip(block.hash(), 100);
         let [parent, mut child] = [parent, child].map(|tx| Outgoing::new(tx, 1));
         for sent in [&parent, &child] {
-            tx_store.sent(&sent.tx, sent.txid, 1, false, &|_| true);
+            tx_store.add_sent_tx(&sent.tx, sent.txid, 1, false, &|_| true);
         }
         assert_eq!([&child, &parent].map(can_prune(&tx_store, 1)), [true, true]);
         child.comment = "withdrawal 7".to_owned();

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::chain::ChainReader;
 use crate::primitives::{BlockHash, PubkeyHash};
-use crate::wallet::{TxStore};
+use crate::wallet::TxStore;
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};

@@ -5,7 +5,10 @@ use std::ops::RangeInclusive;
 
 use crate::mempool::TxSource;
 use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Script, Txid};
-use crate::wallet::{self, FeeRate, GAP_LIMIT, ListedCoin, MAX_TX_BYTES, Outgoing, Payment, PaymentError, TxStatus, PreparedTransaction, SignedTransaction, WalletCoin, WalletError};
+use crate::wallet::{
+    self, FeeRate, GAP_LIMIT, ListedCoin, MAX_TX_BYTES, Outgoing, Payment, PaymentError,
+    PreparedTransaction, SignedTransaction, TxStatus, WalletCoin, WalletError,
+};
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
@@ -168,7 +171,7 @@ pub(crate) fn prepare(
     let address = request.from.map(|hash| HashSet::from([hash]));
     let found = match &address {
         Some(address) => open.tx_store.unspent_with(0..=u32::MAX, Some(address)),
-        None => Box::new(open.tx_store.unspent_of_value()),
+        None => Box::new(open.tx_store.unspent_nonzero()),
     };
     let found = found.filter(|coin| {
         request.confirmations.contains(&coin.confirmations) && !fixed.contains(&coin.outpoint)
@@ -232,7 +235,7 @@ pub(crate) fn change_address(
         }
         (unpaid, first) = (unpaid + 1, Some(hash));
     }
-    let is_full = open.wallet.extent(coin_type).change >= MAX_CHANGE_ADDRESSES;
+    let is_full = open.wallet.address_ranges(coin_type).change >= MAX_CHANGE_ADDRESSES;
     let last = open
         .wallet
         .newest_change(coin_type)
@@ -296,11 +299,15 @@ fn with_stuck_transaction(context: &WalletContext, open: &OpenWallet<'_>, error:
         let is_lost = coins
             .iter()
             .zip(&points)
-            .any(|(coin, point)| coin.is_none() && open.tx_store.place(&point.txid).is_none());
+            .any(|(coin, point)| coin.is_none() && open.tx_store.status(&point.txid).is_none());
         is_lost && coins.iter().any(Option::is_some)
     };
     if error.is_insufficient_funds()
-        && let Some(txid) = open.tx_store.sent_in_vain().into_iter().find(is_stuck)
+        && let Some(txid) = open
+            .tx_store
+            .rebroadcast_candidates()
+            .into_iter()
+            .find(is_stuck)
     {
         return Error::StuckTransaction {
             source: Box::new(error),
@@ -345,7 +352,8 @@ pub(crate) fn send(
     if let Err(error) = response {
         if let Err(error) = open.wallet.forget_outgoing(chain, txid) {
             let owns = |hash: &PubkeyHash| open.wallet.watches(coin_type, hash);
-            open.tx_store.sent(&signed.tx, txid, now, false, &owns);
+            open.tx_store
+                .add_sent_tx(&signed.tx, txid, now, false, &owns);
             tracing::warn!(%txid, %error, "cannot remove a rejected transaction from the wallet; use abandontransaction to free its inputs");
         }
         return Err(Error::Rejected(error));
@@ -354,7 +362,8 @@ pub(crate) fn send(
     let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
     // The mempool event marks it as in the mempool. That path also detects outputs to addresses
     // revealed by another copy of the wallet.
-    open.tx_store.sent(&signed.tx, txid, now, false, &owns);
+    open.tx_store
+        .add_sent_tx(&signed.tx, txid, now, false, &owns);
     Ok(signed)
 }
 
@@ -372,6 +381,6 @@ pub(crate) fn check_unlocked(open: &OpenWallet<'_>) -> Result<(), Error> {
 
 /// Whether a wallet transaction is in the mempool.
 pub(crate) fn is_in_mempool(open: &OpenWallet<'_>, txid: &Txid) -> bool {
-    let place = open.tx_store.place(txid);
+    let place = open.tx_store.status(txid);
     place == Some(TxStatus::Mempool)
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::os::{files::{Readers, write_atomic};
+use crate::os::files::{Readers, write_atomic};
 
 use super::WalletService;
 use super::error::Error;

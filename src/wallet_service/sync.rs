@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::events::{ChainEvent, Event, EventReader, MempoolEvent};
 use crate::primitives::{PubkeyHash, Transaction, Txid};
-use crate::wallet::{TxStore, AddressRanges, GAP_LIMIT, Outgoing, Wallet, coinbase_confirmations};
+use crate::wallet::{AddressRanges, GAP_LIMIT, Outgoing, TxStore, Wallet, coinbase_confirmations};
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
@@ -93,7 +93,7 @@ impl SyncState {
                 continue;
             }
             let paid: Vec<PubkeyHash> = paid.into_inner().into_iter().collect();
-            let has_more = !paid.is_empty() && wallet.take_up(coin_type, &paid)?;
+            let has_more = !paid.is_empty() && wallet.mark_used(coin_type, &paid)?;
             if has_more || missed_events {
                 // The new lookahead addresses may already have a history.
                 let is_complete = current.extend_lookahead(context, wallet)?;
@@ -115,7 +115,7 @@ impl SyncState {
     ) -> Result<Option<Self>, Error> {
         let spec = context.spec();
         let coin_type = spec.coin_type;
-        let lookahead: HashSet<PubkeyHash> = wallet.ahead(coin_type).into_iter().collect();
+        let lookahead: HashSet<PubkeyHash> = wallet.lookahead(coin_type).into_iter().collect();
         let mut failure = None;
         let mut is_used = |hash: &PubkeyHash| match context.is_used(hash) {
             Ok(used) => used,
@@ -143,7 +143,7 @@ impl SyncState {
             events: context.chain.subscribe(),
             buffered_events: Vec::new(),
             was_rescanned: false,
-            extent: wallet.extent(coin_type),
+            extent: wallet.address_ranges(coin_type),
             lookahead,
             found: Vec::new(),
         };
@@ -212,7 +212,7 @@ impl SyncState {
         for sent in wallet.outgoing(&context.spec().chain_id()) {
             let (txid, time) = (sent.txid, sent.time);
             self.tx_store
-                .sent(&sent.tx, txid, time, sent.abandoned, &owns);
+                .add_sent_tx(&sent.tx, txid, time, sent.abandoned, &owns);
         }
         detect_foreign_conflicts(context, wallet, &mut self.tx_store);
         rebroadcast(context, wallet, &self.tx_store);
@@ -242,7 +242,8 @@ impl SyncState {
         self.found.clear();
         let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
         for sent in &found {
-            self.tx_store.sent(&sent.tx, sent.txid, now, false, &owns);
+            self.tx_store
+                .add_sent_tx(&sent.tx, sent.txid, now, false, &owns);
         }
     }
 
@@ -263,10 +264,10 @@ impl SyncState {
         paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) {
         let coin_type = context.spec().coin_type;
-        self.tx_store.forget_waiting();
+        self.tx_store.clear_mempool();
         for (txid, tx, time) in context.mempool.transactions_blocking() {
             let owns = |hash: &PubkeyHash| owns(wallet, coin_type, &self.lookahead, paid, hash);
-            self.tx_store.seen(&tx, txid, time, &owns);
+            self.tx_store.add_mempool_tx(&tx, txid, time, &owns);
             self.queue_external_spend(&txid, &tx);
         }
     }
@@ -279,7 +280,7 @@ impl SyncState {
         wallet: &Wallet,
     ) -> Result<bool, Error> {
         let coin_type = context.spec().coin_type;
-        let extent = wallet.extent(coin_type);
+        let extent = wallet.address_ranges(coin_type);
         if extent == self.extent {
             return Ok(true);
         }
@@ -290,9 +291,9 @@ impl SyncState {
         // the wallet had no account for this network, and a restored phrase may have old history
         // there.
         let (reach, lookahead) = if self.lookahead.is_empty() {
-            (0, wallet.ahead(coin_type))
+            (0, wallet.lookahead(coin_type))
         } else {
-            (GAP_LIMIT, wallet.ahead_since(coin_type, &self.extent))
+            (GAP_LIMIT, wallet.lookahead_since(coin_type, &self.extent))
         };
         let was_seen =
             |now: u32, before: u32| now.checked_sub(before).is_some_and(|new| new <= reach);
@@ -398,12 +399,13 @@ impl SyncState {
                 is_tip
             }
             Event::Mempool(MempoolEvent::Added { tx, txid, .. }) => {
-                self.tx_store.seen(tx, *txid, context.now(), &owns);
+                self.tx_store
+                    .add_mempool_tx(tx, *txid, context.now(), &owns);
                 self.queue_external_spend(txid, tx);
                 false
             }
             Event::Mempool(MempoolEvent::Removed { txid, .. }) => {
-                self.tx_store.left(txid);
+                self.tx_store.remove_mempool_tx(txid);
                 false
             }
             Event::Chain(
@@ -427,7 +429,7 @@ fn owns(
 ) -> bool {
     let is_own = wallet.watches(coin_type, hash);
     let is_ahead = !is_own && lookahead.contains(hash);
-    if is_ahead || (is_own && wallet.is_unissued(coin_type, hash)) {
+    if is_ahead || (is_own && wallet.is_unrevealed(coin_type, hash)) {
         paid.borrow_mut().insert(*hash);
     }
     is_own || is_ahead

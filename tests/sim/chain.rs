@@ -39,7 +39,7 @@ pub struct BlockStore {
 impl BlockStore {
     pub fn new() -> Self {
         let spec = Arc::new(ChainSpec::regtest());
-        let chain = HeaderChain::of_genesis(&spec);
+        let chain = HeaderChain::from_genesis(&spec);
         let genesis = chain.hash();
         let first = MinedBlock {
             header: spec.genesis_block().header,
@@ -86,7 +86,7 @@ impl BlockStore {
     /// later.
     pub fn make(&mut self, parent: &BlockHash, time: u64, salt: u64, bytes: u64) -> BlockHash {
         let mut chain = self.get(parent).chain.clone();
-        let earliest = chain.end().median_time_past + 1;
+        let earliest = chain.tip_context().median_time_past + 1;
         let mut root = [0; 32];
         root[..8].copy_from_slice(&salt.to_le_bytes());
         let mut header = BlockHeader {
@@ -243,7 +243,9 @@ impl Chain {
             .had
             .iter()
             .filter(|end| self.has_header(end) && block_store.work(end) > tip_work)
-            .filter(|end| !ends.is_stuck(|| self.missing(block_store, end).first().map(|at| at.1)))
+            .filter(|end| {
+                !ends.is_unavailable(|| self.missing(block_store, end).first().map(|at| at.1))
+            })
             .max_by_key(|end| (block_store.work(end), **end == self.best))
             .copied()
             .unwrap_or(tip);

@@ -63,7 +63,7 @@ impl World {
         for action in actions {
             self.act(host, action);
         }
-        let ends = self.hosts[host].sync.ends();
+        let ends = self.hosts[host].sync.candidate_tips();
         if ends != self.hosts[host].ends {
             self.hosts[host].ends = ends;
             self.refresh_facts(host);
@@ -193,7 +193,7 @@ impl World {
         assert!(sizes.requests <= 10 * peers, "{sizes:?} with {peers} peers");
         assert!(sizes.wanted <= MISSING_WINDOW, "{sizes:?}");
         assert!(
-            sizes.weighing_bytes <= HeadersPresync::MOST_BYTES * peers,
+            sizes.weighing_bytes <= HeadersPresync::MAX_BYTES * peers,
             "{sizes:?}"
         );
         let report = &mut self.report;
@@ -269,7 +269,7 @@ impl World {
         now: u64,
     ) -> Result<PresyncOutcome, PresyncError> {
         if let Some(mut weighing) = weighing {
-            let store = weighing.take(&headers, now)?;
+            let store = weighing.process(&headers, now)?;
             let weighing = Some(weighing).filter(|weighing| !weighing.is_done());
             return Ok(PresyncOutcome { store, weighing });
         }

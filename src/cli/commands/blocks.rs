@@ -15,7 +15,7 @@ use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::progress;
 use crate::consensus::ChainSpec;
 use crate::node::{BlockFileReader, PendingBlock, Submitted, write_record};
-use crate::os::files::{NewFile, Readers};
+use crate::os::files::{AtomicFile, Readers};
 use crate::primitives::{Block, BlockHash, BlockHeader, Decode, Encode, HEADER_LEN};
 use crate::rpc::Client;
 
@@ -286,7 +286,7 @@ pub(super) fn export(context: &Context, args: &ExportArgs) -> CliResult {
     let backend = Backend::find(context, IfMissing::Fail)?;
     let (height, _) = backend.tip()?;
     // The file is replaced atomically, so an interrupted export leaves an existing file intact.
-    let file = NewFile::create(&args.file, Readers::AsUsual);
+    let file = AtomicFile::create(&args.file, Readers::AsUsual);
     let file = file.or_fail_to(format!("write {shown}"))?;
     let mut out = BufWriter::with_capacity(BUFFER, file);
     let bar = progress::blocks("Exporting", u64::from(height) + 1);

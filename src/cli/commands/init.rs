@@ -12,7 +12,7 @@ use crate::cli::term::progress;
 use crate::consensus::{ChainSpec, check_network_name};
 use crate::keys::Address;
 use crate::node::{DataDir, OfflineChain, Settings};
-use crate::os::{files::{make_folder, create_private_dir};
+use crate::os::files::{create_private_dir, create_private_dir_all};
 use crate::primitives::unix_now;
 
 /// Mines a genesis block, writes the chain spec to the data directory and creates the database.
@@ -39,7 +39,7 @@ pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
 
     let (file, network) = (datadir.spec_file(), datadir.network(&spec));
     // Creating the network directory is exclusive, so only one of two concurrent commands proceeds.
-    make_folder(datadir.path())
+    create_private_dir_all(datadir.path())
         .and_then(|()| create_private_dir(network.path()))
         .or_fail_to(format!("create directory {}", network.path().display()))?;
     if let Err(error) = write(&datadir, &spec) {

@@ -6,7 +6,7 @@ use crate::cli::args::NetworkKeyCommand;
 use crate::cli::context::Context;
 use crate::cli::error::{CliResult, Context as _};
 use crate::network::create_network_key;
-use crate::os::files::make_folder;
+use crate::os::files::create_private_dir_all;
 
 /// Writes a new key file and prints its path. The key itself is never printed.
 pub(super) fn run(context: &Context, command: &NetworkKeyCommand) -> CliResult {
@@ -15,7 +15,7 @@ pub(super) fn run(context: &Context, command: &NetworkKeyCommand) -> CliResult {
         Some(path) => path.clone(),
         None => {
             let datadir = context.datadir.path();
-            make_folder(datadir)
+            create_private_dir_all(datadir)
                 .or_fail_to(format_args!("create directory {}", datadir.display()))?;
             datadir.join("network.key")
         }

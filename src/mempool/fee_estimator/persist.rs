@@ -14,7 +14,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use super::{BUCKETS, Estimator, MAX_TARGET};
-use crate::os::{files::{Readers, write_atomic};
+use crate::os::files::{Readers, write_atomic};
 use crate::primitives::sha256d;
 
 /// File type and format version. Changing the buckets or the decay requires a new version.

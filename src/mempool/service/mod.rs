@@ -29,7 +29,7 @@ use crate::mempool::error::MempoolError;
 use crate::mempool::policy::Policy;
 use crate::mempool::pool::Pool;
 use crate::mempool::read_view::ReadView;
-use crate::os::{threads::{BUSY, lower_priority};
+use crate::os::threads::{BACKGROUND_NICENESS, lower_priority};
 use crate::primitives::{Coin, OutPoint, Txid};
 use accept::Acceptor;
 use batch::{Batch, BatchItem, Origin, ScriptVerifier, fetch_coins, parents_first};
@@ -122,7 +122,7 @@ fn start(
         .enable_time()
         .max_blocking_threads(cores)
         .thread_name("mempool-scripts")
-        .on_thread_start(|| lower_priority(BUSY))
+        .on_thread_start(|| lower_priority(BACKGROUND_NICENESS))
         .build()?;
     // Subscribe before reading the tip, so that a block in between is seen twice rather than
     // missed.

@@ -13,7 +13,7 @@ use super::workers::Worker;
 use crate::consensus::{ChainSpec, ParentContext};
 use crate::miner::sha256d::Kernel;
 use crate::miner::template::{Template, TemplateError};
-use crate::os::threads::yield_to_others;
+use crate::os::threads::lower_priority;
 use crate::primitives::{BlockHash, CompactTarget, PubkeyHash};
 
 /// A target too hard to be met during a measurement.
@@ -82,7 +82,7 @@ pub fn measure_latency(
                 NonceCursor::new(0, index),
             );
             scope.spawn(move || {
-                yield_to_others(config.niceness.get());
+                lower_priority(config.niceness.get());
                 run_worker(shared, worker, &start_tx, &stop_tx);
             });
         }

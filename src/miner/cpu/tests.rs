@@ -11,7 +11,7 @@ use crate::miner::testing::{
     Node, config, join, mine, paid, sleep_briefly, unminable, unminable_with_tx, wait_until,
 };
 use crate::miner::{CpuShare, MinerConfig, MinerError, Niceness, build_template_blocking};
-use crate::os::threads::BUSY;
+use crate::os::threads::BACKGROUND_NICENESS;
 use crate::primitives::{BlockHash, PubkeyHash};
 
 #[test]
@@ -269,7 +269,7 @@ fn block_validation_threads_have_lower_priority() {
     wait_until("the validation threads to start", || {
         let mut threads = niceness_of_threads();
         threads.retain(|(name, _)| name == "chain" || name.starts_with("scripts-"));
-        let yields = |(_, niceness): &(String, i32)| *niceness >= i32::from(BUSY);
+        let yields = |(_, niceness): &(String, i32)| *niceness >= i32::from(BACKGROUND_NICENESS);
         threads.len() >= 2 && threads.iter().all(yields)
     });
 }

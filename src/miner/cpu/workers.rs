@@ -16,7 +16,7 @@ use super::duty_cycle::{ChunkSize, DutyCycle, NonceCursor};
 use super::shared_work::{SharedWork, Work};
 use crate::miner::sha256d::{HASHES_PER_NONCE, Kernel, NonceScanner};
 use crate::miner::template::Template;
-use crate::os::threads::yield_to_others;
+use crate::os::threads::lower_priority;
 use crate::primitives::BlockHeader;
 
 /// A message from a mining thread to the controller.
@@ -56,7 +56,7 @@ pub(super) fn start(
         .name(format!("miner-{index}"))
         .spawn(move || {
             let end = ExitGuard(reports);
-            yield_to_others(niceness.get());
+            lower_priority(niceness.get());
             let kernel = kernel.unwrap_or_else(Kernel::fastest);
             run(
                 &shared,

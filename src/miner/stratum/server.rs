@@ -22,7 +22,7 @@ use super::session::{FoundBlock, Now, Session};
 use super::slot::Slot;
 use super::stats::{Stats, StratumInfo, WorkerInfo};
 use crate::chain::{BlockAccepted, ChainHandle, Clock};
-use crate::http::{reject_connection};
+use crate::http::reject_connection;
 use crate::mempool::MempoolHandle;
 use crate::primitives::BlockHash;
 

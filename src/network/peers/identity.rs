@@ -6,7 +6,7 @@ use std::{fs, io};
 use libp2p::identity::{KeyType, Keypair};
 
 use crate::network::NetworkError;
-use crate::os::{files::{Readers, write_atomic};
+use crate::os::files::{Readers, write_atomic};
 
 /// Loads the key from `path`, or generates and saves one if the file is missing.
 ///

@@ -11,7 +11,7 @@ use crate::network::discovery::NetGroup;
 use crate::network::sync::PeerKey;
 use crate::primitives::{Block, BlockHash, BlockHeader, Decode, Encode};
 use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_HEADERS, MAX_MEMPOOL_PAGE_BYTES};
-use crate::wire::{BlockTransactionsRequest, MempoolCursor, HeadersRequest, Protocol, Response};
+use crate::wire::{BlockTransactionsRequest, HeadersRequest, MempoolCursor, Protocol, Response};
 
 /// Size of a serialized block header.
 pub(crate) const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;

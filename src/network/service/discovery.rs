@@ -15,7 +15,7 @@ use crate::network::discovery::{
 };
 use crate::network::limits::{ADDRESSES_PERIOD, OUTBOUND_TARGET};
 use crate::network::peers::{Dialer, Peer, Slots, Source};
-use crate::os::{files::{Readers, write_atomic};
+use crate::os::files::{Readers, write_atomic};
 use crate::primitives::unix_now;
 use crate::util::millis;
 use crate::wire::limits::MAX_ADDRESSES;

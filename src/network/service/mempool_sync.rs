@@ -12,8 +12,8 @@ use crate::mempool::{Cursor, MempoolHandle};
 use crate::network::peers::Misbehavior;
 use crate::network::sync::{MempoolSync, PeerKey};
 use crate::primitives::Transaction;
-use crate::wire::limits::{MAX_MEMPOOL_PAGE_BYTES};
-use crate::wire::{MempoolCursor, Request, Response, MempoolPage};
+use crate::wire::limits::MAX_MEMPOOL_PAGE_BYTES;
+use crate::wire::{MempoolCursor, MempoolPage, Request, Response};
 
 /// Maximum new transactions per page that we gossip. After a partition, other nodes may lack them;
 /// but a freshly started node should not echo a whole mempool.
@@ -99,9 +99,13 @@ pub(super) fn validate_page(ctx: &mut Context, id: PeerId, page: MempoolPage) {
 }
 
 /// Builds the mempool page that follows `after`, of at most `budget` bytes. Blocking.
-pub(super) fn serve(mempool: &MempoolHandle, after: Option<MempoolCursor>, budget: usize) -> Response {
+pub(super) fn serve(
+    mempool: &MempoolHandle,
+    after: Option<MempoolCursor>,
+    budget: usize,
+) -> Response {
     let max = u64::try_from(budget.min(MAX_MEMPOOL_PAGE_BYTES)).unwrap_or(u64::MAX);
-    let page = mempool.portion_blocking(after.map(Cursor::from_bytes), max);
+    let page = mempool.page_blocking(after.map(Cursor::from_bytes), max);
     let transactions = page.transactions.into_iter();
     Response::Mempool(MempoolPage {
         transactions: transactions.map(|(_, transaction)| transaction).collect(),

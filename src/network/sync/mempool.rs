@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::PeerKey;
 use crate::network::limits::mempool_quota;
 use crate::util::TokenBucket;
-use crate::wire::{MempoolCursor};
+use crate::wire::MempoolCursor;
 
 /// Peers whose mempools are downloaded per [`PERIOD`]. More would mostly return duplicates.
 const PEERS_PER_PERIOD: u64 = 4;

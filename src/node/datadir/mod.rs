@@ -27,7 +27,7 @@ use std::path::{Path, PathBuf};
 use crate::chain::stored_spec;
 use crate::consensus::{ChainSpec, SpecError};
 use crate::node::config::small_file::read_small_file;
-use crate::os::{files::{Readers, create_private_dir_all, write_atomic};
+use crate::os::files::{Readers, create_private_dir_all, write_atomic};
 use lock::lock_holder;
 
 /// A data directory, which holds the configuration, wallets and chains.

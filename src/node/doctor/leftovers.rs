@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use super::{Diagnosis, shell_word};
 use crate::node::datadir::NetworkDir;
 use crate::node::datadir::reindex::{BACKUP_PREFIX, dir_size};
-use crate::os::files::is_unfinished;
-use crate::wallet::{wallets_dir};
+use crate::os::files::is_temp_path;
+use crate::wallet::wallets_dir;
 
 /// Suffix of the temporary files that earlier versions wrote for wallets and other JSON files.
 const FORMER_ENDING: &str = ".json.tmp";
@@ -39,7 +39,7 @@ pub(super) fn entries(dir: &Path) -> Vec<PathBuf> {
 fn unfinished_files(found: &mut Diagnosis, dir: &Path) {
     let is_former = |path: &PathBuf| path.to_string_lossy().ends_with(FORMER_ENDING);
     for path in entries(dir) {
-        if is_unfinished(&path) || is_former(&path) {
+        if is_temp_path(&path) || is_former(&path) {
             let what = format!("{} is left over from an interrupted write", path.display());
             let why = "this temporary file is never read; the original file is intact";
             found.note(what, why, Some(format!("rm {}", shell_word(&path))));

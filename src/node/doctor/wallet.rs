@@ -73,7 +73,7 @@ fn check_wallet(
             return None;
         }
     };
-    let lines = wallet.damaged_log_lines();
+    let lines = wallet.corrupt_journal_lines();
     if lines > 0 {
         let what = format!(
             "corrupt lines, or lines of another wallet, in {}.sent: {lines}",

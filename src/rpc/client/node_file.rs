@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use crate::os::{files::{Readers, write_atomic};
+use crate::os::files::{Readers, write_atomic};
 
 /// Name of the node file in the network's data directory.
 pub const NODE_FILE: &str = "node.json";

@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::http::{Permit};
+use crate::http::Permit;
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code};
 use crate::wallet::Wallet;

@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-use crate::os::{files::{Readers, write_atomic};
+use crate::os::files::{Readers, write_atomic};
 
 /// Name of the cookie file in the network's data directory.
 pub const COOKIE_FILE: &str = ".cookie";

@@ -170,7 +170,7 @@ async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response
     if length > MAX_BODY {
         return too_large();
     }
-    let Some(permit) = server.permits.take_many(permits_for(length)).await else {
+    let Some(permit) = server.permits.acquire_many(permits_for(length)).await else {
         return plain(
             StatusCode::SERVICE_UNAVAILABLE,
             "work queue full; retry later",

@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-use crate::http::{Permit};
+use crate::http::Permit;
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code, truncated};
 use crate::rpc::methods;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use crate::chain::testing::key;
-use crate::http::{PermitPool};
+use crate::http::PermitPool;
 use crate::rpc::methods;
 use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::method::Call;
@@ -20,7 +20,10 @@ const EXTERNAL_ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 fn assert_cancelled(node: &Node, name: &str, params: &Value) {
     node.call(name, params.clone());
     let permits = PermitPool::new(1, Duration::from_secs(20));
-    let permit = node.runtime.block_on(permits.take()).expect("free permit");
+    let permit = node
+        .runtime
+        .block_on(permits.acquire())
+        .expect("free permit");
     let gone = CancellationToken::new();
     gone.cancel();
     let method = methods::find(name).expect("known method");

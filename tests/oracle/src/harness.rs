@@ -428,7 +428,7 @@ impl Harness {
 
     fn compare_coins(&self) -> Result<(), Divergence> {
         let audit = self.engine.audit();
-        if !audit.is_sound() {
+        if !audit.is_consistent() {
             return Err(Divergence(format!(
                 "Quarry's UTXO set audit failed: {audit:?}"
             )));

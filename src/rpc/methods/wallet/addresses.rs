@@ -11,7 +11,7 @@ use crate::rpc::error::{RpcError, code, db_read, truncated};
 use crate::rpc::json::amount::amount;
 use crate::rpc::methods::consistent_read::read_consistent;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::wallet::{self, BalanceSnapshot, BalanceContext, OwnedAddress, Wallet, check_label};
+use crate::wallet::{self, BalanceContext, BalanceSnapshot, OwnedAddress, Wallet, check_label};
 use crate::wallet_service::OpenWallet;
 use crate::wallet_service::addresses::{groupings, labelled};
 

@@ -227,7 +227,7 @@ fn createwallet(call: &Call<'_>) -> RpcResult {
 /// are watched from now on.
 fn begin_addresses(call: &Call<'_>, wallet: &mut Wallet) -> Result<(), RpcError> {
     if wallet.has_private_keys() && !wallet.is_locked() {
-        wallet.begin_account(call.context.spec().coin_type)?;
+        wallet.ensure_account(call.context.spec().coin_type)?;
     }
     Ok(())
 }

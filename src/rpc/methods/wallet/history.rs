@@ -163,7 +163,7 @@ impl<'a, 'w> View<'a, 'w> {
         }
         let category = match tx.place {
             TxStatus::Block { height, .. } if tx.is_coinbase => {
-                if self.open.tx_store.is_too_young(height) {
+                if self.open.tx_store.is_immature(height) {
                     "immature"
                 } else {
                     "generate"
@@ -230,14 +230,17 @@ impl<'a, 'w> View<'a, 'w> {
                 put("blockindex", json!(index));
                 put("blocktime", json!(time));
             }
-            TxStatus::Mempool | TxStatus::Sent | TxStatus::Abandoned | TxStatus::Conflicted { .. } => {
+            TxStatus::Mempool
+            | TxStatus::Sent
+            | TxStatus::Abandoned
+            | TxStatus::Conflicted { .. } => {
                 put("trusted", json!(self.open.tx_store.trusts(tx)));
             }
         }
         put("txid", json!(tx.txid));
         put("wtxid", json!(tx.txid));
         let conflicts = self.conflicts(tx);
-        let waits = |txid: &&Txid| self.open.tx_store.place(txid) == Some(TxStatus::Mempool);
+        let waits = |txid: &&Txid| self.open.tx_store.status(txid) == Some(TxStatus::Mempool);
         let unconfirmed: Vec<&Txid> = conflicts.iter().filter(waits).collect();
         put("mempoolconflicts", json!(unconfirmed));
         put("walletconflicts", json!(conflicts));
@@ -267,7 +270,7 @@ impl<'a, 'w> View<'a, 'w> {
     /// Other wallet transactions that spend the same coins, including those made by another copy of
     /// the wallet.
     fn conflicts(&self, tx: &WalletTx) -> Vec<Txid> {
-        let is_known = |txid: &Txid| *txid != tx.txid && self.open.tx_store.place(txid).is_some();
+        let is_known = |txid: &Txid| *txid != tx.txid && self.open.tx_store.status(txid).is_some();
         let points = tx.debits.iter().map(|(point, _)| point);
         let spenders = points.flat_map(|point| {
             let sent = self.open.wallet.outgoing_spenders(&self.chain, point);
@@ -361,7 +364,8 @@ fn listsinceblock(call: &Call<'_>) -> RpcResult {
                 // The store knows transactions that were mined again, are in the mempool, or were
                 // sent by the wallet. Others are reconstructed from the stale block.
                 let known = open.tx_store.transaction(&txid).map(Cow::into_owned);
-                let rendered = known.or_else(|| open.tx_store.lost(tx, txid, time, &owns));
+                let rendered =
+                    known.or_else(|| open.tx_store.reorged_out_tx(tx, txid, time, &owns));
                 let entries = rendered.iter().flat_map(|tx| view.entries(tx, true));
                 removed.extend(entries.map(Value::Object));
             }
@@ -391,7 +395,7 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
         let mut fields = Map::new();
         let fee = tx.fee.map_or(0, |fee| i128::from(fee.units()));
         let is_young = matches!(tx.place, TxStatus::Block { height, .. }
-            if tx.is_coinbase && open.tx_store.is_too_young(height));
+            if tx.is_coinbase && open.tx_store.is_immature(height));
         // An immature coinbase does not count towards `amount`, but appears in `details`.
         let change = if is_young {
             0

@@ -8,7 +8,7 @@ use crate::rpc::json::amount::amount;
 use crate::rpc::methods::util::ESTIMATE_MODE;
 use crate::rpc::schema::arguments::amount_of;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::{SignedTransaction};
+use crate::wallet::SignedTransaction;
 use crate::wallet_service::spend::{SpendRequest, TxMetadata};
 use crate::wallet_service::{OpenWallet, spend};
 
