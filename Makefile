@@ -1,15 +1,22 @@
-# Quarry's tasks; `make` alone lists them. Each installs what it needs and this machine lacks (Debian, Ubuntu),
-# saying so before. All share one profile, release, so that RocksDB is compiled once.
+# Quarry's tasks; `make` lists them. Each one announces and installs its missing dependencies (Debian,
+# Ubuntu). docs/dev/building.md describes the build.
 
 CARGO_BIN := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin
-# Whether the terminal that called finds programs there: after a first installation of Rust it does not.
-IS_FOUND := $(filter $(CARGO_BIN),$(subst :, ,$(PATH)))
-export PATH := $(CARGO_BIN):$(PATH)
-# The workspaces of their own below (tests/oracle, tests/clients, fuzz) share the folder, and with it the compiled dependencies.
+# Empty after a first installation of Rust, until the user opens a new shell.
+IS_ON_PATH := $(filter $(CARGO_BIN),$(subst :, ,$(PATH)))
+# deploy/setup installs linters here.
+TOOLS := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/quarry/tools
+export PATH := $(CARGO_BIN):$(PATH):$(TOOLS)/bin
+# tests/clients is a separate workspace. It shares this directory, and finds the binary there.
 export CARGO_TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
+export CMAKE_TOOLCHAIN_FILE := $(CURDIR)/tests/oracle/kernel.cmake
 
-# Of the product and of those workspaces, each with a lock file of its own.
-MANIFESTS := Cargo.toml tests/oracle/Cargo.toml tests/clients/Cargo.toml fuzz/Cargo.toml
+# Links the cached unity build of RocksDB, and builds it first if necessary.
+CARGO := deploy/rocksdb --run cargo
+CLIENTS := --manifest-path tests/clients/Cargo.toml
+# Every test task selects the same packages and configuration, so that they share one build.
+TEST_BUILD := --release --locked --workspace --config tests/checks.toml
+NEXTEST := $(CARGO) nextest run $(TEST_BUILD) --tests
 
 .DEFAULT_GOAL := help
 .PHONY: $(shell awk -F: '/^[a-z-]+:.*\#\# / { print $$1 }' $(firstword $(MAKEFILE_LIST)))
@@ -17,132 +24,151 @@ MANIFESTS := Cargo.toml tests/oracle/Cargo.toml tests/clients/Cargo.toml fuzz/Ca
 help: ## List the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-install: ## Build Quarry and put it where cargo puts programs (~/.cargo/bin)
+install: ## Build Quarry and install it in ~/.cargo/bin
 	@deploy/setup
-	cargo install --locked --path .
-	$(if $(IS_FOUND),,@echo 'quarry is in $(CARGO_BIN), where this terminal does not look yet. Call: export PATH="$(CARGO_BIN):$$PATH"')
+	CARGO_INCREMENTAL=0 $(CARGO) install --locked --path .
+	$(if $(IS_ON_PATH),,@echo 'quarry is in $(CARGO_BIN), which is not on your PATH yet. Run: export PATH="$(CARGO_BIN):$$PATH"')
+
+dist: ## Build a tarball and a Debian package, with checksums, in target/dist
+	@deploy/setup dist
+	CARGO_INCREMENTAL=0 $(CARGO) build --release --locked
+	deploy/dist "$(CARGO_TARGET_DIR)/release/quarry" "$(CARGO_TARGET_DIR)/dist"
 
 run: ## Build Quarry and start a mining node; ARGS="--no-mine" passes arguments to `quarry up`
 	@deploy/setup
-	cargo run --release --locked -- up $(ARGS)
+	$(CARGO) run --release --locked -- up $(ARGS)
 
-test: ## Run all tests; ARGS="reorg" passes arguments to `cargo test`
+test: ## Run the tests; ARGS="reorg" selects tests by name (tests/README.md)
 	@deploy/setup tests
-	cargo test --release --locked $(ARGS)
-	cargo test --release --locked --manifest-path tests/oracle/Cargo.toml $(ARGS)
-	cargo test --release --locked --manifest-path tests/clients/Cargo.toml $(ARGS)
-	@# A few hundred seeds, once each: optimising for them would take longer than they do.
-	cargo test --release --locked --manifest-path fuzz/Cargo.toml --config profile.release.package.quarry.opt-level=0 $(ARGS)
-	$(if $(ARGS),,fuzz/run 5)
+	$(NEXTEST) $(if $(ARGS),--no-tests warn) $(ARGS)
+	@grep -ho 'SKIPPED: [^<]*' target/nextest/default/junit.xml | sort -u
+	cargo nextest run --release --locked $(CLIENTS) --success-output immediate \
+	  $(if $(ARGS),--no-tests warn) $(ARGS)
 
-oracle: ## Compare with Bitcoin Core's kernel at length; BLOCKS (100000), TRANSACTIONS (0), SEED (1), JOBS (all cores)
+test-all: ## Run `make test`, the container and package tests, and 5 s of fuzzing per target
+	$(MAKE) test
+	$(MAKE) test-containers
+	$(MAKE) fuzz SECONDS=5
+
+test-containers: dist ## Test the image under Compose, and the Debian package; needs Docker
 	@deploy/setup tests
-	cargo run --release --locked --manifest-path tests/oracle/Cargo.toml -- --blocks $(or $(BLOCKS),100000) \
+	$(NEXTEST) --ignore-default-filter --no-capture -E 'binary(containers)' $(ARGS)
+
+compat: ## Check the interface, stored data and Rust API of the last release (docs/compatibility.md)
+	@deploy/setup tests compat
+	$(NEXTEST) compat::
+	deploy/rocksdb --run tests/releases/check-api
+
+oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACTIONS (0), SEED (1), JOBS (all cores)
+	@deploy/setup tests
+	$(CARGO) run --release --locked --config tests/checks.toml -p quarry-oracle --bin oracle -- --blocks $(or $(BLOCKS),100000) \
 	  --transactions $(or $(TRANSACTIONS),0) --seed $(or $(SEED),1) --jobs $(or $(JOBS),$(shell nproc))
 
-sim: ## Simulate SEEDS (1000) networks in virtual time, from seed FIRST (1) on
-	@deploy/setup
+sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (1)
+	@deploy/setup tests
 	QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
-	  cargo test --release --locked --test sim -- --nocapture p17_
+	  $(CARGO) test $(TEST_BUILD) --test sim -- --nocapture p17_
 
-fuzz: ## Fuzz each target for SECONDS (60); TARGET="wire_messages" chooses
+fuzz: ## Fuzz each target for SECONDS (60); TARGET="wire_messages" selects one
 	@deploy/setup
-	fuzz/run $(or $(SECONDS),60) $(TARGET)
+	deploy/rocksdb --run fuzz/run $(or $(SECONDS),60) $(TARGET)
 
-crash: ## Kill, cut, starve and damage nodes for long: KILLS (1000), CUTS (100), FILLS (60), SIGNALS (100)
+crash: ## Long crash, power-loss, full-disk and corruption tests; KILLS (1000), CUTS (100), FILLS (60), SIGNALS (100)
 	@deploy/setup tests
 	QUARRY_TEST_KILLS=$(or $(KILLS),1000) QUARRY_TEST_CUTS=$(or $(CUTS),100) QUARRY_TEST_FILLS=$(or $(FILLS),60) \
 	  QUARRY_TEST_SIGNALS=$(or $(SIGNALS),100) QUARRY_TEST_STEP=1 QUARRY_TEST_POINTS=1 \
-	  cargo test --release --locked --test durability -- --nocapture --test-threads 1 --skip s04
-	QUARRY_TEST_EVERY_DAMAGE=1 cargo test --release --locked --test cli -- --nocapture d06_
+	  $(CARGO) test $(TEST_BUILD) --test durability -- --nocapture --test-threads 1 --skip s04
+	QUARRY_TEST_EVERY_DAMAGE=1 $(CARGO) test $(TEST_BUILD) --test cli -- --nocapture d06_
 
-real-network: ## Put NODES (20) real nodes through faults, with ROUNDS (3) cuts, in network namespaces; needs root
+real-network: ## Run NODES (20) nodes in network namespaces through ROUNDS (3) partitions; needs root
 	@deploy/setup tests
 	QUARRY_TEST_NODES=$(or $(NODES),20) QUARRY_TEST_ROUNDS=$(or $(ROUNDS),3) \
-	  cargo test --release --locked --test nodes -- --nocapture --test-threads 1 p17_ p18_
+	  $(CARGO) test $(TEST_BUILD) --test nodes -- --nocapture --test-threads 1 p17_ p18_
 
-soak: ## Keep a node at work for HOURS (24) of clocks at SPEED (1), or for ROUNDS (1800 an hour) without pauses; writes SOAK (soak.csv)
+soak: ## Soak test for HOURS (24) at clock SPEED (1), or ROUNDS (1800 an hour) without pauses; writes SOAK (soak.csv)
 	@deploy/setup tests
 	QUARRY_TEST_SOAK_SECONDS=$$(awk 'BEGIN { printf "%d", $(or $(HOURS),24) * 3600 / $(or $(SPEED),1) }') \
 	  QUARRY_TEST_SOAK_SPEED=$(or $(SPEED),1) \
 	  QUARRY_TEST_SOAK_ROUNDS=$(or $(ROUNDS),0) QUARRY_TEST_SOAK_CSV=$(abspath $(or $(SOAK),soak.csv)) \
-	  cargo test --release --locked --test durability -- --nocapture s04
+	  $(CARGO) test $(TEST_BUILD) --test durability -- --nocapture s04
 
-bench: ## Measure the first minute of a node: time to RPC and first block, memory
+bench: ## Measure startup: time to RPC and to the first mined block, and memory
 	@deploy/setup
-	cargo bench --profile release --locked --bench first_minute
+	$(CARGO) bench --profile release --locked --bench first_minute
 
-bench-import: ## Time imports of block files beside Bitcoin Core's kernel; QUARRY_BENCH="payments empty" chooses parts
+bench-import: ## Time block file imports against Bitcoin Core's kernel; QUARRY_BENCH="payments empty" selects parts
 	@deploy/setup tests
-	cargo build --release --locked --manifest-path tests/oracle/Cargo.toml --bin kernel_import
-	QUARRY_KERNEL_IMPORT="$(CARGO_TARGET_DIR)/release/kernel_import" cargo bench --profile release --locked --bench import
+	$(CARGO) build --release --locked -p quarry-oracle --bin kernel_import
+	QUARRY_KERNEL_IMPORT="$(CARGO_TARGET_DIR)/release/kernel_import" $(CARGO) bench --profile release --locked --bench import
 
-bench-propagation: ## Measure how a block travels through ten nodes; QUARRY_BENCH_BLOCKS (20)
+bench-propagation: ## Measure block propagation through ten nodes; QUARRY_BENCH_BLOCKS (20)
 	@deploy/setup
-	cargo bench --profile release --locked --bench propagation
+	$(CARGO) bench --profile release --locked --bench propagation
 
-bench-payments: ## Send payments through five nodes; QUARRY_BENCH_RATE (2000, or "most"), QUARRY_BENCH_SECONDS (60)
+bench-payments: ## Relay transactions through five nodes; QUARRY_BENCH_RATE (2000, or "most"), QUARRY_BENCH_SECONDS (60)
 	@deploy/setup
-	cargo bench --profile release --locked --bench payments
+	$(CARGO) bench --profile release --locked --bench payments
 
-bench-sync: ## Time initial sync from two peers beside the import of the same blocks; QUARRY_BEFORE names an older quarry
+bench-sync: ## Time initial block download against an import of the same blocks; QUARRY_BEFORE adds an older binary
 	@deploy/setup
-	QUARRY_BENCH="sync long-sync" cargo bench --profile release --locked --bench import
+	QUARRY_BENCH="sync long-sync" $(CARGO) bench --profile release --locked --bench import
 
-bench-miner: ## Measure the search for blocks, each kernel that works here; ARGS="--rounds 21" passes arguments on
+bench-miner: ## Measure the hash rate of each supported SHA-256d kernel; ARGS="--rounds 21" passes arguments
 	@deploy/setup
-	cargo run --release --locked -- bench-miner $(ARGS)
+	$(CARGO) run --release --locked -- bench-miner $(ARGS)
 
-bench-mining: ## Measure how soon the mining threads follow, and how many blocks a second are generated
+bench-mining: ## Measure mining latency after a tip change, and generated blocks per second
 	@deploy/setup
-	cargo bench --profile release --locked --bench miner
+	$(CARGO) bench --profile release --locked --bench miner
 
-bench-rpc: ## Measure the answers of a node that mines and imports; QUARRY_BEFORE names an older quarry to be measured, too
+bench-rpc: ## Measure RPC latency while a node mines and imports; QUARRY_BEFORE adds an older binary
 	@deploy/setup
-	cargo bench --profile release --locked --bench rpc
+	$(CARGO) bench --profile release --locked --bench rpc
 
-bench-mempool: ## Measure how many payments a second the mempool takes, by RPC and gossip, and one of 300 MB
+bench-mempool: ## Measure mempool throughput by RPC and gossip, and a full 300 MB mempool
 	@deploy/setup
-	cargo bench --profile release --locked --bench mempool
+	$(CARGO) bench --profile release --locked --bench mempool
 
-difficulty: ## Simulate how difficulty follows the hash rate; writes the tables and plots of docs/difficulty.md
-	@deploy/setup
-	QUARRY_WRITE_DIFFICULTY=1 cargo test --release --locked --test difficulty
+difficulty: ## Simulate difficulty adjustment; writes the tables and plots of docs/reference/difficulty.md
+	@deploy/setup tests
+	QUARRY_WRITE_DIFFICULTY=1 $(CARGO) test $(TEST_BUILD) --test difficulty
 
-lint: format clippy doc deny ## Run every check that is not a test
+lint: format clippy doc deny lint-scripts ## Run every check that is not a test
 
-format: ## Check the formatting (rustfmt's default)
+format: ## Check formatting with rustfmt
 	@deploy/setup checks
-	cargo fmt --check
-	cargo fmt --check --manifest-path tests/oracle/Cargo.toml
-	cargo fmt --check --manifest-path tests/clients/Cargo.toml
-	cargo fmt --check --manifest-path fuzz/Cargo.toml
+	cargo fmt --check --all
+	cargo fmt --check $(CLIENTS)
 
-clippy: ## Check the code with Clippy; a warning is an error
+clippy: ## Run Clippy; warnings are errors
 	@deploy/setup tests checks
-	cargo clippy --release --locked --all-targets -- -D warnings
-	cargo clippy --release --locked --all-targets --manifest-path tests/oracle/Cargo.toml -- -D warnings
-	cargo clippy --release --locked --all-targets --manifest-path tests/clients/Cargo.toml -- -D warnings
-	cargo clippy --release --locked --all-targets --manifest-path fuzz/Cargo.toml -- -D warnings
+	$(CARGO) clippy --release --locked --workspace --all-targets --features quarry-fuzz/libfuzzer -- -D warnings
+	cargo clippy --release --locked --all-targets $(CLIENTS) -- -D warnings
 
-doc: ## Build the documentation of the code; a warning is an error
+doc: ## Build the API documentation; warnings are errors
 	@deploy/setup
-	RUSTDOCFLAGS="-D warnings" cargo doc --release --locked --no-deps --document-private-items
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --release --locked --no-deps --document-private-items
 
-deny: ## Check the dependencies: banned versions, licenses, sources, advisories (rules: .deny.toml)
+DENY := $(foreach manifest,Cargo.toml tests/clients/Cargo.toml,\
+  cargo deny --manifest-path $(manifest) --workspace --all-features check --config .deny.toml CHECKS &&) true
+
+deny: ## Check dependencies for banned versions, licenses, sources and advisories (.deny.toml)
 	@deploy/setup checks
-	$(foreach manifest,$(MANIFESTS),cargo deny --manifest-path $(manifest) --config .deny.toml check bans licenses sources &&) true
+	$(subst CHECKS,bans licenses sources,$(DENY))
 	@if reason=$$(timeout 120 cargo deny fetch db 2>&1); then \
-	  $(foreach manifest,$(MANIFESTS),cargo deny --manifest-path $(manifest) --config .deny.toml check --disable-fetch advisories &&) true; \
+	  $(subst CHECKS,--disable-fetch advisories,$(DENY)); \
 	else \
 	  echo "skipped: advisories, because their database cannot be fetched:"; echo "$$reason" | tail -n 3; \
 	fi
 
-docker: ## Build the image; BUILDER_IMAGE and RUNTIME_IMAGE name other base images
+lint-scripts: ## Lint shell, Python and JavaScript files with ShellCheck, Ruff and Biome
+	.ci/lint-scripts
+
+docker: ## Build the image; BUILDER_IMAGE and RUNTIME_IMAGE override the base images
 	docker build --tag quarry $(foreach base,BUILDER_IMAGE RUNTIME_IMAGE,$(if $($(base)),--build-arg $(base))) .
 
 network: ## Start a mining network of NODES (3) containers
 	deploy/network --num-nodes $(or $(NODES),3)
 
-network-down: ## End that network; its chains and wallets are kept
+network-down: ## Stop that network and keep its chains and wallets
 	deploy/network --down

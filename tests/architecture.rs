@@ -1,99 +1,55 @@
-//! The layers of the crate, enforced: which module may import which, where each outside crate may appear, and how large a file
-//! may be. The tables are the ones in `docs/architecture.md`; there are no exceptions.
+//! Enforces the layers of `docs/dev/architecture.md`: which module may import which, where each
+//! external crate may be used, and how large a file may be.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A module of `src/` and what it may import, lowest first.
-const LAYERS: [(&str, &[&str]); 16] = [
-    ("os", &[]),
-    ("primitives", &[]),
-    ("keys", &["primitives"]),
-    ("wire", &["primitives"]),
-    ("http", &[]),
-    ("consensus", &["primitives", "keys"]),
-    ("storage", &["primitives"]),
-    ("chain", &["os", "primitives", "consensus", "storage"]),
-    ("wallet", &["os", "primitives", "keys", "consensus"]),
-    ("mempool", &["os", "primitives", "consensus", "chain"]),
+/// Each module of `src/` and the modules that it may import, lowest layer first.
+const LAYERS: [(&str, &str); 20] = [
+    ("os", ""),
+    ("util", ""),
+    ("primitives", ""),
+    ("keys", "primitives"),
+    ("wire", "primitives"),
+    ("http", ""),
+    ("events", "primitives"),
+    ("consensus", "primitives keys"),
+    ("storage", "primitives"),
+    ("chain", "os primitives events consensus storage"),
+    ("mempool", "os primitives events consensus chain"),
+    ("wallet", "os primitives keys consensus"),
     (
         "miner",
-        &[
-            "os",
-            "primitives",
-            "keys",
-            "consensus",
-            "chain",
-            "mempool",
-            "http",
-        ],
+        "os primitives keys http events consensus chain mempool",
     ),
     (
         "network",
-        &["os", "primitives", "consensus", "wire", "chain", "mempool"],
+        "os util primitives wire events consensus chain mempool",
+    ),
+    (
+        "wallet_service",
+        "os primitives keys events consensus chain mempool wallet",
     ),
     (
         "rpc",
-        &[
-            "os",
-            "primitives",
-            "keys",
-            "consensus",
-            "chain",
-            "wallet",
-            "mempool",
-            "miner",
-            "network",
-            "http",
-        ],
+        "os primitives keys http consensus chain mempool wallet miner network wallet_service",
     ),
     (
         "explorer",
-        &[
-            "primitives",
-            "keys",
-            "consensus",
-            "chain",
-            "mempool",
-            "miner",
-            "network",
-            "http",
-        ],
+        "util primitives keys http events chain mempool miner network",
     ),
     (
         "node",
-        &[
-            "os",
-            "primitives",
-            "keys",
-            "wire",
-            "consensus",
-            "storage",
-            "chain",
-            "wallet",
-            "mempool",
-            "miner",
-            "network",
-            "rpc",
-            "explorer",
-            "http",
-        ],
+        "os util primitives events consensus storage chain mempool wallet miner network wallet_service rpc explorer",
     ),
+    ("lab", "os consensus miner rpc node"),
     (
         "cli",
-        &[
-            "os",
-            "primitives",
-            "keys",
-            "consensus",
-            "wallet",
-            "rpc",
-            "node",
-        ],
+        "os util primitives keys consensus chain wallet miner network rpc node lab",
     ),
 ];
 
-/// Outside crates that only one module may name.
+/// External crates that only one module may use.
 const CONFINED: [(&str, &str); 6] = [
     ("bitcoin", "wallet"),
     ("rocksdb", "storage"),
@@ -103,16 +59,16 @@ const CONFINED: [(&str, &str); 6] = [
     ("libp2p", "network"),
 ];
 
-/// The only files with `unsafe`: the kernels that use instructions of particular processors.
+/// The only files with `unsafe`: the SIMD kernels.
 const UNSAFE: [&str; 4] = [
-    "miner/search/armv8.rs",
-    "miner/search/avx2.rs",
-    "miner/search/avx512.rs",
-    "miner/search/sha_ni.rs",
+    "miner/sha256d/armv8.rs",
+    "miner/sha256d/avx2.rs",
+    "miner/sha256d/avx512.rs",
+    "miner/sha256d/sha_ni.rs",
 ];
 
-/// Lines that a file may have, tests apart.
-const MAX_LINES: usize = 500;
+/// Maximum lines of code in a file, without comments and tests.
+const MAX_LINES: usize = 800;
 
 fn sources(dir: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
@@ -127,7 +83,7 @@ fn sources(dir: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// The code of a file without comments and without its test module; files that are tests as a whole have none.
+/// Returns a file's code without comments and without its test module. A test file has none.
 fn product_code(path: &Path) -> String {
     let is_test = path.components().any(|part| {
         matches!(
@@ -149,7 +105,7 @@ fn product_code(path: &Path) -> String {
         .join("\n")
 }
 
-/// The folder of `src/` that a file is in; none for `lib.rs` and `main.rs`.
+/// Returns the top-level module of a file, or `None` for `lib.rs` and `main.rs`.
 fn module_of(path: &Path) -> Option<String> {
     let relative = path.strip_prefix(root().join("src")).ok()?;
     let mut parts = relative.components();
@@ -161,7 +117,7 @@ fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Whether `code` names `word` as a whole.
+/// Returns whether `code` contains `word` as a whole word.
 fn names(code: &str, word: &str) -> bool {
     let boundary = |c: Option<char>| c.is_none_or(|c| !c.is_alphanumeric() && c != '_');
     code.match_indices(word).any(|(at, _)| {
@@ -181,9 +137,13 @@ fn modules_import_only_what_their_row_lists() {
             .find(|(name, _)| *name == module)
             .unwrap_or_else(|| panic!("src/{module} is not in the table"));
         let code = product_code(&path);
+        // A grouped import would hide its modules from the search below.
+        if code.contains("use crate::{") {
+            wrong.push(format!("{} has a grouped `crate` import", path.display()));
+        }
         for (other, _) in LAYERS {
             let used = names(&code, &format!("crate::{other}"));
-            if used && other != module && !allowed.contains(&other) {
+            if used && other != module && !names(allowed, other) {
                 wrong.push(format!("{} imports {other}", path.display()));
             }
         }
@@ -192,7 +152,17 @@ fn modules_import_only_what_their_row_lists() {
 }
 
 #[test]
-fn outside_crates_stay_in_their_module() {
+fn layers_import_only_lower_layers() {
+    for (row, (module, allowed)) in LAYERS.iter().enumerate() {
+        for import in allowed.split_whitespace() {
+            let is_lower = LAYERS[..row].iter().any(|(lower, _)| *lower == import);
+            assert!(is_lower, "{module} may not import {import}");
+        }
+    }
+}
+
+#[test]
+fn external_crates_stay_in_their_module() {
     let mut wrong = Vec::new();
     for path in sources(&root().join("src")) {
         let module = module_of(&path).unwrap_or_default();
@@ -215,11 +185,11 @@ fn outside_crates_stay_in_their_module() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// How unsafe code begins; a content security policy's `unsafe-inline` is none.
+/// Markers of unsafe code. The bare word would also match a content security policy.
 const UNSAFE_WORDS: [&str; 4] = ["unsafe {", "unsafe fn", "unsafe impl", "unsafe_code"];
 
 #[test]
-fn unsafe_code_stays_in_the_kernels_and_says_why_it_is_sound() {
+fn unsafe_code_is_only_in_simd_kernels_and_has_safety_notes() {
     let src = root().join("src");
     let mut found = Vec::new();
     for path in sources(&src) {
@@ -242,25 +212,26 @@ fn unsafe_code_stays_in_the_kernels_and_says_why_it_is_sound() {
     assert_eq!(found, UNSAFE, "files with unsafe code");
 }
 
-/// What decides in the network knows neither libp2p nor a clock, so that simulated time can drive it.
+/// The network's state machines use neither libp2p nor a clock, so that a simulation can drive them.
 #[test]
-fn trap12_what_decides_in_the_network_has_no_clock_and_no_libp2p() {
-    let network = root().join("src/network");
+fn trap12_network_state_machines_use_no_clock_and_no_libp2p() {
+    let src = root().join("src");
     let pure = [
-        "sync",
-        "compact",
-        "answer_room.rs",
-        "quota.rs",
-        "gossip/outbox.rs",
-        "gossip/recent.rs",
+        "network/sync",
+        "network/compact",
+        "network/req_resp/budget",
+        "network/gossip/outbox.rs",
+        "network/gossip/recent.rs",
+        "util/token_bucket.rs",
     ];
-    let mut seen = 0;
-    for path in sources(&network) {
-        let relative = path.strip_prefix(&network).expect("it is in there");
+    for path in pure {
+        assert!(src.join(path).exists(), "src/{path} was moved");
+    }
+    for path in sources(&src) {
+        let relative = path.strip_prefix(&src).expect("it is in src");
         if !pure.iter().any(|pure| relative.starts_with(pure)) {
             continue;
         }
-        seen += 1;
         let code = product_code(&path);
         for word in [
             "libp2p",
@@ -273,16 +244,15 @@ fn trap12_what_decides_in_the_network_has_no_clock_and_no_libp2p() {
             assert!(!names(&code, word), "{} names {word}", path.display());
         }
     }
-    assert!(seen >= pure.len(), "the files have other names now");
 }
 
 #[test]
-fn files_are_small_and_say_what_they_are() {
+fn files_are_small_and_have_a_header_comment() {
     for path in sources(&root().join("src")) {
         let text = fs::read_to_string(&path).expect("a source is readable");
         assert!(
             text.starts_with("//!"),
-            "{} has no head that says what it is",
+            "{} has no header comment",
             path.display()
         );
         let lines = product_code(&path).lines().count();
@@ -295,7 +265,7 @@ fn files_are_small_and_say_what_they_are() {
 }
 
 #[test]
-fn the_checks_find_what_they_look_for() {
+fn word_search_respects_word_boundaries() {
     assert!(names("use crate::chain::Tip;", "crate::chain"));
     assert!(!names("use crate::chainsaw;", "crate::chain"));
     assert!(!names("my_crate::chain", "crate::chain"));

@@ -1,7 +1,7 @@
-//! The product as people deploy it: the image is built from the repository's `Dockerfile` and five nodes run under
-//! compose. `tests/containers/network.sh` does and checks everything; its output goes to the terminal as it comes.
+//! Deployment tests, which need Docker and take minutes. `make test` skips them, and `make test-all`
+//! runs them. The scripts in `tests/containers` do the work.
 
-#[allow(dead_code, reason = "what the script says goes to the terminal")]
+#[allow(dead_code, reason = "the scripts' output is not captured")]
 #[path = "shared/watchdog.rs"]
 mod watchdog;
 
@@ -10,33 +10,45 @@ use std::process::{Command, Stdio};
 
 use watchdog::Watchdog;
 
-/// What the script ends with where it cannot run, after a line that begins with `SKIPPED:`.
+/// Exit status of a script that cannot run on this machine. It prints `SKIPPED:` and the reason.
 const SKIPPED: i32 = 77;
 
-/// ```text
-///   1 2 3 4       find each other by mDNS
-///   1 2 3 4 5     5 comes late; all mine, pay each other
-///   1 2 3 4 | 5   5 is cut off: two chains, then the one with the most work
-///   1 2 3 | 4 5   the same by halves, three times
-///   1 · 3 4 5     2 stands still
-///   1 2 3 4 5     all are restarted, one by one, and then at once
-/// ```
-#[test]
-fn p17_five_containers_stay_one_network_through_cuts_restarts_and_a_pause() {
+fn run_script(path: &str) {
     let release_dir = Path::new(env!("CARGO_BIN_EXE_quarry"))
         .parent()
-        .expect("a program lies in a folder");
+        .expect("the binary is in a directory");
     let mut script = Command::new("bash")
-        .arg("tests/containers/network.sh")
+        .arg(path)
         .arg(release_dir)
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .stdin(Stdio::null())
         .spawn()
         .expect("bash starts");
     let _watchdog = Watchdog::over(&script);
-    let status = script.wait().expect("bash ends");
+    let status = script.wait().expect("bash exits");
     assert!(
         status.success() || status.code() == Some(SKIPPED),
-        "tests/containers/network.sh failed; its output is above"
+        "{path} failed; its output is above"
     );
+}
+
+/// Builds the image from the `Dockerfile` and runs five nodes under Compose.
+///
+/// ```text
+///   1 2 3 4       find each other by mDNS
+///   1 2 3 4 5     5 joins late; all mine and pay each other
+///   1 2 3 4 | 5   5 is partitioned: two chains, then the one with the most work
+///   1 2 3 | 4 5   the same with two groups, three times
+///   1 · 3 4 5     2 is paused
+///   1 2 3 4 5     all restart, one by one and then together
+/// ```
+#[test]
+fn p17_five_containers_converge_after_partitions_restarts_and_a_pause() {
+    run_script("tests/containers/network.sh");
+}
+
+/// Needs the output of `make dist`.
+#[test]
+fn debian_package_installs_and_mines_in_a_bare_container() {
+    run_script("tests/containers/package.sh");
 }

@@ -8,7 +8,7 @@
 //! | `context` | data directory, settings and chain spec of a command |
 //! | `backend`, `funds` | chain and balance queries, over RPC or on the database |
 //! | `wallet_access` | opening, creating and unlocking the wallet |
-//! | `text`, `block_json` | formatting of numbers and blocks |
+//! | `block_json` | JSON forms of a block |
 //! | `error` | errors and exit codes |
 
 mod args;
@@ -19,7 +19,6 @@ mod context;
 mod error;
 mod funds;
 mod term;
-mod text;
 mod wallet_access;
 
 use std::ffi::OsString;

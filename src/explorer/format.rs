@@ -1,7 +1,5 @@
 //! Formatting of times, numbers and untrusted bytes for display.
 
-use std::fmt::Display;
-
 use crate::primitives::unix_now;
 
 /// Formats a Unix time in seconds as `2026-01-31 12:00:00 UTC`.
@@ -35,23 +33,6 @@ pub(super) fn age(time: u32) -> String {
         Some(seconds @ 120..7_200) => format!("{} min", seconds / 60),
         Some(seconds @ 7_200..172_800) => format!("{} h", seconds / 3_600),
         Some(seconds) => format!("{} d", seconds / 86_400),
-    }
-}
-
-/// Formats a count with a pluralized noun: `1 block`, `2 blocks`.
-pub(super) fn count(number: impl Display, one: &str) -> String {
-    match number.to_string() {
-        number if number == "1" => format!("1 {one}"),
-        number => format!("{number} {one}s"),
-    }
-}
-
-/// Formats hashes per second with an SI prefix: `1.50 MH/s`.
-pub(super) fn hash_rate(rate: f64) -> String {
-    let units = [(1e12, "TH/s"), (1e9, "GH/s"), (1e6, "MH/s"), (1e3, "kH/s")];
-    match units.iter().find(|(unit, _)| rate >= *unit) {
-        Some((unit, name)) => format!("{:.2} {name}", rate / unit),
-        None => format!("{rate:.0} H/s"),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Small helpers that several modules share.
 
+pub(crate) mod format;
 mod log_limiter;
 mod time;
 mod token_bucket;

@@ -2,6 +2,7 @@
 //! lifecycle, recovery from corruption, and invalid input.
 
 mod bad_input;
+mod compat;
 mod doctor;
 mod network;
 #[cfg(target_os = "linux")]

@@ -227,7 +227,7 @@ impl World {
         let now = self.hosts[host].unix(self.now);
         let (mut verdict, mut end) = (HeadersValidationResult::Accepted, None);
         let mut presync = None;
-        match self.weigh(host, headers, least, weighing, now) {
+        match self.check_headers_work(host, headers, least, weighing, now) {
             Ok(PresyncOutcome { store, weighing }) => {
                 self.report.presyncs += u64::from(weighing.is_some());
                 presync = weighing;

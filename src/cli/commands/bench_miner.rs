@@ -7,8 +7,8 @@ use serde_json::json;
 use crate::cli::args::BenchMinerArgs;
 use crate::cli::context::Context;
 use crate::cli::error::CliResult;
-use crate::cli::text;
 use crate::miner::{Kernel, KernelSpeed, ThreadCount, TimeBase, measure_kernels};
+use crate::util::format;
 
 /// Duration of one measurement. It must be much longer than a scheduler time slice.
 const SAMPLE: Duration = Duration::from_millis(100);
@@ -62,9 +62,9 @@ fn table(speeds: &[KernelSpeed], threads: usize, chosen: Kernel) -> String {
         format!(
             "{:<10}  {:<13}  {:<7.2}  {:<13}  {:>5.1} %{}",
             speed.kernel.name(),
-            text::hash_rate(speed.one_thread),
+            format::hash_rate(speed.one_thread),
             speed.one_thread / baseline,
-            text::hash_rate(speed.all_threads),
+            format::hash_rate(speed.all_threads),
             100.0 * scaling(speed, threads),
             if speed.kernel == chosen {
                 "   <- chosen"

@@ -6,9 +6,9 @@ use crate::cli::args::PeersCommand;
 use crate::cli::backend::{self, running_node};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
-use crate::cli::text;
 use crate::primitives::unix_now;
 use crate::rpc::Client;
+use crate::util::format;
 
 /// Runs a `peers` subcommand or, without one, lists the connected peers.
 pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResult {
@@ -120,7 +120,7 @@ fn row(peer: &Value, now: u64) -> String {
         Some("manual") => "manual",
         _ => "out",
     };
-    let age = number("conntime").map(|since| text::duration(now.saturating_sub(since)));
+    let age = number("conntime").map(|since| format::duration(now.saturating_sub(since)));
     let ping = peer["pingtime"].as_f64().map_or_else(
         || "-".to_owned(),
         |seconds| format!("{:.0} ms", seconds * 1000.0),
@@ -128,7 +128,7 @@ fn row(peer: &Value, now: u64) -> String {
     let score = peer["score"]
         .as_f64()
         .map_or_else(|| "-".to_owned(), |score| format!("{score:.0}"));
-    let traffic = |field: &str| number(field).map_or_else(|| "-".to_owned(), text::bytes);
+    let traffic = |field: &str| number(field).map_or_else(|| "-".to_owned(), format::bytes);
     format!(
         "{:>3}  {:<36} {direction:<6} {:<7} {:>14} {ping:>8} {:>8} {score:>5} {:>9} {:>9}  {}",
         shown(number("id")),
@@ -173,7 +173,7 @@ fn list_banned(context: &Context, client: &Client) -> CliResult {
     }
     for ban in bans {
         let target = ban["address"].as_str().unwrap_or("-");
-        let left = text::duration(ban["time_remaining"].as_u64().unwrap_or(0));
+        let left = format::duration(ban["time_remaining"].as_u64().unwrap_or(0));
         context.out.line(format_args!("{target:<54} for {left}"))?;
     }
     Ok(())

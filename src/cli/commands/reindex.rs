@@ -6,9 +6,9 @@ use super::verify::log_percent;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::term::progress;
-use crate::cli::text;
 use crate::node::{self, RebuildError, Rebuilt, shell_word};
 use crate::rpc::Client;
+use crate::util::format;
 
 /// Rebuilds the database from its stored blocks. Fails if a node is running.
 pub(super) fn run(context: &Context, salvage: bool) -> CliResult {
@@ -80,7 +80,7 @@ fn show(context: &Context, rebuilt: &Rebuilt) -> CliResult {
         };
         let mut lines = vec![format!(
             "Rebuilt the database from {}. The tip is {} at height {}.",
-            text::count(done.blocks, "block"),
+            format::count(done.blocks, "block"),
             done.stats.tip,
             done.stats.height
         )];

@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 use crate::cli::backend::{Backend, IfMissing};
 use crate::cli::context::Context;
 use crate::cli::error::{CliResult, Context as _};
-use crate::cli::text;
 use crate::node::{Endpoints, OfflineChain};
 use crate::primitives::{BlockHash, BlockHeader, Decode, unix_now};
 use crate::rpc::{Client, ClientError, code};
+use crate::util::format;
 
 /// The chain tip and, if a node is running, its status as JSON.
 struct Status {
@@ -89,7 +89,7 @@ fn mining(client: &Client) -> CliResult<Value> {
 }
 
 fn format_text(context: &Context, status: &Status) -> String {
-    let age = text::age(status.tip_time, unix_now());
+    let age = format::age(status.tip_time, unix_now());
     let mut rows = vec![
         (
             "Network",
@@ -104,7 +104,7 @@ fn format_text(context: &Context, status: &Status) -> String {
     match &status.node {
         None => rows.push(("Node", "not running".to_owned())),
         Some(node) => {
-            let up = text::duration(node["uptime"].as_u64().unwrap_or(0));
+            let up = format::duration(node["uptime"].as_u64().unwrap_or(0));
             rows.push((
                 "Node",
                 format!("running for {up} (process {})", node["pid"]),
@@ -121,7 +121,7 @@ fn format_text(context: &Context, status: &Status) -> String {
             rows.push(("Peers", node["peers"].to_string()));
             rows.push(("Mining", miner(&node["mining"]["miner"])));
             let mempool_size = node["mempool"].as_u64().unwrap_or(0);
-            rows.push(("Mempool", text::count(mempool_size, "transaction")));
+            rows.push(("Mempool", format::count(mempool_size, "transaction")));
         }
     }
     let headers = status
@@ -141,9 +141,9 @@ fn miner(miner: &Value) -> String {
     if miner["address"].is_null() {
         return "off".to_owned();
     }
-    let rate = text::hash_rate(miner["hashrate"].as_f64().unwrap_or(0.0));
+    let rate = format::hash_rate(miner["hashrate"].as_f64().unwrap_or(0.0));
     let found = miner["blocks_found"].as_u64().unwrap_or(0);
-    format!("{rate}, {} found", text::count(found, "block"))
+    format!("{rate}, {} found", format::count(found, "block"))
 }
 
 /// Formats the block height, with the sync progress if the best header chain is longer.

@@ -11,11 +11,12 @@ use super::error::{PageError, stored};
 use super::layout::{self, Page, tx_link};
 use super::spent::BlockWithUndo;
 use crate::chain::ChainReader;
-use crate::explorer::format::{count, utc};
+use crate::explorer::format::utc;
 use crate::explorer::server::Site;
 use crate::keys::Address;
 use crate::mempool::AddressDelta;
 use crate::primitives::{COIN, PubkeyHash, Txid};
+use crate::util::format::count;
 
 /// Transactions per page. Each may require reading a block from disk.
 const PAGE_SIZE: usize = 25;

@@ -10,9 +10,10 @@ use serde::Deserialize;
 use super::error::{PageError, stored};
 use super::layout::{self, Page, address_link, block_link, pager, shown, tx_link, value};
 use crate::chain::{ChainReader, HeaderInfo};
-use crate::explorer::format::{count, readable, utc};
+use crate::explorer::format::{readable, utc};
 use crate::explorer::server::Site;
 use crate::primitives::{Block, Encode, Transaction, Txid};
+use crate::util::format::count;
 
 /// Transactions per page.
 const PAGE_SIZE: usize = 50;

@@ -12,11 +12,12 @@ use super::fork_tree::ForkTree;
 use super::layout::{self, Page, block_link, short_block_link, tx_link};
 use crate::chain::Tip;
 use crate::explorer::counters::Reorg;
-use crate::explorer::format::{age, count, difficulty, hash_rate, utc};
+use crate::explorer::format::{age, difficulty, utc};
 use crate::explorer::health::why_not_ready;
 use crate::explorer::server::Site;
 use crate::mempool::MempoolInfo;
 use crate::primitives::Txid;
+use crate::util::format::{count, hash_rate};
 
 /// Number of recent blocks listed.
 const RECENT: u32 = 15;

@@ -14,9 +14,10 @@ use super::error::{PageError, stored};
 use super::layout::{self, Page, address_link, block_link, shown, tx_link, value};
 use super::spent::BlockWithUndo;
 use crate::chain::{ChainReader, TxLocation};
-use crate::explorer::format::{count, readable};
+use crate::explorer::format::readable;
 use crate::explorer::server::Site;
 use crate::primitives::{Amount, BlockHash, Coin, Encode, OutPoint, Transaction, Txid, coins_of};
+use crate::util::format::count;
 
 /// Maximum number of inputs, and of outputs, listed. The largest transactions have thousands.
 const LISTED: usize = 200;

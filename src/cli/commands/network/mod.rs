@@ -18,8 +18,8 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::keyboard;
 use crate::cli::term::screen::Screen;
-use crate::cli::text;
 use crate::lab::{self, LabError, Options, Supervisor};
+use crate::util::format;
 use view::View;
 
 /// Interval between checks for node processes that have exited.
@@ -157,8 +157,8 @@ fn cut(context: &Context) -> CliResult<String> {
     let [first, second] = halves.map_err(|error| explain(context, error))?;
     Ok(format!(
         "cut: nodes {} | {}",
-        text::ranges(&first),
-        text::ranges(&second)
+        format::ranges(&first),
+        format::ranges(&second)
     ))
 }
 
@@ -194,7 +194,7 @@ fn explain(context: &Context, error: LabError) -> CliError {
         LabError::SingleNode { stopped } => match &stopped[..] {
             [] => String::new(),
             [other] => format!(": node {other} is stopped"),
-            others => format!(": nodes {} are stopped", text::ranges(others)),
+            others => format!(": nodes {} are stopped", format::ranges(others)),
         },
         _ => String::new(),
     };

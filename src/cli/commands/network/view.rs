@@ -6,8 +6,8 @@ use serde_json::json;
 use crate::cli::context::{Context, quarry_command};
 use crate::cli::error::CliResult;
 use crate::cli::term::screen::Screen;
-use crate::cli::text;
 use crate::lab::{Status, count_tips, partitions};
+use crate::util::format;
 
 /// The last known state of a node.
 #[derive(Debug, Clone, PartialEq)]
@@ -42,7 +42,7 @@ impl Links {
             [] | [_] => Self::Connected,
             _ if *self == Self::Joining => Self::Joining,
             parts => {
-                let names = parts.iter().map(|part| text::ranges(part));
+                let names = parts.iter().map(|part| format::ranges(part));
                 Self::Cut(names.collect::<Vec<_>>().join(" | "))
             }
         }
@@ -146,7 +146,7 @@ impl<'a> View<'a> {
             format!(
                 "Quarry {}: {} on network {}, in {}",
                 env!("CARGO_PKG_VERSION"),
-                text::count(self.nodes.len() as u64, "node"),
+                format::count(self.nodes.len() as u64, "node"),
                 self.context.spec.name,
                 datadir.display()
             ),
@@ -215,7 +215,7 @@ fn line(number: usize, state: &State) -> String {
             format!(
                 "height {}, tip {}, peers: {}{reorg}, {}",
                 status.height,
-                text::tail(&status.tip),
+                format::tail(&status.tip),
                 status.peers.len(),
                 status.explorer
             )
@@ -241,7 +241,7 @@ fn reorg_line(number: usize, status: &Status) -> String {
     let what = format!(
         " REORG  node {number}: {} replaced, the tip is now {} at height {} ",
         status.replaced,
-        text::tail(&status.tip),
+        format::tail(&status.tip),
         status.height
     );
     what.black().on_yellow().bold().to_string()
@@ -259,9 +259,9 @@ fn table(nodes: &[State], links: &Links) -> String {
             State::Up(status) => format!(
                 "{number:>4}  {:>7}  {:<12}  {:>5}  {:>11}  {:>5}  {}",
                 status.height,
-                text::tail(&status.tip),
+                format::tail(&status.tip),
                 status.peers.len(),
-                text::hash_rate(status.hash_rate),
+                format::hash_rate(status.hash_rate),
                 status.found,
                 status.explorer
             ),

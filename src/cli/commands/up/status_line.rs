@@ -8,10 +8,10 @@ use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::term::screen::{self, Screen};
-use crate::cli::text;
 use crate::miner::StratumInfo;
 use crate::node::{NodeStatus, NodeView, Notice};
 use crate::primitives::unix_now;
+use crate::util::format;
 
 /// Refresh interval of the status line.
 const PERIOD: Duration = Duration::from_millis(500);
@@ -48,8 +48,8 @@ fn reorg_line(notice: &Notice) -> String {
     } = notice;
     let what = format!(
         " REORG  {disconnected} disconnected, {connected} connected after height {fork_height}: tip {} -> {} ",
-        text::tail(&old_tip.to_string()),
-        text::tail(&new_tip.to_string()),
+        format::tail(&old_tip.to_string()),
+        format::tail(&new_tip.to_string()),
     );
     what.black().on_yellow().bold().to_string()
 }
@@ -75,7 +75,7 @@ fn line(status: &NodeStatus, now: u64, width: usize) -> String {
     // The age of the genesis block says nothing about the node's progress.
     let tip = match status.tip.height {
         0 => "no block yet".to_owned(),
-        _ => format!("tip {}", text::age(status.tip.header.time, now)),
+        _ => format!("tip {}", format::age(status.tip.header.time, now)),
     };
     let plural = |count: usize, one: &str, many: &str| {
         format!("{count} {}", if count == 1 { one } else { many })
@@ -121,7 +121,7 @@ fn external_miners(stratum: &StratumInfo) -> String {
     format!(
         "{} external: {}, {}",
         stratum.active_workers,
-        text::hash_rate(stratum.hash_rate),
+        format::hash_rate(stratum.hash_rate),
         found(stratum.blocks_found, stratum.stale_blocks)
     )
 }
@@ -138,9 +138,9 @@ fn mining(status: &NodeStatus) -> Vec<Field> {
     if miner.payout.is_none() {
         return Vec::new();
     }
-    let mut parts = vec![(Priority::HashRate, text::hash_rate(miner.hash_rate))];
+    let mut parts = vec![(Priority::HashRate, format::hash_rate(miner.hash_rate))];
     if let Some(time) = miner.expected_time {
-        let time = text::duration(time.as_secs());
+        let time = format::duration(time.as_secs());
         parts.push((Priority::ExpectedTime, format!("a block in about {time}")));
     }
     let found = found(miner.blocks_found, miner.stale_blocks);

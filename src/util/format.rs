@@ -1,5 +1,7 @@
 //! Human-readable formatting of durations, sizes, rates and counts.
 
+use std::fmt::Display;
+
 /// Formats seconds as `5 s`, `3 min 20 s`, `2 h 5 min` or `3 d 4 h`.
 pub(crate) fn duration(seconds: u64) -> String {
     let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
@@ -49,9 +51,9 @@ pub(crate) fn bytes(count: u64) -> String {
 }
 
 /// Formats a count with a singular or plural noun, as in `1 block` or `2 blocks`.
-pub(crate) fn count(number: impl Into<u64>, one: &str) -> String {
-    match number.into() {
-        1 => format!("1 {one}"),
+pub(crate) fn count(number: impl Display, one: &str) -> String {
+    match number.to_string().as_str() {
+        "1" => format!("1 {one}"),
         many => format!("{many} {one}s"),
     }
 }

@@ -1,0 +1,186 @@
+//! Every fact in a release's `interface-*.txt` still holds for this binary.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use serde_json::Value;
+
+use super::release_files;
+use crate::support::DataDir;
+
+type Facts = BTreeSet<String>;
+
+#[test]
+fn released_interface_is_still_available() {
+    let mut facts = Facts::new();
+    add_command(&DataDir::new(), &[], &mut facts);
+    let mut datadir = DataDir::new();
+    datadir.set("QUARRY_CHAIN", "regtest");
+    let address = add_offline_json(&datadir, &mut facts);
+    add_running_node(&datadir, &address, &mut facts);
+
+    // The input for the next release's file.
+    if let Some(path) = std::env::var_os("QUARRY_WRITE_INTERFACE") {
+        let lines = facts.iter().flat_map(|fact| [fact, "\n"]);
+        fs::write(path, lines.collect::<String>()).unwrap();
+    }
+    for file in release_files("interface-") {
+        let released = fs::read_to_string(&file).unwrap();
+        let missing: Vec<_> = released
+            .lines()
+            .filter(|fact| !facts.contains(*fact))
+            .collect();
+        assert!(
+            missing.is_empty(),
+            "{}: missing {missing:#?}",
+            file.display()
+        );
+    }
+}
+
+/// Adds a command's flags and variables, then its subcommands and their abbreviations.
+fn add_command(datadir: &DataDir, path: &[&str], facts: &mut Facts) {
+    let help_of = |word: &[&str]| datadir.run(&[path, word, &["--help"]].concat()).stdout;
+    let help = help_of(&[]);
+    let name = [&["quarry"], path].concat().join(" ");
+    facts.insert(format!("command {name}"));
+    for rest in help.split("[env: ").skip(1) {
+        facts.insert(format!("env {}", rest.split(['=', ']']).next().unwrap()));
+    }
+    for line in help.lines().filter(|line| line.starts_with(' ')) {
+        let mut words = line
+            .split_whitespace()
+            .skip_while(|word| word.len() == 3 && word.ends_with(','));
+        if let Some(flag) = words.next().filter(|word| word.starts_with("--")) {
+            let flag = flag.split(['[', '=']).next().unwrap();
+            facts.insert(format!("flag {name} {flag}"));
+        }
+        let Some(child) = subcommand(line).filter(|_| path.len() < 2) else {
+            continue;
+        };
+        for prefix in (1..child.len()).map(|end| &child[..end]) {
+            if help_of(&[prefix])
+                .lines()
+                .any(|line| is_usage_of(line, &format!("{name} {child}")))
+            {
+                let typed = [path, &[prefix]].concat().join(" ");
+                facts.insert(format!("abbreviation {typed} = {child}"));
+            }
+        }
+        add_command(datadir, &[path, &[child]].concat(), facts);
+    }
+}
+
+/// Returns the name in a help line of the form `  name  Description`.
+fn subcommand(line: &str) -> Option<&str> {
+    let (name, _) = line.strip_prefix("  ")?.split_once("  ")?;
+    let is_name = name.starts_with(|c: char| c.is_ascii_lowercase()) && !name.contains(' ');
+    (is_name && name != "help").then_some(name)
+}
+
+fn is_usage_of(line: &str, command: &str) -> bool {
+    let rest = line
+        .strip_prefix("Usage: ")
+        .and_then(|usage| usage.strip_prefix(command));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
+}
+
+/// Adds the `--json` keys of the commands that need no node. Returns a funded address.
+fn add_offline_json(datadir: &DataDir, facts: &mut Facts) -> String {
+    let mut add = |line: &str| {
+        let words: Vec<_> = line.split(' ').collect();
+        add_json_keys(&datadir.json(&words), words[0], facts);
+    };
+    add("create-wallet");
+    add("mine 101");
+    let addresses = datadir.run(&["list-addresses"]).ok();
+    let address = addresses.lines().next().unwrap();
+    add(&format!("send --from {address} --to {address} --amount 1"));
+    for line in [
+        "get-balance",
+        "list-addresses",
+        "print-blockchain --full",
+        "verify-chain",
+        "doctor",
+        "reindex",
+        "chain show",
+    ] {
+        add(line);
+    }
+    address.to_owned()
+}
+
+/// Adds `status`, the RPC methods, and the explorer's routes and metrics.
+fn add_running_node(datadir: &DataDir, address: &str, facts: &mut Facts) {
+    let node = datadir.up(&["--no-mine"]);
+    add_json_keys(&datadir.json(&["status"]), "status", facts);
+    for method in datadir.json(&["rpc", "rpc.discover"])["methods"]
+        .as_array()
+        .unwrap()
+    {
+        let name = method["name"].as_str().unwrap();
+        facts.insert(format!("rpc {name}"));
+        for (index, param) in method["params"].as_array().unwrap().iter().enumerate() {
+            facts.insert(format!(
+                "param {name} {index} {}",
+                param["name"].as_str().unwrap()
+            ));
+        }
+        add_schema_keys(&method["result"]["schema"], name, facts);
+    }
+    let hash = datadir.run(&["rpc", "getbestblockhash"]).ok();
+    let block = datadir.json(&["rpc", "getblock", &hash]);
+    for route in [
+        "/",
+        "/blocks",
+        "/block/{hash}",
+        "/block/1",
+        "/tx/{txid}",
+        "/address/{address}",
+        "/search?q=1",
+        "/healthy",
+        "/ready",
+        "/metrics",
+    ] {
+        let path = route
+            .replace("{hash}", &hash)
+            .replace("{txid}", block["tx"][0].as_str().unwrap())
+            .replace("{address}", address);
+        // `page` panics unless the request succeeds.
+        let page = node.page(&path[1..]);
+        facts.insert(format!("route {route}"));
+        for metric in page.lines().filter_map(|line| line.strip_prefix("# TYPE ")) {
+            facts.insert(format!("metric {}", metric.split(' ').next().unwrap()));
+        }
+    }
+}
+
+fn add_json_keys(value: &Value, path: &str, facts: &mut Facts) {
+    for (key, member) in value.as_object().into_iter().flatten() {
+        facts.insert(format!("json {path}.{key}"));
+        add_json_keys(member, &format!("{path}.{key}"), facts);
+    }
+    for element in value.as_array().into_iter().flatten() {
+        add_json_keys(element, &format!("{path}[]"), facts);
+    }
+}
+
+fn add_schema_keys(schema: &Value, path: &str, facts: &mut Facts) {
+    for (keyword, value) in schema.as_object().into_iter().flatten() {
+        match keyword.as_str() {
+            "properties" => {
+                for (key, property) in value.as_object().unwrap() {
+                    facts.insert(format!("result {path}.{key}"));
+                    add_schema_keys(property, &format!("{path}.{key}"), facts);
+                }
+            }
+            "items" | "additionalProperties" => add_schema_keys(value, path, facts),
+            "oneOf" | "anyOf" => {
+                for alternative in value.as_array().unwrap() {
+                    add_schema_keys(alternative, path, facts);
+                }
+            }
+            _ => {}
+        }
+    }
+}
