@@ -1,12 +1,10 @@
-# Quarry as an image: built in one stage, run from a small one by a user of its own.
-#
-# It builds with BuildKit and with the classic builder. Both base images are arguments, so that it also builds
-# where no registry can be reached: name images that are already there.
+# A two-stage image that runs Quarry as an unprivileged user. It builds with BuildKit and with the
+# classic builder. The base images are arguments, so that local images can replace them offline.
 ARG BUILDER_IMAGE=rust:1-bookworm
 ARG RUNTIME_IMAGE=debian:bookworm-slim
 
 FROM ${BUILDER_IMAGE} AS builder
-# What cleans up after repeated builds can tell this stage by its label.
+# The label lets `docker image prune --filter` remove this stage.
 LABEL quarry.stage=builder
 
 # RocksDB needs a C++ compiler, and its bindings libclang with Clang's own headers.
@@ -15,22 +13,25 @@ RUN if command -v c++ && ls /usr/lib/llvm-*/lib/libclang*.so* /usr/lib/llvm-*/li
     else apt-get update && apt-get install -y --no-install-recommends g++ libclang-dev && rm -rf /var/lib/apt/lists/*; \
     fi
 
-# The dependencies, in a layer of their own: an empty crate with the same manifest compiles RocksDB and all the
-# others, and a change of Quarry's source does not compile them again. Declared benches need a file to exist.
+# RocksDB and the other dependencies are built in a layer of their own, from the manifests and an empty
+# crate, so that a source change does not rebuild them. Every declared bench needs a file.
 WORKDIR /build
+ENV CARGO_INCREMENTAL=0
 COPY Cargo.toml Cargo.lock ./
-RUN mkdir src benches && echo '//! Nothing yet.' > src/lib.rs \
-    && printf '%s\n' '//! Nothing yet.' 'fn main() {}' | tee src/main.rs > build.rs \
+COPY fuzz/Cargo.toml fuzz/
+COPY tests/oracle/Cargo.toml tests/oracle/
+COPY deploy/rocksdb deploy/
+RUN mkdir src benches && echo '//! Empty.' > src/lib.rs \
+    && printf '%s\n' '//! Empty.' 'fn main() {}' | tee src/main.rs > build.rs \
     && for bench in $(sed -n '/^\[\[bench]]/,/^name/s/^name *= *"\(.*\)"/\1/p' Cargo.toml); do \
          echo 'fn main() {}' > "benches/$bench.rs"; \
        done \
-    && cargo build --release --locked
+    && deploy/rocksdb --run cargo build --release --locked
 
-# The rest of what .dockerignore lets in. Cargo compares times, and a copied file is often older than what the empty
-# crate left behind: hence the touch.
+# Cargo compares modification times, and a copied file may be older than the empty crate's build.
 COPY . .
 RUN find build.rs proto src -exec touch {} + \
-    && cargo build --release --locked \
+    && deploy/rocksdb --run cargo build --release --locked \
     && install -D -s "${CARGO_TARGET_DIR:-target}/release/quarry" /out/quarry
 
 FROM ${RUNTIME_IMAGE}
@@ -43,7 +44,7 @@ RUN if ls /usr/lib/*/libstdc++.so.6; \
 COPY deploy/replica /usr/local/bin/quarry-replica
 COPY --from=builder /out/quarry /usr/local/bin/quarry
 
-# Peers, RPC, explorer. RPC and explorer listen on loopback inside the container unless told otherwise.
+# P2P, RPC and explorer. By default the last two listen only on the container's loopback.
 EXPOSE 7667/tcp 7667/udp 7668/tcp 7669/tcp
 ENV QUARRY_DATADIR=/data
 VOLUME /data

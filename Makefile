@@ -17,6 +17,8 @@ CLIENTS := --manifest-path tests/clients/Cargo.toml
 # Every test task selects the same packages and configuration, so that they share one build.
 TEST_BUILD := --release --locked --workspace --config tests/checks.toml
 NEXTEST := $(CARGO) nextest run $(TEST_BUILD) --tests
+TEST_CLIENTS = cargo nextest run --release --locked $(CLIENTS) --no-fail-fast --success-output immediate \
+  $(if $(ARGS),--no-tests warn) $(ARGS)
 
 .DEFAULT_GOAL := help
 .PHONY: $(shell awk -F: '/^[a-z-]+:.*\#\# / { print $$1 }' $(firstword $(MAKEFILE_LIST)))
@@ -42,8 +44,16 @@ test: ## Run the tests; ARGS="reorg" selects tests by name (tests/README.md)
 	@deploy/setup tests
 	$(NEXTEST) $(if $(ARGS),--no-tests warn) $(ARGS)
 	@grep -ho 'SKIPPED: [^<]*' target/nextest/default/junit.xml | sort -u
-	cargo nextest run --release --locked $(CLIENTS) --success-output immediate \
-	  $(if $(ARGS),--no-tests warn) $(ARGS)
+	$(TEST_CLIENTS)
+
+suite: ## Run one suite of tests/README.md, such as SUITE=cli; ARGS selects tests in it
+	@deploy/setup tests
+	$(NEXTEST) -E 'binary_id(=$(SUITE)) | binary_id(#$(SUITE:quarry=none)::*) | binary_id(=quarry::$(SUITE))' $(ARGS)
+
+test-clients: ## Run only the tests with third-party clients
+	@deploy/setup tests
+	$(NEXTEST) --no-run
+	$(TEST_CLIENTS)
 
 test-all: ## Run `make test`, the container and package tests, and 5 s of fuzzing per target
 	$(MAKE) test

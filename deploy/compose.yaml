@@ -1,7 +1,7 @@
 # A mining network: docker compose -f deploy/compose.yaml up --build --scale node=3
 #
 # Works with Compose v2 and with docker-compose 1.29. The nodes find each other by mDNS on the network that compose
-# makes; nothing else tells them of each other.
+# makes; no peer addresses are configured.
 services:
   node:
     image: ${QUARRY_IMAGE:-quarry}
@@ -14,18 +14,18 @@ services:
     entrypoint: [quarry-replica]
     command: [up, --threads, "1"]
     environment:
-      # A link that quarry-replica makes to this replica's folder of the volume.
+      # A link that quarry-replica makes to this replica's directory in the volume.
       - QUARRY_DATADIR=/home/quarry/node
       # The explorer is read-only; from the host it is reached through the port below.
       - QUARRY_EXPLORER_LISTEN=0.0.0.0:7669
       # dev, regtest or the path of a spec file inside the container, when set.
       - QUARRY_CHAIN
-      # On regtest nodes look for others only if they are told to.
+      # On regtest, mDNS is off unless it is enabled explicitly.
       - QUARRY_NO_MDNS=false
       # `true` leaves the blocks to `quarry mine`, as on regtest unless it is `false`.
       - QUARRY_NO_MINE
     volumes:
-      # One volume for the service, one folder a replica in it (see deploy/replica).
+      # One volume for the service, with one directory per replica (see deploy/replica).
       - data:/data
     ports:
       # The explorer, on a free port of the host's loopback, another for each replica. RPC is not published: it is

@@ -49,7 +49,7 @@ make_systems() {
 }
 
 make_builder() {
-    local container cargo_home=${CARGO_HOME:-$HOME/.cargo}
+    local container rocksdb cargo_home=${CARGO_HOME:-$HOME/.cargo}
     say "toolchain, crates and compiled dependencies into the builder image"
     container=$(docker create $system true)
     # shellcheck disable=SC2064 # the value of now
@@ -66,10 +66,13 @@ make_builder() {
     } | tar -c --null --files-from=-) | docker cp - "$container:/"
     # Dependencies only: what belongs to Quarry itself is named after its package or is a program.
     (cd "$release_dir" && find .fingerprint build deps \
-        \( -path '*/quarry-*' -o -path '*/libquarry-*' \) -prune -o \
+        \( -path '*/quarry-*' -o -path '*/libquarry*' -o -path '*bitcoinkernel*' \) -prune -o \
         \( -not -path 'deps/*' -o -name '*.rlib' -o -name '*.rmeta' -o -name '*.so' -o -name '*.d' \) \
         -type f -print0 | tar -c --null --files-from=-) | docker cp - "$container:/target/release"
-    docker commit --change "ENV CARGO_HOME=$cargo_home CARGO_TARGET_DIR=/target CARGO_NET_OFFLINE=true" \
+    # The cached unity build of RocksDB, at the same path, because the path is part of Cargo's fingerprint.
+    rocksdb=$("$root/deploy/rocksdb" --dir)
+    tar -C / -c "${rocksdb#/}/librocksdb.a" | docker cp - "$container:/"
+    docker commit --change "ENV XDG_CACHE_HOME=${XDG_CACHE_HOME:-$HOME/.cache}" --change "ENV CARGO_HOME=$cargo_home CARGO_TARGET_DIR=/target CARGO_NET_OFFLINE=true" \
         "$container" "$builder" > /dev/null
 }
 
