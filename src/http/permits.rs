@@ -21,7 +21,8 @@ pub struct PermitPool {
     acquire_timeout: Duration,
 }
 
-/// One or more permits of a [`PermitPool`], held until dropped or until the work run on them ends.
+/// One or more permits of a [`PermitPool`]. They are released on drop, or when the work passed to
+/// [`run`](Self::run) finishes.
 #[derive(Debug)]
 pub struct Permit(RefCell<Option<OwnedSemaphorePermit>>);
 

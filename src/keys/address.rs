@@ -63,7 +63,7 @@ pub enum AddressError {
         /// The input string.
         text: String,
     },
-    /// The version byte belongs to another network.
+    /// The address has another network's version byte.
     #[error(
         "'{text}' is an address for another network: version byte {found:#04x}, expected {expected:#04x}"
     )]

@@ -239,8 +239,8 @@ mod tests {
         );
     }
 
-    // The RFC 6979 vector for secp256k1 with SHA-256, key 1 and the message "Satoshi Nakamoto",
-    // shared by trezor-crypto, python-ecdsa and Bitcoin Core's `key_tests.cpp`.
+    // A widely used test vector for RFC 6979 nonces on secp256k1 with SHA-256: key 1 and the
+    // message "Satoshi Nakamoto".
     #[test]
     fn rfc6979_vector() {
         let mut one = [0; 32];

@@ -26,7 +26,7 @@ const UNLOCK_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the nodes may take to stop before they are killed. Each node enforces its own, shorter
 /// shutdown timeout.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
-/// Interval between checks while waiting for either timeout.
+/// Polling interval while waiting for the nodes' databases to be unlocked or for the nodes to exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The supervisor's lock file, next to the nodes' data directories.
 const LOCK: &str = "lock";

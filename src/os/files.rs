@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 #[allow(deprecated)]
 pub use super::compat::files::*;
 
-/// Suffix of temporary files. It is unusual on purpose: a user's file of that name would be
-/// deleted.
+/// Suffix of temporary files. It is unusual on purpose, because a write deletes any existing file
+/// at its temporary path.
 const TEMP_SUFFIX: &str = ".unfinished";
 
 /// The read permissions of a new file.
@@ -221,8 +221,8 @@ mod tests {
         assert_eq!(fs::read(&path).expect("read"), b"old");
     }
 
-    /// Otherwise one writer could rename the other's half-written file into place and report
-    /// success.
+    /// A second writer of the same file must fail. If both proceeded, one could rename the other's
+    /// half-written temporary file into place and report success.
     #[test]
     fn concurrent_writer_is_rejected() {
         let dir = tempfile::tempdir().expect("a temporary directory");

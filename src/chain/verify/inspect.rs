@@ -12,9 +12,10 @@ use crate::storage::{SCHEMA_VERSION, Scan, StorageError, Store};
 /// The findings of [`inspect`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Inspection {
-    /// The UTXO set statistics, if the tip's records are consistent.
+    /// The UTXO set statistics, or `None` if a consistency check failed.
     pub stats: Option<CoinStats>,
-    /// A description of the inconsistency, if they are not.
+    /// The error from the failed consistency check (database metadata, header links or the tip's
+    /// records), or `None` if all checks passed.
     pub contradiction: Option<String>,
     /// The scan result for each column family that was scanned.
     pub columns: Vec<(&'static str, Scan)>,

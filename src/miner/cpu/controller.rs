@@ -190,7 +190,8 @@ impl Controller {
                     // All mining threads have exited.
                     None => reporting = false,
                 },
-                // Any event, or a lag, is only a wakeup: the tip is read from the chain.
+                // Events only wake the loop, and the tip is read from the chain, so missed events
+                // do not matter.
                 _ = self.events.next() => {
                     while self.events.try_next().is_some() {}
                     self.sync_to_tip();

@@ -12,7 +12,8 @@ use crate::wallet::wallets_dir;
 /// Suffix of the temporary files that earlier versions wrote for wallets and other JSON files.
 const FORMER_ENDING: &str = ".json.tmp";
 
-/// Checks the top level of the data directory and the directory of named wallets.
+/// Reports leftover temporary files in the top level of the data directory and in the directory of
+/// named wallets.
 pub(super) fn check_datadir(found: &mut Diagnosis, path: &Path) {
     unfinished_files(found, path);
     unfinished_files(found, &wallets_dir(path));

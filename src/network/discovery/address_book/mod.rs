@@ -23,7 +23,8 @@ use super::multiaddr::{ip_of, is_dialable, is_local, is_quic};
 
 /// Maximum addresses in total.
 const MAX_ADDRESSES: usize = 1_000;
-/// Maximum tried peers; the least recently dialed is evicted. The remainder is for new entries.
+/// Maximum tried peers; the least recently dialed is evicted. The rest of [`MAX_ADDRESSES`] is left
+/// for new peers.
 const MAX_TRIED: usize = 500;
 /// Maximum tried peers per public netgroup.
 const MAX_TRIED_PER_GROUP: usize = 16;

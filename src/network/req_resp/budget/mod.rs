@@ -125,7 +125,8 @@ impl Reservation {
         matches!(self.state, State::Building { .. } | State::Cancelled { .. })
     }
 
-    /// Cancels the response. Returns true if it is being built and must stay reserved until then.
+    /// Cancels the response. Returns true if it is still being built, in which case its memory must
+    /// stay reserved until the build finishes.
     fn cancel(&mut self) -> bool {
         match self.state {
             State::Building { bytes } | State::Cancelled { bytes } => {
