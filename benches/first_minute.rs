@@ -1,4 +1,4 @@
-//! Startup benchmark of the `quarry` binary: `cargo bench --profile release --bench first_minute`.
+//! Startup benchmark of the `quarry` binary: `make bench`.
 //!
 //! Starting from an empty data directory, measures the time until the RPC server responds, the time
 //! until the first block is mined, and the memory of an idle node. Prints the median, minimum and

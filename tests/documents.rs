@@ -223,7 +223,7 @@ fn rpc_reference_is_up_to_date() {
     if std::env::var_os("QUARRY_WRITE_RPC").is_some() {
         fs::write(root().join("docs/rpc.md"), &made).expect("docs is writable");
     }
-    let hint = "regenerate it with QUARRY_WRITE_RPC=1 cargo test --release --test documents";
+    let hint = "regenerate it with QUARRY_WRITE_RPC=1 make suite SUITE=documents";
     assert!(
         read("docs/rpc.md") == made,
         "docs/rpc.md is out of date: {hint}"

@@ -240,7 +240,7 @@ mod tests {
     }
 
     // A widely used test vector for RFC 6979 nonces on secp256k1 with SHA-256: key 1 and the
-    // message "Satoshi Nakamoto".
+    // message "Satoshi Nakamoto". Source: the tests of trezor-crypto and python-ecdsa.
     #[test]
     fn rfc6979_vector() {
         let mut one = [0; 32];

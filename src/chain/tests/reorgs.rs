@@ -440,7 +440,7 @@ fn b22_active_chain_is_best_header_chain_on_equal_work() {
 }
 
 /// B23: 1 MB blocks of many inputs or of chained transactions connect. The timings are only printed
-/// (`cargo test --release b23_ -- --nocapture`); `consensus` tests that the cost is linear.
+/// (`make test ARGS="--no-capture b23_"`); `consensus` tests that the cost is linear.
 #[test]
 fn b23_full_blocks_of_inputs_or_chained_transactions_connect() {
     let spec = ChainSpec {

@@ -193,7 +193,7 @@ fn invalid_amounts_are_rejected_with_the_reason() {
         ("0.0", "minimum is 0.00000001"),
         ("-5", "negative"),
         ("0.123456789", "8 decimals"),
-        ("21000001", "at most 21000000"),
+        ("21000001", "maximum supply of 21000000"),
         ("five", "decimal number"),
     ] {
         let words = [
@@ -213,7 +213,10 @@ fn unknown_word<'a>(mut command: &clap::Command, typed: &'a str) -> Option<&'a s
         if let Some(flag) = word.strip_prefix("--") {
             let name = flag.split('=').next();
             let mut known = command.get_arguments();
-            let Some(argument) = known.find(|argument| argument.get_long() == name) else {
+            let Some(argument) = known.find(|argument| {
+                let names = argument.get_long_and_visible_aliases().unwrap_or_default();
+                name.is_some_and(|name| names.contains(&name))
+            }) else {
                 return Some(word);
             };
             if argument.get_action().takes_values() && !flag.contains('=') {

@@ -16,7 +16,7 @@ Method names, parameters, results and error codes follow Bitcoin Core. Extension
 
 The same information is available from `quarry rpc help METHOD`, and as an OpenRPC document from `rpc.discover` or
 `http://127.0.0.1:7668/openrpc.json`. This page is generated from `src/rpc/methods`; regenerate it with
-`QUARRY_WRITE_RPC=1 cargo test --release --test documents`.
+`QUARRY_WRITE_RPC=1 make suite SUITE=documents`.
 
 ## Making requests
 
