@@ -212,7 +212,8 @@ fn unsafe_code_is_only_in_simd_kernels_and_has_safety_notes() {
     assert_eq!(found, UNSAFE, "files with unsafe code");
 }
 
-/// The network's state machines use neither libp2p nor a clock, so that a simulation can drive them.
+/// The network's state machines use neither libp2p nor a clock, so that a simulation can drive
+/// them.
 #[test]
 fn trap12_network_state_machines_use_no_clock_and_no_libp2p() {
     let src = root().join("src");

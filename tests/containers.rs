@@ -1,5 +1,5 @@
-//! Deployment tests, which need Docker and take minutes. `make test` skips them, and `make test-all`
-//! runs them. The scripts in `tests/containers` do the work.
+//! Deployment tests, which need Docker and take minutes. `make test` skips them, and `make
+//! test-all` runs them. The scripts in `tests/containers` do the work.
 
 #[allow(dead_code, reason = "the scripts' output is not captured")]
 #[path = "shared/watchdog.rs"]

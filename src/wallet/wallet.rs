@@ -201,8 +201,9 @@ impl Wallet {
     /// Opens a wallet file. An encrypted wallet opens locked.
     ///
     /// # Errors
-    /// [`WalletError::NotFound`], [`WalletError::Symlink`], [`WalletError::WrongMode`], [`WalletError::Corrupt`],
-    /// [`WalletError::UnknownVersion`], [`WalletError::KdfOutOfBounds`], or an I/O error.
+    /// [`WalletError::NotFound`], [`WalletError::Symlink`], [`WalletError::WrongMode`],
+    /// [`WalletError::Corrupt`], [`WalletError::UnknownVersion`], [`WalletError::KdfOutOfBounds`],
+    /// or an I/O error.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, WalletError> {
         let path = path.as_ref();
         // Take the stamp before reading, so that a concurrent replacement triggers a later reload.

@@ -20,7 +20,8 @@ fn docs() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("docs/reference")
 }
 
-/// Asserts that a file in `docs/reference` has the expected content, or writes it if [`WRITE`] is set.
+/// Asserts that a file in `docs/reference` has the expected content, or writes it if [`WRITE`] is
+/// set.
 fn check(path: &str, expected: &str) {
     let path = docs().join(path);
     if std::env::var_os(WRITE).is_some() {

@@ -57,8 +57,8 @@ struct PartialSelection {
     open: (i128, i128),
 }
 
-/// Returns a selection with higher fees than `greedy.filled`, if the possible gain justifies a search
-/// and the search finds one.
+/// Returns a selection with higher fees than `greedy.filled`, if the possible gain justifies a
+/// search and the search finds one.
 pub(super) fn improve(greedy: &GreedySelection<'_>) -> Option<Vec<bool>> {
     let filled = fees(greedy.filled, greedy.items);
     if greedy.fee_upper_bound() - filled <= filled / MIN_GAIN_DIVISOR {

@@ -191,27 +191,31 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("peers.json");
         let (old, new, anchor) = (PeerId::random(), PeerId::random(), PeerId::random());
-        let mut book = PeerStore::load(&path);
+        let mut peers_file = PeerStore::load(&path);
         let table = book.address_book_mut();
         table.mark_tried(old, &address(1), 100);
         table.mark_tried(new, &address(2), 300);
         table.mark_tried(anchor, &address(3), 50);
-        book.set_anchors([anchor].into_iter());
-        book.punish(old, 1_000);
-        let (path, content) = book.take_changes().unwrap();
-        assert!(book.take_changes().is_none(), "nothing changed since");
+        peers_file.set_anchors([anchor].into_iter());
+        peers_file.punish(old, 1_000);
+        let (path, content) = peers_file.take_changes().unwrap();
+        assert!(peers_file.take_changes().is_none(), "nothing changed since");
         fs::write(&path, &content).unwrap();
 
-        let book = PeerStore::load(&path);
-        let order: Vec<_> = book.tried().into_iter().map(|(peer, _)| peer).collect();
+        let peers_file = PeerStore::load(&path);
+        let order: Vec<_> = peers_file
+            .tried()
+            .into_iter()
+            .map(|(peer, _)| peer)
+            .collect();
         assert_eq!(order, [anchor, new, old]);
         let ban = BanEntry {
             created: 1_000,
             until: 4_600,
             times: 1,
         };
-        assert_eq!(book.bans(1_001), [(BanTarget::Peer(old), ban)]);
-        assert!(book.bans(4_600).is_empty(), "the ban has expired");
+        assert_eq!(peers_file.bans(1_001), [(BanTarget::Peer(old), ban)]);
+        assert!(peers_file.bans(4_600).is_empty(), "the ban has expired");
     }
 
     /// P14: a full address book and ban list stay below the file size limit.
@@ -219,7 +223,7 @@ mod tests {
     fn p14_full_peers_file_round_trips() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("peers.json");
-        let mut book = PeerStore::load(&path);
+        let mut peers_file = PeerStore::load(&path);
         for i in 0..1_100_u16 {
             let [a, b] = i.to_be_bytes();
             let table = book.address_book_mut();
@@ -228,16 +232,16 @@ mod tests {
             let source = [20 + a, b, 1, 1].into();
             let other = format!("/ip4/{}.{b}.1.1/tcp/7667", 30 + a).parse().unwrap();
             table.add_advertised(PeerId::random(), &other, 2_000_000, 2_000_000, source);
-            book.punish(PeerId::random(), u64::from(i));
+            peers_file.punish(PeerId::random(), u64::from(i));
         }
         let known = book.address_book().len();
         assert_eq!(known, 1_000);
-        let (path, content) = book.take_changes().unwrap();
+        let (path, content) = peers_file.take_changes().unwrap();
         assert!(u64::try_from(content.len()).unwrap() < MAX_FILE);
         fs::write(&path, &content).unwrap();
         let again = PeerStore::load(&path);
         assert_eq!(again.address_book().len(), known);
-        assert_eq!(again.tried(), book.tried());
+        assert_eq!(again.tried(), peers_file.tried());
     }
 
     /// A peer connected for eight days must not count as unreachable for a week. If it did, ten
@@ -245,7 +249,7 @@ mod tests {
     #[test]
     fn connected_outbound_peer_stays_tried() {
         let dir = tempfile::tempdir().unwrap();
-        let mut book = PeerStore::load(&dir.path().join("peers.json"));
+        let mut peers_file = PeerStore::load(&dir.path().join("peers.json"));
         let mut connected = PeerTable::default();
         let (chosen, inbound_peer) = (PeerId::random(), PeerId::random());
         for (last, peer, inbound) in [(1_u8, chosen, false), (2, inbound_peer, true)] {
@@ -260,12 +264,12 @@ mod tests {
         }
         book.address_book_mut().mark_tried(chosen, &address(1), 100);
         let later = 8 * 86_400;
-        book.renew(&connected, later);
+        peers_file.renew(&connected, later);
         for attempt in 1..=10 {
             book.address_book_mut()
                 .failed(&chosen, later + 10 * attempt);
         }
-        assert_eq!(book.tried(), [(chosen, vec![address(1)])]);
+        assert_eq!(peers_file.tried(), [(chosen, vec![address(1)])]);
     }
 
     #[test]

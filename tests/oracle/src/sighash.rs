@@ -1,4 +1,5 @@
-//! The legacy signature hash of every hash type (Bitcoin Core, `script/interpreter.cpp`, `SignatureHash`).
+//! The legacy signature hash of every hash type (Bitcoin Core, `script/interpreter.cpp`,
+//! `SignatureHash`).
 
 use quarry::primitives::{Encode, Script, Transaction, sha256d};
 

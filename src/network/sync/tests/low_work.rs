@@ -66,7 +66,7 @@ fn h05_long_low_work_chain_is_not_stored() {
 /// ```text
 /// genesis ── a1 … a400 … a420    (ours up to a400; an honest peer has all)
 ///        ├── x1 … x2000
-///        ├── y1 … y2000          (an attacker: another one with every answer)
+///        ├── y1 … y2000          (an attacker: a new block in every response)
 ///        └── …
 /// ```
 #[test]
