@@ -192,7 +192,7 @@ mod tests {
         let path = dir.path().join("peers.json");
         let (old, new, anchor) = (PeerId::random(), PeerId::random(), PeerId::random());
         let mut peers_file = PeerStore::load(&path);
-        let table = book.address_book_mut();
+        let table = peers_file.address_book_mut();
         table.mark_tried(old, &address(1), 100);
         table.mark_tried(new, &address(2), 300);
         table.mark_tried(anchor, &address(3), 50);
@@ -226,7 +226,7 @@ mod tests {
         let mut peers_file = PeerStore::load(&path);
         for i in 0..1_100_u16 {
             let [a, b] = i.to_be_bytes();
-            let table = book.address_book_mut();
+            let table = peers_file.address_book_mut();
             let one = format!("/ip4/10.1.{a}.{b}/tcp/7667").parse().unwrap();
             table.mark_tried(PeerId::random(), &one, 2 + u64::from(i));
             let source = [20 + a, b, 1, 1].into();
@@ -234,7 +234,7 @@ mod tests {
             table.add_advertised(PeerId::random(), &other, 2_000_000, 2_000_000, source);
             peers_file.punish(PeerId::random(), u64::from(i));
         }
-        let known = book.address_book().len();
+        let known = peers_file.address_book().len();
         assert_eq!(known, 1_000);
         let (path, content) = peers_file.take_changes().unwrap();
         assert!(u64::try_from(content.len()).unwrap() < MAX_FILE);
@@ -262,11 +262,14 @@ mod tests {
             };
             connected.connect(peer, link, false);
         }
-        book.address_book_mut().mark_tried(chosen, &address(1), 100);
+        peers_file
+            .address_book_mut()
+            .mark_tried(chosen, &address(1), 100);
         let later = 8 * 86_400;
         peers_file.renew(&connected, later);
         for attempt in 1..=10 {
-            book.address_book_mut()
+            peers_file
+                .address_book_mut()
                 .failed(&chosen, later + 10 * attempt);
         }
         assert_eq!(peers_file.tried(), [(chosen, vec![address(1)])]);
