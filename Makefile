@@ -48,7 +48,7 @@ test: ## Run the tests; ARGS="reorg" selects tests by name (tests/README.md)
 
 suite: ## Run one suite of tests/README.md, such as SUITE=cli; ARGS selects tests in it
 	@deploy/setup tests
-	$(NEXTEST) -E 'binary_id(=$(SUITE)) | binary_id(#$(SUITE:quarry=none)::*) | binary_id(=quarry::$(SUITE))' $(ARGS)
+	$(NEXTEST) -E 'binary_id(/^(quarry::$(SUITE)|quarry-$(SUITE)(::.*)?|$(SUITE:unit=quarry))$$/)' $(ARGS)
 
 test-clients: ## Run only the tests with third-party clients
 	@deploy/setup tests

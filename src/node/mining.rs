@@ -125,10 +125,12 @@ pub(super) async fn gate(
                     stratum.set_enabled(may_work);
                 }
                 if !may_work || works.is_some() {
-                    tracing::info!(
-                        paused = !may_work,
-                        "mining is paused while the node syncs with its peers"
-                    );
+                    let state = if may_work {
+                        "resumed"
+                    } else {
+                        "is paused while the node syncs with its peers"
+                    };
+                    tracing::info!(paused = !may_work, "mining {state}");
                 }
                 works = Some(may_work);
             }
