@@ -5,7 +5,7 @@ use std::path::{self, Path, PathBuf};
 
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
-use super::args::GlobalArgs;
+use super::args::{GlobalArgs, UpArgs};
 use super::error::{CliError, CliResult, Context as _};
 use super::term::output::Output;
 use super::term::passphrase::PassphraseSource;
@@ -42,8 +42,8 @@ pub(crate) struct Context {
 
 impl Context {
     /// Loads the configuration file and the chain spec. `own` holds the command's own flags.
-    pub(crate) fn new(global: &GlobalArgs, own: Settings) -> CliResult<Self> {
-        let (datadir, settings) = datadir_and_settings(global, own)?;
+    pub(crate) fn new(global: &GlobalArgs, own: UpArgs) -> CliResult<Self> {
+        let (datadir, settings) = datadir_and_settings(global, own.settings)?;
         let spec = datadir
             .chain(settings.chain.as_deref())
             .map_err(|error| match &error {

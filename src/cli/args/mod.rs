@@ -5,6 +5,8 @@
 
 mod examples;
 mod help;
+pub(crate) mod network;
+mod send;
 mod suggestions;
 
 #[cfg(test)]
@@ -16,13 +18,12 @@ use std::num::{NonZeroU32, NonZeroU64, NonZeroUsize};
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use clap::builder::RangedU64ValueParser;
 use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use crate::lab::NODES;
 use crate::miner::ThreadCount;
 use crate::node::{LogFormat, Settings};
-use crate::primitives::Amount;
+pub(crate) use network::{NetworkArgs, NetworkCommand};
+pub(crate) use send::SendArgs;
 
 /// A proof-of-work payment node for private networks, using Bitcoin's data formats.
 #[derive(Debug, Parser)]
@@ -157,7 +158,7 @@ pub(crate) enum Command {
     Send(SendArgs),
     /// Run a node: connect to peers, sync the chain and mine
     #[command(alias = "u", after_help = examples::UP)]
-    Up(Box<Settings>),
+    Up(Box<UpArgs>),
     /// Run a network of nodes on this machine; partition or reconnect it
     // Without the aliases, these prefixes would also match `network-key`.
     #[command(aliases = ["n", "ne", "net", "netw", "netwo", "networ"], after_help = examples::NETWORK)]
@@ -232,6 +233,13 @@ pub(crate) enum Command {
     },
 }
 
+/// The settings of a node, as flags of `up` and `network node`.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub(crate) struct UpArgs {
+    #[command(flatten)]
+    pub(crate) settings: Settings,
+}
+
 #[derive(Debug, clap::Args)]
 pub(crate) struct CreateWalletArgs {
     /// Encrypt the new wallet, prompting for a passphrase
@@ -280,37 +288,6 @@ pub(crate) struct BalanceArgs {
     /// Any address on this network [default: all wallet addresses]
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) address: Option<String>,
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct SendArgs {
-    /// Wallet address to spend from; it also receives the change
-    #[arg(long, value_name = "ADDRESS")]
-    pub(crate) from: String,
-    /// Recipient address
-    #[arg(long, value_name = "ADDRESS")]
-    pub(crate) to: String,
-    /// Amount in coins, with at most 8 decimals
-    #[arg(long, value_name = "COINS", value_parser = positive_amount, allow_hyphen_values = true)]
-    pub(crate) amount: Amount,
-    /// Fee rate in satoshis per byte (1 satoshi = 0.00000001 coins)
-    #[arg(long, value_name = "SAT/B", default_value_t = 0, value_parser = fee_rate)]
-    pub(crate) fee_rate: u64,
-}
-
-fn fee_rate(text: &str) -> Result<u64, String> {
-    text.parse()
-        .map_err(|_| "expected a whole number of satoshis per byte, such as 0 or 1".to_owned())
-}
-
-fn positive_amount(text: &str) -> Result<Amount, String> {
-    match text.parse() {
-        Ok(Amount::ZERO) => {
-            Err("the amount must be positive: the minimum is 0.00000001".to_owned())
-        }
-        Ok(amount) => Ok(amount),
-        Err(error) => Err(format!("{error}")),
-    }
 }
 
 #[derive(Debug, clap::Args)]
@@ -407,33 +384,6 @@ pub(crate) enum WalletCommand {
         #[arg(long)]
         remove: bool,
     },
-}
-
-/// Arguments of `network`. Without a subcommand, it starts the nodes.
-#[derive(Debug, clap::Args)]
-pub(crate) struct NetworkArgs {
-    /// Number of nodes, at most 50
-    #[arg(long, visible_alias = "num-nodes", value_name = "N", default_value = "3",
-        value_parser = RangedU64ValueParser::<usize>::new().range(NODES))]
-    pub(crate) nodes: usize,
-    /// Do not mine continuously; use `mine` with a node's data directory instead [default on
-    /// regtest]
-    #[arg(long)]
-    pub(crate) no_mine: bool,
-    #[command(subcommand)]
-    pub(crate) command: Option<NetworkCommand>,
-}
-
-/// Subcommands of `network`.
-#[derive(Debug, Subcommand)]
-pub(crate) enum NetworkCommand {
-    /// Partition the running network into two halves, so that the chain forks
-    Cut,
-    /// Reconnect all nodes of the running network
-    Heal,
-    /// Run one supervised node: like `up`, but stops when standard input closes
-    #[command(hide = true)]
-    Node(Box<Settings>),
 }
 
 /// Arguments of `peers`. Without a subcommand, it lists the connected peers.

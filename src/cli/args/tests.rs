@@ -130,14 +130,7 @@ fn global_flags_work_before_and_after_the_command() {
 
 #[test]
 fn invalid_values_are_rejected_with_the_expected_format() {
-    let send = [
-        "quarry", "send", "--from", "a", "--to", "b", "--amount", "1",
-    ];
     for (words, expected) in [
-        (
-            [&send[..], &["--fee-rate", "0.5"]].concat(),
-            "whole number of satoshis",
-        ),
         (
             vec!["quarry", "up", "--threads", "0"],
             "from 1 to 1024; --no-mine",

@@ -22,11 +22,9 @@ mod up;
 mod verify;
 mod wallet;
 
-use crate::cli::args::{Args, Command, NetworkArgs, NetworkCommand};
+use crate::cli::args::{Args, Command, NetworkArgs, NetworkCommand, UpArgs};
 use crate::cli::context::Context;
 use crate::cli::error::CliResult;
-
-use crate::node::Settings;
 
 /// Runs the parsed command.
 pub(super) fn run(args: Args) -> CliResult {
@@ -36,8 +34,8 @@ pub(super) fn run(args: Args) -> CliResult {
         | Command::Network(NetworkArgs {
             command: Some(NetworkCommand::Node(args)),
             ..
-        }) => Settings::clone(args),
-        _ => Settings::default(),
+        }) => UpArgs::clone(args),
+        _ => UpArgs::default(),
     };
     match &command {
         Command::InitBlockchain(args) => return init::run(&global, args),
