@@ -1,0 +1,58 @@
+//! The files of the dashboard, embedded in the binary.
+
+/// Pairs each file name with its content in the directory `$dir`.
+macro_rules! embed {
+    ($dir:literal: $($name:literal),+ $(,)?) => {
+        &[$(($name, include_str!(concat!($dir, $name)))),+]
+    };
+}
+
+/// The files that the explorer uses too. They are served beside the dashboard's own.
+const SHARED: &[(&str, &str)] = embed!("../../explorer/assets/shared/":
+    "block-tree.css",
+    "block-tree.js",
+    "theme.css",
+    "tree-layout.js",
+);
+
+const OWN: &[(&str, &str)] = embed!("assets/":
+    "index.html",
+);
+
+/// Returns the content type and the content of a file.
+pub(super) fn find(name: &str) -> Option<(&'static str, &'static str)> {
+    let (_, body) = OWN.iter().chain(SHARED).find(|(file, _)| *file == name)?;
+    let content_type = match name.rsplit_once('.')?.1 {
+        "html" => "text/html; charset=utf-8",
+        "css" => "text/css; charset=utf-8",
+        "js" => "text/javascript; charset=utf-8",
+        "svg" => "image/svg+xml",
+        _ => return None,
+    };
+    Some((content_type, body))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::Path;
+
+    use super::find;
+
+    #[test]
+    fn every_asset_file_is_served() {
+        for dir in ["src/lab/dashboard/assets", "src/explorer/assets/shared"] {
+            for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(dir)).unwrap() {
+                let name = entry.unwrap().file_name().into_string().unwrap();
+                assert!(find(&name).is_some(), "{dir}/{name} is not embedded");
+            }
+        }
+    }
+
+    #[test]
+    fn other_names_are_not_served() {
+        for name in ["", "missing.js", "../assets.rs", "assets/index.html"] {
+            assert_eq!(find(name), None, "{name}");
+        }
+    }
+}
