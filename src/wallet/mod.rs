@@ -20,14 +20,14 @@
 
 mod balance;
 mod compat;
-mod descriptor;
+pub(crate) mod descriptor;
 mod error;
 mod keychain;
 mod metadata;
 mod paths;
 mod persist;
-mod psbt;
-mod spend;
+pub(crate) mod psbt;
+pub(crate) mod spend;
 mod tx_store;
 #[allow(
     clippy::module_inception,
