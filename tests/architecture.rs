@@ -17,10 +17,10 @@ const LAYERS: [(&str, &str); 20] = [
     ("storage", "primitives"),
     ("chain", "os primitives events consensus storage"),
     ("mempool", "os primitives events consensus chain"),
-    ("wallet", "os primitives keys consensus"),
+    ("wallet", "os util primitives keys consensus"),
     (
         "miner",
-        "os primitives keys http events consensus chain mempool",
+        "os util primitives keys http events consensus chain mempool",
     ),
     (
         "network",
@@ -32,17 +32,20 @@ const LAYERS: [(&str, &str); 20] = [
     ),
     (
         "rpc",
-        "os primitives keys http consensus chain mempool wallet miner network wallet_service",
+        "os util primitives keys http events consensus chain mempool wallet miner network wallet_service",
     ),
     (
         "explorer",
-        "util primitives keys http events chain mempool miner network",
+        "util primitives keys http events consensus storage chain mempool miner network",
     ),
     (
         "node",
         "os util primitives events consensus storage chain mempool wallet miner network wallet_service rpc explorer",
     ),
-    ("lab", "os consensus miner rpc node"),
+    (
+        "lab",
+        "os util primitives keys http consensus miner rpc explorer node",
+    ),
     (
         "cli",
         "os util primitives keys consensus chain wallet miner network rpc node lab",

@@ -4,6 +4,7 @@ pub(crate) mod format;
 mod log_limiter;
 mod time;
 mod token_bucket;
+pub(crate) mod units;
 
 pub use log_limiter::LogLimiter;
 pub(crate) use time::millis;

@@ -1,0 +1,121 @@
+//! Durations and bandwidths as users type them, such as `200ms` and `1mbit`.
+
+use std::time::Duration;
+
+/// Duration units, each with its length in seconds.
+const TIME_UNITS: [(&str, f64); 8] = [
+    ("us", 1e-6),
+    ("µs", 1e-6),
+    ("ms", 1e-3),
+    ("s", 1.0),
+    ("sec", 1.0),
+    ("m", 60.0),
+    ("min", 60.0),
+    ("h", 3600.0),
+];
+
+/// Bandwidth units in bits per second. They are decimal, as in tc(8).
+const BANDWIDTH_UNITS: [(&str, f64); 4] =
+    [("gbit", 1e9), ("mbit", 1e6), ("kbit", 1e3), ("bit", 1.0)];
+
+/// Parses a number and a unit, with optional space between them. Only zero needs no unit.
+fn quantity(text: &str, units: &[(&str, f64)]) -> Option<f64> {
+    let text = text.trim().to_lowercase();
+    let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
+    let number: f64 = text[..text.len() - unit.len()].parse().ok()?;
+    match units.iter().find(|(name, _)| *name == unit.trim_start()) {
+        Some((_, factor)) => Some(number * factor),
+        None => (unit.is_empty() && number == 0.0).then_some(0.0),
+    }
+}
+
+fn shortened(text: &str) -> String {
+    text.chars().take(40).collect()
+}
+
+/// Parses a duration such as `200ms`, `1.5s` or `10m`.
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+    let duration = quantity(text, &TIME_UNITS).map(Duration::try_from_secs_f64);
+    duration.and_then(Result::ok).ok_or_else(|| {
+        format!(
+            "invalid duration '{}': expected a number and a unit, such as 200ms, 2s or 5m",
+            shortened(text)
+        )
+    })
+}
+
+/// Parses a bandwidth such as `1mbit` or `56kbit/s`, and returns bits per second.
+pub(crate) fn parse_bandwidth(text: &str) -> Result<u64, String> {
+    let bits = quantity(text.trim().trim_end_matches("/s"), &BANDWIDTH_UNITS);
+    let bits = bits.filter(|bits| (1.0..1e15).contains(bits));
+    bits.map(|bits| bits.round() as u64).ok_or_else(|| {
+        format!(
+            "invalid bandwidth '{}': expected a positive number and a unit, such as 56kbit or 1mbit",
+            shortened(text)
+        )
+    })
+}
+
+/// Formats a duration so that [`parse_duration`] reads it back, to the microsecond.
+pub(crate) fn format_duration(duration: Duration) -> String {
+    match duration.as_micros() as f64 {
+        micros if micros < 1e6 => format!("{}ms", micros / 1e3),
+        micros => format!("{}s", micros / 1e6),
+    }
+}
+
+/// Formats bits per second so that [`parse_bandwidth`] reads it back.
+pub(crate) fn format_bandwidth(bits: u64) -> String {
+    let bits = bits as f64;
+    let unit = BANDWIDTH_UNITS.iter().find(|(_, factor)| bits >= *factor);
+    let (name, factor) = unit.unwrap_or(&("bit", 1.0));
+    format!("{}{name}", bits / factor)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_need_a_unit_and_round_trip() {
+        for (text, micros) in [
+            ("200ms", 200_000),
+            (" 1.5 S", 1_500_000),
+            ("2m", 120_000_000),
+            ("250us", 250),
+            ("0", 0),
+        ] {
+            let duration = Duration::from_micros(micros);
+            assert_eq!(parse_duration(text), Ok(duration), "{text}");
+            assert_eq!(parse_duration(&format_duration(duration)), Ok(duration));
+        }
+        for text in [
+            "",
+            "200",
+            "-1s",
+            "ms",
+            "1.2.3s",
+            "1e400s",
+            "2 weeks",
+            &format!("{}h", "9".repeat(30)),
+        ] {
+            assert!(parse_duration(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn bandwidths_are_decimal_bits_and_round_trip() {
+        for (text, bits) in [
+            ("1mbit", 1_000_000),
+            ("56 kbit/s", 56_000),
+            ("1.5Gbit", 1_500_000_000),
+            ("300bit", 300),
+        ] {
+            assert_eq!(parse_bandwidth(text), Ok(bits), "{text}");
+            assert_eq!(parse_bandwidth(&format_bandwidth(bits)), Ok(bits));
+        }
+        for text in ["0", "0mbit", "100", "1MB", "fast"] {
+            assert!(parse_bandwidth(text).is_err(), "{text}");
+        }
+    }
+}
