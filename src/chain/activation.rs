@@ -20,7 +20,7 @@ use super::error::SubmitError;
 use super::state::SharedState;
 use super::verify::check_local_corruption;
 use crate::consensus::{CheckedBlock, RuleError};
-use crate::events::{ChainEvent, Event};
+use crate::events::{BlockSeen, ChainEvent, Event};
 use crate::primitives::{Block, BlockHash, UtxoDiff};
 use crate::storage::{Batch, Durability, StorageError};
 
@@ -40,6 +40,8 @@ pub(super) struct TipChange<'p> {
     /// The newly submitted block that triggered the change. `None` for a manual change and at
     /// startup.
     new_block: Option<&'p CheckedBlock>,
+    /// The announcement of the new block, until it is published.
+    seen: Option<BlockSeen>,
     /// Whether `invalidateblock`, `reconsiderblock` or `preciousblock` triggered the change.
     is_manual: bool,
     /// The last published tip, and the lowest tip height since then. `None` if the published tip is
@@ -58,6 +60,7 @@ impl<'p> TipChange<'p> {
         Self {
             pending,
             new_block,
+            seen: pending.and_then(|pending| pending.seen),
             is_manual: pending.is_some() && new_block.is_none(),
             unpublished: None,
             has_disconnected: false,
@@ -211,7 +214,7 @@ impl Engine {
     ) -> Result<Vec<(BlockHash, RuleError)>, StorageError> {
         let mut change = TipChange::new(pending);
         while self.step(&mut change, now)? {}
-        if let Some(pending) = change.pending {
+        if let Some(pending) = change.pending.take() {
             let mut batch = self.shared.store.batch();
             put_pending(&mut batch, &self.shared.block_index(), pending);
             // No fsync: a side-branch block can be downloaded again.
@@ -349,9 +352,15 @@ impl Engine {
         self.publish_tip_change(change)
     }
 
-    /// Publishes events for everything written since the last publication: the disconnected blocks,
-    /// the connected blocks, the reorg (if any) and the new tip.
+    /// Publishes events for everything written since the last publication: the new block, the
+    /// disconnected blocks, the connected blocks, the reorg (if any) and the new tip.
     fn publish_tip_change(&self, change: &mut TipChange<'_>) -> Result<(), StorageError> {
+        if change.pending.is_none()
+            && let Some(seen) = change.seen.take()
+            && !self.shared.block_index().is_invalid(&seen.hash)
+        {
+            self.shared.events.publish_block_seen(seen);
+        }
         let Some((old_tip, lowest)) = change.unpublished.take() else {
             return Ok(());
         };
@@ -479,12 +488,7 @@ impl Engine {
             return Err(SubmitError::UnknownBlock(*hash));
         }
         self.shared.block_index_mut().mark_invalid(hash);
-        let pending = PendingWrite {
-            block: None,
-            raw: Vec::new(),
-            changed: vec![*hash],
-            defer_sync: false,
-        };
+        let pending = PendingWrite::of_records(vec![*hash]);
         self.activate(Some(&pending), now)?;
         Ok(())
     }
@@ -508,12 +512,7 @@ impl Engine {
         if let Some(error) = failure {
             return Err(error.into());
         }
-        let pending = PendingWrite {
-            block: None,
-            raw: Vec::new(),
-            changed,
-            defer_sync: false,
-        };
+        let pending = PendingWrite::of_records(changed);
         self.activate(Some(&pending), now)?;
         Ok(())
     }
@@ -524,12 +523,7 @@ impl Engine {
             return Err(SubmitError::UnknownBlock(*hash));
         }
         let changed = self.shared.block_index_mut().prefer(hash);
-        let reordered = PendingWrite {
-            block: None,
-            raw: Vec::new(),
-            changed,
-            defer_sync: false,
-        };
+        let reordered = PendingWrite::of_records(changed);
         self.activate(Some(&reordered), now)?;
         Ok(())
     }

@@ -13,7 +13,7 @@ use super::script_pool::ScriptPool;
 use super::state::{SharedState, check_known_header};
 use super::verify::startup;
 use crate::consensus::{BlockValidationResult, ChainSpec, CheckedBlock};
-use crate::events::{ChainEvent, EventLog};
+use crate::events::{BlockSeen, ChainEvent, EventLog};
 use crate::primitives::{Block, BlockHash, BlockHeader, CoinStats, Encode, Work};
 use crate::storage::{BodyState, Durability, HeaderRecord, Store};
 
@@ -55,6 +55,21 @@ pub(super) struct PendingWrite {
     pub changed: Vec<BlockHash>,
     /// Whether the fsync may be skipped; see [`PreparedBlock::defer_sync`].
     pub defer_sync: bool,
+    /// The announcement of `block`, published once it is on disk.
+    pub seen: Option<BlockSeen>,
+}
+
+impl PendingWrite {
+    /// A change of header records only.
+    pub const fn of_records(changed: Vec<BlockHash>) -> Self {
+        Self {
+            block: None,
+            raw: Vec::new(),
+            changed,
+            defer_sync: false,
+            seen: None,
+        }
+    }
 }
 
 /// The only writer of the block index and the database.
@@ -248,7 +263,12 @@ impl Engine {
         if !changed.contains(hash) {
             changed.push(*hash);
         }
+        let height = shared
+            .block_index()
+            .get(hash)
+            .map_or(0, |record| record.height);
         let pending = PendingWrite {
+            seen: Some(block.seen(height)),
             block: Some(checked),
             defer_sync: block.is_sync_deferred(),
             raw: block.into_raw(),
@@ -260,7 +280,6 @@ impl Engine {
         }
         let block_index = shared.block_index();
         check_known_header(&block_index, hash)?;
-        let height = block_index.get(hash).map_or(0, |record| record.height);
         Ok(if block_index.is_active(hash) {
             BlockAccepted::NewTip { height }
         } else {

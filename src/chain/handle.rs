@@ -133,9 +133,17 @@ impl ChainHandle {
         &self,
         block: impl Into<Arc<Block>> + Send,
     ) -> Result<BlockAccepted, SubmitError> {
+        let block = PreparedBlock::received(block.into());
+        self.submit_prepared(block).await
+    }
+
+    /// Like [`Self::submit_block`], for a prepared block.
+    pub(crate) async fn submit_prepared(
+        &self,
+        block: PreparedBlock,
+    ) -> Result<BlockAccepted, SubmitError> {
         let (reply, response) = oneshot::channel();
-        let block = Box::new(PreparedBlock::received(block.into()));
-        let command = Command::Block(block, false, reply);
+        let command = Command::Block(Box::new(block), false, reply);
         let sent = self.commands.send(command).await;
         sent.map_err(|_| SubmitError::Stopped)?;
         response.await.map_err(|_| SubmitError::Stopped)?
@@ -152,8 +160,15 @@ impl ChainHandle {
         &self,
         block: impl Into<Arc<Block>>,
     ) -> Result<BlockAccepted, SubmitError> {
-        let block = Box::new(PreparedBlock::received(block.into()));
-        self.request_blocking(|reply| Command::Block(block, false, reply))
+        self.submit_prepared_blocking(PreparedBlock::received(block.into()))
+    }
+
+    /// Blocking variant of [`Self::submit_prepared`].
+    pub(crate) fn submit_prepared_blocking(
+        &self,
+        block: PreparedBlock,
+    ) -> Result<BlockAccepted, SubmitError> {
+        self.request_blocking(|reply| Command::Block(Box::new(block), false, reply))
     }
 
     /// Like [`Self::submit_block_blocking`], but may skip the fsync. Use it when another block
@@ -168,8 +183,7 @@ impl ChainHandle {
         &self,
         block: impl Into<Arc<Block>>,
     ) -> Result<BlockAccepted, SubmitError> {
-        let block = Box::new(PreparedBlock::received(block.into()).defer_sync());
-        self.request_blocking(|reply| Command::Block(block, false, reply))
+        self.submit_prepared_blocking(PreparedBlock::received(block.into()).defer_sync())
     }
 
     /// Fsyncs all accepted blocks. Needed if a series of [`Self::submit_unsynced_block_blocking`]

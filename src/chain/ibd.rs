@@ -316,6 +316,8 @@ fn write(
     engine.stats = stats;
     for staged in blocks {
         cache_verified(&shared, &staged.checked, staged.scripts.as_ref());
+        let seen = staged.block.seen(staged.record.height);
+        shared.events.publish_block_seen(seen);
         engine.publish(ChainEvent::Connected {
             hash: staged.checked.hash(),
             height: staged.record.height,

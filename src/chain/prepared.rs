@@ -1,8 +1,10 @@
 //! Block preprocessing that needs no chain state and can run off the chain thread.
 
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use crate::consensus::{ChainSpec, CheckedBlock, RuleError, check_hashed_block_context_free};
+use crate::events::BlockSeen;
 use crate::primitives::{Block, BlockHash, DecodeError, Encode};
 
 /// A block with its hash and, once computed, its serialization and the result of its context-free
@@ -17,6 +19,8 @@ pub struct PreparedBlock {
     raw: Option<Vec<u8>>,
     checked: Option<Result<CheckedBlock, RuleError>>,
     defer_sync: bool,
+    is_mined: bool,
+    first_seen: SystemTime,
 }
 
 impl PreparedBlock {
@@ -28,6 +32,27 @@ impl PreparedBlock {
             raw: None,
             checked: None,
             defer_sync: false,
+            is_mined: false,
+            first_seen: SystemTime::now(),
+        }
+    }
+
+    /// Wraps a block that this node has just mined.
+    pub(crate) fn mined(block: Block) -> Self {
+        Self {
+            is_mined: true,
+            ..Self::received(Arc::new(block))
+        }
+    }
+
+    /// The announcement to publish once the block is stored at `height`.
+    pub(super) fn seen(&self, height: u32) -> BlockSeen {
+        BlockSeen {
+            hash: self.hash,
+            parent: self.block.header.prev_block,
+            height,
+            mined: self.is_mined,
+            time: self.first_seen,
         }
     }
 
@@ -56,6 +81,8 @@ impl PreparedBlock {
             hash,
             raw: Some(raw),
             defer_sync: false,
+            is_mined: false,
+            first_seen: SystemTime::now(),
         })
     }
 

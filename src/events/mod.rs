@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
 
 use tokio::sync::watch;
 
@@ -150,6 +151,33 @@ pub enum PeerEvent {
     },
 }
 
+/// A new block that the node has stored, on the active chain or on a side branch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct BlockSeen {
+    pub(crate) hash: BlockHash,
+    pub(crate) parent: BlockHash,
+    pub(crate) height: u32,
+    /// Whether this node mined the block: on its CPU, through Stratum or on demand.
+    pub(crate) mined: bool,
+    /// When the node first had the whole block, before validation.
+    pub(crate) time: SystemTime,
+}
+
+/// An entry of the log. [`Event`] is a public enum and cannot gain variants, so
+/// [`EventReader::next`] skips the other entries.
+#[derive(Debug, Clone)]
+pub(crate) enum Entry {
+    /// An event and the system time at which it was published.
+    Event(Arc<Event>, SystemTime),
+    BlockSeen(Arc<BlockSeen>),
+}
+
+impl From<Event> for Entry {
+    fn from(event: Event) -> Self {
+        Self::Event(Arc::new(event), SystemTime::now())
+    }
+}
+
 /// The subscriber fell behind and events were dropped. The next read resumes at the oldest retained
 /// event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -160,9 +188,10 @@ pub struct Lagged {
 }
 
 struct Retained {
-    event: Arc<Event>,
+    entry: Entry,
     bytes: usize,
-    /// Cost towards the count limit: 1 for a mempool removal, `REMOVALS_PER_EVENT` otherwise.
+    /// Cost towards the count limit: 1 for a mempool removal or a [`BlockSeen`], and
+    /// `REMOVALS_PER_EVENT` otherwise.
     cost: usize,
 }
 
@@ -180,19 +209,15 @@ impl Ring {
         self.next - self.retained.len() as u64
     }
 
-    fn push(&mut self, event: Event) {
-        let bytes = payload_size(&event);
-        let cost = match &event {
-            Event::Mempool(MempoolEvent::Removed { .. }) => 1,
-            Event::Mempool(MempoolEvent::Added { .. }) | Event::Chain(_) | Event::Peer(_) => {
-                REMOVALS_PER_EVENT
-            }
+    fn push(&mut self, entry: Entry) {
+        let (bytes, cost) = match &entry {
+            Entry::Event(event, _) => match &**event {
+                Event::Mempool(MempoolEvent::Removed { .. }) => (0, 1),
+                event => (payload_size(event), REMOVALS_PER_EVENT),
+            },
+            Entry::BlockSeen(_) => (0, 1),
         };
-        self.retained.push_back(Retained {
-            event: Arc::new(event),
-            bytes,
-            cost,
-        });
+        self.retained.push_back(Retained { entry, bytes, cost });
         self.bytes += bytes;
         self.cost += cost;
         self.next += 1;
@@ -233,9 +258,18 @@ impl EventLog {
 
     /// Appends an event and wakes the subscribers.
     pub fn publish(&self, event: Event) {
+        self.append(event.into());
+    }
+
+    /// Announces a stored block and wakes the subscribers.
+    pub(crate) fn publish_block_seen(&self, seen: BlockSeen) {
+        self.append(Entry::BlockSeen(Arc::new(seen)));
+    }
+
+    fn append(&self, entry: Entry) {
         let next = {
             let mut ring = self.ring();
-            ring.push(event);
+            ring.push(entry);
             ring.next
         };
         self.next.send_replace(next);
@@ -250,7 +284,7 @@ impl EventLog {
             let mut ring = self.ring();
             let has_read_all = own.next == ring.next;
             for event in events {
-                ring.push(event);
+                ring.push(event.into());
             }
             if has_read_all {
                 own.next = ring.next;
@@ -306,10 +340,35 @@ impl EventReader {
     /// [`Lagged`] if the next event was already dropped. The following call resumes after the gap.
     pub async fn next(&mut self) -> Result<(u64, Arc<Event>), Lagged> {
         loop {
+            if let (number, Entry::Event(event, _)) = self.next_entry().await? {
+                return Ok((number, event));
+            }
+        }
+    }
+
+    /// Returns the next event and its sequence number, if it has been published.
+    pub fn try_next(&mut self) -> Option<Result<(u64, Arc<Event>), Lagged>> {
+        loop {
+            match self.try_next_entry()? {
+                Ok((number, Entry::Event(event, _))) => return Some(Ok((number, event))),
+                Ok((_, Entry::BlockSeen(_))) => {}
+                Err(lagged) => return Some(Err(lagged)),
+            }
+        }
+    }
+
+    /// The sequence number of the next entry that this reader returns.
+    pub(crate) const fn position(&self) -> u64 {
+        self.next
+    }
+
+    /// Like [`Self::next`], for entries of every kind.
+    pub(crate) async fn next_entry(&mut self) -> Result<(u64, Entry), Lagged> {
+        loop {
             // Mark before checking, so that an event published in between still wakes the wait
             // below.
             self.wake.mark_unchanged();
-            if let Some(found) = self.try_next() {
+            if let Some(found) = self.try_next_entry() {
                 return found;
             }
             if self.wake.changed().await.is_err() {
@@ -318,8 +377,8 @@ impl EventReader {
         }
     }
 
-    /// Returns the next event and its sequence number, if it has been published.
-    pub fn try_next(&mut self) -> Option<Result<(u64, Arc<Event>), Lagged>> {
+    /// Like [`Self::try_next`], for entries of every kind.
+    pub(crate) fn try_next_entry(&mut self) -> Option<Result<(u64, Entry), Lagged>> {
         let ring = self.log.ring();
         let first = ring.first();
         if self.next < first {
@@ -328,10 +387,10 @@ impl EventReader {
             return Some(Err(Lagged { missed }));
         }
         let at = usize::try_from(self.next - first).ok()?;
-        let event = Arc::clone(&ring.retained.get(at)?.event);
+        let entry = ring.retained.get(at)?.entry.clone();
         let number = self.next;
         self.next += 1;
-        Some(Ok((number, event)))
+        Some(Ok((number, entry)))
     }
 }
 

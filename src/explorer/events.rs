@@ -5,24 +5,27 @@
 //! resume at `?from=<run>-<number>`, or at `?from=<number>` within the current run. If the
 //! requested events are no longer buffered or the node has restarted, the stream sends a `gap`
 //! event, and the client must reload its state.
+//!
+//! A stream that does not resume starts with the ID of the latest event (number -1 if there is
+//! none), so that a client can resume even if it loses the connection before its first event.
 
 use std::convert::Infallible;
 use std::num::ParseIntError;
 use std::str::FromStr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::extract::{Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{Event as Message, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use futures::stream;
+use futures::{StreamExt, stream};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::events::{
-    ChainEvent, Event, EventReader, Lagged, MempoolEvent, PeerEvent, RemovalReason,
+    ChainEvent, Entry, Event, EventReader, Lagged, MempoolEvent, PeerEvent, RemovalReason,
 };
 
 use super::server::Site;
@@ -40,7 +43,8 @@ pub(super) struct ResumeQuery {
 struct EventId {
     /// The run ID, if the client gave one.
     run: Option<u64>,
-    number: u64,
+    /// Signed, because -1 precedes the first event.
+    number: i128,
 }
 
 impl FromStr for EventId {
@@ -60,8 +64,6 @@ impl FromStr for EventId {
 struct Subscriber {
     site: Arc<Site>,
     events: EventReader,
-    /// Whether to send a `gap` event first, because the requested ID is not from this run.
-    gap: bool,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -85,20 +87,26 @@ pub(super) async fn events(
         }
     };
     let log = site.context.chain.events();
-    let is_here =
-        |id: &EventId| id.run.is_none_or(|run| run == site.run) && id.number <= log.next_number();
-    let gap = resume_at.as_ref().is_some_and(|id| !is_here(id));
-    let events = match resume_at {
-        Some(id) if !gap => log.subscribe_from(id.number),
-        Some(_) | None => log.subscribe(),
+    let resumed = resume_at.as_ref().and_then(|id| {
+        let number = u64::try_from(id.number).ok()?;
+        let is_here = id.run.is_none_or(|run| run == site.run) && number <= log.next_number();
+        is_here.then(|| log.subscribe_from(number))
+    });
+    let (events, first) = match resumed {
+        Some(events) => (events, None),
+        None => {
+            let events = log.subscribe();
+            let first = resume_at.map_or_else(Message::default, |_| gap(None));
+            let latest = i128::from(events.position()) - 1;
+            (events, Some(Ok(first.id(event_id(&site, latest)))))
+        }
     };
     let subscriber = Subscriber {
         site,
         events,
-        gap,
         _permit: permit,
     };
-    Sse::new(stream::unfold(subscriber, next))
+    Sse::new(stream::iter(first).chain(stream::unfold(subscriber, next)))
         .keep_alive(KeepAlive::new().interval(KEEP_ALIVE))
         .into_response()
 }
@@ -117,31 +125,51 @@ fn resume_at(query: &ResumeQuery, headers: &HeaderMap) -> Result<Option<EventId>
 }
 
 async fn next(mut subscriber: Subscriber) -> Option<(Result<Message, Infallible>, Subscriber)> {
-    let message = if std::mem::take(&mut subscriber.gap) {
-        gap(None)
-    } else {
-        let event = tokio::select! {
-            () = subscriber.site.cancel.cancelled() => return None,
-            event = subscriber.events.next() => event,
-        };
-        match event {
-            Ok((number, event)) => {
-                let (name, data) = describe(&event);
-                Message::default()
-                    .id(format!("{:016x}-{number}", subscriber.site.run))
-                    .event(name)
-                    .data(data.to_string())
-            }
-            Err(Lagged { missed }) => gap(Some(missed)),
+    let entry = tokio::select! {
+        () = subscriber.site.cancel.cancelled() => return None,
+        entry = subscriber.events.next_entry() => entry,
+    };
+    let message = match entry {
+        Ok((number, entry)) => {
+            let (name, data) = describe_entry(&entry);
+            Message::default()
+                .id(event_id(&subscriber.site, number.into()))
+                .event(name)
+                .data(data.to_string())
         }
+        Err(Lagged { missed }) => gap(Some(missed)),
     };
     Some((Ok(message), subscriber))
 }
 
+fn event_id(site: &Site, number: i128) -> String {
+    format!("{:016x}-{number}", site.run)
+}
+
 fn gap(missed: Option<u64>) -> Message {
-    Message::default()
-        .event("gap")
-        .data(json!({ "missed": missed }).to_string())
+    let data = json!({ "missed": missed, "timestamp": timestamp(SystemTime::now()) });
+    Message::default().event("gap").data(data.to_string())
+}
+
+/// Unix time in seconds, with microseconds.
+fn timestamp(time: SystemTime) -> f64 {
+    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    since.as_micros() as f64 / 1e6
+}
+
+/// Returns a log entry's SSE name and JSON data, which includes the time at which it happened.
+fn describe_entry(entry: &Entry) -> (&'static str, Value) {
+    let ((name, mut data), time) = match entry {
+        Entry::Event(event, time) => (describe(event), *time),
+        Entry::BlockSeen(seen) => {
+            let data = json!({
+                "hash": seen.hash, "parent": seen.parent, "height": seen.height, "mined": seen.mined,
+            });
+            (("block_seen", data), seen.time)
+        }
+    };
+    data["timestamp"] = json!(timestamp(time));
+    (name, data)
 }
 
 /// Returns an event's SSE name and JSON data. JSON encoding escapes line breaks and peer-supplied
@@ -220,5 +248,47 @@ const fn reason_name(reason: RemovalReason) -> &'static str {
         RemovalReason::Evicted => "evicted",
         RemovalReason::Expired => "expired",
         RemovalReason::Reorg => "reorg",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::events::BlockSeen;
+    use crate::primitives::BlockHash;
+
+    #[test]
+    fn events_carry_the_time_at_which_they_happened() {
+        let time = UNIX_EPOCH + Duration::new(1_800_000_000, 123_456_789);
+        let event = Event::Chain(ChainEvent::HeadersAdvanced { height: 3 });
+        let (name, data) = describe_entry(&Entry::Event(Arc::new(event), time));
+        assert_eq!(name, "headers");
+        assert_eq!(
+            data.to_string(),
+            r#"{"height":3,"timestamp":1800000000.123456}"#
+        );
+        let (hash, parent) = (BlockHash::from_bytes([1; 32]), BlockHash::ZERO);
+        let seen = BlockSeen {
+            hash,
+            parent,
+            height: 1,
+            mined: true,
+            time,
+        };
+        let expected = json!({
+            "hash": hash, "parent": parent, "height": 1, "mined": true,
+            "timestamp": 1_800_000_000.123_456,
+        });
+        let described = describe_entry(&Entry::BlockSeen(Arc::new(seen)));
+        assert_eq!(described, ("block_seen", expected));
+    }
+
+    #[test]
+    fn initial_id_of_an_empty_log_resumes_at_the_first_event() {
+        let mut headers = HeaderMap::new();
+        headers.insert("last-event-id", "00000000000000ab--1".parse().unwrap());
+        let id = resume_at(&ResumeQuery { from: None }, &headers);
+        let id = id.unwrap().unwrap();
+        assert_eq!((id.run, id.number), (Some(0xab), 0));
     }
 }

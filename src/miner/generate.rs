@@ -8,7 +8,9 @@ use std::time::Instant;
 use super::cpu::{ChunkSize, NonceCursor};
 use super::sha256d::NonceScanner;
 use super::template::{Template, TemplateError, build_template_blocking};
-use crate::chain::{BlockAccepted, ChainHandle, ChainReader, Clock, ProposalError, SubmitError};
+use crate::chain::{
+    BlockAccepted, ChainHandle, ChainReader, Clock, PreparedBlock, ProposalError, SubmitError,
+};
 use crate::consensus::Retarget;
 use crate::mempool::{MempoolHandle, TemplateTx};
 use crate::primitives::{Amount, Block, BlockHash, Encode, PubkeyHash, Transaction};
@@ -141,12 +143,9 @@ fn add_blocks(
             Outcome::Cancelled => return Err(GenerateError::Cancelled),
         };
         let hash = block.hash();
-        let accepted = if is_last {
-            chain.submit_block_blocking(block)?
-        } else {
-            chain.submit_unsynced_block_blocking(block)?
-        };
-        match accepted {
+        let block = PreparedBlock::mined(block);
+        let block = if is_last { block } else { block.defer_sync() };
+        match chain.submit_prepared_blocking(block)? {
             BlockAccepted::NewTip { .. } => found.push(hash),
             // A competing block became the tip first.
             BlockAccepted::SideBranch { .. } | BlockAccepted::AlreadyKnown => {}

@@ -27,6 +27,7 @@ mod tests;
 
 #[allow(deprecated)]
 pub use compat::*;
+pub(crate) use cpu::HashRate;
 pub use cpu::{
     CpuShare, KernelSpeed, Latency, LatencyStats, MAX_THREADS, MinerConfig, MinerConfigError,
     MinerError, MinerHandle, MinerStatus, MinerTask, Niceness, ThreadCount, TimeBase,

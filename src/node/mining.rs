@@ -7,7 +7,8 @@
 //!
 //! A node can mine its first block within a second of starting, before it knows the network's tip.
 //! So if it expects peers, it first waits for one and syncs from it, subject to timeouts in case
-//! the peers are gone. The first node of a new network does not wait.
+//! the peers are gone. The first node of a new network does not wait, and neither does a paced
+//! miner: its share of an experiment must not depend on its connections.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -111,7 +112,10 @@ pub(super) async fn gate(
             () = cancel.cancelled() => return Ok(()),
             timeout = expected.timeout(&network) => timeout,
         };
-        let mut start = StartupDelay { timeout };
+        let is_paced = miner.target_hash_rate().is_some();
+        let mut start = StartupDelay {
+            timeout: if is_paced { Duration::ZERO } else { timeout },
+        };
         let mut works = None;
         loop {
             let sync = status.borrow_and_update().sync;

@@ -192,6 +192,7 @@ fn crash_after_invalidation_leaves_no_candidate_with_missing_body() {
     let changed = engine.shared().block_index_mut().body_stored(&b1.hash(), 1);
     let checked = CheckedBlock::trusted(Arc::new(b1.clone()), b1.hash());
     let pending = PendingWrite {
+        seen: None,
         block: Some(checked),
         raw: b1.to_bytes(),
         changed,

@@ -3,6 +3,7 @@
 mod blocks;
 mod corruption_check;
 mod disk;
+mod events;
 mod headers;
 mod ibd;
 mod invalidation;

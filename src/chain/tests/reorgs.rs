@@ -315,12 +315,7 @@ fn b21_crash_between_batches_recovers_old_or_new_chain() {
         }
         let marked = a[0].hash();
         engine.shared().block_index_mut().mark_invalid(&marked);
-        let pending = PendingWrite {
-            block: None,
-            raw: Vec::new(),
-            changed: vec![marked],
-            defer_sync: false,
-        };
+        let pending = PendingWrite::of_records(vec![marked]);
         let mut change = TipChange::new(Some(&pending));
         let is_over = (0..steps).any(|_| !engine.step(&mut change, now).unwrap());
         drop(engine);

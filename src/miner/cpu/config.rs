@@ -17,6 +17,8 @@ pub const MAX_THREADS: u16 = 1024;
 const SHARE_PARTS: u16 = 1000;
 /// Highest POSIX nice value (`NZERO` − 1).
 const MAX_NICENESS: u8 = 19;
+/// Highest [`HashRate`], far beyond any CPU.
+const MAX_HASH_RATE: f64 = 1e10;
 
 /// Number of mining threads, from 1 to [`MAX_THREADS`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,6 +31,10 @@ pub struct CpuShare(NonZeroU16);
 /// Nice value of the mining threads, from 0 (normal priority) to 19 (lowest priority).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Niceness(u8);
+
+/// The rate of a paced miner in hashes per second. A rate of 0 pauses it.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct HashRate(f64);
 
 /// An invalid miner setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -134,6 +140,52 @@ impl Default for Niceness {
     }
 }
 
+impl HashRate {
+    /// Returns the rate in hashes per second.
+    pub(crate) const fn get(self) -> f64 {
+        self.0
+    }
+}
+
+impl fmt::Display for HashRate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} H/s", self.0)
+    }
+}
+
+/// Parses a number with an optional prefix `k`, `M` or `G` and an optional unit `H/s`.
+impl FromStr for HashRate {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let text = text.trim().to_ascii_lowercase();
+        let text = text.strip_suffix("h/s").unwrap_or(&text);
+        let (number, scale) = [('k', 1e3), ('m', 1e6), ('g', 1e9)]
+            .into_iter()
+            .find_map(|(prefix, scale)| Some((text.strip_suffix(prefix)?, scale)))
+            .unwrap_or((text, 1.0));
+        match number
+            .trim_end()
+            .parse::<f64>()
+            .map(|number| number * scale)
+        {
+            // `abs` turns -0 into 0.
+            Ok(rate) if (0.0..=MAX_HASH_RATE).contains(&rate) => Ok(Self(rate.abs())),
+            _ => Err("expected hashes per second from 0 to 10G, such as 5000, 250k or 1.5M".into()),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for HashRate {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = match serde_json::Value::deserialize(deserializer)? {
+            serde_json::Value::String(text) => text,
+            other => other.to_string(),
+        };
+        text.parse().map_err(de::Error::custom)
+    }
+}
+
 impl fmt::Display for CpuShare {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.get())
@@ -225,6 +277,7 @@ mod tests {
         threads: Option<ThreadCount>,
         cpu_share: Option<CpuShare>,
         miner_nice: Option<Niceness>,
+        hash_rate: Option<HashRate>,
     }
 
     /// Parses one line of a configuration file into a value or an error message.
@@ -282,6 +335,34 @@ mod tests {
         }
         assert_eq!("1".parse(), Ok(CpuShare::FULL));
         assert_eq!("quarter".parse::<CpuShare>(), Err(MinerConfigError::Share));
+    }
+
+    #[test]
+    fn hash_rate_accepts_prefixes_and_a_unit() {
+        for (text, rate) in [
+            ("0", Some(0.0)),
+            ("0.5", Some(0.5)),
+            ("5000", Some(5e3)),
+            ("250k", Some(250e3)),
+            ("1.5M", Some(1.5e6)),
+            (" 2 MH/s ", Some(2e6)),
+            ("50H/s", Some(50.0)),
+            ("-1", None),
+            ("11G", None),
+            ("nan", None),
+            ("inf", None),
+            ("k", None),
+            ("", None),
+        ] {
+            let parsed = text.parse::<HashRate>().ok();
+            assert_eq!(parsed.map(HashRate::get), rate, "{text}");
+            let quoted = read(&format!("hash-rate = '{text}'"), |file| file.hash_rate);
+            assert_eq!(quoted.ok(), parsed, "{text}");
+            if text.parse::<f64>().is_ok() {
+                let bare = read(&format!("hash-rate = {text}"), |file| file.hash_rate);
+                assert_eq!(bare.ok(), parsed, "{text}");
+            }
+        }
     }
 
     #[test]

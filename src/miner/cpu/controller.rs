@@ -16,12 +16,12 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
-use super::config::MinerConfig;
+use super::config::{HashRate, MinerConfig};
 use super::handle::MinerHandle;
 use super::hash_rate::HashRateAverage;
 use super::shared_work::SharedWork;
 use super::workers::{self, Report};
-use crate::chain::{BlockAccepted, ChainHandle, Clock};
+use crate::chain::{BlockAccepted, ChainHandle, Clock, PreparedBlock};
 use crate::events::EventReader;
 use crate::mempool::MempoolHandle;
 use crate::miner::pending_template::{
@@ -78,7 +78,7 @@ impl Drop for StopOnDrop {
 }
 
 /// Starts the CPU miner: the controller thread `miner` and the mining threads `miner-0`, `miner-1`,
-/// …
+/// … and `miner-paced`.
 ///
 /// Stop them with [`MinerHandle::stop`], then join them with [`MinerTask::join`].
 ///
@@ -90,7 +90,7 @@ pub fn spawn(
     mempool: MempoolHandle,
     clock: Clock,
 ) -> std::io::Result<(MinerHandle, MinerTask)> {
-    let threads = config.threads.get().get();
+    let threads = config.threads.get().get() + 1;
     let shared = Arc::new(SharedWork::new(config.enabled));
     let wake = Arc::new(Notify::new());
     let (alive, ended) = oneshot::channel::<()>();
@@ -121,6 +121,7 @@ pub fn spawn(
         error_log: ErrorLog::default(),
         rate: HashRateAverage::default(),
         last_sample: (Instant::now(), 0),
+        pace: None,
     };
     let thread = thread::Builder::new().name("miner".into()).spawn(move || {
         let _alive = alive;
@@ -171,6 +172,8 @@ struct Controller {
     rate: HashRateAverage,
     /// Time and total hash count of the last hash rate sample.
     last_sample: (Instant, u64),
+    /// The pace at the last hash rate sample.
+    pace: Option<HashRate>,
 }
 
 impl Controller {
@@ -197,7 +200,7 @@ impl Controller {
                     self.sync_to_tip();
                 }
                 template = PendingTemplate::finish(&mut self.pending) => self.on_template(template),
-                _ = ticks.tick() => {
+                _ = ticks.tick(), if !self.is_idle() => {
                     self.sample_hash_rate();
                     self.refresh();
                 }
@@ -207,9 +210,22 @@ impl Controller {
                     }
                     self.sample_hash_rate();
                     self.request_template();
+                    if self.rate.is_empty() {
+                        // The first sample is not smoothed, so it must span a whole interval.
+                        ticks.reset();
+                    }
                 }
             }
         }
+    }
+
+    /// Returns whether there is nothing to poll for: no mining, and no hash rate left to report.
+    fn is_idle(&self) -> bool {
+        (self.payout.is_none() || !self.shared.wants_work()) && self.measured_rate() == 0.0
+    }
+
+    fn measured_rate(&self) -> f64 {
+        f64::from_bits(self.shared.rate.load(Ordering::Relaxed))
     }
 
     /// Starts a template for the tip, unless one is already published or pending.
@@ -229,8 +245,11 @@ impl Controller {
     /// Requests a new template from the mempool. If blocks are slow and the tip has no template
     /// yet, publishes an empty one in the meantime.
     fn request_template(&mut self) {
-        let Some(payout) = self.payout.filter(|_| self.shared.is_enabled()) else {
-            (self.current, self.pending) = (None, None);
+        let Some(payout) = self.payout.filter(|_| self.shared.wants_work()) else {
+            if self.current.is_some() {
+                self.withdraw_work();
+            }
+            self.pending = None;
             return;
         };
         self.mempool_changed.mark_unchanged();
@@ -243,9 +262,14 @@ impl Controller {
         }
         match empty_template(reader, payout, now) {
             Ok(empty) => {
-                let rate = f64::from_bits(self.shared.rate.load(Ordering::Relaxed));
+                let pace = self.shared.pace();
+                let rate = pace.map_or_else(|| self.measured_rate(), HashRate::get);
                 if self.pending.is_none() || is_slow_block(&empty, rate) {
                     self.publish(empty);
+                } else if pace.is_some() {
+                    // The paced thread makes up for the wait, so it need not mine on the old tip.
+                    self.current = None;
+                    self.shared.clear();
                 }
             }
             Err(error) => self.fail(&error),
@@ -311,9 +335,9 @@ impl Controller {
         if self.last_mined_parent == Some(parent) && parent != self.chain.reader().tip().hash {
             return self.on_stale(template);
         }
-        let block = template.block(extra_nonce, header);
+        let block = PreparedBlock::mined(template.block(extra_nonce, header));
         let hash = block.hash();
-        match self.chain.submit_block(block).await {
+        match self.chain.submit_prepared(block).await {
             Ok(BlockAccepted::NewTip { height }) => {
                 self.last_mined_parent = Some(parent);
                 self.shared.blocks_found.fetch_add(1, Ordering::Relaxed);
@@ -346,10 +370,19 @@ impl Controller {
     /// Adds the hashes computed since the last sample to the moving average.
     fn sample_hash_rate(&mut self) {
         let now = Instant::now();
-        let hashes = self.shared.hashes.load(Ordering::Relaxed);
+        let (hashes, pace) = (self.shared.total_hashes(), self.shared.pace());
         let (since, before) = std::mem::replace(&mut self.last_sample, (now, hashes));
-        let rate = if self.current.is_some() || hashes > before {
-            self.rate.add(hashes - before, now.duration_since(since))
+        if std::mem::replace(&mut self.pace, pace) != pace {
+            // Samples at the old rate would distort the average for many seconds.
+            self.rate.reset();
+            if self.shared.wants_work() {
+                return;
+            }
+        }
+        let is_mining = self.current.is_some() || self.pending.is_some() || hashes > before;
+        let rate = if is_mining && self.shared.wants_work() {
+            self.rate
+                .add(hashes.saturating_sub(before), now.duration_since(since))
         } else {
             self.rate.reset();
             0.0

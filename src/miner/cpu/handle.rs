@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use super::config::MinerConfig;
+use super::config::{HashRate, MinerConfig};
 use super::shared_work::SharedWork;
 use crate::miner::template::Template;
 use crate::primitives::PubkeyHash;
@@ -41,12 +41,15 @@ pub struct MinerHandle {
 }
 
 impl MinerHandle {
-    /// Returns the miner's status without taking a lock.
+    /// Returns the miner's status.
     pub fn status(&self) -> MinerStatus {
         let hash_rate = f64::from_bits(self.shared.rate.load(Ordering::Relaxed));
         let work = f64::from_bits(self.shared.work.load(Ordering::Relaxed));
         MinerStatus {
-            threads: self.config.threads.get().get(),
+            threads: match self.target_hash_rate() {
+                Some(_) => 1,
+                None => self.config.threads.get().get(),
+            },
             hash_rate,
             blocks_found: self.shared.blocks_found.load(Ordering::Relaxed),
             stale_blocks: self.shared.stale_blocks.load(Ordering::Relaxed),
@@ -70,6 +73,22 @@ impl MinerHandle {
     pub fn set_enabled(&self, enabled: bool) {
         self.shared.set_enabled(enabled);
         self.wake.notify_one();
+    }
+
+    /// Paces the miner at `rate` on one thread; a rate of 0 pauses it. `None` removes pacing.
+    pub(crate) fn set_hash_rate(&self, rate: Option<HashRate>) {
+        self.shared.set_pace(rate);
+        self.wake.notify_one();
+    }
+
+    /// Returns the rate at which the miner is paced, if it is.
+    pub(crate) fn target_hash_rate(&self) -> Option<HashRate> {
+        self.shared.pace()
+    }
+
+    /// Returns false while a paced miner falls clearly behind its rate.
+    pub(crate) fn keeps_rate(&self) -> bool {
+        self.shared.keeps_rate()
     }
 
     /// Publishes a template that makes the mining threads panic, to test panic handling.

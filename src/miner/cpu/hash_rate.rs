@@ -27,6 +27,11 @@ impl HashRateAverage {
         average
     }
 
+    /// Returns whether there has been no sample since the last reset.
+    pub(super) const fn is_empty(&self) -> bool {
+        self.per_second.is_none()
+    }
+
     /// Discards the average, so that the next sample is used without smoothing.
     pub(super) fn reset(&mut self) {
         self.per_second = None;

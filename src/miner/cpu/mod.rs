@@ -8,6 +8,7 @@
 //! | `workers` | the mining threads |
 //! | `shared_work` | the current template and statistics, shared by all threads |
 //! | `duty_cycle` | a thread's chunk size, sleep schedule and nonce position |
+//! | `schedule` | when each hash of a paced miner is due |
 //! | `hash_rate` | moving average of the hash rate |
 //! | `benchmark`, `latency` | measurement of kernel hash rates and thread reaction times |
 
@@ -18,12 +19,14 @@ mod duty_cycle;
 mod handle;
 mod hash_rate;
 mod latency;
+mod schedule;
 mod shared_work;
 #[cfg(test)]
 mod tests;
 mod workers;
 
 pub use benchmark::{KernelSpeed, TimeBase, measure_kernels};
+pub(crate) use config::HashRate;
 pub use config::{CpuShare, MAX_THREADS, MinerConfig, MinerConfigError, Niceness, ThreadCount};
 pub use controller::{MinerError, MinerTask, spawn};
 pub(super) use duty_cycle::{ChunkSize, NonceCursor};

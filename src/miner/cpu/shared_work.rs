@@ -1,12 +1,14 @@
-//! State shared by the mining threads: the current template, the enabled flag and statistics.
+//! State shared by the mining threads: the current template, the pace and statistics.
 //!
 //! Between chunks of nonces a thread checks only the generation counter. New work, a pause and
 //! shutdown all increment it, so every thread abandons its old work within one chunk.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use super::config::HashRate;
+use super::schedule::Schedule;
 use crate::miner::template::Template;
 
 /// The current instruction to all mining threads.
@@ -22,6 +24,21 @@ enum Assignment {
 struct State {
     assignment: Assignment,
     enabled: bool,
+    /// If set, only the paced thread mines. Otherwise only the other threads do.
+    pace: Option<HashRate>,
+    schedule: Schedule,
+}
+
+impl State {
+    /// Hashes per second that the paced thread must make.
+    fn paced_rate(&self) -> f64 {
+        let pace = self.pace.filter(|_| self.enabled);
+        pace.map_or(0.0, HashRate::get)
+    }
+
+    fn update_schedule(&mut self) {
+        self.schedule.set_rate(self.paced_rate(), Instant::now());
+    }
 }
 
 /// Work and statistics shared by the miner's handle, controller and mining threads.
@@ -30,7 +47,7 @@ pub(super) struct SharedWork {
     state: Mutex<State>,
     changed: Condvar,
     generation: AtomicU64,
-    /// Hashes computed since startup.
+    /// Hashes computed without pacing since startup.
     pub(super) hashes: AtomicU64,
     /// Mined blocks that became the tip.
     pub(super) blocks_found: AtomicU64,
@@ -57,6 +74,8 @@ impl SharedWork {
             state: Mutex::new(State {
                 assignment: Assignment::Idle,
                 enabled,
+                pace: None,
+                schedule: Schedule::new(Instant::now()),
             }),
             changed: Condvar::new(),
             generation: AtomicU64::new(0),
@@ -71,14 +90,14 @@ impl SharedWork {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // Ignoring poison is safe: each update is a single assignment, so a panic cannot leave the
-        // state inconsistent.
+        // Ignoring poison is safe: no update can panic halfway.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Invalidates the current work and wakes all threads. The caller passes the guard under which
     /// it changed the state.
-    fn advance_generation(&self, state: MutexGuard<'_, State>) {
+    fn advance_generation(&self, mut state: MutexGuard<'_, State>) {
+        state.schedule.rewind(Instant::now());
         self.generation.fetch_add(1, Ordering::Release);
         drop(state);
         self.changed.notify_all();
@@ -102,8 +121,68 @@ impl SharedWork {
         state.enabled = enabled;
         self.is_enabled.store(enabled, Ordering::Relaxed);
         if !enabled {
+            state.update_schedule();
             self.withdraw(state);
+        } else if state.pace.is_some() {
+            state.update_schedule();
+            self.advance_generation(state);
         }
+    }
+
+    /// Paces mining at `pace`, or removes pacing.
+    pub(super) fn set_pace(&self, pace: Option<HashRate>) {
+        let mut state = self.state();
+        if state.pace != pace {
+            state.pace = pace;
+            state.update_schedule();
+            self.advance_generation(state);
+        }
+    }
+
+    pub(super) fn pace(&self) -> Option<HashRate> {
+        self.state().pace
+    }
+
+    /// Returns whether mining is enabled and not paused by a rate of 0.
+    pub(super) fn wants_work(&self) -> bool {
+        let state = self.state();
+        state.enabled && state.pace.is_none_or(|pace| pace.get() > 0.0)
+    }
+
+    pub(super) fn keeps_rate(&self) -> bool {
+        self.state().schedule.keeps_rate(Instant::now())
+    }
+
+    /// Returns the number of hashes since startup, without those made ahead of the schedule.
+    pub(super) fn total_hashes(&self) -> u64 {
+        let paced = self.state().schedule.completed(Instant::now());
+        paced + self.hashes.load(Ordering::Relaxed)
+    }
+
+    /// Applies `change` to the schedule, unless the work of `generation` is superseded.
+    pub(super) fn with_schedule<T>(
+        &self,
+        generation: u64,
+        change: impl FnOnce(&mut Schedule) -> T,
+    ) -> Option<T> {
+        let mut state = self.state();
+        self.is_current(generation)
+            .then(|| change(&mut state.schedule))
+    }
+
+    /// Sleeps until attempt `number` is due or the work of `generation` is superseded. Returns
+    /// whether the attempt was due first.
+    pub(super) fn sleep_until_due(&self, generation: u64, number: u64) -> bool {
+        let mut state = self.state();
+        while self.is_current(generation) {
+            let left = state.schedule.time_until(number, Instant::now());
+            if left.is_zero() {
+                break;
+            }
+            let waited = self.changed.wait_timeout(state, left);
+            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+        }
+        state.schedule.has_made(number)
     }
 
     /// Withdraws the current template. The threads go idle within one chunk.
@@ -157,8 +236,17 @@ impl SharedWork {
         drop(waited);
     }
 
-    /// Blocks until there is work newer than generation `seen`. Returns `None` on shutdown.
+    /// Blocks until there is unpaced work newer than generation `seen`. Returns `None` on shutdown.
     pub(super) fn wait(&self, seen: Option<u64>) -> Option<Work> {
+        self.wait_for(seen, |state| state.pace.is_none())
+    }
+
+    /// Like [`Self::wait`], for paced work.
+    pub(super) fn wait_paced(&self, seen: Option<u64>) -> Option<Work> {
+        self.wait_for(seen, |state| state.paced_rate() > 0.0)
+    }
+
+    fn wait_for(&self, seen: Option<u64>, is_wanted: fn(&State) -> bool) -> Option<Work> {
         let mut state = self.state();
         loop {
             // The generation is incremented under this lock, so the value read here matches the
@@ -166,7 +254,7 @@ impl SharedWork {
             let generation = self.generation.load(Ordering::Acquire);
             match &state.assignment {
                 Assignment::Stop => return None,
-                Assignment::Mine(template) if seen != Some(generation) => {
+                Assignment::Mine(template) if seen != Some(generation) && is_wanted(&state) => {
                     return Some(Work {
                         template: Arc::clone(template),
                         generation,

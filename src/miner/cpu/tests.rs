@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::chain::testing::key_hash;
 use crate::consensus::{ChainSpec, ParentContext};
@@ -10,7 +10,9 @@ use crate::miner::template::Template;
 use crate::miner::testing::{
     Node, config, join, mine, paid, sleep_briefly, unminable, unminable_with_tx, wait_until,
 };
-use crate::miner::{CpuShare, MinerConfig, MinerError, Niceness, build_template_blocking};
+use crate::miner::{
+    CpuShare, MinerConfig, MinerError, MinerHandle, MinerTask, Niceness, build_template_blocking,
+};
 use crate::os::threads::BACKGROUND_NICENESS;
 use crate::primitives::{BlockHash, PubkeyHash};
 
@@ -298,4 +300,93 @@ fn s02_mining_thread_panic_is_returned_by_join() {
     let template = build_template_blocking(node.chain.reader(), None, key_hash(1), now).unwrap();
     miner.shared.publish(Arc::new(template.broken()));
     assert_eq!(join(task), Err(MinerError::WorkerPanicked));
+}
+
+fn paced(node: &Node, config: MinerConfig, rate: &str) -> (MinerHandle, MinerTask) {
+    let (miner, task) = mine(
+        node,
+        MinerConfig {
+            enabled: false,
+            ..config
+        },
+    );
+    miner.set_hash_rate(Some(rate.parse().unwrap()));
+    miner.set_enabled(true);
+    (miner, task)
+}
+
+// A loaded machine can only lower the number of hashes, so the bounds do not depend on timing.
+#[test]
+fn paced_miner_counts_every_hash_and_never_exceeds_its_rate() {
+    let node = Node::new();
+    let begin = Instant::now();
+    let (miner, task) = paced(&node, paid(2), "400");
+    wait_until("400 hashes", || miner.shared.total_hashes() >= 400);
+    miner.stop();
+    join(task).unwrap();
+    let hashes = miner.shared.total_hashes() as f64;
+    assert!(hashes <= 400.0 * begin.elapsed().as_secs_f64());
+    // Every second hash solves a regtest block. The bound is six standard deviations.
+    let status = miner.status();
+    let blocks = (status.blocks_found + status.stale_blocks) as f64;
+    assert!(
+        (blocks - hashes / 2.0).abs() < 3.0 * hashes.sqrt(),
+        "{blocks} in {hashes}"
+    );
+}
+
+#[test]
+fn rate_of_zero_pauses_and_no_rate_removes_pacing() {
+    let node = Node::new();
+    let (miner, task) = paced(&node, paid(2), "0");
+    sleep_briefly();
+    assert!(miner.template().is_none() && miner.keeps_rate());
+    assert_eq!(
+        (miner.shared.total_hashes(), miner.status().threads),
+        (0, 1)
+    );
+    miner.set_hash_rate(Some("100".parse().unwrap()));
+    wait_until("a paced block", || miner.status().blocks_found > 0);
+    miner.set_hash_rate(Some("0".parse().unwrap()));
+    wait_until("the pause", || {
+        let status = miner.status();
+        !status.running && status.hash_rate == 0.0 && miner.template().is_none()
+    });
+    assert_eq!(miner.shared.hashes.load(Ordering::Relaxed), 0);
+    miner.set_hash_rate(None);
+    wait_until("unpaced hashes", || {
+        miner.shared.hashes.load(Ordering::Relaxed) > 0
+    });
+    assert_eq!(miner.status().threads, 2);
+    miner.stop();
+    join(task).unwrap();
+}
+
+#[test]
+fn solution_that_is_not_due_is_discarded_when_the_tip_changes() {
+    let node = Node::new();
+    let (miner, task) = paced(&node, paid(1), "0.000001");
+    for _ in 0..5 {
+        let tip = node.generate(1)[0].hash();
+        wait_until("work on the tip", || {
+            miner.template().is_some_and(|work| work.parent() == tip)
+        });
+        sleep_briefly();
+    }
+    miner.stop();
+    join(task).unwrap();
+    let status = miner.status();
+    assert_eq!((status.blocks_found, status.stale_blocks), (0, 0));
+}
+
+#[test]
+fn unreachable_rate_is_reported() {
+    let node = unminable();
+    let share = CpuShare::new(0.01).unwrap();
+    let (miner, task) = paced(&node, MinerConfig { share, ..paid(1) }, "10G");
+    wait_until("the miner to fall behind", || !miner.keeps_rate());
+    miner.set_hash_rate(Some("0".parse().unwrap()));
+    assert!(miner.keeps_rate());
+    miner.stop();
+    join(task).unwrap();
 }

@@ -105,25 +105,56 @@ impl NonceScanner {
     /// Returns a header that meets the target, with a nonce from `range` and one of the sixteen
     /// rolled versions. If there are several solutions, any of them may be returned.
     pub fn run(&self, range: NonceRange) -> Option<BlockHeader> {
+        let flow = self.scan(range, |header| {
+            if self.target.is_met_by(&header.hash()) {
+                ScanFlow::Break(header)
+            } else {
+                ScanFlow::Continue(())
+            }
+        });
+        flow.break_value()
+    }
+
+    /// Returns the first solution in `range`, ordered by nonce and then by version, and the number
+    /// of hashes up to and including it.
+    pub(super) fn first(&self, range: NonceRange) -> Option<(u64, BlockHeader)> {
+        let mut first: Option<(u64, BlockHeader)> = None;
+        // Kernels report candidates in no particular order, so the scan never stops early.
+        let _ = self.scan(range, |header| {
+            let versions = self.prepared.versions.iter();
+            let earlier = versions.take_while(|version| version.number != header.version);
+            let hashes = u64::from(header.nonce - range.first) * HASHES_PER_NONCE
+                + earlier.count() as u64
+                + 1;
+            if first.is_none_or(|(best, _)| hashes < best) && self.target.is_met_by(&header.hash())
+            {
+                first = Some((hashes, header));
+            }
+            ScanFlow::Continue(())
+        });
+        first
+    }
+
+    /// Calls `on_candidate` with each header in `range` whose top 32 bits meet the target.
+    fn scan(
+        &self,
+        range: NonceRange,
+        mut on_candidate: impl FnMut(BlockHeader) -> ScanFlow,
+    ) -> ScanFlow {
         // Truncate the range at `u32::MAX`. Saturation is harmless: a range that starts at 0 always
         // fits.
         let count = range.count.min((u32::MAX - range.first).saturating_add(1));
         let range = NonceRange { count, ..range };
-        let flow = self
-            .kernel
+        self.kernel
             .scan(&self.prepared, range, &mut |version, nonce| {
-                let header = BlockHeader {
+                if nonce.wrapping_sub(range.first) >= count {
+                    return ScanFlow::Continue(());
+                }
+                on_candidate(BlockHeader {
                     version,
                     nonce,
                     ..self.header
-                };
-                if nonce.wrapping_sub(range.first) < count && self.target.is_met_by(&header.hash())
-                {
-                    ScanFlow::Break(header)
-                } else {
-                    ScanFlow::Continue(())
-                }
-            });
-        flow.break_value()
+                })
+            })
     }
 }

@@ -392,3 +392,20 @@ fn scan_handles_every_target_exponent() {
         }
     }
 }
+
+// Paced mining derives a block's time from this count, so any other solution would bias it.
+#[test]
+fn first_solution_is_the_earliest_in_scan_order() {
+    let header = ChainSpec::regtest().genesis_block().header;
+    for bits in [0x207f_ffff, 0x2003_ffff, 0x1f3f_ffff] {
+        let target = CompactTarget(bits).to_target().unwrap();
+        for first in (0..20).map(|round| round * 1001) {
+            let range = NonceRange { first, count: 37 };
+            let mut headers = (1..).zip(scanned_headers(&header, range));
+            let expected = headers.find(|(_, header)| target.is_met_by(&header.hash()));
+            for scanner in scanners(&header, target) {
+                assert_eq!(scanner.first(range), expected);
+            }
+        }
+    }
+}

@@ -21,7 +21,7 @@ use super::payout::Payouts;
 use super::session::{FoundBlock, Now, Session};
 use super::slot::Slot;
 use super::stats::{Stats, StratumInfo, WorkerInfo};
-use crate::chain::{BlockAccepted, ChainHandle, Clock};
+use crate::chain::{BlockAccepted, ChainHandle, Clock, PreparedBlock};
 use crate::http::reject_connection;
 use crate::mempool::MempoolHandle;
 use crate::primitives::BlockHash;
@@ -324,7 +324,11 @@ impl ServerContext {
             self.stats.stale_block(&worker);
             return;
         }
-        match self.chain.submit_block(block).await {
+        match self
+            .chain
+            .submit_prepared(PreparedBlock::mined(block))
+            .await
+        {
             Ok(BlockAccepted::NewTip { height }) => {
                 self.stats.found_block(&worker);
                 tracing::info!(height, %hash, worker = &*worker, "an external miner found a block");

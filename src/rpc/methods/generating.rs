@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::json;
 
+use crate::chain::PreparedBlock;
 use crate::keys::Address;
 use crate::miner::{
     GenerateError, GenerateOptions, generate_block_blocking, generate_with_options_blocking,
@@ -156,7 +157,9 @@ fn generateblock(call: &Call<'_>) -> RpcResult {
         return Ok(json!({ "hash": hash, "hex": hex::encode(block.to_bytes()) }));
     }
     // If another block was connected first, this one ends up on a fork, as in Bitcoin Core.
-    context.chain.submit_block_blocking(block)?;
+    context
+        .chain
+        .submit_prepared_blocking(PreparedBlock::mined(block))?;
     Ok(json!({ "hash": hash }))
 }
 

@@ -3,11 +3,12 @@
 pub(crate) mod block_template;
 pub(crate) mod hash_rate;
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::chain::{BlockAccepted, SubmitError, Tip};
 use crate::consensus::required_bits;
-use crate::miner::{MinerHandle, WorkerInfo};
+use crate::miner::{HashRate, WorkerInfo};
 use crate::primitives::{Block, BlockHeader, Decode};
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::core_types;
@@ -41,7 +42,7 @@ pub(crate) static METHODS: &[Method] = &[
         name: "getminingstatus",
         params: &[],
         description: "Quarry: returns the status of the built-in CPU miner.",
-        result: "{\"running\": true|false, \"threads\": n, \"hashrate\": n, \"blocks_found\": n, \"stale_blocks\": n, \"expected_seconds\": n|null (mean time to find a block), \"address\": \"str\"|null} (object)",
+        result: "{\"running\": true|false, \"threads\": n, \"hashrate\": n, \"blocks_found\": n, \"stale_blocks\": n, \"expected_seconds\": n|null (mean time to find a block), \"address\": \"str\"|null, \"target_hashrate\": n|null (the rate set by sethashrate), \"keeps_rate\": true|false (false while the miner falls clearly behind that rate)} (object)",
         run: getminingstatus,
     },
     Method {
@@ -50,6 +51,18 @@ pub(crate) static METHODS: &[Method] = &[
         description: "Quarry: returns Stratum server statistics, in total and per worker. Hash rates are estimated from the shares of the last few minutes.",
         result: "{\"enabled\": true|false, \"listening\"?: \"str\", \"connections\"?: n, \"active_workers\"?: n, \"hashrate\"?: n, \"accepted\"?: n, \"stale\"?: n, \"rejected\"?: n, \"blocks_found\"?: n, \"stale_blocks\"?: n, \"workers\": [{...}, ...]} (object)",
         run: getstratuminfo,
+    },
+    Method {
+        name: "sethashrate",
+        params: &[optional(
+            "rate",
+            Kind::Amount,
+            "Hashes per second, such as 5000 or \"1.5M\". 0 pauses the miner, and null removes pacing",
+        )
+        .with_example("250000")],
+        description: "Quarry: paces the CPU miner, so that the mean time to a block is the block's work divided by the rate.",
+        result: "null",
+        run: sethashrate,
     },
     Method {
         name: "submitblock",
@@ -116,14 +129,31 @@ fn getminingstatus(call: &Call<'_>) -> RpcResult {
     Ok(miner_status(call))
 }
 
+fn sethashrate(call: &Call<'_>) -> RpcResult {
+    // Forgetting the argument must not start mining at full speed.
+    if !call.args.contains("rate") {
+        let message = "rate is required: hashes per second, or null to remove pacing";
+        return Err(RpcError::invalid_parameter(message));
+    }
+    let rate = call.args.any("rate").map(HashRate::deserialize).transpose();
+    let rate = rate.map_err(|error| RpcError::invalid_parameter(format!("rate: {error}")))?;
+    let miner = call.context.miner.as_ref();
+    let Some(miner) = miner.filter(|miner| miner.status().payout.is_some()) else {
+        let message = "The CPU miner is off; restart the node with --hash-rate 0";
+        return Err(RpcError::new(code::MISC_ERROR, message));
+    };
+    miner.set_hash_rate(rate);
+    Ok(Value::Null)
+}
+
 fn miner_status(call: &Call<'_>) -> Value {
-    let status = call.context.miner.as_ref().map(MinerHandle::status);
-    let Some(status) = status else {
+    let Some(miner) = &call.context.miner else {
         return json!({
             "running": false, "threads": 0, "hashrate": 0, "blocks_found": 0, "stale_blocks": 0,
-            "expected_seconds": null, "address": null,
+            "expected_seconds": null, "address": null, "target_hashrate": null, "keeps_rate": true,
         });
     };
+    let status = miner.status();
     json!({
         "running": status.running,
         "threads": status.threads,
@@ -132,6 +162,8 @@ fn miner_status(call: &Call<'_>) -> Value {
         "stale_blocks": status.stale_blocks,
         "expected_seconds": status.expected_time.map(|time| time.as_secs_f64()),
         "address": status.payout.map(|payout| call.context.address(payout)),
+        "target_hashrate": miner.target_hash_rate().map(HashRate::get),
+        "keeps_rate": miner.keeps_rate(),
     })
 }
 
