@@ -5,10 +5,8 @@
 
 /// Desired limit: enough for the database and for every server at its maximum number of
 /// connections.
-#[cfg(unix)]
 const WANTED: u64 = 1024;
 /// Desired limit with the Stratum server, which may have hundreds of clients.
-#[cfg(unix)]
 const WANTED_WITH_MINERS: u64 = 2048;
 /// Descriptors reserved for the database, peers and HTTP servers. Stratum may use the rest.
 const RESERVED: u64 = 640;
@@ -24,6 +22,33 @@ pub struct TooFewFiles {
     limit: u64,
 }
 
+/// Raises the soft limit to `wanted`, or to the hard limit if that is lower. Returns the new limit.
+#[cfg(unix)]
+pub(crate) fn raise_fd_limit(wanted: u64) -> u64 {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    // `None` means unlimited.
+    let Some(current) = current else {
+        return wanted;
+    };
+    let wanted = maximum.map_or(wanted, |maximum| maximum.min(wanted));
+    let raised = Rlimit {
+        current: Some(wanted),
+        maximum,
+    };
+    if current < wanted && setrlimit(Resource::Nofile, raised).is_ok() {
+        wanted
+    } else {
+        current
+    }
+}
+
+/// Other platforms have no such limit.
+#[cfg(not(unix))]
+pub(crate) fn raise_fd_limit(wanted: u64) -> u64 {
+    wanted
+}
+
 /// The file descriptor limit of this process.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FdLimit(u64);
@@ -33,36 +58,13 @@ impl FdLimit {
     ///
     /// # Errors
     /// [`TooFewFiles`] if the resulting limit is below the minimum.
-    #[cfg(unix)]
     pub(super) fn raise(serves_miners: bool) -> Result<Self, TooFewFiles> {
-        use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-        let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
         let wanted = if serves_miners {
             WANTED_WITH_MINERS
         } else {
             WANTED
         };
-        // `None` means unlimited.
-        let Some(current) = current else {
-            return Ok(Self(wanted));
-        };
-        let wanted = maximum.map_or(wanted, |maximum| maximum.min(wanted));
-        let raised = Rlimit {
-            current: Some(wanted),
-            maximum,
-        };
-        let limit = if current < wanted && setrlimit(Resource::Nofile, raised).is_ok() {
-            wanted
-        } else {
-            current
-        };
-        Self::check(limit)
-    }
-
-    /// Other platforms have no such limit.
-    #[cfg(not(unix))]
-    pub(super) fn raise(_serves_miners: bool) -> Result<Self, TooFewFiles> {
-        Self::check(u64::MAX)
+        Self::check(raise_fd_limit(wanted))
     }
 
     fn check(limit: u64) -> Result<Self, TooFewFiles> {

@@ -46,6 +46,7 @@ pub(crate) use doctor::DATADIR_FACT;
 pub use doctor::{Diagnosis, Finding, Level, diagnose, shell_word};
 pub use event_logger::Notice;
 pub use fd_limit::TooFewFiles;
+pub(crate) use fd_limit::raise_fd_limit;
 pub use running::{NodeError, NodeStatus, NodeView, RunningNode};
 pub use signals::stop_on_signals;
 pub use start::{Node, StartError};

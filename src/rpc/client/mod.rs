@@ -111,6 +111,7 @@ impl ClientError {
 }
 
 /// A JSON-RPC client for one node.
+#[derive(Clone)]
 pub struct Client {
     agent: ureq::Agent,
     /// The `node.json` that located the node; `None` for a remote node.
@@ -149,7 +150,7 @@ impl Client {
             }
         };
         client.authorization = basic(&cookie);
-        match client.post("uptime", json!([]), Some(PROBE_TIMEOUT)) {
+        match client.call_within("uptime", json!([]), PROBE_TIMEOUT) {
             Ok(_) => Ok(client),
             // The node was killed and another process, possibly another node, now has its port.
             Err(ClientError::Unauthorized(_) | ClientError::BadAnswer { .. })
@@ -224,6 +225,16 @@ impl Client {
     /// [`ClientError`].
     pub fn call(&self, method: &str, params: Value) -> Result<Value, ClientError> {
         self.post(method, params, None)
+    }
+
+    /// Like [`call`](Self::call), but fails with [`ClientError::Timeout`] after `timeout`.
+    pub(crate) fn call_within(
+        &self,
+        method: &str,
+        params: Value,
+        timeout: Duration,
+    ) -> Result<Value, ClientError> {
+        self.post(method, params, Some(timeout))
     }
 
     /// Like [`call`](Self::call), but deserializes the result into `T`.
