@@ -13,6 +13,7 @@ mod recovery;
 mod running;
 #[cfg(target_os = "linux")]
 mod secrets;
+mod send;
 mod shell;
 #[cfg(target_os = "linux")]
 #[path = "../shared/skipped.rs"]
