@@ -58,6 +58,7 @@ pub use psbt::{InputState, Psbt, PsbtError, PsbtInput, PsbtKey};
 pub use spend::coin_selection::{
     DUST_LIMIT, FeeRate, MAX_TX_BYTES, Selection, Target, WalletCoin, select_coins, select_with,
 };
+#[allow(deprecated)]
 pub use spend::tx_builder::{
     ABSURD_FEE, ABSURD_FEE_SHARE, Payment, PreparedTransaction, SignedTransaction, build_and_sign,
     prepare, prepare_all, sign_prepared, worth_spending,

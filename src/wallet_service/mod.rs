@@ -34,6 +34,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fs, io};
 
+use crate::primitives::Amount;
 use crate::wallet::{self, Wallet, WalletError};
 
 pub(crate) use address_cache::AddressDisplay;
@@ -50,6 +51,7 @@ pub use startup::check_startup_wallets;
 #[derive(Debug, Clone)]
 pub struct WalletService {
     inner: Arc<Inner>,
+    max_tx_fee: Amount,
 }
 
 #[derive(Debug)]
@@ -70,7 +72,18 @@ impl WalletService {
                 data_dir,
                 loaded: Mutex::new(BTreeMap::from([(String::new(), default)])),
             }),
+            max_tx_fee: Amount::from_units(wallet::ABSURD_FEE).expect("0.1 coin is a valid amount"),
         }
+    }
+
+    /// Sets the highest fee that a wallet transaction may pay (`--max-tx-fee`).
+    pub(crate) fn with_max_tx_fee(self, max_tx_fee: Amount) -> Self {
+        Self { max_tx_fee, ..self }
+    }
+
+    /// The highest fee that a wallet transaction may pay.
+    pub(crate) const fn max_tx_fee(&self) -> Amount {
+        self.max_tx_fee
     }
 
     /// The directory of the named wallets.

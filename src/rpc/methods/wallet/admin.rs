@@ -362,6 +362,13 @@ fn restorewallet(call: &Call<'_>) -> RpcResult {
         return Err(RpcError::invalid_parameter("Backup file does not exist"));
     }
     check_startup(call, name)?;
+    if path.exists() {
+        return Err(WalletError::AlreadyExists { path }.into());
+    }
+    if let Err(error) = Wallet::open(copy) {
+        let message = format!("Wallet file verification failed. {error}");
+        return Err(RpcError::new(code::WALLET_NOT_FOUND, message));
+    }
     let mut wallet = Wallet::restore_file(path, copy)?;
     begin_addresses(call, &mut wallet)?;
     let loaded = call.context.wallet.load(name, wallet)?;

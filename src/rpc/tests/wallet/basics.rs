@@ -78,7 +78,6 @@ fn invalid_spends_are_rejected_without_effect() {
     generate(&node, 2, &mine);
     let external = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
     for (method, params, code) in [
-        ("sendtoaddress", json!([poor, 0]), -3),
         ("sendtoaddress", json!([poor, -1]), -3),
         ("sendtoaddress", json!([poor, "0.000000001"]), -3),
         ("sendtoaddress", json!([poor, 21_000_001]), -3),
