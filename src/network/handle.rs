@@ -2,11 +2,12 @@
 
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::controls::{AllowedPeer, ControlError, LinkRule, check_length};
 use super::discovery::Route;
 use super::error::AddressError;
 use super::info::{AddedPeer, BanInfo, KnownPeer, NetworkStatus, PeerInfo};
 use super::peers::BanTarget;
-use super::transport::{Bandwidth, ByteCounts};
+use super::transport::{Bandwidth, ByteCounts, Shaper};
 
 /// A command from a [`NetworkHandle`] to the network task.
 #[derive(Debug)]
@@ -35,6 +36,10 @@ pub(super) enum Command {
     ClearBans(oneshot::Sender<()>),
     /// Enable or disable all connections.
     SetActive(bool, oneshot::Sender<()>),
+    /// Replace the list of allowed peers.
+    SetAllowed(Option<Vec<AllowedPeer>>, oneshot::Sender<()>),
+    /// Read the list of allowed peers.
+    Allowed(oneshot::Sender<Option<Vec<AllowedPeer>>>),
     /// Panic, to test task supervision.
     #[cfg(test)]
     Panic,
@@ -66,6 +71,7 @@ pub struct NetworkHandle {
     pub(super) status: watch::Receiver<NetworkStatus>,
     pub(super) local_peer_id: String,
     pub(super) bandwidth: Bandwidth,
+    pub(super) shaper: Shaper,
 }
 
 impl NetworkHandle {
@@ -167,6 +173,36 @@ impl NetworkHandle {
     /// the node keeps running, which is a way to create a fork.
     pub async fn set_active(&self, active: bool) {
         self.ask(|reply| Command::SetActive(active, reply)).await;
+    }
+
+    /// Replaces the list of the only peers that may connect, and disconnects all others. `None`
+    /// allows all peers.
+    pub(crate) async fn set_allowed_peers(
+        &self,
+        peers: Option<Vec<AllowedPeer>>,
+    ) -> Result<(), ControlError> {
+        check_length(peers.as_deref().unwrap_or_default())?;
+        self.ask(|reply| Command::SetAllowed(peers, reply)).await;
+        Ok(())
+    }
+
+    /// Returns the list of allowed peers, or `None` if all peers may connect.
+    pub(crate) async fn allowed_peers(&self) -> Option<Vec<AllowedPeer>> {
+        self.ask(Command::Allowed).await.flatten()
+    }
+
+    /// Replaces all link rules, also for open connections. `seed` determines the jitter.
+    pub(crate) fn set_links(
+        &self,
+        rules: Vec<LinkRule>,
+        seed: Option<u64>,
+    ) -> Result<(), ControlError> {
+        self.shaper.set(rules, seed)
+    }
+
+    /// Returns the link rules.
+    pub(crate) fn links(&self) -> Vec<LinkRule> {
+        self.shaper.rules()
     }
 
     /// Makes the network task panic, to test task supervision.

@@ -19,7 +19,7 @@ pub struct PeerInfo {
     pub transport: String,
     /// Whether the peer dialed us.
     pub inbound: bool,
-    /// Whether this is a manual peer, added by `--peer` or `add_peer`.
+    /// Whether this is a manual peer, added by `--peer` or `add_peer`, or an allowed peer.
     pub reserved: bool,
     /// Age of the connection, in seconds.
     pub connected_seconds: u64,

@@ -6,7 +6,7 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `transport` | TCP, QUIC, Noise, Yamux, private networks, bandwidth accounting |
+//! | `transport` | TCP, QUIC, Noise, Yamux, private networks, link shaping, bandwidth accounting |
 //! | `discovery` | address parsing, the address book, the peers file, Kademlia |
 //! | `peers` | connected peers, dial schedule, slots, eviction, misbehavior, bans |
 //! | `gossip` | gossipsub settings, transaction batching, validation quotas |
@@ -14,6 +14,7 @@
 //! | [`sync`] | headers-first chain sync and mempool sync, as pure state machines |
 //! | `compact` | compact block reconstruction, as a pure state machine |
 //! | `service` | the event loop and the components that it drives |
+//! | `controls` | allowed peers and link rules, as flags and RPC give them |
 //! | `behaviour`, `limits` | the combined libp2p behaviour; limits and quotas |
 //!
 //! Internally, a point in time is the `Duration` since the task started. Times that are stored or
@@ -25,6 +26,7 @@ mod behaviour;
 mod compact;
 mod compat;
 mod config;
+mod controls;
 mod discovery;
 mod error;
 mod gossip;
@@ -41,11 +43,13 @@ mod transport;
 #[allow(deprecated)]
 pub use compat::*;
 pub use config::{LinkTimes, NetworkConfig};
+pub(crate) use controls::{AllowedPeer, ControlError, Controls, LinkRule, Shape};
 pub use error::{AddressError, NetworkError};
 pub use handle::NetworkHandle;
 pub use info::{AddedPeer, BanInfo, KnownPeer, NetworkMetrics, NetworkStatus, PeerInfo};
 
 pub use discovery::check_peers_file;
 pub use peers::{BanAction, BanTarget, Misbehavior, Scores, check_identity};
+pub(crate) use service::spawn_with_controls;
 pub use service::{check_external_address, check_free, check_peer_address, spawn};
 pub use transport::{ByteCounts, NetworkKeyError, check_network_key, create_network_key};

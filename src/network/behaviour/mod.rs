@@ -18,7 +18,7 @@ use super::limits::{
 };
 use super::peers::ConnectionGate;
 use super::req_resp::Codec;
-use super::transport::{self, Bandwidth, NetworkKey};
+use super::transport::{self, Bandwidth, NetworkKey, Shaper};
 use super::{NetworkConfig, NetworkError};
 use crate::primitives::ChainId;
 use crate::wire::Protocol;
@@ -144,9 +144,10 @@ pub(crate) fn build(
     network_key: Option<&NetworkKey>,
     mesh: MeshSize,
     bandwidth: Bandwidth,
+    shaper: Shaper,
 ) -> Result<Swarm<Behaviour>, NetworkError> {
     let behaviour = behaviour(config, chain, &key, mesh)?;
-    let transport = transport::build(&key, network_key, config.quic, bandwidth)?;
+    let transport = transport::build(&key, network_key, config.quic, bandwidth, shaper)?;
     let swarm = SwarmBuilder::with_existing_identity(key)
         .with_tokio()
         .with_other_transport(|_| transport)

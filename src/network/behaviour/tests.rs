@@ -14,7 +14,7 @@ use crate::network::NetworkConfig;
 use crate::network::gossip::MeshSize;
 use crate::network::limits::max_streams;
 use crate::network::testing::listen;
-use crate::network::transport::Bandwidth;
+use crate::network::transport::{Bandwidth, Shaper};
 use crate::primitives::{BlockHash, ChainId};
 use crate::wire::{BlockTransactionsRequest, HeadersRequest, Protocol, Request, Response};
 
@@ -33,6 +33,7 @@ fn swarm() -> Swarm<Behaviour> {
         None,
         MeshSize::Small,
         Bandwidth::default(),
+        Shaper::new(false),
     )
     .unwrap()
 }

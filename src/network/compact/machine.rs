@@ -190,6 +190,11 @@ impl CompactBlocks {
         }
     }
 
+    /// Refills the quota of a peer that is exempt from rate limits.
+    pub(crate) fn refill_quota(&mut self, peer: PeerKey) {
+        self.quotas.remove(&peer);
+    }
+
     fn may_begin(&mut self, now: Duration, peer: PeerKey) -> bool {
         let quota = self.quotas.entry(peer);
         quota

@@ -19,7 +19,7 @@ pub(super) use duplicate_id::DuplicateIdDetector;
 pub(super) use kademlia::{DiscoveredPeer, Kademlia, protocol_id as kademlia_protocol_id};
 pub(super) use multiaddr::{
     Route, ip_of, is_dialable, is_local, is_quic, peer_id_of, quic_address, reachable,
-    socket_address, socket_text, strip_peer_id,
+    socket_address, socket_text, strip_peer_id, with_listen_port,
 };
 pub(super) use observed::Confirmed;
 pub(super) use own_addresses::OwnAddresses;

@@ -249,9 +249,35 @@ pub(crate) fn reachable(seen: &Multiaddr, listens: &[Multiaddr]) -> Vec<Multiadd
         .collect()
 }
 
+/// Replaces the port of `observed`, the source address of one of our outbound TCP connections, with
+/// the port on which we listen for that IP version. Other addresses are unchanged.
+pub(crate) fn with_listen_port<'a>(
+    observed: &Multiaddr,
+    mut listens: impl Iterator<Item = &'a Multiaddr>,
+) -> Option<Multiaddr> {
+    if is_quic(observed) {
+        return Some(observed.clone());
+    }
+    let version = |address: &Multiaddr| ip_of(address).map(|ip| ip.is_ipv4());
+    let listen = listens.find(|own| !is_quic(own) && version(own) == version(observed))?;
+    observed.replace(1, |_| listen.iter().nth(1))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn observed_source_port_is_replaced_with_the_listen_port() {
+        let address = |text: &str| text.parse::<Multiaddr>().unwrap();
+        let listens = ["/ip4/10.0.0.5/udp/9/quic-v1", "/ip4/10.0.0.5/tcp/7667"].map(address);
+        let ours = |text| with_listen_port(&address(text), listens.iter());
+        let public = address("/ip4/203.0.113.5/tcp/7667");
+        assert_eq!(ours("/ip4/203.0.113.5/tcp/50123"), Some(public));
+        assert_eq!(ours("/ip6/2001:db8::1/tcp/50123"), None);
+        let by_quic = "/ip4/203.0.113.5/udp/4/quic-v1";
+        assert_eq!(ours(by_quic), Some(address(by_quic)));
+    }
 
     #[test]
     fn overlong_address_is_rejected() {

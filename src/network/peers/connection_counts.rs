@@ -25,6 +25,8 @@ pub(super) enum Direction {
 #[derive(Debug)]
 pub(super) struct ConnectionCounts {
     max_inbound: u32,
+    /// Pending inbound connections allowed above [`MAX_PENDING_INBOUND`].
+    extra_pending: u32,
     /// Manual peers, which are exempt from the limits.
     manual: HashSet<PeerId>,
     /// Connections whose transport handshake is in progress.
@@ -36,6 +38,7 @@ impl Default for ConnectionCounts {
     fn default() -> Self {
         let mut counts = Self {
             max_inbound: 0,
+            extra_pending: 0,
             manual: HashSet::new(),
             pending: HashMap::new(),
             established: HashMap::new(),
@@ -49,6 +52,11 @@ impl ConnectionCounts {
     /// Updates the inbound limit. Existing connections are not affected.
     pub(super) fn set_slots(&mut self, slots: Slots) {
         self.max_inbound = slots.inbound + INBOUND_OVERFLOW;
+    }
+
+    /// Allows `count` more pending inbound connections than usual.
+    pub(super) fn set_extra_pending(&mut self, count: usize) {
+        self.extra_pending = u32::try_from(count).unwrap_or(u32::MAX);
     }
 
     /// Sets whether `peer` is exempt from the limits.
@@ -67,7 +75,7 @@ impl ConnectionCounts {
     /// Registers a pending connection, unless there are too many.
     pub(super) fn begin(&mut self, id: ConnectionId, direction: Direction) -> Result<(), Denied> {
         let limit = match direction {
-            Direction::Inbound => MAX_PENDING_INBOUND,
+            Direction::Inbound => MAX_PENDING_INBOUND.saturating_add(self.extra_pending),
             Direction::Outbound => MAX_PENDING_OUTBOUND,
         };
         if number(self.pending.values().filter(|other| **other == direction)) >= limit {
@@ -104,6 +112,7 @@ impl ConnectionCounts {
 
     /// Registers an established connection.
     pub(super) fn established(&mut self, id: ConnectionId, peer: PeerId, direction: Direction) {
+        self.pending.remove(&id);
         self.established.insert(id, (peer, direction));
     }
 

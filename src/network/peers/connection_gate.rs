@@ -4,7 +4,7 @@
 //! limits are checked once the ID is known. The gate must be the swarm's first behaviour, because
 //! earlier behaviours would leak state for denied connections.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::task::{Context, Poll};
@@ -32,11 +32,13 @@ const MAX_BLOCKED: usize = 1_000;
 #[error("{0}")]
 pub(super) struct Denied(pub(super) &'static str);
 
-/// Enforces bans, per-IP limits and connection slots.
+/// Enforces the list of allowed peers, bans, per-IP limits and connection slots.
 #[derive(Debug, Default)]
 pub(crate) struct ConnectionGate {
     /// Whether all connections are denied (`setnetworkactive false`).
     closed: bool,
+    /// The only peers that may connect, if restricted. No ban or limit applies to them.
+    allowed: Option<HashSet<PeerId>>,
     /// Blocked peers with expiry in Unix seconds, as in the peers file. The monotonic clock is
     /// unsuitable because it stops during system suspend.
     peers: HashMap<PeerId, u64>,
@@ -56,6 +58,29 @@ impl ConnectionGate {
     /// Whether all connections are denied.
     pub(crate) fn is_closed(&self) -> bool {
         self.closed
+    }
+
+    /// Restricts connections to `allowed`, or lifts the restriction.
+    pub(crate) fn set_allowed(&mut self, allowed: Option<HashSet<PeerId>>) {
+        // All allowed peers may connect at the same moment.
+        let count = allowed.as_ref().map_or(0, HashSet::len);
+        self.counts.set_extra_pending(count);
+        self.allowed = allowed;
+    }
+
+    /// Whether there is a list of allowed peers.
+    pub(crate) fn is_restricted(&self) -> bool {
+        self.allowed.is_some()
+    }
+
+    /// Whether `peer` is on the list of allowed peers.
+    pub(crate) fn is_allowed(&self, peer: &PeerId) -> bool {
+        self.allowed.as_ref().is_some_and(|all| all.contains(peer))
+    }
+
+    /// Whether there is a list of allowed peers and `peer` is not on it.
+    pub(crate) fn is_excluded(&self, peer: &PeerId) -> bool {
+        self.is_restricted() && !self.is_allowed(peer)
     }
 
     /// Updates the inbound connection limit.
@@ -142,7 +167,10 @@ impl ConnectionGate {
         if self.closed {
             return Err(Denied("networking is disabled"));
         }
-        if self.is_blocked(peer) {
+        if self.is_excluded(peer) {
+            return Err(Denied("the peer is not on the list of allowed peers"));
+        }
+        if self.is_blocked(peer) && !self.is_allowed(peer) {
             return Err(Denied("the peer is banned or incompatible"));
         }
         Ok(())
@@ -154,14 +182,21 @@ impl ConnectionGate {
         peer: &PeerId,
         direction: Direction,
     ) -> Result<(), ConnectionDenied> {
-        let allowed = self.check_ban(peer);
-        let allowed = allowed.and_then(|()| self.counts.check(id, peer, direction));
-        allowed.map_err(ConnectionDenied::new)
+        self.check_ban(peer).map_err(ConnectionDenied::new)?;
+        if self.is_allowed(peer) {
+            return Ok(());
+        }
+        let counted = self.counts.check(id, peer, direction);
+        counted.map_err(ConnectionDenied::new)
     }
 
     fn check_ip(&self, ip: IpAddr) -> Result<(), Denied> {
         if self.closed {
             return Err(Denied("networking is disabled"));
+        }
+        // An allowed peer may have any address, and the handshake will deny all others.
+        if self.is_restricted() {
+            return Ok(());
         }
         if self.is_ip_blocked(ip) {
             return Err(Denied("the address is banned"));
@@ -254,7 +289,7 @@ impl NetworkBehaviour for ConnectionGate {
         if let Some(peer) = peer {
             self.check_ban(&peer).map_err(ConnectionDenied::new)?;
         }
-        if !peer.is_some_and(|peer| self.counts.is_manual(&peer)) {
+        if !peer.is_some_and(|peer| self.counts.is_manual(&peer) || self.is_allowed(&peer)) {
             let begun = self.counts.begin(id, Direction::Outbound);
             begun.map_err(ConnectionDenied::new)?;
         }
@@ -378,6 +413,33 @@ mod tests {
         gate.block_peer(peer, Duration::from_secs(60));
         gate.add_manual(&peer);
         assert!(!gate.is_blocked(&peer) && gate.counts.is_manual(&peer));
+    }
+
+    #[test]
+    fn allowed_peers_are_exempt_from_bans_and_limits_and_all_others_are_denied() {
+        let mut gate = ConnectionGate::default();
+        let (manual, banned) = (PeerId::random(), PeerId::random());
+        gate.add_manual(&manual);
+        gate.block_peer(banned, Duration::MAX);
+        gate.block("9.9.9.9".parse().unwrap(), Duration::MAX);
+        let peers: Vec<_> = (0..200).map(|_| PeerId::random()).chain([banned]).collect();
+        gate.set_allowed(Some(peers.iter().copied().collect()));
+        let id = ConnectionId::new_unchecked;
+        let remote: Multiaddr = "/ip4/9.9.9.9/tcp/1".parse().unwrap();
+        for at in 0..peers.len() {
+            let pending = gate.handle_pending_inbound_connection(id(at), &remote, &remote);
+            assert!(pending.is_ok(), "{at}");
+        }
+        for (at, peer) in peers.iter().enumerate() {
+            assert!(gate.check_peer(id(at), peer, Direction::Inbound).is_ok());
+            gate.counts.established(id(at), *peer, Direction::Inbound);
+        }
+        assert!(
+            gate.check_peer(id(999), &manual, Direction::Inbound)
+                .is_err()
+        );
+        gate.set_allowed(None);
+        assert!(gate.check_ban(&manual).is_ok() && gate.check_ban(&banned).is_err());
     }
 
     /// An IPv6 attacker has 2^64 addresses and could use a new one after each ban.

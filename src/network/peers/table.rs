@@ -66,6 +66,12 @@ pub(crate) struct Peer {
     pub(crate) next_addresses: Duration,
     /// Whether a status request is in flight.
     pub(crate) polling: bool,
+    /// The tip in our latest status to the peer.
+    pub(crate) told_tip: BlockHash,
+    /// Whether the peer may lack our tip, and should get our status as soon as possible.
+    pub(crate) needs_tip: bool,
+    /// Keeps our status requests within the peer's quota.
+    pub(crate) status_requests: TokenBucket,
     /// User agent from the latest status.
     pub(crate) agent: String,
     /// Latest ping time.
@@ -129,6 +135,9 @@ impl Peer {
             next_poll: now,
             next_addresses: now,
             polling: false,
+            told_tip: BlockHash::default(),
+            needs_tip: false,
+            status_requests: status_quota().with_margin(),
             agent: String::new(),
             latency: None,
             min_latency: None,

@@ -59,7 +59,7 @@ impl BanManager {
         let Some(offender) = ctx.peers.offender(&id) else {
             return;
         };
-        if offender.is_ban_exempt {
+        if offender.is_ban_exempt || ctx.is_allowed(&id) {
             let peer = ctx.peers.get_mut(&id);
             let is_first = peer.is_some_and(|peer| !std::mem::replace(&mut peer.warned, true));
             if is_first && ctx.may_log() {
@@ -99,7 +99,7 @@ impl BanManager {
         let now = ctx.now();
         let manual = ctx.peers.get(&id).is_some_and(|peer| peer.manual);
         let address = ctx.peers.get(&id).and_then(|peer| peer.address().cloned());
-        if manual {
+        if manual || ctx.is_allowed(&id) {
             if self.manual_log_limiter.allows(millis(now)) {
                 tracing::warn!(peer = %id, ?address, reason, "manual peer is incompatible");
             }
@@ -115,7 +115,7 @@ impl BanManager {
     }
 }
 
-/// Applies a manual ban. Manual peers are exempt and must be removed before they can be banned.
+/// Applies a manual ban. Manual and allowed peers are exempt and must be removed first.
 pub(super) fn ban(
     ctx: &mut Context,
     store: &mut PeerStore,
@@ -124,7 +124,7 @@ pub(super) fn ban(
     until: u64,
 ) -> bool {
     if let BanTarget::Peer(peer) = &target
-        && dialer.is_manual(peer)
+        && (dialer.is_manual(peer) || ctx.is_allowed(peer))
     {
         return false;
     }
@@ -144,7 +144,7 @@ pub(super) fn ban(
     let banned: Vec<PeerId> = ctx
         .peers
         .iter()
-        .filter(|(id, peer)| !peer.manual && is_banned(id, peer))
+        .filter(|(id, peer)| !peer.manual && !ctx.is_allowed(id) && is_banned(id, peer))
         .map(|(id, _)| *id)
         .collect();
     if let BanTarget::Peer(peer) = &target {

@@ -87,6 +87,7 @@ impl ConnectionManager {
         if first
             && inbound
             && !manual
+            && !ctx.is_allowed(&id)
             && let Some(gone) = self.select_eviction(ctx, id)
         {
             ctx.evict(gone);

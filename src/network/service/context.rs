@@ -59,6 +59,8 @@ pub(super) enum Effect {
     TransactionsDropped(PeerId),
     /// Poll this peer's status soon.
     PollSoon(PeerId),
+    /// Send our status to this peer now, because gossip may not have carried our tip to it.
+    SendTip(PeerId),
     /// Send our status to all peers, because gossip may not have carried our tip.
     BroadcastStatus,
     /// Exchange statuses with all peers now and again shortly, to find a block that we lack.
@@ -131,6 +133,16 @@ impl Context {
         self.clock.now()
     }
 
+    /// Whether there is a list of allowed peers.
+    pub(super) fn is_restricted(&self) -> bool {
+        self.swarm.behaviour().gate.is_restricted()
+    }
+
+    /// Whether `peer` is on the list of allowed peers, which exempts it from quotas and bans.
+    pub(super) fn is_allowed(&self, peer: &PeerId) -> bool {
+        self.swarm.behaviour().gate.is_allowed(peer)
+    }
+
     /// Whether the rate limit allows another log line that a remote peer has triggered.
     pub(super) fn may_log(&mut self) -> bool {
         self.log_limiter.allows(millis(self.clock.now()))
@@ -186,8 +198,8 @@ impl Context {
                 Response::Headers(_) | Response::RawBlocks(_) => {
                     peer.quotas.chain.charge(response_bytes(&response) as u64);
                 }
-                Response::Status(_)
-                | Response::Blocks(_)
+                Response::Status(status) => peer.told_tip = status.best_hash,
+                Response::Blocks(_)
                 | Response::BlockTransactions(_)
                 | Response::Mempool(_)
                 | Response::Addresses(_)
@@ -202,10 +214,14 @@ impl Context {
 
     /// Sends our status to a peer, which responds with its own.
     pub(super) fn send_status(&mut self, peer: PeerId) {
+        let (now, status) = (self.now(), self.own_status());
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.polling = true;
+            peer.told_tip = status.best_hash;
+            peer.needs_tip = false;
+            // Only optional requests wait for this quota, but all of them use it.
+            peer.status_requests.try_acquire(now, 1);
         }
-        let status = self.own_status();
         self.send_request(peer, Request::Status(status), Outgoing::Status);
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use libp2p::core::ConnectedPoint;
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::swarm::dial_opts::DialOpts;
+use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId, mdns};
 
@@ -67,10 +67,12 @@ impl DialManager {
             self.dialer.resume(&peer);
         }
         let now = ctx.now();
-        let slots = Slots::new(ctx.peers.inbound(), ctx.peers.outbound());
-        ctx.swarm.behaviour_mut().gate.set_slots(slots);
-        discovery.find_candidates(ctx, &mut self.dialer, now, slots);
-        self.evict_surplus(ctx, now);
+        if !ctx.is_restricted() {
+            let slots = Slots::new(ctx.peers.inbound(), ctx.peers.outbound());
+            ctx.swarm.behaviour_mut().gate.set_slots(slots);
+            discovery.find_candidates(ctx, &mut self.dialer, now, slots);
+            self.evict_surplus(ctx, now);
+        }
         let outbound = ctx.peers.outbound();
         let groups = ctx.peers.outbound_groups();
         let peers = &ctx.peers;
@@ -124,13 +126,15 @@ impl DialManager {
         mut addresses: Vec<Multiaddr>,
         peer: Option<PeerId>,
     ) {
-        if !self.dialer.is_manual_target(target) {
+        let is_allowed = self.dialer.is_allowed_target(target);
+        if !is_allowed && !self.dialer.is_manual_target(target) {
             let gate = &ctx.swarm.behaviour().gate;
             addresses.retain(|address| !ip_of(address).is_some_and(|ip| gate.is_ip_blocked(ip)));
         }
         addresses.retain(|address| ctx.config.quic || !is_quic(address));
         if addresses.is_empty() {
             self.dial_failed(ctx, discovery, target, peer);
+            self.log_failure(ctx, target, "its address is banned, or needs --quic");
             return;
         }
         match peer {
@@ -138,7 +142,7 @@ impl DialManager {
                 self.dialer.set_attempts(target, 1);
                 let (by_quic, by_tcp): (Vec<_>, Vec<_>) = addresses.into_iter().partition(is_quic);
                 let ways = [by_quic, by_tcp].into_iter().filter(|way| !way.is_empty());
-                let mut ways = ways.map(|way| DialOpts::peer_id(peer).addresses(way).build());
+                let mut ways = ways.map(|way| dial_options(peer, way, is_allowed));
                 if let Some(first) = ways.next() {
                     self.start_dial(ctx, discovery, target, first, ways.next());
                 }
@@ -146,7 +150,14 @@ impl DialManager {
             None => {
                 self.dialer.set_attempts(target, addresses.len());
                 for address in addresses {
-                    self.start_dial(ctx, discovery, target, address.into(), None);
+                    let reuses_port = is_quic(&address);
+                    let options = DialOpts::unknown_peer_id().address(address);
+                    let options = if reuses_port {
+                        options
+                    } else {
+                        options.allocate_new_port()
+                    };
+                    self.start_dial(ctx, discovery, target, options.build(), None);
                 }
             }
         }
@@ -430,6 +441,28 @@ impl DialManager {
     }
 }
 
+/// The options for dialing `peer` at `addresses`, which all use the same transport.
+///
+/// TCP dials use a new port. From the listen port, two nodes that dial each other at once would get
+/// a single connection with two Noise initiators, and a quick redial would find its port pair in use.
+fn dial_options(peer: PeerId, addresses: Vec<Multiaddr>, is_allowed: bool) -> DialOpts {
+    let reuses_port = addresses.iter().any(is_quic);
+    // A pending dial to an outdated address must not delay an allowed peer.
+    let condition = if is_allowed {
+        PeerCondition::Disconnected
+    } else {
+        PeerCondition::DisconnectedAndNotDialing
+    };
+    let options = DialOpts::peer_id(peer)
+        .condition(condition)
+        .addresses(addresses);
+    if reuses_port {
+        options.build()
+    } else {
+        options.allocate_new_port().build()
+    }
+}
+
 /// Disables mDNS if it is flooded, because libp2p stores every record and scans them linearly.
 pub(super) fn check_mdns_flood(ctx: &mut Context) {
     let mdns = &mut ctx.swarm.behaviour_mut().mdns;
@@ -515,7 +548,6 @@ fn innermost<'a>(
 mod tests {
     use libp2p::core::transport::TransportError;
     use libp2p::swarm::ConnectionDenied;
-    use libp2p::swarm::dial_opts::PeerCondition;
 
     use super::*;
 

@@ -11,7 +11,7 @@ use super::task_result::TaskResult;
 use crate::network::KnownPeer;
 use crate::network::discovery::{
     Confirmed, DiscoveredPeer, OwnAddresses, PeerStore, Scope, advertisable, ip_of,
-    kademlia_protocol_id, reachable, strip_peer_id,
+    kademlia_protocol_id, reachable, strip_peer_id, with_listen_port,
 };
 use crate::network::limits::{ADDRESSES_PERIOD, OUTBOUND_TARGET};
 use crate::network::peers::{Dialer, Peer, Slots, Source};
@@ -147,6 +147,7 @@ impl Discovery {
         peer.kademlia = info
             .protocols
             .contains(&kademlia_protocol_id(&ctx.network.chain_id));
+        let is_inbound = peer.inbound();
         let unsolicited = !peer.is_outbound_or_local();
         for address in listens {
             self.store
@@ -154,8 +155,13 @@ impl Discovery {
                 .identified(id, &address, unix_now());
             dialer.identified(id, address, now, unsolicited);
         }
-        let ours = strip_peer_id(&info.observed_addr);
-        if let Some(witness) = ip_of(&seen)
+        let observed = strip_peer_id(&info.observed_addr);
+        let ours = if is_inbound {
+            Some(observed)
+        } else {
+            with_listen_port(&observed, ctx.swarm.listeners())
+        };
+        if let Some((ours, witness)) = ours.zip(ip_of(&seen))
             && let Some(Confirmed { evicted }) = self.own_addresses.seen(&ours, witness)
         {
             if ctx.may_log() {

@@ -13,7 +13,7 @@ use super::sync::SyncDriver;
 use super::task_result::{AnnouncementResult, BatchResult, Relay, TaskResult};
 use super::{tx_validation, validation};
 use crate::network::gossip::{
-    Delivery, Form, Outbox, Publication, RecentBlocks, Topics, ValidationQuota,
+    Delivery, Form, Orphan, Orphans, Outbox, Publication, RecentBlocks, Topics, ValidationQuota,
 };
 use crate::network::limits::{
     MAX_BLOCK_VALIDATIONS, MAX_TRANSACTION_BYTES, MIN_BATCH_COST, ignored_quota, side_blocks_quota,
@@ -37,6 +37,8 @@ const MIN_REBROADCAST_INTERVAL: Duration = Duration::from_secs(5);
 const GOSSIP_GRACE: Duration = Duration::from_secs(3);
 /// Consecutive tips that a mesh peer may report only by status before its gossip counts as broken.
 const MAX_MISSED: u32 = 3;
+/// Maximum blocks of a new branch that are announced along with its tip, as in Bitcoin Core.
+const MAX_ANNOUNCED_BLOCKS: usize = 8;
 
 /// Owns the validation quotas, the outbox and the relay rate limits.
 pub(super) struct GossipRelay {
@@ -52,6 +54,10 @@ pub(super) struct GossipRelay {
     /// Limits the bytes stored for blocks whose chain has no more work than our tip.
     side_blocks: TokenBucket,
     recent_blocks: RecentBlocks,
+    orphans: Orphans,
+    /// Blocks connected since the last announcement that gossip has not carried, oldest first.
+    /// `None` if they are too many or too large to announce one by one.
+    unannounced: Option<Vec<(BlockHash, Arc<Block>)>>,
     outbox: Outbox,
     rebroadcast_timer: Timer,
     last_rebroadcast: Duration,
@@ -70,6 +76,8 @@ impl GossipRelay {
             relayed: ignored_quota().with_margin(),
             side_blocks: side_blocks_quota(),
             recent_blocks: RecentBlocks::default(),
+            orphans: Orphans::default(),
+            unannounced: Some(Vec::new()),
             outbox: Outbox::default(),
             rebroadcast_timer: Timer::new(REBROADCAST_INTERVAL),
             last_rebroadcast: Duration::ZERO,
@@ -91,6 +99,8 @@ impl GossipRelay {
             } => self.on_message(ctx, propagation_source, message_id, message),
             gossipsub::Event::Subscribed { peer_id, topic } => {
                 tracing::debug!(peer = %peer_id, %topic, "subscribed");
+                // A block found since the handshake was not gossiped to this peer.
+                ctx.emit(Effect::SendTip(peer_id));
                 if let Some(block) = self.outbox.take_held_block() {
                     self.publish(ctx, block);
                 }
@@ -130,10 +140,7 @@ impl GossipRelay {
                 request_headers(ctx, source);
                 return;
             }
-            self.block_quota.begin(Some(source), 1);
-            let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
-            let call = validation::check_announcement(chain, snapshots, source, id, message.data);
-            ctx.tasks.spawn(call);
+            self.check_announcement(ctx, source, id, message.data);
         } else if message.topic == self.topics.transactions.hash() {
             let bytes = message.data.len();
             if !self.transaction_quota.has_capacity(source, bytes) {
@@ -151,6 +158,44 @@ impl GossipRelay {
         }
     }
 
+    fn check_announcement(
+        &mut self,
+        ctx: &mut Context,
+        source: PeerId,
+        id: MessageId,
+        data: Vec<u8>,
+    ) {
+        self.block_quota.begin(Some(source), 1);
+        let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
+        let call = validation::check_announcement(chain, snapshots, source, id, data);
+        ctx.tasks.spawn(call);
+    }
+
+    /// Holds an announcement until its parent is known, and requests the missing headers.
+    fn hold_orphan(&mut self, ctx: &mut Context, orphan: Orphan) {
+        let (source, id) = (orphan.source, orphan.id.clone());
+        request_headers(ctx, source);
+        if !self.orphans.add(ctx.now(), orphan) {
+            count_ignored(ctx, source);
+            report(ctx, &id, source, Relay::Ignore);
+        }
+    }
+
+    /// Checks the held announcements whose parent has become known, and drops the expired ones.
+    pub(super) fn release_orphans(&mut self, ctx: &mut Context) {
+        let reader = ctx.chain.reader();
+        for orphan in self
+            .orphans
+            .take_ready(|parent| reader.header_info(parent).is_some())
+        {
+            self.check_announcement(ctx, orphan.source, orphan.id, orphan.data);
+        }
+        for orphan in self.orphans.take_expired(ctx.now()) {
+            count_ignored(ctx, orphan.source);
+            report(ctx, &orphan.id, orphan.source, Relay::Ignore);
+        }
+    }
+
     /// Handles the relay checks on a block announcement: relays it first, then processes it.
     pub(super) fn on_announcement_checked(
         &mut self,
@@ -160,12 +205,25 @@ impl GossipRelay {
         outcome: AnnouncementResult,
     ) {
         self.block_quota.end(Some(source), 1);
+        if let AnnouncementResult::UnknownParent { parent, data } = outcome {
+            let id = id.clone();
+            self.hold_orphan(
+                ctx,
+                Orphan {
+                    source,
+                    id,
+                    parent,
+                    data,
+                },
+            );
+            return;
+        }
         let announced = match &outcome {
             AnnouncementResult::NewBlock(message) => {
                 Some((message.header().hash(), Form::of(message)))
             }
             AnnouncementResult::Known(hash, form) => Some((*hash, *form)),
-            AnnouncementResult::UnknownParent
+            AnnouncementResult::UnknownParent { .. }
             | AnnouncementResult::Stale
             | AnnouncementResult::Future
             | AnnouncementResult::Bad(_)
@@ -211,9 +269,9 @@ impl GossipRelay {
             AnnouncementResult::NewBlock(BlockGossip::Header(header)) => {
                 self.submit_header(ctx, source, header);
             }
-            AnnouncementResult::UnknownParent => request_headers(ctx, source),
             AnnouncementResult::Bad(misbehavior) => ctx.penalize(source, misbehavior),
             AnnouncementResult::Known(..)
+            | AnnouncementResult::UnknownParent { .. }
             | AnnouncementResult::Stale
             | AnnouncementResult::Future
             | AnnouncementResult::OurFault => {}
@@ -238,6 +296,9 @@ impl GossipRelay {
         let is_relayed = report(ctx, id, source, relay);
         if let Some(misbehavior) = result.misbehavior {
             ctx.penalize(source, misbehavior);
+        }
+        if result.is_early {
+            ctx.emit(Effect::TransactionsDropped(source));
         }
         if result.relay == Relay::Accept
             && let Some(peer) = ctx.peers.get_mut(&source)
@@ -269,6 +330,7 @@ impl GossipRelay {
         let now = ctx.now();
         let bytes = u64::try_from(block.encoded_len()).unwrap_or(u64::MAX);
         if !exceeds_tip_work(ctx.chain.reader(), &block.header)
+            && !source.is_some_and(|source| ctx.is_allowed(&source))
             && !self.side_blocks.try_acquire(now, bytes)
         {
             ctx.emit(Effect::BlockDropped(block.hash()));
@@ -309,8 +371,8 @@ impl GossipRelay {
         ctx.notify_sync(SyncEvent::Facts(snapshot));
     }
 
-    /// Announces a newly connected tip, unless it arrived by gossip or more blocks are being
-    /// downloaded.
+    /// Handles a connected block. If it is the tip and no more blocks are being downloaded,
+    /// announces the new blocks that did not arrive by gossip.
     ///
     /// Reads the chain directly, because sync's snapshot may be outdated and the last block of a
     /// burst must be announced. Unproven claims and withheld blocks do not suppress announcements.
@@ -324,11 +386,46 @@ impl GossipRelay {
         let reader = ctx.chain.reader();
         let (best, tip) = (reader.best_header().height, reader.tip());
         let behind = best.saturating_sub(tip.height) > 1 && sync.machine.is_downloading();
-        if behind || self.recent_blocks.contains(&hash) || tip.hash != hash {
+        let is_new = !self.recent_blocks.contains(&hash);
+        if behind || tip.hash != hash {
             tracing::debug!(height = tip.height, best, "not announcing block");
+            if is_new {
+                self.announce_later(hash, block);
+            }
             return;
         }
-        self.publish_block(ctx, hash, Arc::clone(block));
+        let ancestors = self.unannounced.replace(Vec::new());
+        if ancestors.is_none() && !is_new {
+            // Peers got the tip while we could not serve its ancestors yet.
+            ctx.emit(Effect::BroadcastStatus);
+        }
+        for (hash, block) in ancestors.unwrap_or_default() {
+            if !self.recent_blocks.contains(&hash) {
+                self.publish_block(ctx, hash, block);
+            }
+        }
+        if !self.recent_blocks.contains(&hash) {
+            self.publish_block(ctx, hash, Arc::clone(block));
+        }
+    }
+
+    fn announce_later(&mut self, hash: BlockHash, block: &Arc<Block>) {
+        match &mut self.unannounced {
+            Some(blocks)
+                if blocks.len() < MAX_ANNOUNCED_BLOCKS
+                    && block.encoded_len() <= MAX_GOSSIP_BLOCK =>
+            {
+                blocks.push((hash, Arc::clone(block)));
+            }
+            blocks => *blocks = None,
+        }
+    }
+
+    /// Cancels the announcement of a block that has left the active chain.
+    pub(super) fn on_block_disconnected(&mut self, hash: &BlockHash) {
+        if let Some(blocks) = &mut self.unannounced {
+            blocks.retain(|(other, _)| other != hash);
+        }
     }
 
     /// Announces a block. For a large block, a background task computes the short IDs.
@@ -520,7 +617,8 @@ fn report(ctx: &mut Context, id: &MessageId, source: PeerId, relay: Relay) -> bo
 /// first.
 fn count_ignored(ctx: &mut Context, source: PeerId) {
     let now = ctx.now();
-    if let Some(peer) = ctx.peers.get_mut(&source)
+    if !ctx.is_allowed(&source)
+        && let Some(peer) = ctx.peers.get_mut(&source)
         && !peer.quotas.ignored.try_acquire(now, 1)
     {
         tracing::debug!(peer = %source, "too many ignored gossip messages; disconnecting");

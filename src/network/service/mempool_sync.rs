@@ -31,6 +31,13 @@ impl MempoolSyncDriver {
         self.schedule.reset();
     }
 
+    /// Schedules a download from an allowed peer, whose link may be cut and healed at any rate.
+    pub(super) fn on_connected(&mut self, ctx: &Context, id: &PeerId) {
+        if let Some(peer) = ctx.peers.get(id).filter(|_| ctx.is_allowed(id)) {
+            self.schedule.expedite(peer.key);
+        }
+    }
+
     pub(super) fn on_disconnected(&mut self, peer: PeerKey) {
         self.schedule.remove_peer(peer);
     }

@@ -9,6 +9,7 @@
 //! | [`Discovery`] | address book, address exchange, Kademlia |
 //! | [`DialManager`] | outbound dials, DNS, mDNS |
 //! | [`ConnectionManager`] | new connections, inbound eviction |
+//! | [`AllowList`] | the list of allowed peers |
 //! | [`BanManager`] | misbehavior scores and bans |
 //! | [`StatusExchange`] | handshake, status polls and broadcasts |
 //! | [`SyncDriver`] | headers and block download |
@@ -21,6 +22,7 @@
 //! `validation`, `tx_validation` and `chain_snapshot` contain the background tasks that call the
 //! chain and the mempool; each returns a [`TaskResult`].
 
+mod allowed;
 mod bans;
 mod chain_snapshot;
 mod clock;
@@ -37,6 +39,8 @@ mod start;
 mod status_exchange;
 mod sync;
 mod task_result;
+#[cfg(test)]
+mod tests;
 mod tx_validation;
 mod validation;
 
@@ -52,7 +56,6 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::events::{ChainEvent, Event as NodeEvent, Lagged, MempoolEvent};
-use crate::network::NetworkError;
 use crate::network::behaviour::{Behaviour, BehaviourEvent};
 use crate::network::compact::{Action as CompactAction, CompactBlocks};
 use crate::network::gossip::{Delivery, drain_deliveries};
@@ -60,8 +63,10 @@ use crate::network::handle::Command;
 use crate::network::peers::{Misbehavior, Peer, Source};
 use crate::network::req_resp::{Query, Received};
 use crate::network::sync::{Event as SyncEvent, RequestFailure};
+use crate::network::{AllowedPeer, NetworkError};
 use crate::primitives::BlockHash;
 use crate::wire::{Protocol, Request, Response};
+use allowed::AllowList;
 use bans::BanManager;
 use clock::Timer;
 use compact::CompactDriver;
@@ -77,6 +82,7 @@ use status_exchange::StatusExchange;
 use sync::SyncDriver;
 use task_result::TaskResult;
 
+pub(crate) use start::spawn_with_controls;
 pub use start::{check_external_address, check_free, check_peer_address, spawn};
 
 /// Interval of the timer tick, which is also the shortest delay of a transaction batch.
@@ -96,6 +102,7 @@ struct Service {
     discovery: Discovery,
     dialing: DialManager,
     connections: ConnectionManager,
+    allowed: AllowList,
     bans: BanManager,
     status: StatusExchange,
     sync: SyncDriver,
@@ -131,6 +138,7 @@ impl Service {
                 Some(joined) = self.ctx.tasks.join_next() => {
                     let result = joined.map_err(|error| NetworkError::Task(error.to_string()))?;
                     self.on_task_result(result)?;
+                    self.gossip.release_orphans(&mut self.ctx);
                 }
                 command = commands.recv(), if commands_open => match command {
                     Some(command) => self.on_command(command),
@@ -167,14 +175,20 @@ impl Service {
                 Effect::IbdFinished => {
                     self.mempool_sync.reset();
                     // Blocks connected during IBD were not announced.
-                    self.status.broadcast();
+                    ctx.emit(Effect::BroadcastStatus);
                 }
                 Effect::CompactBlock {
                     peer,
                     compact,
                     relayed,
-                } => self
-                    .drive_compact(|machine, now| machine.announced(now, peer, *compact, relayed)),
+                } => {
+                    if ctx.peers.by_key(peer).is_some_and(|id| ctx.is_allowed(&id)) {
+                        self.compact.machine.refill_quota(peer);
+                    }
+                    self.drive_compact(|machine, now| {
+                        machine.announced(now, peer, *compact, relayed)
+                    })
+                }
                 Effect::BlockDropped(hash) => self.end_reconstruction(&hash),
                 Effect::ReconstructionEnded(hash) => {
                     self.server
@@ -184,7 +198,8 @@ impl Service {
                     self.mempool_sync.on_transactions_dropped(ctx, peer)
                 }
                 Effect::PollSoon(peer) => status_exchange::poll_soon(ctx, peer),
-                Effect::BroadcastStatus => self.status.broadcast(),
+                Effect::SendTip(peer) => status_exchange::send_tip(ctx, peer),
+                Effect::BroadcastStatus => status_exchange::send_tip_to_all(ctx),
                 Effect::BroadcastStatusTwice => self.status.broadcast_twice(),
                 Effect::RebroadcastSoon => self.gossip.rebroadcast_soon(ctx.now()),
                 Effect::PublishStatus => self.publish_status(),
@@ -207,6 +222,8 @@ impl Service {
                         .on_connected(&mut self.discovery, ctx.now(), peer, id, &endpoint);
                 self.connections
                     .on_connected(ctx, peer, id, &endpoint, manual);
+                allowed::update_gossip(ctx, &peer);
+                self.mempool_sync.on_connected(ctx, &peer);
             }
             SwarmEvent::ConnectionClosed {
                 peer_id,
@@ -255,6 +272,7 @@ impl Service {
     fn on_peer_disconnected(&mut self, id: PeerId, peer: &Peer) {
         let (now, key) = (self.ctx.now(), peer.key);
         self.dialing.dialer.ended(now, &id, peer.end(now));
+        allowed::update_gossip(&mut self.ctx, &id);
         self.sync
             .handle(&mut self.ctx, SyncEvent::PeerGone { peer: key });
         self.server.drop_deferred(id);
@@ -389,6 +407,7 @@ impl Service {
                 status_exchange::end_poll(ctx, &peer);
                 if let Response::Status(status) = response {
                     status_exchange::on_status(ctx, &self.sync, &self.gossip, peer, status);
+                    status_exchange::send_tip_if_needed(ctx, peer);
                 }
             }
             (Outgoing::Sync(request), Response::Headers(headers)) => self
@@ -604,7 +623,7 @@ impl Service {
             Err(Lagged { missed }) => {
                 tracing::debug!(missed, "event subscription lagged");
                 self.sync.refresh_snapshot(&mut self.ctx);
-                self.status.broadcast();
+                self.ctx.emit(Effect::BroadcastStatus);
                 self.gossip.rebroadcast_soon(self.ctx.now());
             }
         }
@@ -620,8 +639,9 @@ impl Service {
             ChainEvent::TipChanged { .. }
             | ChainEvent::HeadersAdvanced { .. }
             | ChainEvent::Rejected { .. } => self.sync.refresh_snapshot(&mut self.ctx),
+            ChainEvent::Disconnected { hash, .. } => self.gossip.on_block_disconnected(hash),
             // A `TipChanged` event follows.
-            ChainEvent::Disconnected { .. } | ChainEvent::Reorg { .. } => {}
+            ChainEvent::Reorg { .. } => {}
         }
     }
 
@@ -671,14 +691,28 @@ impl Service {
                 self.publish_status();
                 let _ = reply.send(());
             }
+            Command::SetAllowed(peers, reply) => {
+                self.set_allowed(peers);
+                self.dialing.dial_due(&mut self.ctx, &mut self.discovery);
+                let _ = reply.send(());
+            }
+            Command::Allowed(reply) => {
+                let _ = reply.send(self.allowed.entries());
+            }
             #[cfg(test)]
             Command::Panic => panic!("boo in the network"),
         }
     }
 
+    fn set_allowed(&mut self, peers: Option<Vec<AllowedPeer>>) {
+        self.allowed
+            .set(&mut self.ctx, &mut self.dialing.dialer, peers);
+    }
+
     fn on_tick(&mut self) {
         let now = self.ctx.now();
         self.gossip.flush(&mut self.ctx, now);
+        self.gossip.release_orphans(&mut self.ctx);
         self.sync.tick(&mut self.ctx);
         self.drive_compact(CompactBlocks::tick);
         self.apply_effects();
@@ -686,6 +720,8 @@ impl Service {
         self.status.tick(&mut self.ctx, now);
         if self.maintenance_timer.fire(now) {
             self.maintain_peers(now);
+        } else if self.ctx.is_restricted() {
+            self.dialing.dial_due(&mut self.ctx, &mut self.discovery);
         }
         if self.save_timer.fire(now) {
             self.discovery.save(&mut self.ctx);
@@ -705,12 +741,15 @@ impl Service {
         status_exchange::check_handshakes(ctx, now);
         connections::check_restarted(ctx, now);
         connections::close_duplicates(ctx, now);
-        status_exchange::poll_peers(ctx, now);
-        discovery::request_addresses(ctx, now);
         if !self.sync.is_behind() {
+            status_exchange::share_new_tip(ctx, now);
             self.mempool_sync.request_pages(ctx, now);
         }
-        self.discovery.kademlia_tick(ctx, now);
+        status_exchange::poll_peers(ctx, now);
+        if !ctx.is_restricted() {
+            discovery::request_addresses(ctx, now);
+            self.discovery.kademlia_tick(ctx, now);
+        }
         self.gossip.check_liveness(ctx, now);
         self.publish_status();
     }

@@ -89,6 +89,8 @@ impl Reporter {
         let gossip = &ctx.swarm.behaviour().gossip;
         ctx.peers
             .iter()
+            // The connections of excluded peers are being closed.
+            .filter(|(id, _)| !ctx.swarm.behaviour().gate.is_excluded(id))
             .filter_map(|(id, peer)| {
                 let status = peer.status.as_ref()?;
                 let connection = peer.connections.first()?;
@@ -98,7 +100,7 @@ impl Reporter {
                     address: connection.address.to_string(),
                     transport: transport(&connection.address),
                     inbound: connection.inbound,
-                    reserved: peer.manual,
+                    reserved: peer.manual || ctx.is_allowed(id),
                     connected_seconds: now.saturating_sub(connection.since).as_secs(),
                     latency_ms: peer.latency.map(millis),
                     least_latency_ms: peer.min_latency.map(millis),

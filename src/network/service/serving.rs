@@ -71,7 +71,7 @@ impl RequestServer {
         channel: ResponseChannel<Response>,
     ) {
         if compact.is_reconstructing(&request.block()) {
-            // Bounded by `MAX_SERVING_PER_PEER`.
+            // Bounded by `MAX_SERVING_PER_PEER`, or for allowed peers by the stream limit.
             self.requests.defer(DeferredRequest {
                 peer,
                 id,
@@ -247,6 +247,10 @@ impl RequestServer {
 /// Applies a peer's concurrency limit and quotas to a request. Returns false if the request must be
 /// rejected as rate-limited.
 pub(super) fn check_limits(ctx: &mut Context, id: PeerId, request: &Request) -> bool {
+    // The stream limits and the response budget still bound an allowed peer's requests.
+    if ctx.is_allowed(&id) {
+        return true;
+    }
     let now = ctx.now();
     let Some(peer) = ctx.peers.get_mut(&id) else {
         return false;

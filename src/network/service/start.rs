@@ -11,6 +11,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
+use super::allowed::AllowList;
 use super::bans::BanManager;
 use super::chain_snapshot::SnapshotSource;
 use super::clock::Timer;
@@ -28,15 +29,16 @@ use super::sync::SyncDriver;
 use super::{MAINTENANCE_INTERVAL, SAVE_INTERVAL, Service};
 use crate::chain::ChainHandle;
 use crate::mempool::MempoolHandle;
+use crate::network::controls::check_length;
 use crate::network::discovery::{PeerStore, Route, is_dialable, quic_address, socket_address};
 use crate::network::gossip::MeshSize;
 use crate::network::limits::COMMAND_BUFFER;
 use crate::network::peers::{Dialer, Source, load_or_create_identity};
 use crate::network::sync::SyncState;
-use crate::network::transport::{Bandwidth, NetworkKey};
+use crate::network::transport::{Bandwidth, NetworkKey, Shaper};
 use crate::network::{
-    AddressError, NetworkConfig, NetworkError, NetworkHandle, NetworkMetrics, NetworkStatus,
-    behaviour,
+    AddressError, ControlError, Controls, NetworkConfig, NetworkError, NetworkHandle,
+    NetworkMetrics, NetworkStatus, behaviour,
 };
 use crate::primitives::unix_now;
 
@@ -54,6 +56,28 @@ pub fn spawn(
     mempool: MempoolHandle,
     cancel: CancellationToken,
 ) -> Result<(NetworkHandle, JoinHandle<Result<(), NetworkError>>), NetworkError> {
+    spawn_with_controls(config, chain, mempool, cancel, Controls::default())
+}
+
+/// Like [`spawn`], with `controls` in effect before the first connection.
+pub(crate) fn spawn_with_controls(
+    config: NetworkConfig,
+    chain: ChainHandle,
+    mempool: MempoolHandle,
+    cancel: CancellationToken,
+    controls: Controls,
+) -> Result<(NetworkHandle, JoinHandle<Result<(), NetworkError>>), NetworkError> {
+    let Controls { allowed, links } = controls;
+    let invalid = |part, error: ControlError| NetworkError::Setup {
+        part,
+        reason: error.to_string(),
+    };
+    check_length(allowed.as_deref().unwrap_or_default())
+        .map_err(|error| invalid("--allow-peer", error))?;
+    let shaper = Shaper::new(config.quic);
+    shaper
+        .set(links, None)
+        .map_err(|error| invalid("--link", error))?;
     let key = load_or_create_identity(&config.identity_file)?;
     let network_key = config.network_key_file.as_deref();
     let network_key = network_key.map(NetworkKey::load).transpose()?;
@@ -69,6 +93,7 @@ pub fn spawn(
         network_key.as_ref(),
         mesh,
         bandwidth.clone(),
+        shaper.clone(),
     )?;
     for ban in book.bans(unix_now()) {
         let left = ban.1.until.saturating_sub(unix_now());
@@ -141,6 +166,7 @@ pub fn spawn(
         status: watched,
         local_peer_id: local_peer_id.to_string(),
         bandwidth: bandwidth.clone(),
+        shaper,
     };
     let reader = chain.reader().clone();
     let task = async move {
@@ -149,11 +175,12 @@ pub fn spawn(
         let snapshot = tokio::task::spawn_blocking(move || first.read(&reader))
             .await
             .map_err(|error| NetworkError::Task(error.to_string()))?;
-        let service = Service {
+        let mut service = Service {
             ctx: Context::new(config, swarm, chain, mempool),
             discovery: Discovery::new(book, external, address_salt),
             dialing: DialManager::new(dialer),
             connections: ConnectionManager::new(),
+            allowed: AllowList::default(),
             bans: BanManager::new(),
             status: StatusExchange::new(),
             sync: SyncDriver::new(snapshot, Arc::clone(&source)),
@@ -165,6 +192,7 @@ pub fn spawn(
             maintenance_timer: Timer::new(MAINTENANCE_INTERVAL),
             save_timer: Timer::new(SAVE_INTERVAL),
         };
+        service.set_allowed(allowed);
         service.run(received, cancel).await
     };
     let span = tracing::info_span!("network");

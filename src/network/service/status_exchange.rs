@@ -36,11 +36,6 @@ impl StatusExchange {
         }
     }
 
-    /// Schedules one broadcast.
-    pub(super) fn broadcast(&mut self) {
-        self.pending = self.pending.max(1);
-    }
-
     /// Schedules two broadcasts, because peers may still be validating the block that we lack
     /// when they respond to the first.
     pub(super) fn broadcast_twice(&mut self) {
@@ -169,6 +164,36 @@ pub(super) fn poll_soon(ctx: &mut Context, id: PeerId) {
     }
 }
 
+/// Sends our status to a peer that may lack our tip: now if possible, or else when the request in
+/// flight has ended and the peer's quota allows.
+pub(super) fn send_tip(ctx: &mut Context, id: PeerId) {
+    if let Some(peer) = ctx.peers.get_mut(&id) {
+        peer.needs_tip = true;
+    }
+    send_tip_if_needed(ctx, id);
+}
+
+/// Calls [`send_tip`] for every peer.
+pub(super) fn send_tip_to_all(ctx: &mut Context) {
+    let all: Vec<_> = ctx.peers.iter().map(|(id, _)| *id).collect();
+    for id in all {
+        send_tip(ctx, id);
+    }
+}
+
+/// Completes a [`send_tip`] that had to wait.
+pub(super) fn send_tip_if_needed(ctx: &mut Context, id: PeerId) {
+    let (now, tip) = (ctx.now(), ctx.chain.reader().tip().hash);
+    let is_allowed = ctx.is_allowed(&id);
+    let Some(peer) = ctx.peers.get_mut(&id) else {
+        return;
+    };
+    peer.needs_tip &= peer.told_tip != tip;
+    if peer.needs_tip && !peer.polling && (is_allowed || peer.status_requests.available(now) > 0) {
+        ctx.send_status(id);
+    }
+}
+
 /// Disconnects peers that have not completed the status handshake in time.
 pub(super) fn check_handshakes(ctx: &mut Context, now: Duration) {
     let late = |peer: &Peer| peer.status.is_none() && now >= peer.handshake_until;
@@ -192,6 +217,17 @@ fn poll_all(ctx: &mut Context, now: Duration) {
         peer.polling = false;
     }
     poll_peers(ctx, now);
+}
+
+/// Polls the peers that have not been told our tip, as far as their quotas allow. Gossip does not
+/// confirm a block, so this is how peers learn each other's heights between regular polls.
+pub(super) fn share_new_tip(ctx: &mut Context, now: Duration) {
+    let tip = ctx.chain.reader().tip().hash;
+    for (_, peer) in ctx.peers.iter_mut() {
+        if peer.told_tip != tip && peer.status_requests.available(now) > 0 {
+            peer.next_poll = now;
+        }
+    }
 }
 
 /// Polls the peers whose next poll is due.
@@ -220,18 +256,13 @@ mod tests {
     fn status_broadcasts_stay_within_the_peers_quota() {
         let mut exchange = StatusExchange::new();
         assert!(!exchange.take_due(ms(0)), "no broadcast was requested");
-        exchange.broadcast();
+        exchange.broadcast_twice();
         assert!(exchange.take_due(ms(1_000)));
-        assert!(
-            !exchange.take_due(ms(9_000)),
-            "the broadcast was already sent"
-        );
-        exchange.broadcast();
+        assert!(!exchange.take_due(ms(5_999)));
         assert!(exchange.take_due(ms(9_000)));
         exchange.broadcast_twice();
         assert!(!exchange.take_due(ms(13_999)));
         assert!(exchange.take_due(ms(14_000)));
-        exchange.broadcast();
         assert!(exchange.take_due(ms(19_000)));
         assert!(!exchange.take_due(ms(24_000)));
     }

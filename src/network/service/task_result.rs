@@ -139,8 +139,8 @@ pub(super) enum AnnouncementResult {
     NewBlock(BlockGossip),
     /// A block that we already have: relay it.
     Known(BlockHash, Form),
-    /// The parent is unknown: drop the message and request headers from the sender.
-    UnknownParent,
+    /// The parent is unknown: hold the message and request headers from the sender.
+    UnknownParent { parent: BlockHash, data: Vec<u8> },
     /// The block has too little work or is on an invalid chain: drop the message.
     Stale,
     /// The timestamp is too far in the future: drop the message.
@@ -156,7 +156,9 @@ impl AnnouncementResult {
     pub(super) fn relay(&self) -> Relay {
         match self {
             Self::NewBlock(_) | Self::Known(..) => Relay::Accept,
-            Self::UnknownParent | Self::Stale | Self::Future | Self::OurFault => Relay::Ignore,
+            Self::UnknownParent { .. } | Self::Stale | Self::Future | Self::OurFault => {
+                Relay::Ignore
+            }
             Self::Bad(_) => Relay::Reject,
         }
     }
@@ -167,6 +169,8 @@ impl AnnouncementResult {
 pub(super) struct BatchResult {
     pub(super) relay: Relay,
     pub(super) misbehavior: Option<Misbehavior>,
+    /// Whether a transaction was rejected only until the next block, which it may have overtaken.
+    pub(super) is_early: bool,
     /// The transactions that were added to the mempool.
     pub(super) new: Vec<Arc<Transaction>>,
 }

@@ -32,6 +32,7 @@ pub(super) async fn validate_batch(
                 id,
                 bytes,
                 result: BatchResult {
+                    is_early: false,
                     relay: Relay::Reject,
                     misbehavior: Some(Misbehavior::BadGossip),
                     new: Vec::new(),
@@ -76,6 +77,7 @@ pub(super) async fn validate_mempool_page(
 struct MempoolSummary {
     /// Whether every transaction was accepted or already known.
     all_valid: bool,
+    is_early: bool,
     misbehavior: Option<Misbehavior>,
     new: Vec<Arc<Transaction>>,
 }
@@ -84,13 +86,14 @@ fn summarize(
     results: impl Iterator<Item = (Arc<Transaction>, Result<Accepted, RejectError>)>,
 ) -> MempoolSummary {
     let (mut all_valid, mut misbehavior) = (true, None);
-    let mut new = Vec::new();
+    let (mut new, mut is_early) = (Vec::new(), false);
     for (transaction, result) in results {
         match result {
             Ok(accepted) if accepted.newly => new.push(transaction),
             Ok(_) | Err(RejectError::AlreadyInMempool | RejectError::AlreadyKnown) => {}
             Err(error) => {
                 all_valid = false;
+                is_early |= matches!(error, RejectError::NotFinal { .. });
                 if error.is_misbehavior() {
                     tracing::debug!(%error, "batch contains an invalid transaction");
                     misbehavior = Some(Misbehavior::InvalidTransaction);
@@ -100,6 +103,7 @@ fn summarize(
     }
     MempoolSummary {
         all_valid,
+        is_early,
         misbehavior,
         new,
     }
@@ -110,6 +114,7 @@ fn batch_result(
 ) -> BatchResult {
     let MempoolSummary {
         all_valid,
+        is_early,
         misbehavior,
         new,
     } = summarize(results);
@@ -121,6 +126,7 @@ fn batch_result(
     BatchResult {
         relay,
         misbehavior,
+        is_early,
         new,
     }
 }

@@ -240,7 +240,7 @@ fn check_block_message(
     }
     let header = *message.header();
     if let Err(error) = chain.check_header(&header) {
-        return announcement_result(&error).ok_or_else(|| error.to_string());
+        return announcement_result(&error, &header, data).ok_or_else(|| error.to_string());
     }
     let reader = chain.reader();
     if !snapshots.should_relay(reader, &header) {
@@ -259,12 +259,19 @@ fn check_block_message(
 }
 
 /// Returns `None` if the chain has stopped.
-fn announcement_result(error: &SubmitError) -> Option<AnnouncementResult> {
+fn announcement_result(
+    error: &SubmitError,
+    header: &BlockHeader,
+    data: &[u8],
+) -> Option<AnnouncementResult> {
     Some(match error {
         SubmitError::Invalid(_) => AnnouncementResult::Bad(Misbehavior::InvalidHeader),
         // The header itself is valid, so the relaying peer may be honest.
         SubmitError::KnownInvalid(_) | SubmitError::InvalidParent(_) => AnnouncementResult::Stale,
-        SubmitError::UnknownParent(_) => AnnouncementResult::UnknownParent,
+        SubmitError::UnknownParent(_) => AnnouncementResult::UnknownParent {
+            parent: header.prev_block,
+            data: data.to_vec(),
+        },
         SubmitError::Future { .. } => AnnouncementResult::Future,
         SubmitError::Mutated(_) | SubmitError::UnknownBlock(_) => AnnouncementResult::OurFault,
         SubmitError::Stopped | SubmitError::Storage(_) => return None,

@@ -89,6 +89,12 @@ impl MempoolSync {
         self.dropped.insert(peer, now);
     }
 
+    /// Downloads the mempool of `peer` as soon as it has our tip, regardless of
+    /// [`PEERS_PER_PERIOD`].
+    pub(crate) fn expedite(&mut self, peer: PeerKey) {
+        self.on_dropped(Duration::ZERO, peer);
+    }
+
     /// Records that a request to `peer` timed out.
     pub(crate) fn on_timeout(&mut self, now: Duration, peer: PeerKey) {
         self.dropped.entry(peer).or_insert(now + TIMEOUT_BACKOFF);

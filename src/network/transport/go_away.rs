@@ -12,6 +12,8 @@ use futures::{AsyncRead, AsyncWrite};
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
 use libp2p::yamux;
 
+use super::shaping::{Link, Shaped};
+
 /// Size of a frame header: version, type, flags (2), stream ID (4), length or error code (4).
 const HEADER_LEN: usize = 12;
 /// Type of a data frame, whose length field is the size of its body.
@@ -19,36 +21,47 @@ const DATA: u8 = 0;
 /// Type of a GoAway frame, whose length field is an error code; 0 means normal termination.
 const GO_AWAY: u8 = 3;
 
-/// A Yamux upgrade that wraps the connection in [`CloseOnGoAway`].
+/// A Yamux upgrade that wraps the connection in [`Shaped`] and [`CloseOnGoAway`].
 #[derive(Clone)]
-pub(crate) struct Yamux(pub(crate) yamux::Config);
+pub(crate) struct Yamux {
+    config: yamux::Config,
+    link: Link,
+}
+
+impl Yamux {
+    pub(super) const fn new(config: yamux::Config, link: Link) -> Self {
+        Self { config, link }
+    }
+}
 
 impl UpgradeInfo for Yamux {
     type Info = &'static str;
     type InfoIter = iter::Once<&'static str>;
 
     fn protocol_info(&self) -> Self::InfoIter {
-        self.0.protocol_info()
+        self.config.protocol_info()
     }
 }
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrade<C> for Yamux {
-    type Output = yamux::Muxer<CloseOnGoAway<C>>;
+    type Output = yamux::Muxer<CloseOnGoAway<Shaped<C>>>;
     type Error = io::Error;
     type Future = Ready<Result<Self::Output, io::Error>>;
 
     fn upgrade_inbound(self, io: C, name: Self::Info) -> Self::Future {
-        self.0.upgrade_inbound(CloseOnGoAway::new(io), name)
+        let io = CloseOnGoAway::new(Shaped::new(io, self.link));
+        self.config.upgrade_inbound(io, name)
     }
 }
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgrade<C> for Yamux {
-    type Output = yamux::Muxer<CloseOnGoAway<C>>;
+    type Output = yamux::Muxer<CloseOnGoAway<Shaped<C>>>;
     type Error = io::Error;
     type Future = Ready<Result<Self::Output, io::Error>>;
 
     fn upgrade_outbound(self, io: C, name: Self::Info) -> Self::Future {
-        self.0.upgrade_outbound(CloseOnGoAway::new(io), name)
+        let io = CloseOnGoAway::new(Shaped::new(io, self.link));
+        self.config.upgrade_outbound(io, name)
     }
 }
 

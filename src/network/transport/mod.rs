@@ -1,10 +1,11 @@
-//! The libp2p transport stack: TCP, an optional pre-shared key, Noise and Yamux, with optional QUIC
-//! alongside. All connections pass through bandwidth accounting.
+//! The libp2p transport stack: TCP, an optional pre-shared key, Noise, link shaping and Yamux, with
+//! optional QUIC alongside. All connections pass through bandwidth accounting.
 
 mod bandwidth;
 mod close_timeout;
 mod go_away;
 mod psk;
+mod shaping;
 
 use futures::future::Either;
 use libp2p::core::muxing::StreamMuxerBox;
@@ -25,6 +26,7 @@ pub(super) use bandwidth::Bandwidth;
 pub use bandwidth::ByteCounts;
 pub(super) use psk::NetworkKey;
 pub use psk::{NetworkKeyError, check_network_key, create_network_key};
+pub(super) use shaping::Shaper;
 
 /// Builds the transport. Must be called inside a tokio runtime.
 ///
@@ -35,6 +37,7 @@ pub(crate) fn build(
     network_key: Option<&NetworkKey>,
     with_quic: bool,
     bandwidth: Bandwidth,
+    shaper: Shaper,
 ) -> Result<Boxed<(PeerId, StreamMuxerBox)>, NetworkError> {
     if with_quic && network_key.is_some() {
         return Err(NetworkError::QuicInClosedNetwork);
@@ -55,7 +58,7 @@ pub(crate) fn build(
         })
         .upgrade(upgrade::Version::V1Lazy)
         .authenticate(noise)
-        .multiplex(Yamux(muxer))
+        .multiplex_ext(move |peer, _| Yamux::new(muxer, shaper.link(*peer)))
         .map(|(peer, connection), _| {
             let connection = CloseTimeout::new(connection, CLOSE_TIMEOUT);
             (peer, StreamMuxerBox::new(connection))
@@ -98,7 +101,15 @@ mod tests {
         create_network_key(&path).unwrap();
         let network_key = NetworkKey::load(&path).unwrap();
         let identity = Keypair::generate_ed25519();
-        let build = |key, quic| build(&identity, key, quic, Bandwidth::default());
+        let build = |key, quic| {
+            build(
+                &identity,
+                key,
+                quic,
+                Bandwidth::default(),
+                Shaper::new(quic),
+            )
+        };
         let refused = build(Some(&network_key), true);
         assert!(matches!(refused, Err(NetworkError::QuicInClosedNetwork)));
         assert!(build(Some(&network_key), false).is_ok() && build(None, true).is_ok());

@@ -2,7 +2,8 @@
 //!
 //! Retries back off exponentially. The delay grows from 1 s to 10 s for manual peers, mDNS peers
 //! and peers lost in the last 10 minutes, so that LANs and outages recover within seconds. It grows
-//! from 5 s to 5 min for bootnodes and other known peers.
+//! from 5 s to 5 min for bootnodes and other known peers. Allowed peers are redialed several times
+//! per second, so that a link returns as soon as both of its ends allow it.
 //!
 //! When all outbound slots are full, one extra target is dialed periodically and a random surplus
 //! connection is closed (see `slots::select_surplus`). Otherwise the two sides of a long partition
@@ -21,7 +22,7 @@ use crate::network::discovery::{NetGroup, Route};
 use crate::network::limits::{CONNECT_TO_ALL, OUTBOUND_TARGET};
 use crate::primitives::BlockHash;
 use crate::util::millis;
-use target::{FAST, LOST_URGENCY, Target};
+use target::{ALLOWED_QUICK_RETRIES, FAST, LOST_URGENCY, Target};
 
 pub(crate) use target::{DisconnectReason, Source};
 
@@ -53,6 +54,8 @@ pub(crate) struct Dialer {
     stale: StaleTip,
     /// When the outbound slots became full, or the last extra dial since then.
     full_since: Option<Duration>,
+    /// Whether there is a list of allowed peers. Only the operator's targets are dialed then.
+    is_restricted: bool,
 }
 
 impl Dialer {
@@ -62,7 +65,7 @@ impl Dialer {
             target.route == route || target.source == Source::Manual && target.given == route
         };
         let mut targets = self.targets.iter_mut();
-        let known = targets.find(|(_, target)| is_same(target));
+        let known = targets.find(|(_, target)| target.source != Source::Allowed && is_same(target));
         if let Some((id, target)) = known {
             if source == Source::OneShot {
                 // Keep the target's source, but let it bypass the slot limit.
@@ -82,22 +85,34 @@ impl Dialer {
         if self.targets.len() >= MAX_TARGETS && !self.drop_worst() {
             return None;
         }
+        Some(self.insert(Target::new(source, route, when)))
+    }
+
+    fn insert(&mut self, target: Target) -> TargetId {
         self.next_id += 1;
         let id = TargetId(self.next_id);
-        let target = Target {
-            source,
-            given: route.clone(),
-            route,
-            peers: Vec::new(),
-            failures: 0,
-            next: when,
-            in_flight: 0,
-            lost_until: Duration::ZERO,
-            suspended_until: Duration::ZERO,
-            quiet_until: Duration::ZERO,
-        };
         self.targets.insert(id, target);
-        Some(id)
+        id
+    }
+
+    /// Replaces the addresses of allowed peers, and makes them all due. `None` lifts the
+    /// restriction.
+    pub(crate) fn set_allowed(&mut self, now: Duration, routes: Option<Vec<&Route>>) {
+        self.is_restricted = routes.is_some();
+        let routes = routes.unwrap_or_default();
+        self.targets.retain(|_, target| {
+            target.source != Source::Allowed || routes.contains(&&target.given)
+        });
+        for route in routes {
+            let mut targets = self.targets.values_mut();
+            match targets.find(|target| target.source == Source::Allowed && target.given == *route)
+            {
+                Some(target) => (target.failures, target.next) = (0, now),
+                None => {
+                    self.insert(Target::new(Source::Allowed, route.clone(), now));
+                }
+            }
+        }
     }
 
     /// Evicts the idle, automatically discovered target with the most failures, if any has failed.
@@ -170,7 +185,8 @@ impl Dialer {
         address: Multiaddr,
         when: Duration,
     ) {
-        let known = self.targets.values_mut().find(
+        let others = self.targets.values_mut();
+        let known = others.filter(|target| target.source != Source::Allowed).find(
             |target| matches!(&target.route, Route::Addresses { peer: p, .. } if *p == Some(peer)),
         );
         let Some(target) = known else {
@@ -224,6 +240,15 @@ impl Dialer {
         groups: &[NetGroup],
         connected: impl Fn(&PeerId) -> bool,
     ) -> Vec<(TargetId, Route)> {
+        if self.is_restricted {
+            let given = self
+                .targets
+                .iter()
+                .filter(|(_, t)| t.source <= Source::OneShot);
+            let ready = given.filter(|(_, target)| target.is_ready(now, &connected));
+            let ready: Vec<_> = ready.map(|(id, _)| *id).collect();
+            return ready.into_iter().filter_map(|id| self.begin(id)).collect();
+        }
         let known = self.known(now);
         let dialing: usize = self.targets.values().map(|target| target.in_flight).sum();
         let mut free = (OUTBOUND_TARGET + self.extra).saturating_sub(outbound + dialing);
@@ -246,13 +271,7 @@ impl Dialer {
         let mut order: Vec<_> = self
             .targets
             .iter()
-            .filter(|(_, target)| {
-                target.in_flight == 0
-                    && target.next <= now
-                    && target.suspended_until <= now
-                    && !target.route.peer().is_some_and(|peer| connected(&peer))
-                    && !target.peers.iter().any(&connected)
-            })
+            .filter(|(_, target)| target.is_ready(now, &connected))
             .map(|(id, target)| (target.rank(now), target.lost_until <= now, target.next, *id))
             .collect();
         order.sort();
@@ -342,7 +361,12 @@ impl Dialer {
     /// not reported for its other addresses.
     pub(crate) fn failure_to_log(&mut self, now: Duration, id: TargetId) -> Option<String> {
         let target = self.targets.get_mut(&id)?;
-        let is_given = matches!(target.source, Source::Manual | Source::Bootnode);
+        let is_given = match target.source {
+            Source::Manual | Source::Bootnode => true,
+            // The nodes of a network start at about the same time, in any order.
+            Source::Allowed => target.failures >= ALLOWED_QUICK_RETRIES,
+            Source::OneShot | Source::Mdns | Source::Known | Source::Advertised => false,
+        };
         if !is_given || target.in_flight > 0 || now < target.quiet_until {
             return None;
         }
@@ -397,7 +421,7 @@ impl Dialer {
     pub(crate) fn suspend(&mut self, now: Duration, peer: &PeerId, time: Duration) {
         for target in self.targets.values_mut().filter(|t| t.leads_to(peer)) {
             target.lost_until = Duration::ZERO;
-            if target.source == Source::Manual {
+            if target.is_persistent() {
                 target.next = now + FAST.1;
             } else if target.route.peer().as_ref() == Some(peer) {
                 target.suspended_until = now.saturating_add(time);
@@ -429,7 +453,7 @@ impl Dialer {
     /// configured address is kept, because the expected peer may return to it.
     pub(crate) fn forget(&mut self, peer: &PeerId, address: &Multiaddr) {
         self.targets.retain(|_, target| {
-            let is_manual = target.source == Source::Manual;
+            let is_manual = target.is_persistent();
             let is_given = matches!(
                 &target.given,
                 Route::Addresses { addresses, .. } if addresses.contains(address)
@@ -487,6 +511,13 @@ impl Dialer {
         self.targets
             .values()
             .any(|target| target.source == Source::Manual && target.leads_to(peer))
+    }
+
+    /// Whether the target is an address on the list of allowed peers.
+    pub(crate) fn is_allowed_target(&self, id: TargetId) -> bool {
+        self.targets
+            .get(&id)
+            .is_some_and(|target| target.source == Source::Allowed)
     }
 
     /// Whether the target is a manual peer.

@@ -10,6 +10,10 @@ use crate::network::discovery::{NetGroup, Route};
 pub(super) const FAST: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 /// Initial and maximum retry delay for other targets.
 const SLOW: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
+/// Failures up to which an allowed peer is redialed on every tick (about five seconds).
+pub(super) const ALLOWED_QUICK_RETRIES: u32 = 50;
+/// Retry delay for an allowed peer after that.
+const ALLOWED_DELAY: Duration = Duration::from_millis(300);
 /// How long a lost peer stays urgent.
 pub(super) const LOST_URGENCY: Duration = Duration::from_secs(600);
 /// Failures after which an mDNS peer is no longer urgent (about ten minutes).
@@ -20,6 +24,9 @@ const KNOWN_MAX_FAILURES: u32 = 6;
 /// How we learned of a target, in descending order of priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
+    /// An address on the list of allowed peers. Such a target is never merged with another, so
+    /// that it disappears with its entry.
+    Allowed,
     /// A manual peer (`--peer`), always kept connected.
     Manual,
     /// Dialed once on request, even if no slot is free.
@@ -69,7 +76,45 @@ pub(super) struct Target {
 }
 
 impl Target {
+    /// A target that is first dialed at `when`.
+    pub(super) fn new(source: Source, route: Route, when: Duration) -> Self {
+        Self {
+            source,
+            given: route.clone(),
+            route,
+            peers: Vec::new(),
+            failures: 0,
+            next: when,
+            in_flight: 0,
+            lost_until: Duration::ZERO,
+            suspended_until: Duration::ZERO,
+            quiet_until: Duration::ZERO,
+        }
+    }
+
+    /// Whether the operator wants this target to stay connected.
+    pub(super) fn is_persistent(&self) -> bool {
+        matches!(self.source, Source::Allowed | Source::Manual)
+    }
+
+    /// Whether the target may be dialed now.
+    pub(super) fn is_ready(&self, now: Duration, connected: impl Fn(&PeerId) -> bool) -> bool {
+        self.in_flight == 0
+            && self.next <= now
+            && self.suspended_until <= now
+            && !self.route.peer().is_some_and(|peer| connected(&peer))
+            && !self.peers.iter().any(connected)
+    }
+
     pub(super) fn delay(&self, now: Duration) -> Duration {
+        if self.source == Source::Allowed {
+            let is_quick = self.failures < ALLOWED_QUICK_RETRIES;
+            return if is_quick {
+                Duration::ZERO
+            } else {
+                ALLOWED_DELAY
+            };
+        }
         let urgent = self.source == Source::Manual
             || self.lost_until > now
             || self.source == Source::Mdns && self.failures < MDNS_MAX_FAILURES;
@@ -84,7 +129,11 @@ impl Target {
         let max_failures = match self.source {
             Source::Mdns => MDNS_MAX_FAILURES,
             Source::Known => KNOWN_MAX_FAILURES,
-            Source::Manual | Source::OneShot | Source::Bootnode | Source::Advertised => {
+            Source::Allowed
+            | Source::Manual
+            | Source::OneShot
+            | Source::Bootnode
+            | Source::Advertised => {
                 return false;
             }
         };
@@ -122,6 +171,12 @@ impl Target {
     /// Schedules the next dial after the last connection to this target's peer has closed.
     pub(super) fn ended(&mut self, now: Duration, reason: DisconnectReason) {
         let pause = match reason {
+            DisconnectReason::Lost | DisconnectReason::InboundClosed
+                if self.source == Source::Allowed =>
+            {
+                self.failures = 0;
+                Duration::ZERO
+            }
             DisconnectReason::Lost => {
                 self.lost_until = now + LOST_URGENCY;
                 self.failures = 0;

@@ -1,5 +1,6 @@
 //! Network methods: P2P status, peer information and traffic.
 
+mod controls;
 pub(crate) mod peers;
 
 use std::collections::HashSet;
@@ -97,6 +98,10 @@ pub(crate) static METHODS: &[Method] = &[
         result: "true|false (boolean) the new state",
         run: setnetworkactive,
     },
+    controls::GET_ALLOWED_PEERS,
+    controls::SET_ALLOWED_PEERS,
+    controls::GET_LINKS,
+    controls::SET_LINKS,
 ];
 
 pub(crate) fn network<'a>(call: &Call<'a>) -> Result<&'a NetworkHandle, RpcError> {

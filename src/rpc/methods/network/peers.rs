@@ -220,7 +220,7 @@ fn setban(call: &Call<'_>) -> RpcResult {
                 return Err(RpcError::new(code::CLIENT_NODE_ALREADY_ADDED, message));
             }
             if !call.runtime.block_on(network.ban(target, until)) {
-                let message = "Cannot ban a manual peer: remove it first (addnode or `quarry peers remove`), then ban it by peer ID";
+                let message = "Cannot ban a manual peer or an allowed peer: remove it first (addnode, `quarry peers remove` or setallowedpeers), then ban it by peer ID";
                 return Err(RpcError::invalid_parameter(message));
             }
         }

@@ -1,0 +1,187 @@
+//! Controls for experiments: allowed peers and link shaping.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::network::{AllowedPeer, ControlError, LinkRule, Shape};
+use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+
+use super::network;
+
+pub(super) const GET_ALLOWED_PEERS: Method = Method {
+    name: "getallowedpeers",
+    params: &[],
+    description: "Quarry: returns the list set by `setallowedpeers` or `--allow-peer`.",
+    result: "[\"str\", ...]|null (null if all peers may connect)",
+    run: getallowedpeers,
+};
+
+pub(super) const SET_ALLOWED_PEERS: Method = Method {
+    name: "setallowedpeers",
+    params: &[optional(
+        "peers",
+        Kind::List,
+        "Peer IDs, which may connect, and multiaddresses ending in /p2p/ID, which are also dialed. [] isolates the node, and null lifts the restriction",
+    )],
+    description: "Quarry: replaces the list of the only peers that may connect, and disconnects all others. Allowed peers are exempt from limits and bans, and each gets every block and transaction directly. The list lasts until shutdown; use `--allow-peer` to start with one.",
+    result: "null",
+    run: setallowedpeers,
+};
+
+pub(super) const GET_LINKS: Method = Method {
+    name: "getlinks",
+    params: &[],
+    description: "Quarry: returns the link shapes set by `setlinks` or `--link`.",
+    result: "[{\"peer\": \"str\", \"latency\": n (ms), \"jitter\": n (ms), \"bandwidth\"?: n (bits per second)}, ...] (array)",
+    run: getlinks,
+};
+
+pub(super) const SET_LINKS: Method = Method {
+    name: "setlinks",
+    params: &[
+        required(
+            "links",
+            Kind::List,
+            "Objects with `peer` (a peer ID, or * for all other peers) and optionally `latency` and `jitter` in milliseconds and `bandwidth` in bits per second",
+        )
+        .with_example(r#"[{"peer":"*","latency":200}]"#),
+        optional("seed", Kind::Integer, "The seed of the jitter (default: random)"),
+    ],
+    description: "Quarry: replaces all link shapes, also on open connections. A shape delays what this node sends, so set it on both ends for a symmetric link. Latency plus jitter can be up to 2,000 ms. Not available with `--quic`.",
+    result: "null",
+    run: setlinks,
+};
+
+fn invalid(error: ControlError) -> RpcError {
+    RpcError::invalid_parameter(error.to_string())
+}
+
+fn wrong_type(message: &str) -> RpcError {
+    RpcError::new(code::TYPE_ERROR, message)
+}
+
+fn getallowedpeers(call: &Call<'_>) -> RpcResult {
+    let allowed = call.runtime.block_on(network(call)?.allowed_peers());
+    Ok(allowed.map_or(Value::Null, |list| {
+        list.iter().map(ToString::to_string).collect()
+    }))
+}
+
+fn setallowedpeers(call: &Call<'_>) -> RpcResult {
+    let network = network(call)?;
+    // A forgotten argument must not open the node to everyone.
+    if !call.args.contains("peers") {
+        let message = "Missing peers: pass an array, or null to allow all peers";
+        return Err(RpcError::invalid_parameter(message));
+    }
+    let list = call.args.list("peers");
+    let peers = list
+        .map(|list| list.iter().map(allowed_peer).collect())
+        .transpose()?;
+    let done = call.runtime.block_on(network.set_allowed_peers(peers));
+    done.map(|()| Value::Null).map_err(invalid)
+}
+
+fn allowed_peer(entry: &Value) -> Result<AllowedPeer, RpcError> {
+    let text = entry.as_str();
+    let text = text.ok_or_else(|| wrong_type("Each allowed peer must be a string"))?;
+    text.parse().map_err(invalid)
+}
+
+fn getlinks(call: &Call<'_>) -> RpcResult {
+    Ok(network(call)?.links().iter().map(describe).collect())
+}
+
+fn describe(rule: &LinkRule) -> Value {
+    let milliseconds = |time: Duration| match time.as_nanos() {
+        nanos if nanos % 1_000_000 == 0 => json!(time.as_millis()),
+        nanos => json!(nanos as f64 / 1e6),
+    };
+    let shape = rule.shape();
+    let mut rendered = json!({
+        "peer": rule.peer_text(),
+        "latency": milliseconds(shape.latency),
+        "jitter": milliseconds(shape.jitter),
+    });
+    if let Some(bits) = shape.bandwidth {
+        rendered["bandwidth"] = json!(bits);
+    }
+    rendered
+}
+
+fn setlinks(call: &Call<'_>) -> RpcResult {
+    let network = network(call)?;
+    let list = call.args.list("links").unwrap_or_default();
+    let rules = list.iter().map(link_rule).collect::<Result<_, _>>()?;
+    let done = network.set_links(rules, call.args.integer("seed")?);
+    done.map(|()| Value::Null).map_err(invalid)
+}
+
+fn link_rule(entry: &Value) -> Result<LinkRule, RpcError> {
+    let (Some(fields), Some(peer)) = (entry.as_object(), entry["peer"].as_str()) else {
+        return Err(wrong_type(
+            "Each link must be an object whose peer is a peer ID or \"*\"",
+        ));
+    };
+    let known = ["peer", "latency", "jitter", "bandwidth"];
+    if let Some(key) = fields.keys().find(|key| !known.contains(&key.as_str())) {
+        return Err(wrong_type(&format!("Unexpected key {}", truncated(key))));
+    }
+    let number = |name: &str| match entry[name].as_f64() {
+        Some(number) if number >= 0.0 => Ok(Some(number)),
+        Some(_) => Err(RpcError::invalid_parameter(format!(
+            "{name} must not be negative"
+        ))),
+        None if entry[name].is_null() => Ok(None),
+        None => Err(wrong_type(&format!("{name} must be a number"))),
+    };
+    // The casts saturate, and the rule rejects values that large.
+    let time = |ms: Option<f64>| Duration::from_nanos((ms.unwrap_or(0.0) * 1e6).round() as u64);
+    let shape = Shape {
+        latency: time(number("latency")?),
+        jitter: time(number("jitter")?),
+        bandwidth: number("bandwidth")?.map(|bits| bits.round() as u64),
+    };
+    LinkRule::new(peer, shape).map_err(invalid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn link_reads_back_as_it_was_set() {
+        let link = json!({"peer": "*", "latency": 200, "jitter": 0.25, "bandwidth": 1_000_000});
+        assert_eq!(describe(&link_rule(&link).unwrap()), link);
+        let bare = link_rule(&json!({"peer": "*", "bandwidth": null})).unwrap();
+        assert_eq!(
+            describe(&bare),
+            json!({"peer": "*", "latency": 0, "jitter": 0})
+        );
+    }
+
+    #[test]
+    fn invalid_link_names_the_cause() {
+        for (link, cause) in [
+            (json!("*"), "must be an object"),
+            (json!({"latency": 1}), "peer"),
+            (json!({"peer": "node1"}), "invalid link peer 'node1'"),
+            (json!({"peer": "*", "loss": 1}), "Unexpected key loss"),
+            (
+                json!({"peer": "*", "latency": "1s"}),
+                "latency must be a number",
+            ),
+            (
+                json!({"peer": "*", "jitter": -1}),
+                "jitter must not be negative",
+            ),
+            (json!({"peer": "*", "latency": 1e300}), "at most 2s"),
+            (json!({"peer": "*", "bandwidth": 0}), "at least 10000 bit/s"),
+        ] {
+            let message = link_rule(&link).unwrap_err().message;
+            assert!(message.contains(cause), "{link}: {message}");
+        }
+    }
+}
