@@ -3,6 +3,7 @@
 //! Block index queries are fast and never touch the disk. Methods that return a [`StorageError`]
 //! read the disk, so async callers must use `spawn_blocking`.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use super::block_index::ChainTip;
@@ -399,6 +400,11 @@ impl ChainReader {
                 return Ok((stats, Box::new(coins)));
             }
         }
+    }
+
+    /// Writes a consistent copy of the database to `dir`, which must not exist.
+    pub(crate) fn checkpoint(&self, dir: &Path) -> Result<(), StorageError> {
+        self.store().checkpoint(dir)
     }
 
     /// Bytes used by RocksDB's memtables and block cache. Does not touch the disk.

@@ -64,13 +64,25 @@ pub enum StorageError {
 impl StorageError {
     /// Converts an error from opening the database in `path`.
     pub(super) fn from_open(error: rocksdb::Error, path: &Path) -> Self {
-        // RocksDB has no error kind for a held lock, so its message has to be matched.
-        let text: &str = error.as_ref();
-        if text.contains("While lock file") || text.contains("lock hold by current process") {
-            Self::InUse(path.to_owned())
-        } else {
-            Self::Database(error)
+        Self::from_lock_failure(error.as_ref(), path).unwrap_or(Self::Database(error))
+    }
+
+    /// Recognises a failure to lock the database. RocksDB has no error kind for it, so its message
+    /// has to be matched: `While lock file: PATH: REASON`.
+    pub(super) fn from_lock_failure(message: &str, path: &Path) -> Option<Self> {
+        let path = path.to_owned();
+        if message.contains("lock hold by current process") {
+            return Some(Self::InUse(path));
         }
+        let (_, reason) = message.split_once("While lock file")?.1.rsplit_once(": ")?;
+        // POSIX reports a held lock as EAGAIN or EACCES.
+        if ["Resource temporarily unavailable", "Permission denied"].contains(&reason) {
+            return Some(Self::InUse(path));
+        }
+        let source = std::io::Error::other(format!(
+            "cannot lock the database: {reason}; use a --datadir on a file system that supports locks"
+        ));
+        Some(Self::Io { path, source })
     }
 
     /// A corruption error for a record of `column` that does not decode.

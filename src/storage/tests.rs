@@ -56,6 +56,41 @@ fn unopenable_lock_file_is_not_reported_as_in_use() {
     assert!(matches!(open(), Err(StorageError::Database(_))));
 }
 
+#[test]
+fn only_a_held_lock_is_reported_as_in_use() {
+    let report = |reason: &str| {
+        let message = format!("IO error: While lock file: /data/db/LOCK: {reason}");
+        let error = StorageError::from_lock_failure(&message, "/data/db".as_ref());
+        error.unwrap().to_string()
+    };
+    for held in ["Resource temporarily unavailable", "Permission denied"] {
+        assert_eq!(
+            report(held),
+            "data directory /data/db is in use by another process"
+        );
+    }
+    for other in ["No locks available", "Function not implemented"] {
+        let start = format!("/data/db: cannot lock the database: {other}; use a --datadir");
+        assert!(report(other).starts_with(&start), "{}", report(other));
+    }
+}
+
+#[test]
+fn checkpoint_outlives_the_destroyed_database() {
+    let (dir, store) = filled();
+    let copy = TempDir::new().unwrap();
+    let path = copy.path().join("db");
+    store.checkpoint(&path).unwrap();
+    let entries = store.dump();
+    let result = super::destroy(dir.path());
+    assert!(matches!(result, Err(StorageError::InUse(_))), "{result:?}");
+    drop(store);
+    super::destroy(dir.path()).unwrap();
+    assert!(!dir.path().join("CURRENT").exists());
+    let restored = Store::open(&path, &ChainId::ZERO, "spec").unwrap();
+    assert_eq!(restored.dump(), entries);
+}
+
 /// Exercises every typed read and returns the first error.
 fn read_all(store: &Store) -> Result<(), StorageError> {
     let genesis = ChainSpec::regtest().genesis_block();

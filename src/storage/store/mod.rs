@@ -6,6 +6,7 @@ mod repair;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
+use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     BottommostLevelCompaction, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
     FlushOptions, IterateBounds, IteratorMode, ReadOptions, WriteOptions, properties,
@@ -42,6 +43,11 @@ pub enum Durability {
     Synced,
     /// The write is handed to the operating system, so it survives a process crash.
     Buffered,
+}
+
+/// Deletes the database in `path`. Fails with [`StorageError::InUse`] if any process has it open.
+pub(crate) fn destroy(path: &Path) -> Result<(), StorageError> {
+    DB::destroy(&database_options(), path).map_err(|error| StorageError::from_open(error, path))
 }
 
 /// A key and its value.
@@ -201,6 +207,12 @@ impl Store {
         let columns = column::ALL.map(|name| self.column(name));
         let all: Vec<_> = columns.iter().collect();
         Ok(self.db.flush_cfs_opt(&all, &FlushOptions::default())?)
+    }
+
+    /// Writes a consistent copy of the database to `dir`, which must not exist. SST files are
+    /// hard-linked where possible.
+    pub(crate) fn checkpoint(&self, dir: &Path) -> Result<(), StorageError> {
+        Ok(Checkpoint::new(&self.db)?.create_checkpoint(dir)?)
     }
 
     /// Reads the UTXO set statistics. `None` before the genesis block is connected.
