@@ -1,27 +1,39 @@
-//! The block explorer: read-only web pages, metrics, health checks and an event stream, served on a
-//! dedicated port.
+//! The block explorer: web pages, the Esplora API, metrics, health checks and an event stream,
+//! served on a dedicated port.
 //!
-//! [`serve`] runs on a listener bound by the caller until its cancellation token is triggered. No
-//! route modifies the node. Only live updates need JavaScript.
+//! [`serve`] runs on a listener bound by the caller until its cancellation token is triggered. Only
+//! the API's broadcast endpoints modify the node.
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `server` | routes, limits, security headers and the state shared by handlers |
-//! | `pages` | HTML pages and the fork tree |
+//! | `server`, `error` | routes, limits, security headers and the state shared by handlers |
+//! | `pages` | HTML pages |
+//! | `esplora` | `/api`, the Esplora API |
+//! | `index` | the index of spends, script hashes and address totals, built on demand |
+//! | `mempool_log` | what the mempool's events add to its own indexes |
+//! | `spent`, `script` | the outputs that a transaction spends; script disassembly |
 //! | `health` | `/healthy` and `/ready` |
 //! | `metrics`, `counters` | `/metrics` and the event counters behind it |
 //! | `events` | `/events`, the node's event stream |
 //! | `format` | formatting of times, numbers and untrusted bytes |
 
 mod counters;
+mod error;
+mod esplora;
 mod events;
 mod format;
 mod health;
+mod index;
+mod mempool_log;
 mod metrics;
 mod pages;
+mod script;
 mod server;
+mod spent;
 
 #[cfg(test)]
 mod tests;
 
+pub(crate) use esplora::{BroadcastPolicy, CorsOrigin};
 pub use server::{ExplorerConfig, ExplorerContext, serve};
+pub(crate) use server::{ExplorerOptions, serve_with};

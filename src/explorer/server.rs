@@ -1,15 +1,17 @@
 //! The explorer's HTTP server: routes, limits, security headers and the state shared by handlers.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::header::{
-    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ORIGIN, REFERRER_POLICY,
+    X_CONTENT_TYPE_OPTIONS,
 };
-use axum::http::{HeaderName, HeaderValue, StatusCode};
-use axum::middleware::{Next, from_fn_with_state};
+use axum::http::{HeaderName, HeaderValue, Method, StatusCode};
+use axum::middleware::{Next, from_fn_with_state, map_response_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use tokio::net::TcpListener;
@@ -23,9 +25,13 @@ use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, StratumHandle};
 use crate::network::NetworkStatus;
 use crate::primitives::unix_now;
+use crate::util::format::tail;
 
 use super::counters::{self, Counters};
-use super::pages::PageError;
+use super::error::RequestError;
+use super::esplora::{self, BroadcastPolicy, CorsOrigin};
+use super::index::Index;
+use super::mempool_log::MempoolLog;
 use super::{events, health, metrics, pages};
 
 /// Maximum concurrent connections, including event stream subscribers.
@@ -63,6 +69,19 @@ pub struct ExplorerConfig {
     pub expects_peers: bool,
 }
 
+/// The settings that only a whole node gives its explorer.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ExplorerOptions {
+    /// The directory of the index. `None` keeps the index in memory.
+    pub(crate) index_dir: Option<PathBuf>,
+    /// The name that the pages show for this node.
+    pub(crate) node_name: Option<String>,
+    pub(crate) peer_id: Option<String>,
+    /// The origins whose pages may use the Esplora API.
+    pub(crate) cors_origins: Vec<CorsOrigin>,
+    pub(crate) broadcast: BroadcastPolicy,
+}
+
 /// Handles to the node's components, from which the explorer reads.
 #[derive(Clone)]
 pub struct ExplorerContext {
@@ -83,6 +102,9 @@ pub struct ExplorerContext {
 /// State shared by all request handlers.
 pub(crate) struct Site {
     pub(super) context: ExplorerContext,
+    pub(super) options: ExplorerOptions,
+    pub(super) index: Arc<Index>,
+    pub(super) mempool_log: MempoolLog,
     pub(super) counters: Arc<Counters>,
     pub(super) subscribers: Arc<Semaphore>,
     pub(super) expects_peers: bool,
@@ -99,6 +121,15 @@ impl Site {
         self.context.chain.reader()
     }
 
+    /// Returns the name of this node: the configured one, or else the end of its peer ID.
+    pub(super) fn node_name(&self) -> String {
+        match (&self.options.node_name, &self.options.peer_id) {
+            (Some(name), _) => name.clone(),
+            (None, Some(peer_id)) => format!("node …{}", tail(peer_id)),
+            (None, None) => "node".to_owned(),
+        }
+    }
+
     /// Returns the current P2P network status.
     pub(super) fn network(&self) -> Option<NetworkStatus> {
         self.context
@@ -111,13 +142,17 @@ impl Site {
     /// queries.
     pub(super) async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
-        work: impl FnOnce(&Self) -> Result<T, PageError> + Send + 'static,
-    ) -> Result<T, PageError> {
-        let permit = self.permits.acquire().await.ok_or_else(PageError::busy)?;
+        work: impl FnOnce(&Self) -> Result<T, RequestError> + Send + 'static,
+    ) -> Result<T, RequestError> {
+        let permit = self
+            .permits
+            .acquire()
+            .await
+            .ok_or_else(|| RequestError::unavailable("The node is busy"))?;
         let site = Arc::clone(self);
         match permit.run(move || work(&site)).await {
             Ok(result) => result,
-            Err(error) => Err(PageError::internal(&error)),
+            Err(error) => Err(RequestError::internal(&error)),
         }
     }
 }
@@ -130,6 +165,26 @@ pub fn serve(
     config: ExplorerConfig,
     cancel: CancellationToken,
 ) -> JoinHandle<()> {
+    serve_with(
+        listener,
+        context,
+        config,
+        ExplorerOptions::default(),
+        cancel,
+    )
+}
+
+/// Like [`serve`], with the settings of a whole node.
+pub(crate) fn serve_with(
+    listener: TcpListener,
+    context: ExplorerContext,
+    config: ExplorerConfig,
+    options: ExplorerOptions,
+    cancel: CancellationToken,
+) -> JoinHandle<()> {
+    let events = context.chain.events().clone();
+    let reader = context.chain.reader().clone();
+    let index = Index::new(reader, options.index_dir.clone(), cancel.clone());
     let counters = Arc::<Counters>::default();
     let counting = counters::count(
         context.chain.subscribe(),
@@ -137,6 +192,9 @@ pub fn serve(
         cancel.clone(),
     );
     let site = Arc::new(Site {
+        index: Arc::new(index),
+        mempool_log: MempoolLog::new(&events, context.mempool.clone()),
+        options,
         context,
         counters,
         subscribers: Arc::new(Semaphore::new(MAX_SUBSCRIBERS)),
@@ -154,8 +212,10 @@ pub fn serve(
             .map_or(MAX_CONNECTIONS, |most| most.min(MAX_CONNECTIONS)),
     };
     tokio::spawn(async move {
-        let serving = http::serve("explorer", listener, router(site), limits, cancel);
-        counting.await;
+        let app = router(Arc::clone(&site));
+        let serving = http::serve("explorer", listener, app, limits, cancel.clone());
+        let indexing = Arc::clone(&site.index).run(events);
+        tokio::join!(counting, indexing, site.mempool_log.follow(cancel));
         if let Err(error) = serving.await {
             tracing::error!(%error, "explorer server failed");
         }
@@ -170,6 +230,12 @@ fn router(site: Arc<Site>) -> Router {
         .route("/tx/{txid}", get(pages::transaction))
         .route("/address/{address}", get(pages::address))
         .route("/search", get(pages::search))
+        .fallback(pages::unknown)
+        .layer(map_response_with_state(
+            Arc::clone(&site),
+            pages::render_error,
+        ))
+        .nest("/api", esplora::routes())
         .route(
             "/style.css",
             get(|| asset("text/css; charset=utf-8", include_str!("assets/style.css"))),
@@ -187,7 +253,6 @@ fn router(site: Arc<Site>) -> Router {
         .route("/ready", get(health::ready))
         .route("/metrics", get(metrics::metrics))
         .route("/events", get(events::events))
-        .fallback(pages::unknown)
         .layer(from_fn_with_state(Arc::clone(&site), guard))
         .with_state(site)
 }
@@ -196,11 +261,22 @@ async fn asset(kind: &'static str, text: &'static str) -> Response {
     ([(CONTENT_TYPE, kind)], text).into_response()
 }
 
-async fn guard(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
+async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {
+    let grant = esplora::cross_origin(&site.options.cors_origins, &request);
+    if let Some(grant) = &grant {
+        // The host policy rejects every other origin.
+        request.headers_mut().remove(ORIGIN);
+        request.extensions_mut().insert(grant.clone());
+    }
+    let is_preflight = grant.is_some() && request.method() == Method::OPTIONS;
     let mut response = match site.hosts.check(request.headers()) {
+        Ok(()) if is_preflight => StatusCode::NO_CONTENT.into_response(),
         Ok(()) => next.run(request).await,
         Err(rejection) => (StatusCode::FORBIDDEN, format!("{rejection}\n")).into_response(),
     };
+    if let Some(grant) = grant {
+        grant.add_headers(response.headers_mut());
+    }
     for (name, value) in HEADERS {
         response
             .headers_mut()

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::Request;
+use axum::extract::{ConnectInfo, Request};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
@@ -55,7 +55,7 @@ pub struct Limits {
 }
 
 /// Serves `app` on `listener` until `cancel` fires, then gives in-flight requests three seconds to
-/// finish.
+/// finish. Each request carries the client's socket address as a [`ConnectInfo`] extension.
 pub fn serve(
     name: &'static str,
     listener: TcpListener,
@@ -140,6 +140,7 @@ async fn connection(
 ) {
     // Disable Nagle's algorithm. A failure only adds latency to small responses.
     let _ = stream.set_nodelay(true);
+    let client = stream.peer_addr().ok();
     let io = TokioIo::new(WriteTimeoutStream::new(stream, WRITE_TIMEOUT));
     let mut builder = http1::Builder::new();
     builder
@@ -152,7 +153,10 @@ async fn connection(
     let close = CancellationToken::new();
     let state = Connection::new(idle, close.clone());
     let app = TowerToHyperService::new(app);
-    let service = service_fn(move |request: Request<Incoming>| {
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        if let Some(client) = client {
+            request.extensions_mut().insert(ConnectInfo(client));
+        }
         let busy = state.begin();
         let response = app.call(request);
         async move {

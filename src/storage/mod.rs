@@ -6,7 +6,8 @@
 //! versioned by [`SCHEMA_VERSION`].
 //!
 //! `store` opens and reads the database, and `batch` writes it. `keys`, `records` and `codec`
-//! define the formats, and `options` configures RocksDB.
+//! define the formats, and `options` configures RocksDB. `index` is the explorer's index, a
+//! second database that can be deleted at any time.
 //!
 //! Every value except the schema version ends with a CRC-32 of its column family name, key and
 //! value (`checksum`), which every read verifies.
@@ -28,6 +29,7 @@ mod checksum;
 mod codec;
 mod compat;
 mod error;
+mod index;
 mod keys;
 mod options;
 mod records;
@@ -39,5 +41,9 @@ pub use batch::Batch;
 #[allow(deprecated)]
 pub use compat::*;
 pub use error::{StorageError, mentions_disk_failure};
+pub(crate) use index::{
+    AddressEntry, AddressTotals, IndexBatch, IndexStore, IndexedTx, TxPosition,
+};
 pub use records::{BodyState, HeaderRecord, TransactionRecord};
+pub(crate) use store::destroy;
 pub use store::{Difference, Durability, HistoryEntry, Identity, SCHEMA_VERSION, Scan, Store};

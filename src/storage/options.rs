@@ -80,6 +80,19 @@ pub(super) fn column_options(name: &str) -> Options {
     options
 }
 
+/// Options for the explorer's index.
+pub(super) fn index_options() -> Options {
+    let mut table = BlockBasedOptions::default();
+    table.set_block_cache(&shared_cache());
+    table.set_cache_index_and_filter_blocks(true);
+    table.set_bloom_filter(10.0, false);
+    let mut options = database_options();
+    options.set_block_based_table_factory(&table);
+    options.set_write_buffer_size(WRITE_BUFFER_BYTES);
+    options.set_max_open_files(max_open_files() / 4);
+    options
+}
+
 /// The block cache shared by all column families of all databases in the process.
 pub(super) fn shared_cache() -> Cache {
     static CACHE: std::sync::OnceLock<Cache> = std::sync::OnceLock::new();

@@ -7,12 +7,12 @@ use axum::response::Html;
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use super::error::{PageError, stored};
 use super::layout::{self, Page, tx_link};
-use super::spent::BlockWithUndo;
 use crate::chain::ChainReader;
+use crate::explorer::error::RequestError;
 use crate::explorer::format::utc;
 use crate::explorer::server::Site;
+use crate::explorer::spent::BlockWithUndo;
 use crate::keys::Address;
 use crate::mempool::AddressDelta;
 use crate::primitives::{COIN, PubkeyHash, Txid};
@@ -32,14 +32,16 @@ pub(crate) struct Before {
 }
 
 impl Before {
-    fn cursor(&self) -> Result<Option<(u32, u32)>, PageError> {
+    fn cursor(&self) -> Result<Option<(u32, u32)>, RequestError> {
         let Some(text) = &self.before else {
             return Ok(None);
         };
         let parts = text.split_once('.');
         let cursor = parts.and_then(|(height, index)| height.parse().ok().zip(index.parse().ok()));
         let wrong = || {
-            PageError::bad_request("Invalid 'before' parameter: expected HEIGHT.INDEX.".to_owned())
+            RequestError::bad_request(
+                "Invalid 'before' parameter: expected HEIGHT.INDEX.".to_owned(),
+            )
         };
         cursor.map(Some).ok_or_else(wrong)
     }
@@ -49,17 +51,17 @@ pub(crate) async fn address(
     State(site): State<Arc<Site>>,
     Path(text): Path<String>,
     Query(paging): Query<Before>,
-) -> Result<Html<String>, PageError> {
+) -> Result<Html<String>, RequestError> {
     let before = paging.cursor()?;
     let address = Address::parse(&text, site.reader().spec().address_version)
-        .map_err(|error| PageError::bad_request(format!("{error}.")))?;
+        .map_err(|error| RequestError::bad_request(format!("{error}.")))?;
     site.blocking(move |site| {
         let owner = address.pubkey_hash();
         let delta = site.context.mempool.address_delta_blocking(owner);
         let reader = site.reader();
-        let coins = stored(reader.address_sum(&owner))?;
+        let coins = reader.address_sum(&owner)?;
         // Fetch one extra entry to detect whether there is another page.
-        let mut listed = stored(reader.history_before(&owner, before, PAGE_SIZE + 1))?;
+        let mut listed = reader.history_before(&owner, before, PAGE_SIZE + 1)?;
         let has_more = listed.len() > PAGE_SIZE;
         listed.truncate(PAGE_SIZE);
         let rows = balance_changes(reader, owner, &listed)?;
@@ -96,7 +98,7 @@ pub(crate) async fn address(
                 }
             }
         };
-        Ok(layout::page(
+        Ok(layout::page(site,
             &Page {
                 title: "Address",
                 is_live: false,
@@ -133,7 +135,7 @@ fn balance_changes(
     reader: &ChainReader,
     owner: PubkeyHash,
     listed: &[(u32, u32, Txid)],
-) -> Result<Vec<BalanceChange>, PageError> {
+) -> Result<Vec<BalanceChange>, RequestError> {
     let mut balance_changes = Vec::with_capacity(listed.len());
     // Entries of the same block are adjacent, so each block is read once.
     for rows in listed.chunk_by(|(one, ..), (other, ..)| one == other) {

@@ -7,9 +7,9 @@ use axum::response::Html;
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use super::error::{PageError, stored};
 use super::layout::{self, Page, address_link, block_link, pager, shown, tx_link, value};
 use crate::chain::{ChainReader, HeaderInfo};
+use crate::explorer::error::RequestError;
 use crate::explorer::format::{readable, utc};
 use crate::explorer::server::Site;
 use crate::primitives::{Block, Encode, Transaction, Txid};
@@ -27,11 +27,15 @@ pub(crate) struct Paging {
 
 impl Paging {
     /// Returns the requested page number and the page count for `items` items.
-    pub(super) fn of(&self, items: usize, page_size: usize) -> Result<(usize, usize), PageError> {
+    pub(super) fn of(
+        &self,
+        items: usize,
+        page_size: usize,
+    ) -> Result<(usize, usize), RequestError> {
         let pages = items.div_ceil(page_size).max(1);
         match self.page.unwrap_or(1) {
             page if (1..=pages).contains(&page) => Ok((page, pages)),
-            page => Err(PageError::not_found(format!(
+            page => Err(RequestError::not_found(format!(
                 "Page {page} not found; the last page is {pages}."
             ))),
         }
@@ -42,11 +46,11 @@ pub(crate) async fn block(
     State(site): State<Arc<Site>>,
     Path(id): Path<String>,
     Query(paging): Query<Paging>,
-) -> Result<Html<String>, PageError> {
+) -> Result<Html<String>, RequestError> {
     site.blocking(move |site| {
         let reader = site.reader();
         let info = find(reader, &id)?;
-        let block = stored(reader.block(&info.hash))?;
+        let block = reader.block(&info.hash)?;
         let body = html! {
             h1 { "Block " (info.height) }
             (summary(reader, &info, block.as_ref()))
@@ -56,33 +60,33 @@ pub(crate) async fn block(
             }
         };
         let title = format!("Block {}", info.height);
-        Ok(layout::page(&Page { title: &title, is_live: false }, &body))
+        Ok(layout::page(site, &Page { title: &title, is_live: false }, &body))
     })
     .await
 }
 
-fn find(reader: &ChainReader, id: &str) -> Result<HeaderInfo, PageError> {
+fn find(reader: &ChainReader, id: &str) -> Result<HeaderInfo, RequestError> {
     // Heights and hashes differ in length, so the ID is unambiguous.
     if let Ok(height) = id.parse::<u32>() {
         let found = reader
             .hash_at(height)
             .and_then(|hash| reader.header_info(&hash));
         return found.ok_or_else(|| {
-            PageError::not_found(format!(
+            RequestError::not_found(format!(
                 "No block at height {height}; the tip is at height {}.",
                 reader.tip().height
             ))
         });
     }
     let hash = id.parse().map_err(|_| {
-        PageError::bad_request(format!(
+        RequestError::bad_request(format!(
             "Invalid block '{}': expected a height or a hash of 64 hexadecimal digits.",
             shown(id)
         ))
     })?;
     reader
         .header_info(&hash)
-        .ok_or_else(|| PageError::not_found(format!("Block {hash} not found.")))
+        .ok_or_else(|| RequestError::not_found(format!("Block {hash} not found.")))
 }
 
 fn summary(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Markup {
@@ -131,7 +135,7 @@ fn transactions(
     block: &Block,
     paging: &Paging,
     version: u8,
-) -> Result<Markup, PageError> {
+) -> Result<Markup, RequestError> {
     let (page, pages) = paging.of(block.transactions.len(), PAGE_SIZE)?;
     let listed: Vec<&Transaction> = block
         .transactions

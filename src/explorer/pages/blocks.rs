@@ -7,9 +7,9 @@ use axum::response::Html;
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use super::error::{PageError, stored};
 use super::layout::{self, Page, address_link, short_block_link};
 use crate::chain::{ChainReader, HeaderInfo};
+use crate::explorer::error::RequestError;
 use crate::explorer::format::age;
 use crate::explorer::server::Site;
 use crate::primitives::{Block, PubkeyHash};
@@ -28,12 +28,12 @@ pub(crate) struct Before {
 pub(crate) async fn blocks(
     State(site): State<Arc<Site>>,
     Query(Before { before }): Query<Before>,
-) -> Result<Html<String>, PageError> {
+) -> Result<Html<String>, RequestError> {
     site.blocking(move |site| {
         let tip = site.reader().tip().height;
         let highest = before.unwrap_or(u32::MAX).checked_sub(1);
         let highest = highest
-            .ok_or_else(|| PageError::not_found("There are no blocks before the genesis block."))?
+            .ok_or_else(|| RequestError::not_found("There are no blocks before the genesis block."))?
             .min(tip);
         let body = html! {
             h1 { "Blocks" }
@@ -49,7 +49,7 @@ pub(crate) async fn blocks(
             title: "Blocks",
             is_live: false,
         };
-        Ok(layout::page(&page, &body))
+        Ok(layout::page(site, &page, &body))
     })
     .await
 }
@@ -65,14 +65,14 @@ pub(super) fn older(highest: u32, count: u32) -> Markup {
 }
 
 /// Renders a table of `count` active-chain blocks from height `highest` down.
-pub(super) fn list(reader: &ChainReader, highest: u32, count: u32) -> Result<Markup, PageError> {
+pub(super) fn list(reader: &ChainReader, highest: u32, count: u32) -> Result<Markup, RequestError> {
     let lowest = (highest + 1).saturating_sub(count);
     let infos = (lowest..=highest)
         .rev()
         .filter_map(|height| reader.header_info(&reader.hash_at(height)?));
     let blocks: Vec<(HeaderInfo, Option<PubkeyHash>)> = infos
         .map(|info| Ok((info, miner(reader, &info)?)))
-        .collect::<Result<_, PageError>>()?;
+        .collect::<Result<_, RequestError>>()?;
     let version = reader.spec().address_version;
     Ok(html! {
         table {
@@ -91,11 +91,12 @@ pub(super) fn list(reader: &ChainReader, highest: u32, count: u32) -> Result<Mar
 }
 
 /// Returns the recipient of the block's first coinbase output.
-fn miner(reader: &ChainReader, info: &HeaderInfo) -> Result<Option<PubkeyHash>, PageError> {
-    let Some(bytes) = stored(reader.raw_block(&info.hash))? else {
+fn miner(reader: &ChainReader, info: &HeaderInfo) -> Result<Option<PubkeyHash>, RequestError> {
+    let Some(bytes) = reader.raw_block(&info.hash)? else {
         return Ok(None);
     };
-    let coinbase = stored(Block::transaction_at(&bytes, 0))?;
+    let coinbase =
+        Block::transaction_at(&bytes, 0).map_err(|error| RequestError::internal(&error))?;
     let first = coinbase.and_then(|tx| tx.outputs.into_iter().next());
     Ok(first.and_then(|output| output.script_pubkey.as_p2pkh()))
 }

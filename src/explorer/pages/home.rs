@@ -7,11 +7,11 @@ use axum::response::Html;
 use maud::{Markup, html};
 
 use super::blocks;
-use super::error::PageError;
 use super::fork_tree::ForkTree;
 use super::layout::{self, Page, block_link, short_block_link, tx_link};
 use crate::chain::Tip;
 use crate::explorer::counters::Reorg;
+use crate::explorer::error::RequestError;
 use crate::explorer::format::{age, difficulty, utc};
 use crate::explorer::health::why_not_ready;
 use crate::explorer::server::Site;
@@ -24,7 +24,7 @@ const RECENT: u32 = 15;
 /// Number of mempool transactions listed.
 const MAX_UNCONFIRMED: usize = 10;
 
-pub(crate) async fn home(State(site): State<Arc<Site>>) -> Result<Html<String>, PageError> {
+pub(crate) async fn home(State(site): State<Arc<Site>>) -> Result<Html<String>, RequestError> {
     let body = site
         .blocking(|site| {
             let mempool = site.context.mempool.info_blocking();
@@ -45,7 +45,7 @@ pub(crate) async fn home(State(site): State<Arc<Site>>) -> Result<Html<String>, 
         title: "Overview",
         is_live: true,
     };
-    Ok(layout::page(&page, &body))
+    Ok(layout::page(&site, &page, &body))
 }
 
 fn status(site: &Site, tip: &Tip, mempool: Option<&MempoolInfo>) -> Markup {
@@ -115,7 +115,7 @@ fn reorganisations(reorgs: &[Reorg]) -> Markup {
     }
 }
 
-fn recent(site: &Site) -> Result<Markup, PageError> {
+fn recent(site: &Site) -> Result<Markup, RequestError> {
     let height = site.reader().tip().height;
     Ok(html! {
         h2 { "Latest blocks" }

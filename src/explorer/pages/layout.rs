@@ -3,6 +3,7 @@
 use axum::response::Html;
 use maud::{DOCTYPE, Markup, html};
 
+use crate::explorer::server::Site;
 use crate::keys::Address;
 use crate::primitives::{Amount, BlockHash, PubkeyHash, Txid, UncheckedAmount};
 
@@ -15,7 +16,7 @@ pub(super) struct Page<'a> {
 }
 
 /// Wraps `body` in a complete HTML document. maud escapes all interpolated values.
-pub(super) fn page(page: &Page<'_>, body: &Markup) -> Html<String> {
+pub(super) fn page(site: &Site, page: &Page<'_>, body: &Markup) -> Html<String> {
     let document = html! {
         (DOCTYPE)
         html lang="en" {
@@ -31,6 +32,7 @@ pub(super) fn page(page: &Page<'_>, body: &Markup) -> Html<String> {
             body {
                 header {
                     a.name href="/" { "Quarry" }
+                    span.soft { (site.node_name()) }
                     form action="/search" {
                         input type="search" name="q" placeholder="Height, block, transaction or address" aria-label="Search";
                     }

@@ -8,13 +8,12 @@ mod fork_tree;
 mod home;
 mod layout;
 mod search;
-mod spent;
 mod transaction;
 
 pub(super) use address::address;
 pub(super) use block::block;
 pub(super) use blocks::blocks;
-pub(super) use error::{PageError, unknown};
+pub(super) use error::{render_error, unknown};
 pub(super) use home::home;
 pub(super) use search::search;
 pub(super) use transaction::transaction;

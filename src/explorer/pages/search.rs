@@ -6,8 +6,8 @@ use axum::extract::{Query, State};
 use axum::response::Redirect;
 use serde::Deserialize;
 
-use super::error::PageError;
 use super::layout::shown;
+use crate::explorer::error::RequestError;
 use crate::explorer::server::Site;
 use crate::keys::Address;
 use crate::primitives::{BlockHash, Txid};
@@ -23,7 +23,7 @@ pub(crate) struct Search {
 pub(crate) async fn search(
     State(site): State<Arc<Site>>,
     Query(Search { q }): Query<Search>,
-) -> Result<Redirect, PageError> {
+) -> Result<Redirect, RequestError> {
     let text = q.trim();
     if let Ok(height) = text.parse::<u32>() {
         return Ok(Redirect::to(&format!("/block/{height}")));
@@ -39,7 +39,7 @@ pub(crate) async fn search(
     }
     match Address::parse(text, site.reader().spec().address_version) {
         Ok(address) => Ok(Redirect::to(&format!("/address/{address}"))),
-        Err(_) => Err(PageError::bad_request(format!(
+        Err(_) => Err(RequestError::bad_request(format!(
             "Invalid search '{}': expected a height, block hash, transaction ID or address of this network.",
             shown(text)
         ))),

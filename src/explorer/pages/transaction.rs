@@ -10,12 +10,12 @@ use axum::response::Html;
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use super::error::{PageError, stored};
 use super::layout::{self, Page, address_link, block_link, shown, tx_link, value};
-use super::spent::BlockWithUndo;
 use crate::chain::{ChainReader, TxLocation};
+use crate::explorer::error::RequestError;
 use crate::explorer::format::readable;
 use crate::explorer::server::Site;
+use crate::explorer::spent::BlockWithUndo;
 use crate::primitives::{Amount, BlockHash, Coin, Encode, OutPoint, Transaction, Txid, coins_of};
 use crate::util::format::count;
 
@@ -64,9 +64,9 @@ pub(crate) async fn transaction(
     State(site): State<Arc<Site>>,
     Path(txid): Path<String>,
     Query(BlockHint { block }): Query<BlockHint>,
-) -> Result<Html<String>, PageError> {
+) -> Result<Html<String>, RequestError> {
     let txid: Txid = txid.parse().map_err(|_| {
-        PageError::bad_request(format!(
+        RequestError::bad_request(format!(
             "Invalid transaction ID '{}': expected 64 hexadecimal digits.",
             shown(&txid)
         ))
@@ -86,11 +86,12 @@ pub(crate) async fn transaction(
             (None, Some(block)) => on_side_branch(site, &txid, &block)?,
             (found, _) => found,
         };
-        let found =
-            found.ok_or_else(|| PageError::not_found(format!("Transaction {txid} not found.")))?;
+        let found = found
+            .ok_or_else(|| RequestError::not_found(format!("Transaction {txid} not found.")))?;
         let statuses = statuses(site, &txid, &found)?;
         let body = describe(reader, &txid, &found, &statuses);
         Ok(layout::page(
+            site,
             &Page {
                 title: "Transaction",
                 is_live: false,
@@ -101,13 +102,13 @@ pub(crate) async fn transaction(
     .await
 }
 
-fn mined(reader: &ChainReader, txid: &Txid) -> Result<Option<TxDetails>, PageError> {
+fn mined(reader: &ChainReader, txid: &Txid) -> Result<Option<TxDetails>, RequestError> {
     let Some(TxLocation {
         tx,
         block,
         height,
         index,
-    }) = stored(reader.transaction(txid))?
+    }) = reader.transaction(txid)?
     else {
         return Ok(None);
     };
@@ -129,9 +130,9 @@ fn on_side_branch(
     site: &Site,
     txid: &Txid,
     hash: &BlockHash,
-) -> Result<Option<TxDetails>, PageError> {
+) -> Result<Option<TxDetails>, RequestError> {
     let reader = site.reader();
-    let block = stored(reader.block(hash))?;
+    let block = reader.block(hash)?;
     let transactions = block.into_iter().flat_map(|block| block.transactions);
     let tx = transactions.into_iter().find(|tx| tx.txid() == *txid);
     let (Some(tx), Some(info)) = (tx, reader.header_info(hash)) else {
@@ -146,10 +147,10 @@ fn on_side_branch(
 
 /// Looks up the coins spent by an unconfirmed or side-branch transaction. For a listed input that
 /// is not in the UTXO set, falls back to the parent transaction in the mempool or the chain.
-fn spent_coins(site: &Site, tx: &Transaction) -> Result<Vec<Option<Coin>>, PageError> {
+fn spent_coins(site: &Site, tx: &Transaction) -> Result<Vec<Option<Coin>>, RequestError> {
     let outpoints = tx.inputs.iter().map(|input| input.previous_output);
     let outpoints: Vec<OutPoint> = outpoints.collect();
-    let mut spent = stored(site.reader().coins(&outpoints))?;
+    let mut spent = site.reader().coins(&outpoints)?;
     let mut parents = HashMap::new();
     for (coin, outpoint) in spent.iter_mut().zip(&outpoints).take(LISTED) {
         if coin.is_none() {
@@ -163,10 +164,10 @@ fn spent_coins(site: &Site, tx: &Transaction) -> Result<Vec<Option<Coin>>, PageE
     Ok(spent)
 }
 
-fn outputs_of(site: &Site, txid: Txid) -> Result<HashMap<OutPoint, Coin>, PageError> {
+fn outputs_of(site: &Site, txid: Txid) -> Result<HashMap<OutPoint, Coin>, RequestError> {
     let tx = match site.context.mempool.get_blocking(txid) {
         Some(tx) => Some((*tx).clone()),
-        None => stored(site.reader().transaction(&txid))?.map(|found| found.tx),
+        None => site.reader().transaction(&txid)?.map(|found| found.tx),
     };
     // The height and the coinbase flag are placeholders; the page shows neither.
     let coins = tx.iter().flat_map(|tx| coins_of(tx, txid, 0, false));
@@ -174,12 +175,12 @@ fn outputs_of(site: &Site, txid: Txid) -> Result<HashMap<OutPoint, Coin>, PageEr
 }
 
 /// Returns the spend status of each listed output.
-fn statuses(site: &Site, txid: &Txid, found: &TxDetails) -> Result<Vec<SpendStatus>, PageError> {
+fn statuses(site: &Site, txid: &Txid, found: &TxDetails) -> Result<Vec<SpendStatus>, RequestError> {
     let listed = (0..).zip(found.tx.outputs.iter().take(LISTED));
     let outpoints: Vec<OutPoint> = listed
         .map(|(vout, _)| OutPoint { txid: *txid, vout })
         .collect();
-    let coins = stored(site.reader().coins(&outpoints))?;
+    let coins = site.reader().coins(&outpoints)?;
     let spenders = site.context.mempool.spenders_blocking(outpoints);
     // A stopped mempool returns an empty list, so pad it with `None`.
     let spenders = spenders.into_iter().chain(iter::repeat(None));

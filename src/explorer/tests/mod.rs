@@ -1,18 +1,21 @@
 //! Tests of the explorer over a loopback socket, with a chain in a temporary directory.
 
 mod chain;
+mod esplora;
+mod index;
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{ExplorerConfig, ExplorerContext, serve};
+use super::{ExplorerConfig, ExplorerContext, ExplorerOptions, serve_with};
 use crate::chain::testing::{TestChain, coinbase_coin, key_hash, pay};
 use crate::http::testing::{Response, allow_many_connections, exchange, get};
 use crate::keys::Address;
@@ -20,7 +23,7 @@ use crate::mempool::TxSource;
 use crate::mempool::testing::Running;
 use crate::network::sync::SyncState;
 use crate::network::{ByteCounts, NetworkMetrics, NetworkStatus};
-use crate::primitives::{COIN, Script};
+use crate::primitives::{Block, BlockHash, COIN, Script, Transaction};
 
 /// Timeout for events that must happen; generous enough that only a bug reaches it.
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -40,7 +43,18 @@ impl Site {
     }
 
     fn with_network(network: Option<watch::Receiver<NetworkStatus>>) -> Self {
-        let chain = TestChain::new();
+        Self::start(TestChain::new(), network, ExplorerOptions::default())
+    }
+
+    fn with_options(options: ExplorerOptions) -> Self {
+        Self::start(TestChain::new(), None, options)
+    }
+
+    fn start(
+        chain: TestChain,
+        network: Option<watch::Receiver<NetworkStatus>>,
+        options: ExplorerOptions,
+    ) -> Self {
         let runtime = Runtime::new().expect("a runtime");
         let mempool = Running::over(&chain);
         let stop = CancellationToken::new();
@@ -58,7 +72,13 @@ impl Site {
         let address = listener.local_addr().expect("the listener is bound");
         let server = {
             let _inside = runtime.enter();
-            serve(listener, context, ExplorerConfig::default(), stop.clone())
+            serve_with(
+                listener,
+                context,
+                ExplorerConfig::default(),
+                options,
+                stop.clone(),
+            )
         };
         Self {
             mempool,
@@ -77,6 +97,38 @@ impl Site {
         assert_safe(&response);
         response.body
     }
+
+    /// Fetches JSON from the Esplora API. Like its clients, retries while the node is busy.
+    fn api(&self, path: &str) -> Value {
+        let begin = Instant::now();
+        loop {
+            let response = get(self.address, &format!("/api{path}"));
+            if response.status != 503 || begin.elapsed() > TEST_TIMEOUT {
+                assert_eq!(response.status, 200, "{path}: {response:?}");
+                return serde_json::from_str(&response.body).expect("JSON");
+            }
+        }
+    }
+
+    /// Mines a block on `parent`. `salt` makes otherwise identical blocks differ.
+    fn mine_on(&self, parent: BlockHash, transactions: &[&Transaction], salt: u32) -> Block {
+        let transactions = transactions.iter().map(|tx| (*tx).clone()).collect();
+        let block = self.chain.block_on(parent, transactions, salt);
+        self.chain.submit(&block).expect("a valid block");
+        block
+    }
+
+    /// Mines a block on the tip.
+    fn mine(&self, transactions: &[&Transaction]) -> Block {
+        self.mine_on(self.chain.reader().tip().hash, transactions, 0)
+    }
+
+    /// Adds a transaction to the mempool.
+    fn submit(&self, tx: &Transaction) {
+        let mempool = self.mempool.handle();
+        let result = mempool.submit_blocking(tx.clone(), TxSource::Local);
+        result.expect("a valid transaction");
+    }
 }
 
 impl Drop for Site {
@@ -86,6 +138,11 @@ impl Drop for Site {
             let _ = self.runtime.block_on(server);
         }
     }
+}
+
+/// Returns the address of test key `number`.
+fn address_of(number: u8) -> String {
+    Address::new(key_hash(number), 0x6f).to_string()
 }
 
 fn assert_safe(response: &Response) {
@@ -385,7 +442,9 @@ fn events_are_numbered_and_can_be_resumed() {
     let rest = resume(&format!("{run}-{last}"), "tip");
     assert!(
         rest.iter().any(|line| line.contains(&second))
-            && !rest.iter().any(|line| line.contains(&first))
+            && !rest
+                .iter()
+                .any(|line| line.contains(&format!("\"hash\":\"{first}\"")))
     );
     assert!(ids(&rest).iter().all(|(other, _)| *other == run));
     let asked = follow(&site, &format!("/events?from={run}-0"), "", "tip");

@@ -1,22 +1,16 @@
 //! Package methods: `testmempoolaccept` and `submitpackage`.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
 
-use crate::mempool::{Accepted, FeeRate, PackageResult, RejectError, TxSubmission};
-use crate::primitives::{Amount, Decode, Encode, OutPoint, Transaction, Txid};
+use crate::mempool::{Accepted, FeeRate, PackageResult, Policy, RejectError, TxSubmission};
+use crate::primitives::{Amount, Decode, Transaction, Txid};
 use crate::rpc::error::{RpcError, code, truncated};
 use crate::rpc::json::amount::amount;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 use super::relay::{MAX_BURN_AMOUNT, MAX_FEE_RATE, max_fee_rate};
-
-/// Maximum transactions per package (Bitcoin Core, `MAX_PACKAGE_COUNT`).
-const MAX_COUNT: usize = 25;
-/// Maximum package size in bytes (Bitcoin Core, `MAX_PACKAGE_WEIGHT` / 4).
-const MAX_BYTES: usize = 101_000;
 
 pub(crate) static METHODS: &[Method] = &[
     Method {
@@ -58,7 +52,7 @@ pub(crate) static METHODS: &[Method] = &[
 fn testmempoolaccept(call: &Call<'_>) -> RpcResult {
     let offers = offers(call, "rawtxs")?;
     let txids: Vec<Txid> = offers.iter().map(|offer| offer.tx.txid()).collect();
-    if let Some(error) = package_error(&offers, &txids) {
+    if let Some(error) = Policy::package_error(&offers, &txids) {
         let entry = |txid| json!({ "txid": txid, "wtxid": txid, "package-error": error });
         return Ok(txids.iter().map(entry).collect());
     }
@@ -116,13 +110,13 @@ fn submitpackage(call: &Call<'_>) -> RpcResult {
     call.args.amount(MAX_BURN_AMOUNT.name)?;
     let offers = offers(call, "package")?;
     let txids: Vec<Txid> = offers.iter().map(|offer| offer.tx.txid()).collect();
-    if !is_child_with_parents(&offers, &txids) {
+    if !Policy::is_child_with_parents(&offers, &txids) {
         return Err(RpcError::new(
             code::VERIFY_ERROR,
             "package topology disallowed. not child-with-parents or parents depend on each other.",
         ));
     }
-    if let Some(error) = package_error(&offers, &txids) {
+    if let Some(error) = Policy::package_error(&offers, &txids) {
         let entry = |txid: &Txid| {
             let entry = json!({ "txid": txid, "error": "package-not-validated" });
             (txid.to_string(), entry)
@@ -176,9 +170,10 @@ fn result(txid: &Txid, response: &Result<Accepted, RejectError>, outcome: &Packa
 fn offers(call: &Call<'_>, name: &str) -> Result<Vec<TxSubmission>, RpcError> {
     let max_fee_rate = max_fee_rate(call)?;
     let list = call.args.list(name).unwrap_or_default();
-    if list.is_empty() || list.len() > MAX_COUNT {
+    if list.is_empty() || list.len() > Policy::MAX_PACKAGE_COUNT {
         return Err(RpcError::invalid_parameter(format!(
-            "Array must contain between 1 and {MAX_COUNT} transactions."
+            "Array must contain between 1 and {} transactions.",
+            Policy::MAX_PACKAGE_COUNT
         )));
     }
     let decode = |value: &Value| {
@@ -200,53 +195,4 @@ fn offers(call: &Call<'_>, name: &str) -> Result<Vec<TxSubmission>, RpcError> {
         })
     };
     list.iter().map(decode).collect()
-}
-
-/// Context-free package checks (Bitcoin Core, `IsWellFormedPackage`). Returns the reject reason.
-fn package_error(offers: &[TxSubmission], txids: &[Txid]) -> Option<&'static str> {
-    if offers.len() < 2 {
-        return None;
-    }
-    let bytes: usize = offers.iter().map(|offer| offer.tx.encoded_len()).sum();
-    if bytes > MAX_BYTES {
-        return Some("package-too-large");
-    }
-    if txids.iter().collect::<HashSet<_>>().len() < txids.len() {
-        return Some("package-contains-duplicates");
-    }
-    let mut later: HashSet<&Txid> = txids.iter().collect();
-    let mut spent: HashSet<OutPoint> = HashSet::new();
-    for (offer, txid) in offers.iter().zip(txids) {
-        let inputs = offer.tx.inputs.iter().map(|input| input.previous_output);
-        if inputs
-            .clone()
-            .any(|outpoint| later.contains(&outpoint.txid))
-        {
-            return Some("package-not-sorted");
-        }
-        later.remove(txid);
-        for outpoint in inputs {
-            if !spent.insert(outpoint) {
-                return Some("conflict-in-package");
-            }
-        }
-    }
-    None
-}
-
-/// Whether the last transaction spends from all the others, and no parent spends from another.
-fn is_child_with_parents(offers: &[TxSubmission], txids: &[Txid]) -> bool {
-    let Some(((child, parents), (_, parent_ids))) = offers.split_last().zip(txids.split_last())
-    else {
-        return false;
-    };
-    let sources = |offer: &TxSubmission| -> HashSet<Txid> {
-        let inputs = offer.tx.inputs.iter();
-        inputs.map(|input| input.previous_output.txid).collect()
-    };
-    let of_child = sources(child);
-    parent_ids.iter().all(|txid| of_child.contains(txid))
-        && parents
-            .iter()
-            .all(|parent| sources(parent).iter().all(|txid| !txids.contains(txid)))
 }

@@ -1,0 +1,163 @@
+//! `POST /tx` and `POST /txs/package`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Bytes, to_bytes};
+use axum::extract::{Query, Request, State};
+use axum::http::StatusCode;
+use serde::Deserialize;
+use serde_json::{Map, Number, Value, json};
+use tokio::time::timeout;
+
+use super::ApiResult;
+use super::json::{json, text};
+use crate::explorer::error::RequestError;
+use crate::explorer::server::Site;
+use crate::mempool::{
+    Accepted, FeeRate, PackageResult, Policy, RejectClass, RejectError, TxSource, TxSubmission,
+};
+use crate::primitives::{Amount, Decode, Transaction, Txid};
+
+/// Maximum size of a request body. The largest transaction or package that the mempool accepts has
+/// about 200,000 hexadecimal digits.
+const MAX_BODY_BYTES: usize = 256 << 10;
+/// Time that a client has to send the body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Reads the body of a request, if its sender may broadcast.
+async fn body(site: &Site, request: Request) -> Result<Bytes, RequestError> {
+    site.options.broadcast.check(&request)?;
+    match timeout(BODY_TIMEOUT, to_bytes(request.into_body(), MAX_BODY_BYTES)).await {
+        Ok(Ok(bytes)) => Ok(bytes),
+        Ok(Err(_)) => Err(RequestError::new(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("The request body is incomplete or exceeds {MAX_BODY_BYTES} bytes."),
+        )),
+        Err(_) => Err(RequestError::new(
+            StatusCode::REQUEST_TIMEOUT,
+            "The request body did not arrive in time.",
+        )),
+    }
+}
+
+fn decode(digits: &[u8], max_fee_rate: Option<u64>) -> Result<TxSubmission, RequestError> {
+    let bytes = hex::decode(digits.trim_ascii()).map_err(|error| {
+        RequestError::bad_request(format!("TX decode failed: expected hexadecimal: {error}"))
+    })?;
+    let tx = Transaction::from_bytes(&bytes)
+        .map_err(|error| RequestError::bad_request(format!("TX decode failed: {error}")))?;
+    Ok(TxSubmission {
+        tx: Arc::new(tx),
+        max_fee_rate,
+    })
+}
+
+/// Describes a rejection, starting with Bitcoin Core's reject reason.
+fn reason(error: &RejectError) -> String {
+    format!("{}, {error}", error.reject_reason())
+}
+
+pub(super) async fn transaction(State(site): State<Arc<Site>>, request: Request) -> ApiResult {
+    let body = body(&site, request).await?;
+    site.blocking(move |site| {
+        let submission = decode(&body, Some(Policy::DEFAULT_MAX_FEE_RATE))?;
+        let mempool = &site.context.mempool;
+        let mut results =
+            mempool.submit_with_fee_limits_blocking(vec![submission], TxSource::Local);
+        match results.pop().unwrap_or(Err(RejectError::Stopped)) {
+            Ok(accepted) => text(accepted.txid),
+            Err(error) => Err(match error.class() {
+                RejectClass::Storage => RequestError::internal(&error),
+                RejectClass::Stopped => RequestError::unavailable("The node is stopping"),
+                _ => RequestError::bad_request(reason(&error)),
+            }),
+        }
+    })
+    .await
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Limits {
+    /// In coins/kvB; 0 for no limit.
+    maxfeerate: Option<String>,
+}
+
+impl Limits {
+    fn max_fee_rate(&self) -> Result<Option<u64>, RequestError> {
+        let Some(text) = &self.maxfeerate else {
+            return Ok(Some(Policy::DEFAULT_MAX_FEE_RATE));
+        };
+        let rate: Amount = text
+            .parse()
+            .map_err(|error| RequestError::bad_request(format!("Invalid maxfeerate: {error}")))?;
+        Ok(Some(rate.units()).filter(|rate| *rate > 0))
+    }
+}
+
+/// Responds as Bitcoin Core's `submitpackage` does, with fees in coins.
+pub(super) async fn package(
+    State(site): State<Arc<Site>>,
+    Query(limits): Query<Limits>,
+    request: Request,
+) -> ApiResult {
+    let body = body(&site, request).await?;
+    site.blocking(move |site| {
+        let max_fee_rate = limits.max_fee_rate()?;
+        let list = serde_json::from_slice::<Vec<String>>(&body).ok();
+        let list = list.filter(|list| (1..=Policy::MAX_PACKAGE_COUNT).contains(&list.len()));
+        let list = list.ok_or_else(|| {
+            RequestError::bad_request(format!(
+                "Expected a JSON array of 1 to {} hexadecimal transactions.",
+                Policy::MAX_PACKAGE_COUNT
+            ))
+        })?;
+        let package = list.iter().map(|digits| decode(digits.as_bytes(), max_fee_rate));
+        let package = package.collect::<Result<Vec<_>, _>>()?;
+        let txids: Vec<Txid> = package.iter().map(|item| item.tx.txid()).collect();
+        if !Policy::is_child_with_parents(&package, &txids) {
+            return Err(RequestError::bad_request(
+                "package topology disallowed: expected independent parents, followed by their child",
+            ));
+        }
+        if let Some(error) = Policy::package_error(&package, &txids) {
+            return Err(RequestError::bad_request(error));
+        }
+        let outcome = site.context.mempool.submit_package_blocking(package);
+        let results = txids.iter().zip(&outcome.answers).map(|(txid, result)| {
+            let described = match result {
+                Ok(accepted) => describe(accepted, &outcome),
+                Err(error) => json!({ "txid": txid, "error": reason(error) }),
+            };
+            (txid.to_string(), described)
+        });
+        let is_success = outcome.answers.iter().all(Result::is_ok);
+        json(json!({
+            "package_msg": if is_success { "success" } else { "transaction failed" },
+            "tx-results": results.collect::<Map<_, _>>(),
+            "replaced-transactions": outcome.replaced,
+        }))
+    })
+    .await
+}
+
+fn describe(accepted: &Accepted, outcome: &PackageResult) -> Value {
+    let Accepted {
+        txid, fee, size, ..
+    } = *accepted;
+    let coins = |amount: Amount| amount.to_decimal_string8().parse::<Number>().ok();
+    let mut fees = json!({ "base": coins(fee) });
+    let effective = match outcome.rate {
+        Some(rate) if outcome.together.contains(&txid) => Some((rate, outcome.together.clone())),
+        Some(_) | None if accepted.newly => {
+            Some((FeeRate::new(fee.units().into(), size), vec![txid]))
+        }
+        Some(_) | None => None,
+    };
+    if let Some((rate, includes)) = effective {
+        let rate = Amount::from_units(rate.per_kilobyte()).unwrap_or(Amount::MAX);
+        fees["effective-feerate"] = json!(coins(rate));
+        fees["effective-includes"] = json!(includes);
+    }
+    json!({ "txid": txid, "vsize": size, "fees": fees })
+}

@@ -1,0 +1,125 @@
+//! `/mempool/…` and `/fee-estimates`.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::extract::State;
+use serde_json::{Map, json};
+
+use super::ApiResult;
+use super::json::json;
+use crate::explorer::error::RequestError;
+use crate::explorer::server::Site;
+use crate::mempool::{EntryInfo, FeeRate, MempoolInfo};
+
+/// Number of transactions in `/mempool/recent`.
+const RECENT: usize = 10;
+/// A bar of the fee histogram ends at the first change of fee rate after this many bytes.
+const BAR_BYTES: u64 = 50_000;
+
+/// Returns the mempool's statistics. Fails while the mempool would wrongly appear to lack
+/// transactions.
+fn loaded(site: &Site) -> Result<MempoolInfo, RequestError> {
+    let info = site.context.mempool.info_blocking();
+    info.filter(|info| info.is_loaded)
+        .ok_or_else(|| RequestError::unavailable("The node is starting or stopping"))
+}
+
+/// Converts sat/kvB to sat/vB.
+fn per_byte(rate: u64) -> f64 {
+    rate as f64 / 1000.0
+}
+
+pub(super) async fn summary(State(site): State<Arc<Site>>) -> ApiResult {
+    site.blocking(|site| {
+        loaded(site)?;
+        let entries = site.context.mempool.entries_blocking();
+        let rate = |entry: &EntryInfo| FeeRate::new(entry.fee.units().into(), entry.size);
+        let rates = entries
+            .iter()
+            .map(|entry| (rate(entry).per_kilobyte(), entry.size));
+        json(json!({
+            "count": entries.len(),
+            "vsize": entries.iter().map(|entry| entry.size).sum::<u64>(),
+            "total_fee": entries.iter().map(|entry| entry.fee.units()).sum::<u64>(),
+            "fee_histogram": histogram(rates),
+        }))
+    })
+    .await
+}
+
+/// Groups `(sat/kvB, bytes)` pairs into bars of `(lowest sat/vB, bytes)`, highest rate first.
+fn histogram(rates: impl Iterator<Item = (u64, u64)>) -> Vec<(f64, u64)> {
+    let mut by_rate = BTreeMap::<_, u64>::new();
+    for (rate, bytes) in rates {
+        *by_rate.entry(Reverse(rate)).or_default() += bytes;
+    }
+    let mut bars: Vec<(f64, u64)> = Vec::new();
+    for (Reverse(rate), bytes) in by_rate {
+        match bars.last_mut() {
+            Some(bar) if bar.1 < BAR_BYTES => *bar = (per_byte(rate), bar.1 + bytes),
+            Some(_) | None => bars.push((per_byte(rate), bytes)),
+        }
+    }
+    bars
+}
+
+pub(super) async fn txids(State(site): State<Arc<Site>>) -> ApiResult {
+    site.blocking(|site| {
+        loaded(site)?;
+        json(site.context.mempool.ids_blocking())
+    })
+    .await
+}
+
+pub(super) async fn recent(State(site): State<Arc<Site>>) -> ApiResult {
+    site.blocking(|site| {
+        loaded(site)?;
+        let newest = site.mempool_log.current().newest(RECENT);
+        let described = newest.into_iter().filter_map(|(txid, tx)| {
+            let entry = site.context.mempool.entry_blocking(txid)?;
+            let value: u64 = tx.outputs.iter().map(|output| output.value.0).sum();
+            let fee = entry.fee.units();
+            Some(json!({ "txid": txid, "fee": fee, "vsize": entry.size, "value": value }))
+        });
+        json(described.collect::<Vec<_>>())
+    })
+    .await
+}
+
+pub(super) async fn fee_estimates(State(site): State<Arc<Site>>) -> ApiResult {
+    site.blocking(|site| {
+        let info = loaded(site)?;
+        // Without an estimate there is no backlog, so the lowest estimate possible is enough.
+        let lowest = info.min_fee_rate.max(info.incremental_fee);
+        let block_size = site.reader().spec().max_block_size;
+        let estimates = (1..=25).chain([144, 504, 1008]).map(|target: u32| {
+            let estimate = site
+                .context
+                .mempool
+                .estimate_fee_blocking(target, block_size);
+            let rate = estimate.map_or(lowest, |estimate| estimate.rate);
+            (target.to_string(), json!(per_byte(rate)))
+        });
+        json(estimates.collect::<Map<_, _>>())
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn histogram_bars_descend_and_never_split_a_fee_rate() {
+        let rates = [
+            (1_000, 7),
+            (9_000, 30_000),
+            (2_500, 30_000),
+            (2_500, 5),
+            (0, 3),
+        ];
+        assert_eq!(histogram(rates.into_iter()), [(2.5, 60_005), (0.0, 10)]);
+    }
+}

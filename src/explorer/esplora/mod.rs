@@ -1,0 +1,86 @@
+//! The Esplora HTTP API, as defined by `API.md` of Blockstream's Esplora.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `access` | the origins that may use the API, and the clients that may broadcast |
+//! | `view` | consistent reads of the chain, the index and the mempool |
+//! | `json` | the transaction format |
+//! | `transactions`, `addresses`, `blocks`, `mempool` | the `GET` endpoints |
+//! | `broadcast` | the `POST` endpoints |
+
+mod access;
+mod addresses;
+mod blocks;
+mod broadcast;
+mod json;
+mod mempool;
+mod transactions;
+mod view;
+
+use std::sync::Arc;
+
+use axum::routing::{get, post};
+use axum::{Extension, Router};
+
+use super::error::RequestError;
+use super::server::Site;
+use addresses::Kind;
+
+pub(super) use access::cross_origin;
+pub(crate) use access::{BroadcastPolicy, CorsOrigin};
+
+/// The result of an endpoint.
+type ApiResult = Result<axum::response::Response, RequestError>;
+
+/// Returns the routes, relative to `/api`.
+pub(super) fn routes() -> Router<Arc<Site>> {
+    let by_owner = |kind| {
+        Router::new()
+            .route("/{id}", get(addresses::summary))
+            .route("/{id}/txs", get(addresses::newest))
+            .route("/{id}/txs/chain", get(addresses::confirmed))
+            .route("/{id}/txs/chain/{last_seen}", get(addresses::confirmed))
+            .route("/{id}/txs/mempool", get(addresses::unconfirmed))
+            .route("/{id}/utxo", get(addresses::utxos))
+            .layer(Extension(kind))
+    };
+    Router::new()
+        .route("/tx", post(broadcast::transaction))
+        .route("/txs/package", post(broadcast::package))
+        .route("/tx/{txid}", get(transactions::transaction))
+        .route("/tx/{txid}/status", get(transactions::status))
+        .route("/tx/{txid}/hex", get(transactions::hex))
+        .route("/tx/{txid}/raw", get(transactions::raw))
+        .route("/tx/{txid}/merkle-proof", get(transactions::merkle_proof))
+        .route(
+            "/tx/{txid}/merkleblock-proof",
+            get(transactions::merkle_block),
+        )
+        .route("/tx/{txid}/outspend/{vout}", get(transactions::outspend))
+        .route("/tx/{txid}/outspends", get(transactions::outspends))
+        .nest("/address", by_owner(Kind::Address))
+        .nest("/scripthash", by_owner(Kind::ScriptHash))
+        .route("/address-prefix/{prefix}", get(addresses::with_prefix))
+        .route("/block/{hash}", get(blocks::block))
+        .route("/block/{hash}/header", get(blocks::header))
+        .route("/block/{hash}/status", get(blocks::status))
+        .route("/block/{hash}/txs", get(blocks::transactions))
+        .route("/block/{hash}/txs/{start}", get(blocks::transactions))
+        .route("/block/{hash}/txids", get(blocks::txids))
+        .route("/block/{hash}/txid/{index}", get(blocks::txid))
+        .route("/block/{hash}/raw", get(blocks::raw))
+        .route("/block-height/{height}", get(blocks::hash_at))
+        .route("/blocks", get(blocks::list))
+        .route("/blocks/{height}", get(blocks::list))
+        .route("/blocks/tip/height", get(blocks::tip_height))
+        .route("/blocks/tip/hash", get(blocks::tip_hash))
+        .route("/mempool", get(mempool::summary))
+        .route("/mempool/txids", get(mempool::txids))
+        .route("/mempool/recent", get(mempool::recent))
+        .route("/fee-estimates", get(mempool::fee_estimates))
+        .fallback(async || {
+            RequestError::not_found(
+                "Endpoint not found. This is the Esplora API; try /api/blocks/tip/height.",
+            )
+        })
+}

@@ -1,0 +1,18 @@
+//! The index behind the Esplora API, and behind the pages' links between rival transactions.
+//!
+//! The index is opened by the first request that needs it, so it costs a node that nobody queries
+//! neither memory nor sync time. From then on a background task keeps it at the tip. The chain
+//! thread never waits for it.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `service` | the background task, and waiting for it |
+//! | `builder` | turning blocks into index entries |
+//! | `branch` | reading the entries of one branch |
+
+mod branch;
+mod builder;
+mod service;
+
+pub(super) use branch::{Branch, add_transaction};
+pub(super) use service::{Index, Scope};

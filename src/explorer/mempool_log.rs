@@ -1,0 +1,171 @@
+//! [`MempoolLog`]: what the explorer needs to know about the mempool beyond the mempool's own
+//! indexes, derived from its events.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio_util::sync::CancellationToken;
+
+use crate::events::{Event, EventLog, EventReader, MempoolEvent};
+use crate::mempool::MempoolHandle;
+use crate::primitives::{PubkeyHash, Transaction, Txid, sha256};
+
+/// The owner of each script hash, and the number of outputs that pay it.
+type Scripts = HashMap<[u8; 32], (PubkeyHash, usize)>;
+
+/// When a transaction entered the mempool, earliest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Arrival {
+    /// Before the events that the log has seen, at this Unix time.
+    Earlier(u64),
+    /// With the event of this number.
+    Event(u64),
+}
+
+/// Follows the mempool's events.
+pub(super) struct MempoolLog {
+    events: EventLog,
+    mempool: MempoolHandle,
+    state: Mutex<State>,
+}
+
+/// The mempool as of the latest event.
+pub(super) struct State {
+    unread: EventReader,
+    entries: HashMap<Txid, (Arc<Transaction>, Arrival)>,
+    /// Whether `entries` lacks transactions that predate the log or a gap in the events.
+    is_partial: bool,
+    /// The scripts that `entries` pay. Built on first use.
+    scripts: Option<Scripts>,
+}
+
+impl MempoolLog {
+    pub(super) fn new(events: &EventLog, mempool: MempoolHandle) -> Self {
+        Self {
+            events: events.clone(),
+            mempool,
+            state: Mutex::new(State {
+                unread: events.subscribe(),
+                entries: HashMap::new(),
+                is_partial: true,
+                scripts: None,
+            }),
+        }
+    }
+
+    /// Applies events as they are published, until `cancel` is triggered.
+    pub(super) async fn follow(&self, cancel: CancellationToken) {
+        let mut wake = self.events.subscribe();
+        while cancel.run_until_cancelled(wake.next()).await.is_some() {
+            wake = self.events.subscribe();
+            // A request that holds the lock may be blocked, and applies the events itself.
+            if let Ok(mut state) = self.state.try_lock() {
+                state.apply_events();
+            }
+        }
+    }
+
+    /// Returns the current state. Blocks.
+    pub(super) fn current(&self) -> MutexGuard<'_, State> {
+        // The mempool thread publishes its pending events before it responds.
+        self.mempool.info_blocking();
+        // Poisoning is harmless: at worst, an entry is missing.
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        state.apply_events();
+        if state.is_partial {
+            state.is_partial = false;
+            for (txid, tx, time) in self.mempool.transactions_blocking() {
+                state.insert(txid, tx, Arrival::Earlier(time));
+            }
+            state.apply_events();
+        }
+        state
+    }
+}
+
+impl State {
+    fn apply_events(&mut self) {
+        while let Some(event) = self.unread.try_next() {
+            match event.as_ref().map(|(number, event)| (number, &**event)) {
+                Ok((number, Event::Mempool(MempoolEvent::Added { tx, txid, .. }))) => {
+                    self.insert(*txid, Arc::clone(tx), Arrival::Event(*number));
+                }
+                Ok((_, Event::Mempool(MempoolEvent::Removed { txid, .. }))) => {
+                    self.remove(txid);
+                }
+                Ok(_) => {}
+                Err(_) => {
+                    self.entries.clear();
+                    self.scripts = None;
+                    self.is_partial = true;
+                }
+            }
+        }
+    }
+
+    fn insert(&mut self, txid: Txid, tx: Arc<Transaction>, arrival: Arrival) {
+        if let Entry::Vacant(slot) = self.entries.entry(txid) {
+            if let Some(scripts) = &mut self.scripts {
+                add_scripts(scripts, &tx);
+            }
+            slot.insert((tx, arrival));
+        }
+    }
+
+    fn remove(&mut self, txid: &Txid) -> Option<Arc<Transaction>> {
+        let (tx, _) = self.entries.remove(txid)?;
+        if let Some(scripts) = &mut self.scripts {
+            for (hash, _) in script_hashes(&tx) {
+                if let Entry::Occupied(mut script) = scripts.entry(hash) {
+                    script.get_mut().1 -= 1;
+                    if script.get().1 == 0 {
+                        script.remove();
+                    }
+                }
+            }
+        }
+        Some(tx)
+    }
+
+    /// Returns the key hash of a P2PKH script that a mempool transaction pays, by its SHA-256.
+    pub(super) fn script_owner(&mut self, hash: &[u8; 32]) -> Option<PubkeyHash> {
+        let scripts = self.scripts.get_or_insert_with(|| {
+            let mut scripts = HashMap::new();
+            for (tx, _) in self.entries.values() {
+                add_scripts(&mut scripts, tx);
+            }
+            scripts
+        });
+        scripts.get(hash).map(|(owner, _)| *owner)
+    }
+
+    /// Returns the `count` mempool transactions that arrived last, newest first.
+    pub(super) fn newest(&self, count: usize) -> Vec<(Txid, Arc<Transaction>)> {
+        let mut entries: Vec<_> = self.entries.iter().collect();
+        entries.sort_unstable_by_key(|(_, (_, arrival))| Reverse(*arrival));
+        entries
+            .into_iter()
+            .take(count)
+            .map(|(txid, (tx, _))| (*txid, Arc::clone(tx)))
+            .collect()
+    }
+
+    /// Sorts mempool transactions by arrival, newest first.
+    pub(super) fn sort_newest_first(&self, transactions: &mut [(Txid, Arc<Transaction>)]) {
+        let arrival = |txid: &Txid| self.entries.get(txid).map(|(_, arrival)| *arrival);
+        transactions.sort_by_cached_key(|(txid, _)| Reverse(arrival(txid)));
+    }
+}
+
+fn add_scripts(scripts: &mut Scripts, tx: &Transaction) {
+    for (hash, owner) in script_hashes(tx) {
+        scripts.entry(hash).or_insert((owner, 0)).1 += 1;
+    }
+}
+
+fn script_hashes(tx: &Transaction) -> impl Iterator<Item = ([u8; 32], PubkeyHash)> {
+    let scripts = tx.outputs.iter().map(|output| &output.script_pubkey);
+    scripts.filter_map(|script| Some((sha256(script.as_bytes()), script.as_p2pkh()?)))
+}
