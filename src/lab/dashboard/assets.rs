@@ -16,7 +16,37 @@ const SHARED: &[(&str, &str)] = embed!("../../explorer/assets/shared/":
 );
 
 const OWN: &[(&str, &str)] = embed!("assets/":
+    "api.js",
+    "block-panel.js",
+    "charts.js",
+    "details.js",
+    "dom.js",
+    "graph-layout.js",
+    "header.js",
+    "headline.js",
+    "history.js",
+    "icon.svg",
     "index.html",
+    "lesson.js",
+    "link-panel.js",
+    "main.js",
+    "model.js",
+    "network-controls.js",
+    "node-panel.js",
+    "page.css",
+    "panels.css",
+    "records.js",
+    "snapshot.js",
+    "statistics.js",
+    "story.js",
+    "timeline.js",
+    "topology.css",
+    "topology.js",
+    "transaction-panel.js",
+    "tree-scene.js",
+    "view.js",
+    "widgets.js",
+    "words.js",
 );
 
 /// Returns the content type and the content of a file.

@@ -37,11 +37,13 @@ import { layOut } from "./tree-layout.js";
 const BLOCK_WIDTH = 62;
 const BLOCK_HEIGHT = 48;
 const COLUMN = 82;
-const LANE = 88;
+const LANE = 96;
 const TIGHT_LANE = 68;
 const MARGIN = 18;
+/** How far the highlight of a competing branch extends around its blocks. */
+const BAND = 7;
 /** The space after the highest block, for its marker. */
-const MARKER_WIDTH = 172;
+const MARKER_WIDTH = 180;
 /** Columns drawn beyond each edge of the view, so that scrolling shows no gap. */
 const OVERSCAN = 3;
 const SVG = "http://www.w3.org/2000/svg";
@@ -112,9 +114,8 @@ export class BlockTree {
   #scroller = element("div", "tree-scroller");
   #stage = element("div", "tree-stage");
   #latest = element("button", "button tree-latest", "Latest block →");
-  #edges = new Pool(this.#stage.appendChild(document.createElementNS(SVG, "svg")), () =>
-    document.createElementNS(SVG, "path"),
-  );
+  #bands = this.#layer("rect");
+  #edges = this.#layer("path");
   #blocks = new Pool(this.#stage, () => element("button", "tree-block"));
   #markers = new Pool(this.#stage, () => element("div", "tree-marker"));
 
@@ -177,6 +178,12 @@ export class BlockTree {
     if (!block) return;
     const x = this.#x(block) - this.#ownScroll;
     if (x < 0 || x + BLOCK_WIDTH > this.#width) this.#scrollTo(this.#x(block) - this.#width / 2);
+  }
+
+  /** Adds a layer of SVG shapes above the earlier ones. @param {string} tag */
+  #layer(tag) {
+    const svg = this.#stage.appendChild(document.createElementNS(SVG, "svg"));
+    return new Pool(svg, () => document.createElementNS(SVG, tag));
   }
 
   /** @param {B} block */
@@ -267,6 +274,16 @@ export class BlockTree {
       button.tabIndex = block === cursor ? 0 : -1;
       button.ariaPressed = String(block.hash === scene.selected);
       const parent = scene.blocks.get(block.parent);
+      if (look.state === "fork") {
+        // The bands of a branch's blocks overlap, and look like one.
+        const joins = parent && y(parent) === y(block) && scene.look(parent).state === "fork";
+        const reach = joins ? COLUMN : 0;
+        const band = this.#bands.get(block.hash);
+        band.style.translate = `${this.#x(block) - reach - BAND}px ${y(block) - BAND}px`;
+        band.setAttribute("width", String(reach + BLOCK_WIDTH + 2 * BAND));
+        band.setAttribute("height", String(BLOCK_HEIGHT + 2 * BAND));
+        band.setAttribute("rx", String(2 * BAND));
+      }
       if (!parent) continue;
       const [x0, x1] = [this.#x(parent) + BLOCK_WIDTH, this.#x(block)];
       const [y0, y1] = [y(parent) + BLOCK_HEIGHT / 2, y(block) + BLOCK_HEIGHT / 2];
@@ -292,7 +309,7 @@ export class BlockTree {
       if (crowded) this.#drawMarker(marker, "above", x + BLOCK_WIDTH / 2, y(block), marker.short);
       else this.#drawMarker(marker, "beside", x + BLOCK_WIDTH, y(block) + BLOCK_HEIGHT / 2, marker.title);
     }
-    for (const pool of [this.#edges, this.#blocks, this.#markers]) pool.sweep();
+    for (const pool of [this.#bands, this.#edges, this.#blocks, this.#markers]) pool.sweep();
   }
 
   /** @param {B} block @param {Look} look @param {number} y */

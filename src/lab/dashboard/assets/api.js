@@ -1,0 +1,110 @@
+// The lab's HTTP API: the event stream, queries and actions.
+
+/** The lab sends something every second. After this much silence it counts as gone. */
+const SILENCE_MS = 10_000;
+const RETRY_MS = 2000;
+const MAX_CACHED_QUERIES = 32;
+
+let token = "";
+
+/** Moves the token out of the address bar, where a projector or a copied link would reveal it. */
+export function adoptToken() {
+  const given = new URLSearchParams(location.hash.slice(1)).get("token");
+  token = given ?? token;
+  try {
+    if (given) sessionStorage.setItem("token", given);
+    token = sessionStorage.getItem("token") ?? token;
+    if (given) history.replaceState(null, "", location.pathname);
+  } catch {
+    // Without storage the token stays in the address, so that a reload keeps it.
+  }
+}
+
+const authorization = () => ({ Authorization: `Bearer ${token}` });
+
+/** Tells whether the lab accepts the token. */
+export async function hasAccess() {
+  if (!token) return false;
+  const response = await fetch("api/access", { headers: authorization() }).catch(() => null);
+  return response?.ok ?? false;
+}
+
+/** Returns the parsed response, or throws the lab's sentence. @param {string} path @param {RequestInit} [options] */
+async function request(path, options) {
+  const response = await fetch(path, options).catch(() => null);
+  if (!response) throw new Error("The lab does not respond.");
+  const body = await response.json().catch(() => null);
+  if (!response.ok || !body) throw new Error(body?.error ?? `The lab responded with status ${response.status}.`);
+  return body;
+}
+
+/** @param {object} action @returns {Promise<import("./records.js").ActionResponse>} */
+export function send(action) {
+  const headers = { ...authorization(), "Content-Type": "application/json" };
+  return request("api/action", { method: "POST", headers, body: JSON.stringify(action) });
+}
+
+/**
+ * Follows the event log, and reconnects for as long as the page is open. Each connection replays
+ * the log from its start.
+ * @param {{onOpen: () => void, onRecords: (records: import("./records.js").LogRecord[]) => void,
+ *   onLost: () => void}} listener
+ */
+export function subscribe(listener) {
+  const source = new EventSource("api/events");
+  let watchdog = 0;
+  const lose = () => {
+    clearTimeout(watchdog);
+    source.close();
+    listener.onLost();
+    setTimeout(() => subscribe(listener), RETRY_MS);
+  };
+  const feed = () => {
+    clearTimeout(watchdog);
+    watchdog = setTimeout(lose, SILENCE_MS);
+  };
+  source.onopen = listener.onOpen;
+  source.onerror = lose;
+  source.onmessage = ({ data }) => {
+    feed();
+    listener.onRecords(JSON.parse(data));
+  };
+  feed();
+}
+
+/** Remembers responses, so that views can read them while they render. */
+export class Queries {
+  /** @type {Map<string, {version: unknown, loading: boolean, value?: unknown, error?: string}>} */
+  #cache = new Map();
+
+  /** @param {() => void} onChange */
+  constructor(onChange) {
+    this.onChange = onChange;
+  }
+
+  /**
+   * Returns the latest response for `path`, and requests a new one if `version` has changed.
+   * @param {string} path
+   * @param {unknown} version
+   * @returns {{value?: unknown, error?: string}}
+   */
+  get(path, version) {
+    const query = this.#cache.get(path) ?? { version: Symbol(), loading: false };
+    this.#cache.delete(path);
+    this.#cache.set(path, query);
+    const [oldest] = this.#cache.keys();
+    if (this.#cache.size > MAX_CACHED_QUERIES) this.#cache.delete(oldest);
+    if (query.version === version || query.loading) return query;
+    Object.assign(query, { version, loading: true });
+    request(`api/${path}`)
+      .then(
+        (value) => Object.assign(query, { value, error: undefined }),
+        (error) => Object.assign(query, { error: error.message }),
+      )
+      .finally(() => {
+        query.loading = false;
+        this.onChange();
+      });
+    return query;
+  }
+}

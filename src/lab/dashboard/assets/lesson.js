@@ -1,0 +1,38 @@
+// The caption of a guided lesson, with its Next button.
+
+import { h, render } from "./dom.js";
+
+/** The step whose transaction was last opened. */
+let opened = "";
+
+/** @param {HTMLElement} container @param {import("./view.js").View} view */
+export function drawLesson(container, view) {
+  const caption = view.model.caption.at(view.t);
+  container.hidden = !caption;
+  if (!caption) return;
+  const { step, steps, waiting, focus } = caption;
+  if (opened !== `${step} ${focus}`) {
+    opened = `${step} ${focus}`;
+    if (focus) view.show({ kind: "transaction", id: focus });
+  }
+
+  const isOver = step === steps && !waiting;
+  // `disabled` would take the keyboard focus away between two steps.
+  const isReady = waiting && view.canControl;
+  const next = h(
+    "button.button.primary",
+    { "aria-disabled": String(!isReady), onclick: () => isReady && view.act({ action: "next" }) },
+    waiting ? "Next" : "Working…",
+  );
+  render(
+    container,
+    h(
+      "div.progress",
+      null,
+      h("span", null, `Step ${step} of ${steps}`),
+      h("span.meter", { style: { "--fill": `${(100 * step) / steps}%` } }),
+    ),
+    h("div.caption", { "aria-live": "polite" }, h("h2", null, caption.title), h("p", null, caption.text)),
+    isOver ? h("span.badge.good", null, "Lesson complete") : view.hasAccess && next,
+  );
+}

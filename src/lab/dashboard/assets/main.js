@@ -1,0 +1,107 @@
+// Connects the event stream to the model, and redraws the page when either changes.
+
+import { adoptToken, hasAccess, subscribe } from "./api.js";
+import { BlockTree } from "./block-tree.js";
+import { details } from "./details.js";
+import { byId, render } from "./dom.js";
+import { header } from "./header.js";
+import { headline } from "./headline.js";
+import { drawLesson } from "./lesson.js";
+import { Model } from "./model.js";
+import { networkControls, networkTitle } from "./network-controls.js";
+import { Snapshot } from "./snapshot.js";
+import { Story } from "./story.js";
+import { drawScrubber, eventList } from "./timeline.js";
+import { Topology } from "./topology.js";
+import { treeScene } from "./tree-scene.js";
+import { View } from "./view.js";
+
+/** Records redraw the tree at once, but everything else at most this often. */
+const SLOW_REDRAW_MS = 200;
+
+const view = new View({ redraw: () => schedule(true), reveal: (hash) => tree.reveal(hash) });
+/** @type {BlockTree<import("./model.js").Block>} */
+const tree = new BlockTree(byId("tree"), { onSelect: (id) => view.show({ kind: "block", id }) });
+const topology = new Topology(byId("topology"), view);
+
+let frame = 0;
+let slowTimer = 0;
+let slowDue = 0;
+
+/** Requests one frame. Nothing is drawn while nothing changes. @param {boolean} everything */
+function schedule(everything) {
+  if (everything) slowDue = 0;
+  if (!frame) frame = requestAnimationFrame(draw);
+}
+
+function draw() {
+  frame = 0;
+  if (view.t < view.model.horizon) view.t = view.model.horizon;
+  view.snapshot = new Snapshot(view.model, view.t);
+  tree.update(treeScene(view));
+  render(byId("headline"), headline(view));
+  drawLesson(byId("lesson"), view);
+
+  clearTimeout(slowTimer);
+  const start = performance.now();
+  if (start < slowDue) {
+    slowTimer = setTimeout(() => schedule(true), slowDue - start);
+    return;
+  }
+  document.body.dataset.connection = view.connection;
+  render(byId("header"), header(view));
+  render(byId("network-title"), networkTitle(view));
+  render(byId("network-controls"), networkControls(view));
+  render(byId("details"), details(view));
+  render(byId("events"), eventList(view));
+  drawScrubber(byId("scrubber"), view);
+  topology.draw();
+  // On a slow device or with a large network, these parts get at most a fifth of the time.
+  const end = performance.now();
+  slowDue = end + Math.max(SLOW_REDRAW_MS, 4 * (end - start));
+}
+
+async function checkAccess() {
+  adoptToken();
+  view.hasAccess = await hasAccess();
+  schedule(true);
+}
+
+// A replay fills a model of its own, so that the page keeps its content until the replay is over.
+let story = view.story;
+
+subscribe({
+  onOpen() {
+    story = new Story(new Model());
+    checkAccess();
+  },
+  onRecords(records) {
+    for (const record of records) {
+      story.model.apply(record);
+      story.apply(record);
+    }
+    if (story === view.story) {
+      if (records.some((record) => record.type !== "clock")) schedule(false);
+      else if (!document.hidden) drawScrubber(byId("scrubber"), view);
+    } else if (records.some((record) => record.type === "clock")) {
+      if (story.model.lab?.started_at !== view.model.lab?.started_at) {
+        view.t = Infinity;
+        view.dismiss();
+        tree.follow();
+      }
+      Object.assign(view, { story, model: story.model, connection: "live" });
+      schedule(true);
+    }
+  },
+  onLost() {
+    if (view.connection === "gone") return;
+    view.connection = "gone";
+    schedule(true);
+  },
+});
+
+addEventListener("hashchange", checkAccess);
+addEventListener("keydown", (event) => {
+  if (event.key === "Escape") view.dismiss();
+});
+schedule(true);

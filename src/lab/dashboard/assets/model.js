@@ -1,0 +1,213 @@
+// Folds the event log into the histories of the nodes, links, blocks and transactions.
+
+import { History } from "./history.js";
+
+/**
+ * @typedef {object} Block
+ * @property {string} hash
+ * @property {string} parent
+ * @property {number} height
+ * @property {number} t When the block was found, or else when the lab first knew of it.
+ * @property {number | null} miner Null for stored history and submitted blocks.
+ * @property {number[]} seen When each node first had the block, by node number.
+ * @property {number} transactions
+ * @property {number} size
+ * @property {string[]} payments
+ *
+ * @typedef {object} Transaction
+ * @property {string} txid
+ * @property {string} name A short name, such as "Tx 2".
+ * @property {number} t
+ * @property {string[]} inputs
+ * @property {import("./records.js").Output[]} outputs
+ * @property {import("./records.js").PaymentRecord | null} payment
+ * @property {Map<number, History<string>>} mempool By node number.
+ * @property {Block[]} blocks One for each branch that includes the transaction.
+ *
+ * @typedef {{record: History<import("./records.js").NodeRecord>, tip: History<Block>}} NodeHistory
+ * @typedef {{record: History<import("./records.js").LinkRecord>, connected: History<boolean>}} LinkHistory
+ */
+
+/** Beyond this many blocks the oldest tenth is dropped, and with it that part of the timeline. */
+const MAX_BLOCKS = 5000;
+const MAX_TRANSACTIONS = 500;
+
+/** @param {number} a @param {number} b */
+export const linkKey = (a, b) => `${Math.min(a, b)}-${Math.max(a, b)}`;
+
+/**
+ * Returns the value of `key`, which is created if necessary.
+ * @template K, V
+ * @param {Map<K, V>} map
+ * @param {K} key
+ * @param {() => NoInfer<V>} create
+ */
+export function entry(map, key, create) {
+  const value = map.get(key) ?? create();
+  map.set(key, value);
+  return value;
+}
+
+export class Model {
+  /** @type {import("./records.js").LabRecord | null} */
+  lab = null;
+  now = 0;
+  /** The earliest moment that can be shown. */
+  horizon = 0;
+  /** When the setup ended. */
+  started = Infinity;
+  /** @type {Map<number, NodeHistory>} */
+  nodes = new Map();
+  /** By `linkKey`. @type {Map<string, LinkHistory>} */
+  links = new Map();
+  /** In the order of arrival. @type {Map<string, Block>} */
+  blocks = new Map();
+  /** In the order of arrival. @type {Map<string, Transaction>} */
+  transactions = new Map();
+  /** @type {History<number[][]>} */
+  partition = new History();
+  /** @type {History<import("./records.js").SharesRecord>} */
+  shares = new History();
+  /** @type {History<number>} */
+  traffic = new History();
+  /** @type {History<import("./records.js").CaptionRecord>} */
+  caption = new History();
+  #transactionCount = 0;
+
+  /** @param {number} node */
+  name(node) {
+    return this.nodes.get(node)?.record.latest?.name ?? `Node ${node}`;
+  }
+
+  /** @param {number | null} node */
+  color(node) {
+    return this.nodes.get(node ?? 0)?.record.latest?.color;
+  }
+
+  /** Returns the transactions that share an input with `tx`. @param {Transaction} tx */
+  rivals(tx) {
+    const inputs = new Set(tx.inputs);
+    return [...this.transactions.values()].filter((other) => other !== tx && other.inputs.some((i) => inputs.has(i)));
+  }
+
+  /** @param {import("./records.js").LogRecord} record */
+  apply(record) {
+    const { t } = record;
+    this.now = Math.max(this.now, t);
+    switch (record.type) {
+      case "lab":
+        this.lab = record;
+        break;
+      case "truncated":
+        this.horizon = t;
+        this.started = Math.min(this.started, t);
+        break;
+      case "started":
+        this.started = t;
+        break;
+      case "node":
+        this.#node(record.node).record.set(t, record);
+        break;
+      case "link":
+        this.#link(record).record.set(t, record);
+        break;
+      case "connection":
+        this.#link(record).connected.set(t, record.connected);
+        break;
+      case "partition":
+        this.partition.set(t, record.groups);
+        break;
+      case "shares":
+        this.shares.set(t, record);
+        break;
+      case "traffic":
+        this.traffic.set(t, record.rate);
+        break;
+      case "caption":
+        this.caption.set(t, record);
+        break;
+      case "block": {
+        const { parent, height, transactions, size, payments } = record;
+        const block = Object.assign(this.#block(record.hash, height, t), { parent, transactions, size, payments });
+        for (const txid of payments) this.#transaction(txid, t).blocks.push(block);
+        break;
+      }
+      case "block_seen": {
+        const block = this.blocks.get(record.hash);
+        if (!block) break;
+        block.seen[record.node] ??= t;
+        block.t = Math.min(block.t, t);
+        if (record.mined) block.miner = record.node;
+        break;
+      }
+      case "tip":
+        this.#node(record.node).tip.set(t, this.#block(record.hash, record.height, t));
+        break;
+      case "transaction":
+        Object.assign(this.#transaction(record.txid, t), { inputs: record.inputs, outputs: record.outputs });
+        break;
+      case "payment":
+        this.#transaction(record.txid, t).payment = record;
+        break;
+      case "mempool": {
+        const tx = this.transactions.get(record.txid);
+        if (tx) entry(tx.mempool, record.node, () => new History()).set(t, record.state);
+        break;
+      }
+    }
+  }
+
+  /** @param {number} node */
+  #node(node) {
+    return entry(this.nodes, node, () => ({ record: new History(), tip: new History() }));
+  }
+
+  /** @param {{a: number, b: number}} ends */
+  #link({ a, b }) {
+    return entry(this.links, linkKey(a, b), () => ({ record: new History(), connected: new History() }));
+  }
+
+  /** @param {string} hash @param {number} height @param {number} t */
+  #block(hash, height, t) {
+    if (this.blocks.size >= MAX_BLOCKS && !this.blocks.has(hash)) this.#prune();
+    const block = entry(this.blocks, hash, () => ({
+      hash,
+      parent: "",
+      height,
+      t,
+      miner: null,
+      seen: [],
+      transactions: 0,
+      size: 0,
+      payments: [],
+    }));
+    block.t = Math.min(block.t, t);
+    return block;
+  }
+
+  /** @param {string} txid @param {number} t */
+  #transaction(txid, t) {
+    const tx = entry(this.transactions, txid, () => ({
+      txid,
+      name: `Tx ${++this.#transactionCount}`,
+      t,
+      inputs: [],
+      outputs: [],
+      payment: null,
+      mempool: new Map(),
+      blocks: [],
+    }));
+    const [oldest] = this.transactions.keys();
+    if (this.transactions.size > MAX_TRANSACTIONS) this.transactions.delete(oldest);
+    return tx;
+  }
+
+  #prune() {
+    for (const block of [...this.blocks.values()].slice(0, MAX_BLOCKS / 10)) this.blocks.delete(block.hash);
+    const [oldest] = this.blocks.values();
+    this.horizon = Math.max(this.horizon, oldest.t);
+    for (const parts of [...this.nodes.values(), ...this.links.values()]) {
+      for (const history of Object.values(parts)) history.forget(this.horizon);
+    }
+  }
+}

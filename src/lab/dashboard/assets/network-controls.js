@@ -1,0 +1,47 @@
+// The title of the topology graph, and the buttons that partition and heal the network.
+
+import { h } from "./dom.js";
+import { usualShape } from "./topology.js";
+import { icon } from "./widgets.js";
+import { count, shape } from "./words.js";
+
+/** @typedef {import("./view.js").View} View */
+
+/** @param {View} view */
+export function networkTitle({ model, snapshot }) {
+  const usual = usualShape(snapshot.links);
+  const delay = usual.length && `${usual.length < snapshot.links.length ? "mostly " : ""}${shape(usual[0])}`;
+  const parts = [model.lab?.topology, count(snapshot.links.length, "link"), delay];
+  return [h("h2", null, "Network"), h("span.muted", null, model.lab && parts.filter(Boolean).join(" · "))];
+}
+
+/** @param {View} view */
+export function networkControls(view) {
+  const { snapshot, selection } = view;
+  if (!view.hasAccess) return h("span.muted", null, "Select a node or a link to see its details.");
+
+  const isSplit = snapshot.groups.length > 0;
+  const chosen = snapshot.nodes.filter(({ node }) => selection.has(node));
+  const cut = () => {
+    // Existing sides stay apart, so that a second cut makes a third side.
+    const rest = snapshot.groups.map((group) => group.filter((node) => !selection.has(node)));
+    const groups = [[...selection], ...rest].filter((group) => group.length);
+    view.act(chosen.length ? { action: "cut", groups } : { action: "cut" });
+    view.dismiss();
+  };
+  const label = chosen.length ? `Cut off ${chosen.length === 1 ? chosen[0].name : count(chosen.length, "node")}` : "Split in half";
+  const canCut = view.canControl && chosen.length < snapshot.nodes.length && snapshot.nodes.length > 1;
+  const hint = chosen.length ? "Select more, or:" : "Select nodes to cut them off.";
+  return [
+    h("span.muted", null, hint),
+    (!isSplit || chosen.length > 0) &&
+      h("button.button.primary", { key: chosen.length && isSplit ? "cut" : "main", disabled: !canCut, onclick: cut }, icon("cut"), h("span", null, label)),
+    isSplit &&
+      h(
+        chosen.length ? "button.button" : "button.button.primary",
+        { key: "main", disabled: !view.canControl, onclick: () => view.act({ action: "heal" }) },
+        icon("heal"),
+        h("span", null, "Heal"),
+      ),
+  ];
+}

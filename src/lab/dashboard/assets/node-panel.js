@@ -1,0 +1,125 @@
+// The table of all nodes, and the details and controls of one.
+
+import { h } from "./dom.js";
+import { minedBlocks } from "./statistics.js";
+import { actionButton, actionForm, empty, explorerLink, facts, nodeChip, nodeField, numberField, opener } from "./widgets.js";
+import { coins, count, percent } from "./words.js";
+
+/** @typedef {import("./view.js").View} View @typedef {import("./snapshot.js").LabNode} LabNode */
+
+const TONES = { starting: "", up: ".good", stopped: ".warn", failed: ".bad" };
+/** A balance is requested again after any record, but at most this often. */
+const REFRESH_SECONDS = 1;
+
+/** @param {LabNode} node */
+const stateBadge = (node) => h(`span.badge${TONES[node.state]}`, null, node.state);
+
+/** @param {View} view @param {LabNode} node */
+function tipOpener(view, node) {
+  const letter = view.snapshot.branchOf(node)?.letter;
+  return node.tip && [opener(view, { kind: "block", id: node.tip.hash }, `Block ${node.tip.height}`), letter && `, branch ${letter}`];
+}
+
+/**
+ * Gives one node `share` percent, and the others the rest in their present proportions.
+ * @param {LabNode[]} nodes
+ * @param {LabNode} chosen
+ * @param {number} share
+ */
+function rebalance(nodes, chosen, share) {
+  const others = nodes.reduce((sum, node) => sum + (node === chosen ? 0 : node.share), 0);
+  return nodes.map((node) => (node === chosen ? share : (100 - share) * (others ? node.share / others : 1 / (nodes.length - 1))));
+}
+
+/** @param {View} view @param {LabNode} self */
+function controls(view, self) {
+  const { nodes } = view.snapshot;
+  const { node } = self;
+  const other = nodes.find((candidate) => candidate !== self)?.node;
+  if (self.state === "stopped" || self.state === "failed") {
+    return h("div.controls", null, actionButton(view, "Start", { action: "start", node }));
+  }
+  return [
+    h(
+      "div.controls",
+      null,
+      actionButton(view, "Mine a block", { action: "mine", node, count: 1 }),
+      actionButton(view, "Stop", { action: "stop", node }),
+      actionButton(view, "Kill", { action: "kill", node }),
+    ),
+    h(
+      "div.controls",
+      null,
+      actionForm(
+        view,
+        "Pay",
+        ({ to, amount }) => ({ action: "pay", from: node, to: Number(to), amount }),
+        numberField("Coins", "amount", 1),
+        nodeField(view, "To", "to", other),
+      ),
+      actionForm(
+        view,
+        "Set",
+        ({ share }) => ({ action: "shares", shares: rebalance(nodes, self, Number(share)) }),
+        numberField("Hash share (%)", "share", Number((100 * self.share).toFixed(1)), { max: 100 }),
+      ),
+    ),
+  ];
+}
+
+/** @param {View} view @param {string} id */
+export function nodePanel(view, id) {
+  const { snapshot, model } = view;
+  const self = snapshot.byNumber.get(Number(id));
+  if (!self) return empty("This node does not exist at the moment shown.");
+  const { node } = self;
+  const isReachable = self.state === "up" && view.t === Infinity && view.connection === "live";
+  const version = `${self.tip?.hash} ${model.transactions.size} ${Math.floor(model.now / REFRESH_SECONDS)}`;
+  const wallet = /** @type {import("./records.js").NodeResponse | undefined} */ (
+    isReachable ? view.queries.get(`node/${node}`, version).value : undefined
+  );
+  const found = minedBlocks(snapshot).filter((block) => block.miner === node).length;
+  const links = snapshot.links
+    .filter(({ a, b }) => a === node || b === node)
+    .map((link) => opener(view, { kind: "link", id: link.key }, model.name(link.a + link.b - node), link.state !== "connected" && ` (${link.state})`));
+  return h(
+    "div.columns.two",
+    null,
+    h(
+      "section",
+      null,
+      h("h3", null, nodeChip(view, node), stateBadge(self), isReachable && explorerLink(self.explorer, "")),
+      self.reason && h("p.reason", null, self.reason),
+      facts([
+        ["Tip", tipOpener(view, self)],
+        ["Mining", `${percent(self.share)} of the hash rate, ${count(found, "block")} found`],
+        ["Balance", wallet ? [coins(wallet.balance), Number(wallet.unconfirmed) > 0 && `, and ${coins(wallet.unconfirmed)} unconfirmed`] : "–"],
+        ["Mempool", wallet ? count(wallet.mempool, "transaction") : "–"],
+        ["Links", h("span.chips", null, links)],
+      ]),
+    ),
+    view.hasAccess && h("section", null, controls(view, self)),
+  );
+}
+
+/** @param {View} view */
+export function nodeTable(view) {
+  const { snapshot } = view;
+  const tally = new Map(snapshot.nodes.map(({ node }) => [node, { peers: 0, found: 0, stale: 0 }]));
+  for (const link of snapshot.links.filter(({ state }) => state === "connected")) {
+    for (const counts of [tally.get(link.a), tally.get(link.b)]) if (counts) counts.peers++;
+  }
+  for (const block of minedBlocks(snapshot)) {
+    const counts = tally.get(block.miner ?? 0);
+    if (!counts) continue;
+    counts.found++;
+    if (snapshot.stateOf(block) === "stale") counts.stale++;
+  }
+  const rows = snapshot.nodes.map((node) => {
+    const { peers, found, stale } = tally.get(node.node) ?? {};
+    const cells = [node.node, nodeChip(view, node.node), stateBadge(node), tipOpener(view, node), peers, percent(node.share), found, stale];
+    return h("tr", { key: node.node }, cells.map((cell) => h("td", null, cell)));
+  });
+  const titles = ["#", "Node", "State", "Tip", "Peers", "Hash share", "Found", "Stale"];
+  return h("table", null, h("thead", null, h("tr", null, titles.map((title) => h("th", null, title)))), h("tbody", null, rows));
+}

@@ -1,0 +1,145 @@
+// The state of the network at one moment: its nodes, links and competing branches.
+
+import { entry } from "./model.js";
+
+/**
+ * @typedef {import("./model.js").Block} Block
+ * @typedef {import("./records.js").NodeRecord & {tip: Block | undefined, share: number, side: number}} LabNode
+ * @typedef {"connected" | "connecting" | "cut" | "down"} LinkState
+ * @typedef {import("./records.js").LinkRecord & {key: string, state: LinkState}} Link
+ *
+ * A chain that a running node follows, and that no other node has extended.
+ * @typedef {object} Branch
+ * @property {Block} tip
+ * @property {string} letter
+ * @property {LabNode[]} nodes The nodes whose tip is on this branch and on no other.
+ * @property {Block[]} blocks The blocks above the last one that all branches share, oldest first.
+ */
+
+/** A branch that falls further behind gives up the top lane of the tree. */
+const TRUNK_MAX_DEFICIT = 6;
+
+export class Snapshot {
+  /** The oldest first, so that letters and lanes stay put while the lead changes. @type {Branch[]} */
+  branches = [];
+  /** The last block that all branches share, if it is known. @type {Block | undefined} */
+  forkPoint;
+  /** The chain of the highest tip. @type {Set<Block>} */
+  best = new Set();
+  /** @type {Set<Block>} */
+  #contested = new Set();
+
+  /** @param {import("./model.js").Model} model @param {number} t Infinity for the present. */
+  constructor(model, t) {
+    this.model = model;
+    this.t = t;
+    /** @type {ReadonlyMap<string, Block>} */
+    this.blocks = t === Infinity ? model.blocks : new Map([...model.blocks].filter(([, block]) => block.t <= t));
+    this.groups = model.partition.at(t) ?? [];
+    this.mining = model.shares.at(t)?.mining ?? false;
+
+    const shares = model.shares.at(t)?.shares ?? [];
+    const sides = new Map(this.groups.flatMap((group, side) => group.map((node) => [node, side])));
+    /** @type {LabNode[]} */
+    this.nodes = [];
+    for (const [node, history] of model.nodes) {
+      const record = history.record.at(t);
+      const side = sides.get(node) ?? this.groups.length;
+      if (record) this.nodes.push({ ...record, tip: history.tip.at(t), share: shares[node - 1] ?? 0, side });
+    }
+    this.nodes.sort((a, b) => a.node - b.node);
+    this.byNumber = new Map(this.nodes.map((node) => [node.node, node]));
+    this.running = this.nodes.filter((node) => node.state === "up");
+
+    /** @type {Link[]} */
+    this.links = [];
+    for (const [key, history] of model.links) {
+      const record = history.record.at(t);
+      if (!record) continue;
+      const [a, b] = [this.byNumber.get(record.a), this.byNumber.get(record.b)];
+      if (!a || !b) continue;
+      /** @type {LinkState} */
+      let state = history.connected.at(t) ? "connected" : "connecting";
+      if (a.side !== b.side) state = "cut";
+      if (!record.up || a.state !== "up" || b.state !== "up") state = "down";
+      this.links.push({ ...record, key, state });
+    }
+
+    /** The nodes at each tip, highest tip first. @type {Map<Block, LabNode[]>} */
+    this.tips = new Map();
+    const voters = this.running.some((node) => node.tip) ? this.running : this.nodes;
+    for (const node of [...voters].sort((a, b) => (b.tip?.height ?? 0) - (a.tip?.height ?? 0))) {
+      if (node.tip) entry(this.tips, node.tip, () => []).push(node);
+    }
+    /** The highest tip. */
+    this.tip = [...this.tips.keys()].at(0);
+    for (let block = this.tip; block; block = this.blocks.get(block.parent)) this.best.add(block);
+    this.#findBranches();
+  }
+
+  /** The tip of the chain that the tree draws in its top lane. */
+  get trunk() {
+    const height = this.tip?.height ?? 0;
+    return this.branches.find((branch) => branch.tip.height >= height - TRUNK_MAX_DEFICIT)?.tip;
+  }
+
+  /** Tells whether `block` is in the chain that ends in `tip`. @param {Block} tip @param {Block} block */
+  contains(tip, block) {
+    /** @type {Block | undefined} */
+    let at = tip;
+    while (at && at.height > block.height && !this.best.has(at)) at = this.blocks.get(at.parent);
+    if (!at || at.height < block.height) return false;
+    // A block older than the retained history is taken to be in the chain.
+    return at === block || (this.best.has(at) && (this.best.has(block) || !this.blocks.has(block.hash)));
+  }
+
+  /** @param {Block} block @returns {"active" | "fork" | "pending" | "stale"} */
+  stateOf(block) {
+    if (this.#contested.has(block)) return "fork";
+    if (this.best.has(block)) return "active";
+    // A node reports a new block just before it reports its new tip.
+    const isNext = this.branches.some((branch) => branch.tip.hash === block.parent);
+    return isNext || block.height > (this.tip?.height ?? -1) ? "pending" : "stale";
+  }
+
+  /** Returns the branch that a node is on, if there is a fork. @param {LabNode} node */
+  branchOf(node) {
+    return this.branches.length > 1 ? this.branches.find((branch) => branch.nodes.includes(node)) : undefined;
+  }
+
+  #findBranches() {
+    for (const [tip, nodes] of this.tips) {
+      const owners = this.branches.filter((branch) => this.contains(branch.tip, tip));
+      if (!owners.length) this.branches.push({ tip, letter: "", nodes: [...nodes], blocks: [] });
+      else if (owners.length === 1) owners[0].nodes.push(...nodes);
+    }
+    if (this.branches.length < 2) return;
+
+    let forkHeight = Infinity;
+    for (const branch of this.branches.slice(1)) {
+      /** @type {Block | undefined} */
+      let at = branch.tip;
+      while (at && !this.best.has(at)) at = this.blocks.get(at.parent);
+      if ((at?.height ?? -1) >= forkHeight) continue;
+      forkHeight = at?.height ?? -1;
+      this.forkPoint = at;
+    }
+    for (const branch of this.branches) {
+      /** @type {Block | undefined} */
+      let at = branch.tip;
+      for (; at && at.height > forkHeight; at = this.blocks.get(at.parent)) {
+        branch.blocks.push(at);
+        this.#contested.add(at);
+      }
+      branch.blocks.reverse();
+      branch.nodes.sort((a, b) => a.node - b.node);
+    }
+    this.branches.sort((a, b) => {
+      const split = a.blocks.findIndex((block, i) => block !== b.blocks[i]);
+      return (a.blocks[split]?.t ?? 0) - (b.blocks[split]?.t ?? 0);
+    });
+    for (const [i, branch] of this.branches.entries()) {
+      branch.letter = i < 26 ? String.fromCharCode(65 + i) : String(i + 1);
+    }
+  }
+}

@@ -1,0 +1,158 @@
+// Turns the event log into the sentences of the timeline.
+
+import { linkKey } from "./model.js";
+import { coins, count, list, percent, shape } from "./words.js";
+
+/**
+ * @typedef {object} Event
+ * @property {number} id
+ * @property {number} t
+ * @property {number} until Later than `t` if several records were merged.
+ * @property {"block" | "reorg" | "cut" | "heal" | "payment" | "warning" | "info"} kind
+ * @property {string} text
+ * @property {string} [topic] Records on the same topic that are close in time become one event.
+ * @property {number[]} nodes The node of each merged record.
+ * @property {import("./view.js").Subject} [subject]
+ * @property {import("./records.js").ReorgRecord} [reorg]
+ */
+
+const MAX_EVENTS = 8000;
+/** How many of the latest events are searched for one on the same topic. */
+const MERGE_DEPTH = 40;
+
+export class Story {
+  /** Ascending by time. @type {Event[]} */
+  events = [];
+  #count = 0;
+
+  /** @param {import("./model.js").Model} model */
+  constructor(model) {
+    this.model = model;
+  }
+
+  /** Takes a record that the model has just applied. @param {import("./records.js").LogRecord} record */
+  apply(record) {
+    const { model } = this;
+    const { t } = record;
+    if (record.type === "note") this.#add(t, record.level, record.text);
+    if (record.type === "node" && record.state === "failed") {
+      const text = `${record.name} failed${record.reason ? `: ${record.reason}` : "."}`;
+      this.#add(t, "warning", text, { kind: "node", id: String(record.node) });
+    }
+    if (t < model.started) return;
+
+    switch (record.type) {
+      case "started":
+        this.#add(t, "info", `The lab started with ${count(model.nodes.size, "node")}.`);
+        break;
+      case "node": {
+        const [before] = model.nodes.get(record.node)?.record.values.slice(-2, -1) ?? [];
+        if (before?.state === record.state || (record.state !== "up" && record.state !== "stopped")) break;
+        const text = `${record.name} ${record.state === "up" ? "is up" : "stopped"}.`;
+        this.#add(t, record.state === "up" ? "info" : "warning", text, { kind: "node", id: String(record.node) });
+        break;
+      }
+      case "link": {
+        const event = this.#merge(t, "info", "link", 0.2, record.a);
+        const change = record.up ? `is up, with ${shape(record)}` : "is down";
+        const single = `The link between ${model.name(record.a)} and ${model.name(record.b)} ${change}.`;
+        event.text = event.nodes.length > 1 ? `${event.nodes.length} links changed.` : single;
+        event.subject = { kind: "link", id: linkKey(record.a, record.b) };
+        break;
+      }
+      case "partition": {
+        const sides = record.groups.map((group) => this.#names(group)).join(" / ");
+        if (sides) this.#add(t, "cut", `The network was split: ${sides}.`);
+        else this.#add(t, "heal", "The network was healed.");
+        break;
+      }
+      case "shares": {
+        const [before] = model.shares.values.slice(-2, -1);
+        if (before && before.mining !== record.mining) {
+          this.#add(t, "info", record.mining ? "Mining is on." : "Mining was paused.");
+        } else if (before && String(before.shares) !== String(record.shares)) {
+          const shares = record.shares.length > 6 ? "" : ` to ${record.shares.map(percent).join(", ")}`;
+          this.#add(t, "info", `The hash shares changed${shares}.`);
+        }
+        break;
+      }
+      case "traffic":
+        this.#add(t, "info", `Background traffic is ${record.rate ? `${count(record.rate, "payment")} a second` : "off"}.`);
+        break;
+      case "block_seen":
+        if (record.mined) this.#found(t, record.node, record.hash);
+        break;
+      case "reorg": {
+        const event = this.#merge(t, "reorg", `reorg ${record.old_tip}`, 10, record.node);
+        const blocks = count(record.disconnected, "block");
+        event.text = `Reorg: ${this.#names(event.nodes)} abandoned ${blocks} after block ${record.fork_height}.`;
+        event.subject = { kind: "block", id: record.old_tip };
+        event.reorg = record;
+        break;
+      }
+      case "payment": {
+        const name = model.transactions.get(record.txid)?.name;
+        const text = `${model.name(record.from)} sent ${coins(record.amount)} to ${model.name(record.to)} (${name}).`;
+        this.#add(t, "payment", text, { kind: "transaction", id: record.txid });
+        break;
+      }
+      case "transaction": {
+        const tx = model.transactions.get(record.txid);
+        const [rival] = tx ? model.rivals(tx) : [];
+        if (!tx || !rival) break;
+        const text = `Double spend: ${tx.name} spends the same coin as ${rival.name}.`;
+        this.#add(t, "warning", text, { kind: "transaction", id: tx.txid });
+        break;
+      }
+    }
+  }
+
+  /** @param {number} t @param {number} node @param {string} hash */
+  #found(t, node, hash) {
+    const block = this.model.blocks.get(hash);
+    if (!block) return;
+    const payments = block.payments.flatMap((txid) => this.model.transactions.get(txid)?.name ?? []);
+    // A burst, as from `mine 100`, is one event.
+    const event = payments.length ? this.#add(t, "payment", "") : this.#merge(t, "block", `mined ${node}`, 0.1, node);
+    const what = event.nodes.length > 1 ? `${event.nodes.length} blocks, up to` : "block";
+    const including = payments.length ? `, which includes ${list(payments)}` : "";
+    event.text = `${this.model.name(node)} found ${what} ${block.height}${including}.`;
+    event.subject = { kind: "block", id: hash };
+    if (payments.length) event.nodes = [node];
+  }
+
+  /** @param {number[]} nodes */
+  #names(nodes) {
+    return list([...new Set(nodes)].sort((a, b) => a - b).map((node) => this.model.name(node)));
+  }
+
+  /**
+   * @param {number} t
+   * @param {Event["kind"]} kind
+   * @param {string} text
+   * @param {Event["subject"]} [subject]
+   */
+  #add(t, kind, text, subject) {
+    if (this.events.length >= MAX_EVENTS) this.events.splice(0, MAX_EVENTS / 10);
+    /** @type {Event} */
+    const event = { id: ++this.#count, t, until: t, kind, text, subject, nodes: [] };
+    this.events.splice(this.events.findLastIndex((other) => other.t <= t) + 1, 0, event);
+    return event;
+  }
+
+  /**
+   * Adds `node` to the event on `topic` of the last `seconds`, or else to a new one.
+   * @param {number} t
+   * @param {Event["kind"]} kind
+   * @param {string} topic
+   * @param {number} seconds
+   * @param {number} node
+   */
+  #merge(t, kind, topic, seconds, node) {
+    const recent = this.events.slice(-MERGE_DEPTH).findLast((event) => event.topic === topic);
+    const mergeable = recent && t - recent.until <= seconds && recent.nodes.length < MAX_EVENTS;
+    const event = mergeable ? recent : this.#add(t, kind, "");
+    event.nodes.push(node);
+    return Object.assign(event, { topic, until: Math.max(event.until, t) });
+  }
+}

@@ -1,0 +1,60 @@
+// Describes a snapshot to the block tree: the look of each block, and the markers of the tips.
+
+import { entry } from "./model.js";
+import { count } from "./words.js";
+
+/** @typedef {import("./model.js").Block} Block */
+
+const MAX_CHIPS = 4;
+
+export const BLOCK_STATES = {
+  active: "in the best chain",
+  fork: "on a competing branch",
+  pending: "not yet adopted",
+  stale: "stale",
+};
+
+/** @param {import("./view.js").View} view @returns {import("./block-tree.js").Marker[]} */
+function markers({ snapshot }) {
+  /** @type {Map<Block, import("./snapshot.js").LabNode[]>} */
+  const tips = new Map();
+  for (const node of snapshot.nodes) {
+    if (node.tip) entry(tips, node.tip, () => []).push(node);
+  }
+  return [...tips].map(([tip, nodes]) => {
+    const isDown = nodes.every((node) => node.state !== "up");
+    const branch = snapshot.branches.length > 1 ? snapshot.branches.find((other) => other.tip === tip) : undefined;
+    const short = nodes.length === 1 ? nodes[0].name : count(nodes.length, "node");
+    const shown = nodes.length > MAX_CHIPS ? nodes.slice(0, MAX_CHIPS - 1) : nodes;
+    /** @type {{text: string, color?: string}[]} */
+    const chips = shown.map(({ name, color }) => ({ text: name, color }));
+    if (shown !== nodes) chips.push({ text: `+${nodes.length - shown.length} more` });
+    let title = nodes.length === snapshot.nodes.length && nodes.length > 1 ? "Tip of all nodes" : `Tip of ${count(nodes.length, "node")}`;
+    if (isDown) title = "Last tip (down)";
+    if (branch) title = `Branch ${branch.letter} · ${count(branch.blocks.length, "block")}`;
+    return { hash: tip.hash, short: branch ? `${branch.letter}: ${short}` : `${isDown ? "✕ " : ""}${short}`, title, chips };
+  });
+}
+
+/** @param {import("./view.js").View} view @returns {import("./block-tree.js").Scene<Block>} */
+export function treeScene(view) {
+  const { snapshot, model, subject } = view;
+  return {
+    blocks: snapshot.blocks,
+    trunk: snapshot.trunk?.hash ?? null,
+    selected: subject?.kind === "block" ? subject.id : null,
+    markers: markers(view),
+    look(block) {
+      const state = snapshot.stateOf(block);
+      const miner = block.miner ? model.name(block.miner) : undefined;
+      const payments = block.payments.flatMap((txid) => model.transactions.get(txid)?.name ?? []);
+      return {
+        state,
+        title: [`Block ${block.height}`, miner && `found by ${miner}`, BLOCK_STATES[state], ...payments.slice(0, 3)].filter(Boolean).join(", "),
+        color: model.color(block.miner),
+        tag: miner ?? (block.height ? undefined : "genesis"),
+        badge: payments.length > 1 ? `${payments.length} txs` : payments[0],
+      };
+    },
+  };
+}

@@ -1,0 +1,90 @@
+// The state that all parts of the page share: what the user is looking at, and may do.
+
+import { Queries, send } from "./api.js";
+import { byId, h, render } from "./dom.js";
+import { Model } from "./model.js";
+import { Snapshot } from "./snapshot.js";
+import { Story } from "./story.js";
+
+/**
+ * @typedef {{kind: "block" | "transaction" | "node" | "link", id: string}} Subject
+ * @typedef {"charts" | "nodes" | "payments" | "subject"} Tab
+ */
+
+const TOAST_MS = 4000;
+const ERROR_TOAST_MS = 10_000;
+
+export class View {
+  model = new Model();
+  story = new Story(this.model);
+  snapshot = new Snapshot(this.model, Infinity);
+  /** @type {"connecting" | "live" | "gone"} */
+  connection = "connecting";
+  hasAccess = false;
+  /** The moment shown; Infinity for the present. */
+  t = Infinity;
+  /** @type {Tab} */
+  tab = "charts";
+  /** @type {Subject | null} */
+  subject = null;
+  /** The nodes that are selected in the topology. @type {Set<number>} */
+  selection = new Set();
+  showsBlockEvents = true;
+  /** The actions in flight, as JSON. @type {Set<string>} */
+  #pending = new Set();
+  #toastTimer = 0;
+
+  /** @param {{redraw: () => void, reveal: (hash: string) => void}} page */
+  constructor(page) {
+    this.page = page;
+    this.queries = new Queries(page.redraw);
+  }
+
+  get canControl() {
+    return this.hasAccess && this.connection === "live" && this.t === Infinity;
+  }
+
+  /** @param {Partial<Pick<View, "t" | "tab" | "subject" | "selection" | "showsBlockEvents">>} changes */
+  set(changes) {
+    Object.assign(this, changes);
+    this.page.redraw();
+  }
+
+  /** Opens the details of `subject`. @param {Subject} subject */
+  show(subject) {
+    this.set({ subject, tab: "subject" });
+    if (subject.kind === "block") this.page.reveal(subject.id);
+  }
+
+  /** Closes the details, and clears the selection. */
+  dismiss() {
+    this.set({ subject: null, selection: new Set(), tab: this.tab === "subject" ? "charts" : this.tab });
+  }
+
+  /** Sends an action and shows the lab's response. @param {{action: string} & Record<string, unknown>} action */
+  async act(action) {
+    const key = JSON.stringify(action);
+    // A double click must not pay twice, or skip a step of a lesson.
+    if (this.#pending.has(key) && action.action !== "mine") return;
+    this.#pending.add(key);
+    document.body.classList.add("busy");
+    try {
+      const { done, txid } = await send(action);
+      if (action.action !== "next") this.#toast(done, false);
+      if (txid) this.show({ kind: "transaction", id: txid });
+    } catch (error) {
+      this.#toast(/** @type {Error} */ (error).message, true);
+    } finally {
+      this.#pending.delete(key);
+      document.body.classList.toggle("busy", this.#pending.size > 0);
+    }
+  }
+
+  /** @param {string} text @param {boolean} isError */
+  #toast(text, isError) {
+    const hide = () => render(byId("toast"));
+    render(byId("toast"), h(isError ? "p.error" : "p", null, isError && h("strong", null, "Not done: "), text));
+    clearTimeout(this.#toastTimer);
+    this.#toastTimer = setTimeout(hide, isError ? ERROR_TOAST_MS : TOAST_MS);
+  }
+}
