@@ -19,6 +19,12 @@ TEST_BUILD := --release --locked --workspace --config tests/checks.toml
 NEXTEST := $(CARGO) nextest run $(TEST_BUILD) --tests
 TEST_CLIENTS = cargo nextest run --release --locked $(CLIENTS) --no-fail-fast --success-output immediate \
   $(if $(ARGS),--no-tests warn) $(ARGS)
+# tests/browser, in the environment that `deploy/setup browser` makes. It leaves no files in the checkout.
+BROWSER_PYTHON := QUARRY="$(CARGO_TARGET_DIR)/release/quarry" "$(TOOLS)/browser/bin/python" -B
+# The words of ARGS that can be part of a test's name. pytest exits with 5 if they select no test.
+NAMES = $(shell printf '%s\n' $(ARGS) | grep -x '[A-Za-z0-9_:]*')
+TEST_BROWSER = $(BROWSER_PYTHON) -m pytest -p no:cacheprovider tests/browser \
+  $(if $(ARGS),-k '$(subst $() , or ,$(or $(NAMES),not_selected))' || [ $$? = 5 ])
 
 .DEFAULT_GOAL := help
 .PHONY: $(shell awk -F: '/^[a-z-]+:.*\#\# / { print $$1 }' $(firstword $(MAKEFILE_LIST)))
@@ -41,10 +47,11 @@ run: ## Build Quarry and start a mining node; ARGS="--no-mine" passes arguments 
 	$(CARGO) run --release --locked -- up $(ARGS)
 
 test: ## Run the tests; ARGS="reorg" selects tests by name (tests/README.md)
-	@deploy/setup tests
+	@deploy/setup tests browser
 	$(NEXTEST) $(if $(ARGS),--no-tests warn) $(ARGS)
 	@grep -ho 'SKIPPED: [^<]*' target/nextest/default/junit.xml | sort -u
 	$(TEST_CLIENTS)
+	$(TEST_BROWSER)
 
 suite: ## Run one suite of tests/README.md, such as SUITE=cli; ARGS selects tests in it
 	@deploy/setup tests
@@ -54,6 +61,11 @@ test-clients: ## Run only the tests with third-party clients
 	@deploy/setup tests
 	$(NEXTEST) --no-run
 	$(TEST_CLIENTS)
+
+test-browser: ## Run only the tests of the dashboard and the explorer in Chromium; ARGS selects tests by name
+	@deploy/setup tests browser
+	$(NEXTEST) --no-run
+	$(TEST_BROWSER)
 
 test-all: ## Run `make test`, the container and package tests, and 5 s of fuzzing per target
 	$(MAKE) test
@@ -171,7 +183,7 @@ deny: ## Check dependencies for banned versions, licenses, sources and advisorie
 	  echo "skipped: advisories, because their database cannot be fetched:"; echo "$$reason" | tail -n 3; \
 	fi
 
-lint-scripts: ## Lint shell, Python and JavaScript files with ShellCheck, Ruff and Biome
+lint-scripts: ## Lint shell, Python and JavaScript files with ShellCheck, Ruff, Biome and TypeScript
 	.ci/lint-scripts
 
 docker: ## Build the image; BUILDER_IMAGE and RUNTIME_IMAGE override the base images

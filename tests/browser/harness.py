@@ -1,0 +1,113 @@
+"""Starts Chromium, the `quarry` binary and labs, for the tests, the screenshot and the benchmark."""
+
+import contextlib
+import json
+import os
+import shutil
+import subprocess
+import tempfile
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+from playwright.sync_api import expect, sync_playwright
+
+ROOT = Path(__file__).resolve().parents[2]
+PROJECTOR = {"width": 1280, "height": 720}
+PHONE = {"width": 390, "height": 844}
+# Only a failing test waits this long.
+TIMEOUT_SECONDS = 180
+
+expect.set_options(timeout=TIMEOUT_SECONDS * 1000)
+
+
+@contextlib.contextmanager
+def chromium():
+    """Runs the system's Chromium, or the program that CHROMIUM names."""
+    names = [os.environ.get("CHROMIUM"), "chromium", "chromium-browser", "google-chrome"]
+    path = next(filter(None, (shutil.which(name) for name in names if name)), None)
+    if not path:
+        raise RuntimeError("Chromium is not installed: run `deploy/setup browser`")
+    with sync_playwright() as playwright:
+        yield playwright.chromium.launch(executable_path=path)
+
+
+class Quarry:
+    """The binary that QUARRY names, with a temporary data directory."""
+
+    def __init__(self):
+        self.binary = os.environ.get("QUARRY", ROOT / "target/release/quarry")
+        self.datadir = Path(tempfile.mkdtemp(prefix="quarry-"))
+        self._environment = {k: v for k, v in os.environ.items() if not k.startswith("QUARRY_")}
+        self._children = []
+        self._has_lab = False
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        if self._has_lab:
+            # The test may have ended the lab already.
+            self.run("network", "down", check=False)
+        for child in self._children:
+            child.kill()
+            child.wait()
+        shutil.rmtree(self.datadir, ignore_errors=True)
+
+    def _command(self, args):
+        return [self.binary, "--datadir", self.datadir, *map(str, args)]
+
+    def run(self, *args, check=True):
+        """Runs a command to its end, and returns its output."""
+        result = subprocess.run(
+            self._command(args),
+            env=self._environment,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_SECONDS,
+            check=False,
+        )
+        if check and result.returncode:
+            raise RuntimeError(f"quarry {args} failed: {result.stderr}")
+        return result.stdout
+
+    def spawn(self, *args, **options):
+        """Starts a command, which is killed at the end. `options` are those of Popen."""
+        options = {"env": self._environment, "stdin": subprocess.DEVNULL, **options}
+        self._children.append(subprocess.Popen(self._command(args), **options))
+        return self._children[-1]
+
+    def start_lab(self, *flags, listen="127.0.0.1:0"):
+        """Starts `quarry network`, and returns when its nodes are linked."""
+        self._has_lab = True
+        output = self.run("network", "--detach", "--json", "--dashboard-listen", listen, *flags)
+        return Lab(json.loads(output))
+
+
+class Lab:
+    """A running lab."""
+
+    def __init__(self, status):
+        self.status = status
+        self.url = status["dashboard"]
+        self.control_url = status["control_url"]
+        self._token = self.control_url.partition("#token=")[2]
+
+    def _request(self, path, body=None):
+        headers = {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
+        request = urllib.request.Request(self.url + path, body, headers)
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        try:
+            with direct.open(request, timeout=TIMEOUT_SECONDS) as response:
+                return json.load(response)
+        except urllib.error.HTTPError as error:
+            raise RuntimeError(f"{path} failed: {error.read().decode()}") from None
+
+    def act(self, **action):
+        """Applies an action, such as `act(action="mine", node=1)`."""
+        return self._request("api/action", json.dumps(action).encode())
+
+    def nodes(self):
+        """Returns the present status of each node."""
+        return self._request("api/status")["nodes"]
