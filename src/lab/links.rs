@@ -1,176 +1,172 @@
-//! Partitions and reconnects a running lab. It uses only the nodes' RPC, so it works from any
-//! process, not just from the supervisor.
+//! Makes the nodes follow a layout, and checks whether they agree on a chain.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::resume_unwind;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread;
-use std::time::{Duration, Instant};
 
-use serde_json::json;
+use serde::Deserialize;
+use serde_json::{Value, json};
 
-use super::connectivity::has_converged;
-use super::status::{peer_id, query};
-use super::{Lab, LabError, NODES};
-use crate::rpc::{Client, ClientError, code};
+use super::layout::{Layout, LinkShape, millis};
+use super::member::Session;
+use super::model::Model;
+use super::{LabError, lock};
 
-/// Duration in seconds of the bans that form a partition: ten years.
-const BAN_SECONDS: u64 = 10 * 365 * 86_400;
-/// How long [`Network::wait_for_convergence`] waits.
-const CONVERGE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Interval between convergence checks.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Maximum number of nodes that are called at the same time.
+const PARALLEL_CALLS: usize = 16;
 
-/// A running node.
-struct Member {
-    number: u64,
-    client: Client,
-    /// The multiaddr at which the other nodes dial it.
-    address: String,
-    /// Its libp2p peer ID.
-    id: String,
+/// The parameters of the last successful call of each control method.
+pub(super) type Applied = BTreeMap<&'static str, Value>;
+
+/// Calls `work` for each node, several at a time, and returns the results in order.
+pub(super) fn for_each<T: Send>(
+    sessions: &[Arc<Session>],
+    work: impl Fn(&Session) -> T + Sync,
+) -> Vec<T> {
+    let work = &work;
+    thread::scope(|scope| {
+        let chunks = sessions.chunks(sessions.len().div_ceil(PARALLEL_CALLS).max(1));
+        let threads: Vec<_> = chunks
+            .map(|chunk| {
+                scope.spawn(move || Vec::from_iter(chunk.iter().map(|session| work(session))))
+            })
+            .collect();
+        let results = threads.into_iter().map(|thread| thread.join());
+        results
+            .flat_map(|result| result.unwrap_or_else(|panic| resume_unwind(panic)))
+            .collect()
+    })
 }
 
-/// RPC clients for the running nodes of a lab. There is at least one node.
-pub(crate) struct Network<'a> {
-    lab: &'a Lab,
-    members: Vec<Member>,
-}
-
-impl Lab {
-    /// Finds the running nodes. `chain` is the `--chain` value; without it, any chain matches.
-    pub(crate) fn attach(&self, chain: Option<&str>) -> Result<Network<'_>, LabError> {
-        let members = self.members(chain)?;
-        if !members.is_empty() {
-            return Ok(Network { lab: self, members });
+/// Sends each running node the controls that differ from those it has. `hash_rate` is the total of
+/// all nodes. A node that fails does not keep the others from following.
+pub(super) fn follow(
+    layout: &Layout,
+    sessions: &[Arc<Session>],
+    hash_rate: f64,
+    seed: u64,
+) -> Result<(), LabError> {
+    let running: BTreeMap<_, _> = sessions
+        .iter()
+        .map(|session| (session.number, session))
+        .collect();
+    let mut neighbours: BTreeMap<usize, Vec<(&Session, LinkShape)>> = BTreeMap::new();
+    for ((a, b), shape) in layout.open_links() {
+        if let (Some(first), Some(second)) = (running.get(&a), running.get(&b)) {
+            neighbours.entry(a).or_default().push((second, shape));
+            neighbours.entry(b).or_default().push((first, shape));
         }
-        let datadir = self.datadir.path().to_owned();
-        Err(match chain {
-            Some(chain) if !self.members(None)?.is_empty() => LabError::OtherChain {
-                datadir,
-                chain: chain.to_owned(),
-            },
-            _ => LabError::NotRunning(datadir),
-        })
     }
-
-    fn members(&self, chain: Option<&str>) -> Result<Vec<Member>, ClientError> {
-        let mut members = Vec::new();
-        for number in NODES {
-            let datadir = self.node_dir(number);
-            // Each node's data directory stores the lab's chain spec, so `chain` is optional.
-            let Ok(spec) = datadir.chain(chain) else {
-                continue;
-            };
-            let client = match Client::find(datadir.network(&spec).path()) {
-                Err(error) if error.is_offline() => continue,
-                found => found?,
-            };
-            members.push(Member {
-                number,
-                id: peer_id(&client),
-                address: client.node().p2p.first().cloned().unwrap_or_default(),
-                client,
-            });
-        }
-        Ok(members)
-    }
-}
-
-impl Network<'_> {
-    /// Splits the nodes into two halves that ban each other's peer IDs. Returns the node numbers of
-    /// each half.
-    pub(crate) fn cut(&self) -> Result<[Vec<u64>; 2], LabError> {
-        if let [only] = &self.members[..] {
-            let is_stopped =
-                |number: &u64| *number != only.number && self.lab.node_dir(number).path().exists();
-            let stopped = NODES.filter(is_stopped).collect();
-            return Err(LabError::SingleNode { stopped });
-        }
-        let half = self.members.len().div_ceil(2);
-        let (first, second) = self.members.split_at(half);
-        self.in_parallel(|index, member| {
-            let others = if index < half { second } else { first };
-            for other in others {
-                let params = json!([other.id, "add", BAN_SECONDS]);
-                match member.client.call("setban", params) {
-                    // The ban exists from an earlier cut.
-                    Err(error) if error.code() == Some(code::CLIENT_NODE_ALREADY_ADDED) => {}
-                    banned => drop(banned?),
+    let results = for_each(sessions, |session| {
+        let neighbours = neighbours.get(&session.number).into_iter().flatten();
+        let shaped = neighbours
+            .clone()
+            .filter(|(_, shape)| *shape != LinkShape::default());
+        let links: Vec<_> = shaped
+            .map(|(peer, shape)| link(&peer.peer_id, *shape))
+            .collect();
+        // Only the higher-numbered end dials, so that a link is one connection.
+        let allowed: Vec<_> = neighbours
+            .map(|(peer, _)| {
+                if peer.number < session.number {
+                    &peer.address
+                } else {
+                    &peer.peer_id
                 }
+            })
+            .collect();
+        let share = layout
+            .shares
+            .get(session.number - 1)
+            .filter(|_| layout.mining);
+        let rate = json!([share.map_or(0.0, |share| share * hash_rate)]);
+        let controls = [
+            ("setlinks", json!([links, seed])),
+            ("setallowedpeers", json!([allowed])),
+        ];
+        let rate = session.payout.is_some().then_some(("sethashrate", rate));
+        let mut applied = lock(&session.applied);
+        for (method, params) in controls.into_iter().chain(rate) {
+            if applied.get(method) != Some(&params) {
+                // After a timeout it is unknown what the node has.
+                applied.remove(method);
+                session.call(method, params.clone())?;
+                applied.insert(method, params);
             }
-            Ok(())
-        })?;
-        Ok([first, second].map(|half| half.iter().map(|member| member.number).collect()))
-    }
-
-    /// Removes the bans between the nodes and makes them dial each other. Returns true if there
-    /// were such bans.
-    pub(crate) fn connect(&self) -> Result<bool, LabError> {
-        let members = &self.members;
-        let was_cut = AtomicBool::new(false);
-        // Remove all bans before dialling, or the dialled node could still reject the connection.
-        self.in_parallel(|_, member| {
-            let bans = member.client.call("listbanned", json!([]))?;
-            let bans = bans.as_array().into_iter().flatten();
-            let banned: HashSet<&str> = bans.filter_map(|ban| ban["address"].as_str()).collect();
-            for other in members.iter().filter(|other| banned.contains(&*other.id)) {
-                member.client.call("setban", json!([other.id, "remove"]))?;
-                was_cut.store(true, Ordering::Relaxed);
-            }
-            Ok(())
-        })?;
-        // Each node dials the nodes 1, 2, 4, 8, … positions before it. That keeps paths short, also
-        // within each half of a later cut. Peer discovery adds the remaining connections.
-        self.in_parallel(|index, member| {
-            let steps = (0..).map(|power| 1 << power);
-            for step in steps.take_while(|step| *step <= index) {
-                let address = &members[index - step].address;
-                member.client.call("addnode", json!([address, "onetry"]))?;
-            }
-            Ok(())
-        })?;
-        Ok(was_cut.into_inner())
-    }
-
-    /// Waits until all nodes are connected and have the same tip. Returns false on timeout.
-    pub(crate) fn wait_for_convergence(&self) -> Result<bool, LabError> {
-        let begin = Instant::now();
-        loop {
-            // Query all nodes at the same time, because a mining network changes its tip often.
-            let nodes = Mutex::new(Vec::new());
-            self.in_parallel(|_, member| {
-                let status = query(&member.client, "")?;
-                let mut nodes = nodes.lock().unwrap_or_else(PoisonError::into_inner);
-                nodes.push((member.number, status));
-                Ok(())
-            })?;
-            let nodes = nodes.into_inner().unwrap_or_else(PoisonError::into_inner);
-            let nodes: Vec<_> = nodes.iter().map(|(number, node)| (*number, node)).collect();
-            if has_converged(&nodes) {
-                return Ok(true);
-            }
-            if begin.elapsed() > CONVERGE_TIMEOUT {
-                return Ok(false);
-            }
-            thread::sleep(POLL_INTERVAL);
         }
-    }
+        Ok(())
+    });
+    results.into_iter().collect()
+}
 
-    /// Calls `work` for each node with its index, on one thread per node. Returns the first error.
-    fn in_parallel(
-        &self,
-        work: impl Fn(usize, &Member) -> Result<(), ClientError> + Sync,
-    ) -> Result<(), ClientError> {
-        let work = &work;
-        thread::scope(|scope| {
-            let members = self.members.iter().enumerate();
-            let running: Vec<_> = members
-                .map(|(index, member)| scope.spawn(move || work(index, member)))
-                .collect();
-            let mut results = running.into_iter().map(|thread| thread.join());
-            results.try_for_each(|result| result.unwrap_or_else(|panic| resume_unwind(panic)))
-        })
+fn link(peer_id: &str, shape: LinkShape) -> Value {
+    let mut link = json!({ "peer": peer_id, "latency": millis(shape.latency), "jitter": millis(shape.jitter) });
+    if let Some(bandwidth) = shape.bandwidth {
+        link["bandwidth"] = bandwidth.into();
     }
+    link
+}
+
+/// Returns true if the running nodes are connected by exactly the layout's open links.
+pub(super) fn is_followed(layout: &Layout, model: &Model) -> bool {
+    let running: BTreeSet<_> = model.running().map(|(number, _)| number).collect();
+    let is_running = |(a, b): &(usize, usize)| running.contains(a) && running.contains(b);
+    let actual = model
+        .running()
+        .flat_map(|(a, node)| node.peers.range(a..).map(move |b| (a, *b)));
+    actual
+        .filter(is_running)
+        .eq(layout.open_links().map(|(edge, _)| edge).filter(is_running))
+}
+
+/// How far the nodes that can reach each other agree, from worst to best.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Convergence {
+    /// Links are missing, or a node has less work than one that it can reach.
+    Pending,
+    /// The nodes have different tips with equal work. The next block decides.
+    Tie,
+    /// The nodes have the same tip.
+    Agreed,
+}
+
+#[derive(Deserialize)]
+struct ChainInfo {
+    bestblockhash: String,
+    chainwork: String,
+}
+
+/// Asks the nodes for their tips, and compares those within each of `components`.
+pub(super) fn convergence(sessions: &[Arc<Session>], components: &[Vec<usize>]) -> Convergence {
+    // Query the nodes at the same time, because a mining network changes its tip often.
+    let chains = for_each(sessions, |session| {
+        Some((
+            session.number,
+            session
+                .get::<ChainInfo>("getblockchaininfo", json!([]))
+                .ok()?,
+        ))
+    });
+    let chains: BTreeMap<_, _> = chains.into_iter().flatten().collect();
+    let each = components.iter().map(|component| {
+        let chains: Option<Vec<_>> = component.iter().map(|node| chains.get(node)).collect();
+        let Some([first, others @ ..]) = chains.as_deref() else {
+            return Convergence::Pending;
+        };
+        if others
+            .iter()
+            .all(|other| other.bestblockhash == first.bestblockhash)
+        {
+            Convergence::Agreed
+        } else if others
+            .iter()
+            .all(|other| other.chainwork == first.chainwork)
+        {
+            Convergence::Tie
+        } else {
+            Convergence::Pending
+        }
+    });
+    each.min().unwrap_or(Convergence::Agreed)
 }

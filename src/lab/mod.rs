@@ -1,38 +1,68 @@
 //! A network of many nodes on one machine, each in its own process.
 //!
-//! The nodes are ordinary `quarry` nodes, observed and controlled only over RPC. This module
-//! returns data and errors; `cli` prints them.
+//! The nodes are ordinary `quarry` nodes, observed through `/events` and controlled over RPC. The
+//! CLI, the dashboard and scenarios send [`Action`]s to one [`Controller`], and read one event log.
+//! This module returns data and errors; `cli` prints them.
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `process` | starts, watches and stops the node processes |
-//! | `status` | polls each node's status |
-//! | `links` | partitions and reconnects the network |
-//! | `connectivity` | derives partitions and convergence from the nodes' status |
+//! | `plan`, `topology`, `values` | what a lab starts with, and its validation |
+//! | `action`, `layout` | changes to a running lab, and the state that they intend |
+//! | `controller`, `links` | applies actions, and makes the nodes follow the layout |
+//! | `background` | the threads that pace the traffic and check the nodes |
+//! | `process`, `member` | a node's process, and the lab's connection to it |
+//! | `observer` | turns the nodes' event streams into the lab's events |
+//! | `event`, `log`, `model`, `status` | the event log, and the state derived from it |
+//! | `payments`, `traffic` | payments on request, and in the background |
+//! | `dashboard`, `remote` | the HTTP server with the page, and the CLI's client for it |
+//! | `scenario`, `report` | experiments from a file, and their results |
 
-mod connectivity;
-mod links;
+pub(crate) mod action;
+mod background;
+pub(crate) mod controller;
+pub(crate) mod dashboard;
+pub(crate) mod event;
+pub(crate) mod layout;
+pub(crate) mod links;
+pub(crate) mod log;
+mod member;
+pub(crate) mod model;
+mod observer;
+mod payments;
+pub(crate) mod plan;
 mod process;
-mod status;
+pub(crate) mod random;
+pub(crate) mod remote;
+pub(crate) mod status;
+pub(crate) mod topology;
+mod traffic;
+pub(crate) mod values;
 
 use std::fmt::Display;
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::miner::MinerConfigError;
 use crate::node::DataDir;
 use crate::rpc::ClientError;
 
-pub(crate) use connectivity::{count_tips, partitions};
-pub(crate) use process::{ERROR_PREFIX, Options, Supervisor};
-pub(crate) use status::{Status, watch};
+pub(crate) use action::Action;
+pub(crate) use controller::Controller;
+pub(crate) use process::{ERROR_PREFIX, Options, fatal_error};
 
 /// The allowed node counts, which are also the possible node numbers.
-pub(crate) const NODES: RangeInclusive<u64> = 1..=50;
+pub(crate) const NODES: RangeInclusive<u64> = 1..=256;
 
-/// A lab on disk: the `network` subdirectory of a data directory. It holds one data directory per
-/// node, and may or may not be running.
+/// A lab on disk: the `network` subdirectory of a data directory. It may or may not be running.
+///
+/// ```text
+/// lock            held while the lab runs
+/// lab.json        the running lab's URL and token
+/// lab.log         standard error of a detached lab
+/// node-N/         a node's data directory, with its node.log
+/// scenario/       the nodes of a scenario, deleted when the next one starts
+/// ```
 #[derive(Debug, Clone)]
 pub(crate) struct Lab {
     datadir: DataDir,
@@ -49,7 +79,7 @@ impl Lab {
         self.datadir.path().join("network")
     }
 
-    /// Returns the data directory of a node. Node numbers start at 1.
+    /// Returns the data directory of a node outside a scenario. Node numbers start at 1.
     pub(crate) fn node_dir(&self, number: impl Display) -> DataDir {
         DataDir::new(self.path().join(format!("node-{number}")))
     }
@@ -58,7 +88,10 @@ impl Lab {
 /// A lab operation failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LabError {
-    /// Another supervisor holds the lab's lock file.
+    /// A plan or an action is impossible. Nothing was changed.
+    #[error("{0}")]
+    Invalid(String),
+    /// Another process holds the lab's lock file.
     #[error("a network is running in {} already; use another --datadir for a second network", .0.display())]
     AlreadyRunning(PathBuf),
     /// Another process has the database of one of the nodes open.
@@ -68,33 +101,55 @@ pub(crate) enum LabError {
         number: usize,
         pid: u32,
     },
-    /// None of the lab's nodes is running.
+    /// The lab is not running.
     #[error("no network is running in {}", .0.display())]
     NotRunning(PathBuf),
-    /// The running nodes use another chain than the selected one.
+    /// The running lab uses another chain than the selected one.
     #[error("the network running in {} is not '{chain}': omit --chain", .datadir.display())]
     OtherChain { datadir: PathBuf, chain: String },
-    /// A partition needs two running nodes. `stopped` lists the nodes that have a data directory
-    /// but are not running.
-    #[error("cannot partition a network with only one running node")]
-    SingleNode { stopped: Vec<u64> },
-    /// A node process exited. `reason` is taken from its log.
+    /// A node process exited while it was starting. `reason` is taken from its log.
     #[error("node {number} exited: {reason}\nsee its log, {}", .log.display())]
     NodeExited {
         number: usize,
         reason: String,
         log: PathBuf,
     },
+    /// An action needs a node that is not running.
+    #[error("node {0} is not running")]
+    NodeDown(usize),
+    /// Something did not happen in time.
+    #[error("timed out waiting for {0}")]
+    Timeout(String),
+    /// The lab is shutting down.
+    #[error("the network is shutting down")]
+    Stopping,
     /// Some nodes missed the shutdown timeout and were killed.
     #[error("some nodes did not stop within {seconds} s and were killed; their data is intact")]
     Killed { seconds: u64 },
     /// A file or process operation failed.
     #[error("cannot {action}: {source}")]
     Io { action: String, source: io::Error },
-    /// The CPU share computed for each node is out of range.
-    #[error("{0}")]
-    CpuShare(#[from] MinerConfigError),
     /// An RPC call to a node failed.
+    #[error("node {node}: {source}")]
+    Rpc { node: usize, source: ClientError },
+    /// The running lab reported this error.
     #[error("{0}")]
-    Rpc(#[from] ClientError),
+    Remote(String),
+}
+
+impl LabError {
+    pub(crate) fn invalid(text: impl Into<String>) -> Self {
+        Self::Invalid(text.into())
+    }
+
+    /// Returns a function that wraps the I/O error of `action`.
+    pub(crate) fn io(action: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
+        let action = action.into();
+        move |source| Self::Io { action, source }
+    }
+}
+
+/// Locks a mutex even if a thread panicked with it, so that the lab can still shut down.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

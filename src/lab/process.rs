@@ -1,250 +1,249 @@
-//! Supervision of the node processes.
+//! The node processes and their directories.
 //!
-//! Each node's standard input is a pipe from the supervisor, and the node shuts down when that pipe
-//! closes. So no node outlives the supervisor, even if the supervisor is killed.
+//! Each node's standard input is a pipe from the lab, and the node shuts down when that pipe
+//! closes. So no node outlives the lab, even if the lab is killed.
 
 use std::fs::{self, File, TryLockError};
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use std::{env, io, thread};
+use std::{env, io};
 
+use super::plan::{Plan, SCENARIO_CHAIN};
 use super::{Lab, LabError};
 use crate::consensus::ChainSpec;
-use crate::miner::CpuShare;
+use crate::node::{DataDir, read_small_file};
 use crate::os::files::create_private_dir_all;
 
 /// The prefix of the fatal error that a `quarry` process prints to standard error. The CLI writes
-/// it, and the supervisor uses it to find that error in a node's log.
+/// it, and the lab uses it to find that error in a log.
 pub(crate) const ERROR_PREFIX: &str = "error: ";
 
 /// Difference between the port offsets of consecutive nodes.
 const PORT_STRIDE: usize = 10;
-/// How long to wait for the nodes' databases to be unlocked. The nodes of a supervisor that was
-/// just killed need a moment to exit.
+/// How long to wait for the lab's lock, which a lab that has just shut down may still hold.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long to wait for the nodes' databases to be unlocked. The nodes of a lab that was just
+/// killed need a moment to exit.
 const UNLOCK_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long the nodes may take to stop before they are killed. Each node enforces its own, shorter
-/// shutdown timeout.
-const STOP_TIMEOUT: Duration = Duration::from_secs(15);
-/// Polling interval while waiting for the nodes' databases to be unlocked or for the nodes to exit.
+/// Polling interval while waiting for a lock.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The supervisor's lock file, next to the nodes' data directories.
-const LOCK: &str = "lock";
 /// The file in a node's data directory that receives its standard error.
 const LOG: &str = "node.log";
+/// Settings that the lab must control, and that a node's own `quarry.toml` therefore cannot set.
+const CONTROLLED: [&str; 5] = ["allow-peer", "link", "hash-rate", "peer", "bootnode"];
 
-/// Settings for the nodes of a lab.
-pub(crate) struct Options<'a> {
-    /// The chain spec of all nodes.
-    pub(crate) spec: &'a ChainSpec,
-    /// Number of nodes.
-    pub(crate) nodes: usize,
-    /// Disables continuous mining. It is always disabled on regtest.
-    pub(crate) no_mine: bool,
+/// How a lab runs its nodes.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Options {
+    /// Lets the OS choose the ports, instead of adding ten to the default ports for each node.
+    pub(crate) free_ports: bool,
+    /// Deletes the nodes of earlier labs first.
+    pub(crate) fresh: bool,
     /// The `--log-level` of the nodes.
-    pub(crate) log_level: Option<&'a str>,
+    pub(crate) log_level: Option<String>,
 }
 
-/// The node processes, in the order of their numbers.
-pub(crate) struct Supervisor {
-    nodes: Vec<Child>,
+/// Starts the nodes of one lab, whose lock it holds.
+pub(super) struct Launcher {
+    lab: Lab,
+    /// The directory that contains the nodes' data directories.
+    root: PathBuf,
+    spec: ChainSpec,
+    has_miners: bool,
+    options: Options,
     _lock: File,
 }
 
-impl Supervisor {
-    /// Spawns the node processes, without waiting until they are up.
-    pub(crate) fn start(lab: &Lab, options: &Options<'_>) -> Result<Self, LabError> {
-        let lock = lock(lab)?;
+impl Launcher {
+    /// Locks the lab, and deletes the data that `options` or a scenario asks to delete.
+    pub(super) fn new(lab: &Lab, plan: &Plan, options: &Options) -> Result<Self, LabError> {
+        let is_scenario = plan.chain.name == SCENARIO_CHAIN;
+        let scenario_dir = lab.path().join(SCENARIO_CHAIN);
+        let launcher = Self {
+            _lock: lock(lab)?,
+            lab: lab.clone(),
+            root: if is_scenario {
+                scenario_dir.clone()
+            } else {
+                lab.path()
+            },
+            spec: plan.chain.clone(),
+            has_miners: plan.interval().is_some(),
+            options: options.clone(),
+        };
+        let (own, of_scenario) = (node_dirs(&lab.path()), node_dirs(&scenario_dir));
         let begin = Instant::now();
-        for number in 1..=options.nodes {
-            wait_until_unlocked(lab, options.spec, number, begin)?;
+        for (number, dir) in own.iter().chain(&of_scenario) {
+            launcher.wait_until_unlocked(*number, dir, begin)?;
         }
-        // Together the nodes use at most the CPU of a single `quarry up`: all cores but one.
-        let cores = thread::available_parallelism().map_or(1, usize::from);
-        let share = cores.saturating_sub(1).max(1) as f64 / options.nodes as f64;
-        let share = CpuShare::new(share.min(1.0))?;
-        // If a spawn fails, dropping `nodes` closes the pipes, which stops the earlier nodes.
-        let mut nodes = Vec::new();
-        for number in 1..=options.nodes {
-            let child = command(lab, options, number, share)?.spawn();
-            nodes.push(child.map_err(io_error(format!("start node {number}")))?);
+        let own = own.iter().filter(|_| options.fresh);
+        let of_scenario = of_scenario.iter().filter(|_| options.fresh || is_scenario);
+        for (_, dir) in own.chain(of_scenario) {
+            let action = format!("delete {}", dir.path().display());
+            fs::remove_dir_all(dir.path()).map_err(LabError::io(action))?;
         }
-        Ok(Self { nodes, _lock: lock })
+        Ok(launcher)
     }
 
-    /// Returns the number of nodes, including those that have exited.
-    pub(crate) fn node_count(&self) -> usize {
-        self.nodes.len()
+    /// Returns a node's data directory.
+    pub(super) fn datadir(&self, number: usize) -> DataDir {
+        DataDir::new(self.root.join(format!("node-{number}")))
     }
 
-    /// Returns the process IDs of the nodes.
-    pub(crate) fn pids(&self) -> Vec<u32> {
-        self.nodes.iter().map(Child::id).collect()
-    }
-
-    /// Returns the zero-based indexes of the nodes that have exited.
-    pub(crate) fn exited(&mut self) -> Result<Vec<usize>, LabError> {
-        let mut exited = Vec::new();
-        for (index, child) in self.nodes.iter_mut().enumerate() {
-            let status = child.try_wait().map_err(io_error("poll the nodes"))?;
-            if status.is_some() {
-                exited.push(index);
-            }
-        }
-        Ok(exited)
-    }
-
-    /// Returns the number of the first node that has exited unsuccessfully.
-    pub(crate) fn failed(&mut self) -> Result<Option<usize>, LabError> {
-        for (number, child) in (1..).zip(&mut self.nodes) {
-            let status = child.try_wait().map_err(io_error("poll the nodes"))?;
-            if status.is_some_and(|status| !status.success()) {
-                return Ok(Some(number));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Shuts down all nodes gracefully, and kills those that miss the timeout.
-    pub(crate) fn stop(mut self) -> Result<(), LabError> {
-        for child in &mut self.nodes {
-            drop(child.stdin.take());
-        }
-        let begin = Instant::now();
-        while self.exited()?.len() < self.node_count() {
-            if begin.elapsed() > STOP_TIMEOUT {
-                return self.kill();
+    fn wait_until_unlocked(
+        &self,
+        number: usize,
+        dir: &DataDir,
+        begin: Instant,
+    ) -> Result<(), LabError> {
+        // The directory stores the spec of the chain on which it ran last.
+        let Ok(spec) = dir.chain(None) else {
+            return Ok(());
+        };
+        while let Some(pid) = dir.network(&spec).lock_holder_pid() {
+            if begin.elapsed() > UNLOCK_TIMEOUT {
+                let datadir = self.lab.datadir.path().to_owned();
+                return Err(LabError::NodeInUse {
+                    datadir,
+                    number,
+                    pid,
+                });
             }
             sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
-    fn kill(mut self) -> Result<(), LabError> {
-        for child in &mut self.nodes {
-            // Both calls succeed for a process that has already exited.
-            child.kill().map_err(io_error("kill a node"))?;
-            child.wait().map_err(io_error("wait for a node"))?;
+    /// Starts a node with no peers and a paused miner. Also returns the keys of its `quarry.toml`
+    /// that have no effect.
+    ///
+    /// The node does not inherit `QUARRY_*` variables, because they may hold settings meant for a
+    /// single node.
+    pub(super) fn spawn(&self, number: usize) -> Result<(Child, Vec<&'static str>), LabError> {
+        let datadir = self.datadir(number);
+        let action = format!("create directory {}", datadir.path().display());
+        datadir
+            .network(&self.spec)
+            .create()
+            .map_err(LabError::io(action))?;
+        // With the spec stored there, commands for this data directory need no --chain.
+        let action = format!("write {}", datadir.spec_file().display());
+        datadir
+            .write_spec(&self.spec)
+            .map_err(LabError::io(action))?;
+        let path = datadir.path().join(LOG);
+        let log = File::create(&path).map_err(LabError::io(format!("write {}", path.display())))?;
+        let mut command =
+            Command::new(env::current_exe().map_err(LabError::io("find the quarry executable"))?);
+        for (name, _) in env::vars_os() {
+            if name.as_encoded_bytes().starts_with(b"QUARRY_") {
+                command.env_remove(name);
+            }
         }
-        let seconds = STOP_TIMEOUT.as_secs();
-        Err(LabError::Killed { seconds })
+        command.args(["network", "node", "--no-mdns", "--allow-peer", "none"]);
+        command.arg("--datadir").arg(datadir.path());
+        if self.has_miners {
+            command.args(["--hash-rate", "0"]);
+        } else {
+            command.arg("--no-mine");
+        }
+        if let Some(level) = &self.options.log_level {
+            command.args(["--log-level", level]);
+        }
+        // A flag would override the node's own file. The node reports a file that is invalid.
+        let own = read_small_file(&datadir.settings_file()).unwrap_or_default();
+        let own: toml::Table = own.parse().unwrap_or_default();
+        let listen = if self.options.free_ports {
+            "127.0.0.1:0"
+        } else {
+            "127.0.0.1"
+        };
+        for (key, value) in [
+            ("listen", listen),
+            ("rpc-listen", listen),
+            ("explorer-listen", listen),
+            ("port-offset", &(PORT_STRIDE * number).to_string()),
+            ("threads", "1"),
+        ] {
+            if !own.contains_key(key) {
+                command.arg(format!("--{key}={value}"));
+            }
+        }
+        // A separate process group keeps Ctrl-C from reaching the node. The lab stops it instead.
+        #[cfg(unix)]
+        std::os::unix::process::CommandExt::process_group(&mut command, 0);
+        let child = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(log)
+            .spawn();
+        let ignored = CONTROLLED.into_iter().filter(|key| own.contains_key(*key));
+        Ok((
+            child.map_err(LabError::io(format!("start node {number}")))?,
+            ignored.collect(),
+        ))
+    }
+}
+
+/// Returns the path of a node's log.
+pub(super) fn log_file(datadir: &DataDir) -> PathBuf {
+    datadir.path().join(LOG)
+}
+
+/// Returns the fatal error in the log of a `quarry` process, without its prefix.
+pub(crate) fn fatal_error(log: &Path) -> Option<String> {
+    // The added newline lets the search match an error on the first line.
+    let text = format!("\n{}", fs::read_to_string(log).ok()?);
+    let (_, error) = text.rsplit_once(&format!("\n{ERROR_PREFIX}"))?;
+    Some(error.trim().to_owned())
+}
+
+/// Returns the `node-N` directories in `root`, with their numbers.
+fn node_dirs(root: &Path) -> Vec<(usize, DataDir)> {
+    let entries = fs::read_dir(root).into_iter().flatten().flatten();
+    let dirs = entries.filter_map(|entry| {
+        let number = entry
+            .file_name()
+            .to_str()?
+            .strip_prefix("node-")?
+            .parse()
+            .ok()?;
+        Some((number, DataDir::new(entry.path())))
+    });
+    dirs.collect()
+}
+
+/// Locks the lab against a second process. The OS releases the lock when this process exits.
+fn lock(lab: &Lab) -> Result<File, LabError> {
+    let dir = lab.path();
+    create_private_dir_all(&dir)
+        .map_err(LabError::io(format!("create directory {}", dir.display())))?;
+    let path = dir.join("lock");
+    let file = File::create(&path).map_err(LabError::io(format!("write {}", path.display())))?;
+    let begin = Instant::now();
+    loop {
+        match file.try_lock() {
+            Ok(()) => return Ok(file),
+            Err(TryLockError::WouldBlock) if begin.elapsed() < LOCK_TIMEOUT => sleep(POLL_INTERVAL),
+            Err(TryLockError::WouldBlock) => {
+                return Err(LabError::AlreadyRunning(lab.datadir.path().to_owned()));
+            }
+            Err(TryLockError::Error(source)) => {
+                return Err(LabError::io(format!("lock {}", path.display()))(source));
+            }
+        }
     }
 }
 
 impl Lab {
-    /// Returns the error for a node that has exited. The reason is the fatal error in its log, or
-    /// else the log's last line.
-    pub(crate) fn exit_error(&self, number: usize) -> LabError {
-        let log = self.node_dir(number).path().join(LOG);
-        // The added newline lets the search match an error on the first line.
-        let text = format!("\n{}", fs::read_to_string(&log).unwrap_or_default());
-        let reason = match text.rfind(&format!("\n{ERROR_PREFIX}")) {
-            Some(start) => text[start..].trim(),
-            None => text.lines().last().unwrap_or("its log is empty"),
-        };
-        LabError::NodeExited {
-            number,
-            reason: reason.to_owned(),
-            log,
+    /// Returns true while a lab process holds the lock, which it does until its nodes have exited.
+    pub(crate) fn is_locked(&self) -> io::Result<bool> {
+        match File::open(self.path().join("lock"))?.try_lock_shared() {
+            Ok(()) => Ok(false),
+            Err(TryLockError::WouldBlock) => Ok(true),
+            Err(TryLockError::Error(error)) => Err(error),
         }
     }
-}
-
-/// Locks the lab against a second supervisor. The OS releases the lock when this process exits.
-fn lock(lab: &Lab) -> Result<File, LabError> {
-    let dir = lab.path();
-    create_private_dir_all(&dir)
-        .map_err(io_error(format!("create directory {}", dir.display())))?;
-    let path = dir.join(LOCK);
-    let file = File::create(&path).map_err(io_error(format!("write {}", path.display())))?;
-    match file.try_lock() {
-        Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => {
-            Err(LabError::AlreadyRunning(lab.datadir.path().to_owned()))
-        }
-        Err(TryLockError::Error(source)) => Err(LabError::Io {
-            action: format!("lock {}", path.display()),
-            source,
-        }),
-    }
-}
-
-fn wait_until_unlocked(
-    lab: &Lab,
-    spec: &ChainSpec,
-    number: usize,
-    begin: Instant,
-) -> Result<(), LabError> {
-    let dir = lab.node_dir(number).network(spec);
-    while let Some(pid) = dir.lock_holder_pid() {
-        if begin.elapsed() > UNLOCK_TIMEOUT {
-            return Err(LabError::NodeInUse {
-                datadir: lab.datadir.path().to_owned(),
-                number,
-                pid,
-            });
-        }
-        sleep(POLL_INTERVAL);
-    }
-    Ok(())
-}
-
-/// Prepares a node's data directory and returns its command. The node listens on loopback only. It
-/// does not inherit `QUARRY_*` variables, because they may hold settings meant for a single node.
-fn command(
-    lab: &Lab,
-    options: &Options<'_>,
-    number: usize,
-    share: CpuShare,
-) -> Result<Command, LabError> {
-    let datadir = lab.node_dir(number);
-    let action = format!("create directory {}", datadir.path().display());
-    let network = datadir.network(options.spec);
-    network.create().map_err(io_error(action))?;
-    // With the spec stored there, commands for this data directory need no --chain.
-    let action = format!("write {}", datadir.spec_file().display());
-    datadir.write_spec(options.spec).map_err(io_error(action))?;
-    let path = datadir.path().join(LOG);
-    let log = File::create(&path).map_err(io_error(format!("write {}", path.display())))?;
-    let program = env::current_exe().map_err(io_error("find the quarry executable"))?;
-    let mut command = Command::new(program);
-    for (name, _) in env::vars_os() {
-        if name
-            .to_str()
-            .is_some_and(|name| name.starts_with("QUARRY_"))
-        {
-            command.env_remove(name);
-        }
-    }
-    command.args(["network", "node", "--no-mdns", "--threads", "1"]);
-    for service in ["--listen", "--rpc-listen", "--explorer-listen"] {
-        command.args([service, "127.0.0.1"]);
-    }
-    command
-        .args(["--port-offset", &(PORT_STRIDE * number).to_string()])
-        .args(["--cpu-share", &share.get().to_string()])
-        .arg("--datadir")
-        .arg(datadir.path());
-    if let Some(level) = options.log_level {
-        command.args(["--log-level", level]);
-    }
-    // On regtest, the nodes would mine thousands of blocks per second and halve the subsidy to
-    // zero.
-    if options.no_mine || *options.spec == ChainSpec::regtest() {
-        command.arg("--no-mine");
-    }
-    // A separate process group keeps Ctrl-C from reaching the node. The supervisor stops it
-    // instead.
-    #[cfg(unix)]
-    std::os::unix::process::CommandExt::process_group(&mut command, 0);
-    command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(log);
-    Ok(command)
-}
-
-fn io_error(action: impl Into<String>) -> impl FnOnce(io::Error) -> LabError {
-    let action = action.into();
-    move |source| LabError::Io { action, source }
 }

@@ -1,34 +1,216 @@
 //! Command-line syntax of `network`.
 
+use std::ffi::OsString;
+use std::num::NonZeroU32;
+use std::time::Duration;
+
 use clap::Subcommand;
 use clap::builder::RangedU64ValueParser;
 
-use super::UpArgs;
+use super::{UpArgs, one_or_more};
 use crate::lab::NODES;
+use crate::lab::topology::Topology;
+use crate::lab::values::{Bandwidth, Coins, Delay, NodeRef, Percent, TrafficRate};
+use crate::node::ListenAt;
+use crate::util::units::parse_duration;
+
+const NETWORK: &str = "The network";
 
 /// Arguments of `network`. Without a subcommand, it starts the nodes.
 #[derive(Debug, clap::Args)]
 pub(crate) struct NetworkArgs {
-    /// Number of nodes, at most 50
-    #[arg(long, visible_alias = "num-nodes", value_name = "N", default_value = "3",
+    /// Number of nodes, at most 256 [default: 3, or one per hash share]
+    #[arg(long, help_heading = NETWORK, visible_alias = "num-nodes", value_name = "N",
         value_parser = RangedU64ValueParser::<usize>::new().range(NODES))]
-    pub(crate) nodes: usize,
-    /// Do not mine continuously; use `mine` with a node's data directory instead [default on
-    /// regtest]
-    #[arg(long)]
+    pub(crate) nodes: Option<usize>,
+    /// Which nodes are linked: mesh, ring, line, star or random:DEGREE [default: mesh; random:8
+    /// above 16 nodes]
+    #[arg(long, help_heading = NETWORK)]
+    pub(crate) topology: Option<Topology>,
+    /// One-way latency of every link, such as 100ms [default: 0]
+    #[arg(long, help_heading = NETWORK, value_name = "DURATION")]
+    pub(crate) latency: Option<Delay>,
+    /// Mean time between blocks, such as 2s; each value has a chain of its own [default: the
+    /// chain's, 10s on dev]
+    #[arg(long, help_heading = NETWORK, value_name = "DURATION", value_parser = parse_duration)]
+    pub(crate) block_time: Option<Duration>,
+    /// Each node's percentage of the hash rate, such as 50,30,20 [default: equal]
+    #[arg(long, help_heading = NETWORK, value_name = "PERCENTS", value_delimiter = ',')]
+    pub(crate) hash_shares: Vec<Percent>,
+    /// Random payments per second between the nodes [default: 1 while mining]
+    #[arg(long, help_heading = NETWORK, value_name = "RATE")]
+    pub(crate) traffic: Option<TrafficRate>,
+    /// Seed of a random topology, the jitter and the traffic [default: 1]
+    #[arg(long, help_heading = NETWORK, value_name = "N")]
+    pub(crate) seed: Option<u64>,
+    /// Do not mine continuously; use `network mine` instead [default on regtest]
+    #[arg(long, help_heading = NETWORK)]
     pub(crate) no_mine: bool,
+    /// Play a scenario with the dashboard: a file, or a name from `network scenarios`
+    #[arg(long, help_heading = NETWORK, value_name = "NAME|FILE",
+        conflicts_with_all = ["nodes", "topology", "latency", "block_time", "hash_shares", "traffic", "no_mine"])]
+    pub(crate) scenario: Option<String>,
+    /// First delete the chains and wallets of this data directory's previous network
+    #[arg(long)]
+    pub(crate) fresh: bool,
+    /// Run in the background, and return once all nodes are up and linked
+    #[arg(long)]
+    pub(crate) detach: bool,
+    /// Open the dashboard in a browser
+    #[arg(long)]
+    pub(crate) open: bool,
+    /// Dashboard listen address; 0.0.0.0 lets others watch [default: 127.0.0.1:7660]
+    #[arg(long, value_name = "IP:PORT")]
+    pub(crate) dashboard_listen: Option<ListenAt>,
     #[command(subcommand)]
     pub(crate) command: Option<NetworkCommand>,
 }
 
-/// Subcommands of `network`.
+/// Subcommands of `network`. A node is given by its number or its name.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NetworkCommand {
-    /// Partition the running network into two halves, so that the chain forks
-    Cut,
-    /// Reconnect all nodes of the running network
+    /// Show the nodes of the running network, and the dashboard's URL
+    Status,
+    /// Partition the network, so that the chain forks
+    #[command(after_help = "Examples:\n  quarry network cut\n  quarry network cut 1,2 3-5")]
+    Cut {
+        /// Groups of nodes, such as 1,2 or 3-5; the remaining nodes form one more [default: halves]
+        #[arg(value_name = "GROUP", value_parser = group)]
+        groups: Vec<Group>,
+    },
+    /// Restore the topology, and wait until the nodes agree
     Heal,
+    /// Change the link between two nodes, in both directions
+    #[command(after_help = "Example:\n  quarry network link 1 2 --latency 200ms --bandwidth 1mbit")]
+    Link(LinkArgs),
+    /// Set each node's percentage of the hash rate
+    #[command(after_help = "Example:\n  quarry network shares 50,30,20")]
+    Shares {
+        /// One percentage per node; they add up to 100
+        #[arg(value_name = "PERCENTS", value_delimiter = ',', required = true)]
+        shares: Vec<Percent>,
+    },
+    /// Pause continuous mining
+    Pause,
+    /// Resume continuous mining
+    Resume,
+    /// Set the number of random payments per second
+    Traffic {
+        /// Payments per second in the whole network; 0 stops them
+        rate: TrafficRate,
+    },
+    /// Mine blocks on one node at once
+    Mine {
+        /// The node's number or name
+        node: NodeRef,
+        /// Number of blocks
+        #[arg(default_value = "1", value_parser = one_or_more::<NonZeroU32>)]
+        count: NonZeroU32,
+    },
+    /// Pay from one node's wallet to another's, and print the txid
+    #[command(
+        after_help = "Examples:\n  quarry network pay 1 2 10\n  quarry network pay 1 3 10 --double-spend TXID --via 3"
+    )]
+    Pay(PayArgs),
+    /// Add a node
+    Add,
+    /// Shut one node down
+    Stop {
+        /// The node's number or name
+        node: NodeRef,
+    },
+    /// Kill one node's process, as a crash would
+    Kill {
+        /// The node's number or name
+        node: NodeRef,
+    },
+    /// Restart a node that is down
+    Start {
+        /// The node's number or name
+        node: NodeRef,
+    },
+    /// Run any quarry command on one node
+    #[command(after_help = "Example:\n  quarry network exec 2 -- rpc getblockcount")]
+    Exec {
+        /// The node's number or name
+        node: NodeRef,
+        /// The command and its arguments
+        #[arg(
+            value_name = "ARGS",
+            required = true,
+            trailing_var_arg = true,
+            allow_hyphen_values = true
+        )]
+        words: Vec<OsString>,
+    },
+    /// Continue a lesson with its next step
+    Next,
+    /// Stop the network and keep its chains and wallets
+    Down,
     /// Run one supervised node: like `up`, but stops when standard input closes
-    #[command(hide = true)]
+    // Without the alias, `n` would also be a prefix of `next`.
+    #[command(hide = true, alias = "n")]
     Node(Box<UpArgs>),
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct LinkArgs {
+    /// One node's number or name
+    pub(crate) a: NodeRef,
+    /// The other node's number or name
+    pub(crate) b: NodeRef,
+    /// One-way latency, such as 200ms
+    #[arg(long, value_name = "DURATION")]
+    pub(crate) latency: Option<Delay>,
+    /// Random variation of the latency, such as 20ms
+    #[arg(long, value_name = "DURATION")]
+    pub(crate) jitter: Option<Delay>,
+    /// Bandwidth, such as 56kbit, 1mbit or unlimited
+    #[arg(long, value_name = "RATE")]
+    pub(crate) bandwidth: Option<Bandwidth>,
+    /// Disconnect the two nodes
+    #[arg(long, conflicts_with = "up")]
+    pub(crate) down: bool,
+    /// Connect the two nodes, also if the topology does not link them
+    #[arg(long)]
+    pub(crate) up: bool,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct PayArgs {
+    /// The paying node; if it has too few coins, it first mines a block reward
+    pub(crate) from: NodeRef,
+    /// The node that is paid
+    pub(crate) to: NodeRef,
+    /// Amount in coins
+    #[arg(allow_negative_numbers = true)]
+    pub(crate) amount: Coins,
+    /// Name of the payment in the dashboard
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) label: Option<String>,
+    /// Submit the transaction to this node instead of the paying one
+    #[arg(long, value_name = "NODE")]
+    pub(crate) via: Option<NodeRef>,
+    /// Spend the coins of an earlier payment again
+    #[arg(long, value_name = "TXID|LABEL")]
+    pub(crate) double_spend: Option<String>,
+}
+
+/// One side of a partition.
+#[derive(Debug, Clone)]
+pub(crate) struct Group(pub(crate) Vec<NodeRef>);
+
+fn group(text: &str) -> Result<Group, String> {
+    let mut nodes = Vec::new();
+    for part in text.split(',') {
+        let number = |text: &str| text.trim().parse::<u16>().ok().map(usize::from);
+        match part
+            .split_once('-')
+            .and_then(|(first, last)| number(first).zip(number(last)))
+        {
+            Some((first, last)) if first <= last => nodes.extend((first..=last).map(NodeRef::from)),
+            _ => nodes.push(part.parse()?),
+        }
+    }
+    Ok(Group(nodes))
 }

@@ -1,0 +1,166 @@
+//! The subcommands of `network` that act on a running network.
+
+use std::env;
+use std::ffi::OsString;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use super::{explain, table};
+use crate::cli::args::NetworkCommand;
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::lab::action::{LinkChange, Payment};
+use crate::lab::layout::resolve;
+use crate::lab::remote::Remote;
+use crate::lab::status::Status;
+use crate::lab::values::NodeRef;
+use crate::lab::{Action, LabError};
+
+/// How long `down` waits for the lab to exit. The lab kills its nodes sooner.
+const DOWN_TIMEOUT: Duration = Duration::from_secs(90);
+
+pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
+    let explain = |error| explain(context, error);
+    let chain = context
+        .settings
+        .chain
+        .as_ref()
+        .map(|_| context.spec.name.as_str());
+    let remote = context.lab().find(chain);
+    if let NetworkCommand::Exec { node, words } = command {
+        return exec(context, remote, node, words);
+    }
+    let remote = remote.map_err(explain)?;
+    let Some(action) = action(command) else {
+        return print_status(context, &remote, &remote.status().map_err(explain)?);
+    };
+    let outcome = remote.apply(&action).map_err(explain)?;
+    if action == (Action::Down {}) {
+        wait_for_exit(context)?;
+    }
+    context.out.show(
+        || json!(outcome),
+        || {
+            outcome
+                .txid
+                .map_or_else(|| outcome.done.clone(), |txid| txid.to_string())
+        },
+    )
+}
+
+/// Returns the action that a subcommand sends, if it sends one.
+fn action(command: &NetworkCommand) -> Option<Action> {
+    Some(match command {
+        NetworkCommand::Cut { groups } => Action::Cut {
+            groups: groups.iter().map(|group| group.0.clone()).collect(),
+        },
+        NetworkCommand::Heal => Action::Heal {},
+        NetworkCommand::Link(link) => Action::Link(LinkChange {
+            a: link.a.clone(),
+            b: link.b.clone(),
+            latency: link.latency,
+            jitter: link.jitter,
+            bandwidth: link.bandwidth,
+            up: (link.up || link.down).then_some(link.up),
+        }),
+        NetworkCommand::Shares { shares } => Action::Shares {
+            shares: shares.clone(),
+        },
+        NetworkCommand::Pause => Action::Mining { on: false },
+        NetworkCommand::Resume => Action::Mining { on: true },
+        NetworkCommand::Traffic { rate } => Action::Traffic { rate: *rate },
+        NetworkCommand::Mine { node, count } => Action::Mine {
+            node: node.clone(),
+            count: *count,
+        },
+        NetworkCommand::Pay(pay) => Action::Pay(Payment {
+            from: pay.from.clone(),
+            to: pay.to.clone(),
+            amount: pay.amount,
+            label: pay.label.clone(),
+            via: pay.via.clone(),
+            double_spend: pay.double_spend.clone(),
+        }),
+        NetworkCommand::Add => Action::Add {},
+        NetworkCommand::Stop { node } => Action::Stop { node: node.clone() },
+        NetworkCommand::Kill { node } => Action::Kill { node: node.clone() },
+        NetworkCommand::Start { node } => Action::Start { node: node.clone() },
+        NetworkCommand::Next => Action::Next {},
+        NetworkCommand::Down => Action::Down {},
+        _ => return None,
+    })
+}
+
+/// Prints the table of the nodes and the dashboard's URL.
+pub(super) fn print_status(context: &Context, remote: &Remote, status: &Status) -> CliResult {
+    let json = || {
+        let mut json = json!(status);
+        json["control_url"] = remote.control_url().into();
+        json
+    };
+    let text = || {
+        let (nodes, summary) = (table::nodes(&status.nodes), table::summary(status));
+        format!("{nodes}\n{summary}\nDashboard: {}", remote.control_url())
+    };
+    context.out.show(json, text)
+}
+
+fn wait_for_exit(context: &Context) -> CliResult {
+    let begin = Instant::now();
+    while context
+        .lab()
+        .is_locked()
+        .or_fail_to("wait for the network to stop")?
+    {
+        if begin.elapsed() > DOWN_TIMEOUT {
+            return Err(CliError::failure(LabError::Timeout(
+                "the network to stop".to_owned(),
+            )));
+        }
+        sleep(Duration::from_millis(20));
+    }
+    Ok(())
+}
+
+/// Replaces this process with a `quarry` command on a node's data directory. If the network is not
+/// running, the node must be given by its number.
+fn exec(
+    context: &Context,
+    remote: Result<Remote, LabError>,
+    node: &NodeRef,
+    words: &[OsString],
+) -> CliResult {
+    let stored = node
+        .0
+        .parse::<usize>()
+        .ok()
+        .map(|number| context.lab().node_dir(number));
+    let datadir = match (remote, stored.filter(|datadir| datadir.path().exists())) {
+        (Err(LabError::NotRunning(_)), Some(datadir)) => Ok(datadir.path().to_owned()),
+        (remote, _) => remote.and_then(|remote| {
+            let mut nodes = remote.status()?.nodes;
+            let number = resolve(node, nodes.iter().map(|node| node.name.as_str()))?;
+            Ok(nodes.swap_remove(number - 1).datadir)
+        }),
+    };
+    let mut command = Command::new(env::current_exe().or_fail_to("find the quarry executable")?);
+    // The node's directory has its own chain spec and settings.
+    command.env(
+        "QUARRY_DATADIR",
+        datadir.map_err(|error| explain(context, error))?,
+    );
+    command
+        .env_remove("QUARRY_CHAIN")
+        .env_remove("QUARRY_CONFIG");
+    if let Some(wallet) = context.named_wallet() {
+        command.env("QUARRY_WALLET", wallet);
+    }
+    if context.out.is_json() && !words.iter().any(|word| word == "--json") {
+        command.arg("--json");
+    }
+    Err(command.args(words).exec()).or_fail_to("run quarry")
+}

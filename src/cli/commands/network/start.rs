@@ -1,0 +1,262 @@
+//! Starts a network from the flags of `network`, in the foreground or in the background.
+
+use std::env;
+use std::fs::File;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::thread::{self, sleep};
+use std::time::Duration;
+
+use tokio::task::spawn_blocking;
+use tokio_util::sync::CancellationToken;
+
+use super::view::View;
+use super::{control, explain};
+use crate::cli::args::NetworkArgs;
+use crate::cli::commands::up;
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::keyboard;
+use crate::cli::term::screen::Screen;
+use crate::consensus::ChainSpec;
+use crate::lab::dashboard::Dashboard;
+use crate::lab::event::Level;
+use crate::lab::layout::LinkShape;
+use crate::lab::plan::{self, ChainParameters, NodePlan, Plan};
+use crate::lab::remote::Remote;
+use crate::lab::topology::Topology;
+use crate::lab::{Action, Controller, LabError, Options, fatal_error};
+use crate::os::files::{Readers, create_private_dir_all, write_atomic};
+use crate::util::units::format_duration;
+
+const DEFAULT_NODES: usize = 3;
+/// Default payments per second.
+const DEFAULT_TRAFFIC: f64 = 1.0;
+/// There is no default traffic on a chain with a longer coinbase maturity, because funding it would
+/// mine that many blocks unasked.
+const MAX_MATURITY_FOR_DEFAULT_TRAFFIC: u32 = 10;
+/// Minimum time between two updates of the table.
+const REFRESH: Duration = Duration::from_millis(50);
+/// Set for the background process of `--detach`, which gets the same arguments.
+const DETACHED: &str = "QUARRY_NETWORK_DETACHED";
+
+pub(super) fn run(context: Context, args: &NetworkArgs) -> CliResult {
+    let plan = plan(&context, args)?;
+    plan.validate().map_err(CliError::usage)?;
+    if args.detach && env::var_os(DETACHED).is_none() {
+        return detach(&context, args);
+    }
+    up::run_until_stopped(|stop| run_in_foreground(&context, args, plan, stop))
+}
+
+/// Returns the plan that the flags describe.
+fn plan(context: &Context, args: &NetworkArgs) -> CliResult<Plan> {
+    let listed = Some(args.hash_shares.len()).filter(|count| *count > 0);
+    let count = args.nodes.or(listed).unwrap_or(DEFAULT_NODES);
+    let shares = match listed {
+        Some(_) => plan::fractions(&args.hash_shares, count).or_bad("--hash-shares")?,
+        None => vec![1.0 / count as f64; count],
+    };
+    let chain = match args.block_time {
+        Some(_) if context.settings.chain.is_some() => {
+            return Err(CliError::usage(
+                "--block-time creates a chain of its own and cannot be combined with --chain",
+            ));
+        }
+        Some(block_time) => {
+            let name = format!("lab-{}", format_duration(block_time).replace('.', "-"));
+            plan::lab_chain(&name, block_time, ChainParameters::default()).or_bad("--block-time")?
+        }
+        None => context.spec.clone(),
+    };
+    // Regtest has no difficulty to pace, and its subsidy soon halves to zero.
+    let mining = !args.no_mine && chain != ChainSpec::regtest();
+    let has_traffic = mining
+        && chain.coinbase_maturity <= MAX_MATURITY_FOR_DEFAULT_TRAFFIC
+        && chain.subsidy >= ChainSpec::dev().subsidy;
+    let default_traffic = if has_traffic { DEFAULT_TRAFFIC } else { 0.0 };
+    let node = |(number, share)| NodePlan {
+        name: plan::default_name(number),
+        share,
+    };
+    Ok(Plan {
+        nodes: (1..).zip(shares).map(node).collect(),
+        topology: args
+            .topology
+            .clone()
+            .unwrap_or(Topology::default_for(count)),
+        link: LinkShape {
+            latency: args.latency.map_or(Duration::ZERO, |delay| delay.0),
+            ..LinkShape::default()
+        },
+        links: Vec::new(),
+        chain,
+        block_time: args.block_time,
+        mining,
+        traffic: args.traffic.map_or(default_traffic, |rate| rate.0),
+        seed: args.seed.unwrap_or(1),
+        allow_disconnected: false,
+    })
+}
+
+async fn run_in_foreground(
+    context: &Context,
+    args: &NetworkArgs,
+    plan: Plan,
+    stop: CancellationToken,
+) -> CliResult {
+    let explain = |error| explain(context, error);
+    let screen = up::screen(context)?;
+    if let Some(name) = context.named_wallet() {
+        let why = "each node uses its own default wallet";
+        context
+            .out
+            .note(format_args!("note: the wallet '{name}' is not used: {why}"));
+    }
+    let listener = Dashboard::bind(args.dashboard_listen.unwrap_or_default())
+        .await
+        .map_err(explain)?;
+    let options = Options {
+        free_ports: false,
+        fresh: args.fresh,
+        log_level: context.settings.log_level.clone(),
+    };
+    let controller =
+        Controller::start(&context.lab(), plan, &options, stop.clone()).map_err(explain)?;
+    let dashboard = Dashboard::serve(&context.lab(), &controller, listener).map_err(explain)?;
+    if args.open && !args.detach {
+        open_browser(context, &dashboard.remote);
+    }
+    let result = supervise(context, &controller, &dashboard.remote, screen.as_deref()).await;
+    if let Some(screen) = &screen {
+        screen.set_status("Stopping…".to_owned());
+    }
+    // The lab stays locked until `controller` is dropped, after the dashboard has closed.
+    let nodes = Arc::clone(&controller);
+    let stopped = spawn_blocking(move || nodes.shutdown()).await;
+    dashboard.close().await;
+    if let Some(screen) = &screen {
+        screen.clear_status();
+    }
+    result.and(stopped.or_fail_to("wait for the nodes")?.or_fail())
+}
+
+/// Brings the lab up and displays it, until it is stopped or all of its nodes have exited.
+async fn supervise(
+    context: &Context,
+    controller: &Arc<Controller>,
+    remote: &Remote,
+    screen: Option<&Screen>,
+) -> CliResult {
+    let stop = controller.stop_token();
+    let keyed = Arc::clone(controller);
+    let _keys = screen.and_then(|_| keyboard::watch(stop.clone(), move |key| press(&keyed, key)));
+    let starting = Arc::clone(controller);
+    let mut work = spawn_blocking(move || starting.bring_up());
+    let mut is_working = true;
+    let mut view = View::new(context, screen, controller, remote);
+    let mut reader = controller.log().subscribe();
+    loop {
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => return Ok(()),
+            result = &mut work, if is_working => {
+                is_working = false;
+                result.or_fail_to("start the network")?.or_fail()?;
+            }
+            records = reader.batch(Duration::from_secs(1)) => {
+                view.show(&records)?;
+                if let Some(result) = controller.has_ended().filter(|_| records.is_empty() && !is_working) {
+                    return result.or_fail();
+                }
+                tokio::time::sleep(REFRESH).await;
+            }
+        }
+    }
+}
+
+/// Applies the action of a key on its own thread, so that `q` still works while it runs.
+fn press(controller: &Arc<Controller>, key: char) {
+    let action = match key {
+        'c' => Action::Cut { groups: Vec::new() },
+        'h' => Action::Heal {},
+        'n' => Action::Next {},
+        _ => return,
+    };
+    let controller = Arc::clone(controller);
+    // Success prints nothing: the view shows the action's events.
+    thread::spawn(move || {
+        if let Err(error) = controller.apply(&action) {
+            controller.log().note(Level::Info, error.to_string());
+        }
+    });
+}
+
+/// Runs the same command in the background, and waits until its network is ready.
+fn detach(context: &Context, args: &NetworkArgs) -> CliResult {
+    let lab = context.lab();
+    // Check first, because the running network is writing to the log.
+    if lab.find(None).is_ok() {
+        return Err(explain(
+            context,
+            LabError::AlreadyRunning(context.datadir.path().to_owned()),
+        ));
+    }
+    let path = lab.path().join("lab.log");
+    // Only the user may read the log, because it can hold the token.
+    let log = create_private_dir_all(&lab.path())
+        .and_then(|()| write_atomic(&path, b"", Readers::Owner))
+        .and_then(|()| File::options().append(true).open(&path))
+        .or_fail_to(format_args!("write {}", path.display()))?;
+    let mut child = Command::new(env::current_exe().or_fail_to("find the quarry executable")?)
+        .args(env::args_os().skip(1).filter(|word| word != "--json"))
+        .env(DETACHED, "1")
+        .process_group(0)
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(log)
+        .spawn()
+        .or_fail_to("start the network in the background")?;
+    // The background process exits if its nodes miss their timeouts, which ends this loop.
+    loop {
+        if let Some(status) = child.try_wait().or_fail_to("wait for the network")? {
+            let reason = fatal_error(&path).unwrap_or_else(|| {
+                format!("the network exited with {status}; see {}", path.display())
+            });
+            return Err(CliError::Failure(reason));
+        }
+        if let Ok(remote) = lab.find(None)
+            && remote.pid == child.id()
+            && let Some(status) = remote.status().ok().filter(|status| status.ready)
+        {
+            if args.open {
+                open_browser(context, &remote);
+            }
+            return control::print_status(context, &remote, &status);
+        }
+        sleep(REFRESH);
+    }
+}
+
+fn open_browser(context: &Context, remote: &Remote) {
+    let program = if cfg!(target_os = "macos") {
+        "open"
+    } else {
+        "xdg-open"
+    };
+    let mut command = Command::new(program);
+    command
+        .arg(remote.control_url())
+        .process_group(0)
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    match command.spawn() {
+        // The program may run as long as the browser does.
+        Ok(mut child) => drop(thread::spawn(move || child.wait())),
+        Err(error) => context.out.note(format_args!(
+            "note: cannot open a browser with {program}: {error}"
+        )),
+    }
+}

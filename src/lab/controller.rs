@@ -1,0 +1,669 @@
+//! The controller: starts a lab's nodes and applies actions to them.
+//!
+//! Every method blocks, and any thread may call it.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::thread::{self, sleep};
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+
+use super::action::{Action, LinkChange, Outcome, Payment};
+use super::background;
+use super::event::{Event, Level, NodeState};
+use super::layout::{self, Layout};
+use super::links::{self, Convergence};
+use super::log::Log;
+use super::member::{Member, Session};
+use super::model::Model;
+use super::observer::Observer;
+use super::payments::{self, Funding, History};
+use super::plan::{self, Plan, format_groups};
+use super::process::{Launcher, Options};
+use super::traffic::Traffic;
+use super::values::{Bandwidth, Delay, NodeRef};
+use super::{Lab, LabError, lock};
+use crate::node::{DataDir, raise_fd_limit};
+use crate::primitives::{Amount, BlockHash};
+use crate::util::format;
+
+/// How long the nodes may take to start and to connect, on a loaded machine.
+const START_TIMEOUT: Duration = Duration::from_secs(180);
+/// How long the nodes may take to stop before they are killed. Each node enforces its own, shorter
+/// shutdown timeout.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long an action waits for its effect on connections and tips.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Interval at which a wait checks the nodes, or whether the lab is stopping.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// File descriptors to ask for: a pipe and a few sockets per node, and the dashboard's connections.
+const FILE_DESCRIPTORS: u64 = 4_096;
+/// Expected hashes per block at difficulty 1: 2^48 / 0xffff.
+const HASHES_PER_DIFFICULTY: f64 = 4_295_032_833.0;
+/// Maximum total hash rate, about that of one core, whatever the chain's difficulty asks for.
+const MAX_HASH_RATE: f64 = 50e6;
+/// Maximum length of a payment's label, in characters.
+const MAX_LABEL_LENGTH: usize = 80;
+
+/// A running lab.
+pub(crate) struct Controller {
+    plan: Plan,
+    launcher: Launcher,
+    log: Log,
+    observer: Arc<Observer>,
+    stop: CancellationToken,
+    /// Node 1 comes first.
+    members: Mutex<Vec<Arc<Member>>>,
+    /// Held while the nodes are made to follow it, so that they receive changes in order.
+    layout: Mutex<Layout>,
+    /// The total hash rate that gives the planned block time.
+    hash_rate: OnceLock<f64>,
+    pub(super) traffic: Mutex<Traffic>,
+    payments: History,
+    /// Whether a lesson waits for [`Action::Next`].
+    is_waiting: AtomicBool,
+}
+
+impl Controller {
+    /// Validates the plan and locks the lab. [`Self::bring_up`] starts the nodes. The caller must
+    /// call [`Self::shutdown`], at the latest when `stop` is cancelled.
+    pub(crate) fn start(
+        lab: &Lab,
+        plan: Plan,
+        options: &Options,
+        stop: CancellationToken,
+    ) -> Result<Arc<Self>, LabError> {
+        let layout = plan.layout()?;
+        let launcher = Launcher::new(lab, &plan, options)?;
+        raise_fd_limit(FILE_DESCRIPTORS);
+        let log = Log::new();
+        log.push(Event::Lab {
+            chain: plan.chain.name.clone(),
+            block_time: plan.interval().map(|interval| interval.as_secs_f64()),
+            seed: plan.seed,
+            topology: plan.topology.to_string(),
+            started_at: log.started_at(),
+            version: env!("CARGO_PKG_VERSION"),
+        });
+        Ok(Arc::new(Self {
+            launcher,
+            observer: Arc::new(Observer::new(log.clone())),
+            log,
+            stop,
+            members: Mutex::default(),
+            layout: Mutex::new(layout),
+            hash_rate: OnceLock::new(),
+            traffic: Mutex::new(Traffic::new(plan.chain.clone(), plan.seed)),
+            payments: History::default(),
+            is_waiting: AtomicBool::new(false),
+            plan,
+        }))
+    }
+
+    /// Starts and links the nodes, funds the traffic and starts mining.
+    pub(crate) fn bring_up(self: &Arc<Self>) -> Result<(), LabError> {
+        let layout = lock(&self.layout).clone();
+        for name in &layout.names {
+            self.add_member(name)?;
+        }
+        for event in layout.events_since(None) {
+            self.log.push(event);
+        }
+        for member in self.members() {
+            self.wait_until_up(&member)?;
+        }
+        self.send_controls()?;
+        if self.wait_for_convergence(START_TIMEOUT)? == Convergence::Pending {
+            return Err(LabError::Timeout(
+                "the nodes to connect and sync".to_owned(),
+            ));
+        }
+        self.set_traffic(self.plan.traffic)?;
+        let chain = self.rpc(1, "getblockchaininfo", json!([]))?;
+        let work = chain["difficulty"].as_f64().unwrap_or(0.0) * HASHES_PER_DIFFICULTY;
+        let rate = self
+            .plan
+            .interval()
+            .map_or(0.0, |interval| work / interval.as_secs_f64());
+        self.hash_rate.get_or_init(|| rate.min(MAX_HASH_RATE));
+        self.change(|layout| {
+            layout.mining = self.plan.mining;
+            self.log.push(Event::Started);
+            Ok(())
+        })?;
+        for (name, work) in [
+            ("maintenance", background::maintain as fn(&Self)),
+            ("traffic", background::send_traffic),
+        ] {
+            let controller = Arc::clone(self);
+            let spawned = thread::Builder::new()
+                .name(name.to_owned())
+                .spawn(move || work(&controller));
+            spawned.map_err(LabError::io("start a thread"))?;
+        }
+        Ok(())
+    }
+
+    /// Shuts down all nodes gracefully, and kills those that miss the timeout.
+    pub(crate) fn shutdown(&self) -> Result<(), LabError> {
+        self.stop.cancel();
+        let end_all = |kill| {
+            // Under this lock no node is being started.
+            for member in lock(&self.members).iter() {
+                // An error means that the node has exited already.
+                let _ = member.dismiss(kill);
+            }
+            self.log.wait_until(STOP_TIMEOUT, |model| {
+                model.nodes.iter().all(|node| node.state.is_down())
+            })
+        };
+        if end_all(false) {
+            return Ok(());
+        }
+        end_all(true);
+        Err(LabError::Killed {
+            seconds: STOP_TIMEOUT.as_secs(),
+        })
+    }
+
+    pub(crate) const fn plan(&self) -> &Plan {
+        &self.plan
+    }
+
+    pub(crate) const fn log(&self) -> &Log {
+        &self.log
+    }
+
+    /// Returns the token that is cancelled when the lab stops.
+    pub(crate) const fn stop_token(&self) -> &CancellationToken {
+        &self.stop
+    }
+
+    /// Returns a node's data directory.
+    pub(crate) fn datadir(&self, number: usize) -> DataDir {
+        self.launcher.datadir(number)
+    }
+
+    pub(super) fn observer(&self) -> &Observer {
+        &self.observer
+    }
+
+    pub(super) fn members(&self) -> Vec<Arc<Member>> {
+        lock(&self.members).clone()
+    }
+
+    /// Returns the connections to the running nodes.
+    pub(super) fn sessions(&self) -> Vec<Arc<Session>> {
+        self.members()
+            .iter()
+            .filter_map(|member| member.session().ok())
+            .collect()
+    }
+
+    pub(super) fn member(&self, node: &NodeRef) -> Result<Arc<Member>, LabError> {
+        let members = lock(&self.members);
+        let number = layout::resolve(node, members.iter().map(|member| member.name.as_str()))?;
+        Ok(Arc::clone(&members[number - 1]))
+    }
+
+    /// Calls an RPC method of a node.
+    pub(crate) fn rpc(&self, node: usize, method: &str, params: Value) -> Result<Value, LabError> {
+        self.member(&node.into())?.session()?.call(method, params)
+    }
+
+    /// If every node has exited without an action of the lab, returns the first node's failure, or
+    /// `Ok` if all were shut down.
+    pub(crate) fn has_ended(&self) -> Option<Result<(), LabError>> {
+        let states: Vec<_> = self
+            .log
+            .model(|model| model.nodes.iter().map(|node| node.state).collect());
+        let members = self.members();
+        if !states.iter().all(|state| state.is_down())
+            || members.iter().any(|member| member.is_dismissed())
+        {
+            return None;
+        }
+        let failed = members
+            .iter()
+            .zip(states)
+            .find(|(_, state)| *state == NodeState::Failed);
+        Some(failed.map_or(Ok(()), |(member, _)| Err(member.exit_error())))
+    }
+
+    /// Waits until the state meets `condition`. Returns false on timeout.
+    pub(super) fn wait_until(
+        &self,
+        timeout: Duration,
+        mut condition: impl FnMut(&Model) -> bool,
+    ) -> Result<bool, LabError> {
+        let begin = Instant::now();
+        let left = || timeout.saturating_sub(begin.elapsed());
+        while !self
+            .log
+            .wait_until(left().min(4 * POLL_INTERVAL), &mut condition)
+        {
+            if self.stop.is_cancelled() {
+                return Err(LabError::Stopping);
+            }
+            if left().is_zero() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn wait_until_up(&self, member: &Member) -> Result<(), LabError> {
+        let state = |model: &Model| model.node(member.number).map(|node| node.state);
+        self.wait_until(START_TIMEOUT, |model| {
+            state(model) != Some(NodeState::Starting)
+        })?;
+        match self.log.model(state) {
+            Some(NodeState::Up) => Ok(()),
+            _ if self.stop.is_cancelled() => Err(LabError::Stopping),
+            Some(NodeState::Starting) => Err(LabError::Timeout(format!(
+                "node {} to start",
+                member.number
+            ))),
+            _ => Err(member.exit_error()),
+        }
+    }
+
+    /// Polls `check` until it returns a value. Returns `None` on timeout.
+    fn poll<T>(
+        &self,
+        timeout: Duration,
+        mut check: impl FnMut(&Layout) -> Option<T>,
+    ) -> Result<Option<T>, LabError> {
+        let begin = Instant::now();
+        while !self.stop.is_cancelled() {
+            let layout = lock(&self.layout).clone();
+            let is_linked = self.log.model(|model| links::is_followed(&layout, model));
+            let found = is_linked.then(|| check(&layout)).flatten();
+            if found.is_some() || begin.elapsed() > timeout {
+                return Ok(found);
+            }
+            sleep(POLL_INTERVAL);
+        }
+        Err(LabError::Stopping)
+    }
+
+    /// Waits until the nodes have exactly the intended connections.
+    fn wait_for_links(&self) -> Result<(), LabError> {
+        let linked = self.poll(SETTLE_TIMEOUT, |_| Some(()))?;
+        linked.ok_or_else(|| LabError::Timeout("the nodes to change their connections".to_owned()))
+    }
+
+    /// Waits until the nodes have the intended connections, and no node has less work than one that
+    /// it can reach. Returns [`Convergence::Pending`] on timeout.
+    pub(crate) fn wait_for_convergence(&self, timeout: Duration) -> Result<Convergence, LabError> {
+        let found = self.poll(timeout, |layout| {
+            let sessions = self.sessions();
+            let components = layout.components(sessions.iter().map(|session| session.number));
+            Some(links::convergence(&sessions, &components))
+                .filter(|found| *found != Convergence::Pending)
+        })?;
+        Ok(found.unwrap_or(Convergence::Pending))
+    }
+
+    /// Logs a caption and waits for [`Action::Next`].
+    pub(crate) fn wait_for_next(&self, caption: Event) -> Result<(), LabError> {
+        self.is_waiting.store(true, Ordering::SeqCst);
+        self.log.push(caption);
+        while self.is_waiting.load(Ordering::SeqCst) {
+            if self.stop.is_cancelled() {
+                return Err(LabError::Stopping);
+            }
+            sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Changes the layout, logs the difference, and makes the running nodes follow.
+    fn change<T>(
+        &self,
+        change: impl FnOnce(&mut Layout) -> Result<T, LabError>,
+    ) -> Result<T, LabError> {
+        let mut layout = lock(&self.layout);
+        let before = layout.clone();
+        let result = change(&mut layout);
+        for event in layout.events_since(Some(&before)) {
+            self.log.push(event);
+        }
+        let result = result?;
+        let hash_rate = self.hash_rate.get().copied().unwrap_or(0.0);
+        links::follow(&layout, &self.sessions(), hash_rate, self.plan.seed)?;
+        Ok(result)
+    }
+
+    /// Sends the running nodes the controls that they lack.
+    pub(super) fn send_controls(&self) -> Result<(), LabError> {
+        self.change(|_| Ok(()))
+    }
+
+    /// Adds the next node and starts its process.
+    fn add_member(&self, name: &str) -> Result<Arc<Member>, LabError> {
+        let address = lock(&self.traffic).add_wallet();
+        let mut members = lock(&self.members);
+        let number = members.len() + 1;
+        self.observer.add_address(address.to_string(), number, true);
+        let datadir = self.launcher.datadir(number);
+        let network = datadir.network(&self.plan.chain);
+        let member = Arc::new(Member::new(
+            number,
+            name.to_owned(),
+            datadir,
+            network,
+            self.log.clone(),
+        ));
+        members.push(Arc::clone(&member));
+        drop(members);
+        self.start_member(&member)?;
+        Ok(member)
+    }
+
+    fn start_member(&self, member: &Arc<Member>) -> Result<(), LabError> {
+        // `shutdown` takes this lock too, so it either sees the process or prevents it.
+        let _members = lock(&self.members);
+        if self.stop.is_cancelled() {
+            return Err(LabError::Stopping);
+        }
+        member.start(&self.launcher, &self.observer)
+    }
+
+    /// Applies an action, and returns once it has taken effect.
+    pub(crate) fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
+        if *action != (Action::Down {}) && !self.wait_until(START_TIMEOUT, |model| model.started)? {
+            return Err(LabError::Timeout("the network to start".to_owned()));
+        }
+        match action {
+            Action::Cut { groups } => self.cut(groups),
+            Action::Heal {} => self.heal(),
+            Action::Link(change) => self.link(change),
+            Action::Shares { shares } => {
+                self.require_miners()?;
+                self.change(|layout| {
+                    layout.shares = plan::fractions(shares, layout.names.len())?;
+                    Ok(())
+                })?;
+                let shares: Vec<_> = shares.iter().map(|share| format!("{share} %")).collect();
+                Ok(Outcome::done(format!("hash shares: {}", shares.join(", "))))
+            }
+            Action::Mining { on } => {
+                self.require_miners()?;
+                self.change(|layout| {
+                    layout.mining = *on;
+                    Ok(Outcome::done(if *on {
+                        "mining is on"
+                    } else {
+                        "mining is paused"
+                    }))
+                })
+            }
+            Action::Traffic { rate } => {
+                self.set_traffic(rate.0)?;
+                Ok(Outcome::done(format!(
+                    "traffic: {} per second",
+                    format::count(rate, "transaction")
+                )))
+            }
+            Action::Mine { node, count } => self.mine(&*self.member(node)?.session()?, count.get()),
+            Action::Fund { node } => self.fund(&*self.member(node)?.session()?),
+            Action::Pay(payment) => self.pay(payment),
+            Action::Add {} => {
+                let member = self.change(|layout| {
+                    let number = layout.add_node()?;
+                    self.add_member(&layout.names[number - 1])
+                })?;
+                self.join(&member, "added")
+            }
+            Action::Start { node } => {
+                let member = self.member(node)?;
+                self.start_member(&member)?;
+                self.join(&member, "started")
+            }
+            Action::Stop { node } => self.end(node, false),
+            Action::Kill { node } => self.end(node, true),
+            Action::Next {} if self.is_waiting.swap(false, Ordering::SeqCst) => {
+                Ok(Outcome::done("next step"))
+            }
+            Action::Next {} => Err(LabError::invalid("no lesson is waiting for its next step")),
+            Action::Down {} => {
+                self.stop.cancel();
+                Ok(Outcome::done("the network has stopped"))
+            }
+        }
+    }
+
+    fn require_miners(&self) -> Result<(), LabError> {
+        self.plan.interval().map(drop).ok_or_else(|| {
+            LabError::invalid("these nodes mine only on request; start the network with --block-time to give them miners")
+        })
+    }
+
+    fn cut(&self, groups: &[Vec<NodeRef>]) -> Result<Outcome, LabError> {
+        let running: Vec<_> = self
+            .sessions()
+            .iter()
+            .map(|session| session.number)
+            .collect();
+        let mut groups = self.change(|layout| {
+            if !groups.is_empty() {
+                layout.cut(groups)?;
+            } else if running.len() > 1 {
+                let half = running[..running.len().div_ceil(2)].iter();
+                layout.cut(&[half.map(|node| NodeRef::from(*node)).collect()])?;
+            } else {
+                let stopped =
+                    Vec::from_iter((1..=layout.names.len()).filter(|node| !running.contains(node)));
+                let detail = match &stopped[..] {
+                    [] => String::new(),
+                    [other] => format!(": node {other} is stopped"),
+                    _ => format!(": nodes {} are stopped", format_groups(&[stopped])),
+                };
+                let count = if running.is_empty() { "no" } else { "only one" };
+                return Err(LabError::invalid(format!(
+                    "cannot partition a network with {count} running node{detail}"
+                )));
+            }
+            Ok(layout.groups.clone())
+        })?;
+        self.wait_for_links()?;
+        for group in groups
+            .iter_mut()
+            .filter(|group| group.iter().any(|node| running.contains(node)))
+        {
+            group.retain(|node| running.contains(node));
+        }
+        Ok(Outcome::done(format!(
+            "cut: nodes {}",
+            format_groups(&groups)
+        )))
+    }
+
+    /// Waits until the nodes converge, so that the user's next command sees the reorg.
+    fn heal(&self) -> Result<Outcome, LabError> {
+        let outcome = if self.change(|layout| Ok(layout.heal()))? {
+            "healed"
+        } else {
+            "not cut"
+        };
+        let convergence = self.wait_for_convergence(SETTLE_TIMEOUT)?;
+        let state = match (convergence, &self.log.model(Model::components)[..]) {
+            (Convergence::Pending, _) => "the nodes are still connecting or syncing".to_owned(),
+            (_, parts @ [_, _, ..]) => format!("no running node or link joins nodes {}", format_groups(parts)),
+            (Convergence::Tie, _) => "all nodes are connected, and their branches have equal work: the next block decides".to_owned(),
+            (Convergence::Agreed, _) => "all nodes are connected and have the same tip".to_owned(),
+        };
+        Ok(Outcome::done(format!("{outcome}: {state}")))
+    }
+
+    fn link(&self, change: &LinkChange) -> Result<Outcome, LabError> {
+        let ((a, b), link) = self.change(|layout| layout.change_link(change))?;
+        self.wait_for_links()?;
+        Ok(Outcome::done(format!(
+            "link {a}-{b}: {}, latency {}, jitter {}, bandwidth {}",
+            if link.up { "up" } else { "down" },
+            Delay(link.shape.latency),
+            Delay(link.shape.jitter),
+            Bandwidth(link.shape.bandwidth)
+        )))
+    }
+
+    /// Links a node that is starting, and waits until it has synced.
+    fn join(&self, member: &Member, verb: &str) -> Result<Outcome, LabError> {
+        self.wait_until_up(member)?;
+        self.send_controls()?;
+        self.wait_for_convergence(SETTLE_TIMEOUT)?;
+        let done = format!("{verb} node {} ({})", member.number, member.name);
+        Ok(Outcome {
+            node: Some(member.number),
+            ..Outcome::done(done)
+        })
+    }
+
+    fn end(&self, node: &NodeRef, kill: bool) -> Result<Outcome, LabError> {
+        let member = self.member(node)?;
+        member.dismiss(kill)?;
+        let is_down = |model: &Model| {
+            model
+                .node(member.number)
+                .is_some_and(|node| node.state.is_down())
+        };
+        if !self.wait_until(STOP_TIMEOUT, is_down)? {
+            return Err(LabError::Timeout(format!("node {} to exit", member.number)));
+        }
+        let verb = if kill { "killed" } else { "stopped" };
+        Ok(Outcome::done(format!(
+            "{verb} node {} ({})",
+            member.number, member.name
+        )))
+    }
+
+    fn wallet_address(&self, session: &Session) -> Result<String, LabError> {
+        let address = payments::wallet_address(session)?;
+        self.observer
+            .add_address(address.clone(), session.number, false);
+        Ok(address)
+    }
+
+    fn mine(&self, session: &Session, count: u32) -> Result<Outcome, LabError> {
+        let node = session.number;
+        let found = |model: &Model| model.node(node).map_or(0, |node| node.blocks_found);
+        let before = self.log.model(found);
+        let blocks = payments::mine(session, count, &self.wallet_address(session)?)?;
+        // The user's next status shows these blocks, unless the lab has missed their events.
+        let logged = before + blocks.len() as u64;
+        let is_at_tip =
+            |model: &Model| model.mining || model.node(node).map(|node| &node.tip) == blocks.last();
+        self.wait_until(Duration::from_secs(2), |model| {
+            found(model) >= logged && is_at_tip(model)
+        })?;
+        let tip = blocks.last().map(BlockHash::to_string).unwrap_or_default();
+        let done = format!(
+            "node {node} mined {}, tip {}",
+            format::count(blocks.len(), "block"),
+            format::tail(&tip)
+        );
+        Ok(Outcome {
+            blocks,
+            ..Outcome::done(done)
+        })
+    }
+
+    fn fund(&self, session: &Session) -> Result<Outcome, LabError> {
+        let outcome = self.mine(session, self.plan.chain.coinbase_maturity)?;
+        self.wait_for_convergence(SETTLE_TIMEOUT)?;
+        Ok(outcome)
+    }
+
+    /// Selects coins for a payment. A sender that one block reward would help mines it first.
+    fn funding(&self, sender: &Session, amount: Amount) -> Result<Funding, LabError> {
+        let too_poor = |balance: Amount| {
+            LabError::invalid(format!(
+                "node {} has {balance} coins and cannot pay {amount}; let it mine more blocks first",
+                sender.number
+            ))
+        };
+        let balance = match Funding::select(sender, amount)? {
+            Ok(funding) => return Ok(funding),
+            Err(balance) => balance,
+        };
+        let height: u32 = sender.get("getblockcount", json!([]))?;
+        if balance
+            .checked_add(self.plan.chain.subsidy_at(height + 1))
+            .is_some_and(|sum| sum < amount)
+        {
+            return Err(too_poor(balance));
+        }
+        let mined = self.fund(sender)?;
+        let text = format!(
+            "node {} had too few coins for a payment, and mined {}",
+            sender.number,
+            format::count(mined.blocks.len(), "block")
+        );
+        self.log.note(Level::Info, text);
+        Funding::select(sender, amount)?.map_err(too_poor)
+    }
+
+    fn pay(&self, payment: &Payment) -> Result<Outcome, LabError> {
+        let session = |node| self.member(node)?.session();
+        let (sender, recipient) = (session(&payment.from)?, session(&payment.to)?);
+        let relay = session(payment.via.as_ref().unwrap_or(&payment.from))?;
+        let (from, to, amount, label) = (
+            sender.number,
+            recipient.number,
+            payment.amount.0,
+            &payment.label,
+        );
+        if label
+            .as_ref()
+            .is_some_and(|label| label.chars().count() > MAX_LABEL_LENGTH)
+        {
+            return Err(LabError::invalid(format!(
+                "a label has at most {MAX_LABEL_LENGTH} characters"
+            )));
+        }
+        let rival = payment
+            .double_spend
+            .as_ref()
+            .map(|earlier| self.payments.funding_of_rival(earlier, from, amount));
+        let rival = rival.transpose()?;
+        let addresses = [
+            self.wallet_address(&sender)?,
+            self.wallet_address(&recipient)?,
+        ];
+        let funding = rival.map_or_else(|| self.funding(&sender, amount), Ok)?;
+        let hex = funding.sign(
+            &sender,
+            &self.plan.chain,
+            [&addresses[0], &addresses[1]],
+            amount,
+        )?;
+        let txid = relay.get("sendrawtransaction", json!([hex]))?;
+        self.payments.add(txid, label.clone(), from, funding);
+        self.log.push(Event::Payment {
+            txid,
+            from,
+            to,
+            amount: amount.to_decimal_string8(),
+            label: label.clone(),
+        });
+        Ok(Outcome {
+            txid: Some(txid),
+            ..Outcome::done(format!("node {from} paid {amount} to node {to}"))
+        })
+    }
+
+    fn set_traffic(&self, rate: f64) -> Result<(), LabError> {
+        if rate > 0.0 {
+            let sessions = self.sessions();
+            let funder = sessions.first().ok_or(LabError::NodeDown(1))?;
+            lock(&self.traffic).fund(funder)?;
+            self.wait_for_convergence(SETTLE_TIMEOUT)?;
+        }
+        self.log.push(Event::Traffic { rate });
+        Ok(())
+    }
+}

@@ -1,0 +1,101 @@
+//! Details that the dashboard asks the nodes for when the user selects something.
+
+use serde_json::{Value, json};
+
+use crate::lab::event::NodeState;
+use crate::lab::links::for_each;
+use crate::lab::member::Session;
+use crate::lab::observer::inputs;
+use crate::lab::payments::coins;
+use crate::lab::values::NodeRef;
+use crate::lab::{Controller, LabError};
+use crate::primitives::{Amount, BlockHash, Txid};
+
+/// Maximum number of a block's transactions that are described.
+const MAX_TRANSACTIONS: usize = 200;
+
+/// Returns a node's balance and the size of its mempool.
+pub(super) fn node(controller: &Controller, id: &str) -> Result<Value, LabError> {
+    let session = controller
+        .member(&id.parse::<NodeRef>().map_err(LabError::Invalid)?)?
+        .session()?;
+    let mempool = session.call("getmempoolinfo", json!([]))?;
+    // A node that has never mined or been paid has no wallet.
+    let balances = session.call("getbalances", json!([])).unwrap_or_default();
+    let amount = |key: &str| {
+        coins(&balances["mine"][key])
+            .unwrap_or(Amount::ZERO)
+            .to_decimal_string8()
+    };
+    Ok(
+        json!({ "balance": amount("trusted"), "unconfirmed": amount("untrusted_pending"), "mempool": mempool["size"] }),
+    )
+}
+
+/// Returns a block with its transactions, from the first node that has it.
+pub(super) fn block(controller: &Controller, id: &str) -> Result<Value, LabError> {
+    let hash: BlockHash = id
+        .parse()
+        .map_err(|_| LabError::invalid("a block hash has 64 hex digits"))?;
+    let mut sessions = controller.sessions().into_iter();
+    let block = sessions.find_map(|session| session.call("getblock", json!([hash, 2])).ok());
+    let block = block.ok_or_else(|| LabError::invalid("no running node has this block"))?;
+    let transactions = block["tx"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .take(MAX_TRANSACTIONS);
+    let txs = transactions.enumerate().map(|(index, tx)| {
+        json!({ "txid": tx["txid"], "coinbase": index == 0, "outputs": controller.observer().outputs(tx) })
+    });
+    Ok(json!({
+        "hash": hash,
+        "height": block["height"],
+        "size": block["size"],
+        "time": block["time"],
+        "transactions": block["nTx"],
+        "txs": Vec::from_iter(txs),
+    }))
+}
+
+/// Returns a transaction and where each node has it. If none has it, only the states are known.
+pub(super) fn transaction(controller: &Controller, id: &str) -> Result<Value, LabError> {
+    let txid: Txid = id
+        .parse()
+        .map_err(|_| LabError::invalid("a txid has 64 hex digits"))?;
+    let ask = |session: &Session| {
+        Some((
+            session.number,
+            session.call("getrawtransaction", json!([txid, 1])).ok()?,
+        ))
+    };
+    let answers: Vec<_> = for_each(&controller.sessions(), ask)
+        .into_iter()
+        .flatten()
+        .collect();
+    let states: Vec<_> = controller
+        .log()
+        .model(|model| model.nodes.iter().map(|node| node.state).collect());
+    let nodes = (1..).zip(states).map(|(node, state)| {
+        let tx = answers
+            .iter()
+            .find(|(number, _)| *number == node)
+            .map_or(&Value::Null, |(_, tx)| tx);
+        let confirmations = tx["confirmations"].as_u64().unwrap_or(0);
+        let state = match (state, tx) {
+            _ if confirmations > 0 => "confirmed",
+            (_, Value::Object(_)) if tx["blockhash"].is_null() => "mempool",
+            (NodeState::Up, _) => "unknown",
+            _ => "down",
+        };
+        let block = (confirmations > 0).then_some(&tx["blockhash"]);
+        json!({ "node": node, "state": state, "block": block, "confirmations": confirmations })
+    });
+    let tx = answers.first().map_or(&Value::Null, |(_, tx)| tx);
+    Ok(json!({
+        "txid": txid,
+        "inputs": inputs(tx),
+        "outputs": controller.observer().outputs(tx),
+        "nodes": Vec::from_iter(nodes),
+    }))
+}

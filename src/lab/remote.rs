@@ -1,0 +1,156 @@
+//! Controls a running lab from another process, through the dashboard's HTTP API.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fs, io};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use ureq::http::{Response, StatusCode};
+
+use super::action::{Action, Outcome};
+use super::status::Status;
+use super::{Lab, LabError};
+use crate::os::files::{Readers, write_atomic};
+
+/// Timeout for connecting, and for requests that the lab answers from memory.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The contents of `lab.json`: how to reach a running lab.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Remote {
+    pub(crate) pid: u32,
+    pub(super) chain: String,
+    /// The dashboard's URL, with a trailing slash.
+    pub(crate) url: String,
+    pub(super) token: String,
+}
+
+/// Returns an HTTP client that ignores proxy variables and does not treat a status as an error.
+pub(super) fn agent() -> ureq::Agent {
+    let config = ureq::Agent::config_builder()
+        .proxy(None)
+        .http_status_as_error(false);
+    config
+        .max_redirects(0)
+        .timeout_connect(Some(TIMEOUT))
+        .build()
+        .into()
+}
+
+/// Returns the address at which this machine reaches a server that listens on `address`.
+pub(super) fn reachable(mut address: SocketAddr) -> SocketAddr {
+    match address.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
+        IpAddr::V4(_) | IpAddr::V6(_) => {}
+    }
+    address
+}
+
+impl Lab {
+    pub(super) fn remote_file(&self) -> PathBuf {
+        self.path().join("lab.json")
+    }
+
+    /// Finds the running lab. With `chain`, the lab must run on the chain of that name.
+    pub(crate) fn find(&self, chain: Option<&str>) -> Result<Remote, LabError> {
+        let datadir = self.datadir.path().to_owned();
+        let not_running = || LabError::NotRunning(datadir.clone());
+        let path = self.remote_file();
+        let bytes = match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(not_running()),
+            read => read.map_err(LabError::io(format!("read {}", path.display())))?,
+        };
+        let remote: Remote = serde_json::from_slice(&bytes).map_err(|_| not_running())?;
+        // A killed lab leaves its file, and a copied data directory has one. Neither is locked.
+        if !self.is_locked().unwrap_or(false) {
+            return Err(not_running());
+        }
+        // The process that holds the lock may not have replaced the file yet.
+        let access = agent()
+            .get(format!("{}api/access", remote.url))
+            .header("Authorization", remote.bearer());
+        match access.config().timeout_global(Some(TIMEOUT)).build().call() {
+            Ok(response) if response.status() == StatusCode::NO_CONTENT => {}
+            Err(ureq::Error::Timeout(_)) => {
+                return Err(LabError::Timeout(format!("the network at {}", remote.url)));
+            }
+            Ok(_) | Err(_) => return Err(not_running()),
+        }
+        match chain {
+            Some(chain) if chain != remote.chain => Err(LabError::OtherChain {
+                datadir,
+                chain: chain.to_owned(),
+            }),
+            _ => Ok(remote),
+        }
+    }
+}
+
+impl Remote {
+    /// Writes `lab.json`, which only the user can read because it holds the token.
+    pub(super) fn publish(&self, lab: &Lab) -> Result<(), LabError> {
+        let path = lab.remote_file();
+        let written = serde_json::to_vec_pretty(self).map_err(io::Error::other);
+        let written = written.and_then(|bytes| write_atomic(&path, &bytes, Readers::Owner));
+        written.map_err(LabError::io(format!("write {}", path.display())))
+    }
+
+    /// Returns the URL that enables the dashboard's controls. Browsers send a fragment to no server.
+    pub(crate) fn control_url(&self) -> String {
+        format!("{}#token={}", self.url, self.token)
+    }
+
+    pub(super) fn bearer(&self) -> String {
+        format!("Bearer {}", self.token)
+    }
+
+    pub(crate) fn status(&self) -> Result<Status, LabError> {
+        let request = agent().get(format!("{}api/status", self.url));
+        self.read(
+            request
+                .config()
+                .timeout_global(Some(TIMEOUT))
+                .build()
+                .call(),
+        )
+    }
+
+    /// Applies an action. The lab bounds the time that it takes.
+    pub(crate) fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
+        let body =
+            serde_json::to_string(action).map_err(|error| LabError::invalid(error.to_string()))?;
+        let request = agent().post(format!("{}api/action", self.url));
+        self.read(
+            request
+                .header("Authorization", self.bearer())
+                .content_type("application/json")
+                .send(body),
+        )
+    }
+
+    fn read<T: DeserializeOwned>(
+        &self,
+        response: Result<Response<ureq::Body>, ureq::Error>,
+    ) -> Result<T, LabError> {
+        let failed =
+            |error: io::Error| LabError::io(format!("reach the network at {}", self.url))(error);
+        let mut response = response.map_err(|error| failed(error.into_io()))?;
+        let text = response
+            .body_mut()
+            .read_to_string()
+            .map_err(|error| failed(error.into_io()))?;
+        if response.status().is_success() {
+            return serde_json::from_str(&text).map_err(|error| failed(error.into()));
+        }
+        let body: Value = serde_json::from_str(&text).unwrap_or_default();
+        let message = body["error"].as_str().unwrap_or(text.trim()).to_owned();
+        Err(match response.status() {
+            StatusCode::BAD_REQUEST => LabError::Invalid(message),
+            _ => LabError::Remote(message),
+        })
+    }
+}

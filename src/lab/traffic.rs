@@ -1,0 +1,227 @@
+//! Random background payments between the nodes.
+//!
+//! Each node has a traffic wallet of one key, which the lab holds. A second wallet inside the node
+//! would make its RPC ask for a wallet name. The keys depend only on the node numbers, so the coins
+//! outlast a restart, and anyone can spend them.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::LabError;
+use super::member::Session;
+use super::payments::{Utxo, mine, size, total, unsigned};
+use super::random::Random;
+use crate::consensus::ChainSpec;
+use crate::keys::{Address, SecretKey, sign_input};
+use crate::primitives::{Amount, BlockHash, Encode, OutPoint, PubkeyHash, Transaction, sha256};
+
+/// A wallet with more coins than this merges three in a payment, which bounds the UTXO set.
+const MAX_COINS: usize = 32;
+/// Maximum number of coins that a wallet keeps track of.
+const TRACKED_COINS: usize = 1_000;
+/// Coins below this many satoshis are merged rather than split.
+const SMALL: u64 = 100_000;
+/// Maximum inputs of a payment.
+const MAX_INPUTS: usize = 4;
+/// Fee rates are drawn from 1 up to this many satoshis per byte.
+const MAX_FEE_RATE: usize = 10;
+/// Number of descriptors that `scantxoutset` accepts at once.
+const SCAN_LIMIT: usize = 100;
+
+struct Wallet {
+    key: SecretKey,
+    address: Address,
+    /// Its confirmed coins, and the change of its payments since.
+    coins: VecDeque<Utxo>,
+    /// The node's tip when `coins` was read.
+    read_at: Option<BlockHash>,
+}
+
+impl Wallet {
+    fn new(node: usize, spec: &ChainSpec) -> Self {
+        let secret = sha256(format!("Quarry lab traffic wallet {node}").as_bytes());
+        let key = SecretKey::from_bytes(&secret).expect("these hashes are below the group order");
+        let address = Address::new(key.public_key().pubkey_hash(), spec.address_version);
+        Self {
+            key,
+            address,
+            coins: VecDeque::new(),
+            read_at: None,
+        }
+    }
+
+    /// Reads the confirmed coins that no mempool transaction spends.
+    fn read_coins(&mut self, session: &Session, maturity: u32) -> Result<(), LabError> {
+        let coins = confirmed(session, &[self.address], maturity)?;
+        let outpoints = coins
+            .iter()
+            .map(|coin| json!({ "txid": coin.outpoint.txid, "vout": coin.outpoint.vout }));
+        let outpoints: Vec<_> = outpoints.take(TRACKED_COINS).collect();
+        let spenders: Vec<Value> = match outpoints[..] {
+            [] => Vec::new(),
+            _ => session.get("gettxspendingprevout", json!([outpoints]))?,
+        };
+        let unspent = coins
+            .into_iter()
+            .zip(spenders)
+            .filter(|(_, spender)| spender["spendingtxid"].is_null());
+        self.coins = unspent.map(|(coin, _)| coin).collect();
+        Ok(())
+    }
+
+    fn send(
+        &self,
+        session: &Session,
+        inputs: &[Utxo],
+        outputs: &[(PubkeyHash, u64)],
+    ) -> Result<Transaction, LabError> {
+        let mut tx = unsigned(inputs, outputs);
+        for input in 0..inputs.len() {
+            sign_input(&mut tx, input, &self.key);
+        }
+        session.call("sendrawtransaction", json!([hex::encode(tx.to_bytes())]))?;
+        Ok(tx)
+    }
+}
+
+/// Returns the confirmed, mature coins of `addresses`.
+fn confirmed(
+    session: &Session,
+    addresses: &[Address],
+    maturity: u32,
+) -> Result<Vec<Utxo>, LabError> {
+    let mut coins = Vec::new();
+    for chunk in addresses.chunks(SCAN_LIMIT) {
+        let descriptors: Vec<_> = chunk
+            .iter()
+            .map(|address| format!("addr({address})"))
+            .collect();
+        let scan = session.call("scantxoutset", json!(["start", descriptors]))?;
+        let is_mature = |entry: &&Value| {
+            entry["coinbase"] != true || entry["confirmations"].as_u64() >= Some(maturity.into())
+        };
+        coins.extend(
+            scan["unspents"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter(is_mature)
+                .filter_map(Utxo::from_rpc),
+        );
+    }
+    Ok(coins)
+}
+
+/// The traffic wallets, and the random choices of the traffic.
+pub(super) struct Traffic {
+    spec: ChainSpec,
+    /// Node 1's wallet comes first.
+    wallets: Vec<Wallet>,
+    random: Random,
+}
+
+impl Traffic {
+    pub(super) fn new(spec: ChainSpec, seed: u64) -> Self {
+        Self {
+            spec,
+            wallets: Vec::new(),
+            random: Random::new(seed, "traffic"),
+        }
+    }
+
+    /// Adds the wallet of the next node, and returns its address.
+    pub(super) fn add_wallet(&mut self) -> Address {
+        let wallet = Wallet::new(self.wallets.len() + 1, &self.spec);
+        self.wallets.push_mut(wallet).address
+    }
+
+    /// Mines a block reward and divides it among the wallets, unless they have coins.
+    pub(super) fn fund(&mut self, session: &Session) -> Result<(), LabError> {
+        let maturity = self.spec.coinbase_maturity;
+        let addresses: Vec<_> = self.wallets.iter().map(|wallet| wallet.address).collect();
+        if total(&confirmed(session, &addresses, maturity)?) >= SMALL * addresses.len() as u64 {
+            return Ok(());
+        }
+        let wallet = &mut self.wallets[session.number - 1];
+        let payout = wallet.address.to_string();
+        mine(session, maturity, &payout)?;
+        wallet.read_coins(session, maturity)?;
+        let inputs = Vec::from_iter(wallet.coins.drain(..).max_by_key(|coin| coin.amount));
+        let each = total(&inputs).saturating_sub(size(1, addresses.len())) / addresses.len() as u64;
+        if each < SMALL {
+            return Err(LabError::invalid(
+                "the block subsidy is too small to fund the traffic wallets",
+            ));
+        }
+        let outputs: Vec<_> = addresses
+            .iter()
+            .map(|address| (address.pubkey_hash(), each))
+            .collect();
+        wallet.send(session, &inputs, &outputs)?;
+        mine(session, 1, &payout).map(drop)
+    }
+
+    /// Returns the time to the next payment of a Poisson process, at most an hour.
+    pub(super) fn interval(&mut self, rate: f64) -> Duration {
+        Duration::from_secs_f64((-(1.0 - self.random.fraction()).ln() / rate).min(3600.0))
+    }
+
+    /// Returns the number of a random node.
+    pub(super) fn sender(&mut self) -> usize {
+        self.random.below(self.wallets.len()) + 1
+    }
+
+    /// Pays a random node from the wallet of `session`, whose tip is `tip`. Returns false if the
+    /// wallet has no coins left until the next block.
+    pub(super) fn pay(&mut self, session: &Session, tip: BlockHash) -> Result<bool, LabError> {
+        let count = self.wallets.len();
+        let recipient =
+            self.wallets[(session.number + self.random.below(count - 1)) % count].address;
+        let part = 0.1 + 0.8 * self.random.fraction();
+        let fee_rate = 1 + self.random.below(MAX_FEE_RATE) as u64;
+        let wallet = &mut self.wallets[session.number - 1];
+        if wallet.read_at.replace(tip) != Some(tip) {
+            wallet.read_coins(session, self.spec.coinbase_maturity)?;
+        }
+        let least = if wallet.coins.len() > MAX_COINS { 3 } else { 1 };
+        let mut inputs = Vec::new();
+        while inputs.len() < MAX_INPUTS && (inputs.len() < least || total(&inputs) < SMALL) {
+            let Some(coin) = wallet.coins.pop_front() else {
+                break;
+            };
+            inputs.push(coin);
+        }
+        let Some(value) = total(&inputs)
+            .checked_sub(fee_rate * size(inputs.len(), 2))
+            .filter(|value| *value > 0)
+        else {
+            return Ok(false);
+        };
+        let paid = if value < SMALL {
+            value
+        } else {
+            (value as f64 * part) as u64
+        };
+        let outputs = [
+            (recipient.pubkey_hash(), paid),
+            (wallet.address.pubkey_hash(), value - paid),
+        ];
+        // If the mempool refuses, as at its ancestor limit, the next block brings the coins back.
+        let tx = wallet.send(session, &inputs, &outputs)?;
+        if let Some(change) = Amount::from_units(value - paid)
+            .ok()
+            .filter(|change| *change > Amount::ZERO)
+        {
+            wallet.coins.push_back(Utxo::new(
+                OutPoint {
+                    txid: tx.txid(),
+                    vout: 1,
+                },
+                change,
+            ));
+        }
+        Ok(true)
+    }
+}
