@@ -36,6 +36,7 @@ import { layOut } from "./tree-layout.js";
 // In pixels. block-tree.css has the same block size.
 const BLOCK_WIDTH = 62;
 const BLOCK_HEIGHT = 48;
+const BADGE_RISE = 5;
 const COLUMN = 82;
 const LANE = 96;
 const TIGHT_LANE = 68;
@@ -44,6 +45,8 @@ const MARGIN = 18;
 const BAND = 7;
 /** The space after the highest block, for its marker. */
 const MARKER_WIDTH = 180;
+/** In a narrower view all markers stand above their blocks, which leaves space for two more. */
+const MIN_WIDE_VIEW = 520;
 /** Columns drawn beyond each edge of the view, so that scrolling shows no gap. */
 const OVERSCAN = 3;
 const SVG = "http://www.w3.org/2000/svg";
@@ -132,7 +135,9 @@ export class BlockTree {
     this.#latest.hidden = true;
     this.#latest.addEventListener("click", () => this.follow());
     this.#stage.addEventListener("click", ({ target }) => {
-      const hash = /** @type {Element} */ (target).closest("[data-hash]")?.getAttribute("data-hash");
+      const hash = /** @type {Element} */ (target)
+        .closest("[data-hash]")
+        ?.getAttribute("data-hash");
       if (hash) onSelect(hash);
     });
     this.#stage.addEventListener("keydown", (event) => this.#navigate(event));
@@ -148,7 +153,10 @@ export class BlockTree {
     }).observe(this.#scroller);
   }
 
-  /** Replaces what is shown. @param {Scene<B>} scene */
+  /**
+   * Replaces what is shown.
+   * @param {Scene<B>} scene
+   */
   update(scene) {
     const before = this.#layout;
     this.#scene = scene;
@@ -158,7 +166,10 @@ export class BlockTree {
     this.#scrollTo(this.#following ? Infinity : unmoved);
     const shift = this.#ownScroll - unmoved;
     if (shift > 1 && shift <= 2 * COLUMN && !matchMedia("(prefers-reduced-motion)").matches) {
-      this.#stage.animate({ translate: [`${shift}px`, "0px"] }, { duration: 240, easing: "ease-out" });
+      this.#stage.animate(
+        { translate: [`${shift}px`, "0px"] },
+        { duration: 240, easing: "ease-out" },
+      );
     }
     if (this.#stage.classList.contains("still")) {
       // Applies the new positions before transitions are on again.
@@ -172,7 +183,10 @@ export class BlockTree {
     this.#scrollTo(Infinity);
   }
 
-  /** Scrolls a block into view. @param {string} hash */
+  /**
+   * Scrolls a block into view.
+   * @param {string} hash
+   */
   reveal(hash) {
     const block = this.#scene?.blocks.get(hash);
     if (!block) return;
@@ -180,7 +194,10 @@ export class BlockTree {
     if (x < 0 || x + BLOCK_WIDTH > this.#width) this.#scrollTo(this.#x(block) - this.#width / 2);
   }
 
-  /** Adds a layer of SVG shapes above the earlier ones. @param {string} tag */
+  /**
+   * Adds a layer of SVG shapes above the earlier ones.
+   * @param {string} tag
+   */
   #layer(tag) {
     const svg = this.#stage.appendChild(document.createElementNS(SVG, "svg"));
     return new Pool(svg, () => document.createElementNS(SVG, tag));
@@ -199,7 +216,8 @@ export class BlockTree {
   /** @param {number} left @param {boolean} move False if the view is there already. */
   #scrollTo(left, move = true) {
     const { lowest, highest } = this.#layout;
-    const width = MARGIN + (highest - lowest + 1) * COLUMN + MARKER_WIDTH;
+    const width =
+      MARGIN + (highest - lowest + 1) * COLUMN + (this.#width < MIN_WIDE_VIEW ? 0 : MARKER_WIDTH);
     const end = Math.max(0, width - this.#width);
     this.#stage.style.width = `${width}px`;
     this.#ownScroll = Math.max(0, Math.min(left, end));
@@ -209,9 +227,14 @@ export class BlockTree {
     if (move) this.#scroller.scrollLeft = this.#ownScroll;
   }
 
-  /** Lets a mouse wheel scroll sideways, unless the tree or the page needs it. @param {WheelEvent} event */
+  /**
+   * Lets a mouse wheel scroll sideways, unless the tree or the page needs it.
+   * @param {WheelEvent} event
+   */
   #wheel(event) {
-    const tall = [this.#scroller, document.documentElement].some((e) => e.scrollHeight > e.clientHeight);
+    const tall = [this.#scroller, document.documentElement].some(
+      (e) => e.scrollHeight > e.clientHeight,
+    );
     if (tall || event.ctrlKey || Math.abs(event.deltaX) >= Math.abs(event.deltaY)) return;
     event.preventDefault();
     this.#scrollTo(this.#ownScroll + event.deltaY);
@@ -219,11 +242,14 @@ export class BlockTree {
 
   /** @param {KeyboardEvent} event */
   #navigate(event) {
-    const from = this.#scene?.blocks.get(/** @type {HTMLElement} */ (event.target).dataset.hash ?? "");
+    const from = this.#scene?.blocks.get(
+      /** @type {HTMLElement} */ (event.target).dataset.hash ?? "",
+    );
     if (!from) return;
     const { columns, lowest, highest } = this.#layout;
     /** @param {number} height */
-    const column = (height) => [...(columns.get(height) ?? [])].sort((a, b) => this.#lane(a) - this.#lane(b));
+    const column = (height) =>
+      [...(columns.get(height) ?? [])].sort((a, b) => this.#lane(a) - this.#lane(b));
     const siblings = column(from.height);
     /** @type {Record<string, B | undefined>} */
     const targets = {
@@ -257,7 +283,10 @@ export class BlockTree {
     });
 
     // A second lane is always reserved, so that the trunk does not move when a fork starts.
-    const lanes = Math.max(1, ...[...visible, ...marked.map((m) => m.block)].map((b) => this.#lane(b)));
+    const lanes = Math.max(
+      1,
+      ...[...visible, ...marked.map((m) => m.block)].map((b) => this.#lane(b)),
+    );
     const spare = this.#height - BLOCK_HEIGHT - 3 * MARGIN;
     const pitch = Math.max(TIGHT_LANE, Math.min(LANE, Math.floor(spare / lanes)));
     const top = 1.5 * MARGIN + Math.max(0, Math.floor((spare - lanes * pitch) / 2));
@@ -266,7 +295,9 @@ export class BlockTree {
     const deepest = Math.max(0, ...[...visible, ...marked.map((m) => m.block)].map(y));
     this.#stage.style.height = `${Math.max(this.#height, deepest + BLOCK_HEIGHT + MARGIN / 2)}px`;
 
-    const inView = visible.filter((block) => this.#x(block) + BLOCK_WIDTH <= this.#ownScroll + this.#width);
+    const inView = visible.filter(
+      (block) => this.#x(block) + BLOCK_WIDTH <= this.#ownScroll + this.#width,
+    );
     const cursor = visible.find((block) => block.hash === this.#cursor) ?? inView.at(-1);
     for (const block of visible) {
       const look = scene.look(block);
@@ -300,14 +331,30 @@ export class BlockTree {
         const count = pinned.get(this.#lane(block)) ?? 0;
         pinned.set(this.#lane(block), count + 1);
         const left = this.#ownScroll + 8 + count * MARKER_WIDTH;
-        if (count < 3) this.#drawMarker(marker, "pinned", left, y(block), `← ${marker.short} at ${block.height}`);
+        if (count < 3)
+          this.#drawMarker(
+            marker,
+            "pinned",
+            left,
+            y(block),
+            `← ${marker.short} at ${block.height}`,
+          );
         continue;
       }
       const crowded = [1, 2, 3].some((step) =>
         columns.get(block.height + step)?.some((next) => this.#lane(next) === this.#lane(block)),
       );
-      if (crowded) this.#drawMarker(marker, "above", x + BLOCK_WIDTH / 2, y(block), marker.short);
-      else this.#drawMarker(marker, "beside", x + BLOCK_WIDTH, y(block) + BLOCK_HEIGHT / 2, marker.title);
+      const above = y(block) - (scene.look(block).badge ? BADGE_RISE : 0);
+      if (crowded || this.#width < MIN_WIDE_VIEW)
+        this.#drawMarker(marker, "above", x + BLOCK_WIDTH / 2, above, marker.short);
+      else
+        this.#drawMarker(
+          marker,
+          "beside",
+          x + BLOCK_WIDTH,
+          y(block) + BLOCK_HEIGHT / 2,
+          marker.title,
+        );
     }
     for (const pool of [this.#bands, this.#edges, this.#blocks, this.#markers]) pool.sweep();
   }
@@ -348,7 +395,9 @@ export class BlockTree {
     Object.assign(item.dataset, { look: key, place });
     item.replaceChildren(element("span", "tree-marker-title", text));
     for (const { text, color } of chips) {
-      const chip = item.appendChild(element("span", color ? "tree-chip colored" : "tree-chip", text));
+      const chip = item.appendChild(
+        element("span", color ? "tree-chip colored" : "tree-chip", text),
+      );
       chip.style.setProperty("--color", color ?? null);
     }
   }

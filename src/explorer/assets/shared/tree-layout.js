@@ -39,7 +39,10 @@ export function layOut(blocks, trunk) {
 
   /** @type {Set<B>} */
   const placed = new Set();
-  /** Returns the unplaced blocks that lead to `tip`, newest first. @param {B | undefined} tip */
+  /**
+   * Returns the unplaced blocks that lead to `tip`, newest first.
+   * @param {B | undefined} tip
+   */
   const claim = (tip) => {
     const branch = [];
     for (let block = tip; block && !placed.has(block); block = blocks.get(block.parent)) {

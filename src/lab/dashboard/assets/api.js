@@ -29,12 +29,17 @@ export async function hasAccess() {
   return response?.ok ?? false;
 }
 
-/** Returns the parsed response, or throws the lab's sentence. @param {string} path @param {RequestInit} [options] */
+/**
+ * Returns the parsed response, or throws the lab's sentence.
+ * @param {string} path
+ * @param {RequestInit} [options]
+ */
 async function request(path, options) {
   const response = await fetch(path, options).catch(() => null);
   if (!response) throw new Error("The lab does not respond.");
   const body = await response.json().catch(() => null);
-  if (!response.ok || !body) throw new Error(body?.error ?? `The lab responded with status ${response.status}.`);
+  if (!response.ok || !body)
+    throw new Error(body?.error ?? `The lab responded with status ${response.status}.`);
   return body;
 }
 

@@ -5,7 +5,10 @@ import { BLOCK_STATES } from "./tree-scene.js";
 import { empty, explorerLink, facts, nodeChip, opener } from "./widgets.js";
 import { abbreviate, clock, coins, count, duration } from "./words.js";
 
-/** @typedef {import("./view.js").View} View @typedef {import("./model.js").Block} Block */
+/**
+ * @typedef {import("./view.js").View} View
+ * @typedef {import("./model.js").Block} Block
+ */
 
 const TONES = { active: ".good", fork: ".warn", pending: "", stale: ".bad" };
 
@@ -20,9 +23,18 @@ function arrivals(view, block) {
   const longest = Math.max(0.001, ...delays.map(({ delay }) => delay).filter(Number.isFinite));
   const rows = delays.map(({ node, delay }) => {
     const hasIt = Number.isFinite(delay);
-    const style = { "--fill": `${hasIt ? (100 * delay) / longest : 0}%`, "--color": view.model.color(node) };
+    const style = {
+      "--fill": `${hasIt ? (100 * delay) / longest : 0}%`,
+      "--color": view.model.color(node),
+    };
     const text = node === block.miner ? "found it" : `+${duration(delay)}`;
-    return h("li", { key: node }, nodeChip(view, node), h("span.meter", { style }), h(hasIt ? "span" : "span.muted", null, hasIt ? text : "not seen"));
+    return h(
+      "li",
+      { key: node },
+      nodeChip(view, node),
+      h("span.meter", { style }),
+      h(hasIt ? "span" : "span.muted", null, hasIt ? text : "not seen"),
+    );
   });
   return h("ul.bars", null, rows);
 }
@@ -34,9 +46,20 @@ function transactions(view, block) {
   if (!response) return empty(error ?? "Loading…");
   const rows = response.txs.map(({ txid, coinbase, outputs: [output] }) => {
     const known = view.model.transactions.get(txid);
-    const name = coinbase ? "Block reward" : opener(view, { kind: "transaction", id: txid }, known?.name ?? h("span.mono", null, abbreviate(txid)));
+    const name = coinbase
+      ? h("span", null, "Block reward")
+      : opener(
+          view,
+          { kind: "transaction", id: txid },
+          known?.name ?? h("span.mono", null, abbreviate(txid)),
+        );
     const { amount, to } = known?.payment ?? { amount: output?.amount, to: output?.node };
-    return h("li", null, name, h("span.muted", null, amount && coins(amount), !!to && ` to ${view.model.name(to)}`));
+    return h(
+      "li",
+      null,
+      name,
+      h("span.muted", null, amount && coins(amount), !!to && ` to ${view.model.name(to)}`),
+    );
   });
   const more = response.transactions - rows.length;
   return h("ul.rows", null, rows, more > 0 && h("li.muted", null, `and ${more} more`));
@@ -48,7 +71,9 @@ export function blockPanel(view, hash) {
   const block = snapshot.blocks.get(hash);
   if (!block) return empty("This block is not in the tree at the moment shown.");
   const state = snapshot.stateOf(block);
-  const followers = snapshot.running.filter((node) => node.tip && snapshot.contains(node.tip, block));
+  const followers = snapshot.running.filter(
+    (node) => node.tip && snapshot.contains(node.tip, block),
+  );
   const parent = snapshot.blocks.get(block.parent);
   const host = followers[0] ?? snapshot.running.find(({ node }) => block.seen[node] !== undefined);
   return h(
@@ -57,16 +82,34 @@ export function blockPanel(view, hash) {
     h(
       "section",
       null,
-      h("h3", null, h(`span.badge${TONES[state]}`, null, BLOCK_STATES[state]), explorerLink(host?.explorer, `block/${hash}`)),
+      h(
+        "h3",
+        null,
+        h(`span.badge${TONES[state]}`, null, BLOCK_STATES[state]),
+        explorerLink(host?.explorer, `block/${hash}`),
+      ),
       facts([
-        ["Found by", block.miner ? [nodeChip(view, block.miner), ` at ${clock(block.t)}`] : "unknown"],
+        [
+          "Found by",
+          block.miner ? [nodeChip(view, block.miner), ` at ${clock(block.t)}`] : "unknown",
+        ],
         ["Followed by", `${followers.length} of ${count(snapshot.running.length, "node")}`],
-        ["Parent", parent ? opener(view, { kind: "block", id: parent.hash }, `Block ${parent.height}`) : "not shown"],
+        [
+          "Parent",
+          parent
+            ? opener(view, { kind: "block", id: parent.hash }, `Block ${parent.height}`)
+            : "not shown",
+        ],
         ["Size", count(block.size, "byte")],
         ["Hash", h("span.mono.identifier", { title: hash }, hash)],
       ]),
     ),
     h("section", null, h("h3", null, "Arrival at each node"), arrivals(view, block)),
-    h("section", null, h("h3", null, count(block.transactions, "transaction")), transactions(view, block)),
+    h(
+      "section",
+      null,
+      h("h3", null, count(block.transactions, "transaction")),
+      transactions(view, block),
+    ),
   );
 }

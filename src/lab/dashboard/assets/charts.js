@@ -1,7 +1,13 @@
 // The four charts: block interval, stale rate, propagation delay, and blocks found against share.
 
 import { h } from "./dom.js";
-import { foundAgainstShare, intervals, minedBlocks, propagationDelays, staleRates } from "./statistics.js";
+import {
+  foundAgainstShare,
+  intervals,
+  minedBlocks,
+  propagationDelays,
+  staleRates,
+} from "./statistics.js";
 import { empty } from "./widgets.js";
 import { count, duration, percent } from "./words.js";
 
@@ -21,7 +27,18 @@ const MAX_NAMED_ROWS = 6;
 
 /** @param {string} title @param {string} value @param {string} note @param {Child} body */
 const figure = (title, value, note, body) =>
-  h("figure", null, h("figcaption", null, h("h3", null, title), h("strong", null, value), h("span.muted", null, note)), body);
+  h(
+    "figure",
+    null,
+    h(
+      "figcaption",
+      null,
+      h("h3", null, title),
+      h("strong", null, value),
+      h("span.muted", null, note),
+    ),
+    body,
+  );
 
 /**
  * A plot whose coordinates run from 0 to 100 on both axes, with y pointing down.
@@ -29,27 +46,63 @@ const figure = (title, value, note, body) =>
  * @param {Child[]} shapes
  */
 const plot = ({ top, left, middle, right }, ...shapes) => [
-  h("div.plot", null, h("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" }, shapes), top && h("span", null, top)),
-  h("div.axis", null, [left, middle, right].map((text) => h("span", null, text))),
+  h(
+    "div.plot",
+    null,
+    h(
+      "svg",
+      { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" },
+      shapes,
+    ),
+    top && h("span", null, top),
+  ),
+  h(
+    "div.axis",
+    null,
+    [left, middle, right].map((text) => h("span", null, text)),
+  ),
 ];
 
 /** @param {number[][]} points Fractions of the axes. */
-const line = (points) => points.map(([x, y], i) => `${i ? "L" : "M"}${(100 * x).toFixed(1)} ${(100 - 100 * y).toFixed(1)}`).join("");
+const line = (points) =>
+  points
+    .map(([x, y], i) => `${i ? "L" : "M"}${(100 * x).toFixed(1)} ${(100 - 100 * y).toFixed(1)}`)
+    .join("");
 
 /** @param {number[][]} points */
-const curve = (points) => [h("path.area", { d: `${line(points)}V100H${100 * points[0][0]}Z` }), h("path.line", { d: line(points) })];
+const curve = (points) => [
+  h("path.area", { d: `${line(points)}V100H${100 * points[0][0]}Z` }),
+  h("path.line", { d: line(points) }),
+];
 
-/** @param {number} index @param {number} total @param {number} height A fraction. @param {string} [color] */
+/**
+ * @param {number} index
+ * @param {number} total
+ * @param {number} height A fraction.
+ * @param {string} [color]
+ */
 const bar = (index, total, height, color) =>
-  h("rect", { x: (100 * (index + 0.08)) / total, width: 84 / total, y: 100 - 100 * height, height: 100 * height, style: { fill: color } });
+  h("rect", {
+    x: (100 * (index + 0.08)) / total,
+    width: 84 / total,
+    y: 100 - 100 * height,
+    height: 100 * height,
+    style: { fill: color },
+  });
 
-/** Returns the least of 1, 2, 5, 10, 20… (also below 1) that is not less than `value`. @param {number} value */
+/**
+ * Returns the least of 1, 2, 5, 10, 20… (also below 1) that is not less than `value`.
+ * @param {number} value
+ */
 function roundUp(value) {
   const power = 10 ** Math.floor(Math.log10(value));
   return power * ([1, 2, 5].find((step) => step * power >= value) ?? 10);
 }
 
-/** Returns up to `MAX_POINTS` evenly spread indexes, with the first and the last. @param {number} length */
+/**
+ * Returns up to `MAX_POINTS` evenly spread indexes, with the first and the last.
+ * @param {number} length
+ */
 function sample(length) {
   const points = Math.max(2, Math.min(length, MAX_POINTS));
   return Array.from({ length: points }, (_, i) => Math.round((i * (length - 1)) / (points - 1)));
@@ -63,11 +116,15 @@ function intervalChart(snapshot, mined) {
   const target = snapshot.model.lab?.block_time;
   const range = INTERVAL_RANGE * (target ?? roundUp(mean || 1));
   const bins = Array(BINS).fill(0);
-  for (const value of seconds) bins[Math.max(0, Math.min(BINS - 1, Math.floor((BINS * value) / range)))]++;
+  for (const value of seconds)
+    bins[Math.max(0, Math.min(BINS - 1, Math.floor((BINS * value) / range)))]++;
   // Mining has no memory, so intervals are distributed exponentially.
   const peak = (seconds.length * INTERVAL_RANGE) / BINS;
   const top = Math.max(...bins, target ? peak : 0);
-  const theory = sample(40).map((i) => [i / 39, (peak * Math.exp((-INTERVAL_RANGE * i) / 39)) / top]);
+  const theory = sample(40).map((i) => [
+    i / 39,
+    (peak * Math.exp((-INTERVAL_RANGE * i) / 39)) / top,
+  ]);
   return figure(
     "Block interval",
     duration(mean),
@@ -92,14 +149,23 @@ function staleChart(snapshot, mined) {
     "Stale rate",
     percent(stale / rates.length),
     `${stale} of ${count(rates.length, "block")}`,
-    plot({ top: percent(top), left: String(skipped + 1), middle: "blocks so far", right: String(rates.length) }, curve(shown.map((rate, i) => [i / (shown.length - 1), rate / top]))),
+    plot(
+      {
+        top: percent(top),
+        left: String(skipped + 1),
+        middle: "blocks so far",
+        right: String(rates.length),
+      },
+      curve(shown.map((rate, i) => [i / (shown.length - 1), rate / top])),
+    ),
   );
 }
 
 /** @param {Snapshot} snapshot @param {Block[]} mined */
 function propagationChart(snapshot, mined) {
   const delays = propagationDelays(snapshot, mined);
-  if (!delays.length) return figure("Propagation delay", "–", "", empty("Needs a block to reach a peer."));
+  if (!delays.length)
+    return figure("Propagation delay", "–", "", empty("Needs a block to reach a peer."));
   /** @param {number} fraction */
   const quantile = (fraction) => delays[Math.floor(fraction * (delays.length - 1))];
   const range = roundUp(Math.max(0.001, quantile(0.95)));
@@ -117,27 +183,63 @@ function propagationChart(snapshot, mined) {
 
 /** @param {Snapshot} snapshot @param {Block[]} mined */
 function shareChart(snapshot, mined) {
-  const title = "Blocks found against share";
+  const { hasMiners } = snapshot.model;
+  const title = hasMiners ? "Blocks found against share" : "Blocks by miner";
   if (!mined.length) return figure(title, "–", "", empty("Needs a block."));
   const rows = foundAgainstShare(snapshot, mined);
   const top = Math.max(...rows.flatMap(({ found, share }) => [found, share]));
   const total = mined.length.toLocaleString("en");
   if (rows.length > MAX_NAMED_ROWS) {
-    const marks = rows.map(({ share }, i) => line([[i / rows.length, share / top], [(i + 1) / rows.length, share / top]]));
+    const marks = rows.map(({ share }, i) =>
+      line([
+        [i / rows.length, share / top],
+        [(i + 1) / rows.length, share / top],
+      ]),
+    );
     const bars = rows.map(({ node, found }, i) => bar(i, rows.length, found / top, node.color));
-    const labels = { left: "node 1", middle: "╌ hash share", right: String(rows.length) };
-    return figure(title, total, "found", plot(labels, bars, h("path.theory", { d: marks.join("") })));
+    const labels = {
+      left: "node 1",
+      middle: hasMiners ? "╌ hash share" : "",
+      right: String(rows.length),
+    };
+    return figure(
+      title,
+      total,
+      "found",
+      plot(labels, bars, hasMiners && h("path.theory", { d: marks.join("") })),
+    );
   }
   const bars = rows.map(({ node, found, share }) => {
-    const style = { "--fill": `${(100 * found) / top}%`, "--mark": `${(100 * share) / top}%`, "--color": node.color };
-    const hint = `${node.name} found ${percent(found)} of the blocks with ${percent(share)} of the hash rate`;
-    return h("li", { title: hint }, h("span", null, node.name), h("span.meter.marked", { style }), h("span", null, percent(found)));
+    const style = {
+      "--fill": `${(100 * found) / top}%`,
+      "--mark": `${(100 * share) / top}%`,
+      "--color": node.color,
+    };
+    const hint = `${node.name} found ${percent(found)} of the blocks${hasMiners ? ` with ${percent(share)} of the hash rate` : ""}`;
+    return h(
+      "li",
+      { title: hint },
+      h("span", null, node.name),
+      h(hasMiners ? "span.meter.marked" : "span.meter", { style }),
+      h("span", null, percent(found)),
+    );
   });
-  return figure(title, total, "found; the tick is the share", h("ul.bars", null, bars));
+  return figure(
+    title,
+    total,
+    hasMiners ? "found; tick = share" : "found",
+    h("ul.bars", null, bars),
+  );
 }
 
 /** @param {import("./view.js").View} view */
 export function charts({ snapshot }) {
   const mined = minedBlocks(snapshot);
-  return h("div.charts", null, [intervalChart, staleChart, propagationChart, shareChart].map((chart) => chart(snapshot, mined)));
+  return h(
+    "div.charts",
+    null,
+    [intervalChart, staleChart, propagationChart, shareChart].map((chart) =>
+      chart(snapshot, mined),
+    ),
+  );
 }

@@ -10,7 +10,12 @@ import { icon } from "./widgets.js";
 
 /** @typedef {import("./view.js").View} View */
 
-const PANELS = { block: blockPanel, transaction: transactionPanel, node: nodePanel, link: linkPanel };
+const PANELS = {
+  block: blockPanel,
+  transaction: transactionPanel,
+  node: nodePanel,
+  link: linkPanel,
+};
 
 /** @param {View} view @param {import("./view.js").Subject} subject */
 function subjectTitle({ model }, { kind, id }) {
@@ -30,29 +35,64 @@ export function details(view) {
     ["nodes", "Nodes", () => nodeTable(view)],
     ["payments", "Payments", () => paymentList(view)],
   ];
-  if (subject) tabs.push(["subject", subjectTitle(view, subject), () => PANELS[subject.kind](view, subject.id)]);
-  const current = Math.max(0, tabs.findIndex(([tab]) => tab === view.tab));
+  if (subject)
+    tabs.push([
+      "subject",
+      subjectTitle(view, subject),
+      () => PANELS[subject.kind](view, subject.id),
+    ]);
+  const current = Math.max(
+    0,
+    tabs.findIndex(([tab]) => tab === view.tab),
+  );
   const [tab, title, content] = tabs[current];
 
   /** @param {KeyboardEvent} event */
   const onkeydown = (event) => {
     const step = { ArrowRight: 1, ArrowLeft: tabs.length - 1 }[event.key];
     if (!step) return;
-    const buttons = [.../** @type {HTMLElement} */ (event.currentTarget).querySelectorAll("button")];
-    const next = buttons[(buttons.indexOf(/** @type {HTMLButtonElement} */ (event.target)) + step) % tabs.length];
+    const buttons = [
+      .../** @type {HTMLElement} */ (event.currentTarget).querySelectorAll("button"),
+    ];
+    const next =
+      buttons[
+        (buttons.indexOf(/** @type {HTMLButtonElement} */ (event.target)) + step) % tabs.length
+      ];
     next.focus();
     next.click();
   };
   const buttons = tabs.map(([tab, title], i) =>
-    h("button", { role: "tab", "aria-selected": String(i === current), tabindex: i === current ? 0 : -1, onclick: () => view.set({ tab }) }, title),
+    h(
+      "button",
+      {
+        role: "tab",
+        "aria-selected": String(i === current),
+        tabindex: i === current ? 0 : -1,
+        onclick: () => view.set({ tab }),
+      },
+      title,
+    ),
   );
   return [
     h(
       "div.tabs",
       null,
       h("div", { role: "tablist", onkeydown }, buttons),
-      subject && h("button.close", { "aria-label": "Close the details", onclick: () => view.dismiss() }, icon("close")),
+      subject &&
+        h(
+          "button.close",
+          { "aria-label": "Close the details", onclick: () => view.dismiss() },
+          icon("close"),
+        ),
     ),
-    h("div.panel", { key: tab === "subject" ? `${subject?.kind} ${subject?.id}` : tab, role: "tabpanel", "aria-label": title }, content()),
+    h(
+      "div.panel",
+      {
+        key: tab === "subject" ? `${subject?.kind} ${subject?.id}` : tab,
+        role: "tabpanel",
+        "aria-label": title,
+      },
+      content(),
+    ),
   ];
 }

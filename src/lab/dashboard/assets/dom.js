@@ -25,10 +25,17 @@ const applied = new WeakMap();
  */
 export function h(selector, props, ...children) {
   const [tag, ...classes] = selector.split(".");
-  return { tag, props: classes.length ? { class: classes.join(" "), ...props } : (props ?? {}), children };
+  return {
+    tag,
+    props: classes.length ? { class: classes.join(" "), ...props } : (props ?? {}),
+    children,
+  };
 }
 
-/** Returns an element of index.html. @param {string} id */
+/**
+ * Returns an element of index.html.
+ * @param {string} id
+ */
 export function byId(id) {
   return /** @type {HTMLElement} */ (document.getElementById(id));
 }
@@ -40,7 +47,11 @@ function flatten(child) {
   return [child || null];
 }
 
-/** Makes the children of `parent` match `children`. @param {Element} parent @param {Child[]} children */
+/**
+ * Makes the children of `parent` match `children`.
+ * @param {Element} parent
+ * @param {Child[]} children
+ */
 export function render(parent, ...children) {
   /** @type {Map<unknown, ChildNode>} */
   const old = new Map([...parent.childNodes].map((node) => [identities.get(node) ?? node, node]));
@@ -48,7 +59,8 @@ export function render(parent, ...children) {
     if (child === null) return [];
     const isText = typeof child === "string";
     const identity = isText ? `#${position}` : `${child.tag} ${child.props.key ?? `#${position}`}`;
-    const node = old.get(identity) ?? (isText ? document.createTextNode("") : create(child.tag, parent));
+    const node =
+      old.get(identity) ?? (isText ? document.createTextNode("") : create(child.tag, parent));
     old.delete(identity);
     identities.set(node, identity);
     if (!isText) update(/** @type {HTMLElement} */ (node), child);
@@ -65,7 +77,9 @@ export function render(parent, ...children) {
 
 /** @param {string} tag @param {Element} parent */
 function create(tag, parent) {
-  return tag === "svg" || parent.namespaceURI === SVG ? document.createElementNS(SVG, tag) : document.createElement(tag);
+  return tag === "svg" || parent.namespaceURI === SVG
+    ? document.createElementNS(SVG, tag)
+    : document.createElement(tag);
 }
 
 /** @param {HTMLElement} element @param {Description} description */
@@ -78,8 +92,10 @@ function update(element, description) {
     if (name.startsWith("on")) Reflect.set(element, name, value);
     else if (name === "style") {
       // The content security policy forbids style attributes, but not the object model.
-      for (const [property, text] of Object.entries(value ?? {})) element.style.setProperty(property, text ?? null);
-    } else if (value === false || value === null || value === undefined) element.removeAttribute(name);
+      for (const [property, text] of Object.entries(value ?? {}))
+        element.style.setProperty(property, text ?? null);
+    } else if (value === false || value === null || value === undefined)
+      element.removeAttribute(name);
     else element.setAttribute(name, value === true ? "" : String(value));
   }
   render(element, description.children);

@@ -3,7 +3,8 @@
 /**
  * @typedef {{x: number, y: number}} Point
  * @typedef {{x: number, y: number, width: number, height: number}} Area
- * @typedef {{points: Map<number, Point & {isUpper: boolean}>, areas: Area[], spacing: number}} GraphLayout
+ * @typedef {{points: Map<number, Point & {isUpper: boolean}>, areas: Area[], spacing: number}}
+ *   GraphLayout
  */
 
 /** Up to this many nodes of a side form a ring. More fill a disc. */
@@ -26,17 +27,23 @@ const TITLE = 20;
  */
 function arrange(nodes, neighbours) {
   const index = new Map(nodes.map((node, i) => [node, i]));
-  const edges = nodes.map((node) => (neighbours.get(node) ?? []).flatMap((other) => index.get(other) ?? []));
+  const edges = nodes.map((node) =>
+    (neighbours.get(node) ?? []).flatMap((other) => index.get(other) ?? []),
+  );
   const n = nodes.length;
   if (n === 1) return [{ x: 0, y: 0 }];
 
   const degree = Math.max(...edges.map((list) => list.length));
   const ends = edges.flat().length;
   if (n <= MAX_RING || (degree <= 2 && n <= MAX_SPARSE_RING && ends >= 2 * (n - 1))) {
-    const hub = n > 3 && degree === n - 1 && ends === 2 * degree ? edges.findIndex((list) => list.length > 1) : -1;
+    const hub =
+      n > 3 && degree === n - 1 && ends === 2 * degree
+        ? edges.findIndex((list) => list.length > 1)
+        : -1;
     const rim = hub < 0 ? n : n - 1;
     return nodes.map((_, i) => {
-      const angle = (2 * Math.PI * (hub >= 0 && i > hub ? i - 1 : i)) / rim - (rim === 4 ? Math.PI / 4 : 0);
+      const angle =
+        (2 * Math.PI * (hub >= 0 && i > hub ? i - 1 : i)) / rim - (rim === 4 ? Math.PI / 4 : 0);
       return i === hub ? { x: 0, y: 0 } : { x: Math.sin(angle), y: -Math.cos(angle) };
     });
   }
@@ -47,7 +54,11 @@ function arrange(nodes, neighbours) {
     return { x: radius * Math.cos(i * GOLDEN_ANGLE), y: radius * Math.sin(i * GOLDEN_ANGLE) };
   });
   /** @param {number} i */
-  const length = (i) => edges[i].reduce((sum, j) => sum + (points[i].x - points[j].x) ** 2 + (points[i].y - points[j].y) ** 2, 0);
+  const length = (i) =>
+    edges[i].reduce(
+      (sum, j) => sum + (points[i].x - points[j].x) ** 2 + (points[i].y - points[j].y) ** 2,
+      0,
+    );
   for (let pass = 0; pass < UNTANGLING_PASSES && ends <= MAX_UNTANGLED_DEGREE * n; pass++) {
     for (let i = 0; i < n; i++) {
       for (let j = 0; j < i; j++) {
@@ -60,16 +71,24 @@ function arrange(nodes, neighbours) {
   return points;
 }
 
-/** Returns one area for each side, in rows. @param {number[][]} sides @param {number} width @param {number} height */
+/**
+ * Returns one area for each side, in rows.
+ * @param {number[][]} sides
+ * @param {number} width
+ * @param {number} height
+ */
 function divide(sides, width, height) {
   const columns = sides.length <= 3 ? sides.length : Math.ceil(Math.sqrt(sides.length));
   const rows = Math.ceil(sides.length / columns);
   const gap = GAP / rows;
   return sides.map((side, i) => {
     const row = Math.floor(i / columns);
-    const weights = sides.slice(row * columns, (row + 1) * columns).map((nodes) => Math.sqrt(nodes.length + 1));
+    const weights = sides
+      .slice(row * columns, (row + 1) * columns)
+      .map((nodes) => Math.sqrt(nodes.length + 1));
     /** @param {number[]} list */
-    const extent = (list) => ((width + gap) * list.reduce((a, b) => a + b, 0)) / weights.reduce((a, b) => a + b);
+    const extent = (list) =>
+      ((width + gap) * list.reduce((a, b) => a + b, 0)) / weights.reduce((a, b) => a + b);
     return {
       x: extent(weights.slice(0, i % columns)),
       y: (row * (height + gap)) / rows,

@@ -12,7 +12,9 @@ const CONNECTION = {
 
 function switchTheme() {
   const { dataset } = document.documentElement;
-  const isDark = dataset.theme ? dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
+  const isDark = dataset.theme
+    ? dataset.theme === "dark"
+    : matchMedia("(prefers-color-scheme: dark)").matches;
   dataset.theme = isDark ? "light" : "dark";
 }
 
@@ -20,21 +22,41 @@ function switchTheme() {
 export function header(view) {
   const { lab } = view.model;
   const { mining, nodes } = view.snapshot;
-  const pace = mining ? lab?.block_time && `a block every ${duration(lab.block_time)}` : "mining paused";
-  const parameters = lab ? [count(nodes.length, "node"), pace, `seed ${lab.seed}`].filter(Boolean).join(" · ") : "";
+  let pace = "blocks on request";
+  if (lab?.block_time)
+    pace = mining ? `a block every ${duration(lab.block_time)}` : "mining paused";
+  const parameters = lab ? `${count(nodes.length, "node")} · ${pace}` : "";
   const hint = "To control the lab, open the link with the token that `quarry network` printed.";
   return [
-    h("div.brand", null, h("img", { src: "assets/icon.svg", alt: "" }), "Quarry", h("span.muted", null, "lab")),
-    h("span.parameters.muted", { title: lab && `Chain ${lab.chain}, Quarry ${lab.version}` }, parameters),
+    h(
+      "div.brand",
+      null,
+      h("img", { src: "assets/icon.svg", alt: "" }),
+      "Quarry",
+      h("span.muted", null, "lab"),
+    ),
+    h(
+      "span.parameters.muted",
+      { title: lab && `Chain ${lab.chain}, Quarry ${lab.version}` },
+      parameters,
+    ),
     CONNECTION[view.connection],
     view.connection === "live" && !view.hasAccess && h("span.badge", { title: hint }, "Read-only"),
     view.hasAccess &&
       h(
         "div.lab-controls",
         null,
-        actionButton(view, mining ? "Pause mining" : "Start mining", { action: "mining", on: !mining }),
+        view.model.hasMiners &&
+          actionButton(view, mining ? "Pause mining" : "Start mining", {
+            action: "mining",
+            on: !mining,
+          }),
         actionButton(view, "Add node", { action: "add" }),
       ),
-    h("button.button.theme", { key: "theme", "aria-label": "Switch between light and dark", onclick: switchTheme }, icon("theme")),
+    h(
+      "button.button.theme",
+      { key: "theme", "aria-label": "Switch between light and dark", onclick: switchTheme },
+      icon("theme"),
+    ),
   ];
 }

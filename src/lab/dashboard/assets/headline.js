@@ -18,8 +18,9 @@ const LOOKS = /** @type {const} */ ({
   gone: ["warning", "bad"],
 });
 
-/** A reorg stays in the headline for these seconds per lost block (up to three), and these blocks. */
+/** A reorg stays in the headline this long for each lost block, up to three. */
 const REORG_SECONDS = 3;
+/** It also stays until this many further blocks have been found. */
 const REORG_BLOCKS = 2;
 
 /** @param {View} view @returns {Summary} */
@@ -27,7 +28,9 @@ function fork({ snapshot }) {
   const [first, second] = [...snapshot.branches].sort((a, b) => b.tip.height - a.tip.height);
   const lead = first.tip.height - second.tip.height;
   const where = snapshot.forkPoint ? ` after block ${snapshot.forkPoint.height}` : "";
-  const race = lead ? `branch ${first.letter} leads by ${count(lead, "block")}` : `branches ${first.letter} and ${second.letter} are tied`;
+  const race = lead
+    ? `branch ${first.letter} leads by ${count(lead, "block")}`
+    : `branches ${first.letter} and ${second.letter} are tied`;
   let reason = "Each node keeps the branch that it saw first, until another has more work.";
   if (snapshot.groups.length) {
     reason = "The sides cannot hear each other. Once they can, the branch with the most work wins.";
@@ -40,10 +43,16 @@ function fork({ snapshot }) {
 /** @param {View} view @returns {Summary | undefined} */
 function recentReorg({ snapshot, story, model }) {
   const now = Math.min(snapshot.t, model.now);
-  const last = story.events.findLast((event) => event.t <= now && (event.reorg || event.kind === "cut"));
+  const last = story.events.findLast(
+    (event) => event.t <= now && (event.reorg || event.kind === "cut"),
+  );
   if (!last?.reorg || !snapshot.tip) return undefined;
   const { fork_height, disconnected, connected } = last.reorg;
-  if (now - last.t > REORG_SECONDS * Math.min(disconnected, 3) && snapshot.tip.height - fork_height - connected >= REORG_BLOCKS) return undefined;
+  if (
+    now - last.t > REORG_SECONDS * Math.min(disconnected, 3) &&
+    snapshot.tip.height - fork_height - connected >= REORG_BLOCKS
+  )
+    return undefined;
   const who = list([...new Set(last.nodes)].sort((a, b) => a - b).map((node) => model.name(node)));
   return {
     state: "reorg",
@@ -58,13 +67,22 @@ function summarize(view) {
   const { nodes, running, tip } = snapshot;
   if (view.connection === "gone" && view.t === Infinity) {
     const kept = nodes.length ? "This is its last known state. " : "";
-    return { state: "gone", title: "The lab is not running.", reason: `${kept}The page reconnects when it is back.` };
+    return {
+      state: "gone",
+      title: "The lab has stopped, or cannot be reached.",
+      reason: `${kept}The page reconnects when it is back.`,
+    };
   }
   if (!model.lab) return { state: "waiting", title: "Connecting to the lab…", reason: "" };
   if (model.started > Math.min(snapshot.t, model.now) || !tip) {
-    return { state: "waiting", title: "The lab is starting…", reason: `${running.length} of ${count(nodes.length, "node")} up.` };
+    return {
+      state: "waiting",
+      title: "The lab is starting…",
+      reason: `${running.length} of ${count(nodes.length, "node")} up.`,
+    };
   }
-  if (!running.length) return { state: "gone", title: "No node is running.", reason: "Select a node to start it." };
+  if (!running.length)
+    return { state: "gone", title: "No node is running.", reason: "Select a node to start it." };
   if (snapshot.branches.length > 1) return fork(view);
 
   const atTip = snapshot.tips.get(tip) ?? [];
@@ -81,11 +99,25 @@ function summarize(view) {
   }
 
   const down = nodes.filter((node) => node.state === "stopped" || node.state === "failed");
-  const all = running.length === 1 ? `${running[0].name} is` : `All ${running.length}${down.length ? " running" : ""} nodes are`;
-  const found = tip.miner ? `${model.name(tip.miner)} found block ${tip.height}` : `The latest block is ${tip.height}`;
-  const reach = atTip.length === running.length ? "every node has it" : `it has reached ${atTip.length} of ${running.length} nodes`;
+  const all =
+    running.length === 1
+      ? `${running[0].name} is`
+      : `All ${running.length}${down.length ? " running" : ""} nodes are`;
+  const found = tip.miner
+    ? `${model.name(tip.miner)} found block ${tip.height}`
+    : `The latest block is ${tip.height}`;
+  const reach =
+    atTip.length === running.length
+      ? "every node has it"
+      : `it has reached ${atTip.length} of ${running.length} nodes`;
   const missing = down.length ? ` ${names(down)} ${down.length === 1 ? "is" : "are"} down.` : "";
-  return recentReorg(view) ?? { state: "agreed", title: `${all} on one chain.${missing}`, reason: `${found}, and ${reach}.` };
+  return (
+    recentReorg(view) ?? {
+      state: "agreed",
+      title: `${all} on one chain.${missing}`,
+      reason: `${found}, and ${reach}.`,
+    }
+  );
 }
 
 /** @param {View} view */

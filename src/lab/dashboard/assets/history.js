@@ -18,7 +18,10 @@ export class History {
     if (this.times.length > MAX_CHANGES) this.forget(this.times[MAX_CHANGES / 10]);
   }
 
-  /** Returns the index of the value in force at `t`, or -1. @param {number} t */
+  /**
+   * Returns the index of the value in force at `t`, or -1.
+   * @param {number} t
+   */
   indexAt(t) {
     let [low, high] = [0, this.times.length];
     while (low < high) {
@@ -39,7 +42,10 @@ export class History {
     return this.values.at(-1);
   }
 
-  /** Drops the values that had been replaced by `t`. @param {number} t */
+  /**
+   * Drops the values that had been replaced by `t`.
+   * @param {number} t
+   */
   forget(t) {
     const count = Math.max(0, this.indexAt(t));
     this.times.splice(0, count);

@@ -1,14 +1,17 @@
 // The caption of a guided lesson, with its Next button.
 
 import { h, render } from "./dom.js";
+import { icon } from "./widgets.js";
 
 /** The step whose transaction was last opened. */
 let opened = "";
+/** The last caption, once the user has closed it. @type {unknown} */
+let closed;
 
 /** @param {HTMLElement} container @param {import("./view.js").View} view */
 export function drawLesson(container, view) {
   const caption = view.model.caption.at(view.t);
-  container.hidden = !caption;
+  container.hidden = !caption || caption === closed;
   if (!caption) return;
   const { step, steps, waiting, focus } = caption;
   if (opened !== `${step} ${focus}`) {
@@ -24,6 +27,10 @@ export function drawLesson(container, view) {
     { "aria-disabled": String(!isReady), onclick: () => isReady && view.act({ action: "next" }) },
     waiting ? "Next" : "Working…",
   );
+  const close = () => {
+    closed = caption;
+    view.page.redraw();
+  };
   render(
     container,
     h(
@@ -32,7 +39,14 @@ export function drawLesson(container, view) {
       h("span", null, `Step ${step} of ${steps}`),
       h("span.meter", { style: { "--fill": `${(100 * step) / steps}%` } }),
     ),
-    h("div.caption", { "aria-live": "polite" }, h("h2", null, caption.title), h("p", null, caption.text)),
+    h(
+      "div.caption",
+      { "aria-live": "polite" },
+      h("h2", null, caption.title),
+      h("p", null, caption.text),
+    ),
     isOver ? h("span.badge.good", null, "Lesson complete") : view.hasAccess && next,
+    isOver &&
+      h("button.close", { "aria-label": "Close the lesson", onclick: close }, icon("close")),
   );
 }

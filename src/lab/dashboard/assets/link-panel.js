@@ -30,10 +30,32 @@ export function linkPanel(view, key) {
   return h(
     "section",
     null,
-    h("h3", null, nodeChip(view, a), "↔", nodeChip(view, b), h(`span.badge${TONES[link.state]}`, null, LINK_STATES[link.state]), shape(link)),
+    h(
+      "h3",
+      null,
+      nodeChip(view, a),
+      "↔",
+      nodeChip(view, b),
+      h(`span.badge${TONES[link.state]}`, null, LINK_STATES[link.state]),
+      shape(link),
+    ),
     view.hasAccess && [
-      h("div.controls", null, form, actionButton(view, link.up ? "Take down" : "Bring up", { action: "link", a, b, up: !link.up })),
-      h("p.muted", null, "Latency is one way, and applies in both directions. A bandwidth of 0 is unlimited."),
+      h(
+        "div.controls",
+        null,
+        form,
+        actionButton(view, link.up ? "Take down" : "Bring up", {
+          action: "link",
+          a,
+          b,
+          up: !link.up,
+        }),
+      ),
+      h(
+        "p.muted",
+        null,
+        "Latency is one way, and applies in both directions. A bandwidth of 0 is unlimited.",
+      ),
     ],
   );
 }

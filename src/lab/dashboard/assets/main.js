@@ -18,6 +18,8 @@ import { View } from "./view.js";
 
 /** Records redraw the tree at once, but everything else at most this often. */
 const SLOW_REDRAW_MS = 200;
+/** Wallets follow the chain with a delay, so heartbeats still redraw this long after a record. */
+const SETTLE_SECONDS = 3;
 
 const view = new View({ redraw: () => schedule(true), reveal: (hash) => tree.reveal(hash) });
 /** @type {BlockTree<import("./model.js").Block>} */
@@ -28,7 +30,10 @@ let frame = 0;
 let slowTimer = 0;
 let slowDue = 0;
 
-/** Requests one frame. Nothing is drawn while nothing changes. @param {boolean} everything */
+/**
+ * Requests one frame. Nothing is drawn while nothing changes.
+ * @param {boolean} everything
+ */
 function schedule(everything) {
   if (everything) slowDue = 0;
   if (!frame) frame = requestAnimationFrame(draw);
@@ -37,8 +42,10 @@ function schedule(everything) {
 function draw() {
   frame = 0;
   if (view.t < view.model.horizon) view.t = view.model.horizon;
+  const hasJumped = view.t !== view.snapshot.t;
   view.snapshot = new Snapshot(view.model, view.t);
   tree.update(treeScene(view));
+  if (hasJumped) tree.follow();
   render(byId("headline"), headline(view));
   drawLesson(byId("lesson"), view);
 
@@ -69,6 +76,7 @@ async function checkAccess() {
 
 // A replay fills a model of its own, so that the page keeps its content until the replay is over.
 let story = view.story;
+let lastChange = -Infinity;
 
 subscribe({
   onOpen() {
@@ -81,7 +89,8 @@ subscribe({
       story.apply(record);
     }
     if (story === view.story) {
-      if (records.some((record) => record.type !== "clock")) schedule(false);
+      if (records.some((record) => record.type !== "clock")) lastChange = view.model.now;
+      if (view.model.now < lastChange + SETTLE_SECONDS) schedule(false);
       else if (!document.hidden) drawScrubber(byId("scrubber"), view);
     } else if (records.some((record) => record.type === "clock")) {
       if (story.model.lab?.started_at !== view.model.lab?.started_at) {
@@ -89,6 +98,7 @@ subscribe({
         view.dismiss();
         tree.follow();
       }
+      lastChange = -Infinity;
       Object.assign(view, { story, model: story.model, connection: "live" });
       schedule(true);
     }

@@ -25,7 +25,8 @@ import { History } from "./history.js";
  * @property {Block[]} blocks One for each branch that includes the transaction.
  *
  * @typedef {{record: History<import("./records.js").NodeRecord>, tip: History<Block>}} NodeHistory
- * @typedef {{record: History<import("./records.js").LinkRecord>, connected: History<boolean>}} LinkHistory
+ * @typedef {{record: History<import("./records.js").LinkRecord>, connected: History<boolean>}}
+ *   LinkHistory
  */
 
 /** Beyond this many blocks the oldest tenth is dropped, and with it that part of the timeline. */
@@ -74,6 +75,11 @@ export class Model {
   caption = new History();
   #transactionCount = 0;
 
+  /** Without miners, blocks are only made on request and hash shares mean nothing. */
+  get hasMiners() {
+    return Boolean(this.lab?.block_time);
+  }
+
   /** @param {number} node */
   name(node) {
     return this.nodes.get(node)?.record.latest?.name ?? `Node ${node}`;
@@ -84,10 +90,15 @@ export class Model {
     return this.nodes.get(node ?? 0)?.record.latest?.color;
   }
 
-  /** Returns the transactions that share an input with `tx`. @param {Transaction} tx */
+  /**
+   * Returns the transactions that share an input with `tx`.
+   * @param {Transaction} tx
+   */
   rivals(tx) {
     const inputs = new Set(tx.inputs);
-    return [...this.transactions.values()].filter((other) => other !== tx && other.inputs.some((i) => inputs.has(i)));
+    return [...this.transactions.values()].filter(
+      (other) => other !== tx && other.inputs.some((i) => inputs.has(i)),
+    );
   }
 
   /** @param {import("./records.js").LogRecord} record */
@@ -128,7 +139,12 @@ export class Model {
         break;
       case "block": {
         const { parent, height, transactions, size, payments } = record;
-        const block = Object.assign(this.#block(record.hash, height, t), { parent, transactions, size, payments });
+        const block = Object.assign(this.#block(record.hash, height, t), {
+          parent,
+          transactions,
+          size,
+          payments,
+        });
         for (const txid of payments) this.#transaction(txid, t).blocks.push(block);
         break;
       }
@@ -144,7 +160,10 @@ export class Model {
         this.#node(record.node).tip.set(t, this.#block(record.hash, record.height, t));
         break;
       case "transaction":
-        Object.assign(this.#transaction(record.txid, t), { inputs: record.inputs, outputs: record.outputs });
+        Object.assign(this.#transaction(record.txid, t), {
+          inputs: record.inputs,
+          outputs: record.outputs,
+        });
         break;
       case "payment":
         this.#transaction(record.txid, t).payment = record;
@@ -164,7 +183,10 @@ export class Model {
 
   /** @param {{a: number, b: number}} ends */
   #link({ a, b }) {
-    return entry(this.links, linkKey(a, b), () => ({ record: new History(), connected: new History() }));
+    return entry(this.links, linkKey(a, b), () => ({
+      record: new History(),
+      connected: new History(),
+    }));
   }
 
   /** @param {string} hash @param {number} height @param {number} t */
@@ -203,7 +225,8 @@ export class Model {
   }
 
   #prune() {
-    for (const block of [...this.blocks.values()].slice(0, MAX_BLOCKS / 10)) this.blocks.delete(block.hash);
+    for (const block of [...this.blocks.values()].slice(0, MAX_BLOCKS / 10))
+      this.blocks.delete(block.hash);
     const [oldest] = this.blocks.values();
     this.horizon = Math.max(this.horizon, oldest.t);
     for (const parts of [...this.nodes.values(), ...this.links.values()]) {

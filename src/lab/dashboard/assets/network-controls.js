@@ -10,9 +10,13 @@ import { count, shape } from "./words.js";
 /** @param {View} view */
 export function networkTitle({ model, snapshot }) {
   const usual = usualShape(snapshot.links);
-  const delay = usual.length && `${usual.length < snapshot.links.length ? "mostly " : ""}${shape(usual[0])}`;
+  const delay =
+    usual.length && `${usual.length < snapshot.links.length ? "mostly " : ""}${shape(usual[0])}`;
   const parts = [model.lab?.topology, count(snapshot.links.length, "link"), delay];
-  return [h("h2", null, "Network"), h("span.muted", null, model.lab && parts.filter(Boolean).join(" · "))];
+  return [
+    h("h2", null, "Network"),
+    h("span.muted", null, model.lab && parts.filter(Boolean).join(" · ")),
+  ];
 }
 
 /** @param {View} view */
@@ -29,13 +33,21 @@ export function networkControls(view) {
     view.act(chosen.length ? { action: "cut", groups } : { action: "cut" });
     view.dismiss();
   };
-  const label = chosen.length ? `Cut off ${chosen.length === 1 ? chosen[0].name : count(chosen.length, "node")}` : "Split in half";
-  const canCut = view.canControl && chosen.length < snapshot.nodes.length && snapshot.nodes.length > 1;
-  const hint = chosen.length ? "Select more, or:" : "Select nodes to cut them off.";
+  const label = chosen.length
+    ? `Cut off ${chosen.length === 1 ? chosen[0].name : count(chosen.length, "node")}`
+    : "Split in half";
+  const canCut =
+    view.canControl && chosen.length < snapshot.nodes.length && snapshot.nodes.length > 1;
+  const hint = chosen.length ? `${chosen.length} selected` : "Select nodes to cut them off.";
   return [
     h("span.muted", null, hint),
     (!isSplit || chosen.length > 0) &&
-      h("button.button.primary", { key: chosen.length && isSplit ? "cut" : "main", disabled: !canCut, onclick: cut }, icon("cut"), h("span", null, label)),
+      h(
+        "button.button.primary",
+        { key: chosen.length && isSplit ? "cut" : "main", disabled: !canCut, onclick: cut },
+        icon("cut"),
+        h("span", null, label),
+      ),
     isSplit &&
       h(
         chosen.length ? "button.button" : "button.button.primary",

@@ -1,11 +1,25 @@
 // The table of all nodes, and the details and controls of one.
 
 import { h } from "./dom.js";
+import { linkKey } from "./model.js";
 import { minedBlocks } from "./statistics.js";
-import { actionButton, actionForm, empty, explorerLink, facts, nodeChip, nodeField, numberField, opener } from "./widgets.js";
+import {
+  actionButton,
+  actionForm,
+  empty,
+  explorerLink,
+  facts,
+  nodeChip,
+  nodeField,
+  numberField,
+  opener,
+} from "./widgets.js";
 import { coins, count, percent } from "./words.js";
 
-/** @typedef {import("./view.js").View} View @typedef {import("./snapshot.js").LabNode} LabNode */
+/**
+ * @typedef {import("./view.js").View} View
+ * @typedef {import("./snapshot.js").LabNode} LabNode
+ */
 
 const TONES = { starting: "", up: ".good", stopped: ".warn", failed: ".bad" };
 /** A balance is requested again after any record, but at most this often. */
@@ -17,7 +31,12 @@ const stateBadge = (node) => h(`span.badge${TONES[node.state]}`, null, node.stat
 /** @param {View} view @param {LabNode} node */
 function tipOpener(view, node) {
   const letter = view.snapshot.branchOf(node)?.letter;
-  return node.tip && [opener(view, { kind: "block", id: node.tip.hash }, `Block ${node.tip.height}`), letter && `, branch ${letter}`];
+  return (
+    node.tip && [
+      opener(view, { kind: "block", id: node.tip.hash }, `Block ${node.tip.height}`),
+      letter && `, branch ${letter}`,
+    ]
+  );
 }
 
 /**
@@ -28,7 +47,11 @@ function tipOpener(view, node) {
  */
 function rebalance(nodes, chosen, share) {
   const others = nodes.reduce((sum, node) => sum + (node === chosen ? 0 : node.share), 0);
-  return nodes.map((node) => (node === chosen ? share : (100 - share) * (others ? node.share / others : 1 / (nodes.length - 1))));
+  return nodes.map((node) =>
+    node === chosen
+      ? share
+      : (100 - share) * (others ? node.share / others : 1 / (nodes.length - 1)),
+  );
 }
 
 /** @param {View} view @param {LabNode} self */
@@ -39,6 +62,11 @@ function controls(view, self) {
   if (self.state === "stopped" || self.state === "failed") {
     return h("div.controls", null, actionButton(view, "Start", { action: "start", node }));
   }
+  const [partner] = [...view.selection].filter((selected) => selected !== node);
+  const canLink =
+    view.selection.size === 2 &&
+    view.selection.has(node) &&
+    !view.model.links.has(linkKey(node, partner));
   return [
     h(
       "div.controls",
@@ -46,6 +74,13 @@ function controls(view, self) {
       actionButton(view, "Mine a block", { action: "mine", node, count: 1 }),
       actionButton(view, "Stop", { action: "stop", node }),
       actionButton(view, "Kill", { action: "kill", node }),
+      canLink &&
+        actionButton(view, `Link to ${view.model.name(partner)}`, {
+          action: "link",
+          a: node,
+          b: partner,
+          up: true,
+        }),
     ),
     h(
       "div.controls",
@@ -57,12 +92,15 @@ function controls(view, self) {
         numberField("Coins", "amount", 1),
         nodeField(view, "To", "to", other),
       ),
-      actionForm(
-        view,
-        "Set",
-        ({ share }) => ({ action: "shares", shares: rebalance(nodes, self, Number(share)) }),
-        numberField("Hash share (%)", "share", Number((100 * self.share).toFixed(1)), { max: 100 }),
-      ),
+      view.model.hasMiners &&
+        actionForm(
+          view,
+          "Set",
+          ({ share }) => ({ action: "shares", shares: rebalance(nodes, self, Number(share)) }),
+          numberField("Hash share (%)", "share", Number((100 * self.share).toFixed(1)), {
+            max: 100,
+          }),
+        ),
     ),
   ];
 }
@@ -81,19 +119,46 @@ export function nodePanel(view, id) {
   const found = minedBlocks(snapshot).filter((block) => block.miner === node).length;
   const links = snapshot.links
     .filter(({ a, b }) => a === node || b === node)
-    .map((link) => opener(view, { kind: "link", id: link.key }, model.name(link.a + link.b - node), link.state !== "connected" && ` (${link.state})`));
+    .map((link) =>
+      opener(
+        view,
+        { kind: "link", id: link.key },
+        model.name(link.a + link.b - node),
+        link.state !== "connected" && ` (${link.state})`,
+      ),
+    );
   return h(
     "div.columns.two",
     null,
     h(
       "section",
       null,
-      h("h3", null, nodeChip(view, node), stateBadge(self), isReachable && explorerLink(self.explorer, "")),
+      h(
+        "h3",
+        null,
+        nodeChip(view, node),
+        stateBadge(self),
+        isReachable && explorerLink(self.explorer, ""),
+      ),
       self.reason && h("p.reason", null, self.reason),
       facts([
         ["Tip", tipOpener(view, self)],
-        ["Mining", `${percent(self.share)} of the hash rate, ${count(found, "block")} found`],
-        ["Balance", wallet ? [coins(wallet.balance), Number(wallet.unconfirmed) > 0 && `, and ${coins(wallet.unconfirmed)} unconfirmed`] : "–"],
+        [
+          "Mining",
+          [
+            model.hasMiners && `${percent(self.share)} of the hash rate, `,
+            `${count(found, "block")} found`,
+          ],
+        ],
+        [
+          "Balance",
+          wallet
+            ? [
+                coins(wallet.balance),
+                Number(wallet.unconfirmed) > 0 && `, and ${coins(wallet.unconfirmed)} unconfirmed`,
+              ]
+            : "–",
+        ],
         ["Mempool", wallet ? count(wallet.mempool, "transaction") : "–"],
         ["Links", h("span.chips", null, links)],
       ]),
@@ -117,9 +182,35 @@ export function nodeTable(view) {
   }
   const rows = snapshot.nodes.map((node) => {
     const { peers, found, stale } = tally.get(node.node) ?? {};
-    const cells = [node.node, nodeChip(view, node.node), stateBadge(node), tipOpener(view, node), peers, percent(node.share), found, stale];
-    return h("tr", { key: node.node }, cells.map((cell) => h("td", null, cell)));
+    const cells = [
+      node.node,
+      nodeChip(view, node.node),
+      stateBadge(node),
+      tipOpener(view, node),
+      peers,
+      view.model.hasMiners ? percent(node.share) : "–",
+      found,
+      stale,
+    ];
+    return h(
+      "tr",
+      { key: node.node },
+      cells.map((cell) => h("td", null, cell)),
+    );
   });
   const titles = ["#", "Node", "State", "Tip", "Peers", "Hash share", "Found", "Stale"];
-  return h("table", null, h("thead", null, h("tr", null, titles.map((title) => h("th", null, title)))), h("tbody", null, rows));
+  return h(
+    "table",
+    null,
+    h(
+      "thead",
+      null,
+      h(
+        "tr",
+        null,
+        titles.map((title) => h("th", null, title)),
+      ),
+    ),
+    h("tbody", null, rows),
+  );
 }

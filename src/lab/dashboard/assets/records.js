@@ -1,7 +1,7 @@
 // The types of the lab's event log and of its HTTP responses. `t` is in seconds since the start.
 
 /**
- * @typedef {{address: string, amount: string, node: number | null}} Output
+ * @typedef {{address: string | null, amount: string, node: number | null}} Output
  * @typedef {"starting" | "up" | "stopped" | "failed"} NodeState
  *
  * @typedef {{type: "lab", chain: string, block_time: number | null, seed: number, topology: string,
@@ -34,8 +34,10 @@
  * )} LogRecord
  *
  * @typedef {{balance: string, unconfirmed: string, mempool: number}} NodeResponse
- * @typedef {{transactions: number, txs: {txid: string, coinbase: boolean, outputs: Output[]}[]}} BlockResponse
- * @typedef {{outputs: Output[], nodes: {node: number, state: "confirmed" | "mempool" | "unknown" | "down",
+ * @typedef {{transactions: number, txs: {txid: string, coinbase: boolean, outputs: Output[]}[]}}
+ *   BlockResponse
+ * @typedef {{outputs: Output[], nodes: {node: number, state: "confirmed" | "mempool" | "unknown" |
+ *   "down",
  *   block: string | null, confirmations: number}[]}} TransactionResponse
  * @typedef {{done: string, txid?: string}} ActionResponse
  */

@@ -4,7 +4,8 @@ import { entry } from "./model.js";
 
 /**
  * @typedef {import("./model.js").Block} Block
- * @typedef {import("./records.js").NodeRecord & {tip: Block | undefined, share: number, side: number}} LabNode
+ * @typedef {import("./records.js").NodeRecord & {tip: Block | undefined, share: number, side:
+ *   number}} LabNode
  * @typedef {"connected" | "connecting" | "cut" | "down"} LinkState
  * @typedef {import("./records.js").LinkRecord & {key: string, state: LinkState}} Link
  *
@@ -20,7 +21,10 @@ import { entry } from "./model.js";
 const TRUNK_MAX_DEFICIT = 6;
 
 export class Snapshot {
-  /** The oldest first, so that letters and lanes stay put while the lead changes. @type {Branch[]} */
+  /**
+   * The oldest first, so that letters and lanes stay put while the lead changes.
+   * @type {Branch[]}
+   */
   branches = [];
   /** The last block that all branches share, if it is known. @type {Block | undefined} */
   forkPoint;
@@ -28,13 +32,18 @@ export class Snapshot {
   best = new Set();
   /** @type {Set<Block>} */
   #contested = new Set();
+  /** @type {Link[] | undefined} */
+  #links;
 
   /** @param {import("./model.js").Model} model @param {number} t Infinity for the present. */
   constructor(model, t) {
     this.model = model;
     this.t = t;
     /** @type {ReadonlyMap<string, Block>} */
-    this.blocks = t === Infinity ? model.blocks : new Map([...model.blocks].filter(([, block]) => block.t <= t));
+    this.blocks =
+      t === Infinity
+        ? model.blocks
+        : new Map([...model.blocks].filter(([, block]) => block.t <= t));
     this.groups = model.partition.at(t) ?? [];
     this.mining = model.shares.at(t)?.mining ?? false;
 
@@ -45,25 +54,12 @@ export class Snapshot {
     for (const [node, history] of model.nodes) {
       const record = history.record.at(t);
       const side = sides.get(node) ?? this.groups.length;
-      if (record) this.nodes.push({ ...record, tip: history.tip.at(t), share: shares[node - 1] ?? 0, side });
+      if (record)
+        this.nodes.push({ ...record, tip: history.tip.at(t), share: shares[node - 1] ?? 0, side });
     }
     this.nodes.sort((a, b) => a.node - b.node);
     this.byNumber = new Map(this.nodes.map((node) => [node.node, node]));
     this.running = this.nodes.filter((node) => node.state === "up");
-
-    /** @type {Link[]} */
-    this.links = [];
-    for (const [key, history] of model.links) {
-      const record = history.record.at(t);
-      if (!record) continue;
-      const [a, b] = [this.byNumber.get(record.a), this.byNumber.get(record.b)];
-      if (!a || !b) continue;
-      /** @type {LinkState} */
-      let state = history.connected.at(t) ? "connected" : "connecting";
-      if (a.side !== b.side) state = "cut";
-      if (!record.up || a.state !== "up" || b.state !== "up") state = "down";
-      this.links.push({ ...record, key, state });
-    }
 
     /** The nodes at each tip, highest tip first. @type {Map<Block, LabNode[]>} */
     this.tips = new Map();
@@ -77,34 +73,69 @@ export class Snapshot {
     this.#findBranches();
   }
 
+  /** Computed on demand, because a mesh has many links and the tree needs none. */
+  get links() {
+    if (this.#links) return this.#links;
+    this.#links = [];
+    for (const [key, history] of this.model.links) {
+      const record = history.record.at(this.t);
+      if (!record) continue;
+      const [a, b] = [this.byNumber.get(record.a), this.byNumber.get(record.b)];
+      if (!a || !b) continue;
+      /** @type {LinkState} */
+      let state = history.connected.at(this.t) ? "connected" : "connecting";
+      if (a.side !== b.side) state = "cut";
+      if (!record.up || a.state !== "up" || b.state !== "up") state = "down";
+      this.#links.push({ ...record, key, state });
+    }
+    return this.#links;
+  }
+
   /** The tip of the chain that the tree draws in its top lane. */
   get trunk() {
     const height = this.tip?.height ?? 0;
     return this.branches.find((branch) => branch.tip.height >= height - TRUNK_MAX_DEFICIT)?.tip;
   }
 
-  /** Tells whether `block` is in the chain that ends in `tip`. @param {Block} tip @param {Block} block */
+  /**
+   * Tells whether `block` is in the chain that ends in `tip`.
+   * @param {Block} tip
+   * @param {Block} block
+   */
   contains(tip, block) {
     /** @type {Block | undefined} */
     let at = tip;
     while (at && at.height > block.height && !this.best.has(at)) at = this.blocks.get(at.parent);
     if (!at || at.height < block.height) return false;
-    // A block older than the retained history is taken to be in the chain.
-    return at === block || (this.best.has(at) && (this.best.has(block) || !this.blocks.has(block.hash)));
+    return at === block || (this.best.has(at) && this.#isBest(block));
   }
 
   /** @param {Block} block @returns {"active" | "fork" | "pending" | "stale"} */
   stateOf(block) {
     if (this.#contested.has(block)) return "fork";
-    if (this.best.has(block)) return "active";
+    if (this.#isBest(block)) return "active";
     // A node reports a new block just before it reports its new tip.
     const isNext = this.branches.some((branch) => branch.tip.hash === block.parent);
     return isNext || block.height > (this.tip?.height ?? -1) ? "pending" : "stale";
   }
 
-  /** Returns the branch that a node is on, if there is a fork. @param {LabNode} node */
+  /**
+   * Returns the branch that a node is on, if there is a fork.
+   * @param {LabNode} node
+   */
   branchOf(node) {
-    return this.branches.length > 1 ? this.branches.find((branch) => branch.nodes.includes(node)) : undefined;
+    return this.branches.length > 1
+      ? this.branches.find((branch) => branch.nodes.includes(node))
+      : undefined;
+  }
+
+  /**
+   * The known part of the best chain ends somewhere. An older block, such as the tip of a node that
+   * is still syncing, is taken to be in that chain rather than on a fork.
+   * @param {Block} block
+   */
+  #isBest(block) {
+    return this.best.has(block) || block.height <= (this.tip?.height ?? -1) - this.best.size;
   }
 
   #findBranches() {

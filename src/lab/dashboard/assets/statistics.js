@@ -1,24 +1,40 @@
 // Measures the run up to the moment of a snapshot. Blocks of the setup do not count.
 
-/** @typedef {import("./snapshot.js").Snapshot} Snapshot @typedef {import("./model.js").Block} Block */
+/**
+ * @typedef {import("./snapshot.js").Snapshot} Snapshot
+ * @typedef {import("./model.js").Block} Block
+ */
 
 /** Propagation is measured over the latest blocks only, which bounds the cost with many nodes. */
 const PROPAGATION_BLOCKS = 100;
 
-/** Returns the blocks that the nodes found during the run, oldest first. @param {Snapshot} snapshot */
+/**
+ * Returns the blocks that the nodes found during the run, oldest first.
+ * @param {Snapshot} snapshot
+ */
 export function minedBlocks({ blocks, model }) {
   return [...blocks.values()].filter((block) => block.miner && block.t >= model.started);
 }
 
-/** Returns the seconds from each block of the best chain to its successor. @param {Snapshot} snapshot @param {Block[]} mined */
+/**
+ * Returns the seconds from each block of the best chain to its successor.
+ * @param {Snapshot} snapshot
+ * @param {Block[]} mined
+ */
 export function intervals(snapshot, mined) {
   return mined.flatMap((block) => {
     const parent = snapshot.blocks.get(block.parent);
-    return parent?.miner && parent.t >= snapshot.model.started && snapshot.best.has(block) ? [block.t - parent.t] : [];
+    return parent?.miner && parent.t >= snapshot.model.started && snapshot.best.has(block)
+      ? [block.t - parent.t]
+      : [];
   });
 }
 
-/** Returns the stale rate after each block whose fate is decided. @param {Snapshot} snapshot @param {Block[]} mined */
+/**
+ * Returns the stale rate after each block whose fate is decided.
+ * @param {Snapshot} snapshot
+ * @param {Block[]} mined
+ */
 export function staleRates(snapshot, mined) {
   let stale = 0;
   const rates = [];
@@ -45,7 +61,8 @@ export function propagationDelays({ model, t }, mined) {
     for (const [node, { record }] of model.nodes) {
       const seen = block.seen[node];
       if (node === block.miner || seen === undefined || seen > t) continue;
-      const wasUp = record.at(block.t)?.state === "up" && record.indexAt(block.t) === record.indexAt(seen);
+      const wasUp =
+        record.at(block.t)?.state === "up" && record.indexAt(block.t) === record.indexAt(seen);
       if (wasUp && partition.indexAt(seen) === period) delays.push(seen - block.t);
     }
   }
@@ -70,6 +87,10 @@ export function foundAgainstShare({ model, nodes }, mined) {
   return nodes.map((node) => ({
     node,
     found: (found.get(node.node) ?? 0) / mined.length,
-    share: [...periods].reduce((sum, [shares, blocks]) => sum + (shares[node.node - 1] ?? 0) * blocks, 0) / mined.length,
+    share:
+      [...periods].reduce(
+        (sum, [shares, blocks]) => sum + (shares[node.node - 1] ?? 0) * blocks,
+        0,
+      ) / mined.length,
   }));
 }

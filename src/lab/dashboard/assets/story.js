@@ -30,7 +30,10 @@ export class Story {
     this.model = model;
   }
 
-  /** Takes a record that the model has just applied. @param {import("./records.js").LogRecord} record */
+  /**
+   * Takes a record that the model has just applied.
+   * @param {import("./records.js").LogRecord} record
+   */
   apply(record) {
     const { model } = this;
     const { t } = record;
@@ -47,9 +50,13 @@ export class Story {
         break;
       case "node": {
         const [before] = model.nodes.get(record.node)?.record.values.slice(-2, -1) ?? [];
-        if (before?.state === record.state || (record.state !== "up" && record.state !== "stopped")) break;
+        if (before?.state === record.state || (record.state !== "up" && record.state !== "stopped"))
+          break;
         const text = `${record.name} ${record.state === "up" ? "is up" : "stopped"}.`;
-        this.#add(t, record.state === "up" ? "info" : "warning", text, { kind: "node", id: String(record.node) });
+        this.#add(t, record.state === "up" ? "info" : "warning", text, {
+          kind: "node",
+          id: String(record.node),
+        });
         break;
       }
       case "link": {
@@ -71,13 +78,18 @@ export class Story {
         if (before && before.mining !== record.mining) {
           this.#add(t, "info", record.mining ? "Mining is on." : "Mining was paused.");
         } else if (before && String(before.shares) !== String(record.shares)) {
-          const shares = record.shares.length > 6 ? "" : ` to ${record.shares.map(percent).join(", ")}`;
+          const shares =
+            record.shares.length > 6 ? "" : ` to ${record.shares.map(percent).join(", ")}`;
           this.#add(t, "info", `The hash shares changed${shares}.`);
         }
         break;
       }
       case "traffic":
-        this.#add(t, "info", `Background traffic is ${record.rate ? `${count(record.rate, "payment")} a second` : "off"}.`);
+        this.#add(
+          t,
+          "info",
+          `Background traffic is ${record.rate ? `${count(record.rate, "payment")} a second` : "off"}.`,
+        );
         break;
       case "block_seen":
         if (record.mined) this.#found(t, record.node, record.hash);
@@ -111,9 +123,13 @@ export class Story {
   #found(t, node, hash) {
     const block = this.model.blocks.get(hash);
     if (!block) return;
-    const payments = block.payments.flatMap((txid) => this.model.transactions.get(txid)?.name ?? []);
+    const payments = block.payments.flatMap(
+      (txid) => this.model.transactions.get(txid)?.name ?? [],
+    );
     // A burst, as from `mine 100`, is one event.
-    const event = payments.length ? this.#add(t, "payment", "") : this.#merge(t, "block", `mined ${node}`, 0.1, node);
+    const event = payments.length
+      ? this.#add(t, "payment", "")
+      : this.#merge(t, "block", `mined ${node}`, 0.1, node);
     const what = event.nodes.length > 1 ? `${event.nodes.length} blocks, up to` : "block";
     const including = payments.length ? `, which includes ${list(payments)}` : "";
     event.text = `${this.model.name(node)} found ${what} ${block.height}${including}.`;

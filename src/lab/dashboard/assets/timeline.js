@@ -20,32 +20,46 @@ export function eventList(view) {
     (event) => event.t >= view.model.horizon && (view.showsBlockEvents || event.kind !== "block"),
   );
   const end = events.findLastIndex((event) => event.t <= view.t) + 1 + LATER_ROWS;
-  const rows = events.slice(0, end).slice(-MAX_ROWS).reverse().map((event) => {
-    const onclick = () => {
-      view.set({ t: event.until + SETTLE_SECONDS });
-      if (event.subject) view.show(event.subject);
-    };
-    return h(
-      "li",
-      { key: event.id, "data-kind": event.kind, class: event.t > view.t && "later" },
-      h(
-        "button",
-        { onclick, title: "Show this moment", tabindex: -1 },
-        h("time", null, clock(event.t)),
-        event.kind === "block" ? dot(view.model.color(event.nodes[0])) : icon(event.kind),
-        h("span", null, event.text),
-      ),
-    );
-  });
+  const rows = events
+    .slice(0, end)
+    .slice(-MAX_ROWS)
+    .reverse()
+    .map((event) => {
+      const onclick = () => {
+        view.set({ t: event.until + SETTLE_SECONDS });
+        if (event.subject) view.show(event.subject);
+      };
+      return h(
+        "li",
+        { key: event.id, "data-kind": event.kind, class: event.t > view.t && "later" },
+        h(
+          "button",
+          { onclick, title: "Show this moment", tabindex: -1 },
+          h("time", null, clock(event.t)),
+          event.kind === "block" ? dot(view.model.color(event.nodes[0])) : icon(event.kind),
+          h("span", null, event.text),
+        ),
+      );
+    });
   const onchange = () => view.set({ showsBlockEvents: !view.showsBlockEvents });
-  const filter = h("label.muted", null, h("input", { type: "checkbox", checked: view.showsBlockEvents, onchange }), "Blocks");
+  const filter = h(
+    "label.muted",
+    null,
+    h("input", { type: "checkbox", checked: view.showsBlockEvents, onchange }),
+    "Blocks",
+  );
   return [
     h("div.card-title", null, h("h2", null, "Events"), filter),
-    rows.length ? h("ol", { tabindex: 0, "aria-label": "Events, newest first", onkeydown: moveFocus }, rows) : empty("Nothing has happened yet."),
+    rows.length
+      ? h("ol", { tabindex: 0, "aria-label": "Events, newest first", onkeydown: moveFocus }, rows)
+      : empty("Nothing has happened yet."),
   ];
 }
 
-/** Moves between the rows with the arrow keys, so that Tab passes the list in one step. @param {KeyboardEvent} event */
+/**
+ * Moves between the rows with the arrow keys, so that Tab passes the list in one step.
+ * @param {KeyboardEvent} event
+ */
 function moveFocus(event) {
   const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
   if (!step) return;
@@ -63,22 +77,32 @@ export function drawScrubber(container, view) {
   const position = (t) => Math.round(SLIDER_STEPS * Math.min(1, Math.max(0, (t - start) / span)));
 
   const { times, values } = model.partition;
-  const splits = values.map((groups, i) => (groups.length ? `M${position(times[i])} 5H${position(times[i + 1] ?? Infinity)}` : ""));
+  const splits = values.map((groups, i) =>
+    groups.length ? `M${position(times[i])} 5H${position(times[i + 1] ?? Infinity)}` : "",
+  );
   // Of many reorgs, the deepest are marked.
   const reorgs = story.events.filter((event) => event.reorg && event.t >= start);
-  reorgs.sort((a, b) => (b.reorg?.disconnected ?? 0) - (a.reorg?.disconnected ?? 0) || b.t - a.t).splice(MAX_MARKS);
+  reorgs
+    .sort((a, b) => (b.reorg?.disconnected ?? 0) - (a.reorg?.disconnected ?? 0) || b.t - a.t)
+    .splice(MAX_MARKS);
   const isLive = view.t === Infinity;
   /** @param {Event} event */
   const oninput = (event) => {
     const value = /** @type {HTMLInputElement} */ (event.target).valueAsNumber;
     view.set({ t: value === SLIDER_STEPS ? Infinity : start + (span * value) / SLIDER_STEPS });
   };
-  /** Steps from event to event. @param {KeyboardEvent} event */
+  /**
+   * Steps from event to event.
+   * @param {KeyboardEvent} event
+   */
   const onkeydown = (event) => {
     if (event.key !== "ArrowLeft" && event.key !== "ArrowRight") return;
     event.preventDefault();
     const moments = story.events.map(({ until }) => until + SETTLE_SECONDS).sort((a, b) => a - b);
-    const t = event.key === "ArrowLeft" ? (moments.findLast((t) => t < view.t) ?? start) : moments.find((t) => t > view.t);
+    const t =
+      event.key === "ArrowLeft"
+        ? (moments.findLast((t) => t < view.t) ?? start)
+        : moments.find((t) => t > view.t);
     view.set({ t: t ?? Infinity });
   };
   const time = clock(isLive ? model.now : view.t);
@@ -95,7 +119,14 @@ export function drawScrubber(container, view) {
         h("path.split", { d: splits.join("") }),
         h("path.reorg", { d: reorgs.map(({ t }) => `M${position(t)} 0V10`).join("") }),
       ),
-      h("input", { type: "range", max: SLIDER_STEPS, "aria-label": "Time", "aria-valuetext": time, oninput, onkeydown }),
+      h("input", {
+        type: "range",
+        max: SLIDER_STEPS,
+        "aria-label": "Time",
+        "aria-valuetext": time,
+        oninput,
+        onkeydown,
+      }),
     ),
     h("span.key.split", null, "split"),
     h("span.key.reorg", null, "reorg"),
@@ -105,5 +136,7 @@ export function drawScrubber(container, view) {
       isLive ? (view.connection === "live" ? "Live" : "End") : "Back to now",
     ),
   );
-  /** @type {HTMLInputElement} */ (container.querySelector("input")).valueAsNumber = position(view.t);
+  /** @type {HTMLInputElement} */ (container.querySelector("input")).valueAsNumber = position(
+    view.t,
+  );
 }

@@ -17,15 +17,27 @@ const MAX_PAYMENTS = 50;
 const MAX_RIVALS = 3;
 const ORDER = ["confirmed", "mempool", "rejected", "unknown", "down"];
 
-/** Returns what each node makes of `tx`. @param {View} view @param {Transaction} tx @returns {Standing[]} */
+/**
+ * Returns what each node makes of `tx`.
+ * @param {View} view
+ * @param {Transaction} tx
+ * @returns {Standing[]}
+ */
 function standings({ snapshot, model, t }, tx) {
   const rivals = model.rivals(tx);
   return snapshot.nodes.map(({ node, state, tip }) => {
     if (state !== "up" || !tip) return { node, state: "down" };
     /** @param {Transaction} candidate */
-    const confirming = (candidate) => candidate.blocks.find((block) => snapshot.contains(tip, block));
+    const confirming = (candidate) =>
+      candidate.blocks.find((block) => snapshot.contains(tip, block));
     const block = confirming(tx);
-    if (block) return { node, state: "confirmed", height: block.height, confirmations: tip.height - block.height + 1 };
+    if (block)
+      return {
+        node,
+        state: "confirmed",
+        height: block.height,
+        confirmations: tip.height - block.height + 1,
+      };
     if (rivals.some(confirming)) return { node, state: "rejected" };
     return { node, state: tx.mempool.get(node)?.at(t) === "added" ? "mempool" : "unknown" };
   });
@@ -36,9 +48,11 @@ function verdict(all, hasRivals) {
   const up = all.filter(({ state }) => state !== "down");
   /** @param {Standing["state"]} wanted */
   const number = (wanted) => up.filter(({ state }) => state === wanted).length;
-  if (up.length && number("confirmed") === up.length) return h("span.badge.good", null, hasRivals ? "✓ Winner" : "✓ Confirmed");
+  if (up.length && number("confirmed") === up.length)
+    return h("span.badge.good", null, hasRivals ? "✓ Winner" : "✓ Confirmed");
   if (up.length && number("rejected") === up.length) return h("span.badge.bad", null, "✕ Lost");
-  if (number("confirmed")) return h("span.badge.warn", null, `Confirmed on ${number("confirmed")} of ${up.length}`);
+  if (number("confirmed"))
+    return h("span.badge.warn", null, `Confirmed on ${number("confirmed")} of ${up.length}`);
   return h("span.badge", null, "Unconfirmed");
 }
 
@@ -58,16 +72,31 @@ function standingRows(view, all) {
     entry(groups, text, () => []).push(standing);
   }
   const rows = [...groups].map(([text, group]) => {
-    const chips = group.length > MAX_CHIPS ? count(group.length, "node") : group.map(({ node }) => nodeChip(view, node));
-    return h("li", { "data-state": group[0].state }, h("span", null, text), h("span.chips", null, chips));
+    const chips =
+      group.length > MAX_CHIPS
+        ? count(group.length, "node")
+        : group.map(({ node }) => nodeChip(view, node));
+    return h(
+      "li",
+      { "data-state": group[0].state },
+      h("span", null, text),
+      h("span.chips", null, chips),
+    );
   });
   return h("ul.standings", null, rows);
 }
 
 /** @param {View} view @param {Pick<Transaction, "outputs"> & Partial<Transaction>} tx */
 function describe({ model }, { payment, outputs }) {
-  if (payment) return `${model.name(payment.from)} sends ${coins(payment.amount)} to ${model.name(payment.to)}`;
-  const parts = outputs.slice(0, 2).map(({ amount, node, address }) => `${coins(amount)} to ${node ? model.name(node) : abbreviate(address ?? "")}`);
+  if (payment)
+    return `${model.name(payment.from)} sends ${coins(payment.amount)} to ${model.name(payment.to)}`;
+  if (!outputs.length) return "No node has this transaction";
+  const parts = outputs
+    .slice(0, 2)
+    .map(
+      ({ amount, node, address }) =>
+        `${coins(amount)} to ${node ? model.name(node) : abbreviate(address ?? "")}`,
+    );
   return parts.join(", ") + (outputs.length > 2 ? ", …" : "");
 }
 
@@ -77,23 +106,47 @@ function card(view, tx, hasRivals) {
   return h(
     "article.transaction",
     { key: tx.txid },
-    h("h3", null, h("span.tag", { title: tx.txid }, tx.name), h("span.summary", null, describe(view, tx))),
-    h("p.muted", null, verdict(all, hasRivals), h("span.summary", null, tx.payment?.label), h("span.mono", { title: tx.txid }, abbreviate(tx.txid))),
+    h(
+      "h3",
+      null,
+      h("span.tag", { title: tx.txid }, tx.name),
+      h("span.summary", null, describe(view, tx)),
+    ),
+    h(
+      "p.muted",
+      null,
+      verdict(all, hasRivals),
+      h("span.summary", null, tx.payment?.label),
+      h("span.mono", { title: tx.txid }, abbreviate(tx.txid)),
+    ),
     standingRows(view, all),
   );
 }
 
-/** Shows a transaction that the log does not follow, as the nodes report it now. @param {View} view @param {string} txid */
+/**
+ * Shows a transaction that the log does not follow, as the nodes report it now.
+ * @param {View} view
+ * @param {string} txid
+ */
 function queried(view, txid) {
   const { value, error } = view.queries.get(`tx/${txid}`, Math.floor(view.model.now));
   const response = /** @type {import("./records.js").TransactionResponse | undefined} */ (value);
   if (!response) return empty(error ?? "Loading…");
-  const all = response.nodes.map((standing) => ({ ...standing, height: view.model.blocks.get(standing.block ?? "")?.height }));
+  const all = response.nodes.map((standing) => ({
+    ...standing,
+    height: view.model.blocks.get(standing.block ?? "")?.height,
+  }));
   return h(
     "article.transaction",
     null,
     h("h3", null, h("span.summary", null, describe(view, response))),
-    h("p.muted", null, verdict(all, false), h("span.summary", null, "as the nodes report it now"), h("span.mono", null, txid)),
+    h(
+      "p.muted",
+      null,
+      verdict(all, false),
+      h("span.summary", null, "as the nodes report it now"),
+      h("span.mono", null, txid),
+    ),
     standingRows(view, all),
   );
 }
@@ -106,11 +159,22 @@ function doubleSpendForm(view, { txid, from, to, amount }) {
     "section",
     null,
     h("h3", null, "Try a double spend"),
-    h("p.muted", null, "Spend the same coins again, through a node that has not seen this payment. Split the network before you pay."),
+    h(
+      "p.muted",
+      null,
+      "Spend the same coins again, through a node that has not seen this payment. Split the network before you pay.",
+    ),
     actionForm(
       view,
       "Spend again",
-      (values) => ({ action: "pay", from, to: Number(values.to), via: Number(values.via), amount, double_spend: txid }),
+      (values) => ({
+        action: "pay",
+        from,
+        to: Number(values.to),
+        via: Number(values.via),
+        amount,
+        double_spend: txid,
+      }),
       nodeField(view, "To", "to", from),
       nodeField(view, "Through", "via", beyond?.node ?? to),
     ),
@@ -121,29 +185,54 @@ function doubleSpendForm(view, { txid, from, to, amount }) {
 export function transactionPanel(view, txid) {
   const tx = view.model.transactions.get(txid);
   if (!tx) return queried(view, txid);
-  const all = [tx, ...view.model.rivals(tx).slice(0, MAX_RIVALS)].filter(({ t }) => t <= view.t).sort((a, b) => a.t - b.t);
+  const all = [tx, ...view.model.rivals(tx).slice(0, MAX_RIVALS)]
+    .filter(({ t }) => t <= view.t)
+    .sort((a, b) => a.t - b.t);
   if (!all.length) return empty("This transaction does not exist yet at the moment shown.");
   if (all.length === 1) {
     const isLesson = view.model.caption.latest?.waiting;
-    return h("div.columns.two", null, card(view, all[0], false), view.hasAccess && !isLesson && tx.payment && doubleSpendForm(view, tx.payment));
+    return h(
+      "div.columns.two",
+      null,
+      card(view, all[0], false),
+      view.hasAccess && !isLesson && tx.payment && doubleSpendForm(view, tx.payment),
+    );
   }
   const coin = all[0].inputs.find((input) => all[1].inputs.includes(input)) ?? "";
   return [
-    h("p.conflict", null, "These spend the same coin, ", h("span.mono", { title: coin }, abbreviate(coin)), ", so a chain can hold only one of them."),
-    h("div.columns.two", null, all.map((rival) => card(view, rival, true))),
+    h(
+      "p.conflict",
+      null,
+      "These spend the same coin, ",
+      h("span.mono", { title: coin }, abbreviate(coin)),
+      ", so a chain can hold only one of them.",
+    ),
+    h(
+      "div.columns.two",
+      null,
+      all.map((rival) => card(view, rival, true)),
+    ),
   ];
 }
 
 /** @param {View} view */
 export function paymentList(view) {
   const { model, snapshot } = view;
-  const latest = [...model.transactions.values()].filter(({ t }) => t <= view.t).slice(-MAX_PAYMENTS).reverse();
+  const latest = [...model.transactions.values()]
+    .filter(({ t }) => t <= view.t)
+    .slice(-MAX_PAYMENTS)
+    .reverse();
   const rows = latest.map((tx) =>
     h(
       "li",
       { key: tx.txid },
       h("time.muted", null, clock(tx.t)),
-      opener(view, { kind: "transaction", id: tx.txid }, `${tx.name}: ${describe(view, tx)}`),
+      opener(
+        view,
+        { kind: "transaction", id: tx.txid },
+        h("span.tag", null, tx.name),
+        describe(view, tx),
+      ),
       verdict(standings(view, tx), model.rivals(tx).length > 0),
     ),
   );
@@ -162,9 +251,16 @@ export function paymentList(view) {
     numberField("Background payments a second", "rate", model.traffic.at(view.t) ?? 0),
   );
   return h(
-    "div.columns.two",
+    "div.columns.payments",
     null,
-    h("section", null, rows.length ? h("ul.rows", null, rows) : empty("No payments yet. Background traffic is not listed here.")),
-    view.hasAccess && h("section", null, h("div.controls", null, pay), h("div.controls", null, traffic)),
+    h(
+      "section",
+      null,
+      rows.length
+        ? h("ul.rows", null, rows)
+        : empty("No payments yet. Background traffic is not listed here."),
+    ),
+    view.hasAccess &&
+      h("section", null, h("div.controls", null, pay), h("div.controls", null, traffic)),
   );
 }

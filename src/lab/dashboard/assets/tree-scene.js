@@ -5,7 +5,7 @@ import { count } from "./words.js";
 
 /** @typedef {import("./model.js").Block} Block */
 
-const MAX_CHIPS = 4;
+const MAX_CHIPS = 5;
 
 export const BLOCK_STATES = {
   active: "in the best chain",
@@ -23,16 +23,27 @@ function markers({ snapshot }) {
   }
   return [...tips].map(([tip, nodes]) => {
     const isDown = nodes.every((node) => node.state !== "up");
-    const branch = snapshot.branches.length > 1 ? snapshot.branches.find((other) => other.tip === tip) : undefined;
+    const branch =
+      snapshot.branches.length > 1
+        ? snapshot.branches.find((other) => other.tip === tip)
+        : undefined;
     const short = nodes.length === 1 ? nodes[0].name : count(nodes.length, "node");
-    const shown = nodes.length > MAX_CHIPS ? nodes.slice(0, MAX_CHIPS - 1) : nodes;
+    const shown = nodes.length > MAX_CHIPS ? nodes.slice(0, MAX_CHIPS - 2) : nodes;
     /** @type {{text: string, color?: string}[]} */
     const chips = shown.map(({ name, color }) => ({ text: name, color }));
     if (shown !== nodes) chips.push({ text: `+${nodes.length - shown.length} more` });
-    let title = nodes.length === snapshot.nodes.length && nodes.length > 1 ? "Tip of all nodes" : `Tip of ${count(nodes.length, "node")}`;
+    let title =
+      nodes.length === snapshot.nodes.length && nodes.length > 1
+        ? "Tip of all nodes"
+        : `Tip of ${count(nodes.length, "node")}`;
     if (isDown) title = "Last tip (down)";
     if (branch) title = `Branch ${branch.letter} · ${count(branch.blocks.length, "block")}`;
-    return { hash: tip.hash, short: branch ? `${branch.letter}: ${short}` : `${isDown ? "✕ " : ""}${short}`, title, chips };
+    return {
+      hash: tip.hash,
+      short: branch ? `${branch.letter}: ${short}` : `${short}${isDown ? " (down)" : ""}`,
+      title,
+      chips,
+    };
   });
 }
 
@@ -50,7 +61,14 @@ export function treeScene(view) {
       const payments = block.payments.flatMap((txid) => model.transactions.get(txid)?.name ?? []);
       return {
         state,
-        title: [`Block ${block.height}`, miner && `found by ${miner}`, BLOCK_STATES[state], ...payments.slice(0, 3)].filter(Boolean).join(", "),
+        title: [
+          `Block ${block.height}`,
+          miner && `found by ${miner}`,
+          BLOCK_STATES[state],
+          ...payments.slice(0, 3),
+        ]
+          .filter(Boolean)
+          .join(", "),
         color: model.color(block.miner),
         tag: miner ?? (block.height ? undefined : "genesis"),
         badge: payments.length > 1 ? `${payments.length} txs` : payments[0],

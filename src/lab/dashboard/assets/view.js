@@ -44,13 +44,19 @@ export class View {
     return this.hasAccess && this.connection === "live" && this.t === Infinity;
   }
 
-  /** @param {Partial<Pick<View, "t" | "tab" | "subject" | "selection" | "showsBlockEvents">>} changes */
+  /**
+   * @param {Partial<Pick<View, "t" | "tab" | "subject" | "selection" | "showsBlockEvents">>}
+   *   changes
+   */
   set(changes) {
     Object.assign(this, changes);
     this.page.redraw();
   }
 
-  /** Opens the details of `subject`. @param {Subject} subject */
+  /**
+   * Opens the details of `subject`.
+   * @param {Subject} subject
+   */
   show(subject) {
     this.set({ subject, tab: "subject" });
     if (subject.kind === "block") this.page.reveal(subject.id);
@@ -58,10 +64,17 @@ export class View {
 
   /** Closes the details, and clears the selection. */
   dismiss() {
-    this.set({ subject: null, selection: new Set(), tab: this.tab === "subject" ? "charts" : this.tab });
+    this.set({
+      subject: null,
+      selection: new Set(),
+      tab: this.tab === "subject" ? "charts" : this.tab,
+    });
   }
 
-  /** Sends an action and shows the lab's response. @param {{action: string} & Record<string, unknown>} action */
+  /**
+   * Sends an action and shows the lab's response.
+   * @param {{action: string} & Record<string, unknown>} action
+   */
   async act(action) {
     const key = JSON.stringify(action);
     // A double click must not pay twice, or skip a step of a lesson.
@@ -83,7 +96,10 @@ export class View {
   /** @param {string} text @param {boolean} isError */
   #toast(text, isError) {
     const hide = () => render(byId("toast"));
-    render(byId("toast"), h(isError ? "p.error" : "p", null, isError && h("strong", null, "Not done: "), text));
+    render(
+      byId("toast"),
+      h(isError ? "p.error" : "p", null, isError && h("strong", null, "Not done: "), text),
+    );
     clearTimeout(this.#toastTimer);
     this.#toastTimer = setTimeout(hide, isError ? ERROR_TOAST_MS : TOAST_MS);
   }

@@ -2,7 +2,10 @@
 
 import { h } from "./dom.js";
 
-/** @typedef {import("./view.js").View} View @typedef {import("./dom.js").Child} Child */
+/**
+ * @typedef {import("./view.js").View} View
+ * @typedef {import("./dom.js").Child} Child
+ */
 
 /** Outlines on a 24 × 24 grid. */
 const ICONS = {
@@ -20,22 +23,45 @@ const ICONS = {
 };
 
 /** @param {keyof typeof ICONS} name */
-export const icon = (name) => h("svg.icon", { viewBox: "0 0 24 24", "aria-hidden": "true" }, h("path", { d: ICONS[name] }));
+export const icon = (name) =>
+  h("svg.icon", { viewBox: "0 0 24 24", "aria-hidden": "true" }, h("path", { d: ICONS[name] }));
 
 /** @param {string | undefined} color */
 export const dot = (color) => h("span.dot", { style: { "--color": color } });
 
-/** A text that opens the details of `subject`. @param {View} view @param {import("./view.js").Subject} subject @param {Child[]} content */
+/**
+ * A text that opens the details of `subject`.
+ * @param {View} view
+ * @param {import("./view.js").Subject} subject
+ * @param {Child[]} content
+ */
 export const opener = (view, subject, ...content) =>
-  h("button.opener", { type: "button", key: subject.id, onclick: () => view.show(subject) }, content);
+  h(
+    "button.opener",
+    { type: "button", key: subject.id, onclick: () => view.show(subject) },
+    content,
+  );
 
-/** A node's colour and name. @param {View} view @param {number} node */
+/**
+ * A node's colour and name.
+ * @param {View} view
+ * @param {number} node
+ */
 export const nodeChip = (view, node) =>
-  opener(view, { kind: "node", id: String(node) }, dot(view.model.color(node)), h("bdi", null, view.model.name(node)));
+  opener(
+    view,
+    { kind: "node", id: String(node) },
+    dot(view.model.color(node)),
+    h("bdi", null, view.model.name(node)),
+  );
 
 /** @param {View} view @param {string} label @param {Parameters<View["act"]>[0]} action */
 export const actionButton = (view, label, action) =>
-  h("button.button", { type: "button", disabled: !view.canControl, onclick: () => view.act(action) }, label);
+  h(
+    "button.button",
+    { type: "button", disabled: !view.canControl, onclick: () => view.act(action) },
+    label,
+  );
 
 /**
  * A row of fields and a button, which sends the action that `toAction` makes of their values.
@@ -51,25 +77,65 @@ export function actionForm(view, label, toAction, ...fields) {
     const data = new FormData(/** @type {HTMLFormElement} */ (event.target));
     view.act(toAction(Object.fromEntries([...data].map(([name, value]) => [name, String(value)]))));
   };
-  return h("form", { onsubmit }, h("fieldset", { disabled: !view.canControl }, fields, h("button.button", null, label)));
+  return h(
+    "form",
+    { onsubmit },
+    h("fieldset", { disabled: !view.canControl }, fields, h("button.button", null, label)),
+  );
 }
 
-/** @param {string} label @param {string} name @param {number} value @param {import("./dom.js").Props} [limits] */
+/**
+ * @param {string} label
+ * @param {string} name
+ * @param {number} value
+ * @param {import("./dom.js").Props} [limits]
+ */
 export const numberField = (label, name, value, limits) =>
-  h("label", null, label, h("input", { key: value, type: "number", name, value, min: 0, step: "any", required: true, ...limits }));
+  h(
+    "label",
+    null,
+    label,
+    h("input", {
+      key: value,
+      type: "number",
+      name,
+      value,
+      min: 0,
+      step: "any",
+      required: true,
+      ...limits,
+    }),
+  );
 
-/** @param {View} view @param {string} label @param {string} name @param {number | undefined} chosen */
+/**
+ * @param {View} view
+ * @param {string} label
+ * @param {string} name
+ * @param {number | undefined} chosen
+ */
 export function nodeField(view, label, name, chosen) {
-  const options = view.snapshot.nodes.map(({ node, name }) => h("option", { value: node, selected: node === chosen }, name));
+  const options = view.snapshot.nodes.map(({ node, name }) =>
+    h("option", { value: node, selected: node === chosen }, name),
+  );
   return h("label", null, label, h("select", { name, "aria-label": label }, options));
 }
 
 /** @param {[string, Child][]} rows */
-export const facts = (rows) => h("dl", null, rows.map(([term, value]) => [h("dt", null, term), h("dd", null, value)]));
+export const facts = (rows) =>
+  h(
+    "dl",
+    null,
+    rows.map(([term, value]) => [h("dt", null, term), h("dd", null, value)]),
+  );
 
 /** @param {string} text */
 export const empty = (text) => h("p.empty", null, text);
 
-/** A link to a page of a node's explorer. @param {string | null | undefined} base @param {string} path */
+/**
+ * A link to a page of a node's explorer.
+ * @param {string | null | undefined} base
+ * @param {string} path
+ */
 export const explorerLink = (base, path) =>
-  !!base?.startsWith("http://") && h("a", { href: base + path, target: "_blank", rel: "noreferrer" }, "Explorer ↗");
+  !!base?.startsWith("http://") &&
+  h("a", { href: base + path, target: "_blank", rel: "noreferrer" }, "Explorer ↗");
