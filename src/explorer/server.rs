@@ -23,7 +23,7 @@ use crate::chain::{ChainHandle, ChainReader};
 use crate::http::{self, HostPolicy, Limits, PermitPool};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, StratumHandle};
-use crate::network::NetworkStatus;
+use crate::network::{NetworkHandle, NetworkStatus};
 use crate::primitives::unix_now;
 use crate::util::format::tail;
 
@@ -77,6 +77,8 @@ pub(crate) struct ExplorerOptions {
     /// The name that the pages show for this node.
     pub(crate) node_name: Option<String>,
     pub(crate) peer_id: Option<String>,
+    /// Lets `/ready` say why the node is behind or alone.
+    pub(crate) network: Option<NetworkHandle>,
     /// The origins whose pages may use the Esplora API.
     pub(crate) cors_origins: Vec<CorsOrigin>,
     pub(crate) broadcast: BroadcastPolicy,
