@@ -1,6 +1,5 @@
 //! Chain access for commands: over RPC if a node is running, otherwise by opening the database.
 
-use std::fs;
 use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -227,8 +226,7 @@ fn find_other_network(
     context: &Context,
     matches: impl Fn(&Path) -> bool,
 ) -> Option<(String, String)> {
-    let entries = fs::read_dir(context.datadir.path()).ok()?;
-    let mut networks = entries.flatten().map(|entry| entry.path());
+    let mut networks = context.datadir.network_paths();
     let own = context.network();
     let network = networks.find(|path| path != own.path() && matches(path))?;
     let name = network.file_name()?.to_string_lossy().into_owned();

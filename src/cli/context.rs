@@ -12,8 +12,11 @@ use super::term::passphrase::PassphraseSource;
 use crate::consensus::ChainSpec;
 use crate::keys::Address;
 use crate::lab::Lab;
-use crate::node::{self, ChainChoiceError, DataDir, NetworkDir, Settings, shell_word};
+use crate::node::{
+    self, ChainChoiceError, DataDir, ExtendedSettings, NetworkDir, Settings, shell_word,
+};
 use crate::primitives::PubkeyHash;
+use crate::util::input;
 use crate::wallet::wallet_file;
 
 /// Default log level of commands that do not run a node.
@@ -22,10 +25,14 @@ const QUIET: &str = "warn";
 /// The resolved global options of a command.
 #[derive(Debug)]
 pub(crate) struct Context {
-    /// The data directory.
+    /// The data directory in use: the selected one, or that of its ephemeral node.
     pub(crate) datadir: DataDir,
+    /// The data directory that the user selected.
+    pub(crate) selected: DataDir,
     /// Settings merged from flags, environment and configuration file, in decreasing priority.
     pub(crate) settings: Settings,
+    /// The remaining settings, merged in the same way.
+    pub(crate) extended: ExtendedSettings,
     /// The chain spec of the selected network.
     pub(crate) spec: ChainSpec,
     /// The user's `--config` and `--chain` flags, to be repeated in suggested commands.
@@ -43,8 +50,8 @@ pub(crate) struct Context {
 impl Context {
     /// Loads the configuration file and the chain spec. `own` holds the command's own flags.
     pub(crate) fn new(global: &GlobalArgs, own: UpArgs) -> CliResult<Self> {
-        let (datadir, settings) = datadir_and_settings(global, own.settings)?;
-        let spec = datadir
+        let (selected, settings, in_file) = datadir_and_settings(global, own.settings)?;
+        let spec = selected
             .chain(settings.chain.as_deref())
             .map_err(|error| match &error {
                 ChainChoiceError::Unknown(_) => CliError::Usage(format!("--chain: {error}")),
@@ -52,6 +59,11 @@ impl Context {
                     CliError::failure(error)
                 }
             })?;
+        let datadir = if own.ephemeral {
+            selected.ephemeral(&spec)
+        } else {
+            selected.in_use_for(&spec)
+        };
         let wallet = global.wallet.clone();
         let name = wallet.as_deref().unwrap_or_default();
         let wallet_file = wallet_file(datadir.path(), name).or_bad("--wallet")?;
@@ -59,7 +71,9 @@ impl Context {
             wallet,
             wallet_file,
             datadir,
+            selected,
             settings,
+            extended: own.extended.or(in_file),
             spec,
             chosen: selection_flags(global),
             out: Output::new(global.json),
@@ -81,15 +95,27 @@ impl Context {
         self.datadir.network(&self.spec)
     }
 
+    /// Returns true if the data directory in use is that of an ephemeral node.
+    pub(crate) fn is_ephemeral(&self) -> bool {
+        self.datadir != self.selected
+    }
+
+    /// Warns that new keys will not be kept, if that is so.
+    pub(crate) fn note_if_ephemeral(&self) {
+        if self.is_ephemeral() {
+            self.out.note("note: this wallet belongs to the ephemeral node, and is deleted when the node stops");
+        }
+    }
+
     /// Returns the lab that `quarry network` runs inside this data directory.
     pub(crate) fn lab(&self) -> Lab {
-        Lab::new(self.datadir.clone())
+        Lab::new(self.selected.clone())
     }
 
     /// Formats a `quarry` command line to suggest to the user, with the flags that select the
     /// current data directory and network.
     pub(crate) fn command(&self, words: &str) -> String {
-        quarry_command(&self.datadir, &self.chosen, words)
+        quarry_command(&self.selected, &self.chosen, words)
     }
 
     /// Like [`Self::command`], but also selects the current wallet.
@@ -110,7 +136,7 @@ impl Context {
 
     /// Parses `text` as an address of this network. An error is reported as a bad value of `flag`.
     pub(crate) fn address(&self, flag: &str, text: &str) -> CliResult<Address> {
-        Address::parse(text, self.spec.address_version).or_bad(flag)
+        Address::parse(&input::address(text), self.spec.address_version).or_bad(flag)
     }
 
     /// Returns the address of a public key hash on this network.
@@ -156,7 +182,14 @@ fn absolute_chain(chain: &str) -> String {
 pub(crate) fn datadir_of(global: &GlobalArgs) -> CliResult<DataDir> {
     match &global.datadir {
         Some(path) => {
+            let is_literal_tilde = path.starts_with("~");
             let path = path::absolute(path).or_bad("--datadir")?;
+            if is_literal_tilde {
+                Output::new(global.json).note(format_args!(
+                    "warning: using {}, in a directory that is really named '~'; move it to your home directory to use it from anywhere",
+                    path.display()
+                ));
+            }
             Ok(DataDir::new(path))
         }
         None => DataDir::platform_default().ok_or_else(|| {
@@ -170,11 +203,12 @@ pub(crate) fn selected_chain(global: &GlobalArgs) -> Option<String> {
     global.chain.as_deref().map(absolute_chain)
 }
 
-/// Returns the data directory, and the flags merged with the configuration file.
+/// Returns the data directory, the flags merged with the configuration file, and that file's
+/// extended settings.
 pub(crate) fn datadir_and_settings(
     global: &GlobalArgs,
     own: Settings,
-) -> CliResult<(DataDir, Settings)> {
+) -> CliResult<(DataDir, Settings, ExtendedSettings)> {
     let datadir = datadir_of(global)?;
     let flags = Settings {
         chain: global.chain.clone(),
@@ -182,12 +216,12 @@ pub(crate) fn datadir_and_settings(
         log_format: global.log_format,
         ..own
     };
-    let file = match &global.config {
-        Some(path) => Settings::read(path).or_fail()?,
+    let (file, extended) = match &global.config {
+        Some(path) => Settings::read_all(path).or_fail()?,
         None if datadir.settings_file().exists() => {
-            Settings::read(&datadir.settings_file()).or_fail()?
+            Settings::read_all(&datadir.settings_file()).or_fail()?
         }
-        None => Settings::default(),
+        None => Default::default(),
     };
-    Ok((datadir, flags.or(file)))
+    Ok((datadir, flags.or(file), extended))
 }

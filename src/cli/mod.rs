@@ -29,17 +29,19 @@ use term::output::Output;
 /// Runs the program with `arguments`, which start with the program name. Returns the exit code: 0
 /// for success, 1 for a failure and 2 for invalid arguments.
 pub fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
-    let args = match Args::read(arguments) {
+    let arguments: Vec<_> = arguments.into_iter().collect();
+    let args = match Args::read(arguments.iter().cloned()) {
         Ok(args) => args,
         Err(error) => {
-            // clap prints help to standard output (status 0) and usage errors to standard error
-            // (status 2).
-            let _ = error.print();
-            return u8::try_from(error.exit_code()).unwrap_or(error::USAGE);
+            let status = u8::try_from(error.exit_code()).unwrap_or(error::USAGE);
+            args::print_error(error, &arguments);
+            return status;
         }
     };
     let out = Output::new(args.global.json);
-    match commands::run(args) {
+    let result = commands::run(args);
+    term::passphrase::discard_typed_secrets();
+    match result {
         Ok(()) => 0,
         Err(error) => {
             out.error(&error);

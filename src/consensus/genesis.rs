@@ -5,7 +5,7 @@ use crate::primitives::{
     Script, Transaction, TxIn, TxOut,
 };
 
-use super::spec::{ChainSpec, GenesisPayout};
+use super::spec::{ChainSpec, GenesisPayout, Retarget};
 
 /// The pushes before the message in Bitcoin's genesis coinbase: 486604799 (`1d00ffff`) and 4.
 const SCRIPT_PREFIX: [u8; 7] = [0x04, 0xff, 0xff, 0x00, 0x1d, 0x01, 0x04];
@@ -38,6 +38,12 @@ impl ChainSpec {
     ///
     /// `time` is in Unix seconds. Takes about two million hashes.
     pub fn new_network(name: &str, payout: PubkeyHash, time: u32) -> Self {
+        Self::draft(name, payout, time).with_mined_genesis()
+    }
+
+    /// Like [`Self::new_network`], but leaves the genesis block unmined, so that parameters can
+    /// still be changed.
+    pub(crate) fn draft(name: &str, payout: PubkeyHash, time: u32) -> Self {
         let mut spec = Self {
             name: name.into(),
             ..Self::dev()
@@ -45,8 +51,34 @@ impl ChainSpec {
         spec.genesis.time = time;
         spec.genesis.message = format!("Quarry network {name}");
         spec.genesis.payout = GenesisPayout::KeyHash(payout);
-        solve(&mut spec);
         spec
+    }
+
+    /// Sets the block time in seconds. Above that of `dev`, the difficulty adjustment slows down in
+    /// proportion. It never speeds up, because it must stay slow compared with the allowed clock
+    /// drift.
+    pub(crate) fn set_target_spacing(&mut self, seconds: u32) {
+        let dev = Self::dev();
+        let scale = |time: u32| time.max(seconds.saturating_mul(time / dev.target_spacing));
+        self.target_spacing = seconds;
+        if let Retarget::Exponential {
+            half_life,
+            stall_after,
+            stall_doubling,
+        } = dev.retarget
+        {
+            self.retarget = Retarget::Exponential {
+                half_life: scale(half_life),
+                stall_after: scale(stall_after),
+                stall_doubling: scale(stall_doubling),
+            };
+        }
+    }
+
+    /// Mines the genesis block of a spec whose parameters are valid.
+    pub(crate) fn with_mined_genesis(mut self) -> Self {
+        solve(&mut self);
+        self
     }
 }
 

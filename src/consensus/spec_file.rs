@@ -1,12 +1,13 @@
 //! The TOML format of a chain spec. All fields are required, and unknown fields are rejected.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::genesis::MAX_MESSAGE_LEN;
 use super::network_name::{NetworkNameError, check_name_in_spec};
 use super::spec::{ChainSpec, GenesisPayout, GenesisSpec, Retarget};
 use crate::keys::{Address, AddressError};
 use crate::primitives::{Amount, CompactTarget, MAX_MONEY};
+use crate::util::input;
 
 /// An error parsing or validating a chain spec.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -43,6 +44,7 @@ struct SpecFile {
     name: String,
     target_spacing: u32,
     pow_limit: String,
+    #[serde(deserialize_with = "coins")]
     subsidy: String,
     halving_interval: u32,
     coinbase_maturity: u32,
@@ -77,14 +79,27 @@ struct GenesisTable {
     payout: String,
 }
 
+/// Reads an amount of coins, written as a string or as a number.
+fn coins<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    match toml::Value::deserialize(deserializer)? {
+        toml::Value::String(text) => Ok(input::clean(&text).to_owned()),
+        toml::Value::Integer(coins) => Ok(coins.to_string()),
+        // A valid amount has at most 16 digits and is below 2^53 satoshis, so the shortest decimal
+        // form of the float is the amount as written.
+        toml::Value::Float(coins) => Ok(coins.to_string()),
+        _ => Err(serde::de::Error::custom("expected coins, such as 50")),
+    }
+}
+
 impl ChainSpec {
     /// Parses a chain spec from TOML and validates every field.
     ///
     /// # Errors
     /// [`SpecError`], which names the field and the allowed values.
     pub fn from_toml(text: &str) -> Result<Self, SpecError> {
-        let file: SpecFile = toml::from_str(text)
-            .map_err(|error| SpecError::Syntax(error.to_string().trim_end().to_owned()))?;
+        let file: SpecFile = toml::from_str(text).map_err(|error| {
+            SpecError::Syntax(format!("TOML error: {}", input::toml_error(text, &error)))
+        })?;
         let spec = Self {
             genesis: GenesisSpec {
                 time: file.genesis.time,
@@ -121,7 +136,10 @@ impl ChainSpec {
             wif_version: file.wif_version,
             coin_type: file.coin_type,
         };
-        spec.check()?;
+        spec.check_parameters()?;
+        if !target("genesis.bits", spec.genesis.bits)?.is_met_by(&spec.genesis_block().hash()) {
+            return Err(SpecError::GenesisWork);
+        }
         Ok(spec)
     }
 
@@ -171,7 +189,8 @@ impl ChainSpec {
         toml::to_string_pretty(&file).expect("a spec has only strings, numbers and tables")
     }
 
-    fn check(&self) -> Result<(), SpecError> {
+    /// Validates everything but the proof of work of the genesis block.
+    pub(crate) fn check_parameters(&self) -> Result<(), SpecError> {
         check_name_in_spec(&self.name).map_err(SpecError::Name)?;
         if self.genesis.message.len() > MAX_MESSAGE_LEN {
             let found = format!("{} bytes long", self.genesis.message.len());
@@ -223,9 +242,6 @@ impl ChainSpec {
                 &self.genesis.bits.to_string(),
                 &expected,
             ));
-        }
-        if !genesis.is_met_by(&self.genesis_block().hash()) {
-            return Err(SpecError::GenesisWork);
         }
         Ok(())
     }
@@ -279,7 +295,7 @@ fn payout(text: &str, version: u8) -> Result<GenesisPayout, SpecError> {
     if hex::decode_to_slice(text, &mut key).is_ok() {
         return Ok(GenesisPayout::PublicKey(key));
     }
-    Address::parse(text, version)
+    Address::parse(&input::address(text), version)
         .map(|address| GenesisPayout::KeyHash(address.pubkey_hash()))
         .map_err(SpecError::Payout)
 }
@@ -346,5 +362,14 @@ mod tests {
         }
         assert!(ChainSpec::from_toml("").is_err());
         assert!(ChainSpec::from_toml("\u{0}\u{1}").is_err());
+    }
+
+    #[test]
+    fn subsidy_may_be_a_number() {
+        let dev = ChainSpec::dev();
+        for number in ["50", "50.0"] {
+            let text = dev.to_toml().replace("\"50\"", number);
+            assert_eq!(ChainSpec::from_toml(&text).as_ref(), Ok(&dev));
+        }
     }
 }

@@ -1,14 +1,16 @@
 //! Bitcoin Core's block file format (`blk*.dat`, see `node/blockstorage.cpp`): a sequence of
 //! records, each with the network magic, a little-endian `u32` length and a serialized block.
+//!
+//! Since version 28, Core XORs its files with the key in `xor.dat`. Space that it has preallocated
+//! but not written is plain zeros.
 
+use std::fs;
 use std::io::{self, BufRead, Write};
+use std::path::Path;
 
 use crate::chain::PreparedBlock;
 use crate::consensus::ChainSpec;
 use crate::primitives::{Block, Decode, DecodeError};
-
-/// Size in bytes of a record header: magic and length.
-const HEADER_LEN: u64 = 8;
 
 /// Size of the smallest possible block: header, transaction count and a 60-byte coinbase.
 const MIN_BLOCK_LEN: u32 = 80 + 1 + 60;
@@ -18,7 +20,7 @@ const MIN_BLOCK_LEN: u32 = 80 + 1 + 60;
 pub enum BlockFileError {
     /// The record does not start with the network's magic.
     #[error(
-        "byte {offset}: found magic {found}, expected {expected}: the file belongs to another network or is not a block file"
+        "byte {offset}: found magic {found}, expected {expected}: the file belongs to another network, is not a block file, or lacks the xor.dat that Bitcoin Core keeps beside it"
     )]
     Magic {
         /// Byte offset of the record.
@@ -73,6 +75,22 @@ pub fn write_record(out: &mut impl Write, magic: [u8; 4], block: &[u8]) -> io::R
     out.write_all(block)
 }
 
+/// The key of an obfuscated block file. It repeats from the start of the file.
+pub(crate) type XorKey = [u8; 8];
+
+/// The key that changes nothing.
+const PLAIN: XorKey = [0; 8];
+
+/// Reads `xor.dat` in the directory of the block file `path`. Without one, the key changes nothing.
+pub(crate) fn xor_key_beside(path: &Path) -> io::Result<XorKey> {
+    let file = path.with_file_name("xor.dat");
+    if !file.is_file() {
+        return Ok(PLAIN);
+    }
+    let wrong_size = |_| io::Error::other("the key is not 8 bytes long");
+    fs::read(file)?.try_into().map_err(wrong_size)
+}
+
 /// Reads the records of a block file one by one.
 #[derive(Debug)]
 pub struct BlockFileReader<R> {
@@ -80,6 +98,7 @@ pub struct BlockFileReader<R> {
     magic: [u8; 4],
     most: u32,
     offset: u64,
+    key: XorKey,
 }
 
 impl<R: BufRead> BlockFileReader<R> {
@@ -90,7 +109,22 @@ impl<R: BufRead> BlockFileReader<R> {
             magic,
             most: longest_block,
             offset: 0,
+            key: PLAIN,
         }
+    }
+
+    /// Reads a file that is obfuscated with `key`, whose input is positioned at `offset`.
+    pub(crate) fn with_key(self, key: XorKey, offset: u64) -> Self {
+        Self {
+            offset,
+            key,
+            ..self
+        }
+    }
+
+    /// Returns the key in use, which is dropped if the file starts with a plain record.
+    pub(crate) const fn key(&self) -> XorKey {
+        self.key
     }
 
     /// Returns the byte offset of the next record.
@@ -98,8 +132,8 @@ impl<R: BufRead> BlockFileReader<R> {
         self.offset
     }
 
-    /// Returns the next block, or `None` at the end of the file. Trailing zeros are ignored,
-    /// because Bitcoin Core preallocates its block files.
+    /// Returns the next block, or `None` at the end of the file. Zeros between and after records
+    /// are skipped, because Bitcoin Core preallocates its block files.
     ///
     /// # Errors
     /// [`BlockFileError`]. The reader must not be used after an error.
@@ -123,27 +157,11 @@ impl<R: BufRead> BlockFileReader<R> {
         &mut self,
         decode: impl FnOnce(Vec<u8>) -> Result<T, DecodeError>,
     ) -> Result<Option<T>, BlockFileError> {
-        let offset = self.offset;
-        let failed = |source: io::Error| match source.kind() {
-            io::ErrorKind::UnexpectedEof => BlockFileError::CutOff { offset },
-            _ => BlockFileError::Io { offset, source },
+        let Some(offset) = self.next_magic()? else {
+            return Ok(None);
         };
-        match self.input.fill_buf().map_err(failed)?.first() {
-            None => return Ok(None),
-            Some(0) if self.magic[0] != 0 => return self.only_zeros(offset).map(|()| None),
-            Some(_) => {}
-        }
-        let mut magic = [0; 4];
-        self.input.read_exact(&mut magic).map_err(failed)?;
-        if magic != self.magic {
-            return Err(BlockFileError::Magic {
-                offset,
-                found: hex::encode(magic),
-                expected: hex::encode(self.magic),
-            });
-        }
         let mut length = [0; 4];
-        self.input.read_exact(&mut length).map_err(failed)?;
+        self.read(&mut length, offset)?;
         let length = u32::from_le_bytes(length);
         if !(MIN_BLOCK_LEN..=self.most).contains(&length) {
             return Err(BlockFileError::Length {
@@ -153,8 +171,7 @@ impl<R: BufRead> BlockFileReader<R> {
             });
         }
         let mut bytes = vec![0; usize::try_from(length).expect("a length of at most 4 MB fits")];
-        self.input.read_exact(&mut bytes).map_err(failed)?;
-        self.offset += HEADER_LEN + u64::from(length);
+        self.read(&mut bytes, offset)?;
         let block = decode(bytes).map_err(|error| BlockFileError::Undecodable {
             offset,
             reason: error.to_string(),
@@ -162,24 +179,70 @@ impl<R: BufRead> BlockFileReader<R> {
         Ok(Some(block))
     }
 
-    fn only_zeros(&mut self, offset: u64) -> Result<(), BlockFileError> {
+    /// Skips zeros and reads a record's magic. Returns the record's offset, or `None` at the end of
+    /// the file.
+    fn next_magic(&mut self) -> Result<Option<u64>, BlockFileError> {
+        // An obfuscated magic may itself start with a zero, so a window slides over the gap.
+        let mut window = Vec::with_capacity(self.magic.len());
+        let mut offset = self.offset;
         loop {
-            let buffer = self
-                .input
-                .fill_buf()
-                .map_err(|source| BlockFileError::Io { offset, source })?;
-            if buffer.is_empty() {
-                return Ok(());
+            while window.len() < self.magic.len() {
+                let buffer = self.input.fill_buf();
+                let buffer = buffer.map_err(|source| BlockFileError::Io { offset, source })?;
+                let Some(byte) = buffer.first() else { break };
+                window.push(*byte);
+                self.input.consume(1);
+                self.offset += 1;
             }
-            if buffer.iter().any(|byte| *byte != 0) {
-                return Err(BlockFileError::Magic {
-                    offset,
-                    found: "00".to_owned(),
-                    expected: hex::encode(self.magic),
-                });
+            if offset == 0 && window == self.magic {
+                self.key = PLAIN;
             }
-            let length = buffer.len();
-            self.input.consume(length);
+            let mut plain = [0; 4];
+            let plain = &mut plain[..window.len()];
+            plain.copy_from_slice(&window);
+            self.unmask(plain, offset);
+            if *plain == self.magic {
+                return Ok(Some(offset));
+            }
+            match (window.first(), plain.first()) {
+                (None, _) => return Ok(None),
+                (Some(0), _) | (_, Some(0)) => drop(window.drain(..1)),
+                _ if window.len() < self.magic.len() => {
+                    return Err(BlockFileError::CutOff { offset });
+                }
+                _ => {
+                    return Err(BlockFileError::Magic {
+                        offset,
+                        found: hex::encode(plain),
+                        expected: hex::encode(self.magic),
+                    });
+                }
+            }
+            offset += 1;
+        }
+    }
+
+    /// Fills `bytes` with the next part of the record at `offset`.
+    fn read(&mut self, bytes: &mut [u8], offset: u64) -> Result<(), BlockFileError> {
+        self.input
+            .read_exact(bytes)
+            .map_err(|source| match source.kind() {
+                io::ErrorKind::UnexpectedEof => BlockFileError::CutOff { offset },
+                _ => BlockFileError::Io { offset, source },
+            })?;
+        self.unmask(bytes, self.offset);
+        self.offset += bytes.len() as u64;
+        Ok(())
+    }
+
+    /// Removes the obfuscation from `bytes`, which were read at `position`.
+    fn unmask(&self, bytes: &mut [u8], position: u64) {
+        if self.key != PLAIN {
+            let key = self.key.iter().cycle().skip((position % 8) as usize);
+            bytes
+                .iter_mut()
+                .zip(key)
+                .for_each(|(byte, key)| *byte ^= key);
         }
     }
 }
@@ -240,5 +303,23 @@ mod tests {
             read(&long, MAGIC),
             Err(BlockFileError::Length { offset: 0, .. })
         ));
+    }
+
+    #[test]
+    fn obfuscated_records_are_read_across_gaps() {
+        let blocks = read(&file(), MAGIC).unwrap();
+        // The second key turns the first byte of the first magic into a zero.
+        for key in [PLAIN, [0xfa, 1, 2, 3, 4, 5, 6, 7], [9, 8, 7, 6, 5, 4, 3, 2]] {
+            let mut masked = [file(), vec![0; 5], file()].concat();
+            for (byte, key) in masked.iter_mut().zip(key.iter().cycle()) {
+                *byte ^= key;
+            }
+            masked.extend([0; 21]);
+            for (bytes, copies) in [(masked, 2), (file(), 1)] {
+                let mut reader = BlockFileReader::new(&bytes[..], MAGIC, 1000).with_key(key, 0);
+                let found: Vec<_> = std::iter::from_fn(|| reader.next_block().unwrap()).collect();
+                assert_eq!(found, vec![blocks.clone(); copies].concat(), "{key:?}");
+            }
+        }
     }
 }

@@ -31,13 +31,17 @@ mod tasks;
 mod telemetry;
 
 pub use block_file::{BlockFileError, BlockFileReader, write_record};
+pub(crate) use block_file::{XorKey, xor_key_beside};
 #[allow(deprecated)]
 pub use compat::*;
+pub(crate) use config::extended::ExtendedSettings;
 pub use config::ports::{Bound, ListenAt, ListenAtError, PortError, Service};
 pub use config::settings::{Settings, SettingsError};
 pub use config::small_file::read_small_file;
 pub use config::{Endpoints, NodeConfig, StratumSettings};
 pub(crate) use database_error::is_database_failure;
+pub(crate) use datadir::chain_choice;
+pub(crate) use datadir::ephemeral::Ephemeral;
 pub use datadir::offline::{MineError, OfflineChain, PendingBlock, RevalidateError, Submitted};
 pub use datadir::open::OpenError;
 pub use datadir::reindex::{RebuildError, Rebuilt, reindex};

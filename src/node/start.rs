@@ -17,6 +17,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::clock_watch;
+use super::config::extended::ExtendedSettings;
 use super::config::ports::{self, Bound, ListenAt, PortError, Service};
 use super::config::{Endpoints, NodeConfig};
 use super::datadir::open::{self, OpenError};
@@ -28,10 +29,10 @@ use super::tasks::{TaskError, Tasks};
 use super::telemetry;
 use crate::chain::{ChainHandle, ChainOptions, SettableClock};
 use crate::consensus::ChainSpec;
-use crate::explorer::{self, ExplorerConfig, ExplorerContext};
+use crate::explorer::{self, ExplorerConfig, ExplorerContext, ExplorerOptions};
 use crate::mempool::{self, MempoolHandle, Policy};
 use crate::miner::{self, MinerConfig, MinerHandle, Payouts, StratumConfig, StratumHandle};
-use crate::network::{self, NetworkConfig, NetworkError, NetworkHandle};
+use crate::network::{self, Controls, NetworkConfig, NetworkError, NetworkHandle};
 use crate::rpc::{self, ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext};
 use crate::wallet_service::WalletService;
 
@@ -86,6 +87,15 @@ impl Node {
         config: NodeConfig,
         stop: CancellationToken,
     ) -> Result<RunningNode, StartError> {
+        Self::start_with(config, &ExtendedSettings::default(), stop).await
+    }
+
+    /// Like [`Self::start`], with the settings that [`NodeConfig`] lacks.
+    pub(crate) async fn start_with(
+        config: NodeConfig,
+        extended: &ExtendedSettings,
+        stop: CancellationToken,
+    ) -> Result<RunningNode, StartError> {
         let started = Instant::now();
         let files = FdLimit::raise(config.stratum.is_some())?;
         let time = SettableClock::default();
@@ -112,7 +122,7 @@ impl Node {
             mempool: None,
         };
         starting.tasks.spawn_join("chain", move || writer.join());
-        match starting.start_components(&config, started).await {
+        match starting.start_components(&config, extended, started).await {
             Ok(parts) => Ok(RunningNode::new(parts, starting.tasks, starting.cancel)),
             Err(error) => {
                 starting.abandon().await;
@@ -136,6 +146,7 @@ impl Starting {
     async fn start_components(
         &mut self,
         config: &NodeConfig,
+        extended: &ExtendedSettings,
         started: Instant,
     ) -> Result<Parts, StartError> {
         let dir = config.folder.network(&config.spec);
@@ -173,10 +184,12 @@ impl Starting {
         self.tasks.spawn("clock watch", clock);
 
         self.check_cancelled()?;
-        let (p2p_address, p2p_instead_of, network) = self.network(config, &mempool)?;
+        let (p2p_address, p2p_instead_of, network) =
+            self.network(config, &extended.controls(), &mempool)?;
 
         self.check_cancelled()?;
         let miner = self.miner(config, &mempool)?;
+        miner.set_hash_rate(extended.hash_rate);
         let stop_miner = mining::StopOnDrop(miner.clone());
         let stratum = match stratum_port {
             None => None,
@@ -195,7 +208,8 @@ impl Starting {
         );
         self.tasks.spawn("mining gate", gate);
 
-        let wallet = WalletService::new(config.folder.path());
+        let wallet =
+            WalletService::new(config.folder.path()).with_max_tx_fee(extended.max_tx_fee());
         let loading = wallet.clone();
         let load = move || loading.load_startup_wallets();
         blocking(load).await.map_err(system("the wallets"))?;
@@ -234,7 +248,7 @@ impl Starting {
         );
         self.tasks.spawn("rpc", rpc);
 
-        let explorer = explorer::serve(
+        let explorer = explorer::serve_with(
             listener(explorer_port.listener, "the explorer")?,
             ExplorerContext {
                 chain: self.chain.clone(),
@@ -248,6 +262,14 @@ impl Starting {
                 connections: Some(self.files.connections()),
                 allowed_hosts: config.allowed_hosts.clone(),
                 expects_peers: expects_peers(config),
+            },
+            ExplorerOptions {
+                index_dir: Some(dir.path().join("index")),
+                node_name: extended.node_name.clone(),
+                peer_id: Some(network.local_peer_id().to_string()),
+                network: Some(network.clone()),
+                cors_origins: extended.esplora_cors.clone().unwrap_or_default(),
+                broadcast: extended.esplora_broadcast.unwrap_or_default(),
             },
             self.cancel.clone(),
         );
@@ -306,6 +328,7 @@ impl Starting {
     fn network(
         &mut self,
         config: &NodeConfig,
+        controls: &Controls,
         mempool: &MempoolHandle,
     ) -> Result<(SocketAddr, Option<u16>, NetworkHandle), StartError> {
         const TRIES: usize = 5;
@@ -332,11 +355,12 @@ impl Starting {
                 minimum_work: config.minimum_work,
                 ..NetworkConfig::new(dir.path(), iter::once(address).chain(others).collect())
             };
-            let spawned = network::spawn(
+            let spawned = network::spawn_with_controls(
                 settings,
                 self.chain.clone(),
                 mempool.clone(),
                 self.cancel.clone(),
+                controls.clone(),
             );
             match spawned {
                 Err(NetworkError::PortBusy { .. }) if left > 0 => {}

@@ -10,10 +10,12 @@ use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 /// Default filters for dependencies that are noisy at `info`. Two are also noisy at `warn`:
 /// gossipsub when a block received by gossip is not republished, and yamux when a connection is
-/// lost before it is closed.
-const QUIET: [&str; 5] = [
+/// lost before it is closed. mDNS logs an error for every packet on an interface without multicast,
+/// which the network reports once.
+const QUIET: [&str; 6] = [
     "libp2p=warn",
     "libp2p_gossipsub=error",
+    "libp2p_mdns=off",
     "multistream_select=warn",
     "yamux=error",
     "netlink=warn",

@@ -29,7 +29,7 @@ fn usage_errors_exit_with_2() {
         (&["--no-such-flag"][..], "quarry [OPTIONS] <COMMAND>"),
         (
             &["send"],
-            "quarry send [OPTIONS] --from <ADDRESS> --to <ADDRESS> --amount <COINS>",
+            "quarry send [OPTIONS] --to <ADDRESS> --amount <COINS>",
         ),
         (&["peers", "add"], "quarry peers add [OPTIONS] <ADDRESS>"),
     ] {

@@ -3,8 +3,10 @@
 
 mod bad_input;
 mod compat;
+mod development;
 mod doctor;
 mod network;
+mod ordinary_input;
 #[cfg(target_os = "linux")]
 mod pid_namespace;
 #[cfg(target_os = "linux")]

@@ -18,7 +18,7 @@ use super::watchdog::Watchdog;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Flags that bind every service to an ephemeral loopback port.
-const FREE_PORTS: [&str; 6] = [
+pub const FREE_PORTS: [&str; 6] = [
     "--listen",
     "127.0.0.1:0",
     "--rpc-listen",

@@ -103,3 +103,59 @@ fn node_under_nohup_ignores_sighup() {
     sleep(Duration::from_millis(500));
     datadir.run(&["rpc", "stop"]).ok();
 }
+
+/// The first 12 of these 24 words are a valid phrase too.
+fn ambiguous_phrase() -> String {
+    let half = "legal winner thank year wave sausage worth useful legal winner thank yellow";
+    let mut entropy = bip39::Mnemonic::parse(half).expect("a phrase").to_entropy();
+    entropy.resize(32, 0);
+    let mut phrases = (0..=u8::MAX).map(|byte| {
+        entropy[16] = byte;
+        bip39::Mnemonic::from_entropy(&entropy)
+            .expect("32 bytes")
+            .to_string()
+    });
+    phrases
+        .find(|phrase| phrase.starts_with(half))
+        .expect("4 bits match")
+}
+
+#[test]
+fn phrase_pasted_one_word_per_line_is_read_whole_and_never_reaches_the_shell() {
+    let datadir = DataDir::new();
+    let phrase = ambiguous_phrase();
+    let mut terminal = datadir
+        .on_terminal("\"$quarry\" restore-wallet; read next; echo \"got:$next\"; cat >/dev/null");
+    wait_for(&datadir, "(hidden): ");
+    terminal.type_in(&format!("{}\n", phrase.replace(' ', "\n")));
+    wait_for(&datadir, "Wallet restored");
+    // The command discards input until it has exited.
+    wait_until("the shell has read a line", || {
+        terminal.type_in("end\n");
+        sleep(Duration::from_millis(100));
+        let shown = fs::read_to_string(datadir.file("terminal.log")).expect("read the log");
+        assert!(!shown.contains("winner"), "{shown}");
+        shown.contains("got:end")
+    });
+    assert_eq!(datadir.run(&["wallet", "phrase"]).ok(), phrase);
+}
+
+#[test]
+fn phrase_typed_in_parts_ends_with_an_empty_line() {
+    let datadir = DataDir::new();
+    let mut terminal = datadir.on_terminal("\"$quarry\" restore-wallet");
+    let rest = "thank year wave sausage worth useful legal winner thank yellow";
+    for (prompt, keys) in [
+        ("(hidden): ", "legal winnex\x7fr"),
+        ("far: 2.", rest),
+        ("far: 12.", ""),
+    ] {
+        wait_for(&datadir, prompt);
+        terminal.type_in(&format!("{keys}\r"));
+    }
+    assert_eq!(terminal.wait(), Some(0));
+    assert_eq!(
+        datadir.run(&["wallet", "phrase"]).ok(),
+        format!("legal winner {rest}")
+    );
+}

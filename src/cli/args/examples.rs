@@ -12,8 +12,9 @@ pub(super) const LIST_ADDRESSES: &str = "Examples:
   quarry list-addresses
   quarry list-addresses --wallet shop --json";
 
-pub(super) const INIT_BLOCKCHAIN: &str = "Example:
-  quarry init-blockchain --address ADDRESS --name classroom";
+pub(super) const INIT_BLOCKCHAIN: &str = "Examples:
+  quarry init-blockchain --address ADDRESS --name classroom
+  quarry init-blockchain --address ADDRESS --block-time 30s --subsidy 10 --halving-interval 100";
 
 pub(super) const PRINT_BLOCKCHAIN: &str = "Examples:
   quarry print-blockchain
@@ -24,13 +25,18 @@ pub(super) const GET_BALANCE: &str = "Examples:
   quarry get-balance --address ADDRESS";
 
 pub(super) const SEND: &str = "Examples:
-  quarry send --from SENDER --to RECIPIENT --amount 1.5
-  quarry send --from SENDER --to RECIPIENT --amount 1.5 --fee-rate 2";
+  quarry send --to RECIPIENT --amount 1.5
+  quarry send --from SENDER --to RECIPIENT --amount 1.5 --fee-rate 2.5";
 
 pub(super) const UP: &str = "Examples:
   quarry up
+  quarry up --chain regtest --detach --ephemeral
   quarry up --threads 1 --cpu-share 0.25
   quarry up --chain mynet.toml --peer 192.0.2.7:7667 --no-mine";
+
+pub(super) const STOP: &str = "Examples:
+  quarry stop
+  quarry stop --chain regtest";
 
 pub(super) const NETWORK: &str = "Examples:
   quarry network --nodes 5
@@ -44,6 +50,7 @@ pub(super) const MINE: &str = "Examples:
 pub(super) const RPC: &str = "Examples:
   quarry rpc help
   quarry rpc getblockhash 0
+  quarry rpc --wait --named getblockhash height=0
   quarry rpc --connect 127.0.0.1:9000 --user alice getblockcount";
 
 pub(super) const RPC_AUTH: &str = "Example:

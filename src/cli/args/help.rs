@@ -12,6 +12,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
         &[
             "network",
             "up",
+            "stop",
             "status",
             "create-wallet",
             "get-balance",

@@ -6,23 +6,29 @@
 mod examples;
 mod help;
 pub(crate) mod network;
+mod normalise;
 mod send;
 mod suggestions;
 
 #[cfg(test)]
 mod tests;
 
-use std::env;
+use std::convert::Infallible;
 use std::ffi::OsString;
 use std::num::{NonZeroU32, NonZeroU64, NonZeroUsize};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::time::Duration;
 
-use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::miner::ThreadCount;
-use crate::node::{LogFormat, Settings};
+use crate::node::{ExtendedSettings, LogFormat, Settings, chain_choice};
+use crate::primitives::Amount;
+use crate::util::input::clean;
+use crate::util::units::parse_duration;
 pub(crate) use network::{NetworkArgs, NetworkCommand};
+pub(crate) use normalise::print_error;
 pub(crate) use send::SendArgs;
 
 /// A proof-of-work payment node for private networks, using Bitcoin's data formats.
@@ -54,10 +60,10 @@ impl Args {
     /// # Errors
     /// A usage error, or the help or version text to print instead of running a command.
     pub(crate) fn read(arguments: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
-        let command = without_empty_variables(Self::command());
+        let command = normalise::values(Self::command());
         let command = help::grouped(help::with_fixed_usage(command));
         let mut command = suggestions::add_hidden_heal(command);
-        let arguments: Vec<_> = arguments.into_iter().collect();
+        let arguments = normalise::core_spellings(arguments.into_iter().collect());
         let matches = command.try_get_matches_from_mut(&arguments);
         let mut matches = matches.map_err(|error| {
             let help = suggestions::help_if_no_command(&error, &arguments, &mut command);
@@ -68,22 +74,6 @@ impl Args {
         }
         Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
     }
-}
-
-/// Makes `command` ignore empty environment variables, which Docker Compose files often set.
-fn without_empty_variables(command: clap::Command) -> clap::Command {
-    let is_empty = |arg: &Arg| {
-        let value = arg.get_env().and_then(env::var_os);
-        value.is_some_and(|value| value.is_empty())
-    };
-    let command = command.mut_args(|arg| {
-        if is_empty(&arg) {
-            arg.env(None::<&'static str>)
-        } else {
-            arg
-        }
-    });
-    command.mut_subcommands(without_empty_variables)
 }
 
 /// Flags that are accepted before or after any command.
@@ -100,7 +90,8 @@ pub(crate) struct GlobalArgs {
         long,
         global = true,
         env = "QUARRY_CHAIN",
-        value_name = "dev|regtest|FILE"
+        value_name = "dev|regtest|FILE",
+        value_parser = chain
     )]
     pub(crate) chain: Option<String>,
     /// Use the named wallet instead of the default wallet
@@ -135,6 +126,10 @@ pub(crate) struct GlobalArgs {
     pub(crate) passphrase_file: Option<PathBuf>,
 }
 
+fn chain(text: &str) -> Result<String, Infallible> {
+    Ok(chain_choice(text, Path::new("")))
+}
+
 /// The top-level commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -153,12 +148,15 @@ pub(crate) enum Command {
     /// Show the balance of the wallet or of any address
     #[command(alias = "g", after_help = examples::GET_BALANCE)]
     GetBalance(BalanceArgs),
-    /// Send coins from a wallet address
+    /// Send coins from the wallet
     #[command(alias = "s", after_help = examples::SEND)]
     Send(SendArgs),
     /// Run a node: connect to peers, sync the chain and mine
     #[command(alias = "u", after_help = examples::UP)]
     Up(Box<UpArgs>),
+    /// Stop the running node, and wait until it has exited
+    #[command(after_help = examples::STOP)]
+    Stop,
     /// Run a network of nodes on this machine; partition or reconnect it
     // Without the aliases, these prefixes would also match `network-key`.
     #[command(aliases = ["n", "ne", "net", "netw", "netwo", "networ"], after_help = examples::NETWORK)]
@@ -174,7 +172,8 @@ pub(crate) enum Command {
     #[command(after_help = examples::RPC_AUTH)]
     RpcAuth(RpcAuthArgs),
     /// Show node status (or the stored chain, if no node is running)
-    #[command(after_help = examples::STATUS)]
+    // Without the alias, `st` would also be a prefix of `stop`.
+    #[command(alias = "st", after_help = examples::STATUS)]
     Status,
     /// List, add, disconnect or ban peers of the running node
     #[command(after_help = examples::PEERS)]
@@ -236,8 +235,18 @@ pub(crate) enum Command {
 /// The settings of a node, as flags of `up` and `network node`.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct UpArgs {
+    /// Run in the background, and return once the node is ready; the log goes to node.log in the
+    /// network's directory
+    #[arg(long)]
+    pub(crate) detach: bool,
+    /// Start with an empty chain and no wallets, and delete everything when the node stops; until
+    /// then, commands for this network use that temporary data
+    #[arg(long)]
+    pub(crate) ephemeral: bool,
     #[command(flatten)]
     pub(crate) settings: Settings,
+    #[command(flatten)]
+    pub(crate) extended: ExtendedSettings,
 }
 
 #[derive(Debug, clap::Args)]
@@ -265,6 +274,43 @@ pub(crate) struct InitArgs {
     /// Network name, using a-z, 0-9 and - [default: mine]
     #[arg(long, default_value = "mine", hide_default_value = true)]
     pub(crate) name: String,
+    /// Target time between blocks, in whole seconds up to a day, such as 30s or 10m [default: 10s]
+    #[arg(long, value_name = "TIME", value_parser = whole_seconds)]
+    pub(crate) block_time: Option<u32>,
+    /// Block subsidy before the first halving [default: 50]
+    #[arg(long, value_name = "COINS", value_parser = amount, allow_negative_numbers = true)]
+    pub(crate) subsidy: Option<Amount>,
+    /// Blocks between halvings of the subsidy [default: 210000, or fewer if the supply would exceed
+    /// 21 million coins]
+    #[arg(long, value_name = "BLOCKS", value_parser = one_or_more::<NonZeroU32>)]
+    pub(crate) halving_interval: Option<NonZeroU32>,
+    /// Confirmations that a block reward needs before it can be spent [default: 1]
+    #[arg(long, value_name = "BLOCKS", value_parser = one_or_more::<NonZeroU32>)]
+    pub(crate) maturity: Option<NonZeroU32>,
+    /// Text in the genesis block, at most 75 bytes [default: Quarry network NAME]
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) message: Option<String>,
+}
+
+fn amount(text: &str) -> Result<Amount, String> {
+    let parsed = clean(text).parse::<Amount>();
+    parsed.map_err(|error| error.to_string())
+}
+
+/// Parses a duration. A number without a unit is in seconds.
+fn seconds(text: &str) -> Result<Duration, String> {
+    match clean(text) {
+        number if number.parse::<f64>().is_ok() => parse_duration(&format!("{number}s")),
+        text => parse_duration(text),
+    }
+}
+
+fn whole_seconds(text: &str) -> Result<u32, String> {
+    let time = seconds(text)?;
+    let whole = u32::try_from(time.as_secs())
+        .ok()
+        .filter(|_| time.subsec_nanos() == 0);
+    whole.ok_or_else(|| "expected whole seconds, as in block timestamps, up to a day".to_owned())
 }
 
 #[derive(Debug, clap::Args)]
@@ -303,6 +349,7 @@ pub(crate) struct MineArgs {
 
 /// Parses a `NonZero` integer. The standard library's error for 0 is not meant for end users.
 fn one_or_more<N: FromStr>(text: &str) -> Result<N, String> {
+    let text = clean(text);
     let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
     let wrong = if is_number && text.bytes().any(|byte| byte != b'0') {
         "the number is too large"
@@ -453,6 +500,13 @@ pub(crate) struct RpcArgs {
     /// list
     #[arg(long)]
     pub(crate) stdin: bool,
+    /// Give parameters as NAME=VALUE; bitcoin-cli's -named works too
+    #[arg(long)]
+    pub(crate) named: bool,
+    /// Wait for the node to start, for at most this long [without a value: 60s]
+    #[arg(long, value_name = "TIME", value_parser = seconds, num_args = 0..=1, require_equals = true,
+        default_missing_value = "60s")]
+    pub(crate) wait: Option<Duration>,
     /// RPC method; `help` lists all methods
     pub(crate) method: String,
     /// Method parameters, as for bitcoin-cli: strings unquoted, arrays and objects as JSON

@@ -38,6 +38,7 @@ fn commands_match_by_name_prefix_or_letter() {
         (vec!["u"], "Up"),
         (vec!["m", "5"], "Mine"),
         (vec!["st"], "Status"),
+        (vec!["sto"], "Stop"),
         (vec!["im", "file"], "ImportBlocks"),
         (vec!["ch", "show"], "Chain"),
         (vec!["hea"], "Health"),
@@ -81,7 +82,6 @@ fn mistyped_command_gets_a_suggestion() {
     );
     for (word, line) in [
         ("getblockcount", "'quarry rpc getblockcount'"),
-        ("stop", "'quarry rpc stop'"),
         ("cut", "'quarry network cut'"),
         // Must not be parsed as a prefix of `health`.
         ("heal", "'quarry network heal'"),
@@ -155,10 +155,6 @@ fn invalid_values_are_rejected_with_the_expected_format() {
         (
             vec!["quarry", "bench-miner", "--rounds", "0"],
             "positive whole number",
-        ),
-        (
-            vec!["quarry", "up", "--peer", "nowhere"],
-            "the port is missing",
         ),
         (
             vec!["quarry", "up", "--bootnode", "a:1,b:0"],

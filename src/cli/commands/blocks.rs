@@ -14,7 +14,7 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::progress;
 use crate::consensus::ChainSpec;
-use crate::node::{BlockFileReader, PendingBlock, Submitted, write_record};
+use crate::node::{BlockFileReader, PendingBlock, Submitted, XorKey, write_record, xor_key_beside};
 use crate::os::files::{AtomicFile, Readers};
 use crate::primitives::{Block, BlockHash, BlockHeader, Decode, Encode, HEADER_LEN};
 use crate::rpc::Client;
@@ -40,16 +40,24 @@ pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
     let length = file.metadata().or_fail_to(format!("read {shown}"))?.len();
     let spec = &context.spec;
     let input = BufReader::with_capacity(BUFFER, file);
-    let mut reader = BlockFileReader::new(input, spec.magic(), spec.max_block_size);
+    let key = xor_key_beside(&args.file).or_fail_to(format!("read xor.dat beside {shown}"))?;
+    let mut reader =
+        BlockFileReader::new(input, spec.magic(), spec.max_block_size).with_key(key, 0);
     // Read the first record before opening the chain, so that an invalid file does not create a
     // database.
     let mut offset = reader.offset();
     let mut next = reader
         .next_prepared(spec)
         .or_fail_to(format!("import {shown}"))?;
+    if next.is_none() {
+        return Err(CliError::Failure(format!(
+            "cannot import {shown}: the file has no blocks; it is empty or holds only zeros"
+        )));
+    }
     let mut import = Import {
         backend: Backend::find(context, IfMissing::Create)?,
         file: &args.file,
+        key: reader.key(),
         spec,
         out_of_order: HashMap::new(),
         in_flight: VecDeque::new(),
@@ -115,6 +123,7 @@ impl Count {
 struct Import<'a> {
     backend: Backend,
     file: &'a Path,
+    key: XorKey,
     spec: &'a ChainSpec,
     /// File offsets of blocks whose parent has not been seen yet, keyed by the parent's hash. The
     /// blocks are read again once the parent is imported.
@@ -171,7 +180,8 @@ impl Import<'_> {
         file.seek(SeekFrom::Start(offset)).or_fail_to(what())?;
         let spec = self.spec;
         let mut reader =
-            BlockFileReader::new(BufReader::new(file), spec.magic(), spec.max_block_size);
+            BlockFileReader::new(BufReader::new(file), spec.magic(), spec.max_block_size)
+                .with_key(self.key, offset);
         let block = reader.next_prepared(spec).or_fail_to(what())?;
         block.ok_or_else(|| CliError::Failure(format!("cannot {}: unexpected end of file", what())))
     }

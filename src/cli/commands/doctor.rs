@@ -8,6 +8,7 @@ use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::output::Output;
 use crate::cli::term::progress;
 use crate::node::{self, Diagnosis, Level, Settings};
+use crate::util::input::escape_controls;
 use crate::wallet::wallet_file;
 
 /// Diagnoses the data directory. It must work with an invalid configuration file or chain spec, so
@@ -36,7 +37,7 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
     let verify = quarry_command(&datadir, &chosen, "verify-chain --full");
     out.show(
         || as_json(&diagnosis, &verify),
-        || format_text(&diagnosis, &verify),
+        || escape_controls(&format_text(&diagnosis, &verify)),
     )?;
     if diagnosis.is_healthy() {
         Ok(())

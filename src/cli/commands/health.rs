@@ -1,6 +1,5 @@
 //! The `health` command, for container health checks.
 
-use std::fs;
 use std::time::Duration;
 
 use serde_json::json;
@@ -49,7 +48,6 @@ fn find(context: &Context) -> CliResult<Option<NodeFile>> {
     if node.is_some() || context.settings.chain.is_some() {
         return Ok(node);
     }
-    let entries = fs::read_dir(context.datadir.path());
-    let mut networks = entries.into_iter().flatten().flatten();
-    Ok(networks.find_map(|network| NodeFile::read(&network.path()).ok().flatten()))
+    let mut networks = context.datadir.network_paths();
+    Ok(networks.find_map(|network| NodeFile::read(&network).ok().flatten()))
 }

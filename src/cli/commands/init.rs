@@ -9,16 +9,17 @@ use crate::cli::context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::output::Output;
 use crate::cli::term::progress;
-use crate::consensus::{ChainSpec, check_network_name};
+use crate::consensus::{ChainSpec, SpecError, check_network_name};
 use crate::keys::Address;
 use crate::node::{DataDir, OfflineChain, Settings};
 use crate::os::files::{create_private_dir, create_private_dir_all};
-use crate::primitives::unix_now;
+use crate::primitives::{MAX_MONEY, unix_now};
+use crate::util::input;
 
 /// Mines a genesis block, writes the chain spec to the data directory and creates the database.
 pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
     let out = Output::new(global.json);
-    let (datadir, settings) = context::datadir_and_settings(global, Settings::default())?;
+    let (datadir, settings, _) = context::datadir_and_settings(global, Settings::default())?;
     if let Some(chain) = settings.chain {
         return Err(CliError::Usage(format!(
             "init-blockchain creates a new network, but '{chain}' is selected by --chain, QUARRY_CHAIN or quarry.toml; remove that setting, and name the new network with --name"
@@ -26,13 +27,18 @@ pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
     }
     // A new network uses the address version of `dev`.
     let version = ChainSpec::dev().address_version;
-    let address = Address::parse(&args.address, version).or_bad("--address")?;
+    let address = Address::parse(&input::address(&args.address), version).or_bad("--address")?;
     check_network_name(&args.name).or_bad("--name")?;
+    let time = u32::try_from(unix_now()).or_fail_to("use the system time as a block timestamp")?;
+    let draft = with_options(
+        ChainSpec::draft(&args.name, address.pubkey_hash(), time),
+        args,
+        out,
+    )?;
     check_vacant(&datadir, &args.name)?;
 
-    let time = u32::try_from(unix_now()).or_fail_to("use the system time as a block timestamp")?;
     let spinner = progress::spinner("Mining the genesis block");
-    let spec = ChainSpec::new_network(&args.name, address.pubkey_hash(), time);
+    let spec = draft.with_mined_genesis();
     spinner.finish_and_clear();
     // Another process may have created a network while the genesis block was being mined.
     check_vacant(&datadir, &args.name)?;
@@ -61,6 +67,50 @@ pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
         },
         || format!("Genesis block: {genesis}\nSpec: {}\nDone", file.display()),
     )
+}
+
+/// Applies the flags that change the network's parameters, and validates the result.
+fn with_options(mut spec: ChainSpec, args: &InitArgs, out: Output) -> CliResult<ChainSpec> {
+    if let Some(seconds) = args.block_time {
+        spec.set_target_spacing(seconds);
+    }
+    if let Some(message) = &args.message {
+        spec.genesis.message.clone_from(message);
+    }
+    spec.subsidy = args.subsidy.unwrap_or(spec.subsidy);
+    spec.coinbase_maturity = args.maturity.map_or(spec.coinbase_maturity, u32::from);
+    let longest = (MAX_MONEY / 2).checked_div(spec.subsidy.units());
+    let longest = longest.and_then(|blocks| u32::try_from(blocks).ok());
+    match (args.halving_interval, longest) {
+        (Some(blocks), _) => spec.halving_interval = blocks.get(),
+        (None, Some(blocks)) if blocks < spec.halving_interval => {
+            spec.halving_interval = blocks.max(1);
+            out.note(format_args!(
+                "note: the halving interval is {}, to keep the supply within 21 million coins",
+                spec.halving_interval
+            ));
+        }
+        (None, _) => {}
+    }
+    match spec.check_parameters() {
+        Err(SpecError::Value {
+            field,
+            found,
+            expected,
+        }) => {
+            let flag = match field {
+                "target_spacing" => "--block-time (in seconds)",
+                "coinbase_maturity" => "--maturity",
+                "genesis.message" => "--message",
+                "subsidy" => "--subsidy",
+                other => other,
+            };
+            Err(CliError::Usage(format!(
+                "{flag} is {found}: expected {expected}"
+            )))
+        }
+        checked => checked.map(|()| spec).map_err(CliError::usage),
+    }
 }
 
 /// Writes the chain spec, and creates the database with the genesis block.

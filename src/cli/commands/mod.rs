@@ -18,6 +18,7 @@ mod rpc_auth;
 mod send;
 mod shell;
 mod status;
+mod stop;
 mod up;
 mod verify;
 mod wallet;
@@ -47,7 +48,7 @@ pub(super) fn run(args: Args) -> CliResult {
     let context = Context::new(&global, own)?;
     let commands = ["doctor", "reindex", "up"].map(|words| context.command(words));
     let result = match &command {
-        Command::Up(_) => up::run(context),
+        Command::Up(args) => up::run(context, args),
         Command::Network(args) => network::run(context, args),
         other => in_context(&context, other),
     };
@@ -68,6 +69,7 @@ fn in_context(context: &Context, command: &Command) -> CliResult {
         Command::Rpc(args) => rpc::run(context, args),
         Command::NetworkKey(command) => network_key::run(context, command),
         Command::RpcAuth(args) => rpc_auth::run(context, args),
+        Command::Stop => stop::run(context),
         Command::Status => status::run(context),
         Command::Peers(args) => peers::run(context, args.command.as_ref()),
         Command::ImportBlocks(args) => blocks::import(context, args),

@@ -4,24 +4,24 @@ use std::io::{self, Read};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
+use super::stop;
 use crate::cli::args::RpcArgs;
 use crate::cli::backend::running_node;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::passphrase::rpc_password;
-use crate::rpc::{Client, ClientError, NodeFile, RpcError, code, positional_params};
+use crate::rpc::{Client, ClientError, RpcError, code, named_params, positional_params};
+use crate::util::input::decode_text;
+use crate::util::units::format_duration;
 
 /// Maximum bytes read for `--stdin`, equal to the RPC server's request size limit.
 const MAX_STDIN: u64 = 10 << 20;
 
-/// How long `rpc stop` waits for the node to exit. The node enforces its own, shorter shutdown
-/// timeout.
-const STOP_TIMEOUT: Duration = Duration::from_secs(15);
-/// Interval between checks for the node's exit.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Interval between attempts to reach a node that is starting.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Calls the method and prints its result: strings unquoted, nothing for null, and anything else as
 /// JSON.
@@ -30,13 +30,18 @@ pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
     if args.stdin {
         params.extend(lines_of(io::stdin().lock())?);
     }
-    let params =
-        positional_params(&args.method, &params).map_err(|error| CliError::Usage(error.message))?;
+    let convert = if args.named {
+        named_params
+    } else {
+        positional_params
+    };
+    let params = convert(&args.method, &params).map_err(|error| CliError::Usage(error.message))?;
     let remote = remote_client(context, args)?;
     let is_local = remote.is_none();
-    let client = match remote {
-        Some(client) => client,
-        None => running_node(context)?,
+    let client = match (remote, args.wait) {
+        (Some(client), None) => client,
+        (None, None) => running_node(context)?,
+        (remote, Some(timeout)) => wait_for_node(context, remote.as_ref(), timeout)?,
     };
     let client = match &context.wallet {
         Some(name) => client.for_wallet(name),
@@ -50,7 +55,7 @@ pub(super) fn run(context: &Context, args: &RpcArgs) -> CliResult {
             other => CliError::failure(other),
         })?;
     if args.method == "stop" && is_local {
-        wait_for_exit(context, client.node().pid, holder);
+        stop::wait_for_exit(context, client.node().pid, holder)?;
     }
     match result {
         Value::Null if !context.out.is_json() => Ok(()),
@@ -74,17 +79,34 @@ fn remote_client(context: &Context, args: &RpcArgs) -> CliResult<Option<Client>>
     Ok(Some(client))
 }
 
-/// Waits until the stopping node `pid` has removed `node.json` and released the database, so that a
-/// following command such as `up` can open it. `holder` is the process that held the database lock
-/// before the `stop` call.
-fn wait_for_exit(context: &Context, pid: u32, holder: Option<u32>) {
-    let datadir = context.network();
-    let has_node_file =
-        || matches!(NodeFile::read(datadir.path()), Ok(Some(node)) if node.pid == pid);
-    let has_chain = || holder.is_some() && datadir.lock_holder_pid() == holder;
+/// Waits until the `remote` node, or else the local one, accepts calls.
+fn wait_for_node(
+    context: &Context,
+    remote: Option<&Client>,
+    timeout: Duration,
+) -> CliResult<Client> {
+    let connect = || match remote {
+        Some(client) => client
+            .call_within("uptime", json!([]), timeout.max(POLL_INTERVAL))
+            .map(|_| client.clone()),
+        // The node may turn out to be an ephemeral one.
+        None => {
+            let datadir = context.selected.in_use_for(&context.spec);
+            Client::find(datadir.network(&context.spec).path())
+        }
+    };
     let start = Instant::now();
-    while (has_node_file() || has_chain()) && start.elapsed() < STOP_TIMEOUT {
-        sleep(POLL_INTERVAL);
+    loop {
+        match connect() {
+            Err(error) if error.is_offline() || matches!(error, ClientError::Unreachable(_)) => {
+                if start.elapsed() >= timeout {
+                    let what = format!("reach the node within {}", format_duration(timeout));
+                    return Err(error).or_fail_to(what);
+                }
+                sleep(POLL_INTERVAL);
+            }
+            other => return other.or_fail(),
+        }
     }
 }
 
@@ -100,7 +122,7 @@ fn lines_of(input: impl Read) -> CliResult<Vec<String>> {
             "standard input has more than {MAX_STDIN} bytes, the size limit of an RPC request"
         )));
     }
-    let text = std::str::from_utf8(&bytes).or_fail_to("read standard input")?;
+    let text = Zeroizing::new(decode_text(&bytes).or_fail_to("read standard input")?);
     Ok(text.lines().map(str::to_owned).collect())
 }
 

@@ -1,5 +1,7 @@
 //! The `create-wallet`, `list-addresses`, `restore-wallet` and `wallet` commands.
 
+use std::io::{self, IsTerminal};
+
 use serde_json::{Value, json};
 
 use crate::cli::args::{CreateWalletArgs, RestoreArgs, WalletCommand};
@@ -13,6 +15,7 @@ use crate::wallet::Wallet;
 
 /// Runs `create-wallet`: generates a new address, after creating the wallet if it does not exist.
 pub(super) fn create(context: &Context, args: &CreateWalletArgs) -> CliResult {
+    context.note_if_ephemeral();
     let mut wallet = if args.encrypt {
         create_encrypted(context)?
     } else {
@@ -93,6 +96,13 @@ pub(super) fn list(context: &Context) -> CliResult {
 /// Runs `restore-wallet`: recreates the wallet from its recovery phrase, and scans the local chain
 /// for its used addresses.
 pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
+    passphrase::expect_secret();
+    if context.passphrase.is_stdin() && !io::stdin().is_terminal() {
+        return Err(CliError::usage(
+            "standard input carries the recovery phrase, so it cannot also be the --passphrase-file",
+        ));
+    }
+    context.note_if_ephemeral();
     if wallet_access::open_if_any(context)?.is_some() {
         return Err(CliError::Failure(format!(
             "a wallet already exists at {}; move it away before restoring another",

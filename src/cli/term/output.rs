@@ -8,6 +8,7 @@ use serde_json::Value;
 use crate::cli::error::{CliError, CliResult};
 use crate::lab::ERROR_PREFIX;
 use crate::primitives::Amount;
+use crate::util::input::escape_controls;
 
 /// The output mode of a command.
 #[derive(Debug, Clone, Copy)]
@@ -69,11 +70,16 @@ impl Output {
     pub(crate) fn note(self, text: impl std::fmt::Display) {
         if !self.json {
             // A failure to print the note must not fail the command.
-            let _ = writeln!(io::stderr().lock(), "{text}");
+            let _ = writeln!(
+                io::stderr().lock(),
+                "{}",
+                escape_controls(&text.to_string())
+            );
         }
     }
 
-    /// Prints the error of a command to standard error.
+    /// Prints the error of a command to standard error. The message may quote any input, so its
+    /// control characters are escaped.
     pub(crate) fn error(self, error: &CliError) {
         let text = error.to_string();
         if text.is_empty() {
@@ -85,9 +91,9 @@ impl Output {
             let object = serde_json::json!({ "error": text });
             writeln!(out, "{object}")
         } else if let CliError::Node(_) = error {
-            writeln!(out, "{text}")
+            writeln!(out, "{}", escape_controls(&text))
         } else {
-            writeln!(out, "{ERROR_PREFIX}{text}")
+            writeln!(out, "{ERROR_PREFIX}{}", escape_controls(&text))
         };
     }
 }

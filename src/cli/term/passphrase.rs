@@ -2,14 +2,17 @@
 //! terminal. There are no flags for secrets, because other users can read a process's command line.
 
 use std::env;
+use std::fmt;
 use std::fs;
 use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use zeroize::Zeroizing;
 
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::node::read_small_file;
+use crate::util::input::{self, BOM};
 
 /// Environment variable with the wallet passphrase.
 const VARIABLE: &str = "QUARRY_PASSPHRASE";
@@ -18,15 +21,28 @@ const PASSWORD_VARIABLE: &str = "QUARRY_RPC_PASSWORD";
 
 /// Maximum input size for a recovery phrase. The longest phrase, 24 words of 8 letters, has 215
 /// bytes.
-const MAX_PHRASE_BYTES: u64 = 4096;
+pub(super) const MAX_PHRASE_BYTES: u64 = 4096;
+/// Maximum size of a passphrase or password file.
+const MAX_FILE_BYTES: u64 = 64 << 10;
+
+/// Set once the terminal's input may hold a secret; see [`discard_typed_secrets`].
+static EXPECTS_SECRET: AtomicBool = AtomicBool::new(false);
 
 /// A secret string that is zeroized when dropped.
 pub(crate) type Secret = Zeroizing<String>;
 
 /// Provides the wallet passphrase from a file, the environment or a prompt, in that order.
-#[derive(Debug)]
 pub(crate) struct PassphraseSource {
     file: Option<PathBuf>,
+    /// The file's first line, once read. A pipe cannot be read twice.
+    line: OnceLock<Secret>,
+}
+
+impl fmt::Debug for PassphraseSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("PassphraseSource");
+        fields.field("file", &self.file).finish_non_exhaustive()
+    }
 }
 
 impl PassphraseSource {
@@ -38,15 +54,29 @@ impl PassphraseSource {
             fs::metadata(path)
                 .or_fail_to(format!("find the passphrase file {}", path.display()))?;
         }
-        Ok(Self { file })
+        Ok(Self {
+            file,
+            line: OnceLock::new(),
+        })
+    }
+
+    /// Returns true if the passphrase file is standard input.
+    pub(crate) fn is_stdin(&self) -> bool {
+        let names = ["/dev/stdin", "/dev/fd/0"].map(Path::new);
+        self.file
+            .as_deref()
+            .is_some_and(|file| names.contains(&file))
     }
 
     /// Returns the passphrase from the file or the environment, without prompting.
     pub(crate) fn given(&self) -> CliResult<Option<Secret>> {
-        match &self.file {
-            Some(path) => first_line(path, "passphrase").map(Some),
-            None => Ok(variable(VARIABLE)),
+        let Some(path) = &self.file else {
+            return Ok(variable(VARIABLE));
+        };
+        if self.line.get().is_none() {
+            let _ = self.line.set(first_line(path, "passphrase")?);
         }
+        Ok(self.line.get().cloned())
     }
 
     /// Returns the passphrase of an existing wallet, prompting for it if necessary.
@@ -91,9 +121,14 @@ impl PassphraseSource {
     }
 }
 
+/// Reads the first line of a file or a pipe, such as `/dev/stdin` or the shell's `<(command)`.
 fn first_line(path: &Path, what: &str) -> CliResult<Secret> {
-    let what = format!("read the {what} file {}", path.display());
-    let text = Zeroizing::new(read_small_file(path).or_fail_to(what)?);
+    let failed = format!("read the {what} file {}", path.display());
+    let file = fs::File::open(path).or_fail_to(&failed)?;
+    if file.is_terminal() {
+        return prompt_secret(&format!("Enter the {what}: "));
+    }
+    let text = input::read_stream(file, MAX_FILE_BYTES).or_fail_to(failed)?;
     let line = text.lines().next().unwrap_or_default();
     Ok(Zeroizing::new(line.to_owned()))
 }
@@ -101,8 +136,10 @@ fn first_line(path: &Path, what: &str) -> CliResult<Secret> {
 /// Reads a secret from the environment. An empty value counts as unset, because Docker Compose
 /// files often set empty variables.
 fn variable(name: &str) -> Option<Secret> {
-    let variable = env::var(name).ok().map(Zeroizing::new);
-    variable.filter(|text| !text.is_empty())
+    let text = Zeroizing::new(env::var(name).ok()?);
+    // `$(cat FILE)` keeps the file's byte order mark.
+    let text = text.strip_prefix(BOM).unwrap_or(&text);
+    (!text.is_empty()).then(|| Zeroizing::new(text.to_owned()))
 }
 
 /// Returns the RPC password of `user` from `file`, the environment or a prompt, in that order.
@@ -121,7 +158,23 @@ pub(crate) fn rpc_password(file: Option<&Path>, user: &str) -> CliResult<Secret>
     prompt_secret(&format!("Password for {user}: "))
 }
 
+/// Notes that the user may type or paste a secret during this command.
+pub(crate) fn expect_secret() {
+    EXPECTS_SECRET.store(true, Ordering::Relaxed);
+}
+
+/// Discards unread terminal input if a secret was expected. The shell would run the rest of a
+/// pasted secret as commands, and save it in its history.
+pub(crate) fn discard_typed_secrets() {
+    #[cfg(unix)]
+    if EXPECTS_SECRET.load(Ordering::Relaxed) && super::keyboard::is_foreground() {
+        // This fails only without a terminal.
+        let _ = rustix::termios::tcflush(io::stdin(), rustix::termios::QueueSelector::IFlush);
+    }
+}
+
 fn prompt_secret(prompt: &str) -> CliResult<Secret> {
+    expect_secret();
     match read_hidden(prompt) {
         Err(error) if error.kind() == INTERRUPTED => Err(interrupt()),
         text => text
@@ -131,7 +184,7 @@ fn prompt_secret(prompt: &str) -> CliResult<Secret> {
 }
 
 /// The error kind that stands for Ctrl-C at a prompt. Readers would retry after `Interrupted`.
-const INTERRUPTED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
+pub(super) const INTERRUPTED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 
 /// Reads a line from the terminal without echo. Ctrl-C is intercepted here, because rpassword would
 /// let it terminate the process before the terminal mode is restored.
@@ -183,13 +236,16 @@ fn interrupt() -> CliError {
 
 /// Reads a recovery phrase from a prompt without echo, or from piped standard input.
 pub(crate) fn recovery_phrase() -> CliResult<Secret> {
-    if io::stdin().is_terminal() {
-        return prompt_secret("Recovery phrase (hidden): ");
+    const PROMPT: &str = "Recovery phrase (hidden): ";
+    if !io::stdin().is_terminal() {
+        return input::read_stream(io::stdin(), MAX_PHRASE_BYTES)
+            .or_fail_to("read the recovery phrase from standard input");
     }
-    let mut text = Zeroizing::new(String::new());
-    io::stdin()
-        .take(MAX_PHRASE_BYTES)
-        .read_to_string(&mut text)
-        .or_fail_to("read the recovery phrase from standard input")?;
-    Ok(text)
+    #[cfg(unix)]
+    return match super::phrase_prompt::read(PROMPT) {
+        Err(error) if error.kind() == INTERRUPTED => Err(interrupt()),
+        phrase => phrase.or_fail_to("prompt for the recovery phrase"),
+    };
+    #[cfg(not(unix))]
+    prompt_secret(PROMPT)
 }

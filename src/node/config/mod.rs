@@ -1,9 +1,11 @@
 //! Node configuration: the resolved [`NodeConfig`], the settings it is built from, and port
 //! selection.
 
+pub(super) mod extended;
 pub(super) mod ports;
 pub(super) mod settings;
 pub(super) mod small_file;
+mod values;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

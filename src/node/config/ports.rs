@@ -8,6 +8,9 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer};
 
+use super::values;
+use crate::util::input;
+
 /// Number of higher ports to try if a default port is busy.
 const STEPS: u16 = 100;
 
@@ -96,8 +99,16 @@ impl FromStr for ListenAt {
     type Err = ListenAtError;
 
     fn from_str(text: &str) -> Result<Self, ListenAtError> {
+        let text = input::clean(text);
+        let (host, port) = text.split_once(':').unwrap_or((text, ""));
+        let is_localhost = host.eq_ignore_ascii_case("localhost");
+        let loopback = IpAddr::from(Ipv4Addr::LOCALHOST);
         let (ip, port) = if let Ok(whole) = text.parse::<SocketAddr>() {
             (Some(whole.ip()), Some(whole.port()))
+        } else if is_localhost && host == text {
+            (Some(loopback), None)
+        } else if is_localhost && let Ok(port) = port.parse() {
+            (Some(loopback), Some(port))
         } else if let Ok(ip) = text.parse::<IpAddr>() {
             (Some(ip), None)
         } else if let Ok(port) = text.parse::<u16>() {
@@ -122,9 +133,7 @@ impl fmt::Display for ListenAt {
 
 impl<'de> Deserialize<'de> for ListenAt {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?
-            .parse()
-            .map_err(serde::de::Error::custom)
+        values::parsed(deserializer)
     }
 }
 
@@ -281,7 +290,9 @@ mod tests {
         assert_eq!(read("10.0.0.1:5"), Ok((Some(ip), Some(5))));
         assert_eq!(read("5"), Ok((None, Some(5))));
         assert_eq!(read("[::1]:5").unwrap().1, Some(5));
-        for bad in ["", "localhost", "1.2.3:4", "70000", "1.2.3.4:70000"] {
+        assert_eq!(read(" localhost:18443\r"), read("127.0.0.1:18443"));
+        assert_eq!(read("LocalHost"), read("127.0.0.1"));
+        for bad in ["", "localhost:x", "1.2.3:4", "70000", "1.2.3.4:70000"] {
             assert!(
                 read(bad).unwrap_err().to_string().contains("IP:PORT"),
                 "{bad}"

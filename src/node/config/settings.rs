@@ -10,17 +10,24 @@ use std::path::{self, Path, PathBuf};
 
 use clap::builder::BoolishValueParser;
 use serde::{Deserialize, Deserializer};
+use toml::Spanned;
+use toml::de::DeTable;
 
+use super::extended::ExtendedSettings;
 use super::ports::ListenAt;
 use super::small_file::read_small_file;
+use super::values;
 use crate::miner::{CpuShare, Kernel, MinerConfigError, Niceness, ThreadCount};
 use crate::network::{check_external_address, check_peer_address};
+use crate::node::datadir::chain_choice;
 use crate::node::telemetry::LogFormat;
 use crate::primitives::Work;
+use crate::util::input;
 
-const MINING: &str = "Mining";
-const PEERS: &str = "Peers";
-const INTERFACES: &str = "Interfaces";
+pub(super) const MINING: &str = "Mining";
+pub(super) const PEERS: &str = "Peers";
+pub(super) const INTERFACES: &str = "Interfaces";
+pub(super) const WALLET: &str = "Wallet";
 
 /// The settings from one source. A field that is `None` falls through to the next source.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, clap::Args)]
@@ -42,7 +49,7 @@ pub struct Settings {
     #[arg(long, help_heading = MINING, env = "QUARRY_MINING_ADDRESS", value_name = "ADDRESS",
         visible_alias = "address")]
     pub mining_address: Option<String>,
-    /// Do not mine [default on regtest, unless --threads or --mining-address is given]
+    /// Do not mine [default on regtest, unless --threads, --hash-rate or --mining-address is given]
     #[arg(long, help_heading = MINING, env = "QUARRY_NO_MINE", value_parser = BoolishValueParser::new(), value_name = "BOOL",
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
     pub no_mine: Option<bool>,
@@ -81,7 +88,7 @@ pub struct Settings {
     /// P2P listen address: IP, PORT or IP:PORT; may be repeated, for example for IPv4 and IPv6
     /// [default: 0.0.0.0:7667]
     #[arg(long, help_heading = PEERS, env = "QUARRY_LISTEN", value_delimiter = ',', value_name = "IP:PORT")]
-    #[serde(deserialize_with = "one_or_many")]
+    #[serde(deserialize_with = "values::list::<',', _, _>")]
     pub listen: Option<Vec<ListenAt>>,
     /// Address to advertise to peers, for example behind NAT: IP:PORT or a multiaddr; may be
     /// repeated
@@ -112,7 +119,7 @@ pub struct Settings {
     /// RPC credentials from `quarry rpc-auth USER`, accepted in addition to the cookie; may be
     /// repeated
     #[arg(long, help_heading = INTERFACES, env = "QUARRY_RPC_AUTH", value_delimiter = ',', value_name = "USER:SALT$HASH",
-        hide_env_values = true)]
+        hide_env_values = true, value_parser = values::cleaned::<String>)]
     #[serde(deserialize_with = "texts")]
     pub rpc_auth: Option<Vec<String>>,
     /// Explorer listen address [default: 127.0.0.1:7669]
@@ -138,6 +145,7 @@ fn thread_count(text: &str) -> Result<ThreadCount, String> {
 // them.
 
 fn peer_address(text: &str) -> Result<String, String> {
+    let text = input::clean(text);
     if !text.is_empty() {
         check_peer_address(text).map_err(|error| error.to_string())?;
     }
@@ -145,6 +153,7 @@ fn peer_address(text: &str) -> Result<String, String> {
 }
 
 fn external_address(text: &str) -> Result<String, String> {
+    let text = input::clean(text);
     if !text.is_empty() {
         check_external_address(text).map_err(|error| error.to_string())?;
     }
@@ -152,6 +161,7 @@ fn external_address(text: &str) -> Result<String, String> {
 }
 
 fn host_name(text: &str) -> Result<String, String> {
+    let text = input::clean(text);
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     if text.chars().all(allowed) || text.parse::<IpAddr>().is_ok() {
         Ok(text.to_owned())
@@ -172,19 +182,13 @@ enum Texts {
 }
 
 fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<String>>, D::Error> {
-    Ok(Some(match Texts::deserialize(deserializer)? {
+    let texts = match Texts::deserialize(deserializer)? {
         Texts::One(text) => vec![text],
         Texts::Many(texts) => texts,
-    }))
-}
-
-fn one_or_many<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<Vec<ListenAt>>, D::Error> {
-    let texts = texts(deserializer)?.unwrap_or_default();
-    let addresses = texts.iter().map(|text| text.parse());
-    let addresses: Result<_, _> = addresses.collect();
-    addresses.map(Some).map_err(serde::de::Error::custom)
+    };
+    let entries = texts.iter().flat_map(|text| text.split(','));
+    let entries = entries.map(input::clean).filter(|entry| !entry.is_empty());
+    Ok(Some(entries.map(str::to_owned).collect()))
 }
 
 /// The configuration file cannot be loaded.
@@ -203,7 +207,7 @@ pub enum SettingsError {
     Wrong {
         /// The configuration file.
         path: PathBuf,
-        /// The parser's message, with line and column.
+        /// The parser's message, with the line.
         reason: String,
     },
 }
@@ -214,23 +218,30 @@ impl Settings {
     /// # Errors
     /// [`SettingsError`] if the file is unreadable or invalid.
     pub fn read(path: &Path) -> Result<Self, SettingsError> {
+        Self::read_all(path).map(|(settings, _)| settings)
+    }
+
+    /// Like [`Self::read`], but also returns the file's other settings.
+    pub(crate) fn read_all(path: &Path) -> Result<(Self, ExtendedSettings), SettingsError> {
         let text = read_small_file(path).map_err(|source| SettingsError::Unreadable {
             path: path.to_owned(),
             source,
         })?;
-        let read = toml::from_str::<Self>(&text);
-        let mut settings = read.map_err(|error| SettingsError::Wrong {
+        let (mut settings, extended) = parse(&text).map_err(|reason| SettingsError::Wrong {
             path: path.to_owned(),
-            reason: error.to_string().trim_end().to_owned(),
+            reason,
         })?;
         let path = path::absolute(path).unwrap_or_else(|_| path.to_owned());
-        let beside = |file: &Path| path.with_file_name("").join(file);
+        let base = path.with_file_name("");
+        let beside = |file: &Path| base.join(input::expand_home(file, &base));
         settings.network_key_file = settings.network_key_file.as_deref().map(beside);
-        settings.chain = settings.chain.map(|chain| match chain.as_str() {
-            "dev" | "regtest" => chain,
-            file => beside(Path::new(file)).to_string_lossy().into_owned(),
-        });
-        Ok(settings)
+        settings.chain = settings
+            .chain
+            .map(|chain| match chain_choice(&chain, &base) {
+                name if name == "dev" || name == "regtest" => name,
+                file => base.join(file).to_string_lossy().into_owned(),
+            });
+        Ok((settings, extended))
     }
 
     /// Fills the unset fields of `self` from `other`.
@@ -263,6 +274,44 @@ impl Settings {
             port_offset: self.port_offset.or(other.port_offset),
         }
     }
+}
+
+/// Parses a configuration file, and gives each key to the struct that defines it.
+fn parse(text: &str) -> Result<(Settings, ExtendedSettings), String> {
+    let describe = |error| input::toml_error(text, &error);
+    let document = DeTable::parse(text).map_err(describe)?;
+    let span = document.span();
+    let mut parts =
+        [keys_of::<Settings>(), keys_of::<ExtendedSettings>()].map(|keys| (keys, DeTable::new()));
+    parts[0]
+        .0
+        .extend(["chain", "log-level", "log-format"].map(str::to_owned));
+    for (key, value) in document.into_inner() {
+        let name: &str = key.get_ref();
+        let Some((_, table)) = parts
+            .iter_mut()
+            .find(|(keys, _)| keys.iter().any(|key| key == name))
+        else {
+            return Err(format!(
+                "{}: unknown key; keys are the flags of `quarry up` without the leading dashes, such as no-mine = true",
+                input::position(text, key.span().start)
+            ));
+        };
+        table.insert(key, value);
+    }
+    let [basic, extended] =
+        parts.map(|(_, table)| toml::de::Deserializer::from(Spanned::new(span.clone(), table)));
+    Ok((
+        Settings::deserialize(basic).map_err(describe)?,
+        ExtendedSettings::deserialize(extended).map_err(describe)?,
+    ))
+}
+
+/// Returns the names of the flags that `A` defines.
+fn keys_of<A: clap::Args>() -> Vec<String> {
+    let command = A::augment_args(clap::Command::new("settings"));
+    let flags = command.get_arguments().filter_map(clap::Arg::get_long);
+    flags.map(str::to_owned).collect()
 }
 
 /// Removes the empty strings from a list. Returns `None` if no entry remains.
@@ -352,6 +401,8 @@ mod tests {
             ("listen = [\"0.0.0.0\", \"here\"]", "IP:PORT"),
             ("peer = 5", "array of strings"),
             ("no-mine = ", "line 1"),
+            ("quic = true\nhash-rate = 'fast'", "line 2"),
+            ("allow-peer = ['anyone']", "anyone"),
         ] {
             fs::write(&path, text).unwrap();
             let error = Settings::read(&path).unwrap_err().to_string();
@@ -360,5 +411,50 @@ mod tests {
                 "{error}"
             );
         }
+    }
+
+    #[test]
+    fn ordinary_spellings_equal_the_clean_form() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let read = |text: &str| {
+            let path = tmp.path().join("quarry.toml");
+            fs::write(&path, text).unwrap();
+            Settings::read(&path).unwrap()
+        };
+        let key = std::env::home_dir().expect("a home directory").join("key");
+        for (written, clean) in [
+            ("\u{feff}peer = 'a:1, b:2,'\r\n", "peer = ['a:1', 'b:2']"),
+            ("rpc-listen = 9000", "rpc-listen = '9000'"),
+            (
+                "listen = [9000, 'localhost, ::1']",
+                "listen = ['9000', '127.0.0.1', '::1']",
+            ),
+            ("chain = 'Regtest '", "chain = 'regtest'"),
+            (
+                "network-key-file = '~/key'",
+                &format!("network-key-file = {key:?}"),
+            ),
+        ] {
+            assert_eq!(read(written), read(clean), "{written}");
+        }
+    }
+
+    #[test]
+    fn one_file_holds_basic_and_extended_settings() {
+        let text = "port-offset = 5\nhash-rate = 1000\nallow-peer = 'none'\nmax-tx-fee = 0.5\n\
+            link = '*,latency=200ms,jitter=10ms'";
+        let (settings, extended) = parse(text).unwrap();
+        assert_eq!(settings.port_offset, Some(5));
+        assert_eq!(extended.hash_rate, Some("1000".parse().unwrap()));
+        assert_eq!(extended.max_tx_fee().to_string(), "0.5");
+        let controls = extended.controls();
+        assert_eq!(
+            (
+                controls.allowed.map(|list| list.len()),
+                controls.links.len()
+            ),
+            (Some(1), 1)
+        );
+        assert!(ExtendedSettings::default().controls().allowed.is_none());
     }
 }

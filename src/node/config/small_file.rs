@@ -1,41 +1,27 @@
-//! Bounded reading of small user-supplied files: chain specs, configuration and passphrases.
+//! Bounded reading of small user-supplied files: chain specs and configuration.
 
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
+
+use crate::util::input;
 
 /// Maximum file size in bytes, about a hundred times what these files need.
 const MAX_BYTES: u64 = 64 << 10;
 
-/// Reads a small text file, following symbolic links. Devices and pipes are rejected because they
-/// could be endless or block forever.
+/// Reads a small text file in UTF-8 or UTF-16, following symbolic links. A byte order mark is
+/// removed, and every line ending becomes `\n`.
 ///
 /// # Errors
-/// Fails on an I/O error, or if the path is not a regular file, exceeds 64 KiB or is not UTF-8. The
+/// Fails on an I/O error, or if the path is not a regular file, exceeds 64 KiB or is not text. The
 /// error does not include the path.
 pub fn read_small_file(path: &Path) -> io::Result<String> {
-    let refuse = |reason: &str| Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
-    // Check before opening, because opening a pipe blocks until it has a writer.
-    let found = fs::metadata(path)?;
-    if !found.is_file() {
-        return refuse("not a regular file");
-    }
-    // Allocate the final size up front: reallocation would leave copies of a passphrase in memory.
-    let length = found.len().min(MAX_BYTES) + 1;
-    let mut text = String::with_capacity(usize::try_from(length).unwrap_or_default());
-    // Read one byte more than the limit to detect an oversized file.
-    match File::open(path)?
-        .take(MAX_BYTES + 1)
-        .read_to_string(&mut text)
-    {
-        Ok(length) if u64::try_from(length).is_ok_and(|length| length <= MAX_BYTES) => Ok(text),
-        Ok(_) => refuse("the file is larger than 64 KiB"),
-        Err(error) => Err(error),
-    }
+    input::read_text(path, MAX_BYTES)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

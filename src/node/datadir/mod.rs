@@ -6,15 +6,18 @@
 //! wallet.json             default wallet, shared by all networks
 //! wallets/                named wallets
 //! startup-wallets.json    named wallets to load at startup
+//! <network>.ephemeral/    data directory of a running `up --ephemeral`
 //! <network>/db            chain database; `reindex` lists its temporary siblings
 //! <network>/.cookie       RPC credentials, regenerated at each start
 //! <network>/node.json     process ID and addresses of the running node
 //! <network>/node.key      libp2p identity key
+//! <network>/node.log      log of `up --detach`
 //! <network>/peers.json    address book and bans
 //! <network>/mempool.dat   mempool, saved at shutdown
 //! <network>/fees.dat      fee estimator state, saved at shutdown
 //! ```
 
+pub(super) mod ephemeral;
 pub(super) mod lock;
 pub(super) mod offline;
 pub(super) mod open;
@@ -28,6 +31,7 @@ use crate::chain::stored_spec;
 use crate::consensus::{ChainSpec, SpecError};
 use crate::node::config::small_file::read_small_file;
 use crate::os::files::{Readers, create_private_dir_all, write_atomic};
+use crate::util::input;
 use lock::lock_holder;
 
 /// A data directory, which holds the configuration, wallets and chains.
@@ -138,6 +142,21 @@ impl DataDir {
     }
 }
 
+/// Normalises a typed value of `--chain`: the name of a built-in network in any case, or a path.
+/// An existing file in `base` keeps its meaning.
+pub(crate) fn chain_choice(typed: &str, base: &Path) -> String {
+    if base.join(typed).is_file() {
+        return typed.to_owned();
+    }
+    let text = input::clean(typed);
+    match text.to_ascii_lowercase().as_str() {
+        name @ ("dev" | "regtest") => name.to_owned(),
+        _ => input::expand_home(Path::new(text), base)
+            .to_string_lossy()
+            .into_owned(),
+    }
+}
+
 fn read_spec(path: &Path) -> Result<ChainSpec, ChainChoiceError> {
     // A database stores the spec with which it was created.
     let text = if path.join("CURRENT").exists() {
@@ -195,6 +214,11 @@ impl NetworkDir {
     /// Returns the path of the RPC cookie.
     pub fn cookie_file(&self) -> PathBuf {
         self.0.join(".cookie")
+    }
+
+    /// Returns the path of a detached node's log.
+    pub(crate) fn log_file(&self) -> PathBuf {
+        self.0.join("node.log")
     }
 
     /// Returns the path of the saved mempool.

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize, Zeroizing};
 
 use super::mnemonic::fill_random;
+use crate::util::input::BOM;
 use crate::wallet::error::WalletError;
 
 /// Maximum Argon2 memory: 1 GiB. This bounds what unlocking a malicious file can allocate.
@@ -163,6 +164,25 @@ impl EncryptedSecret {
     /// Decrypts the secret. Fails with [`WalletError::WrongPassphrase`] if the passphrase is wrong,
     /// or if the stored data or `header` was modified.
     pub(crate) fn decrypt<H: Serialize>(
+        &self,
+        passphrase: &str,
+        header: &H,
+    ) -> Result<Zeroizing<Vec<u8>>, WalletError> {
+        match self.decrypt_exactly(passphrase, header) {
+            // Release 0.1.0 took the byte order mark of a passphrase file for part of the
+            // passphrase. The owner of such a wallet does not know that, and cannot type the mark.
+            Err(WalletError::WrongPassphrase) => {
+                let mut marked =
+                    Zeroizing::new(String::with_capacity(passphrase.len() + BOM.len_utf8()));
+                marked.push(BOM);
+                marked.push_str(passphrase);
+                self.decrypt_exactly(&marked, header)
+            }
+            other => other,
+        }
+    }
+
+    fn decrypt_exactly<H: Serialize>(
         &self,
         passphrase: &str,
         header: &H,
@@ -425,6 +445,14 @@ mod tests {
         let encrypted =
             EncryptedSecret::encrypt(&[1; 16], "caf\u{e9}", CHEAP, &0).expect("encrypt");
         assert!(encrypted.decrypt("cafe\u{301}", &0).is_ok());
+    }
+
+    #[test]
+    fn secret_encrypted_with_a_byte_order_mark_opens_without_it() {
+        let encrypted =
+            EncryptedSecret::encrypt(&[1; 16], "\u{feff}p", CHEAP, &0).expect("encrypt");
+        assert!(encrypted.decrypt("p", &0).is_ok() && encrypted.decrypt("\u{feff}p", &0).is_ok());
+        assert!(encrypted.decrypt("q", &0).is_err());
     }
 
     #[test]

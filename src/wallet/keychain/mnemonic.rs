@@ -4,9 +4,12 @@
 //! (the "25th word") is not used. The wallet passphrase only encrypts the file and does not affect
 //! the keys, so the phrase alone restores them.
 
+use std::borrow::Cow;
+
 use bip39::{Language, Mnemonic};
 use zeroize::{Zeroize, Zeroizing};
 
+use crate::util::input::is_invisible;
 use crate::wallet::error::{PhraseError, WalletError};
 
 /// Entropy of a new wallet in bytes: 12 words, 128 bits, the strength of a secp256k1 key.
@@ -30,10 +33,10 @@ impl Entropy {
         Some(Self(bytes))
     }
 
-    /// Parses a phrase, ignoring case and extra white space.
+    /// Parses a phrase, ignoring case, numbering, punctuation and white space.
     pub(crate) fn from_phrase(phrase: &str) -> Result<Self, PhraseError> {
-        let lower = Zeroizing::new(phrase.to_lowercase());
-        let mnemonic = Mnemonic::parse_in_normalized(Language::English, &lower).map_err(
+        let plain = plain_words(phrase);
+        let mnemonic = Mnemonic::parse_in_normalized(Language::English, &plain).map_err(
             |error| match error {
                 bip39::Error::BadWordCount(found) => PhraseError::WordCount { found },
                 bip39::Error::UnknownWord(at) => PhraseError::UnknownWord { position: at + 1 },
@@ -80,6 +83,37 @@ impl Entropy {
         Mnemonic::from_entropy_in(Language::English, &self.0)
             .expect("every constructor ensures a valid BIP39 entropy length")
     }
+}
+
+/// Reduces a phrase as people write it down to lower-case words in NFKD, separated by spaces.
+fn plain_words(phrase: &str) -> Zeroizing<String> {
+    let mut normal = Cow::Borrowed(phrase);
+    Mnemonic::normalize_utf8_cow(&mut normal);
+    let normal = Zeroizing::new(normal.into_owned());
+    let mut text = Zeroizing::new(normal.to_lowercase());
+    text.retain(|c| !is_invisible(c));
+    // This label is copied along with the output of `create-wallet`.
+    let text = text
+        .split_once("recovery phrase:")
+        .map_or(text.as_str(), |(_, rest)| rest);
+
+    let mut words = Vec::new();
+    let mut number = None;
+    for token in text.split(|c: char| !c.is_alphanumeric()) {
+        let word = token.trim_start_matches(|c: char| c.is_ascii_digit());
+        let digits = &token[..token.len() - word.len()];
+        number = digits.parse::<usize>().ok().or(number);
+        if !word.is_empty() {
+            words.push((number.take(), word));
+        }
+    }
+    // A numbered list in several columns is copied row by row. In that order, one phrase in 16
+    // would pass the checksum and restore another wallet.
+    if (1..=words.len()).all(|wanted| words.iter().any(|(number, _)| *number == Some(wanted))) {
+        words.sort_by_key(|(number, _)| *number);
+    }
+    let words: Vec<&str> = words.into_iter().map(|(_, word)| word).collect();
+    Zeroizing::new(words.join(" "))
 }
 
 /// Fills `bytes` from the operating system's random number generator.
@@ -134,6 +168,29 @@ mod tests {
         let typed = format!("  {}\n", phrase.to_uppercase().replace(' ', " \t "));
         let read = Entropy::from_phrase(&typed).expect("phrase");
         assert_eq!(hex::encode(read.as_bytes()), entropy);
+    }
+
+    #[test]
+    fn written_down_phrases_equal_the_clean_form() {
+        let (entropy, phrase, _) = VECTORS[1];
+        let words: Vec<_> = phrase.split(' ').collect();
+        let numbered = |order: [usize; 12], mark: &str| {
+            order
+                .map(|n| format!("{n}{mark}{}\r\n", words[n - 1]))
+                .concat()
+        };
+        for written in [
+            numbered([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12], ". "),
+            numbered([1, 7, 2, 8, 3, 9, 4, 10, 5, 11, 6, 12], ")"),
+            words.join(", "),
+            format!("{words:?}"),
+            format!("\u{feff}“{phrase}”"),
+            format!("Recovery phrase: {phrase}"),
+            phrase.replace(' ', "\u{3000}").replace('w', "ｗ\u{ad}"),
+        ] {
+            let read = Entropy::from_phrase(&written).expect(&written);
+            assert_eq!(hex::encode(read.as_bytes()), entropy, "{written}");
+        }
     }
 
     #[test]

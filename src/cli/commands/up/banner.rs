@@ -23,6 +23,7 @@ pub(super) struct Summary {
     p2p: String,
     rpc: String,
     explorer: String,
+    esplora: String,
     stratum: Option<String>,
     peer_addresses: Vec<String>,
     stepped_over: Vec<String>,
@@ -80,6 +81,7 @@ impl Summary {
             p2p: endpoints.p2p.to_string(),
             rpc: endpoints.rpc.to_string(),
             explorer: format!("http://{explorer}/"),
+            esplora: format!("http://{explorer}/api"),
             stratum: endpoints.stratum.map(|at| at.to_string()),
             peer_addresses,
             stepped_over: stepped_over.collect(),
@@ -130,7 +132,20 @@ impl Summary {
         screen.line(&self.banner());
     }
 
-    fn banner(&self) -> String {
+    /// Formats the summary for the caller of `up --detach`.
+    pub(super) fn detached(&self, context: &Context) -> String {
+        let mut lines = self.facts();
+        lines.extend([
+            String::new(),
+            format!("The node runs in the background as process {}.", self.pid),
+            format!("Log: {}", context.network().log_file().display()),
+            format!("To stop it: {}", context.command("stop")),
+        ]);
+        lines.join("\n")
+    }
+
+    /// Returns the title and the table of the node's settings and addresses.
+    fn facts(&self) -> Vec<String> {
         let mining = match &self.mining_address {
             Some(address) if self.cpu_share < 1.0 => format!(
                 "to {address}, threads: {}, CPU share per thread: {}",
@@ -149,6 +164,7 @@ impl Summary {
             ("P2P", format!("{} (tcp)", self.p2p)),
             ("RPC", self.rpc.clone()),
             ("explorer", self.explorer.clone()),
+            ("Esplora API", self.esplora.clone()),
         ];
         let stratum = self
             .stratum
@@ -162,6 +178,11 @@ impl Summary {
                 .iter()
                 .map(|note| format!("  note: {note}")),
         );
+        lines
+    }
+
+    fn banner(&self) -> String {
+        let mut lines = self.facts();
         if let Some(address) = self.peer_address() {
             lines.push(String::new());
             lines.push("Connect another node to this one:".to_owned());

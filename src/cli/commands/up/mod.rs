@@ -2,8 +2,10 @@
 //! output otherwise.
 
 mod banner;
+mod detach;
 mod status_line;
 
+use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
 use std::thread;
@@ -15,6 +17,7 @@ use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
+use crate::cli::args::UpArgs;
 use crate::cli::backend::other_network_hint;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
@@ -22,9 +25,9 @@ use crate::cli::term::keyboard;
 use crate::cli::term::screen::{LogWriter, Screen};
 use crate::cli::wallet_access;
 use crate::consensus::ChainSpec;
-use crate::node::{self, Node, NodeConfig, RunningNode, StartError, StratumSettings};
+use crate::node::{self, Ephemeral, Node, NodeConfig, RunningNode, StartError, StratumSettings};
 use crate::primitives::PubkeyHash;
-use crate::rpc::RpcUser;
+use crate::rpc::{Client, RpcUser};
 use banner::Summary;
 
 /// Maximum number of tokio worker threads. Few are needed, because mining and validation have their
@@ -37,9 +40,43 @@ const ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Shutdown timeout of the tokio runtime, after the node has stopped.
 const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Runs a node until it is stopped or fails.
-pub(super) fn run(context: Context) -> CliResult {
-    run_until_stopped(|stop| start_and_run(Arc::new(context), stop))
+/// Where a node reports.
+enum Report {
+    /// A banner and a status line on the terminal.
+    Screen(Arc<Screen>),
+    /// The log on standard error.
+    Log,
+    /// A summary for the caller of `up --detach`, and then this log file.
+    Detached(Arc<File>),
+}
+
+/// Runs a node until it is stopped or fails, or with `--detach` starts one.
+pub(super) fn run(context: Context, args: &UpArgs) -> CliResult {
+    if args.detach && !detach::is_background() {
+        return detach::launch(&context);
+    }
+    // Declared here, so that the data is deleted only after the runtime has shut down.
+    let mut ephemeral = None;
+    run_until_stopped(|stop| async {
+        if args.ephemeral {
+            ephemeral = Some(create_ephemeral(&context)?);
+        }
+        start_and_run(Arc::new(context), args.detach, stop).await
+    })
+}
+
+fn create_ephemeral(context: &Context) -> CliResult<Ephemeral> {
+    // Commands could reach only one of the two nodes.
+    if Client::find(context.selected.network(&context.spec).path()).is_ok() {
+        return Err(CliError::Failure(format!(
+            "a node of network '{}' is running in {}: stop it with `{}`, or choose another --datadir",
+            context.spec.name,
+            context.selected.path().display(),
+            context.command("stop")
+        )));
+    }
+    let what = format!("use the directory {}", context.datadir.path().display());
+    Ephemeral::create(&context.datadir).or_fail_to(what)
 }
 
 /// Like [`run`], but also stops the node when standard input closes. The supervisor holds the other
@@ -47,7 +84,7 @@ pub(super) fn run(context: Context) -> CliResult {
 pub(super) fn run_as_child(context: Context) -> CliResult {
     run_until_stopped(|stop| async move {
         stop_with_input(stop.clone()).or_fail_to("watch standard input")?;
-        start_and_run(Arc::new(context), stop).await
+        start_and_run(Arc::new(context), false, stop).await
     })
 }
 
@@ -80,7 +117,11 @@ pub(super) fn run_until_stopped<W: Future<Output = CliResult>>(
     result
 }
 
-async fn start_and_run(context: Arc<Context>, stop: CancellationToken) -> CliResult {
+async fn start_and_run(
+    context: Arc<Context>,
+    detached: bool,
+    stop: CancellationToken,
+) -> CliResult {
     // If another network's node is running here and --chain was omitted, the user probably forgot
     // the flag. Do not create a second chain by accident.
     if !context.network().has_chain()
@@ -91,7 +132,18 @@ async fn start_and_run(context: Arc<Context>, stop: CancellationToken) -> CliRes
             context.spec.name
         )));
     }
-    let screen = screen(&context)?;
+    let report = if detached {
+        let log = Arc::new(detach::open_log(&context)?);
+        init_logs(
+            &context,
+            "info",
+            false,
+            BoxMakeWriter::new(Arc::clone(&log)),
+        )?;
+        Report::Detached(log)
+    } else {
+        screen(&context)?.map_or(Report::Log, Report::Screen)
+    };
     let config = {
         let context = Arc::clone(&context);
         // This blocks: it may prompt for a passphrase and derive keys.
@@ -101,8 +153,8 @@ async fn start_and_run(context: Arc<Context>, stop: CancellationToken) -> CliRes
             () = stop.cancelled() => return Ok(()),
         }
     };
-    match Node::start(config.clone(), stop).await {
-        Ok(node) => run_node(&context, &config, node, screen).await,
+    match Node::start_with(config.clone(), &context.extended, stop).await {
+        Ok(node) => run_node(&context, &config, node, &report).await,
         Err(StartError::Stopped) => Ok(()),
         Err(error) => Err(error).or_fail(),
     }
@@ -130,19 +182,26 @@ pub(super) fn screen(context: &Context) -> CliResult<Option<Arc<Screen>>> {
 /// On a terminal, logs only warnings by default, and omits reorgs because they get a highlighted
 /// line of their own. Otherwise logs at `info`.
 fn start_logs(context: &Context, screen: Option<&Arc<Screen>>) -> CliResult {
-    let settings = &context.settings;
-    let format = settings.log_format.unwrap_or_default();
     let colours = io::stderr().is_terminal();
-    let on_screen = screen.filter(|_| colours);
-    let level = settings.log_level.as_deref();
-    let (level, writer) = match on_screen {
+    match screen.filter(|_| colours) {
         Some(screen) => {
             let screen = Arc::clone(screen);
             let writer = BoxMakeWriter::new(move || LogWriter::new(Arc::clone(&screen)));
-            (level.unwrap_or("warn,reorg=off"), writer)
+            init_logs(context, "warn,reorg=off", colours, writer)
         }
-        None => (level.unwrap_or("info"), BoxMakeWriter::new(io::stderr)),
-    };
+        None => init_logs(context, "info", colours, BoxMakeWriter::new(io::stderr)),
+    }
+}
+
+fn init_logs(
+    context: &Context,
+    default_level: &str,
+    colours: bool,
+    writer: BoxMakeWriter,
+) -> CliResult {
+    let settings = &context.settings;
+    let level = settings.log_level.as_deref().unwrap_or(default_level);
+    let format = settings.log_format.unwrap_or_default();
     node::init_telemetry(level, format, colours, writer).or_bad("--log-level")
 }
 
@@ -205,7 +264,9 @@ fn is_on_regtest(context: &Context) -> bool {
 /// generated on demand.
 fn mining_enabled(context: &Context) -> bool {
     let settings = &context.settings;
-    let is_requested = settings.threads.is_some() || settings.mining_address.is_some();
+    let is_requested = settings.threads.is_some()
+        || settings.mining_address.is_some()
+        || context.extended.hash_rate.is_some();
     match settings.no_mine {
         Some(no_mine) => !no_mine,
         None => is_requested || !is_on_regtest(context),
@@ -230,7 +291,7 @@ async fn run_node(
     context: &Context,
     config: &NodeConfig,
     node: RunningNode,
-    screen: Option<Arc<Screen>>,
+    report: &Report,
 ) -> CliResult {
     let (view, stop) = (node.view(), node.stop_token());
     let endpoints = node.endpoints().clone();
@@ -238,14 +299,17 @@ async fn run_node(
         let addresses = view.peer_addresses(ADDRESS_TIMEOUT).await;
         Summary::new(context, config, &endpoints, addresses)
     };
-    let Some(screen) = screen else {
+    let Report::Screen(screen) = report else {
         let announce = async {
             let summary = summary.await;
             summary.log();
-            if context.out.is_json() {
-                context.out.json(&json!(summary))
-            } else {
-                Ok(())
+            match report {
+                // A node whose caller has not learnt that it is running must not stay behind.
+                Report::Detached(log) => {
+                    announce_detached(context, &summary, log, &stop).inspect_err(|_| stop.cancel())
+                }
+                _ if context.out.is_json() => context.out.json(&json!(summary)),
+                _ => Ok(()),
             }
         };
         let (announced, ended) = tokio::join!(announce, node.run_with_cause());
@@ -253,9 +317,9 @@ async fn run_node(
         return announced;
     };
     let show = async {
-        summary.await.print(&screen);
+        summary.await.print(screen);
         let keys = keyboard::watch(stop.clone(), |_| {});
-        status_line::run(&screen, &view, stop.clone()).await;
+        status_line::run(screen, &view, stop.clone()).await;
         keys
     };
     let (keys, ended) = tokio::join!(show, node.run_with_cause());
@@ -264,6 +328,23 @@ async fn run_node(
     ended.or_fail()?;
     screen.line("Stopped.");
     Ok(())
+}
+
+/// Sends the summary to the caller of `up --detach` and lets it return, unless the node is already
+/// stopping.
+fn announce_detached(
+    context: &Context,
+    summary: &Summary,
+    log: &File,
+    stop: &CancellationToken,
+) -> CliResult {
+    if stop.is_cancelled() {
+        return Ok(());
+    }
+    context
+        .out
+        .show(|| json!(summary), || summary.detached(context))?;
+    detach::release_caller(log).or_fail_to("detach from the terminal")
 }
 
 #[cfg(test)]
@@ -310,6 +391,6 @@ mod tests {
         assert!(mines("dev", &[]) && !mines("dev", &["--no-mine"]));
         assert!(!mines("regtest", &[]) && !mines("regtest", &["--no-mine", "--threads", "1"]));
         assert!(mines("regtest", &["--threads", "1"]) && mines("regtest", &address));
-        assert!(mines("regtest", &["--no-mine=false"]));
+        assert!(mines("regtest", &["--no-mine=false"]) && mines("regtest", &["--hash-rate", "0"]));
     }
 }

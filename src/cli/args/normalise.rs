@@ -1,0 +1,93 @@
+//! Normalisation that applies to the arguments and variables of every command.
+
+use std::env;
+use std::ffi::OsString;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use clap::builder::{PathBufValueParser, TypedValueParser};
+use clap::error::ContextValue;
+use clap::{Arg, Command, Error, ValueHint};
+
+use crate::util::input::{clean, escape_controls, expand_home};
+use crate::wallet::wallet_file;
+
+/// Makes `command` and its subcommands clean their variables and expand `~` in their paths.
+pub(super) fn values(command: Command) -> Command {
+    let command = command.mut_args(|arg| with_home_expanded(with_clean_variable(arg)));
+    command.mut_subcommands(values)
+}
+
+/// Ignores an empty variable, which Docker Compose files often set, and removes the quotation marks
+/// and carriage returns that `.env` files leave in a value.
+fn with_clean_variable(arg: Arg) -> Arg {
+    let Some(value) = arg.get_env().and_then(|name| env::var(name).ok()) else {
+        return arg;
+    };
+    // A file or a wallet may really have such a name.
+    let is_name = Path::new(&value).exists()
+        || (arg.get_id() == "wallet" && wallet_file(Path::new(""), &value).is_ok());
+    match clean(&value) {
+        "" => arg.env(None::<&'static str>),
+        cleaned if cleaned == value || is_name => arg,
+        // clap offers no way to change a variable's value, but a default ranks below flags too.
+        cleaned => arg
+            .env(None::<&'static str>)
+            .default_value(&*cleaned.to_owned().leak())
+            .hide_default_value(true),
+    }
+}
+
+fn with_home_expanded(arg: Arg) -> Arg {
+    // clap derives this hint from the type `PathBuf`.
+    if arg.get_value_hint() != ValueHint::AnyPath {
+        return arg;
+    }
+    let expand = |path: PathBuf| expand_home(&path, Path::new(""));
+    arg.value_parser(PathBufValueParser::new().map(expand))
+}
+
+/// Rewrites `bitcoin-cli`'s spellings of the flags of `rpc`, which clap would take for groups of
+/// short flags.
+pub(super) fn core_spellings(mut arguments: Vec<OsString>) -> Vec<OsString> {
+    for word in arguments.iter_mut().take_while(|word| **word != "--") {
+        match word.to_str() {
+            Some("-named") => *word = "--named".into(),
+            Some("-rpcwait") => *word = "--wait".into(),
+            _ => {}
+        }
+    }
+    arguments
+}
+
+/// Prints help to standard output, or a usage error to standard error.
+pub(crate) fn print_error(mut error: Error, arguments: &[OsString]) {
+    let variables =
+        env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"QUARRY_"));
+    let mut inputs = arguments
+        .iter()
+        .cloned()
+        .chain(variables.map(|(_, value)| value));
+    let has_controls = inputs.any(|input| {
+        let text = input.to_string_lossy();
+        escape_controls(&text) != text
+    });
+    // A failure to print cannot be reported anywhere.
+    if !has_controls || !error.use_stderr() {
+        let _ = error.print();
+        return;
+    }
+    let quoted = error.context().filter_map(|(kind, value)| match value {
+        ContextValue::String(text) => Some((kind, escape_controls(text))),
+        _ => None,
+    });
+    for (kind, text) in quoted.collect::<Vec<_>>() {
+        error.insert(kind, ContextValue::String(text));
+    }
+    // The user's escape codes cannot be told from clap's colours, so the text is printed plain.
+    let _ = write!(
+        io::stderr(),
+        "{}",
+        escape_controls(&error.render().to_string())
+    );
+}

@@ -1,0 +1,64 @@
+//! The `stop` command: shuts the running node down.
+
+use std::fs;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use crate::cli::backend::{call, running_node};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::node::Ephemeral;
+use crate::rpc::NodeFile;
+
+/// How long to wait for the node to exit. The node enforces its own, shorter shutdown timeout.
+const TIMEOUT: Duration = Duration::from_secs(15);
+/// Interval between checks for the node's exit.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Stops the node and waits for it. Also deletes the data that a killed ephemeral node left.
+pub(super) fn run(context: &Context) -> CliResult {
+    let leftover = context.selected.ephemeral(&context.spec);
+    if !context.is_ephemeral() && leftover.path().exists() {
+        let what = format!("delete {}", leftover.path().display());
+        drop(Ephemeral::create(&leftover).or_fail_to(what)?);
+    }
+    let client = running_node(context)?;
+    let (pid, holder) = (client.node().pid, context.network().lock_holder_pid());
+    call(&client, "stop", json!([]))?;
+    wait_for_exit(context, pid, holder)?;
+    context
+        .out
+        .show(|| json!({ "stopped": pid }), || "Stopped.".to_owned())
+}
+
+/// Waits until the stopping node `pid` has removed `node.json` and released the database, so that a
+/// following command such as `up` can open it. `holder` is the process that held the database lock
+/// before the `stop` call.
+pub(super) fn wait_for_exit(context: &Context, pid: u32, holder: Option<u32>) -> CliResult {
+    let network = context.network();
+    let has_node_file =
+        || matches!(NodeFile::read(network.path()), Ok(Some(node)) if node.pid == pid);
+    let has_chain = || holder.is_some() && network.lock_holder_pid() == holder;
+    // Deleting its data is the last thing that an ephemeral node does.
+    let has_data = || {
+        context.is_ephemeral() && (context.datadir.path().exists() || holder.is_some_and(is_alive))
+    };
+    let start = Instant::now();
+    while has_node_file() || has_chain() || has_data() {
+        if start.elapsed() >= TIMEOUT {
+            return Err(CliError::Failure(format!(
+                "the node (process {pid}) is stopping, but has not exited after {} s",
+                TIMEOUT.as_secs()
+            )));
+        }
+        sleep(POLL_INTERVAL);
+    }
+    Ok(())
+}
+
+/// Returns true if Linux lists the process. A zombie has an empty command line.
+fn is_alive(pid: u32) -> bool {
+    fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.is_empty())
+}
