@@ -329,26 +329,33 @@ fn r07_idle_connections_are_evicted_without_leaking_slots() {
     let send = |stream: &mut TcpStream, text: String| {
         stream.write_all(text.as_bytes()).expect("socket write");
     };
-    let mut busy: Vec<TcpStream> = (1..MAX_CONNECTIONS).map(|_| connect()).collect();
+    // `100 Continue` confirms that a connection is busy. Until then it is idle, and a later
+    // connection may evict it. Retry, because a closed connection's slot is released a little later.
+    let occupy = |length: usize| {
+        let mut stream = connect();
+        let expecting = format!("{}Expect: 100-continue\r\n\r\n", head(length));
+        until("a slot is occupied", || {
+            let mut asked = [0; 25];
+            let is_busy = stream.write_all(expecting.as_bytes()).is_ok()
+                && stream.read_exact(&mut asked).is_ok()
+                && asked == *b"HTTP/1.1 100 Continue\r\n\r\n";
+            if !is_busy {
+                stream = connect();
+            }
+            is_busy
+        });
+        stream
+    };
+    let mut busy: Vec<TcpStream> = (1..MAX_CONNECTIONS).map(|_| occupy(body.len())).collect();
     for stream in &mut busy {
-        send(stream, format!("{}\r\n{body}", head(body.len())));
+        send(stream, body.to_owned());
     }
     until("every connection is busy, including this one", || {
         let info = node.call("getrpcinfo", serde_json::json!([]));
         let active = info["active_commands"].as_array();
         active.is_some_and(|active| active.len() == MAX_CONNECTIONS)
     });
-    // Occupy the last slot; `100 Continue` confirms it. Retry, because the previous call's slot may
-    // be released slightly later.
-    let mut last = connect();
-    until("the last slot is occupied", || {
-        last = connect();
-        let expecting = format!("{}Expect: 100-continue\r\n\r\n", head(BODY.len()));
-        let mut asked = [0; 25];
-        last.write_all(expecting.as_bytes()).is_ok()
-            && last.read_exact(&mut asked).is_ok()
-            && asked == *b"HTTP/1.1 100 Continue\r\n\r\n"
-    });
+    let mut last = occupy(BODY.len());
     let response = |mut stream: TcpStream| {
         let mut text = String::new();
         stream.read_to_string(&mut text).expect("response");
