@@ -18,7 +18,13 @@ impl Network {
     }
 
     fn start_in(datadir: DataDir, more: &[&str]) -> Self {
-        let program = datadir.spawn(&[&["network", "--json"], more].concat());
+        let program = datadir.spawn(
+            &[
+                &["network", "--json", "--dashboard-listen", "127.0.0.1:0"],
+                more,
+            ]
+            .concat(),
+        );
         Self { datadir, program }
     }
 
@@ -54,12 +60,14 @@ impl Network {
 
     /// Waits until all nodes have shut down gracefully, and checks that `verify-chain` can open
     /// each database.
-    fn assert_stopped(&self, nodes: usize) {
+    fn assert_stopped(&self, nodes: usize, chain: &str) {
         for node in 1..=nodes {
-            let file = self.node_dir(node).join("dev/node.json");
+            let file = self.node_dir(node).join(format!("{chain}/node.json"));
             wait_until("the nodes have stopped", || !file.exists());
-            let checked = self.ask(node, &["verify-chain", "--json"]);
-            assert!(!checked.is_empty(), "node {node} still has its chain open");
+            let verify = ["network", "exec", &node.to_string(), "--", "verify-chain"];
+            wait_until("the database is closed and intact", || {
+                self.datadir.run(&verify).status == 0
+            });
         }
     }
 }
@@ -95,7 +103,7 @@ fn partition_forks_the_chain_and_healing_reorgs_it() {
     network.wait_for_tip(&[3, 4], &wins);
     assert_ne!(loses, wins);
 
-    // The supervisor polls the nodes and prints each change.
+    // The supervisor prints each change.
     let mut reported = network.program.lines().map(|line| {
         let change: Value = serde_json::from_str(&line).expect("JSON on each line");
         change
@@ -112,14 +120,14 @@ fn partition_forks_the_chain_and_healing_reorgs_it() {
 
     network.program.signal("-TERM");
     assert_eq!(network.program.wait(), Some(0));
-    network.assert_stopped(4);
+    network.assert_stopped(4, "dev");
     let gone = network.datadir.run(&["network", "heal"]);
     gone.fails(1, &["no network is running", "start one with"]);
     let alone = network.datadir.run(&["peers"]);
     alone.fails(1, &["start one with", " up`"]);
 }
 
-/// The double spend in `docs/lesson.md`: one coin pays a shop in one partition and another
+/// A double spend with the nodes' own commands: one coin pays a shop in one partition and another
 /// recipient in the partition that wins.
 #[test]
 fn double_spend_across_a_partition_reverses_the_losing_payment() {
@@ -178,7 +186,7 @@ fn regtest_network_does_not_mine_and_cut_needs_no_chain_flag() {
 
 #[test]
 fn mining_nodes_converge_and_exit_when_the_supervisor_is_killed() {
-    let mut network = Network::start(&["--nodes", "2"]);
+    let mut network = Network::start(&["--nodes", "2", "--block-time", "1s"]);
     // Compare a fixed height, because the newest blocks may still be reorganised.
     wait_until("both nodes have the same blocks", || {
         let [one, other] = [1, 2].map(|node| network.ask(node, &["rpc", "getblockhash", "3"]));
@@ -188,5 +196,5 @@ fn mining_nodes_converge_and_exit_when_the_supervisor_is_killed() {
     again.fails(1, &["is running in", "already"]);
     network.program.signal("-KILL");
     assert_eq!(network.program.wait(), None);
-    network.assert_stopped(2);
+    network.assert_stopped(2, "lab-1s");
 }

@@ -1,0 +1,58 @@
+//! Impossible flags and commands are rejected with their cause, and change nothing.
+
+use serde_json::json;
+
+use super::cli::DataDir;
+use super::support::Lab;
+
+#[test]
+fn impossible_network_is_rejected_before_anything_is_written() {
+    let datadir = DataDir::new();
+    for (flags, cause) in [
+        ("--nodes 257", "1..=256"),
+        ("--hash-shares 50,30", "add up to 80, not 100"),
+        (
+            "--nodes 3 --hash-shares 50,50",
+            "each of the 3 nodes, but got 2",
+        ),
+        ("--hash-shares 150,-50", "percentage from 0 to 100"),
+        ("--nodes 4 --topology random:1", "disconnected"),
+        ("--nodes 4 --topology random:4", "needs more than 4 nodes"),
+        ("--nodes 100 --topology mesh", "4950 links"),
+        ("--topology tree", "mesh, ring, line, star"),
+        ("--latency 100", "a number and a unit"),
+        ("--block-time 1ms", "from 20ms"),
+        ("--block-time 1s --chain regtest", "cannot be combined"),
+        ("--traffic inf", "transactions per second"),
+    ] {
+        let words = Vec::from_iter(["network", "--fresh"].into_iter().chain(flags.split(' ')));
+        datadir.run(&words).fails(2, &[cause]);
+    }
+    assert!(!datadir.file("network").exists());
+}
+
+#[test]
+fn impossible_command_changes_nothing() {
+    let lab = Lab::start("--topology line --no-mine --block-time 1s");
+    let before = lab.ok("status");
+    for (words, cause) in [
+        ("cut 1,9", "unknown node '9'"),
+        ("cut 1,2 2,3", "node 2 is listed twice"),
+        ("cut 1-3", "needs two groups"),
+        ("link 1 1 --down", "to itself"),
+        ("link 1 3 --latency 1s", "no link between nodes 1 and 3"),
+        ("shares 50,30,30", "add up to 110"),
+        ("mine nobody", "granite, marble, slate"),
+        ("mine 1 10001", "the limit is 10000"),
+        ("pay 1 2 51", "has 0 coins and cannot pay 51"),
+        ("pay 1 2 1 --double-spend nothing", "no payment"),
+        ("stop 0", "unknown node '0'"),
+        ("exec 4 -- status", "unknown node '4'"),
+        ("next", "no lesson"),
+        ("status --chain regtest", "is not 'regtest'"),
+    ] {
+        lab.run(words).fails(1, &[cause]);
+    }
+    assert_eq!(lab.ok("status"), before);
+    assert_eq!(lab.column("peers"), json!([[2], [1, 3], [2]]));
+}

@@ -1,0 +1,11 @@
+//! End-to-end tests of the lab: `quarry network` with its commands, its HTTP API and its scenarios.
+
+mod api;
+mod bad_input;
+#[allow(dead_code)]
+#[path = "../cli/support.rs"]
+mod cli;
+mod commands;
+mod support;
+#[path = "../shared/watchdog.rs"]
+mod watchdog;
