@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each module of `src/` and the modules that it may import, lowest layer first.
-const LAYERS: [(&str, &str); 20] = [
+const LAYERS: [(&str, &str); 21] = [
     ("os", ""),
     ("util", ""),
     ("primitives", ""),
@@ -31,8 +31,12 @@ const LAYERS: [(&str, &str); 20] = [
         "os primitives keys events consensus chain mempool wallet",
     ),
     (
+        "snapshot",
+        "os util primitives consensus storage chain wallet",
+    ),
+    (
         "rpc",
-        "os util primitives keys http events consensus chain mempool wallet miner network wallet_service",
+        "os util primitives keys http events consensus chain mempool wallet miner network wallet_service snapshot",
     ),
     (
         "explorer",
@@ -40,7 +44,7 @@ const LAYERS: [(&str, &str); 20] = [
     ),
     (
         "node",
-        "os util primitives events consensus storage chain mempool wallet miner network wallet_service rpc explorer",
+        "os util primitives events consensus storage chain mempool wallet miner network wallet_service snapshot rpc explorer",
     ),
     (
         "lab",
@@ -48,7 +52,7 @@ const LAYERS: [(&str, &str); 20] = [
     ),
     (
         "cli",
-        "os util primitives keys consensus chain wallet miner network rpc node lab",
+        "os util primitives keys consensus chain wallet miner network snapshot rpc node lab",
     ),
 ];
 

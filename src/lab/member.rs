@@ -174,15 +174,17 @@ impl Member {
                 self.number
             )));
         }
-        let started = launcher.spawn(self.number).and_then(|(child, ignored)| {
-            let (member, observer, pid) = (Arc::clone(self), Arc::clone(observer), child.id());
-            let thread = thread::Builder::new().name(format!("node-{}", self.number));
-            let spawned = thread.spawn(move || member.follow(&observer, pid));
-            // On an error, dropping the child closes its pipe, which stops it.
-            spawned
-                .map_err(LabError::io("start a thread"))
-                .map(|_| (child, ignored))
-        });
+        let started = launcher
+            .spawn(self.number, &self.name)
+            .and_then(|(child, ignored)| {
+                let (member, observer, pid) = (Arc::clone(self), Arc::clone(observer), child.id());
+                let thread = thread::Builder::new().name(format!("node-{}", self.number));
+                let spawned = thread.spawn(move || member.follow(&observer, pid));
+                // On an error, dropping the child closes its pipe, which stops it.
+                spawned
+                    .map_err(LabError::io("start a thread"))
+                    .map(|_| (child, ignored))
+            });
         let (child, ignored) = started
             .inspect_err(|error| self.report(NodeState::Failed, None, Some(error.to_string())))?;
         *process = Process {

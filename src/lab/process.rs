@@ -121,7 +121,11 @@ impl Launcher {
     ///
     /// The node does not inherit `QUARRY_*` variables, because they may hold settings meant for a
     /// single node.
-    pub(super) fn spawn(&self, number: usize) -> Result<(Child, Vec<&'static str>), LabError> {
+    pub(super) fn spawn(
+        &self,
+        number: usize,
+        name: &str,
+    ) -> Result<(Child, Vec<&'static str>), LabError> {
         let datadir = self.datadir(number);
         let action = format!("create directory {}", datadir.path().display());
         datadir
@@ -166,6 +170,7 @@ impl Launcher {
             ("explorer-listen", listen),
             ("port-offset", &(PORT_STRIDE * number).to_string()),
             ("threads", "1"),
+            ("node-name", name),
         ] {
             if !own.contains_key(key) {
                 command.arg(format!("--{key}={value}"));
