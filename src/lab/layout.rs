@@ -9,7 +9,7 @@ use super::action::LinkChange;
 use super::event::Event;
 use super::plan::{Plan, default_name};
 use super::topology::{Edge, Topology, components, edge};
-use super::values::NodeRef;
+use super::values::{Delay, MAX_DELAY, NodeRef};
 
 /// Maximum number of links. Each is a TCP connection with buffers at both ends.
 const MAX_LINKS: usize = 2_500;
@@ -21,6 +21,18 @@ pub(crate) struct LinkShape {
     pub(crate) jitter: Duration,
     /// Bits per second; `None` is unlimited.
     pub(crate) bandwidth: Option<u64>,
+}
+
+impl LinkShape {
+    fn check(self) -> Result<(), LabError> {
+        if self.latency + self.jitter <= MAX_DELAY {
+            return Ok(());
+        }
+        let most = Delay(MAX_DELAY);
+        Err(LabError::invalid(format!(
+            "a link's latency and jitter can add up to at most {most}"
+        )))
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,6 +79,7 @@ impl Layout {
             .edges(plan.nodes.len(), plan.seed)
             .map_err(LabError::invalid)?;
         check_link_count(edges.len())?;
+        plan.link.check()?;
         let link = Link {
             shape: plan.link,
             up: true,
@@ -141,6 +154,7 @@ impl Layout {
         shape.latency = change.latency.map_or(shape.latency, |delay| delay.0);
         shape.jitter = change.jitter.map_or(shape.jitter, |delay| delay.0);
         shape.bandwidth = change.bandwidth.map_or(shape.bandwidth, |bits| bits.0);
+        shape.check()?;
         link.up = change.up.unwrap_or(link.up);
         self.links.insert((a, b), link);
         Ok(((a, b), link))

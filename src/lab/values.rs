@@ -11,10 +11,10 @@ use serde_json::Value;
 use crate::primitives::Amount;
 use crate::util::units::{format_bandwidth, format_duration, parse_bandwidth, parse_duration};
 
-/// Maximum latency or jitter. With more, libp2p's handshakes time out.
-const MAX_DELAY: Duration = Duration::from_secs(2);
-/// Minimum bandwidth in bits per second, for the same reason.
-const MIN_BANDWIDTH: u64 = 8_000;
+/// Maximum latency plus jitter that a node accepts for a link.
+pub(super) const MAX_DELAY: Duration = Duration::from_secs(2);
+/// Minimum bandwidth that a node accepts, in bits per second.
+const MIN_BANDWIDTH: u64 = 10_000;
 /// Maximum background traffic in transactions per second.
 const MAX_TRAFFIC: f64 = 1_000.0;
 

@@ -41,6 +41,7 @@ fn impossible_command_changes_nothing() {
         ("cut 1-3", "needs two groups"),
         ("link 1 1 --down", "to itself"),
         ("link 1 3 --latency 1s", "no link between nodes 1 and 3"),
+        ("link 1 2 --latency 2s --jitter 1s", "add up to at most 2s"),
         ("shares 50,30,30", "add up to 110"),
         ("mine nobody", "granite, marble, slate"),
         ("mine 1 10001", "the limit is 10000"),
