@@ -1,15 +1,19 @@
-//! Wallet metadata: address labels, outgoing transactions and locked coins.
+//! Wallet metadata: address labels, transaction records and locked coins.
 
 use std::collections::HashSet;
+
+use itertools::Itertools;
 
 use crate::primitives::{ChainId, OutPoint, PubkeyHash, Txid};
 
 use super::error::WalletError;
 use super::persist::format::LockedCoinRecord;
+use super::persist::history::History;
 use super::persist::io::WriteLock;
 use super::persist::journal::Journal;
 use super::persist::outgoing::Outgoing;
 use super::spend::coin_selection::WalletCoin;
+use super::tx_store::TxRecord;
 use super::wallet::Wallet;
 
 /// Maximum length of a label in bytes, which keeps labels from filling the wallet file.
@@ -115,6 +119,62 @@ impl Wallet {
         let lock = WriteLock::acquire(&self.path)?;
         self.refresh_journal()?;
         change(&mut self.journal, &lock)
+    }
+
+    pub(super) fn history_file(&self) -> History {
+        History::new(&self.path, self.file.id)
+    }
+
+    /// Streams the records of a chain's transactions, oldest first.
+    pub(crate) fn history(
+        &self,
+        chain: ChainId,
+    ) -> Result<impl Iterator<Item = Result<TxRecord, WalletError>>, WalletError> {
+        let lines = self.history_file().lines()?;
+        let lines = lines.filter_ok(move |line| line.chain == chain);
+        Ok(lines.filter_map_ok(|line| line.record()))
+    }
+
+    /// Appends records to the history.
+    pub(crate) fn append_history(
+        &self,
+        chain: ChainId,
+        records: &[TxRecord],
+    ) -> Result<(), WalletError> {
+        let lock = WriteLock::acquire(&self.path)?;
+        self.history_file().append(&lock, chain, records)
+    }
+
+    /// Replaces the transactions and locked coins of a chain with those of the backup `saved`, or
+    /// removes them if there is no backup of this wallet. Keys, addresses and labels are kept. No
+    /// node may have the wallet loaded on that chain.
+    pub(crate) fn roll_back(
+        &mut self,
+        chain: &ChainId,
+        saved: Option<&Self>,
+    ) -> Result<(), WalletError> {
+        let saved = saved.filter(|saved| saved.file.id == self.file.id);
+        let history = self.history_file();
+        let lines = saved.map(|it| it.history_file().lines()).transpose()?;
+        let lines = lines.into_iter().flatten();
+        let lines = lines.filter_ok(|line| line.chain == *chain);
+        let (path, id) = (self.path.clone(), self.file.id);
+        self.modify_journal(|journal, lock| {
+            let others = History::new(&path, id).lines()?;
+            history.replace(
+                lock,
+                others.filter_ok(|line| line.chain != *chain).chain(lines),
+            )?;
+            let sent = saved.into_iter().flat_map(|saved| saved.outgoing(chain));
+            journal.replace_chain(lock, *chain, sent)
+        })?;
+        self.modify(|file, _| {
+            let locked = saved.iter().flat_map(|saved| &saved.file.locked_coins);
+            file.locked_coins.retain(|locked| locked.chain != *chain);
+            file.locked_coins
+                .extend(locked.filter(|locked| locked.chain == *chain));
+            Ok(())
+        })
     }
 
     /// Returns a chain's locked coins, which automatic coin selection skips.

@@ -10,9 +10,9 @@
 //! | `wallet` | creating, opening, backing up and modifying a wallet |
 //! | `keychain` | recovery phrase, key derivation, encryption, addresses, imports |
 //! | `descriptor` | output descriptors |
-//! | `persist` | the wallet file and its journal |
-//! | `metadata` | labels, outgoing transactions, locked coins |
-//! | `tx_store` | transactions, UTXOs and balances, updated block by block |
+//! | `persist` | the wallet file, its journal and its history |
+//! | `metadata` | labels, transaction records, locked coins |
+//! | `tx_store` | the state of each transaction, UTXOs and balances |
 //! | `balance` | balances computed from a list of UTXOs, without history |
 //! | `spend` | coin selection, transaction building and signing |
 //! | `psbt` | partially signed transactions |
@@ -35,6 +35,8 @@ mod tx_store;
 )]
 mod wallet;
 
+#[cfg(test)]
+pub(crate) mod naive_model;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
@@ -63,5 +65,6 @@ pub use spend::tx_builder::{
     ABSURD_FEE, ABSURD_FEE_SHARE, Payment, PreparedTransaction, SignedTransaction, build_and_sign,
     prepare, prepare_all, sign_prepared, worth_spending,
 };
+pub(crate) use tx_store::{BlockConflict, TxRecord};
 pub use tx_store::{ListedCoin, Payee, TxStatus, TxStore, WalletBalances, WalletTx};
 pub use wallet::Wallet;

@@ -21,6 +21,7 @@ use super::keychain::lock::{Unlocked, checked_plain_secret, put_secret};
 use super::keychain::mnemonic::{self, Entropy};
 use super::persist::address_index::AddressIndex;
 use super::persist::format::WalletFile;
+use super::persist::history::History;
 use super::persist::io::{self, FileHash, FileStamp, WriteLock};
 use super::persist::journal::Journal;
 
@@ -79,7 +80,28 @@ impl Wallet {
         passphrase: Option<&str>,
         kdf: KdfParams,
     ) -> Result<Self, WalletError> {
-        Self::write_new(path.as_ref(), Entropy::generate()?, passphrase, kdf)
+        Self::write_new(
+            path.as_ref(),
+            Entropy::generate()?,
+            passphrase,
+            kdf,
+            unix_now(),
+        )
+    }
+
+    /// Like [`create`](Self::create), with `now` as the creation time.
+    pub(crate) fn create_at(
+        path: &Path,
+        passphrase: Option<&str>,
+        now: u64,
+    ) -> Result<Self, WalletError> {
+        Self::write_new(
+            path,
+            Entropy::generate()?,
+            passphrase,
+            KdfParams::DEFAULT,
+            now,
+        )
     }
 
     /// Creates a wallet from an English BIP39 phrase of 12, 15, 18, 21 or 24 words. Call
@@ -110,6 +132,7 @@ impl Wallet {
             Entropy::from_phrase(phrase)?,
             passphrase,
             kdf,
+            unix_now(),
         )
     }
 
@@ -118,6 +141,7 @@ impl Wallet {
         entropy: Entropy,
         passphrase: Option<&str>,
         kdf: KdfParams,
+        now: u64,
     ) -> Result<Self, WalletError> {
         if passphrase == Some("") {
             return Err(WalletError::EmptyPassphrase);
@@ -126,7 +150,7 @@ impl Wallet {
         let lock = WriteLock::acquire(path)?;
         lock.check_vacant()?;
         let unlocked = Unlocked::new(entropy);
-        let mut file = WalletFile::new(unlocked.id()?, unix_now());
+        let mut file = WalletFile::new(unlocked.id()?, now);
         put_secret(&mut file, &unlocked.entropy, passphrase, kdf)?;
         let hash = file.save(&lock)?;
         Self::of_file(path, file, hash, Some(unlocked))
@@ -137,20 +161,24 @@ impl Wallet {
     /// # Errors
     /// [`WalletError::AlreadyExists`], or an I/O error.
     pub fn create_watch_only(path: impl AsRef<Path>) -> Result<Self, WalletError> {
-        let path = path.as_ref();
+        Self::create_watch_only_at(path.as_ref(), unix_now())
+    }
+
+    /// Like [`create_watch_only`](Self::create_watch_only), with `now` as the creation time.
+    pub(crate) fn create_watch_only_at(path: &Path, now: u64) -> Result<Self, WalletError> {
         io::create_parent_dir(path)?;
         let lock = WriteLock::acquire(path)?;
         lock.check_vacant()?;
         let mut id = [0; 20];
         mnemonic::fill_random(&mut id)?;
-        let mut file = WalletFile::new(PubkeyHash::from_bytes(id), unix_now());
+        let mut file = WalletFile::new(PubkeyHash::from_bytes(id), now);
         file.watch_only = true;
         let hash = file.save(&lock)?;
         Self::of_file(path, file, hash, None)
     }
 
-    /// Restores the backup `copy` to `path`, validating it as [`open`](Self::open) does. Outgoing
-    /// transactions are restored too if the backup has a journal.
+    /// Restores the backup `copy` to `path`, validating it as [`open`](Self::open) does. The
+    /// backup's journal and history, if any, are restored too.
     ///
     /// # Errors
     /// [`WalletError::AlreadyExists`], the errors of opening the backup, or an I/O error.
@@ -172,6 +200,10 @@ impl Wallet {
         if !has_payments(&existing) && has_payments(&copied.journal) {
             copied.journal.copy_to(&lock)?;
         }
+        // Later records win, so a surviving history goes after the backup's.
+        let history = || History::new(path, copied.file.id);
+        let lines = copied.history_file().lines()?.chain(history().lines()?);
+        history().replace(&lock, lines)?;
         let hash = copied.file.save(&lock)?;
         Self::of_file(path, copied.file, hash, copied.unlocked)
     }
@@ -216,7 +248,7 @@ impl Wallet {
         })
     }
 
-    /// Writes a backup to the new path `copy`, with a journal if there are outgoing transactions.
+    /// Writes a backup to the new path `copy`, with a journal and a history unless they are empty.
     ///
     /// # Security
     /// The backup contains the wallet's secrets, protected by the current passphrase, if any.
@@ -231,6 +263,7 @@ impl Wallet {
         if self.journal.sent().iter().next().is_some() {
             self.journal.copy_to(&lock)?;
         }
+        History::new(copy.as_ref(), self.file.id).replace(&lock, self.history_file().lines()?)?;
         self.file.save(&lock).map(drop)
     }
 

@@ -18,8 +18,10 @@ pub(crate) struct AddressDisplay {
     pub(crate) address: String,
     /// The scriptPubKey in hex.
     pub(crate) script: String,
-    /// The address's own descriptor and its parent descriptor; `None` if it is not solvable.
-    pub(crate) descriptor: Option<(String, Arc<str>)>,
+    /// The address's own descriptor; `None` if it is not solvable.
+    pub(crate) descriptor: Option<String>,
+    /// The wallet descriptor that the address derives from.
+    pub(crate) parent: Option<Arc<str>>,
 }
 
 impl AddressDisplay {
@@ -29,14 +31,12 @@ impl AddressDisplay {
         source: Option<(&Descriptor, u32)>,
         spec: &ChainSpec,
     ) -> Self {
-        let source = source.filter(|(descriptor, _)| descriptor.is_solvable());
+        let solvable = source.filter(|(descriptor, _)| descriptor.is_solvable());
         Self {
             address: Address::new(*hash, spec.address_version).to_string(),
             script: hex::encode(Script::p2pkh(hash).as_bytes()),
-            descriptor: source.map(|(descriptor, index)| {
-                let parent = descriptor.to_text(spec).into();
-                (descriptor.text_at(index, spec), parent)
-            }),
+            descriptor: solvable.map(|(descriptor, index)| descriptor.text_at(index, spec)),
+            parent: source.map(|(descriptor, _)| descriptor.to_text(spec).into()),
         }
     }
 }
@@ -81,7 +81,7 @@ impl AddressCache {
         self.check(key_changes);
         let mut put = Vec::with_capacity(addresses.len());
         for (hash, mut display) in addresses {
-            if let Some((_, parent)) = &mut display.descriptor {
+            if let Some(parent) = &mut display.parent {
                 match self.parents.get(parent) {
                     Some(entries) => *parent = Arc::clone(entries),
                     None => {
@@ -93,7 +93,7 @@ impl AddressCache {
             put.push(Arc::clone(&display));
             // Do not cache a missing descriptor: an address paid before it was revealed gets one
             // later.
-            if display.descriptor.is_none() {
+            if display.parent.is_none() {
                 continue;
             }
             if self.entries.len() >= MAX_ENTRIES {

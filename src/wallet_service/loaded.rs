@@ -5,6 +5,8 @@
 //! on blocking threads.
 
 use std::collections::BTreeSet;
+use std::fmt;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -14,14 +16,15 @@ use tokio::task::{AbortHandle, spawn_blocking};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::primitives::{ChainId, OutPoint, PubkeyHash, unix_now};
+use crate::chain::Clock;
+use crate::primitives::{ChainId, OutPoint, PubkeyHash};
 use crate::wallet::{OwnedAddress, TxStore, Wallet, WalletError};
 
 use super::address_cache::{AddressCache, AddressDisplay};
 use super::context::WalletContext;
 use super::error::Error;
-use super::foreign_inputs::detect_foreign_conflicts;
-use super::rebroadcast::rebroadcast;
+use super::rebroadcast::{NextBlock, rebroadcast};
+use super::rescan;
 use super::sync::SyncState;
 
 /// A handle to a loaded wallet. Clones share the same wallet.
@@ -37,13 +40,14 @@ struct Inner {
     state: Mutex<State>,
     /// Has its own mutex, so that deriving descriptors does not block other users of the wallet.
     cache: Mutex<AddressCache>,
+    /// Cancels the requested rescan in progress, which holds `state`.
+    rescan: Mutex<Option<CancellationToken>>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     wallet: Option<Wallet>,
-    /// When the wallet relocks: a monotonic deadline, and the same as Unix time for display.
-    locks_at: Option<(Instant, u64)>,
+    locks_at: Option<Deadline>,
     /// The task that relocks the wallet even if it is idle.
     timer: Option<AbortHandle>,
     sync_state: Option<SyncState>,
@@ -52,6 +56,28 @@ struct State {
     coin_locks_loaded: bool,
     /// Set on unload, so that remaining handles fail.
     is_unloaded: bool,
+}
+
+/// When an unlocked wallet relocks: by real time or by the node's clock, whichever comes first. A
+/// frozen mock time therefore cannot keep a wallet unlocked.
+struct Deadline {
+    real: Instant,
+    /// Unix time by `clock`.
+    until: u64,
+    clock: Clock,
+}
+
+impl fmt::Debug for Deadline {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.until.fmt(f)
+    }
+}
+
+impl Deadline {
+    fn has_passed(&self) -> bool {
+        // `until` is rounded down to a second, so reaching it is not enough.
+        self.real <= Instant::now() || self.until < (self.clock)()
+    }
 }
 
 /// Exclusive access to a wallet and its synced transaction store.
@@ -129,6 +155,7 @@ impl LoadedWallet {
                 path,
                 state: Mutex::default(),
                 cache: Mutex::default(),
+                rescan: Mutex::default(),
             }),
         }
     }
@@ -197,8 +224,8 @@ impl LoadedWallet {
         }
         state.with(&self.inner.path, context, |open| {
             if should_rebroadcast {
-                detect_foreign_conflicts(context, open.wallet, open.tx_store);
-                rebroadcast(context, open.wallet, open.tx_store);
+                let next = NextBlock::of(context);
+                rebroadcast(context, open.wallet, open.tx_store, |tx| next.allows(tx));
             }
         })
     }
@@ -234,9 +261,56 @@ impl LoadedWallet {
         lock.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Discards the transaction store, forcing a full rescan on the next use.
-    pub(crate) fn rescan(&self) {
-        self.state().sync_state = None;
+    /// Rescans the blocks within `heights`, and rebuilds the transaction store if it lacks any of
+    /// their transactions. `None` rebuilds it in any case. Returns `false` if the rescan was
+    /// aborted, which leaves the store as it was. Blocking.
+    ///
+    /// # Errors
+    /// Another rescan is in progress, or the wallet cannot be opened or synced.
+    pub(crate) fn rescan(
+        &self,
+        context: &WalletContext,
+        heights: Option<RangeInclusive<u32>>,
+    ) -> Result<bool, Error> {
+        let stop = context.stop.child_token();
+        match &mut *self.rescan_token() {
+            Some(running) if !running.is_cancelled() => return Err(Error::Rescanning),
+            slot => *slot = Some(stop.clone()),
+        }
+        // A cancelled token marks the rescan as over, however it ends.
+        let _guard = stop.clone().drop_guard();
+        let abortable = WalletContext {
+            stop,
+            ..context.clone()
+        };
+        let mut state = self.state();
+        let checked = state.with(&self.inner.path, context, |open| match heights {
+            Some(heights) => rescan::is_complete(&abortable, open.wallet, open.tx_store, heights),
+            None => Ok(false),
+        })?;
+        let done = checked.and_then(|is_complete| {
+            if !is_complete {
+                let mut rebuilt = None;
+                SyncState::sync_to_tip(&mut rebuilt, &abortable, state.open(&self.inner.path)?)?;
+                state.sync_state = rebuilt;
+            }
+            Ok(true)
+        });
+        match done {
+            Err(Error::ShuttingDown) if !context.stop.is_cancelled() => Ok(false),
+            done => done,
+        }
+    }
+
+    /// Aborts the [`rescan`](Self::rescan) in progress. Returns `false` if there is none.
+    pub(crate) fn abort_rescan(&self) -> bool {
+        let running = self.rescan_token().take().filter(|it| !it.is_cancelled());
+        running.inspect(CancellationToken::cancel).is_some()
+    }
+
+    fn rescan_token(&self) -> MutexGuard<'_, Option<CancellationToken>> {
+        let lock = self.inner.rescan.lock();
+        lock.unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Unlocks the wallet for `duration`, replacing any earlier timeout. Blocks during key
@@ -248,14 +322,15 @@ impl LoadedWallet {
         &self,
         passphrase: &str,
         duration: Duration,
+        clock: Clock,
         stop: CancellationToken,
         runtime: &Handle,
     ) -> Result<(), Error> {
         let mut state = self.state();
         state.open(&self.inner.path)?.unlock(passphrase)?;
-        let until = unix_now().saturating_add(duration.as_secs());
+        let until = clock().saturating_add(duration.as_secs());
         let due = Instant::now().checked_add(duration);
-        state.locks_at = due.map(|due| (due, until));
+        state.locks_at = due.map(|real| Deadline { real, until, clock });
         let wallet = self.clone();
         let timer = runtime.spawn(async move {
             tokio::select! {
@@ -269,6 +344,15 @@ impl LoadedWallet {
         });
         state.set_timer(Some(timer.abort_handle()));
         Ok(())
+    }
+
+    /// Shortens the unlock timeout by `elapsed`, and locks the wallet if it has ended.
+    pub(super) fn advance_unlock_timer(&self, elapsed: Duration) {
+        let mut state = self.state();
+        if let Some(Deadline { real, .. }) = &mut state.locks_at {
+            *real = real.checked_sub(elapsed).unwrap_or_else(Instant::now);
+        }
+        state.lock_if_due();
     }
 
     /// Locks the wallet immediately.
@@ -361,7 +445,7 @@ impl State {
         let unlocked_until = if wallet.is_locked() {
             0
         } else {
-            locks_at.map_or(0, |(_, time)| time)
+            locks_at.as_ref().map_or(0, |deadline| deadline.until)
         };
         Ok(work(&mut OpenWallet {
             wallet,
@@ -394,7 +478,7 @@ impl State {
     }
 
     fn lock_if_due(&mut self) {
-        if self.locks_at.is_some_and(|(due, _)| due <= Instant::now()) {
+        if self.locks_at.as_ref().is_some_and(Deadline::has_passed) {
             self.locks_at = None;
             if let Some(wallet) = &mut self.wallet {
                 // This fails only for an unencrypted wallet, which has nothing to lock.
@@ -441,7 +525,13 @@ mod tests {
         for seconds in [1_000, 10, 100_000_000] {
             let duration = Duration::from_secs(seconds);
             service
-                .unlock("open sesame", duration, stop.clone(), runtime.handle())
+                .unlock(
+                    "open sesame",
+                    duration,
+                    Arc::new(|| 0),
+                    stop.clone(),
+                    runtime.handle(),
+                )
                 .expect("the right passphrase");
             settles_at(1);
         }

@@ -10,17 +10,19 @@
 //! | `loaded` | one loaded wallet: its lock, unlock timer and locked coins |
 //! | `sync`, `rescan` | keeping the transaction store in sync with the chain and mempool |
 //! | `spend`, `fee_bump`, `psbt` | building, signing and broadcasting transactions; RBF and CPFP |
-//! | `rebroadcast`, `foreign_inputs` | unconfirmed outgoing transactions and their conflicts |
+//! | `history`, `conflicts` | saving and restoring transactions; conflicts that a rescan misses |
+//! | `rebroadcast` | recording, rebroadcasting and abandoning outgoing transactions |
 //! | `addresses`, `address_cache` | labels, groupings and totals; cached descriptors |
 //! | `startup` | the list of wallets to load at startup |
 //! | `context`, `error` | the node services that wallets use; errors |
 
 mod address_cache;
 pub(crate) mod addresses;
+mod conflicts;
 mod context;
 mod error;
 pub(crate) mod fee_bump;
-mod foreign_inputs;
+mod history;
 mod loaded;
 pub(crate) mod psbt;
 mod rebroadcast;
@@ -32,6 +34,7 @@ mod sync;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use std::{fs, io};
 
 use crate::primitives::Amount;
@@ -206,6 +209,16 @@ impl WalletService {
                 tracing::debug!(wallet = wallet.name(), %error, "wallet sync failed");
             }
         }
+    }
+
+    /// Runs the timers as if `elapsed` had passed (`mockscheduler`): wallets whose unlock timeout
+    /// ends are locked, and transactions are rebroadcast if that would be due. Blocking.
+    pub(crate) fn advance_timers(&self, context: &WalletContext, elapsed: Duration) {
+        let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
+        for wallet in wallets {
+            wallet.advance_unlock_timer(elapsed);
+        }
+        self.sync(context, elapsed >= sync::REBROADCAST_INTERVAL);
     }
 
     /// Adds a wallet to the startup list or removes it.

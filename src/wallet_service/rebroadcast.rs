@@ -1,21 +1,18 @@
-//! Records outgoing transactions in the wallet's journal and rebroadcasts them until they settle.
-//! Transactions with user comments are never pruned.
+//! Records outgoing transactions in the wallet's journal, and rebroadcasts or abandons them.
 
-use std::collections::HashSet;
-
+use crate::consensus::is_final;
 use crate::mempool::TxSource;
 use crate::primitives::{Transaction, Txid};
 use crate::wallet::{Outgoing, TxStatus, TxStore, Wallet, WalletError};
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
+use super::history;
 use super::loaded::OpenWallet;
 
-/// Depth, of confirmation or conflict, at which a transaction may be pruned from the journal. A
-/// deeper reorg would need manual attention anyway.
+/// Depth, of confirmation or conflict, at which a transaction may be pruned from the journal. It
+/// stays in the history.
 const SETTLED_DEPTH: i64 = 100;
-/// Age in seconds at which an abandoned transaction may be pruned: twice the mempool expiry.
-const ABANDONED_RETENTION_SECS: u64 = 2 * 336 * 3600;
 
 /// Appends transactions to the wallet's journal, which occasionally prunes settled ones.
 ///
@@ -27,72 +24,78 @@ pub(crate) fn record_outgoing(
     tx_store: &TxStore,
     sent: &[Outgoing],
 ) -> Result<(), WalletError> {
-    let now = context.now();
     let chain = context.spec().chain_id();
-    wallet.record_outgoing(chain, sent, can_prune(tx_store, now))
+    wallet.record_outgoing(chain, sent, |sent| is_settled(tx_store, sent))
 }
 
-/// Returns the pruning predicate, which must be called newest first. A conflicted transaction is
-/// kept as long as its descendants are: after a restart nothing else shows that they cannot
-/// confirm.
-fn can_prune(tx_store: &TxStore, now: u64) -> impl FnMut(&Outgoing) -> bool {
-    let mut needed: HashSet<Txid> = HashSet::new();
-    move |sent: &Outgoing| {
-        if !matches!(
-            tx_store.status(&sent.txid),
-            Some(TxStatus::Conflicted { .. })
-        ) {
-            return is_settled(tx_store, sent, now);
-        }
-        let leaves = is_settled(tx_store, sent, now) && !needed.contains(&sent.txid);
-        if !leaves {
-            let inputs = sent.tx.inputs.iter();
-            needed.extend(inputs.map(|input| input.previous_output.txid));
-        }
-        leaves
-    }
-}
-
-fn is_settled(tx_store: &TxStore, sent: &Outgoing, now: u64) -> bool {
+/// Whether a transaction may be pruned. Only the journal has comments, so those stay for good.
+fn is_settled(tx_store: &TxStore, sent: &Outgoing) -> bool {
     let place = tx_store.status(&sent.txid);
     let is_buried = place.is_some_and(|place| tx_store.confirmations(place).abs() >= SETTLED_DEPTH);
-    let is_over = sent.abandoned && now.saturating_sub(sent.time) > ABANDONED_RETENTION_SECS;
     let has_comments = !sent.comment.is_empty() || !sent.to.is_empty();
-    (is_buried || is_over) && !has_comments
+    (is_buried || sent.abandoned) && !has_comments
 }
 
-/// Resubmits outgoing transactions that are neither confirmed, in the mempool, nor replaced.
-pub(crate) fn rebroadcast(context: &WalletContext, wallet: &Wallet, tx_store: &TxStore) {
-    let chain = context.spec().chain_id();
-    for txid in tx_store.rebroadcast_candidates() {
-        let sent = wallet.outgoing_payment(&chain, &txid);
-        let Some(sent) = sent.filter(|sent| sent.replaced_by.is_none()) else {
-            continue;
-        };
-        let response = context
-            .mempool
-            .submit_blocking(sent.tx.clone(), TxSource::Local);
-        if let Err(error) = response {
-            tracing::debug!(%txid, %error, "mempool rejected a rebroadcast wallet transaction");
+/// The point in the chain against which lock times are checked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct NextBlock {
+    height: u32,
+    median_time_past: u32,
+}
+
+impl NextBlock {
+    pub(super) fn of(context: &WalletContext) -> Self {
+        let tip = context.reader().parent_context();
+        Self {
+            height: tip.height.saturating_add(1),
+            median_time_past: tip.median_time_past,
         }
+    }
+
+    pub(super) fn allows(self, tx: &Transaction) -> bool {
+        is_final(tx, self.height, self.median_time_past)
     }
 }
 
-/// Fetches a full wallet transaction from the chain, the mempool or the wallet's journal.
+/// Submits the inactive outgoing transactions that `filter` accepts, except replaced ones. Returns
+/// whether the mempool accepted any.
+pub(super) fn rebroadcast(
+    context: &WalletContext,
+    wallet: &Wallet,
+    tx_store: &TxStore,
+    filter: impl Fn(&Transaction) -> bool,
+) -> bool {
+    let chain = context.spec().chain_id();
+    let mut was_accepted = false;
+    for (txid, tx) in tx_store.rebroadcast_candidates_where(filter) {
+        let sent = wallet.outgoing_payment(&chain, &txid);
+        if sent.is_some_and(|sent| sent.replaced_by.is_some()) {
+            continue;
+        }
+        match context.mempool.submit_blocking(tx.clone(), TxSource::Local) {
+            Ok(accepted) => was_accepted |= accepted.newly,
+            Err(error) => {
+                tracing::debug!(%txid, %error, "mempool rejected a rebroadcast wallet transaction");
+            }
+        }
+    }
+    was_accepted
+}
+
+/// Fetches a full wallet transaction from the transaction store or the chain.
 pub(crate) fn wallet_transaction(
     context: &WalletContext,
     open: &OpenWallet<'_>,
     txid: &Txid,
 ) -> Result<Option<Transaction>, Error> {
+    if let Some(tx) = open.tx_store.unconfirmed_tx(txid) {
+        return Ok(Some(tx.clone()));
+    }
     if let Some(location) = db_read(context.reader().transaction(txid))? {
         return Ok(Some(location.tx));
     }
-    if let Some(unconfirmed) = context.mempool.get_blocking(*txid) {
-        return Ok(Some((*unconfirmed).clone()));
-    }
-    let chain = context.spec().chain_id();
-    let sent = open.wallet.outgoing_payment(&chain, txid);
-    Ok(sent.map(|sent| sent.tx.clone()))
+    // The transaction is not the wallet's, or its block has just been disconnected.
+    Ok(context.mempool.get_blocking(*txid).map(|tx| (*tx).clone()))
 }
 
 /// Abandons a transaction that is neither confirmed nor in the mempool, freeing its inputs.
@@ -101,8 +104,9 @@ pub(crate) fn abandon(
     open: &mut OpenWallet<'_>,
     txid: &Txid,
 ) -> Result<(), Error> {
-    if open.tx_store.status(txid).is_none() {
-        return Err(Error::UnknownTransaction);
+    let status = open.tx_store.status(txid);
+    if status.ok_or(Error::UnknownTransaction)? == TxStatus::Abandoned {
+        return Ok(());
     }
     let abandoned = open.tx_store.abandon_set(txid);
     if abandoned.is_empty() {
@@ -112,43 +116,13 @@ pub(crate) fn abandon(
     open.wallet
         .abandon(&context.spec().chain_id(), &abandoned)?;
     open.tx_store.abandon(txid);
-    Ok(())
+    history::save(context, open.wallet, open.tx_store)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::testing::{coinbase_coin, pay};
     use crate::consensus::ChainSpec;
-    use crate::primitives::{Block, OutPoint};
-
-    /// If the conflicted parent were pruned while its child stayed for its comment, the child would
-    /// look pending after a restart and reserve its inputs again.
-    #[test]
-    fn conflicted_transaction_is_kept_while_its_descendant_is() {
-        let genesis = ChainSpec::regtest().genesis_block();
-        let first = |txid| OutPoint { txid, vout: 0 };
-        let funding = pay(1, &[coinbase_coin(&genesis)], &[(1, 3)]);
-        let [parent, conflict] = [1, 2].map(|to| pay(1, &[first(funding.txid())], &[(to, 3)]));
-        let child = pay(1, &[first(parent.txid())], &[(2, 3)]);
-        let block = Block {
-            header: genesis.header,
-            transactions: vec![funding, conflict],
-        };
-        let mut tx_store = TxStore::new(genesis.hash(), 0, 1);
-        tx_store.connect(block.hash(), 1, &block, &|_| true);
-        tx_store.set_tip(block.hash(), 100);
-        let [parent, mut child] = [parent, child].map(|tx| Outgoing::new(tx, 1));
-        for sent in [&parent, &child] {
-            tx_store.add_sent_tx(&sent.tx, sent.txid, 1, false, &|_| true);
-        }
-        assert_eq!([&child, &parent].map(can_prune(&tx_store, 1)), [true, true]);
-        child.comment = "withdrawal 7".to_owned();
-        assert_eq!(
-            [&child, &parent].map(can_prune(&tx_store, 1)),
-            [false, false]
-        );
-    }
 
     // A service that identifies withdrawals by comment would pay twice if the comment were pruned.
     #[test]
@@ -163,12 +137,7 @@ mod tests {
             comment: "withdrawal 7".to_owned(),
             ..plain.clone()
         };
-        assert!(!is_settled(&tx_store, &plain, ABANDONED_RETENTION_SECS));
-        assert!(is_settled(&tx_store, &plain, ABANDONED_RETENTION_SECS + 2));
-        assert!(!is_settled(
-            &tx_store,
-            &recorded,
-            ABANDONED_RETENTION_SECS + 2
-        ));
+        assert!(is_settled(&tx_store, &plain));
+        assert!(!is_settled(&tx_store, &recorded));
     }
 }

@@ -5,12 +5,13 @@
 //! active. A long rescan therefore does not have to restart.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::thread::sleep;
 use std::time::Duration;
 
 use crate::chain::ChainReader;
 use crate::primitives::{BlockHash, PubkeyHash};
-use crate::wallet::TxStore;
+use crate::wallet::{BlockConflict, TxStore, Wallet};
 
 use super::context::WalletContext;
 use super::error::{Error, db_read};
@@ -140,6 +141,50 @@ pub(crate) fn connect_relevant(
     }
     tx_store.set_tip(end.0, end.1);
     Ok(true)
+}
+
+/// Reads the wallet's blocks within `heights`, and returns whether the store has all their wallet
+/// transactions. Returns `false` if a reorg interferes.
+pub(super) fn is_complete(
+    context: &WalletContext,
+    wallet: &Wallet,
+    tx_store: &TxStore,
+    heights: RangeInclusive<u32>,
+) -> Result<bool, Error> {
+    let (reader, coin_type, tip) = (context.reader(), context.spec().coin_type, tx_store.tip());
+    let watched = wallet.watched(coin_type);
+    let Some(relevant) = find_relevant(context, watched, *heights.start(), tip)? else {
+        return Ok(false);
+    };
+    let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
+    let last = tip.1.min(*heights.end());
+    for height in relevant.heights.range(..=last) {
+        check_shutdown(context)?;
+        let hash = reader.ancestor(&tip.0, *height);
+        let block = hash.map(|hash| db_read(reader.block(&hash))).transpose()?;
+        let Some(block) = block.flatten() else {
+            return Ok(false);
+        };
+        let transactions = block.transactions.iter();
+        let mut own = transactions.filter(|tx| tx_store.touches(tx, &owns));
+        if !own.all(|tx| {
+            tx_store
+                .status(&tx.txid())
+                .is_some_and(|it| it.is_confirmed())
+        }) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Whether the block of a conflict is `tip` or one of its ancestors.
+pub(super) fn is_in_chain_of(
+    context: &WalletContext,
+    tip: BlockHash,
+    conflict: &BlockConflict,
+) -> bool {
+    context.reader().ancestor(&tip, conflict.height) == Some(conflict.block)
 }
 
 /// The tip, once the database and the block index agree on it; `None` on timeout.

@@ -1,5 +1,5 @@
-//! Wallet sync: builds a wallet's transaction store by rescanning, then keeps it current from chain
-//! and mempool events.
+//! Wallet sync: builds a wallet's transaction store from a rescan and the saved history, then keeps
+//! it current from chain and mempool events.
 //!
 //! A wallet syncs whenever it is used. A background task also syncs idle wallets; otherwise they
 //! would miss events and rescan while a caller waits, and a transaction evicted from the mempool
@@ -15,19 +15,21 @@ use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::events::{ChainEvent, Event, EventReader, MempoolEvent};
-use crate::primitives::{PubkeyHash, Transaction, Txid};
-use crate::wallet::{AddressRanges, GAP_LIMIT, Outgoing, TxStore, Wallet, coinbase_confirmations};
+use crate::events::{ChainEvent, Event, EventReader, MempoolEvent, RemovalReason};
+use crate::primitives::{PubkeyHash, Txid};
+use crate::wallet::{AddressRanges, GAP_LIMIT, TxStore, Wallet, coinbase_confirmations};
 
+use super::conflicts::find_conflicts;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
-use super::foreign_inputs::detect_foreign_conflicts;
-use super::rebroadcast::{rebroadcast, record_outgoing};
-use super::{WalletService, rescan};
+use super::rebroadcast::{NextBlock, rebroadcast};
+use super::{WalletService, history, rescan};
 
 /// Maximum sync attempts. An attempt is repeated if events were missed or more wallet addresses
 /// were discovered, and each one leaves less to scan.
 const MAX_SYNC_ATTEMPTS: u32 = 100;
+/// Delay before saving is tried again after a failure, such as a full disk.
+const SAVE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// A wallet's transaction store and the state needed to keep it in sync.
 pub(crate) struct SyncState {
@@ -42,9 +44,13 @@ pub(crate) struct SyncState {
     extent: AddressRanges,
     /// Addresses that are watched but not yet revealed.
     lookahead: HashSet<PubkeyHash>,
-    /// Transactions that spend the wallet's coins but may be missing from its journal, because they
-    /// were broadcast as raw transactions or by another copy of the wallet.
-    found: Vec<(Txid, Arc<Transaction>)>,
+    /// Transactions that may conflict with a block that the store skipped, or that it connected
+    /// before it knew them.
+    unchecked: Vec<Txid>,
+    /// Transactions that were final here have been submitted. `None` until the first broadcast.
+    broadcast_at: Option<NextBlock>,
+    /// When saving last failed.
+    save_failed: Option<Instant>,
 }
 
 impl fmt::Debug for SyncState {
@@ -92,6 +98,9 @@ impl SyncState {
             if missed_events && !current.catch_up(context, wallet, &paid)? {
                 continue;
             }
+            let unchecked = std::mem::take(&mut current.unchecked);
+            find_conflicts(context, &mut current.tx_store, &unchecked)?;
+            current.save(context, wallet);
             let paid: Vec<PubkeyHash> = paid.into_inner().into_iter().collect();
             let has_more = !paid.is_empty() && wallet.mark_used(coin_type, &paid)?;
             if has_more || missed_events {
@@ -100,7 +109,11 @@ impl SyncState {
                 *sync_state = is_complete.then_some(current);
                 continue;
             }
-            current.record_external_spends(context, wallet);
+            if current.broadcast_newly_final(context, wallet) {
+                // Process the mempool's events, so that the caller sees the new statuses.
+                *sync_state = Some(current);
+                continue;
+            }
             return Ok(sync_state.insert(current));
         }
         Err(Error::Rescanning)
@@ -145,10 +158,17 @@ impl SyncState {
             was_rescanned: false,
             extent: wallet.address_ranges(coin_type),
             lookahead,
-            found: Vec::new(),
+            unchecked: Vec::new(),
+            broadcast_at: None,
+            save_failed: None,
         };
-        let is_complete = made.rescan_from(0, context, wallet, paid)?;
-        Ok(is_complete.then_some(made))
+        if !made.rescan_from(0, context, wallet, paid)? {
+            return Ok(None);
+        }
+        let owns = |hash: &PubkeyHash| owns(wallet, coin_type, &made.lookahead, paid, hash);
+        history::restore(context, wallet, &mut made.tx_store, &owns)?;
+        made.finish_rescan(context, wallet, paid);
+        Ok(Some(made))
     }
 
     /// Rewinds the store to the active chain and rescans from there. Returns `false` if a full
@@ -163,7 +183,11 @@ impl SyncState {
         loop {
             let (hash, height) = self.tx_store.tip();
             if reader.hash_at(height) == Some(hash) {
-                return self.rescan_from(height.saturating_add(1), context, wallet, paid);
+                if !self.rescan_from(height.saturating_add(1), context, wallet, paid)? {
+                    return Ok(false);
+                }
+                self.finish_rescan(context, wallet, paid);
+                return Ok(true);
             }
             let Some(block) = db_read(reader.block(&hash))? else {
                 return Ok(false);
@@ -172,8 +196,8 @@ impl SyncState {
         }
     }
 
-    /// Rescans from `height`, loads the mempool, and resubscribes to events. Returns `false` if a
-    /// reorg went below the starting block.
+    /// Rescans from `height` and resubscribes to events. Returns `false` if a reorg went below the
+    /// starting block.
     fn rescan_from(
         &mut self,
         height: u32,
@@ -194,66 +218,44 @@ impl SyncState {
         };
         let lookahead = &self.lookahead;
         let owns = |hash: &PubkeyHash| owns(wallet, coin_type, lookahead, paid, hash);
-        if !rescan::connect_relevant(context, relevant, &mut self.tx_store, &owns)? {
-            return Ok(false);
-        }
-        self.was_rescanned = true;
-        // Load the mempool first, as the wallet's own transactions may depend on it.
+        rescan::connect_relevant(context, relevant, &mut self.tx_store, &owns)
+    }
+
+    /// Loads the mempool, and schedules the search for conflicts and a rebroadcast.
+    fn finish_rescan(
+        &mut self,
+        context: &WalletContext,
+        wallet: &Wallet,
+        paid: &RefCell<BTreeSet<PubkeyHash>>,
+    ) {
         self.load_mempool(context, wallet, paid);
-        self.load_outgoing(context, wallet);
-        Ok(true)
+        self.unchecked = self.tx_store.unconfirmed_txids();
+        (self.was_rescanned, self.broadcast_at) = (true, None);
     }
 
-    /// Loads the wallet's outgoing transactions and rebroadcasts those that are neither confirmed
-    /// nor in the mempool.
-    fn load_outgoing(&mut self, context: &WalletContext, wallet: &Wallet) {
-        let coin_type = context.spec().coin_type;
-        let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
-        for sent in wallet.outgoing(&context.spec().chain_id()) {
-            let (txid, time) = (sent.txid, sent.time);
-            self.tx_store
-                .add_sent_tx(&sent.tx, txid, time, sent.abandoned, &owns);
-        }
-        detect_foreign_conflicts(context, wallet, &mut self.tx_store);
-        rebroadcast(context, wallet, &self.tx_store);
-    }
-
-    /// Records externally broadcast spends in the journal, so that their inputs stay reserved if
-    /// they leave the mempool.
-    fn record_external_spends(&mut self, context: &WalletContext, wallet: &mut Wallet) {
-        let chain = context.spec().chain_id();
-        let coin_type = context.spec().coin_type;
-        let mut seen = HashSet::new();
-        self.found.retain(|(txid, _)| {
-            seen.insert(*txid) && wallet.outgoing_payment(&chain, txid).is_none()
-        });
-        if self.found.is_empty() {
+    /// Saves the store's changes. A failure must not block the wallet, so it is only logged.
+    fn save(&mut self, context: &WalletContext, wallet: &mut Wallet) {
+        if self
+            .save_failed
+            .is_some_and(|at| at.elapsed() < SAVE_RETRY_DELAY)
+        {
             return;
         }
-        let now = context.now();
-        let found = self.found.iter();
-        let found: Vec<Outgoing> = found
-            .map(|(_, tx)| Outgoing::new((**tx).clone(), now))
-            .collect();
-        if let Err(error) = record_outgoing(context, wallet, &self.tx_store, &found) {
-            tracing::warn!(%error, "cannot record transactions that spend wallet coins; will retry at the next sync");
-            return;
-        }
-        self.found.clear();
-        let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
-        for sent in &found {
-            self.tx_store
-                .add_sent_tx(&sent.tx, sent.txid, now, false, &owns);
+        if let Err(error) = history::save(context, wallet, &mut self.tx_store) {
+            tracing::warn!(%error, "cannot save the wallet's transaction history; will retry");
+            self.save_failed = Some(Instant::now());
         }
     }
 
-    /// Queues a transaction for recording if it spends wallet coins but was not sent by this
-    /// wallet.
-    fn queue_external_spend(&mut self, txid: &Txid, tx: &Arc<Transaction>) {
-        let known = self.tx_store.transaction(txid);
-        if known.is_some_and(|known| !known.is_own && !known.debits.is_empty()) {
-            self.found.push((*txid, Arc::clone(tx)));
-        }
+    /// Submits the inactive transactions whose lock time has passed since the last call, or all
+    /// final ones after a rescan. Returns whether the mempool accepted any.
+    fn broadcast_newly_final(&mut self, context: &WalletContext, wallet: &Wallet) -> bool {
+        let next = NextBlock::of(context);
+        let before = self.broadcast_at.replace(next);
+        before != Some(next)
+            && rebroadcast(context, wallet, &self.tx_store, |tx| {
+                next.allows(tx) && !before.is_some_and(|before| before.allows(tx))
+            })
     }
 
     /// Replaces the store's mempool state with the wallet's transactions now in the mempool.
@@ -268,7 +270,6 @@ impl SyncState {
         for (txid, tx, time) in context.mempool.transactions_blocking() {
             let owns = |hash: &PubkeyHash| owns(wallet, coin_type, &self.lookahead, paid, hash);
             self.tx_store.add_mempool_tx(&tx, txid, time, &owns);
-            self.queue_external_spend(&txid, &tx);
         }
     }
 
@@ -401,11 +402,13 @@ impl SyncState {
             Event::Mempool(MempoolEvent::Added { tx, txid, .. }) => {
                 self.tx_store
                     .add_mempool_tx(tx, *txid, context.now(), &owns);
-                self.queue_external_spend(txid, tx);
                 false
             }
-            Event::Mempool(MempoolEvent::Removed { txid, .. }) => {
+            Event::Mempool(MempoolEvent::Removed { txid, reason }) => {
                 self.tx_store.remove_mempool_tx(txid);
+                if matches!(reason, RemovalReason::Conflict | RemovalReason::Reorg) {
+                    self.unchecked.push(*txid);
+                }
                 false
             }
             Event::Chain(
@@ -472,9 +475,8 @@ impl WalletService {
 
 /// Minimum interval between sync passes, so that events are processed in batches.
 const MIN_SYNC_INTERVAL: Duration = Duration::from_millis(100);
-/// Interval between rebroadcasts of wallet transactions that are neither confirmed nor in the
-/// mempool.
-const REBROADCAST_INTERVAL: Duration = Duration::from_secs(60);
+/// Interval between rebroadcasts of inactive outgoing transactions.
+pub(super) const REBROADCAST_INTERVAL: Duration = Duration::from_secs(60);
 
 #[cfg(test)]
 mod tests {

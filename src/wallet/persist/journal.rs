@@ -21,6 +21,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{BufRead, BufReader, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::primitives::{ChainId, PubkeyHash, Txid, sha256d};
@@ -209,7 +210,7 @@ impl Journal {
                 break;
             }
             self.read += count as u64;
-            match parse(&self.wallet, &line) {
+            match parse_line(&self.wallet, &line) {
                 Some(entry) => self.state.apply(entry),
                 None => self.corrupt_lines += 1,
             }
@@ -270,6 +271,25 @@ impl Journal {
         txid: Txid,
     ) -> Result<(), WalletError> {
         self.append(lock, vec![Entry::Rejected { chain, txid }])
+    }
+
+    /// Replaces all outgoing transactions of a chain.
+    pub(crate) fn replace_chain<'a>(
+        &mut self,
+        lock: &WriteLock,
+        chain: ChainId,
+        sent: impl Iterator<Item = &'a Outgoing>,
+    ) -> Result<(), WalletError> {
+        let mut kept = OutgoingSet::default();
+        let others = self.state.sent.iter().filter(|(of, _)| *of != chain);
+        for (of, sent) in others
+            .cloned()
+            .chain(sent.map(|sent| (chain, sent.clone())))
+        {
+            kept.insert(of, sent);
+        }
+        let before = std::mem::replace(&mut self.state.sent, kept);
+        self.rewrite(lock).inspect_err(|_| self.state.sent = before)
     }
 
     fn append(&mut self, lock: &WriteLock, entries: Vec<Entry>) -> Result<(), WalletError> {
@@ -353,7 +373,7 @@ fn checksum(wallet: &PubkeyHash, entry: &[u8]) -> String {
     hex::encode(&hash[..CHECKSUM_BYTES])
 }
 
-fn write_line(bytes: &mut Vec<u8>, wallet: &PubkeyHash, entry: &Entry) {
+pub(super) fn write_line(bytes: &mut Vec<u8>, wallet: &PubkeyHash, entry: &impl Serialize) {
     let entry = serde_json::to_vec(entry).expect("strings and numbers always serialize to JSON");
     bytes.extend(checksum(wallet, &entry).bytes());
     bytes.push(b' ');
@@ -361,7 +381,7 @@ fn write_line(bytes: &mut Vec<u8>, wallet: &PubkeyHash, entry: &Entry) {
     bytes.push(b'\n');
 }
 
-fn parse(wallet: &PubkeyHash, line: &[u8]) -> Option<Entry> {
+pub(super) fn parse_line<T: DeserializeOwned>(wallet: &PubkeyHash, line: &[u8]) -> Option<T> {
     let (found, entry) = line.split_at_checked(2 * CHECKSUM_BYTES)?;
     let entry = entry.strip_prefix(b" ")?;
     let fits = checksum(wallet, entry).as_bytes() == found;

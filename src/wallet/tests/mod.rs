@@ -2,6 +2,7 @@
 
 mod balance;
 mod concurrency;
+mod history;
 mod imports;
 mod journal;
 mod lifecycle;

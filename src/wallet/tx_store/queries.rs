@@ -4,8 +4,9 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 
+use super::transaction::{UNCONFIRMED, credits, inputs};
 use super::{Payee, TxStatus, TxStore, WalletTx};
-use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Txid};
+use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction, Txid};
 
 /// The wallet's balances, in the categories of Bitcoin Core's `getbalances`. No coin counts twice.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -87,7 +88,7 @@ impl TxStore {
 
     /// Returns the total value of the unreserved coins among `coins`, in satoshis.
     pub(super) fn unreserved_value(&self, coins: impl Iterator<Item = (OutPoint, Coin)>) -> u64 {
-        let free = coins.filter(|(point, _)| !self.reserved.contains(point));
+        let free = coins.filter(|(point, _)| !self.reserved.contains_key(point));
         free.map(|(_, coin)| coin.value.units()).sum()
     }
 
@@ -142,32 +143,55 @@ impl TxStore {
         &'b self,
         coins: impl Iterator<Item = (OutPoint, Coin)> + 'b,
     ) -> impl Iterator<Item = ListedCoin> + 'b {
-        let free = coins.filter(|(point, _)| !self.reserved.contains(point));
+        let free = coins.filter(|(point, _)| !self.reserved.contains_key(point));
         free.map(|(point, coin)| self.listed(point, coin))
     }
 
     /// Returns the wallet output at `point`, if it is unspent and unreserved.
     #[must_use]
     pub fn coin(&self, point: &OutPoint) -> Option<ListedCoin> {
-        if self.reserved.contains(point) {
+        if self.reserved.contains_key(point) {
             return None;
         }
         if let Some(coin) = self.confirmed.coin(point) {
             return Some(self.listed(*point, coin));
         }
-        let made = self.unconfirmed.get(&point.txid);
+        let made = self.unconfirmed.get(&point.txid).map(|entry| &entry.view);
         let in_mempool = made.filter(|tx| tx.place == TxStatus::Mempool)?;
         let mut credits = in_mempool.credits.iter();
         let credit = credits.find(|credit| credit.vout == point.vout)?;
         Some(self.listed_unconfirmed(in_mempool, credit, &mut HashMap::new()))
     }
 
-    /// Returns whether a confirmed, mempool or outgoing transaction spends a wallet output. Returns
-    /// `false` for an output that the store does not know, such as one removed by a reorg.
+    /// Returns a wallet output, whatever the status of its transaction and whether spent or not.
+    #[must_use]
+    pub fn output(&self, point: &OutPoint) -> Option<Coin> {
+        let Some(entry) = self.unconfirmed.get(&point.txid) else {
+            return self.confirmed.output(point);
+        };
+        let credits = &entry.view.credits;
+        let credit = credits[credits
+            .binary_search_by_key(&point.vout, |it| it.vout)
+            .ok()?];
+        Some(Coin {
+            value: credit.value,
+            pubkey_hash: credit.hash,
+            height: UNCONFIRMED,
+            is_coinbase: entry.view.is_coinbase,
+        })
+    }
+
+    /// Returns the wallet outputs that an unconfirmed transaction spends.
+    pub(super) fn debits(&self, tx: &Transaction) -> Vec<(OutPoint, Coin)> {
+        let debits = inputs(tx).filter_map(|point| Some((point, self.output(&point)?)));
+        debits.collect()
+    }
+
+    /// Returns whether a confirmed, mempool or inactive transaction spends a wallet output.
     #[must_use]
     pub fn is_spent(&self, point: &OutPoint) -> bool {
         let is_confirmed = self.confirmed.contains(&point.txid);
-        self.reserved.contains(point) || (is_confirmed && self.confirmed.coin(point).is_none())
+        self.reserved.contains_key(point) || (is_confirmed && self.confirmed.coin(point).is_none())
     }
 
     fn listed(&self, outpoint: OutPoint, coin: Coin) -> ListedCoin {
@@ -182,15 +206,11 @@ impl TxStore {
 
     /// Returns the unspent wallet outputs of mempool transactions.
     fn mempool_coins(&self) -> Vec<ListedCoin> {
-        let in_mempool = self
-            .unconfirmed
-            .iter()
-            .filter(|tx| tx.place == TxStatus::Mempool);
         let mut trust = HashMap::new();
         let mut listed = Vec::new();
-        for tx in in_mempool {
+        for tx in self.unconfirmed.in_mempool() {
             for credit in &tx.credits {
-                if self.reserved.contains(&tx.outpoint(credit)) {
+                if self.reserved.contains_key(&tx.outpoint(credit)) {
                     continue;
                 }
                 listed.push(self.listed_unconfirmed(tx, credit, &mut trust));
@@ -259,7 +279,7 @@ impl TxStore {
             if self.confirmed.contains(&point.txid) {
                 continue;
             }
-            match self.unconfirmed.get(&point.txid) {
+            match self.unconfirmed.get(&point.txid).map(|entry| &entry.view) {
                 Some(parent) if parent.place == TxStatus::Mempool => parents.push(parent),
                 Some(_) | None => return None,
             }
@@ -299,14 +319,42 @@ impl TxStore {
     /// inputs and outputs.
     #[must_use]
     pub fn transaction(&self, txid: &Txid) -> Option<Cow<'_, WalletTx>> {
-        let unconfirmed = self.unconfirmed.get(txid).map(Cow::Borrowed);
+        let unconfirmed = self.unconfirmed.get(txid).map(|it| Cow::Borrowed(&it.view));
         unconfirmed.or_else(|| self.confirmed.get(txid).map(Cow::Owned))
+    }
+
+    /// Returns the content of a wallet transaction that is not confirmed.
+    pub(crate) fn unconfirmed_tx(&self, txid: &Txid) -> Option<&Transaction> {
+        self.unconfirmed.get(txid).map(|entry| &*entry.tx)
+    }
+
+    /// Returns the transactions that are not confirmed, in the order first seen.
+    pub(crate) fn unconfirmed_txids(&self) -> Vec<Txid> {
+        self.unconfirmed.iter().map(|it| it.view.txid).collect()
+    }
+
+    /// Describes a transaction of a disconnected block that pays the wallet. One that the store has
+    /// never seen counts as inactive.
+    #[must_use]
+    pub fn reorged_out_tx(
+        &self,
+        tx: &Transaction,
+        txid: Txid,
+        time: u64,
+        owns: &dyn Fn(&PubkeyHash) -> bool,
+    ) -> Option<WalletTx> {
+        let credits = credits(tx, txid, owns);
+        let place = self.status(&txid).unwrap_or(TxStatus::Sent);
+        (!credits.is_empty()).then(|| WalletTx {
+            seen: time,
+            ..WalletTx::new(tx, txid, place, credits, self.debits(tx))
+        })
     }
 
     /// Returns the status of a wallet transaction.
     #[must_use]
     pub fn status(&self, txid: &Txid) -> Option<TxStatus> {
-        let unconfirmed = self.unconfirmed.get(txid).map(|tx| tx.place);
+        let unconfirmed = self.unconfirmed.get(txid).map(|it| it.view.place);
         unconfirmed.or_else(|| self.confirmed.status(txid))
     }
 
@@ -323,37 +371,33 @@ impl TxStore {
     }
 
     /// Returns all transactions in display order: mempool transactions first, then confirmed ones,
-    /// newest first. Evicted, abandoned and conflicted transactions are merged among the confirmed
+    /// newest first. Inactive, abandoned and conflicted transactions are merged among the confirmed
     /// ones by time.
     pub fn newest_first(&self) -> impl Iterator<Item = Cow<'_, WalletTx>> {
-        let (in_mempool, mut inactive): (Vec<_>, Vec<_>) = self
-            .unconfirmed
-            .iter()
-            .partition(|tx| tx.place == TxStatus::Mempool);
-        inactive.sort_by_key(|tx| tx.seen);
+        let unconfirmed = self.unconfirmed.iter().rev().map(|entry| &entry.view);
+        let mut inactive = unconfirmed
+            .filter(|tx| tx.place != TxStatus::Mempool)
+            .peekable();
         let mut confirmed = self.confirmed.since(0).rev().peekable();
         let merged = std::iter::from_fn(move || {
             let next = confirmed.peek().map(|tx| match tx.place {
                 TxStatus::Block { time, .. } => u64::from(time),
                 _ => tx.seen,
             });
-            if inactive.last().map(|tx| tx.seen) > next {
-                inactive.pop().map(Cow::Borrowed)
+            if inactive.peek().map(|tx| tx.seen) > next {
+                inactive.next().map(Cow::Borrowed)
             } else {
                 confirmed.next().map(Cow::Owned)
             }
         });
-        in_mempool
-            .into_iter()
-            .rev()
-            .map(Cow::Borrowed)
-            .chain(merged)
+        let in_mempool = self.unconfirmed.in_mempool().rev();
+        in_mempool.map(Cow::Borrowed).chain(merged)
     }
 
     /// Like [`history`](Self::history), but omits transactions confirmed below `height`.
     pub fn history_since(&self, height: u32) -> impl Iterator<Item = Cow<'_, WalletTx>> {
         let confirmed = self.confirmed.since(height).map(Cow::Owned);
-        confirmed.chain(self.unconfirmed.iter().map(Cow::Borrowed))
+        confirmed.chain(self.unconfirmed.iter().map(|it| Cow::Borrowed(&it.view)))
     }
 }
 

@@ -1,5 +1,6 @@
 //! A wallet transaction and its confirmation status.
 
+use crate::keys::parse_script_sig;
 use crate::primitives::{
     Amount, BlockHash, Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of,
 };
@@ -7,7 +8,7 @@ use crate::primitives::{
 /// Placeholder height of unconfirmed outputs.
 pub(super) const UNCONFIRMED: u32 = u32::MAX;
 
-/// The confirmation status of a wallet transaction.
+/// The state of a wallet transaction. Only confirmed and mempool transactions add to a balance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TxStatus {
     /// Confirmed in the active chain.
@@ -23,19 +24,28 @@ pub enum TxStatus {
     },
     /// In the mempool.
     Mempool,
-    /// Sent by the wallet but not in the mempool (evicted, expired or replaced). Its inputs stay
-    /// reserved.
+    /// Inactive: neither confirmed nor in the mempool, but without a known conflict. It was
+    /// evicted, left the chain in a reorg, or waits for its lock time. Its inputs stay reserved.
     Sent,
-    /// Abandoned, and neither confirmed nor in the mempool. Its inputs are released.
+    /// Abandoned by the user, or an orphaned coinbase, or a descendant of either. Its inputs are
+    /// released.
     Abandoned,
-    /// Double-spent by a confirmed transaction.
+    /// Another transaction spends an input of this one or of an ancestor. Its inputs are released.
     Conflicted {
-        /// The hash and height of the conflicting block, if known.
+        /// The hash and height of the conflicting block; `None` for a conflict in the mempool.
         with: Option<(BlockHash, u32)>,
     },
 }
 
 impl TxStatus {
+    /// Returns the hash and height of the block that conflicts with the transaction.
+    pub(crate) const fn conflicting_block(&self) -> Option<(BlockHash, u32)> {
+        match self {
+            Self::Conflicted { with } => *with,
+            Self::Block { .. } | Self::Mempool | Self::Sent | Self::Abandoned => None,
+        }
+    }
+
     /// Returns whether the transaction is in the active chain.
     #[must_use]
     pub const fn is_confirmed(&self) -> bool {
@@ -91,14 +101,9 @@ pub struct WalletTx {
     pub is_coinbase: bool,
     /// Whether the wallet recorded this as a transaction that it sent.
     pub is_own: bool,
-    /// Sequence number among outgoing transactions. The history order cannot replace it, because
-    /// the mempool is loaded first at startup.
-    pub(super) send_sequence: u32,
-    /// Whether the wallet abandoned the transaction. Other nodes may still relay or mine it.
-    pub(super) is_abandoned: bool,
-    /// Whether `debits` is incomplete, because the store was built after a reorg removed some of
-    /// the wallet outputs that the transaction spends.
-    pub(super) lacks_debits: bool,
+    /// The number of inputs that the wallet signed, or 0 if they were not counted. It exceeds the
+    /// number of `debits` if the wallet has no record of a parent.
+    pub(super) own_inputs: usize,
     /// The outputs that pay the wallet.
     pub credits: Box<[Payee]>,
     /// The wallet outputs that the transaction spends.
@@ -154,9 +159,7 @@ impl WalletTx {
             seen,
             is_coinbase: tx.is_coinbase(),
             is_own: false,
-            send_sequence: 0,
-            is_abandoned: false,
-            lacks_debits: false,
+            own_inputs: 0,
             credits: credits.into(),
             debits: debits.into(),
             // Copy to an exact-size allocation: shrinking in place would fragment the heap for as
@@ -168,10 +171,23 @@ impl WalletTx {
 
     /// Marks the transaction as sent by the wallet, and records its payees even if a reorg removed
     /// all the outputs that it spends.
-    pub(super) fn mark_sent(&mut self, tx: &Transaction, number: u32) {
-        (self.is_own, self.send_sequence) = (true, number);
+    pub(super) fn mark_sent(&mut self, tx: &Transaction) {
+        self.is_own = true;
         if self.debits.is_empty() {
             self.payees = payees(tx, self.txid, &self.credits).into();
+        }
+    }
+
+    /// Counts the inputs that contain one of the wallet's public keys, unless all are debits.
+    pub(super) fn count_own_inputs(
+        &mut self,
+        tx: &Transaction,
+        owns: &dyn Fn(&PubkeyHash) -> bool,
+    ) {
+        if self.debits.len() < tx.inputs.len() {
+            let inputs = tx.inputs.iter();
+            let signed = inputs.filter_map(|input| parse_script_sig(&input.script_sig).ok());
+            self.own_inputs = signed.filter(|(_, key)| owns(&key.pubkey_hash())).count();
         }
     }
 
@@ -181,21 +197,11 @@ impl WalletTx {
         self.is_own || !self.debits.is_empty()
     }
 
-    /// Copies the wallet metadata (first seen, sent, abandoned) from an earlier entry.
+    /// Copies what the transaction itself does not show from an earlier view of it.
     pub(super) fn copy_metadata(&mut self, tx: &Transaction, before: &Self) {
-        self.seen = self.seen.min(before.seen);
+        (self.seen, self.own_inputs) = (before.seen, before.own_inputs);
         if before.is_own {
-            self.mark_sent(tx, before.send_sequence);
-        }
-        self.is_abandoned = before.is_abandoned;
-    }
-
-    /// Returns the status of an outgoing transaction that is neither confirmed nor in the mempool.
-    pub(super) const fn evicted_status(&self) -> TxStatus {
-        if self.is_abandoned {
-            TxStatus::Abandoned
-        } else {
-            TxStatus::Sent
+            self.mark_sent(tx);
         }
     }
 
@@ -204,7 +210,7 @@ impl WalletTx {
     #[must_use]
     pub fn balance_change(&self) -> i128 {
         let sum = |outputs: &[Payee]| -> u64 { outputs.iter().map(|it| it.value.units()).sum() };
-        if self.lacks_debits || (self.is_own && self.debits.is_empty()) {
+        if self.own_inputs > self.debits.len() || (self.is_own && self.debits.is_empty()) {
             return -i128::from(sum(&self.payees));
         }
         let debit: u64 = self.debits.iter().map(|(_, coin)| coin.value.units()).sum();
@@ -216,6 +222,28 @@ impl WalletTx {
 fn payees(tx: &Transaction, txid: Txid, credits: &[Payee]) -> Vec<Payee> {
     coins_of(tx, txid, UNCONFIRMED, false)
         .map(|(point, coin)| Payee::of(&point, &coin))
-        .filter(|payee| !credits.iter().any(|credit| credit.vout == payee.vout))
+        .filter(|payee| {
+            credits
+                .binary_search_by_key(&payee.vout, |it| it.vout)
+                .is_err()
+        })
         .collect()
+}
+
+/// Returns the outputs of a transaction that pay the wallet, in output order.
+pub(super) fn credits(
+    tx: &Transaction,
+    txid: Txid,
+    owns: &dyn Fn(&PubkeyHash) -> bool,
+) -> Vec<Payee> {
+    coins_of(tx, txid, UNCONFIRMED, false)
+        .filter(|(_, coin)| owns(&coin.pubkey_hash))
+        .map(|(point, coin)| Payee::of(&point, &coin))
+        .collect()
+}
+
+/// Returns the outputs that a transaction spends, which for a coinbase are none.
+pub(super) fn inputs(tx: &Transaction) -> impl Iterator<Item = OutPoint> {
+    let inputs = tx.inputs.iter().filter(|_| !tx.is_coinbase());
+    inputs.map(|input| input.previous_output)
 }

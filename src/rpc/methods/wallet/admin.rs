@@ -1,4 +1,4 @@
-//! Wallet management: create, load, unload, inspect, back up and rescan.
+//! Wallet management: create, load, unload, inspect and back up.
 
 use std::path::Path;
 
@@ -122,7 +122,7 @@ pub(crate) const BACKUPWALLET: Method = Method {
         "The absolute path of the destination file or directory. An existing file is not overwritten",
     )
     .with_example(r#""/backups/wallet.json""#)],
-    description: "Copies the wallet file. Protect the backup like the wallet itself.",
+    description: "Copies the wallet file, with its journal and history beside it. Protect the backup like the wallet itself.",
     result: "null",
     run: backupwallet,
 };
@@ -142,25 +142,6 @@ pub(crate) const RESTOREWALLET: Method = Method {
     description: "Restores and loads a wallet from a backup.",
     result: "{\"name\": \"str\"} (object)",
     run: restorewallet,
-};
-
-pub(crate) const RESCANBLOCKCHAIN: Method = Method {
-    name: "rescanblockchain",
-    params: &[
-        optional(
-            "start_height",
-            Kind::Integer,
-            "Accepted for compatibility: the address index makes a full rescan cheap, so the whole chain is always scanned",
-        ),
-        optional(
-            "stop_height",
-            Kind::Integer,
-            "Accepted for compatibility, like start_height",
-        ),
-    ],
-    description: "Rebuilds the wallet's transaction history from the blocks that involve its addresses.",
-    result: "{\"start_height\": n, \"stop_height\": n} (object)",
-    run: rescanblockchain,
 };
 
 fn createwallet(call: &Call<'_>) -> RpcResult {
@@ -191,8 +172,8 @@ fn createwallet(call: &Call<'_>) -> RpcResult {
                 "Passphrase provided but private keys are disabled. A passphrase is only used to encrypt private keys, so cannot be used for wallets with private keys disabled.",
             ));
         }
-        (true, None) => Wallet::create_watch_only(&path),
-        (false, passphrase) => Wallet::create(&path, passphrase),
+        (true, None) => Wallet::create_watch_only_at(&path, call.context.now()),
+        (false, passphrase) => Wallet::create_at(&path, passphrase, call.context.now()),
     };
     let mut wallet = made.map_err(|error| match error {
         WalletError::AlreadyExists { path } => RpcError::new(
@@ -374,27 +355,6 @@ fn restorewallet(call: &Call<'_>) -> RpcResult {
     let loaded = call.context.wallet.load(name, wallet)?;
     update_startup_list(call, name)?;
     Ok(json!({ "name": loaded.name() }))
-}
-
-fn rescanblockchain(call: &Call<'_>) -> RpcResult {
-    let tip = call.context.reader().tip().height;
-    let start: u32 = call.args.integer("start_height")?.unwrap_or(0);
-    let stop: u32 = call.args.integer("stop_height")?.unwrap_or(tip);
-    if start > tip {
-        return Err(RpcError::invalid_parameter("Invalid start_height"));
-    }
-    if stop > tip {
-        return Err(RpcError::invalid_parameter("Invalid stop_height"));
-    }
-    if stop < start {
-        return Err(RpcError::invalid_parameter(
-            "stop_height must be greater than start_height",
-        ));
-    }
-    let wallet = call.wallet()?;
-    wallet.loaded.rescan();
-    wallet.with_synced(|_| Ok(()))?;
-    Ok(json!({ "start_height": start, "stop_height": stop }))
 }
 
 fn keypoolrefill(call: &Call<'_>) -> RpcResult {

@@ -1,11 +1,11 @@
 //! Wallet transaction history.
 
-use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::HashMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::primitives::{BlockHash, ChainId, Encode, PubkeyHash, Txid};
+use crate::primitives::{BlockHash, ChainId, Encode, PubkeyHash, SEQUENCE_FINAL, Transaction};
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::amount::{amount, signed_amount};
 use crate::rpc::json::core_types;
@@ -13,7 +13,7 @@ use crate::rpc::json::core_types::TxView;
 use crate::rpc::schema::method::{
     Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
 };
-use crate::wallet::{Payee, TxStatus, WalletTx};
+use crate::wallet::{Payee, Source, TxStatus, WalletTx};
 use crate::wallet_service::{OpenWallet, abandon, wallet_transaction};
 
 use super::options::INCLUDE_WATCHONLY;
@@ -101,7 +101,7 @@ pub(crate) const GETTRANSACTION: Method = Method {
 pub(crate) const ABANDONTRANSACTION: Method = Method {
     name: "abandontransaction",
     params: &[required("txid", Kind::Text, "The transaction id")],
-    description: "Marks a wallet transaction that is neither confirmed nor in the mempool as abandoned, along with its descendants and the transactions it replaced, so that their inputs can be respent. Anyone who has the transaction can still broadcast it.",
+    description: "Marks a wallet transaction that is neither confirmed nor in the mempool as abandoned, along with its descendants and the transactions it replaced, so that their inputs can be respent. Repeating the call has no effect. Anyone who has the transaction can still broadcast it.",
     result: "null",
     run: abandontransaction,
 };
@@ -112,7 +112,11 @@ struct View<'a, 'w> {
     open: &'a OpenWallet<'w>,
     chain: ChainId,
     include_change: bool,
+    /// Whether transactions that a block conflicts with have receive entries.
+    include_conflicted: bool,
     label: Option<&'a str>,
+    /// The text of each wallet descriptor used so far.
+    descriptors: RefCell<HashMap<Source, Option<String>>>,
 }
 
 impl<'a, 'w> View<'a, 'w> {
@@ -122,7 +126,9 @@ impl<'a, 'w> View<'a, 'w> {
             open,
             chain: call.context.spec().chain_id(),
             include_change: false,
+            include_conflicted: false,
             label: label.filter(|label| *label != ANY_LABEL),
+            descriptors: RefCell::default(),
         }
     }
 
@@ -173,7 +179,7 @@ impl<'a, 'w> View<'a, 'w> {
             _ => "receive",
         };
         // A conflicted transaction has no receive entries (Bitcoin Core, `ListTransactions`).
-        let is_viable = self.open.tx_store.confirmations(tx.place) >= 0;
+        let is_viable = self.include_conflicted || self.open.tx_store.confirmations(tx.place) >= 0;
         for payee in rendered.into_iter().filter(|_| is_viable) {
             if self
                 .label
@@ -183,6 +189,8 @@ impl<'a, 'w> View<'a, 'w> {
             }
             let mut entry = self.entry(payee, category);
             entry.insert("amount".into(), amount(payee.value));
+            let parents = Vec::from_iter(self.parent_descriptor(&payee.hash));
+            entry.insert("parent_descs".into(), json!(parents));
             entries.push(entry);
         }
         for entry in &mut entries {
@@ -193,6 +201,14 @@ impl<'a, 'w> View<'a, 'w> {
             }
         }
         entries
+    }
+
+    fn parent_descriptor(&self, hash: &PubkeyHash) -> Option<String> {
+        let wallet = &self.open.wallet;
+        let (source, _) = wallet.source_of(hash)?;
+        let text = || Some(wallet.descriptor(source)?.to_text(self.call.context.spec()));
+        let mut known = self.descriptors.borrow_mut();
+        known.entry(source).or_insert_with(text).clone()
     }
 
     fn entry(&self, payee: &Payee, category: &str) -> Map<String, Value> {
@@ -239,11 +255,12 @@ impl<'a, 'w> View<'a, 'w> {
         }
         put("txid", json!(tx.txid));
         put("wtxid", json!(tx.txid));
-        let conflicts = self.conflicts(tx);
-        let waits = |txid: &&Txid| self.open.tx_store.status(txid) == Some(TxStatus::Mempool);
-        let unconfirmed: Vec<&Txid> = conflicts.iter().filter(waits).collect();
-        put("mempoolconflicts", json!(unconfirmed));
-        put("walletconflicts", json!(conflicts));
+        let tx_store = &self.open.tx_store;
+        put(
+            "mempoolconflicts",
+            json!(tx_store.mempool_conflicts(&tx.txid)),
+        );
+        put("walletconflicts", json!(tx_store.wallet_conflicts(tx)));
         if let Some(sent) = self.open.wallet.outgoing_payment(&self.chain, &tx.txid) {
             if let Some(txid) = sent.replaced_by {
                 put("replaced_by_txid", json!(txid));
@@ -260,24 +277,32 @@ impl<'a, 'w> View<'a, 'w> {
         }
         put("time", json!(tx.seen));
         put("timereceived", json!(tx.seen));
-        let is_open = matches!(tx.place, TxStatus::Mempool | TxStatus::Sent);
-        put(
-            "bip125-replaceable",
-            json!(if is_open { "yes" } else { "no" }),
-        );
+        put("bip125-replaceable", json!(self.replaceability(tx)));
     }
 
-    /// Other wallet transactions that spend the same coins, including those made by another copy of
-    /// the wallet.
-    fn conflicts(&self, tx: &WalletTx) -> Vec<Txid> {
-        let is_known = |txid: &Txid| *txid != tx.txid && self.open.tx_store.status(txid).is_some();
-        let points = tx.debits.iter().map(|(point, _)| point);
-        let spenders = points.flat_map(|point| {
-            let sent = self.open.wallet.outgoing_spenders(&self.chain, point);
-            sent.iter().chain(self.open.tx_store.spenders(point))
-        });
-        let conflicts: BTreeSet<Txid> = spenders.copied().filter(is_known).collect();
-        conflicts.into_iter().collect()
+    /// Whether an unconfirmed transaction signals BIP125, itself or through a mempool ancestor.
+    fn replaceability(&self, tx: &WalletTx) -> &'static str {
+        let signals =
+            |tx: &Transaction| tx.inputs.iter().any(|it| it.sequence < SEQUENCE_FINAL - 1);
+        let Some(whole) = self.open.tx_store.unconfirmed_tx(&tx.txid) else {
+            return "no";
+        };
+        if signals(whole) {
+            return "yes";
+        }
+        if tx.place != TxStatus::Mempool {
+            return "unknown";
+        }
+        let mempool = &self.call.context.mempool;
+        let ancestors = mempool.ancestors_blocking(tx.txid).unwrap_or_default();
+        let mut ancestors = ancestors
+            .iter()
+            .filter_map(|it| mempool.get_cached(&it.txid));
+        if ancestors.any(|it| signals(&it)) {
+            "yes"
+        } else {
+            "no"
+        }
     }
 }
 
@@ -315,7 +340,9 @@ fn listtransactions(call: &Call<'_>) -> RpcResult {
 
 /// Whether the transaction conflicts with a block at or below `height`.
 fn conflicts_at_or_below(tx: &WalletTx, height: u32) -> bool {
-    matches!(tx.place, TxStatus::Conflicted { with: Some((_, at)) } if at <= height)
+    tx.place
+        .conflicting_block()
+        .is_some_and(|(_, at)| at <= height)
 }
 
 fn listsinceblock(call: &Call<'_>) -> RpcResult {
@@ -351,22 +378,15 @@ fn listsinceblock(call: &Call<'_>) -> RpcResult {
         let newer = newer.filter(|tx| fork.is_none_or(|height| !conflicts_at_or_below(tx, height)));
         let entries = newer.flat_map(|tx| view.entries(&tx, true));
         let transactions = join_with_commas(entries.map(|entry| Value::Object(entry).to_string()));
-        let coin_type = call.context.spec().coin_type;
-        let owns = |hash: &PubkeyHash| open.wallet.watches(coin_type, hash);
+        view.include_conflicted = true;
         let mut removed = Vec::new();
         for hash in stale_blocks.iter().filter(|_| include_removed) {
             let block = db_read(reader.block(hash))?;
             let block = block
                 .ok_or_else(|| RpcError::new(code::INTERNAL_ERROR, "Can't read block from disk"))?;
-            let time = u64::from(block.header.time);
             for tx in &block.transactions {
-                let txid = tx.txid();
-                // The store knows transactions that were mined again, are in the mempool, or were
-                // sent by the wallet. Others are reconstructed from the stale block.
-                let known = open.tx_store.transaction(&txid).map(Cow::into_owned);
-                let rendered =
-                    known.or_else(|| open.tx_store.reorged_out_tx(tx, txid, time, &owns));
-                let entries = rendered.iter().flat_map(|tx| view.entries(tx, true));
+                let known = open.tx_store.transaction(&tx.txid());
+                let entries = known.iter().flat_map(|tx| view.entries(tx, true));
                 removed.extend(entries.map(Value::Object));
             }
         }
@@ -394,9 +414,11 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
         let view = View::new(call, open, None);
         let mut fields = Map::new();
         let fee = tx.fee.map_or(0, |fee| i128::from(fee.units()));
-        let is_young = matches!(tx.place, TxStatus::Block { height, .. }
-            if tx.is_coinbase && open.tx_store.is_immature(height));
-        // An immature coinbase does not count towards `amount`, but appears in `details`.
+        let is_young = match tx.place {
+            TxStatus::Block { height, .. } => tx.is_coinbase && open.tx_store.is_immature(height),
+            _ => tx.is_coinbase,
+        };
+        // An immature or orphaned coinbase does not count towards `amount`, but is in `details`.
         let change = if is_young {
             0
         } else {

@@ -176,7 +176,13 @@ fn walletpassphrase(call: &Call<'_>) -> RpcResult {
     }
     let duration = Duration::from_secs(seconds.min(MAX_UNLOCK_SECONDS));
     let (stop, runtime) = (call.context.stop.clone(), call.runtime);
-    wallet.loaded.unlock(passphrase, duration, stop, runtime)?;
+    wallet.loaded.unlock(
+        passphrase,
+        duration,
+        call.context.clock.clone(),
+        stop,
+        runtime,
+    )?;
     Ok(Value::Null)
 }
 

@@ -12,6 +12,7 @@ mod options;
 mod psbt;
 mod raw;
 mod received;
+mod rescan;
 mod send;
 mod send_options;
 mod simulate;
@@ -21,6 +22,7 @@ use crate::rpc::schema::method::Method;
 
 pub(crate) static METHODS: &[Method] = &[
     history::ABANDONTRANSACTION,
+    rescan::ABORTRESCAN,
     admin::BACKUPWALLET,
     bump::BUMPFEE,
     bump::BUMPFEEBYCHILD,
@@ -59,7 +61,7 @@ pub(crate) static METHODS: &[Method] = &[
     admin::LOADWALLET,
     balances::LOCKUNSPENT,
     bump::PSBTBUMPFEE,
-    admin::RESCANBLOCKCHAIN,
+    rescan::RESCANBLOCKCHAIN,
     admin::RESTOREWALLET,
     send_options::SEND,
     send_options::SENDALL,

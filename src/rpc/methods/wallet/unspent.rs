@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 
 use serde::Serialize;
 
+use crate::mempool::Package;
 use crate::primitives::{Amount, OutPoint, PubkeyHash};
 use crate::rpc::error::RpcError;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional};
@@ -66,8 +67,8 @@ pub(crate) const LISTUNSPENT: Method = Method {
             .with_default("false"),
         ]]),
     ],
-    description: "Lists the wallet's unspent outputs, excluding those locked with lockunspent.",
-    result: "[{\"txid\": \"hex\", \"vout\": n, \"address\": \"str\", \"label\"?: \"str\", \"scriptPubKey\": \"hex\", \"amount\": n, \"confirmations\": n, \"spendable\": true, \"solvable\": true|false, \"desc\"?: \"str\", \"parent_descs\"?: [\"str\", ...], \"safe\": true|false}, ...] (array)",
+    description: "Lists the wallet's unspent outputs, excluding those locked with lockunspent. An output in the mempool has the count, size and fees (in satoshis) of its transaction and that transaction's unconfirmed ancestors.",
+    result: "[{\"txid\": \"hex\", \"vout\": n, \"address\": \"str\", \"label\"?: \"str\", \"scriptPubKey\": \"hex\", \"amount\": n, \"confirmations\": n, \"ancestorcount\"?: n, \"ancestorsize\"?: n, \"ancestorfees\"?: n, \"spendable\": true, \"solvable\": true|false, \"desc\"?: \"str\", \"parent_descs\"?: [\"str\", ...], \"safe\": true|false}, ...] (array)",
     run: listunspent,
 };
 
@@ -199,8 +200,8 @@ impl<'a> Shared<'a> {
             script: &shown.script,
             spendable: true,
             solvable: descriptor.is_some(),
-            desc: descriptor.map(|(descriptor, _)| descriptor.as_str()),
-            parent_descs: descriptor.map(|(_, parent)| [&**parent]),
+            desc: descriptor.map(String::as_str),
+            parent_descs: shown.parent.as_deref().map(|parent| [parent]),
         }
     }
 
@@ -234,23 +235,38 @@ fn listunspent(call: &Call<'_>) -> RpcResult {
         .map(|(_, at)| shared[*at].len() + COIN_BYTES);
     let mut text = String::with_capacity(bytes.sum::<usize>() + 2);
     text.push('[');
+    let (mempool, mut ancestors) = (&call.context.mempool, HashMap::new());
     for (coin, at) in &found.coins {
         if text.len() > 1 {
             text.push(',');
         }
-        put_coin(&mut text, coin, &shared[*at]);
+        let txid = coin.outpoint.txid;
+        let look_up = || mempool.entry_blocking(txid).map(|entry| entry.ancestors);
+        let package =
+            (coin.confirmations == 0).then(|| *ancestors.entry(txid).or_insert_with(look_up));
+        put_coin(&mut text, coin, &shared[*at], package.flatten());
     }
     text.push(']');
     call.raw_result(text)
 }
 
-fn put_coin(text: &mut String, coin: &ListedCoin, shared: &str) {
+fn put_coin(text: &mut String, coin: &ListedCoin, shared: &str, ancestors: Option<Package>) {
     let OutPoint { txid, vout } = coin.outpoint;
     let (amount, confirmations) = (coin.coin.value.to_decimal_string8(), coin.confirmations);
     let safe = coin.is_trusted;
     // Writing to a string cannot fail.
     let _ = write!(
         text,
-        r#"{{"txid":"{txid}","vout":{vout},{shared},"amount":{amount},"confirmations":{confirmations},"safe":{safe}}}"#
+        r#"{{"txid":"{txid}","vout":{vout},{shared},"amount":{amount},"confirmations":{confirmations},"safe":{safe}"#
     );
+    if let Some(Package {
+        count, size, fee, ..
+    }) = ancestors
+    {
+        let _ = write!(
+            text,
+            r#","ancestorcount":{count},"ancestorsize":{size},"ancestorfees":{fee}"#
+        );
+    }
+    text.push('}');
 }

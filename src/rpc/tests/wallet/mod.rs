@@ -6,6 +6,8 @@ mod history;
 mod joinpsbts;
 mod keys;
 mod options;
+mod random;
 mod simulate;
 mod spending;
+mod states;
 mod sync;

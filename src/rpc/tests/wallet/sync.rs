@@ -97,18 +97,21 @@ fn w06_double_spent_foreign_input_frees_the_wallet_input() {
     let block = node.chain.block_on(funded.hash(), vec![conflict], 0);
     node.chain.submit(&block).expect("a valid block");
     assert_eq!(node.call("getrawmempool", json!([])), json!([]));
-    node.context
-        .wallet
-        .sync(&node.context.wallet_context(), true);
     assert_eq!(balance(), "49.00000000");
     node.wallet_call("", "rescanblockchain", json!([]));
     let rendered = node.wallet_call("", "gettransaction", json!([txid]));
     assert_eq!(rendered["confirmations"], json!(-1));
     node.call("invalidateblock", json!([block.hash().to_string()]));
+    let rendered = node.wallet_call("", "gettransaction", json!([txid]));
+    assert_eq!(
+        rendered["mempoolconflicts"],
+        json!([block.transactions[1].txid()])
+    );
+    assert_eq!(balance(), "49.00000000");
+    node.empty_mempool();
     assert_eq!(balance(), "0.00000000", "the transaction is pending again");
 }
 
-/// A full rescan would replace the first-seen time with the block time, which this test detects.
 #[test]
 fn w06_sync_resumes_from_its_tip_after_missed_events() {
     let node = Node::new();
@@ -392,10 +395,10 @@ fn unconfirmed_change_is_used_when_confirmed_coins_exceed_the_size_limit() {
     assert_eq!(spent["vin"].as_array().map(Vec::len), Some(1));
 }
 
-/// Revealing addresses beyond an imported range must not trigger a full rescan, which would replace
-/// first-seen times with block times.
+/// Revealing addresses beyond an imported range must keep the first-seen times, and watch the new
+/// addresses.
 #[test]
-fn extending_an_imported_range_does_not_rescan() {
+fn extending_an_imported_range_keeps_the_history() {
     let node = Node::new();
     node.mine_to_wallet("", 2);
     node.call("createwallet", json!(["watch", true]));

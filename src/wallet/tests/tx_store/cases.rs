@@ -49,7 +49,7 @@ fn send_and_drop(model: &mut Model, family: &[Transaction]) {
 ///   └─ 2b ── 3b ── 4b
 /// ```
 #[test]
-fn w06_reorg_of_funding_block_unconfirms_outgoing_tx() {
+fn w06_reorg_of_funding_coinbase_abandons_outgoing_tx() {
     let mut model = Model::new();
     model.mine(9, 0, false);
     model.mine(0, 0, false);
@@ -70,7 +70,7 @@ fn w06_reorg_of_funding_block_unconfirms_outgoing_tx() {
     assert_eq!(coins(&model), 0, "the reorg also removed the input");
     assert_eq!(
         model.store.transaction(&payment.txid()).map(|tx| tx.place),
-        Some(TxStatus::Sent)
+        Some(TxStatus::Abandoned)
     );
     assert_eq!(
         observable_state(&model.store).0,
@@ -189,10 +189,9 @@ fn w06_balance_is_correct_when_twice_replaced_tx_confirms() {
 }
 
 /// An outgoing transaction's parent spends a wallet coin but was not sent by this wallet. When a
-/// block conflicts with the parent, the store drops it, and the child must have the same status as
-/// after a rescan.
+/// block conflicts with the parent, the child is conflicted too, also after a restart.
 #[test]
-fn w06_child_of_dropped_foreign_tx_matches_rescan() {
+fn w06_child_of_conflicted_foreign_tx_is_conflicted() {
     let (mut model, coin) = model_with_coin();
     let foreign = tx(&[coin], &[(1, 50 * COIN)], 1);
     model
@@ -206,7 +205,8 @@ fn w06_child_of_dropped_foreign_tx_matches_rescan() {
         model.store.remove_mempool_tx(&gone.txid());
     }
     let place = model.store.transaction(&child.txid()).map(|tx| tx.place);
-    assert_eq!(place, Some(TxStatus::Sent));
+    let with = Some((model.blocks[4].hash(), 5));
+    assert_eq!(place, Some(TxStatus::Conflicted { with }));
     assert_eq!(
         observable_state(&model.store),
         observable_state(&model.rescan())
@@ -233,9 +233,7 @@ fn abandoning_replacement_abandons_originals() {
     assert!(model.store.rebroadcast_candidates().is_empty());
 }
 
-/// At startup the mempool is loaded before the outgoing transactions, so a replacement is seen
-/// before its original. The replacement must still count as the newer one, for both rebroadcast and
-/// abandonment.
+/// A replacement must still count as the newer transaction, for both rebroadcast and abandonment.
 #[test]
 fn send_order_survives_restart() {
     let (mut model, coin) = model_with_coin();
@@ -243,36 +241,39 @@ fn send_order_survives_restart() {
     send_and_drop(&mut model, &versions);
     let [first, second] = versions.each_ref().map(Transaction::txid);
     model.pool.extend(versions.into_iter().skip(1));
-    model.store = model.rescan();
+    model.restart();
     model.evict(0);
     assert_eq!(model.store.rebroadcast_candidates(), [second]);
     assert_eq!(model.store.abandon(&second), [second, first]);
     assert_eq!(model.store.balances().trusted.units(), 50 * COIN);
 }
 
-/// A third party rebroadcasts an abandoned transaction. After it is evicted or its block is
-/// disconnected, it must be abandoned again and release its coin.
+/// A third party rebroadcasts an abandoned transaction. As in Bitcoin Core, it is then no longer
+/// abandoned: other nodes evidently have it, so its coin stays reserved after an eviction.
 #[test]
-fn w06_abandoned_tx_stays_abandoned_after_rebroadcast() {
+fn w06_rebroadcast_ends_abandonment() {
     let (mut model, coin) = model_with_coin();
     let payment = tx(&[coin], &[(8, 50 * COIN)], 1);
     send_and_drop(&mut model, std::slice::from_ref(&payment));
-    let abandoned = model.store.abandon(&payment.txid());
-    model.abandoned.extend(abandoned);
+    model.store.abandon(&payment.txid());
+    model.save();
     let place = |model: &Model| model.store.transaction(&payment.txid()).map(|tx| tx.place);
 
     model.rebroadcast(0);
     assert_eq!(place(&model), Some(TxStatus::Mempool));
     assert_eq!(model.store.balances().trusted, Amount::ZERO);
     model.evict(0);
-    assert_eq!(place(&model), Some(TxStatus::Abandoned));
-    assert_eq!(model.store.balances().trusted.units(), 50 * COIN);
+    assert_eq!(place(&model), Some(TxStatus::Sent));
+    assert_eq!(model.store.balances().trusted, Amount::ZERO);
+    model.restart();
+    assert_eq!(place(&model), Some(TxStatus::Sent));
 
+    model.store.abandon(&payment.txid());
     model.rebroadcast(0);
     model.mine(9, u64::MAX, false);
     assert!(place(&model).is_some_and(|place| place.is_confirmed()));
     model.disconnect_blocks(1);
-    assert_eq!(place(&model), Some(TxStatus::Abandoned));
+    assert_eq!(place(&model), Some(TxStatus::Sent));
     model.reload_mempool();
     assert_eq!(place(&model), Some(TxStatus::Mempool));
     assert_eq!(
@@ -317,8 +318,10 @@ fn w06_disconnecting_conflict_reserves_input_again() {
     send_and_drop(&mut model, &[tx(&[coin], &[(8, 50 * COIN)], 1)]);
     model.pool.push(tx(&[coin], &[(9, 50 * COIN)], 2));
     model.mine(9, u64::MAX, false);
-    model.store = model.rescan();
+    model.restart();
     reorg_to_empty_blocks(&mut model);
+    let txid = model.sent[0].txid();
+    assert!(model.store.spenders(&coin).any(|spender| *spender == txid));
     assert_eq!(model.store.balances().trusted, Amount::ZERO);
     assert_eq!(
         observable_state(&model.store),
@@ -341,8 +344,10 @@ fn w06_tx_stays_conflicted_until_lowest_conflict_is_disconnected() {
         model.pool.push(tx(&[*coin], &[(9, 50 * COIN)], salt));
         model.mine(9, u64::MAX, false);
     }
-    model.store = model.rescan();
+    model.restart();
+    let disconnected = model.blocks[5].transactions[1].txid();
     reorg_to_empty_blocks(&mut model);
+    assert_eq!(model.store.abandon(&disconnected), [disconnected]);
     assert_eq!(model.store.balances().trusted.units(), 50 * COIN);
     assert_eq!(
         observable_state(&model.store),
@@ -396,17 +401,16 @@ fn w06_tx_stays_outgoing_when_one_input_is_missing() {
     }
 }
 
-/// A coin that a reorg restores must be reserved by its outgoing spender, or the next payment would
-/// spend it again.
+/// If the wallet has no record of a parent, it cannot tell that the spender is dead. Once a reorg
+/// restores the coin, the spender must reserve it, or the next payment would spend it again.
 #[test]
 fn w06_outgoing_tx_reserves_input_restored_by_reorg() {
     let (mut model, coin) = model_with_coin();
     let payment = tx(&[coin], &[(8, 10 * COIN), (1, 40 * COIN)], 1);
-    model.send(&payment);
+    send_and_drop(&mut model, std::slice::from_ref(&payment));
     let (blocks, before) = (model.blocks.clone(), model.rescan());
-    model.disconnect_blocks(blocks.len());
-    model.reload_mempool();
-    let mut store = model.rescan();
+    let mut store = TxStore::new(BlockHash::ZERO, 0, MATURITY);
+    store.add_sent_tx(&payment, payment.txid(), 5, false, &owns);
     for (height, block) in (1..).zip(&blocks) {
         store.connect(block.hash(), height, block, &owns);
     }

@@ -1,7 +1,7 @@
-//! Checks that a transaction store updated through reorgs equals one built by a rescan (W6 in
-//! `tests/faults.md`).
+//! Checks that the transaction store agrees with a naive model, and with a store rebuilt from a
+//! rescan and the saved records (W6 in `tests/faults.md`).
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use proptest::prelude::*;
 
@@ -9,8 +9,11 @@ use crate::primitives::{
     Amount, Block, BlockHash, BlockHeader, COIN, Coin, CompactTarget, MerkleRoot, OutPoint,
     PubkeyHash, Transaction, Txid, coins_of,
 };
+use crate::wallet::naive_model::NaiveWallet;
 use crate::wallet::testing::transaction;
-use crate::wallet::{ListedCoin, TxStatus, TxStore, WalletBalances};
+use crate::wallet::{
+    BlockConflict, ListedCoin, TxRecord, TxStatus, TxStore, WalletBalances, WalletTx,
+};
 
 mod cases;
 
@@ -35,7 +38,10 @@ struct Model {
     blocks: Vec<Block>,
     pool: Vec<Transaction>,
     sent: Vec<Transaction>,
-    abandoned: HashSet<Txid>,
+    /// The records saved so far.
+    history: Vec<TxRecord>,
+    /// The chain before the last reorg or reset.
+    stale: Vec<Block>,
     store: TxStore,
     salt: u32,
 }
@@ -46,7 +52,8 @@ impl Model {
             blocks: Vec::new(),
             pool: Vec::new(),
             sent: Vec::new(),
-            abandoned: HashSet::new(),
+            history: Vec::new(),
+            stale: Vec::new(),
             store: TxStore::new(BlockHash::ZERO, 0, MATURITY),
             salt: 0,
         }
@@ -213,11 +220,53 @@ impl Model {
         let txid = payment.txid();
         self.store.add_mempool_tx(payment, txid, 5, &owns);
         self.store.add_sent_tx(payment, txid, 5, false, &owns);
-        // Resending a transaction clears its abandoned flag.
-        self.abandoned.remove(&txid);
         if !self.sent.contains(payment) {
             self.sent.push(payment.clone());
         }
+    }
+
+    /// Adds a spend of one or two recent outputs, of any owner, which replaces the mempool
+    /// transactions that it conflicts with.
+    fn spend(&mut self, random: u64) {
+        let mut coins = Vec::from_iter(self.coins());
+        coins.sort_by_key(|(point, coin)| (coin.height, *point));
+        let made = self.pool.iter();
+        coins.extend(made.flat_map(|tx| coins_of(tx, tx.txid(), 0, false)));
+        let [first, second, to, change, ..] = random.to_le_bytes();
+        let chosen = [first, second].map(|pick| coins.iter().rev().nth(usize::from(pick % 8)));
+        let chosen: BTreeMap<OutPoint, Coin> = chosen.into_iter().flatten().copied().collect();
+        let half = chosen.values().map(|coin| coin.value.units()).sum::<u64>() / 2;
+        let points = Vec::from_iter(chosen.keys().copied());
+        let new = tx(&points, &[(to % 8, half), (change % 8, half)], self.salt());
+        let before = self.pool.clone();
+        let conflicts = |tx: &Transaction| {
+            tx.inputs
+                .iter()
+                .any(|it| points.contains(&it.previous_output))
+        };
+        self.pool.retain(|tx| !conflicts(tx));
+        self.pool.push(new.clone());
+        self.clean_pool();
+        if points.is_empty() || !self.pool.contains(&new) {
+            self.pool = before;
+            return;
+        }
+        for gone in before.iter().filter(|tx| !self.pool.contains(tx)) {
+            self.store.remove_mempool_tx(&gone.txid());
+        }
+        self.store.add_mempool_tx(&new, new.txid(), 5, &owns);
+    }
+
+    /// Switches back to the chain before the last reorg or reset, while the wallet is open.
+    fn return_to_stale_chain(&mut self) {
+        let target = std::mem::replace(&mut self.stale, self.blocks.clone());
+        let pairs = target.iter().zip(&self.blocks);
+        let common = pairs.take_while(|(one, other)| one == other).count();
+        self.disconnect_blocks(self.blocks.len() - common);
+        for block in target.into_iter().skip(common) {
+            self.connect(block);
+        }
+        self.reload_mempool();
     }
 
     /// Has a third party rebroadcast an outgoing, possibly abandoned, transaction. The mempool
@@ -270,112 +319,85 @@ impl Model {
         }
     }
 
+    fn unsaved_records(&self) -> Vec<TxRecord> {
+        let read = |hash: BlockHash, index: u32| {
+            let block = self.blocks.iter().find(|block| block.hash() == hash);
+            let block = block.ok_or("the block is not in the chain")?;
+            Ok::<_, &str>(block.transactions.get(index as usize).cloned())
+        };
+        let unsaved = self.store.unsaved().into_iter();
+        let records = unsaved.map(|txid| self.store.record(&txid, read).expect("readable"));
+        records.flatten().collect()
+    }
+
+    fn save(&mut self) {
+        self.history.extend(self.unsaved_records());
+        self.store.mark_saved();
+    }
+
+    fn restart(&mut self) {
+        self.save();
+        self.store = self.rescan();
+    }
+
+    /// Builds a store as a node does when it loads the wallet.
     fn rescan(&self) -> TxStore {
         let mut store = TxStore::new(BlockHash::ZERO, 0, MATURITY);
+        let mut spends = HashMap::new();
         for (height, block) in (1..).zip(&self.blocks) {
-            store.connect(block.header.hash(), height, block, &owns);
+            store.connect(block.hash(), height, block, &owns);
+            for tx in &block.transactions {
+                for point in tx.inputs.iter().map(|input| input.previous_output) {
+                    spends.insert(
+                        point,
+                        BlockConflict::new(point, tx.txid(), (block.hash(), height)),
+                    );
+                }
+            }
+        }
+        let mut records = [self.history.clone(), self.unsaved_records()].concat();
+        for record in &mut records {
+            record
+                .conflicts
+                .retain(|it| spends.values().any(|spend| spend == it));
+        }
+        store.restore(records.iter().cloned(), &owns);
+        for tx in &self.sent {
+            let last = records.iter().rfind(|record| *record.tx == *tx);
+            store.add_sent_tx(tx, tx.txid(), 5, last.is_some_and(|it| it.abandoned), &owns);
         }
         for tx in &self.pool {
             store.add_mempool_tx(tx, tx.txid(), 5, &owns);
         }
-        for tx in &self.sent {
-            let txid = tx.txid();
-            store.add_sent_tx(tx, txid, 5, self.abandoned.contains(&txid), &owns);
+        for txid in store.unconfirmed_txids() {
+            for conflict in store
+                .unchecked_inputs(&txid)
+                .iter()
+                .filter_map(|it| spends.get(it))
+            {
+                store.add_conflict(&txid, *conflict);
+            }
         }
         store
     }
-
-    /// Computes the expected balances from the model chain and mempool.
-    fn expected_balances(&self) -> WalletBalances {
-        let height = u32::try_from(self.blocks.len()).expect("the count is small");
-        let mut coins = self.coins();
-        let reserved: HashSet<OutPoint> = self
-            .rescan()
-            .history()
-            .filter(|tx| matches!(tx.place, TxStatus::Mempool | TxStatus::Sent))
-            .flat_map(|tx| {
-                tx.debits
-                    .iter()
-                    .map(|(point, _)| *point)
-                    .collect::<Vec<_>>()
-            })
-            .collect();
-        coins.retain(|point, coin| owns(&coin.pubkey_hash) && !reserved.contains(point));
-        let (mut trusted, mut immature) = (0, 0);
-        for coin in coins.values() {
-            let is_young = coin.is_coinbase && height + 1 - coin.height < MATURITY;
-            let sum = if is_young {
-                &mut immature
-            } else {
-                &mut trusted
-            };
-            *sum += coin.value.units();
-        }
-        let own_coins: HashSet<OutPoint> = self
-            .coins()
-            .iter()
-            .filter(|(_, coin)| owns(&coin.pubkey_hash))
-            .map(|(point, _)| *point)
-            .collect();
-        let mut own = own_coins;
-        let mut pending = 0;
-        let spent: HashSet<OutPoint> = self
-            .pool
-            .iter()
-            .flat_map(|tx| tx.inputs.iter().map(|input| input.previous_output))
-            .collect();
-        for tx in &self.pool {
-            let txid = tx.txid();
-            let is_trusted = tx
-                .inputs
-                .iter()
-                .all(|input| own.contains(&input.previous_output));
-            for (point, coin) in
-                coins_of(tx, txid, 0, false).filter(|(_, coin)| owns(&coin.pubkey_hash))
-            {
-                if is_trusted {
-                    own.insert(point);
-                }
-                if !spent.contains(&point) && !reserved.contains(&point) {
-                    let sum = if is_trusted {
-                        &mut trusted
-                    } else {
-                        &mut pending
-                    };
-                    *sum += coin.value.units();
-                }
-            }
-        }
-        let amount = |units| Amount::from_units(units).expect("no more than exists");
-        WalletBalances {
-            trusted: amount(trusted),
-            pending: amount(pending),
-            immature: amount(immature),
-        }
-    }
 }
 
-/// Returns a store's balances, UTXOs and history. For transactions outside the chain and the
-/// mempool, only the status is included.
+/// Returns a store's balances, UTXOs and history.
 fn observable_state(store: &TxStore) -> (WalletBalances, Vec<String>, BTreeSet<String>) {
     let unspent = store.unspent().map(|coin| format!("{coin:?}"));
     let mut unspent: Vec<String> = unspent.collect();
     unspent.sort();
-    let history = store.history().map(|tx| match tx.place {
-        TxStatus::Block { .. } | TxStatus::Mempool => {
-            let spent: Vec<_> = tx
-                .debits
-                .iter()
-                .map(|(point, coin)| (point, coin.value))
-                .collect();
-            format!(
-                "{} {:?} {:?} {spent:?} {:?} {:?}",
-                tx.txid, tx.place, tx.credits, tx.payees, tx.fee
-            )
-        }
-        TxStatus::Sent => format!("{} sent", tx.txid),
-        TxStatus::Abandoned => format!("{} abandoned", tx.txid),
-        TxStatus::Conflicted { .. } => format!("{} conflicted", tx.txid),
+    let history = store.history().map(|tx| {
+        let WalletTx {
+            txid,
+            place,
+            credits,
+            debits,
+            payees,
+            fee,
+            ..
+        } = &*tx;
+        format!("{txid} {place:?} {credits:?} {debits:?} {payees:?} {fee:?}")
     });
     (store.balances(), unspent, history.collect())
 }
@@ -408,10 +430,11 @@ fn check_indexes(store: &TxStore, confirmations: std::ops::RangeInclusive<u32>) 
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
-    /// After any sequence of events, the store equals a rescan and has the model's balances.
+    /// After any sequence of events, the store equals a rescan and agrees with the naive model.
     #[test]
-    fn w06_balances_equal_a_rescan(steps in proptest::collection::vec((0_u8..15, any::<u64>()), 1..60)) {
+    fn w06_balances_equal_a_rescan(steps in proptest::collection::vec((0_u8..22, any::<u64>()), 1..60)) {
         let mut model = Model::new();
+        let mut naive = NaiveWallet::default();
         for (step, random) in steps {
             let pick = usize::try_from((random >> 8) & 0xffff).expect("small");
             let who = |shift: u32| u8::try_from((random >> shift) & 7).expect("small");
@@ -423,26 +446,41 @@ proptest! {
                 12 => model.replace(pick),
                 13 => model.rebroadcast(pick),
                 // Simulate a restart.
-                14 => model.store = model.rescan(),
+                14 => model.restart(),
+                15..=19 => model.spend(random),
+                20 => {
+                    // The chain is replaced by an older or empty one while the wallet is closed.
+                    model.stale = model.blocks.clone();
+                    model.blocks.truncate(pick % (model.blocks.len() + 1));
+                    model.pool.clear();
+                    model.restart();
+                }
+                21 => model.return_to_stale_chain(),
                 10 => {
                     // Reorg to a longer branch.
+                    model.stale = model.blocks.clone();
                     let depth = 1 + pick % 4;
                     model.disconnect_blocks(depth);
                     for more in 0..=depth {
-                        model.mine(who(0), random >> more, false);
+                        model.mine(who(0), random >> more, who(3) == 0);
                     }
                     model.reload_mempool();
                 }
                 _ => {
-                    let sent = model.sent.get(pick % model.sent.len().max(1)).map(Transaction::txid);
-                    if let Some(txid) = sent {
-                        model.abandoned.extend(model.store.abandon(&txid));
+                    if let Some(txid) = naive.known.keys().nth(pick % naive.known.len().max(1)) {
+                        let is_eligible = matches!(naive.status(txid), TxStatus::Sent | TxStatus::Conflicted { with: None });
+                        let abandoned = model.store.abandon(txid);
+                        prop_assert_eq!(abandoned.contains(txid), is_eligible);
+                        naive.abandoned.extend(abandoned);
                     }
                 }
             }
+            model.save();
+            naive.observe(&model.blocks, &model.pool, &owns);
+            naive.assert_matches(&model.store, MATURITY, "the live store");
             let rescan = model.rescan();
             prop_assert_eq!(observable_state(&model.store), observable_state(&rescan));
-            prop_assert_eq!(model.store.balances(), model.expected_balances());
+            naive.assert_matches(&rescan, MATURITY, "after a restart");
             let least = u32::try_from(random & 3).expect("small");
             check_indexes(&model.store, least..=least + u32::try_from(random >> 60).expect("small"));
         }

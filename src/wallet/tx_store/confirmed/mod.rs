@@ -57,10 +57,8 @@ struct TxRow {
     payees: Box<[Payee]>,
     fee: Option<Amount>,
     seen: u64,
-    send_sequence: u32,
     is_coinbase: bool,
     is_own: bool,
-    is_abandoned: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,10 +103,8 @@ impl Confirmed {
             payees: tx.payees,
             fee: tx.fee,
             seen: tx.seen,
-            send_sequence: tx.send_sequence,
             is_coinbase: tx.is_coinbase,
             is_own: tx.is_own,
-            is_abandoned: tx.is_abandoned,
         };
         self.transactions.insert(tx.txid, row);
         for (point, coin) in &tx.debits {
@@ -151,12 +147,10 @@ impl Confirmed {
         Some(tx)
     }
 
-    /// Updates a stored transaction's wallet metadata (sent, abandoned, first seen, payees) from
-    /// `tx`.
+    /// Updates a stored transaction's wallet metadata (sent, first seen, payees) from `tx`.
     pub(super) fn update_metadata(&mut self, tx: WalletTx) {
         if let Some(row) = self.transactions.get_mut(&tx.txid) {
-            (row.is_own, row.is_abandoned) = (tx.is_own, tx.is_abandoned);
-            (row.seen, row.send_sequence, row.payees) = (tx.seen, tx.send_sequence, tx.payees);
+            (row.is_own, row.seen, row.payees) = (tx.is_own, tx.seen, tx.payees);
         }
     }
 
@@ -231,9 +225,7 @@ impl Confirmed {
             seen: row.seen,
             is_coinbase: row.is_coinbase,
             is_own: row.is_own,
-            send_sequence: row.send_sequence,
-            is_abandoned: row.is_abandoned,
-            lacks_debits: false,
+            own_inputs: 0,
             credits: credits.map(|credit| credit.output).collect(),
             debits: debits.map(|credit| self.credit(*credit)).collect(),
             payees: row.payees.clone(),

@@ -1,0 +1,53 @@
+//! Starting and aborting a rescan.
+
+use serde_json::json;
+
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional};
+
+pub(crate) const RESCANBLOCKCHAIN: Method = Method {
+    name: "rescanblockchain",
+    params: &[
+        optional("start_height", Kind::Integer, "The first block to scan").with_default("0"),
+        optional(
+            "stop_height",
+            Kind::Integer,
+            "The last block to scan (default: the tip)",
+        ),
+    ],
+    description: "Reads the blocks that involve the wallet's addresses again, and adds any missing transactions. This is rarely needed, because loading a wallet or importing a descriptor scans the whole chain.",
+    result: "{\"start_height\": n, \"stop_height\": n} (object)",
+    run: rescanblockchain,
+};
+
+pub(crate) const ABORTRESCAN: Method = Method {
+    name: "abortrescan",
+    params: &[],
+    description: "Stops the wallet's rescanblockchain call. Returns false if none is running.",
+    result: "true|false (boolean)",
+    run: abortrescan,
+};
+
+fn rescanblockchain(call: &Call<'_>) -> RpcResult {
+    let tip = call.context.reader().tip().height;
+    let height = |name: &str, default: u32| {
+        let given: i64 = call.args.integer(name)?.unwrap_or(default.into());
+        let height = u32::try_from(given).ok().filter(|height| *height <= tip);
+        height.ok_or_else(|| RpcError::invalid_parameter(format!("Invalid {name}")))
+    };
+    let (start, stop) = (height("start_height", 0)?, height("stop_height", tip)?);
+    if stop < start {
+        return Err(RpcError::invalid_parameter(
+            "stop_height must be greater than start_height",
+        ));
+    }
+    let part = Some(start..=stop).filter(|heights| *heights != (0..=tip));
+    if !call.wallet()?.loaded.rescan(&call.wallet_context(), part)? {
+        return Err(RpcError::new(code::MISC_ERROR, "Rescan aborted."));
+    }
+    Ok(json!({ "start_height": start, "stop_height": stop }))
+}
+
+fn abortrescan(call: &Call<'_>) -> RpcResult {
+    Ok(json!(call.wallet()?.loaded.abort_rescan()))
+}
