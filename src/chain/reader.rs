@@ -270,6 +270,15 @@ impl ChainReader {
         self.store().body(hash)
     }
 
+    /// Returns up to `count` hashes of known headers that are displayed with `tail` at the end.
+    pub(crate) fn hashes_ending_in(
+        &self,
+        tail: &[u8],
+        count: usize,
+    ) -> Result<Vec<BlockHash>, StorageError> {
+        self.store().hashes_ending_in(tail, count)
+    }
+
     /// Reads a block's consensus serialization.
     ///
     /// # Errors

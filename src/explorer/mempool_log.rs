@@ -2,15 +2,27 @@
 //! indexes, derived from its events.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio_util::sync::CancellationToken;
 
-use crate::events::{Event, EventLog, EventReader, MempoolEvent};
+use crate::events::{Event, EventLog, EventReader, MempoolEvent, RemovalReason};
 use crate::mempool::MempoolHandle;
-use crate::primitives::{PubkeyHash, Transaction, Txid, sha256};
+use crate::primitives::{Encode, PubkeyHash, Transaction, Txid, sha256};
+
+/// Maximum total size of the removed transactions that are remembered: about 2,000 ordinary ones.
+/// They stay in memory only, because replacements are cheap enough to fill a disk with.
+const MAX_REMOVED_BYTES: usize = 512 << 10;
+
+/// A transaction that left the mempool without being confirmed.
+#[derive(Debug, Clone)]
+pub(super) struct Removed {
+    pub(super) txid: Txid,
+    pub(super) tx: Arc<Transaction>,
+    pub(super) reason: RemovalReason,
+}
 
 /// The owner of each script hash, and the number of outputs that pay it.
 type Scripts = HashMap<[u8; 32], (PubkeyHash, usize)>;
@@ -39,6 +51,9 @@ pub(super) struct State {
     is_partial: bool,
     /// The scripts that `entries` pay. Built on first use.
     scripts: Option<Scripts>,
+    /// Newest first.
+    removed: VecDeque<Removed>,
+    removed_bytes: usize,
 }
 
 impl MempoolLog {
@@ -47,10 +62,13 @@ impl MempoolLog {
             events: events.clone(),
             mempool,
             state: Mutex::new(State {
-                unread: events.subscribe(),
+                // The mempool may have loaded its file already.
+                unread: events.subscribe_from(0),
                 entries: HashMap::new(),
                 is_partial: true,
                 scripts: None,
+                removed: VecDeque::new(),
+                removed_bytes: 0,
             }),
         }
     }
@@ -92,8 +110,16 @@ impl State {
                 Ok((number, Event::Mempool(MempoolEvent::Added { tx, txid, .. }))) => {
                     self.insert(*txid, Arc::clone(tx), Arrival::Event(*number));
                 }
-                Ok((_, Event::Mempool(MempoolEvent::Removed { txid, .. }))) => {
-                    self.remove(txid);
+                Ok((_, Event::Mempool(MempoolEvent::Removed { txid, reason }))) => {
+                    if let Some(tx) = self.remove(txid)
+                        && *reason != RemovalReason::Confirmed
+                    {
+                        self.remember(Removed {
+                            txid: *txid,
+                            tx,
+                            reason: *reason,
+                        });
+                    }
                 }
                 Ok(_) => {}
                 Err(_) => {
@@ -127,6 +153,35 @@ impl State {
             }
         }
         Some(tx)
+    }
+
+    fn remember(&mut self, removed: Removed) {
+        self.removed_bytes += removed.tx.encoded_len();
+        self.removed.push_front(removed);
+        while self.removed_bytes > MAX_REMOVED_BYTES
+            && let Some(oldest) = self.removed.pop_back()
+        {
+            self.removed_bytes -= oldest.tx.encoded_len();
+        }
+    }
+
+    /// Iterates over the latest transactions that left the mempool unconfirmed and are not back in
+    /// it, newest first. A block may have confirmed one since.
+    pub(super) fn removed(&self) -> impl Iterator<Item = &Removed> {
+        let removed = self.removed.iter();
+        removed.filter(|removed| !self.entries.contains_key(&removed.txid))
+    }
+
+    pub(super) fn find_removed(&self, txid: &Txid) -> Option<Removed> {
+        self.removed()
+            .find(|removed| removed.txid == *txid)
+            .cloned()
+    }
+
+    /// Iterates over the IDs of the mempool's transactions and of the removed ones.
+    pub(super) fn txids(&self) -> impl Iterator<Item = Txid> {
+        let removed = self.removed.iter().map(|removed| removed.txid);
+        self.entries.keys().copied().chain(removed)
     }
 
     /// Returns the key hash of a P2PKH script that a mempool transaction pays, by its SHA-256.

@@ -7,11 +7,10 @@ use std::time::{Duration, Instant};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::header::{
-    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ORIGIN, REFERRER_POLICY,
-    X_CONTENT_TYPE_OPTIONS,
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, ORIGIN, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode};
-use axum::middleware::{Next, from_fn_with_state, map_response_with_state};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use tokio::net::TcpListener;
@@ -225,42 +224,14 @@ pub(crate) fn serve_with(
 }
 
 fn router(site: Arc<Site>) -> Router {
-    Router::new()
-        .route("/", get(pages::home))
-        .route("/blocks", get(pages::blocks))
-        .route("/block/{id}", get(pages::block))
-        .route("/tx/{txid}", get(pages::transaction))
-        .route("/address/{address}", get(pages::address))
-        .route("/search", get(pages::search))
-        .fallback(pages::unknown)
-        .layer(map_response_with_state(
-            Arc::clone(&site),
-            pages::render_error,
-        ))
+    pages::routes(&site)
         .nest("/api", esplora::routes())
-        .route(
-            "/style.css",
-            get(|| asset("text/css; charset=utf-8", include_str!("assets/style.css"))),
-        )
-        .route(
-            "/live.js",
-            get(|| {
-                asset(
-                    "text/javascript; charset=utf-8",
-                    include_str!("assets/live.js"),
-                )
-            }),
-        )
         .route("/healthy", get(health::healthy))
         .route("/ready", get(health::ready))
         .route("/metrics", get(metrics::metrics))
         .route("/events", get(events::events))
         .layer(from_fn_with_state(Arc::clone(&site), guard))
         .with_state(site)
-}
-
-async fn asset(kind: &'static str, text: &'static str) -> Response {
-    ([(CONTENT_TYPE, kind)], text).into_response()
 }
 
 async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {

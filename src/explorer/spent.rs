@@ -57,7 +57,20 @@ fn outputs_of(
         Some(branch) => branch.store.transaction(&txid)?.map(|found| found.tx),
         None => site.reader().transaction(&txid)?.map(|found| found.tx),
     };
-    Ok(mined.map(|tx| tx.outputs).unwrap_or_default())
+    let removed = || {
+        Some(
+            site.mempool_log
+                .current()
+                .find_removed(&txid)?
+                .tx
+                .outputs
+                .clone(),
+        )
+    };
+    Ok(mined
+        .map(|tx| tx.outputs)
+        .or_else(removed)
+        .unwrap_or_default())
 }
 
 /// Returns the fee of a transaction in satoshis, if all its spent outputs are known.

@@ -85,6 +85,13 @@ pub(crate) struct IndexedTx {
     pub(crate) spent: Vec<TxOut>,
 }
 
+/// The first or the last bytes of a hash, in display order.
+#[derive(Debug, Clone)]
+pub(crate) enum HashPart {
+    Head(Vec<u8>),
+    Tail(Vec<u8>),
+}
+
 /// The explorer's index.
 pub(crate) struct IndexStore {
     db: DB,
@@ -251,6 +258,42 @@ impl IndexStore {
     ) -> impl Iterator<Item = Result<PubkeyHash, StorageError>> + use<'_> {
         let prefix = [ADDRESS_TEXT, prefix.as_bytes()].concat();
         self.with_prefix(prefix, |_, value| key_hash(value))
+    }
+
+    /// Returns up to `count` hashes of indexed blocks that are displayed with `head` at the start.
+    pub(crate) fn hashes_starting_with(
+        &self,
+        head: &[u8],
+        count: usize,
+    ) -> Result<Vec<BlockHash>, StorageError> {
+        let hashes = self.with_prefix([BLOCK, head].concat(), |key, _| {
+            Ok(BlockHash::from_bytes(reversed(&key.array()?)))
+        });
+        hashes.take(count).collect()
+    }
+
+    /// Returns up to `count` IDs of indexed transactions that are displayed with `part`.
+    pub(crate) fn txids_with(
+        &self,
+        part: &HashPart,
+        count: usize,
+    ) -> Result<Vec<Txid>, StorageError> {
+        let prefix = match part {
+            HashPart::Head(head) => [POSITION, head].concat(),
+            HashPart::Tail(tail) => TRANSACTION
+                .iter()
+                .chain(tail.iter().rev())
+                .copied()
+                .collect(),
+        };
+        let txids = self.with_prefix(prefix, |key, _| {
+            let bytes = key.array()?;
+            Ok(Txid::from_bytes(match part {
+                HashPart::Head(_) => reversed(&bytes),
+                HashPart::Tail(_) => bytes,
+            }))
+        });
+        txids.take(count).collect()
     }
 
     /// Iterates over the entries under a prefix. `parse` gets the key, without its first byte, and

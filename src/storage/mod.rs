@@ -42,7 +42,7 @@ pub use batch::Batch;
 pub use compat::*;
 pub use error::{StorageError, mentions_disk_failure};
 pub(crate) use index::{
-    AddressEntry, AddressTotals, IndexBatch, IndexStore, IndexedTx, TxPosition,
+    AddressEntry, AddressTotals, HashPart, IndexBatch, IndexStore, IndexedTx, TxPosition,
 };
 pub use records::{BodyState, HeaderRecord, TransactionRecord};
 pub(crate) use store::destroy;

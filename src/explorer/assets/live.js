@@ -1,29 +1,122 @@
-// Refreshes the page content on node events while the tab is visible. Without this script the page
-// works the same but is static.
-"use strict";
-(() => {
-  const REFRESH_DELAY_MS = 1000;
-  // "open" fires on connecting and on each reconnect, when events may have been missed.
-  const EVENT_NAMES = ["open", "tip", "reorg", "tx_added", "peer_connected", "peer_disconnected", "gap"];
-  let timer = null;
-  let events = null;
-  const update = async () => {
-    timer = null;
-    const response = await fetch(location.href, { headers: { accept: "text/html" } }).catch(() => null);
-    if (!response || !response.ok) return;
-    // DOMParser does not execute scripts.
-    const page = new DOMParser().parseFromString(await response.text(), "text/html");
-    const fresh = page.querySelector("main");
-    if (fresh) document.querySelector("main").replaceWith(fresh);
-  };
-  const scheduleUpdate = () => { timer ??= setTimeout(update, REFRESH_DELAY_MS); };
-  // Browsers allow six connections per server, so hidden tabs close their event stream to leave
-  // connections for other pages.
-  const subscribe = () => {
-    events?.close();
-    events = document.hidden ? null : new EventSource("/events");
-    for (const name of EVENT_NAMES) events?.addEventListener(name, scheduleUpdate);
-  };
-  document.addEventListener("visibilitychange", subscribe);
-  subscribe();
-})();
+// Draws the block tree, and updates the page in place on node events while its tab is visible.
+
+import { BlockTree } from "./shared/block-tree.js";
+
+/**
+ * @typedef {object} Block
+ * @property {string} hash
+ * @property {string} parent
+ * @property {number} height
+ * @property {"active" | "stale" | "pending" | "invalid"} state
+ * @property {string} title
+ */
+
+const REFRESH_DELAY_MS = 500;
+const ACTIVE_COLOR = "#3566d6";
+// "open" fires on connecting and on each reconnect, when events may have been missed.
+const EVENT_NAMES = ["open", "gap", "tip", "block_seen", "tx_added", "tx_removed", "peer_connected", "peer_disconnected"];
+
+/** @type {{container: HTMLElement, tree: BlockTree<Block>} | null} */
+let drawn = null;
+/** @type {EventSource | null} */
+let events = null;
+let isOutdated = false;
+let isUpdating = false;
+
+function drawTree() {
+  const container = document.getElementById("tree");
+  if (!container) return;
+  if (drawn?.container !== container) {
+    drawn = { container, tree: new BlockTree(container, { onSelect: (hash) => location.assign(`/block/${hash}`) }) };
+  }
+  /** @type {Block[]} */
+  const blocks = JSON.parse(container.dataset.blocks ?? "[]");
+  const tip = container.dataset.tip ?? "";
+  drawn.tree.update({
+    blocks: new Map(blocks.map((block) => [block.hash, block])),
+    trunk: tip,
+    look: ({ state, title }) => (state === "active" ? { state, title, color: ACTIVE_COLOR } : { state, title }),
+    markers: [{ hash: tip, short: "tip", title: "This node's tip" }],
+  });
+}
+
+/** @param {Node | undefined} node */
+function idOf(node) {
+  return node instanceof Element ? node.id : "";
+}
+
+/**
+ * Makes `old` equal to `fresh` with few changes. Replacing it would lose scroll positions, focus,
+ * selected text and opened sections.
+ * @param {Node} old
+ * @param {Node} fresh A node with the same name.
+ */
+function patch(old, fresh) {
+  if (!(old instanceof Element && fresh instanceof Element)) {
+    if (old.nodeValue !== fresh.nodeValue) old.nodeValue = fresh.nodeValue;
+    return;
+  }
+  const isTree = old === drawn?.container;
+  for (const name of new Set([...old.getAttributeNames(), ...fresh.getAttributeNames()])) {
+    const value = fresh.getAttribute(name);
+    if (name === "open" || value === old.getAttribute(name)) continue;
+    if (value !== null) old.setAttribute(name, value);
+    else if (!isTree) old.removeAttribute(name);
+  }
+  if (isTree) return;
+
+  const children = [...fresh.childNodes];
+  const ids = new Set(children.map(idOf));
+  for (const child of [...old.children]) {
+    if (child.id && !ids.has(child.id)) child.remove();
+  }
+  for (const [index, child] of children.entries()) {
+    const current = old.childNodes[index];
+    if (current?.nodeName === child.nodeName && idOf(current) === idOf(child)) patch(current, child);
+    else if (current && !idOf(current) && !idOf(child)) current.replaceWith(child);
+    else old.insertBefore(child, current ?? null);
+  }
+  while (old.childNodes.length > children.length) old.lastChild?.remove();
+}
+
+async function update() {
+  const response = await fetch(location.href);
+  // An error page is replaced once its subject exists, but a busy node does not blank a good page.
+  isOutdated ||= response.status === 503;
+  if (response.status >= 500) return;
+  // DOMParser does not execute scripts.
+  const page = new DOMParser().parseFromString(await response.text(), "text/html");
+  const [old, fresh] = [document, page].map((root) => root.querySelector("main"));
+  if (!old || !fresh) return;
+  patch(old, fresh);
+  document.title = page.title;
+  drawTree();
+  // No event announces that the index is complete.
+  isOutdated ||= document.getElementById("incomplete") !== null;
+}
+
+/** Updates the page soon. Requests never overlap, so an older page cannot replace a newer one. */
+async function scheduleUpdate() {
+  isOutdated = true;
+  if (isUpdating) return;
+  isUpdating = true;
+  while (isOutdated && !document.hidden) {
+    await new Promise((resolve) => setTimeout(resolve, REFRESH_DELAY_MS));
+    isOutdated = false;
+    // While the node is down, the event stream keeps reconnecting, and then fires "open".
+    await update().catch(() => {});
+  }
+  isUpdating = false;
+}
+
+// Browsers allow six connections per server, so hidden tabs close their event stream to leave
+// connections for other pages.
+function subscribe() {
+  events?.close();
+  events = document.hidden ? null : new EventSource("/events");
+  for (const name of EVENT_NAMES) events?.addEventListener(name, scheduleUpdate);
+}
+
+drawTree();
+document.addEventListener("visibilitychange", subscribe);
+subscribe();

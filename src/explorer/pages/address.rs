@@ -7,7 +7,7 @@ use axum::response::Html;
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use super::layout::{self, Page, tx_link};
+use super::layout::{self, card, tx_link};
 use crate::chain::ChainReader;
 use crate::explorer::error::RequestError;
 use crate::explorer::format::utc;
@@ -26,7 +26,7 @@ const MAX_UNCONFIRMED: usize = 20;
 /// `?before=HEIGHT.INDEX`: lists the transactions before the given position in the chain. A cursor
 /// allows a direct seek, whereas a page number would require reading all earlier pages.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Before {
+pub(super) struct Before {
     #[serde(default)]
     before: Option<String>,
 }
@@ -47,7 +47,7 @@ impl Before {
     }
 }
 
-pub(crate) async fn address(
+pub(super) async fn address(
     State(site): State<Arc<Site>>,
     Path(text): Path<String>,
     Query(paging): Query<Before>,
@@ -66,21 +66,17 @@ pub(crate) async fn address(
         listed.truncate(PAGE_SIZE);
         let rows = balance_changes(reader, owner, &listed)?;
         let path = format!("/address/{address}");
-        let body = html! {
-            h1 { "Address" }
-            (summary(&address, coins, &delta))
-            (unconfirmed(&delta.txids))
-            h2 { "Transactions" }
+        let history = html! {
             @if listed.is_empty() {
-                p.soft { @if before.is_some() { "No older transactions." } @else { "No confirmed transactions." } }
+                p.muted { @if before.is_some() { "No older transactions." } @else { "No confirmed transactions." } }
             }
             @if !rows.is_empty() {
                 table {
-                    tr { th { "Height" } th { "Time" } th { "Transaction" } th.number { "Amount" } }
+                    tr { th { "Height" } th.wide { "Time" } th { "Transaction" } th.number { "Amount" } }
                     @for row in &rows {
-                        tr {
+                        tr id={ "tx-" (row.txid) } {
                             td { a href={ "/block/" (row.height) } { (row.height) } }
-                            td { (utc(row.time)) }
+                            td.wide { (utc(row.time)) }
                             td { (tx_link(&row.txid)) }
                             td.number { (row.sign()) (coins_text(row.received.abs_diff(row.spent))) }
                         }
@@ -98,13 +94,13 @@ pub(crate) async fn address(
                 }
             }
         };
-        Ok(layout::page(site,
-            &Page {
-                title: "Address",
-                is_live: false,
-            },
-            &body,
-        ))
+        let body = html! {
+            h1 { "Address" }
+            section.card #summary { (summary(&address, coins, &delta)) }
+            (unconfirmed(&delta.txids))
+            (card("history", "Transactions", history))
+        };
+        Ok(layout::page(site, "Address", &body))
     })
     .await
 }
@@ -173,9 +169,9 @@ fn balance_changes(
 
 fn summary(address: &Address, (coins, units): (usize, u128), delta: &AddressDelta) -> Markup {
     html! {
-        dl {
-            dt { "Address" } dd { (address) }
-            dt { "Public key hash" } dd { (address.pubkey_hash()) }
+        dl.facts {
+            dt { "Address" } dd.mono { (address) }
+            dt { "Public key hash" } dd.mono { (address.pubkey_hash()) }
             dt { "Balance" }
             dd { (coins_text(units)) " in " (count(coins, "coin")) }
             @if delta.received > 0 {
@@ -191,12 +187,13 @@ fn summary(address: &Address, (coins, units): (usize, u128), delta: &AddressDelt
 fn unconfirmed(txids: &[Txid]) -> Markup {
     html! {
         @if !txids.is_empty() {
-            h2 { "Unconfirmed transactions" }
-            table {
-                @for txid in txids.iter().take(MAX_UNCONFIRMED) {
-                    tr { td { (tx_link(txid)) } }
+            (card("unconfirmed", "Unconfirmed transactions", html! {
+                table {
+                    @for txid in txids.iter().take(MAX_UNCONFIRMED) {
+                        tr { td { (tx_link(txid)) } }
+                    }
                 }
-            }
+            }))
         }
     }
 }

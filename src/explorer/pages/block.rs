@@ -1,48 +1,29 @@
-//! `/block/{hash or height}`: a block's header fields and transactions.
+//! `/block/{hash or height}`: a block's rivals, proof of work, header bytes and transactions.
 
 use std::sync::Arc;
 
 use axum::extract::{Path, Query, State};
 use axum::response::Html;
 use maud::{Markup, html};
-use serde::Deserialize;
 
-use super::layout::{self, Page, address_link, block_link, pager, shown, tx_link, value};
+use super::bytes::{Annotated, Role};
+use super::layout::{
+    self, BlockState, Paging, address_link, block_link, card, short_block_link, short_link, shown,
+    tx_link, value,
+};
 use crate::chain::{ChainReader, HeaderInfo};
 use crate::explorer::error::RequestError;
-use crate::explorer::format::{readable, utc};
+use crate::explorer::format::{difficulty, readable, utc};
 use crate::explorer::server::Site;
-use crate::primitives::{Block, Encode, Transaction, Txid};
-use crate::util::format::count;
+use crate::primitives::{Block, BlockHeader, Encode, Transaction, Txid};
+use crate::util::format::{count, tail};
 
 /// Transactions per page.
 const PAGE_SIZE: usize = 50;
+/// Maximum number of rival blocks listed.
+const MAX_RIVALS: usize = 20;
 
-/// The `?page=N` query parameter, counted from 1.
-#[derive(Debug, Deserialize)]
-pub(crate) struct Paging {
-    #[serde(default)]
-    pub(super) page: Option<usize>,
-}
-
-impl Paging {
-    /// Returns the requested page number and the page count for `items` items.
-    pub(super) fn of(
-        &self,
-        items: usize,
-        page_size: usize,
-    ) -> Result<(usize, usize), RequestError> {
-        let pages = items.div_ceil(page_size).max(1);
-        match self.page.unwrap_or(1) {
-            page if (1..=pages).contains(&page) => Ok((page, pages)),
-            page => Err(RequestError::not_found(format!(
-                "Page {page} not found; the last page is {pages}."
-            ))),
-        }
-    }
-}
-
-pub(crate) async fn block(
+pub(super) async fn block(
     State(site): State<Arc<Site>>,
     Path(id): Path<String>,
     Query(paging): Query<Paging>,
@@ -51,16 +32,20 @@ pub(crate) async fn block(
         let reader = site.reader();
         let info = find(reader, &id)?;
         let block = reader.block(&info.hash)?;
-        let body = html! {
-            h1 { "Block " (info.height) }
-            (summary(reader, &info, block.as_ref()))
-            @match &block {
-                Some(block) => (transactions(&info, block, &paging, reader.spec().address_version)?),
-                None => p.soft { "Only the header is known; the block has not been downloaded yet." },
-            }
-        };
         let title = format!("Block {}", info.height);
-        Ok(layout::page(site, &Page { title: &title, is_live: false }, &body))
+        let transactions = match &block {
+            Some(block) => transactions(&info, block, &paging, reader.spec().address_version)?,
+            None => html! { p.muted { "Only the header is known; the block has not been downloaded yet." } },
+        };
+        let body = html! {
+            h1 { (title) " " (BlockState::of(&info).badge()) }
+            (summary(reader, &info, block.as_ref()))
+            (rivals(reader, &info))
+            (card("transactions", "Transactions", transactions))
+            (proof_of_work(&info))
+            (card("bytes", "Header bytes", header_bytes(&info.header)))
+        };
+        Ok(layout::page(site, &title, &body))
     })
     .await
 }
@@ -95,39 +80,144 @@ fn summary(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Ma
         .checked_add(1)
         .filter(|_| info.in_active_chain)
         .and_then(|next| reader.hash_at(next));
-    let status = match (info.in_active_chain, info.is_invalid) {
-        (true, _) => "in the active chain",
-        (false, false) => "on a side branch",
-        (false, true) => "invalid",
-    };
     let coinbase = block.and_then(|block| block.transactions.first()?.inputs.first());
     html! {
-        dl {
-            dt { "Hash" } dd { (info.hash) }
-            dt { "Status" } dd class=[info.is_invalid.then_some("bad")] { (status) }
-            @if info.in_active_chain {
-                dt { "Confirmations" } dd { (reader.tip().height.saturating_sub(*height).saturating_add(1)) }
-            }
-            dt { "Time" } dd { (utc(header.time)) }
-            @if *height > 0 {
-                dt { "Previous block" } dd { (block_link(&header.prev_block)) }
-            }
-            @if let Some(next) = next {
-                dt { "Next block" } dd { (block_link(&next)) }
-            }
-            dt { "Merkle root" } dd { (header.merkle_root) }
-            dt { "Bits" } dd { (header.bits) }
-            dt { "Nonce" } dd { (header.nonce) }
-            dt { "Version" } dd { (format!("{:#010x}", header.version)) }
-            dt { "Chain work" } dd { (info.chainwork) }
-            @if let Some(block) = block {
-                dt { "Size" } dd { (block.encoded_len()) " bytes, " (count(block.transactions.len(), "transaction")) }
-            }
-            @if let Some(coinbase) = coinbase {
-                dt { "Coinbase" } dd { (readable(coinbase.script_sig.as_bytes())) }
+        section.card #summary {
+            dl.facts {
+                dt { "Hash" } dd.mono { (info.hash) }
+                @if info.in_active_chain {
+                    dt { "Confirmations" } dd { (reader.tip().height.saturating_sub(*height).saturating_add(1)) }
+                } @else {
+                    dt { "Confirmations" } dd { "None: the block is on a side branch" }
+                }
+                dt { "Time" } dd { (utc(header.time)) }
+                @if *height > 0 {
+                    dt { "Previous block" } dd { (block_link(&header.prev_block)) }
+                }
+                @if let Some(next) = next {
+                    dt { "Next block" } dd { (block_link(&next)) }
+                }
+                dt { "Merkle root" } dd.mono { (header.merkle_root) }
+                dt { "Chain work" } dd.mono { (info.chainwork) }
+                @if let Some(block) = block {
+                    dt { "Size" } dd { (block.encoded_len()) " bytes, " (count(block.transactions.len(), "transaction")) }
+                }
+                @if let Some(coinbase) = coinbase {
+                    dt { "Coinbase" } dd.mono { (readable(coinbase.script_sig.as_bytes())) }
+                }
             }
         }
     }
+}
+
+/// Lists the other blocks at the same height, the active one first.
+fn rivals(reader: &ChainReader, info: &HeaderInfo) -> Markup {
+    let height = info.height;
+    let tips = reader.tips_from(height).into_iter();
+    let on_side_branches = tips
+        .filter(|tip| tip.height.saturating_sub(tip.branch_len) < height)
+        .filter_map(|tip| reader.ancestor(&tip.hash, height));
+    let hashes = reader.hash_at(height).into_iter().chain(on_side_branches);
+    let mut rivals: Vec<HeaderInfo> = Vec::new();
+    for hash in hashes.filter(|hash| *hash != info.hash).take(MAX_RIVALS) {
+        if rivals.iter().all(|rival| rival.hash != hash) {
+            rivals.extend(reader.header_info(&hash));
+        }
+    }
+    html! {
+        @if !rivals.is_empty() {
+            (card("rivals", "Rival blocks at this height", html! {
+                table {
+                    tr { th { "Block" } th { "Status" } th.wide { "Time" } th.number { "Transactions" } }
+                    @for rival in &rivals {
+                        tr {
+                            td { (short_block_link(&rival.hash)) }
+                            td { (BlockState::of(rival).badge()) }
+                            td.wide { (utc(rival.header.time)) }
+                            td.number { @if let Some(count) = rival.tx_count { (count) } }
+                        }
+                    }
+                }
+            }))
+        }
+    }
+}
+
+/// Shows the hash above the target, and marks the digit that decides the comparison.
+fn proof_of_work(info: &HeaderInfo) -> Markup {
+    // The block index has only headers that meet a valid target.
+    let Ok(target) = info.header.bits.to_target() else {
+        return html! {};
+    };
+    let numbers = [info.hash.to_string(), hex::encode(target.to_be_bytes())];
+    let mut pairs = numbers[0].chars().zip(numbers[1].chars()).enumerate();
+    let deciding = pairs.find(|(_, (hash, target))| hash != target);
+    let digits = |number: &str| match deciding {
+        Some((at, _)) => {
+            html! { span.muted { (number[..at]) } mark { (number[at..=at]) } (number[at + 1..]) }
+        }
+        None => html! { (number) },
+    };
+    let bits = info.header.bits.0;
+    let body = html! {
+        p {
+            "The hash is the double SHA-256 of the 80 header bytes. Read as a number, it must not exceed the target. "
+            @if let Some((at, (hash, target))) = deciding {
+                "The two first differ at digit " (at + 1) ", where " strong { (hash) " < " (target) } ", so the hash meets the target."
+            }
+        }
+        dl.facts {
+            dt { "Hash" } dd.mono { (digits(&numbers[0])) }
+            dt { "Target" } dd.mono { (digits(&numbers[1])) }
+            dt { "Bits" }
+            dd {
+                span.mono { (info.header.bits) } ", which encodes the target "
+                span.mono { (format!("{:#08x}", bits & 0x00ff_ffff)) } " × 256" sup { (i64::from(bits >> 24) - 3) }
+            }
+            dt { "Difficulty" } dd { (difficulty(target.difficulty())) }
+            dt { "Chance" } dd { "1 in " (format!("{:.0}", target.work().to_f64())) " hashes meets this target" }
+            dt { "Nonce" } dd { (info.header.nonce) }
+        }
+    };
+    card("proof-of-work", "Proof of work", body)
+}
+
+fn header_bytes(header: &BlockHeader) -> Markup {
+    let bytes = header.to_array();
+    let mut fields = Annotated::new(&bytes);
+    let short = |hash: String| format!("…{}", tail(&hash));
+    fields.field(
+        4,
+        Role::Number,
+        "Version",
+        format!("{:#010x}", header.version),
+    );
+    fields.field(
+        32,
+        Role::Hash,
+        "Previous block",
+        short(header.prev_block.to_string()),
+    );
+    fields.field(
+        32,
+        Role::Structure,
+        "Merkle root",
+        "Commits to all transactions",
+    );
+    fields.field(4, Role::Number, "Time", utc(header.time));
+    fields.field(
+        4,
+        Role::Hash,
+        "Bits",
+        format!("{}, the target in compact form", header.bits),
+    );
+    fields.field(
+        4,
+        Role::Proof,
+        "Nonce",
+        format!("{}, varied by the miner", header.nonce),
+    );
+    fields.render()
 }
 
 fn transactions(
@@ -136,35 +226,29 @@ fn transactions(
     paging: &Paging,
     version: u8,
 ) -> Result<Markup, RequestError> {
-    let (page, pages) = paging.of(block.transactions.len(), PAGE_SIZE)?;
-    let listed: Vec<&Transaction> = block
-        .transactions
-        .iter()
-        .skip((page - 1) * PAGE_SIZE)
-        .take(PAGE_SIZE)
-        .collect();
+    let path = format!("/block/{}", info.hash);
+    let (listed, pager) = paging.select(&block.transactions, PAGE_SIZE, &path)?;
     Ok(html! {
-        h2 { "Transactions" }
-        table {
-            tr { th { "Transaction ID" } th { "Outputs" } }
+        table.stacked {
+            tr { th { "Transaction" } th { "Outputs" } }
             @for tx in listed {
                 tr {
-                    td { (link(info, &tx.txid())) }
+                    td { (link(info, &tx.txid())) @if tx.is_coinbase() { " " span.badge { "coinbase" } } }
                     td { (first_outputs(tx, version)) }
                 }
             }
         }
-        (pager(&format!("/block/{}", info.hash), page, pages))
+        (pager)
     })
 }
 
 /// Links to a transaction of this block. For a side-branch block the link includes the block hash,
-/// because the transaction may exist nowhere else.
+/// so that it works before the index is built.
 fn link(info: &HeaderInfo, txid: &Txid) -> Markup {
     if info.in_active_chain {
         tx_link(txid)
     } else {
-        html! { a href={ "/tx/" (txid) "?block=" (info.hash) } { (txid) } }
+        short_link(&format!("/tx/{txid}?block={}", info.hash), txid)
     }
 }
 
@@ -173,14 +257,16 @@ fn first_outputs(tx: &Transaction, version: u8) -> Markup {
     const SHOWN: usize = 3;
     html! {
         @for output in tx.outputs.iter().take(SHOWN) {
-            (value(output.value))
-            @if let Some(hash) = output.script_pubkey.as_p2pkh() {
-                " to " (address_link(hash, version))
+            div.pair {
+                @match output.script_pubkey.as_p2pkh() {
+                    Some(hash) => (address_link(hash, version)),
+                    None => span.muted { "non-P2PKH script" },
+                }
+                span.amount { (value(output.value)) }
             }
-            br;
         }
         @if tx.outputs.len() > SHOWN {
-            span.soft { "and " (tx.outputs.len() - SHOWN) " more" }
+            span.muted { "and " (tx.outputs.len() - SHOWN) " more" }
         }
     }
 }

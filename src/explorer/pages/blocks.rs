@@ -7,7 +7,7 @@ use axum::response::Html;
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use super::layout::{self, Page, address_link, short_block_link};
+use super::layout::{self, address_link, short_block_link};
 use crate::chain::{ChainReader, HeaderInfo};
 use crate::explorer::error::RequestError;
 use crate::explorer::format::age;
@@ -20,12 +20,12 @@ const PAGE_SIZE: u32 = 50;
 /// `?before=HEIGHT`: lists the blocks below a height, so that a page stays the same as the chain
 /// grows.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Before {
+pub(super) struct Before {
     #[serde(default)]
     before: Option<u32>,
 }
 
-pub(crate) async fn blocks(
+pub(super) async fn blocks(
     State(site): State<Arc<Site>>,
     Query(Before { before }): Query<Before>,
 ) -> Result<Html<String>, RequestError> {
@@ -37,19 +37,17 @@ pub(crate) async fn blocks(
             .min(tip);
         let body = html! {
             h1 { "Blocks" }
-            (list(site.reader(), highest, PAGE_SIZE)?)
-            nav.pages {
-                @if highest < tip {
-                    a href={ "/blocks?before=" (highest.saturating_add(PAGE_SIZE + 1)) } { "← newer" }
+            section.card #blocks {
+                (list(site.reader(), highest, PAGE_SIZE)?)
+                nav.pages {
+                    @if highest < tip {
+                        a href={ "/blocks?before=" (highest.saturating_add(PAGE_SIZE + 1)) } { "← newer" }
+                    }
+                    (older(highest, PAGE_SIZE))
                 }
-                (older(highest, PAGE_SIZE))
             }
         };
-        let page = Page {
-            title: "Blocks",
-            is_live: false,
-        };
-        Ok(layout::page(site, &page, &body))
+        Ok(layout::page(site, "Blocks", &body))
     })
     .await
 }
@@ -76,12 +74,12 @@ pub(super) fn list(reader: &ChainReader, highest: u32, count: u32) -> Result<Mar
     let version = reader.spec().address_version;
     Ok(html! {
         table {
-            tr { th { "Height" } th { "Hash" } th { "Miner" } th.number { "Transactions" } th.number { "Age" } }
+            tr { th { "Height" } th { "Hash" } th.wide { "Miner" } th.number title="Transactions" { "Txs" } th.number { "Age" } }
             @for (block, miner) in &blocks {
-                tr {
+                tr id={ "block-" (block.hash) } {
                     td { (block.height) }
                     td { (short_block_link(&block.hash)) }
-                    td { @if let Some(miner) = miner { (address_link(*miner, version)) } }
+                    td.wide { @if let Some(miner) = miner { (address_link(*miner, version)) } }
                     td.number { (block.tx_count.unwrap_or(0)) }
                     td.number { (age(block.header.time)) }
                 }

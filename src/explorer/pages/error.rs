@@ -6,32 +6,25 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use maud::html;
 
-use super::layout::{self, Page};
+use super::layout;
 use crate::explorer::error::RequestError;
 use crate::explorer::server::Site;
 
 /// Middleware that turns the response of a [`RequestError`] into a page.
-pub(crate) async fn render_error(
-    State(site): State<Arc<Site>>,
-    mut response: Response,
-) -> Response {
+pub(super) async fn render(State(site): State<Arc<Site>>, mut response: Response) -> Response {
     let Some(error) = response.extensions_mut().remove::<RequestError>() else {
         return response;
     };
     let title = error.status.canonical_reason().unwrap_or("Error");
     let body = html! {
         h1 { (title) }
-        p { (error.message) }
+        section.card { p { (error.message) } }
     };
-    let page = Page {
-        title,
-        is_live: false,
-    };
-    (error.status, layout::page(&site, &page, &body)).into_response()
+    (error.status, layout::page(&site, title, &body)).into_response()
 }
 
 /// Fallback handler for unknown paths.
-pub(crate) async fn unknown() -> RequestError {
+pub(super) async fn unknown() -> RequestError {
     RequestError::not_found(
         "Page not found. Use the search box to look up a height, block hash, transaction ID or address.",
     )

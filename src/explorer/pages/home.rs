@@ -1,4 +1,4 @@
-//! `/`: node status, the fork tree, recent reorgs and blocks, and the top of the mempool.
+//! `/`: the node's status, the block tree, the latest blocks and reorgs, and the mempool.
 
 use std::sync::Arc;
 
@@ -6,72 +6,88 @@ use axum::extract::State;
 use axum::response::Html;
 use maud::{Markup, html};
 
-use super::blocks;
-use super::fork_tree::ForkTree;
-use super::layout::{self, Page, block_link, short_block_link, tx_link};
+use super::block_tree::block_tree;
+use super::layout::{self, block_link, card, tx_link};
+use super::transaction::removal_label;
+use super::{blocks, forks};
 use crate::chain::Tip;
-use crate::explorer::counters::Reorg;
 use crate::explorer::error::RequestError;
-use crate::explorer::format::{age, difficulty, utc};
+use crate::explorer::format::{difficulty, utc};
 use crate::explorer::health::why_not_ready;
 use crate::explorer::server::Site;
-use crate::mempool::MempoolInfo;
-use crate::primitives::Txid;
-use crate::util::format::{count, hash_rate};
+use crate::primitives::unix_now;
+use crate::util::format::{age, bytes, count, hash_rate};
 
 /// Number of recent blocks listed.
 const RECENT: u32 = 15;
-/// Number of mempool transactions listed.
-const MAX_UNCONFIRMED: usize = 10;
+/// Number of unconfirmed transactions, and of removed ones, listed.
+const LISTED: usize = 10;
 
-pub(crate) async fn home(State(site): State<Arc<Site>>) -> Result<Html<String>, RequestError> {
-    let body = site
-        .blocking(|site| {
-            let mempool = site.context.mempool.info_blocking();
-            let unconfirmed = site.context.mempool.first_ids_blocking(MAX_UNCONFIRMED);
-            let tree = ForkTree::of(site.reader());
-            Ok(html! {
-                (status(site, &site.reader().tip(), mempool.as_ref()))
-                h2 { "Forks" }
-                div.scroll { (tree.draw()) }
-                (ForkTree::legend())
-                (reorganisations(&site.counters.latest_reorgs()))
-                (recent(site)?)
-                (mempool_list(&unconfirmed))
-            })
-        })
-        .await?;
-    let page = Page {
-        title: "Overview",
-        is_live: true,
-    };
-    Ok(layout::page(&site, &page, &body))
+pub(super) async fn home(State(site): State<Arc<Site>>) -> Result<Html<String>, RequestError> {
+    site.blocking(|site| {
+        let reader = site.reader();
+        let tip = reader.tip();
+        let latest = html! {
+            (blocks::list(reader, tip.height, RECENT)?)
+            nav.pages { (blocks::older(tip.height, RECENT)) }
+        };
+        let body = html! {
+            h1.visually-hidden { "Overview" }
+            @if let Some(reason) = why_not_ready(site) {
+                p.notice #not-ready { "Not ready: " (reason) }
+            }
+            (tiles(site, &tip))
+            (card("block-tree", "Block tree", block_tree(reader)))
+            div.columns #lists {
+                (card("blocks", "Latest blocks", latest))
+                div.stack { (mempool(site)) (removed(site)?) }
+            }
+            (forks::reorganisations(&site.counters.latest_reorgs()))
+            (node(site, &tip))
+        };
+        Ok(layout::page(site, "Overview", &body))
+    })
+    .await
 }
 
-fn status(site: &Site, tip: &Tip, mempool: Option<&MempoolInfo>) -> Markup {
-    let spec = site.reader().spec();
-    let target = tip.header.bits.to_target();
+fn tiles(site: &Site, tip: &Tip) -> Markup {
+    let tile = |name: &str, value: String, note: String| {
+        html! { div.card { dt { (name) } dd { strong { (value) } span.muted { (note) } } } }
+    };
     html! {
-        h1 { "Network " (spec.name) }
-        dl {
-            dt { "Chain ID" } dd { (spec.chain_id()) }
-            dt { "Height" } dd { (tip.height) }
-            dt { "Tip" } dd { (block_link(&tip.hash)) }
-            dt { "Tip time" } dd { (utc(tip.header.time)) " (" (age(tip.header.time)) ")" }
-            dt { "Difficulty" } dd { (difficulty(target.map_or(0.0, |target| target.difficulty()))) }
-            @if let Some(mempool) = mempool {
-                dt { "Mempool" } dd { (count(mempool.count, "transaction")) ", " (mempool.bytes) " bytes" }
+        dl.tiles #status {
+            (tile("Height", tip.height.to_string(), age(tip.header.time, unix_now())))
+            @if let Some(mempool) = site.context.mempool.info_blocking() {
+                (tile("Mempool", mempool.count.to_string(), bytes(mempool.bytes)))
             }
             @if let Some(network) = site.network() {
-                dt { "Peers" } dd { (network.peers) " (" (network.inbound) " inbound)" }
+                (tile("Peers", network.peers.to_string(), format!("{} inbound", network.inbound)))
             }
             @if let Some(miner) = &site.context.miner {
                 @let miner = miner.status();
-                dt { "Miner" }
-                dd {
-                    @if miner.running { (hash_rate(miner.hash_rate)) " on " (count(miner.threads, "thread")) } @else { "idle" }
-                    ", " (count(miner.blocks_found, "block")) " found"
-                }
+                @let rate = if miner.running { hash_rate(miner.hash_rate) } else { "idle".to_owned() };
+                (tile("Miner", rate, format!("{} found", count(miner.blocks_found, "block"))))
+            }
+        }
+    }
+}
+
+fn node(site: &Site, tip: &Tip) -> Markup {
+    let spec = site.reader().spec();
+    let target = tip.header.bits.to_target();
+    let body = html! {
+        dl.facts {
+            dt { "Name" } dd { (site.node_name()) }
+            @if let Some(peer_id) = &site.options.peer_id {
+                dt { "Peer ID" } dd.mono { (peer_id) }
+            }
+            dt { "Network" } dd { (spec.name) }
+            dt { "Chain ID" } dd.mono { (spec.chain_id()) }
+            dt { "Tip" } dd { (block_link(&tip.hash)) }
+            dt { "Tip time" } dd { (utc(tip.header.time)) }
+            dt { "Difficulty" } dd { (difficulty(target.map_or(0.0, |target| target.difficulty()))) }
+            @if let Some(miner) = site.context.miner.as_ref().map(|miner| miner.status()).filter(|miner| miner.running) {
+                dt { "Mining on" } dd { (count(miner.threads, "thread")) }
             }
             @if let Some(stratum) = &site.context.stratum {
                 @let stratum = stratum.info();
@@ -81,59 +97,57 @@ fn status(site: &Site, tip: &Tip, mempool: Option<&MempoolInfo>) -> Markup {
                     (count(stratum.accepted, "share")) ", " (count(stratum.blocks_found, "block")) " found"
                 }
             }
-            @if let Some(reason) = why_not_ready(site) {
-                dt { "Not ready" } dd.bad { (reason) }
-            }
+            dt { "For programs" }
+            dd { a href="/api/blocks" { "Esplora API" } " under /api, " a href="/metrics" { "metrics" } }
         }
-    }
+    };
+    card("node", "This node", body)
 }
 
-/// Renders the table of recent reorgs, newest first.
-fn reorganisations(reorgs: &[Reorg]) -> Markup {
-    html! {
-        h2 { "Reorganisations" }
-        @if reorgs.is_empty() {
-            p.soft { "None since the node started." }
+fn mempool(site: &Site) -> Markup {
+    let mempool = &site.context.mempool;
+    let txids = mempool.first_ids_blocking(LISTED).into_iter();
+    let entries: Vec<_> = txids
+        .filter_map(|txid| mempool.entry_blocking(txid))
+        .collect();
+    let body = html! {
+        @if entries.is_empty() {
+            p.muted { "The mempool is empty." }
         } @else {
             table {
-                tr {
-                    th { "Time" } th { "Old tip" } th { "New tip" } th { "Fork point" }
-                    th.number { "Disconnected" } th.number { "Connected" }
+                tr { th { "Transaction" } th.number { "Bytes" } th.number { "Fee" } }
+                @for entry in entries {
+                    tr { td { (tx_link(&entry.txid)) } td.number { (entry.size) } td.number { (entry.fee) } }
                 }
-                @for reorg in reorgs {
-                    tr {
-                        td { (utc(reorg.time)) }
-                        td { (short_block_link(&reorg.old_tip)) }
-                        td { (short_block_link(&reorg.new_tip)) }
-                        td { (reorg.fork_height) " " (short_block_link(&reorg.fork)) }
-                        td.number { (reorg.disconnected) }
-                        td.number { (reorg.connected) }
+            }
+        }
+    };
+    card("mempool", "Mempool: next to be mined", body)
+}
+
+fn removed(site: &Site) -> Result<Markup, RequestError> {
+    let latest: Vec<_> = site
+        .mempool_log
+        .current()
+        .removed()
+        .take(LISTED)
+        .cloned()
+        .collect();
+    let mut removed = Vec::new();
+    for candidate in latest {
+        if site.reader().transaction(&candidate.txid)?.is_none() {
+            removed.push(candidate);
+        }
+    }
+    Ok(html! {
+        @if !removed.is_empty() {
+            (card("removed", "Replaced or dropped", html! {
+                table {
+                    @for removed in removed {
+                        tr { td { (tx_link(&removed.txid)) } td.number { span.badge.warn { (removal_label(removed.reason)) } } }
                     }
                 }
-            }
+            }))
         }
-    }
-}
-
-fn recent(site: &Site) -> Result<Markup, RequestError> {
-    let height = site.reader().tip().height;
-    Ok(html! {
-        h2 { "Latest blocks" }
-        (blocks::list(site.reader(), height, RECENT)?)
-        nav.pages { (blocks::older(height, RECENT)) }
     })
-}
-
-fn mempool_list(unconfirmed: &[Txid]) -> Markup {
-    html! {
-        h2 { "Mempool: next to be mined" }
-        @if unconfirmed.is_empty() {
-            p.soft { "The mempool is empty." }
-        }
-        table {
-            @for txid in unconfirmed {
-                tr { td { (tx_link(txid)) } }
-            }
-        }
-    }
 }

@@ -1,40 +1,48 @@
-//! The HTML page frame, and link and formatting helpers shared by all pages.
+//! The HTML page frame, and the components shared by all pages.
+
+use std::fmt::Display;
 
 use axum::response::Html;
 use maud::{DOCTYPE, Markup, html};
+use serde::Deserialize;
 
+use crate::chain::HeaderInfo;
+use crate::explorer::error::RequestError;
 use crate::explorer::server::Site;
 use crate::keys::Address;
 use crate::primitives::{Amount, BlockHash, PubkeyHash, Txid, UncheckedAmount};
-
-/// Page metadata.
-pub(super) struct Page<'a> {
-    /// The document title.
-    pub(super) title: &'a str,
-    /// Whether the page refreshes itself on node events.
-    pub(super) is_live: bool,
-}
+use crate::util::format::tail;
+use crate::util::input::escape_controls;
 
 /// Wraps `body` in a complete HTML document. maud escapes all interpolated values.
-pub(super) fn page(site: &Site, page: &Page<'_>, body: &Markup) -> Html<String> {
+pub(super) fn page(site: &Site, title: &str, body: &Markup) -> Html<String> {
+    let node = site.node_name();
     let document = html! {
         (DOCTYPE)
         html lang="en" {
             head {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
-                title { (page.title) " · Quarry" }
+                title { (title) " · " (node) " · Quarry" }
+                link rel="icon" href="/icon.svg";
+                link rel="stylesheet" href="/shared/theme.css";
+                link rel="stylesheet" href="/shared/block-tree.css";
                 link rel="stylesheet" href="/style.css";
-                @if page.is_live {
-                    script src="/live.js" defer {}
-                }
+                script type="module" src="/live.js" {}
             }
             body {
                 header {
-                    a.name href="/" { "Quarry" }
-                    span.soft { (site.node_name()) }
-                    form action="/search" {
-                        input type="search" name="q" placeholder="Height, block, transaction or address" aria-label="Search";
+                    a.brand href="/" { img src="/icon.svg" alt="" width="22" height="22"; "Quarry" }
+                    span.node title=[&site.options.peer_id] { (node) }
+                    span.badge title="Network" { (site.reader().spec().name) }
+                    nav {
+                        a href="/" { "Overview" }
+                        a href="/blocks" { "Blocks" }
+                        a href="/forks" { "Forks" }
+                    }
+                    form action="/search" role="search" {
+                        input type="search" name="q" aria-label="Search" autocomplete="off" spellcheck="false"
+                            placeholder="Height, address, hash or part of a hash";
                     }
                 }
                 main { (body) }
@@ -44,43 +52,108 @@ pub(super) fn page(site: &Site, page: &Page<'_>, body: &Markup) -> Html<String> 
     Html(document.into_string())
 }
 
-/// Renders previous and next links of the form `path?page=N`, counted from 1.
-pub(super) fn pager(path: &str, page: usize, pages: usize) -> Markup {
-    html! {
-        @if pages > 1 {
-            nav.pages {
-                @if page > 1 {
-                    a href={ (path) "?page=" (page - 1) } { "← previous" }
-                }
-                span.soft { "page " (page) " of " (pages) }
-                @if page < pages {
-                    a href={ (path) "?page=" (page + 1) } { "next →" }
+/// Renders a titled section. Live updates match sections by `id`.
+pub(super) fn card(id: &str, title: &str, body: Markup) -> Markup {
+    html! { section.card id=(id) { h2 { (title) } (body) } }
+}
+
+/// The `?page=N` query parameter, counted from 1.
+#[derive(Debug, Deserialize)]
+pub(super) struct Paging {
+    #[serde(default)]
+    page: Option<usize>,
+}
+
+impl Paging {
+    /// Returns the requested page of `items`, and the links to its neighbours under `path`.
+    pub(super) fn select<'a, T>(
+        &self,
+        items: &'a [T],
+        page_size: usize,
+        path: &str,
+    ) -> Result<(&'a [T], Markup), RequestError> {
+        let pages = items.len().div_ceil(page_size).max(1);
+        let page = self.page.unwrap_or(1);
+        if !(1..=pages).contains(&page) {
+            return Err(RequestError::not_found(format!(
+                "Page {page} not found; the last page is {pages}."
+            )));
+        }
+        let links = html! {
+            @if pages > 1 {
+                nav.pages {
+                    @if page > 1 {
+                        a href={ (path) "?page=" (page - 1) } { "← previous" }
+                    }
+                    span.muted { "page " (page) " of " (pages) }
+                    @if page < pages {
+                        a href={ (path) "?page=" (page + 1) } { "next →" }
+                    }
                 }
             }
-        }
+        };
+        let listed = items.chunks(page_size).nth(page - 1);
+        Ok((listed.unwrap_or_default(), links))
     }
 }
 
-pub(super) fn block_link(hash: &BlockHash) -> Markup {
-    html! { a href={ "/block/" (hash) } { (hash) } }
+/// Links to `href` by the end of a hash, as the commands print it. The tooltip has the full hash.
+pub(super) fn short_link(href: &str, hash: &impl Display) -> Markup {
+    let text = hash.to_string();
+    html! { a.mono.short href=(href) title=(text) { "…" (tail(&text)) } }
 }
 
-/// Links to a block by the end of its hash, because the start is mostly zeros. The tooltip shows
-/// the full hash.
+pub(super) fn block_link(hash: &BlockHash) -> Markup {
+    html! { a.mono href={ "/block/" (hash) } { (hash) } }
+}
+
 pub(super) fn short_block_link(hash: &BlockHash) -> Markup {
-    const SHOWN: usize = 12;
-    let text = hash.to_string();
-    let end = &text[text.len().saturating_sub(SHOWN)..];
-    html! { a href={ "/block/" (text) } title=(text) { "…" (end) } }
+    short_link(&format!("/block/{hash}"), hash)
 }
 
 pub(super) fn tx_link(txid: &Txid) -> Markup {
-    html! { a href={ "/tx/" (txid) } { (txid) } }
+    short_link(&format!("/tx/{txid}"), txid)
 }
 
 pub(super) fn address_link(hash: PubkeyHash, version: u8) -> Markup {
     let address = Address::new(hash, version).to_string();
-    html! { a href={ "/address/" (address) } { (address) } }
+    html! { a.mono href={ "/address/" (address) } { (address) } }
+}
+
+/// The state of a block. It may differ from that of its branch's tip.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum BlockState {
+    Active,
+    Stale,
+    Pending,
+    Invalid,
+}
+
+impl BlockState {
+    pub(super) const fn of(info: &HeaderInfo) -> Self {
+        match info.tx_count {
+            _ if info.in_active_chain => Self::Active,
+            _ if info.is_invalid => Self::Invalid,
+            Some(_) => Self::Stale,
+            None => Self::Pending,
+        }
+    }
+
+    pub(super) const fn label(self) -> &'static str {
+        match self {
+            Self::Active => "active chain",
+            Self::Stale => "stale",
+            Self::Pending => "header only",
+            Self::Invalid => "invalid",
+        }
+    }
+
+    pub(super) fn badge(self) -> Markup {
+        html! {
+            span.badge.good[self == Self::Active].warn[self == Self::Stale].bad[self == Self::Invalid] { (self.label()) }
+        }
+    }
 }
 
 /// Formats an output value. Blocks that were never connected may contain out-of-range values, which
@@ -94,5 +167,5 @@ pub(super) fn value(value: UncheckedAmount) -> String {
 
 /// Truncates user input for display in an error message.
 pub(super) fn shown(text: &str) -> String {
-    text.chars().take(80).collect()
+    escape_controls(&text.chars().take(80).collect::<String>())
 }

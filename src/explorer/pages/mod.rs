@@ -1,19 +1,51 @@
-//! The explorer's HTML pages, one module per route, and their shared helpers.
+//! The explorer's HTML pages, one module per route, and their shared parts. The pages are complete
+//! without JavaScript, except for the block tree and live updates.
 
 mod address;
+mod assets;
 mod block;
+mod block_tree;
 mod blocks;
+mod bytes;
 mod error;
-mod fork_tree;
+mod forks;
 mod home;
 mod layout;
 mod search;
 mod transaction;
 
-pub(super) use address::address;
-pub(super) use block::block;
-pub(super) use blocks::blocks;
-pub(super) use error::{render_error, unknown};
-pub(super) use home::home;
-pub(super) use search::search;
-pub(super) use transaction::transaction;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::middleware::map_response_with_state;
+use axum::routing::get;
+use tokio::time::Instant;
+
+use super::error::RequestError;
+use super::index::{Branch, Scope};
+use super::server::Site;
+
+/// Time that a page waits for the index before it is shown without the parts that need it.
+const INDEX_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Returns the routes of the pages and their assets, and the fallback for unknown paths.
+pub(super) fn routes(site: &Arc<Site>) -> Router<Arc<Site>> {
+    Router::new()
+        .route("/", get(home::home))
+        .route("/blocks", get(blocks::blocks))
+        .route("/forks", get(forks::forks))
+        .route("/block/{id}", get(block::block))
+        .route("/tx/{txid}", get(transaction::transaction))
+        .route("/address/{address}", get(address::address))
+        .route("/search", get(search::search))
+        .merge(assets::routes())
+        .fallback(error::unknown)
+        .layer(map_response_with_state(Arc::clone(site), error::render))
+}
+
+/// Waits briefly for the index to cover all branches.
+async fn index_of(site: &Site) -> Result<Branch, RequestError> {
+    let deadline = Instant::now() + INDEX_TIMEOUT;
+    site.index.synced(Scope::AllBranches, deadline).await
+}

@@ -35,7 +35,7 @@ fn home_page_lists_reorg() {
     for part in [
         short(old[2].hash().to_string()),
         short(parent.to_string()),
-        format!("<td>1 <a href=\"/block/{}\"", old[0].hash()),
+        format!("<a href=\"/block/{}\">1</a>", old[0].hash()),
         "<td class=\"number\">2</td><td class=\"number\">3</td>".into(),
     ] {
         assert!(page.contains(&part), "{part}\n{page}");
@@ -47,10 +47,10 @@ fn all_blocks_are_listed_page_by_page_with_their_miners() {
     let site = Site::new();
     site.chain.extend(60);
     let links = |page: &str| -> Vec<u32> {
-        let rows = page.split("<tr><td>").skip(1);
+        let rows = page.split("<tr id=").skip(1);
         rows.map(|row| {
-            row.split('<')
-                .next()
+            row.split(['<', '>'])
+                .nth(3)
                 .expect("text")
                 .parse()
                 .expect("a height")
@@ -101,23 +101,28 @@ fn pages_show_spend_status_and_balance_changes() {
         .expect("a valid transaction");
 
     let states = |txid: &Txid| -> Vec<String> {
-        let page = site.page(&format!("/tx/{txid}"));
-        let outputs = page.split("<h2>Outputs</h2>").nth(1).expect("a list");
-        let rows = outputs.split("<tr>").skip(2);
-        rows.map(|row| row.split("<td>").nth(3).expect("a state").to_owned())
+        let flow = site.section(&format!("/tx/{txid}"), "flow");
+        let outputs = flow.split_once("class=\"outputs\"").expect("a list").1;
+        let cells = outputs.split(">output ").skip(1);
+        cells
+            .map(|cell| text_of(cell.split("</div>").next().expect("a state")))
             .collect()
     };
-    let cells = states(&txid);
-    assert!(cells[0].contains(">spent<"), "{cells:?}");
-    let link = format!("being spent by <a href=\"/tx/{claimer}\"");
-    assert!(cells[1].contains(&link), "{cells:?}");
-    assert!(cells[2].starts_with("unspent"), "{cells:?}");
-    assert!(states(&claimer)[0].starts_with("unspent"));
+    let short = |txid: &Txid| format!("…{}", &txid.to_string()[52..]);
+    assert_eq!(
+        states(&txid),
+        [
+            format!("0: spent by {}", short(&spender)),
+            format!("1: being spent by {}", short(&claimer)),
+            "2: unspent".to_owned(),
+        ]
+    );
+    assert_eq!(states(&claimer), ["0: unspent"]);
 
     let address = Address::new(key_hash(2), 0x6f);
     let page = site.page(&format!("/address/{address}"));
     let row = |txid: &Txid| {
-        let rest = page.split(&format!(">{txid}</a></td>")).nth(1);
+        let rest = page.split(&format!(">{}</a></td>", short(txid))).nth(1);
         let cell = rest.and_then(|rest| rest.split("</td>").next());
         cell.expect("the transaction is listed").to_owned()
     };
@@ -153,7 +158,7 @@ fn genesis_output_is_shown_as_unspendable() {
     let genesis = site.chain.reader().spec().genesis_block();
     let page = site.page(&format!("/tx/{}", genesis.transactions[0].txid()));
     assert!(
-        page.contains("unspendable") && !page.contains(">spent<"),
+        page.contains("unspendable") && !page.contains(": spent"),
         "{page}"
     );
 }
@@ -174,7 +179,7 @@ fn fork_tree_shows_status_of_each_block() {
     marked.expect("the block is known");
     let page = site.page("/");
     for part in [
-        format!("2 {} (side branch)", good.hash()),
+        format!("2 {} (stale)", good.hash()),
         format!("3 {} (invalid)", bad.hash()),
     ] {
         assert!(page.contains(&part), "{part}\n{page}");
@@ -182,10 +187,15 @@ fn fork_tree_shows_status_of_each_block() {
 }
 
 /// A coin is double-spent across two branches. The losing transaction exists only in its stale
-/// block, whose page must link to it.
+/// block, whose page must link to it in a way that needs no index.
 #[test]
 fn side_branch_transaction_is_found_via_its_block() {
-    let site = Site::new();
+    // A file in the place of the index keeps it from opening.
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    let site = Site::with_options(ExplorerOptions {
+        index_dir: Some(file.path().to_owned()),
+        ..ExplorerOptions::default()
+    });
     let first = site.chain.extend(1).remove(0);
     let paid = |payee| pay(1, &[coinbase_coin(&first)], &[(payee, 50 * COIN)]);
     let undone = paid(2).txid();
@@ -197,17 +207,78 @@ fn side_branch_transaction_is_found_via_its_block() {
     let last = site.chain.block_on(other.hash(), Vec::new(), 9);
     site.chain.submit(&last).expect("a valid block");
 
-    assert_eq!(get(site.address, &format!("/tx/{undone}")).status, 404);
     let path = format!("/tx/{undone}?block={}", left.hash());
     let block = site.page(&format!("/block/{}", left.hash()));
     assert!(block.contains(&format!("href=\"{path}\"")), "{block}");
     let page = site.page(&path);
     let payer = Address::new(key_hash(1), 0x6f).to_string();
     assert!(
-        page.contains("(not in the active chain)") && page.contains(&payer),
+        page.contains("in neither the active chain nor the mempool") && page.contains(&payer),
         "{page}"
     );
     assert!(!page.contains("unspent"), "{page}");
     let elsewhere = format!("/tx/{undone}?block={}", last.hash());
-    assert_eq!(get(site.address, &elsewhere).status, 404);
+    assert_eq!(site.indexed(&elsewhere).status, 500);
+}
+
+#[test]
+fn rival_blocks_link_to_each_other_and_forks_lists_the_stale_one() {
+    let site = Site::new();
+    let first = site.mine(&[]).hash();
+    let [active, stale] = [0, 9].map(|salt| site.mine_on(first, &[], salt).hash());
+    site.chain.extend(2);
+    for (block, rival, state) in [
+        (active, stale, ">stale<"),
+        (stale, active, ">active chain<"),
+    ] {
+        let rivals = site.section(&format!("/block/{block}"), "rivals");
+        assert_eq!(rivals.matches("href=").count(), 1, "{rivals}");
+        assert!(rivals.contains(&format!("/block/{rival}")) && rivals.contains(state));
+    }
+    assert!(!site.page("/block/1").contains("Rival") && !site.page("/block/3").contains("Rival"));
+    let branches = text_of(&site.section("/forks", "branches"));
+    assert!(
+        branches.ends_with(&format!("2…{}stale11", &stale.to_string()[52..])),
+        "{branches}"
+    );
+}
+
+#[test]
+fn block_page_shows_the_header_bytes_and_the_digit_that_meets_the_target() {
+    let site = Site::new();
+    let genesis = site.chain.reader().spec().genesis_block();
+    let proof = site.section("/block/0", "proof-of-work");
+    // Bitcoin's regtest genesis hash is 0f9188f1…, and its target 7fffff00….
+    assert!(
+        proof.contains("<mark>0</mark>f9188f1") && proof.contains("<mark>7</mark>fffff00"),
+        "{proof}"
+    );
+    for part in [
+        "digit 1, where 0 &lt; 7",
+        "0x7fffff × 25629",
+        "1 in 2 hashes",
+    ] {
+        assert!(text_of(&proof).contains(part), "{part}\n{proof}");
+    }
+    let bytes = text_of(&site.section("/block/0", "bytes"));
+    assert!(bytes.contains(&hex::encode(genesis.header.to_array())));
+    assert!(
+        bytes.contains("72Bitsffff7f20") && bytes.contains("76Nonce02000000"),
+        "{bytes}"
+    );
+}
+
+#[test]
+fn every_page_names_its_node_as_text() {
+    let site = Site::with_options(ExplorerOptions {
+        node_name: Some("<b>alice".to_owned()),
+        ..ExplorerOptions::default()
+    });
+    for path in ["/", "/block/0", "/nothing"] {
+        let page = get(site.address, path).body;
+        assert!(
+            page.contains("&lt;b&gt;alice · Quarry</title>") && !page.contains("<b>"),
+            "{path}"
+        );
+    }
 }

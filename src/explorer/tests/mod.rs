@@ -3,6 +3,8 @@
 mod chain;
 mod esplora;
 mod index;
+mod search;
+mod transaction;
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -98,6 +100,28 @@ impl Site {
         response.body
     }
 
+    /// Fetches `path` until the index has kept up with the request.
+    fn indexed(&self, path: &str) -> Response {
+        let begin = Instant::now();
+        loop {
+            let response = get(self.address, path);
+            if !response.body.contains("index is being built") || begin.elapsed() > TEST_TIMEOUT {
+                return response;
+            }
+        }
+    }
+
+    /// Returns the HTML of one section of a page.
+    fn section(&self, path: &str, id: &str) -> String {
+        let page = self.indexed(path).body;
+        let rest = page.split_once(&format!(" id=\"{id}\">"));
+        let section = rest.and_then(|(_, rest)| rest.split_once("</section>"));
+        section
+            .unwrap_or_else(|| panic!("{path} has no section {id}: {page}"))
+            .0
+            .to_owned()
+    }
+
     /// Fetches JSON from the Esplora API. Like its clients, retries while the node is busy.
     fn api(&self, path: &str) -> Value {
         let begin = Instant::now();
@@ -138,6 +162,14 @@ impl Drop for Site {
             let _ = self.runtime.block_on(server);
         }
     }
+}
+
+/// Removes the tags from HTML.
+fn text_of(html: &str) -> String {
+    let parts = html.split('<');
+    parts
+        .map(|part| part.split_once('>').map_or(part, |(_, text)| text))
+        .collect()
 }
 
 /// Returns the address of test key `number`.
@@ -191,11 +223,11 @@ fn pages_render_expected_content() {
         third.hash().to_string(),
         side.hash().to_string(),
         unconfirmed.txid().to_string(),
-        "(side branch)".into(),
+        "(stale)".into(),
     ] {
         assert!(home.contains(&part), "{part}");
     }
-    assert_eq!(home.matches("<circle").count(), 5);
+    assert_eq!(home.matches("&quot;parent&quot;").count(), 5);
     let block = site.page("/block/3");
     assert_eq!(block, site.page(&format!("/block/{}", third.hash())));
     assert!(block.contains(&tx.txid().to_string()));
@@ -217,6 +249,7 @@ fn pages_render_expected_content() {
     );
     site.page("/style.css");
     site.page("/live.js");
+    site.page("/shared/tree-layout.js");
 
     for (query, location) in [
         ("3", "/block/3".to_owned()),
@@ -260,7 +293,7 @@ fn r09_bad_requests_get_error_pages() {
         ("/search?q=%22onload%3D", 400),
         ("/nothing", 404),
     ] {
-        let response = get(site.address, path);
+        let response = site.indexed(path);
         assert_eq!(response.status, status, "{path}: {response:?}");
         assert_safe(&response);
         assert!(

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     BottommostLevelCompaction, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
-    FlushOptions, IterateBounds, IteratorMode, ReadOptions, WriteOptions, properties,
+    FlushOptions, IterateBounds, IteratorMode, PrefixRange, ReadOptions, WriteOptions, properties,
 };
 
 use super::batch::Batch;
@@ -235,6 +235,22 @@ impl Store {
                 .map_err(|_| StorageError::corrupt(column::HEADERS, &key, "not a hash".into()))?;
             Ok((hash, decode_header(&key, &value)?))
         })
+    }
+
+    /// Returns up to `count` hashes of known headers that are displayed with `tail` at the end.
+    pub(crate) fn hashes_ending_in(
+        &self,
+        tail: &[u8],
+        count: usize,
+    ) -> Result<Vec<BlockHash>, StorageError> {
+        // Hashes are displayed in reverse, so the tail is the start of the key.
+        let prefix = PrefixRange(tail.iter().rev().copied().collect::<Vec<_>>());
+        let entries = self.entries_within(column::HEADERS, prefix, IteratorMode::Start);
+        let hashes = entries.take(count).map(|entry| {
+            let (key, value) = entry?;
+            Ok(decode_header(&key, &value)?.header.hash())
+        });
+        hashes.collect()
     }
 
     /// Reads a block's entry from a column family keyed by height and hash.

@@ -1,0 +1,111 @@
+//! Serialized data, annotated field by field.
+
+use std::fmt::Display;
+
+use maud::{Markup, html};
+
+/// Maximum number of bytes shown of one field.
+const MAX_FIELD_BYTES: usize = 256;
+
+/// The role of a field, which selects its colour.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Role {
+    /// Lengths, counts and opcodes.
+    Structure,
+    /// Hashes and references to other data.
+    Hash,
+    /// Amounts and other numbers.
+    Number,
+    /// Signatures, keys and the proof of work.
+    Proof,
+}
+
+impl Role {
+    const fn class(self) -> &'static str {
+        match self {
+            Self::Structure => "structure",
+            Self::Hash => "hash",
+            Self::Number => "numeric",
+            Self::Proof => "proof",
+        }
+    }
+}
+
+struct Field<'a> {
+    offset: usize,
+    bytes: &'a [u8],
+    role: Role,
+    name: String,
+    meaning: String,
+}
+
+impl Field<'_> {
+    fn digits(&self) -> String {
+        match self.bytes.split_at_checked(MAX_FIELD_BYTES) {
+            Some((shown, [_, ..])) => hex::encode(shown) + "…",
+            Some(_) | None => hex::encode(self.bytes),
+        }
+    }
+}
+
+/// Splits a serialization into consecutive fields, so the bytes shown are the real ones.
+pub(super) struct Annotated<'a> {
+    rest: &'a [u8],
+    offset: usize,
+    fields: Vec<Field<'a>>,
+}
+
+impl<'a> Annotated<'a> {
+    pub(super) const fn new(bytes: &'a [u8]) -> Self {
+        Self {
+            rest: bytes,
+            offset: 0,
+            fields: Vec::new(),
+        }
+    }
+
+    /// Labels the next `length` bytes. An empty field is not listed.
+    pub(super) fn field(
+        &mut self,
+        length: usize,
+        role: Role,
+        name: impl Display,
+        meaning: impl Display,
+    ) {
+        let Some((bytes @ [_, ..], rest)) = self.rest.split_at_checked(length) else {
+            return;
+        };
+        self.fields.push(Field {
+            offset: self.offset,
+            bytes,
+            role,
+            name: name.to_string(),
+            meaning: meaning.to_string(),
+        });
+        self.rest = rest;
+        self.offset += length;
+    }
+
+    /// Renders all bytes in one run, and then a row for each field.
+    pub(super) fn render(&self) -> Markup {
+        html! {
+            p.raw {
+                @for field in &self.fields {
+                    span class=(field.role.class()) title=(field.name) { (field.digits()) }
+                }
+            }
+            table.fields {
+                tr { th.number { "Offset" } th { "Field" } th { "Bytes" } th { "Meaning" } }
+                @for field in &self.fields {
+                    tr {
+                        td.number.muted { (field.offset) }
+                        td { (field.name) }
+                        td.mono { span class=(field.role.class()) { (field.digits()) } }
+                        td.muted { (field.meaning) }
+                    }
+                }
+            }
+            p.muted { "Numbers are little-endian. Block hashes and transaction IDs are displayed with their bytes reversed." }
+        }
+    }
+}
