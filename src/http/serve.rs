@@ -78,6 +78,8 @@ async fn accept(
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
+            // A stopping server must leave new connections in the backlog, for a restart to serve.
+            biased;
             () = cancel.cancelled() => break,
             Some(ended) = connections.join_next(), if !connections.is_empty() => {
                 report(name, ended);
