@@ -27,8 +27,8 @@ const SHARES_TOLERANCE: f64 = 0.5;
 const MAX_NAME_LENGTH: usize = 32;
 
 const NAMES: [&str; 20] = [
-    "granite", "marble", "slate", "basalt", "quartz", "flint", "jade", "onyx", "chalk", "shale",
-    "agate", "opal", "gneiss", "pumice", "jasper", "topaz", "mica", "garnet", "tuff", "beryl",
+    "Granite", "Marble", "Slate", "Basalt", "Quartz", "Flint", "Jade", "Onyx", "Chalk", "Shale",
+    "Agate", "Opal", "Gneiss", "Pumice", "Jasper", "Topaz", "Mica", "Garnet", "Tuff", "Beryl",
 ];
 
 /// Colours that stand out on light and dark backgrounds.

@@ -43,7 +43,7 @@ fn impossible_command_changes_nothing() {
         ("link 1 3 --latency 1s", "no link between nodes 1 and 3"),
         ("link 1 2 --latency 2s --jitter 1s", "add up to at most 2s"),
         ("shares 50,30,30", "add up to 110"),
-        ("mine nobody", "granite, marble, slate"),
+        ("mine nobody", "Granite, Marble, Slate"),
         ("mine 1 10001", "the limit is 10000"),
         ("pay 1 2 51", "has 0 coins and cannot pay 51"),
         ("pay 1 2 1 --double-spend nothing", "no payment"),

@@ -28,7 +28,7 @@ fn ring_is_exact_before_and_after_a_cut_and_after_adding_a_node() {
         assert_eq!(lab.rpc(node, "getblockcount"), 2);
         assert_eq!(lab.rpc(node, "listbanned"), json!([]));
     }
-    assert_eq!(lab.ok("add"), "added node 6 (flint)");
+    assert_eq!(lab.ok("add"), "added node 6 (Flint)");
     assert_eq!(
         lab.column("peers"),
         json!([[2, 6], [1, 3], [2, 4], [3, 5], [4, 6], [1, 5]])
