@@ -120,7 +120,9 @@ fn import(datadir: &Path, blocks: &[String], stop: &AtomicBool) -> String {
         let response = client.post(&request("submitblock", &format!(r#"["{block}"]"#)));
         times.push(begin.elapsed().as_secs_f64() * 1e3);
         let response = String::from_utf8_lossy(&response).into_owned();
-        let is_fine = response.contains("null") || response.contains("inconclusive");
+        let parsed: serde_json::Value = serde_json::from_str(&response).expect("a JSON response");
+        let result = parsed.get("result");
+        let is_fine = result.is_some_and(|result| result.is_null() || result == "inconclusive");
         assert!(is_fine, "{response}");
     }
     times.sort_by(f64::total_cmp);

@@ -27,6 +27,11 @@ impl SettableClock {
         self.time.store(seconds, Ordering::Relaxed);
     }
 
+    /// Returns whether a mock time is set.
+    pub(crate) fn is_mocked(&self) -> bool {
+        self.time.load(Ordering::Relaxed) != 0
+    }
+
     /// Returns a [`Clock`] that reads this clock.
     pub fn clock(&self) -> Clock {
         let time = Arc::clone(&self.time);

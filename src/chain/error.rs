@@ -31,7 +31,7 @@ pub enum SubmitError {
     #[error("parent block {0} is unknown")]
     UnknownParent(BlockHash),
     /// The command names an unknown block, or tries to invalidate the genesis block.
-    #[error("block {0} is unknown")]
+    #[error("block {0} is unknown, or is the genesis block, which cannot be invalidated")]
     UnknownBlock(BlockHash),
     /// The chain thread has stopped.
     #[error("the chain is stopping")]

@@ -12,6 +12,7 @@ use super::prepared::PreparedBlock;
 use super::reader::ChainReader;
 use super::signature_cache::SignatureCache;
 use super::state::SharedState;
+use crate::consensus::ParentContext;
 use crate::events::{EventLog, EventReader};
 use crate::primitives::{Block, BlockHash, BlockHeader};
 
@@ -259,6 +260,11 @@ impl ChainHandle {
     /// A [`SubmitError`] on rejection, storage failure or shutdown.
     pub fn check_header(&self, header: &BlockHeader) -> Result<(), SubmitError> {
         self.reader.check_header(header, self.now())
+    }
+
+    /// The context for validating a child of a known header, on any branch.
+    pub(crate) fn parent_context(&self, hash: &BlockHash) -> Option<ParentContext> {
+        self.shared.block_index().parent_context(hash)
     }
 
     /// The Unix time used for validation, in seconds.

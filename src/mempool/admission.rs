@@ -105,6 +105,7 @@ pub(super) struct Validator<'a> {
     pub(super) policy: &'a Policy,
     pub(super) fee_deltas: &'a FeeDeltas,
     pub(super) min_fee: &'a RollingMinFee,
+    pub(super) dropped: &'a HashMap<Txid, Arc<Transaction>>,
 }
 
 impl Validator<'_> {
@@ -228,6 +229,10 @@ impl Validator<'_> {
             .any(|(vout, _)| view.coins.contains_key(&OutPoint { txid, vout }))
         {
             return Err(RejectError::AlreadyKnown);
+        }
+        if !arrival.by_hand && self.dropped.contains_key(&txid) {
+            // Users never see this error. Peers and wallets must treat it as local policy.
+            return Err(RejectError::Full);
         }
         let coins = MempoolCoins {
             graph: self.graph,

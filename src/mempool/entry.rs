@@ -81,6 +81,8 @@ pub(super) struct Arrival {
     pub(super) local: bool,
     /// Whether it still has to be announced to peers.
     pub(super) relay: bool,
+    /// Whether a user submitted it just now, which readmits a transaction that `reorg` dropped.
+    pub(super) by_hand: bool,
     pub(super) kind: AdmissionKind,
     /// The submitter's `maxfeerate`, in sat/kvB.
     pub(super) max_fee_rate: Option<u64>,

@@ -3,7 +3,7 @@
 //! The file starts with [`MAGIC`]. Each record then holds, little-endian:
 //! 1. The transaction's length (u32).
 //! 2. Its arrival time (u64, Unix seconds).
-//! 3. Its fee delta (i64, satoshis).
+//! 3. Its fee delta (i64, satoshis). The lowest value marks a transaction that `reorg` dropped.
 //! 4. Whether it was submitted locally (u8).
 //! 5. The serialized transaction.
 //! 6. The first 4 bytes of the SHA-256d of the preceding fields.
@@ -38,6 +38,22 @@ pub struct Saved {
     pub priority: i64,
     /// Whether it was submitted locally (wallet or RPC).
     pub local: bool,
+}
+
+impl Saved {
+    /// The record of a transaction that must stay out of the mempool.
+    pub(super) const fn dropped(tx: Arc<Transaction>, time: u64) -> Self {
+        Self {
+            tx,
+            time,
+            priority: i64::MIN,
+            local: false,
+        }
+    }
+
+    pub(super) const fn is_dropped(&self) -> bool {
+        self.priority == i64::MIN
+    }
 }
 
 /// Writes the mempool file atomically.

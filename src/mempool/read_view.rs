@@ -1,33 +1,73 @@
 //! A shared copy of the txid index, for readers that cannot wait while the mempool thread spends
 //! milliseconds on a batch.
 
-use std::collections::HashMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crate::events::MempoolEvent;
 use crate::primitives::{Transaction, Txid};
 
 /// The mempool's transactions as of the last published event. Clones share the same data.
 #[derive(Debug, Clone, Default)]
-pub(super) struct ReadView(Arc<RwLock<HashMap<Txid, Arc<Transaction>>>>);
+pub(super) struct ReadView(Arc<RwLock<Contents>>);
+
+#[derive(Debug, Default)]
+struct Contents {
+    all: HashMap<Txid, Arc<Transaction>>,
+    /// Local transactions that have not been sent to any peer.
+    unbroadcast: HashSet<Txid>,
+}
 
 impl ReadView {
+    // Ignoring poison is safe: each insertion or removal leaves the contents usable.
+    fn read(&self) -> RwLockReadGuard<'_, Contents> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn write(&self) -> RwLockWriteGuard<'_, Contents> {
+        self.0.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(super) fn get(&self, txid: &Txid) -> Option<Arc<Transaction>> {
-        // Ignoring poison is safe: each insertion or removal leaves the map consistent.
-        let all = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        all.get(txid).cloned()
+        self.read().all.get(txid).cloned()
+    }
+
+    pub(super) fn with_unbroadcast<T>(&self, read: impl FnOnce(&HashSet<Txid>) -> T) -> T {
+        read(&self.read().unbroadcast)
+    }
+
+    pub(super) fn mark_broadcast(&self, txids: impl IntoIterator<Item = Txid>) {
+        // Callers hash transactions to get their IDs, which a node that only relays can skip.
+        if self.read().unbroadcast.is_empty() {
+            return;
+        }
+        let txids: Vec<Txid> = txids.into_iter().collect();
+        let mut contents = self.write();
+        for txid in &txids {
+            contents.unbroadcast.remove(txid);
+        }
     }
 
     /// Applies mempool events in order.
     pub(super) fn apply(&self, events: &[MempoolEvent]) {
-        let mut all = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut contents = self.write();
         for event in events {
             match event {
-                MempoolEvent::Added { tx, txid, .. } => {
-                    all.insert(*txid, Arc::clone(tx));
+                MempoolEvent::Added {
+                    tx,
+                    txid,
+                    local,
+                    relay,
+                    ..
+                } => {
+                    contents.all.insert(*txid, Arc::clone(tx));
+                    if *local && *relay {
+                        contents.unbroadcast.insert(*txid);
+                    }
                 }
                 MempoolEvent::Removed { txid, .. } => {
-                    all.remove(txid);
+                    contents.all.remove(txid);
+                    contents.unbroadcast.remove(txid);
                 }
             }
         }

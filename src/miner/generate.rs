@@ -104,8 +104,31 @@ pub fn generate_with_options_blocking(
     clock: &Clock,
     cancel: &AtomicBool,
 ) -> Result<Vec<BlockHash>, GenerateError> {
+    generate_dated_blocking(chain, mempool, options, Dating::EndNow, clock, cancel)
+}
+
+/// How the timestamps of a batch of blocks relate to the clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Dating {
+    /// Backdate the batch, so that its last block has the current time.
+    EndNow,
+    /// Date no block before the current time, as Bitcoin Core does. Tests that set a mock time rely
+    /// on it to mature time locks.
+    StartNow,
+}
+
+/// Like [`generate_with_options_blocking`], with a choice of timestamps.
+pub(crate) fn generate_dated_blocking(
+    chain: &ChainHandle,
+    mempool: Option<&MempoolHandle>,
+    options: &GenerateOptions,
+    dating: Dating,
+    clock: &Clock,
+    cancel: &AtomicBool,
+) -> Result<Vec<BlockHash>, GenerateError> {
     let mut found = Vec::new();
-    let ended = add_blocks(chain, mempool, options, clock, cancel, &mut found);
+    let solver = Solver::new(clock, cancel)?;
+    let ended = add_blocks(chain, mempool, options, dating, solver, &mut found);
     if found.is_empty() {
         return ended.map(|()| found);
     }
@@ -123,17 +146,18 @@ fn add_blocks(
     chain: &ChainHandle,
     mempool: Option<&MempoolHandle>,
     options: &GenerateOptions,
-    clock: &Clock,
-    cancel: &AtomicBool,
+    dating: Dating,
+    mut solver: Solver<'_>,
     found: &mut Vec<BlockHash>,
 ) -> Result<(), GenerateError> {
     let reader = chain.reader();
     let count = options.count as usize;
-    let mut solver = Solver::new(clock, cancel)?;
     solver.tries = options.tries;
     while found.len() < count {
         let is_last = found.len() + 1 == count;
-        solver.remaining_blocks = (count - found.len() - 1) as u64 + u64::from(options.more);
+        if dating == Dating::EndNow {
+            solver.remaining_blocks = (count - found.len() - 1) as u64 + u64::from(options.more);
+        }
         let now = solver.timestamp(reader);
         let template = build_template_blocking(reader, mempool, options.payout, now)?;
         let block = match solver.solve(reader, template)? {
@@ -204,7 +228,7 @@ pub fn generate_block_blocking(
 
 /// Wraps a caller-supplied transaction for a template. Its fee is recorded as zero, so the coinbase
 /// does not claim it.
-fn zero_fee_entry(tx: Arc<Transaction>) -> TemplateTx {
+pub(super) fn zero_fee_entry(tx: Arc<Transaction>) -> TemplateTx {
     TemplateTx {
         txid: tx.txid(),
         fee: Amount::ZERO,

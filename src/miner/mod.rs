@@ -8,6 +8,7 @@
 //! | `template`, `coinbase` | a block without proof of work, with a cheaply variable extra nonce |
 //! | `pending_template` | template construction after a tip change |
 //! | `generate` | blocks on demand |
+//! | `regtest` | automatic blocks, the faucet and reorgs on demand |
 //! | `sha256d` | nonce scanning, with kernels for several instruction sets |
 //! | `cpu` | the mining threads and their controller |
 //! | `stratum` | the Stratum v1 server |
@@ -17,11 +18,12 @@ mod compat;
 mod cpu;
 mod generate;
 mod pending_template;
+mod regtest;
 mod sha256d;
 mod stratum;
 mod template;
 #[cfg(test)]
-mod testing;
+pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
@@ -33,10 +35,12 @@ pub use cpu::{
     MinerError, MinerHandle, MinerStatus, MinerTask, Niceness, ThreadCount, TimeBase,
     measure_kernels, measure_latency, spawn,
 };
+pub(crate) use generate::{Dating, generate_dated_blocking};
 pub use generate::{
     GenerateError, GenerateOptions, generate_block_blocking, generate_blocking,
     generate_with_options_blocking,
 };
+pub(crate) use regtest::{AutoMining, Regtest, RegtestError, faucet_payout};
 pub use sha256d::{Kernel, KernelError, NonceRange, NonceScanner};
 pub use stratum::{
     Payouts, SessionHarness, SessionReply, StratumConfig, StratumHandle, StratumInfo, WorkerInfo,

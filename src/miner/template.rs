@@ -5,6 +5,7 @@
 //! merkle branch, so this costs only one txid and one hash per tree level. External miners use
 //! their own coinbase, so a header and a block can be built over any coinbase.
 
+use std::iter::successors;
 use std::ops::RangeInclusive;
 
 use super::coinbase::Coinbase;
@@ -177,7 +178,16 @@ impl Template {
     /// Returns the range of timestamps for which this template's target is valid. The range ignores
     /// the future time limit, which the caller must apply separately.
     pub fn times(&self, spec: &ChainSpec) -> RangeInclusive<u32> {
-        times_with_equal_bits(spec, &self.parent, self.time)
+        let step = |time| times_with_equal_bits(spec, &self.parent, time);
+        let has_bits = |time: &u32| required_bits(spec, &self.parent, *time).bits == self.bits;
+        let own = step(self.time);
+        if !has_bits(&own.end().saturating_add(1)) {
+            return own;
+        }
+        // The target has reached the limit, so all later steps share it, and earlier ones may.
+        let earliest = self.parent.median_time_past.saturating_add(1);
+        let mut starts = successors(Some(earliest), |time| step(*time).end().checked_add(1));
+        starts.find(has_bits).unwrap_or(*own.start())..=u32::MAX
     }
 
     /// Returns the hash of the previous block.
@@ -291,6 +301,11 @@ impl CoinbaseReserve {
             bytes: coinbase.encoded_len() as u64,
             sigops: 1,
         }
+    }
+
+    /// Returns the reserved bytes.
+    pub(crate) const fn bytes(self) -> u64 {
+        self.bytes
     }
 
     /// Returns the bytes and sigops that remain in a block for other transactions.

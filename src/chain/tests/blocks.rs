@@ -101,9 +101,9 @@ fn b03_output_values_and_totals_are_limited_to_max_money() {
     let max = Amount::MAX.units();
     for (values, reason) in [
         (vec![max + 1], "bad-txns-vout-toolarge"),
-        (vec![1 << 63], "bad-txns-vout-toolarge"),
-        (vec![u64::MAX], "bad-txns-vout-toolarge"),
-        (vec![1 << 63, 1 << 63], "bad-txns-vout-toolarge"),
+        (vec![1 << 63], "bad-txns-vout-negative"),
+        (vec![u64::MAX], "bad-txns-vout-negative"),
+        (vec![1 << 63, 1 << 63], "bad-txns-vout-negative"),
         (vec![max, 1], "bad-txns-txouttotal-toolarge"),
         (vec![max; 8_785], "bad-txns-txouttotal-toolarge"),
         (vec![max], "bad-txns-in-belowout"),
@@ -352,7 +352,7 @@ fn t01_malformed_transactions_in_blocks_are_rejected() {
         ),
         (
             with(&|tx| tx.outputs[1].value = UncheckedAmount(1 << 63)),
-            "bad-txns-vout-toolarge",
+            "bad-txns-vout-negative",
         ),
         (with(&|tx| tx.version = 0), "bad-txns-version"),
         (with(&|tx| tx.version = 3), "bad-txns-version"),

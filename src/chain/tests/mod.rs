@@ -365,7 +365,7 @@ fn rule_violations_report_their_reason_and_change_nothing() {
             vec![parent_and_child.1.clone(), parent_and_child.0.clone()],
         ),
         ("bad-txns-in-belowout", vec![overspend]),
-        ("bad-txns-vout-toolarge", vec![too_much]),
+        ("bad-txns-vout-negative", vec![too_much]),
         ("bad-txns-nonfinal", vec![locked]),
         ("mandatory-script-verify-flag-failed", vec![unsigned]),
         (

@@ -23,12 +23,13 @@ impl Pool {
     pub fn block_connected(&mut self, hash: BlockHash, height: u32, block: &Block) {
         self.tip = hash;
         self.estimator.block(height);
-        if self.graph.is_empty() && self.fee_deltas.is_empty() {
+        if self.graph.is_empty() && self.fee_deltas.is_empty() && self.dropped.is_empty() {
             return;
         }
         for tx in block.transactions.iter().skip(1) {
             let txid = tx.txid();
             self.fee_deltas.remove(&txid);
+            self.dropped.remove(&txid);
             self.confirm(&txid, height);
             for input in &tx.inputs {
                 if let Some(other) = self.graph.spender(&input.previous_output).copied() {
@@ -187,10 +188,13 @@ impl Pool {
     }
 
     /// Returns the transactions to persist, parents before children: the mempool's entries and
-    /// those a reorg may still re-add. `now` is in Unix seconds.
+    /// those a reorg may still re-add, followed by the dropped ones. `now` is in Unix seconds.
     pub fn to_save(&self, now: u64) -> Vec<Saved> {
-        self.reorg
-            .to_save(&self.graph, &self.fee_deltas, &self.local_confirmed, now)
+        let mut saved =
+            self.reorg
+                .to_save(&self.graph, &self.fee_deltas, &self.local_confirmed, now);
+        saved.extend(self.dropped().into_iter().map(|tx| Saved::dropped(tx, now)));
+        saved
     }
 
     /// Queues the transactions of disconnected blocks for [`Pool::revalidate`], followed by the

@@ -2,8 +2,8 @@
 
 mod chain_updates;
 
-use std::collections::{BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use super::addresses::AddressDelta;
 use super::admission::{self, ChainView, Validator};
@@ -60,6 +60,10 @@ pub struct Pool {
     reorg: ReorgQueue,
     /// Recently confirmed local transactions, oldest first, so that a reorg can restore the flag.
     local_confirmed: VecDeque<Txid>,
+    /// Transactions that `reorg` dropped. They stay out until they are submitted by hand.
+    dropped: HashMap<Txid, Arc<Transaction>>,
+    /// Transaction count and bytes of the last block template.
+    last_template: Mutex<Option<(usize, u64)>>,
     tip: BlockHash,
     pub(super) estimator: Estimator,
     /// Whether loading of the saved mempool has finished.
@@ -79,6 +83,8 @@ impl Pool {
             fee_deltas: FeeDeltas::default(),
             reorg: ReorgQueue::default(),
             local_confirmed: VecDeque::new(),
+            dropped: HashMap::new(),
+            last_template: Mutex::default(),
             tip,
             estimator: Estimator::default(),
             is_loaded: true,
@@ -105,6 +111,7 @@ impl Pool {
             policy: &self.policy,
             fee_deltas: &self.fee_deltas,
             min_fee: &self.min_fee,
+            dropped: &self.dropped,
         }
     }
 
@@ -179,6 +186,7 @@ impl Pool {
                 let rate = entry.base_totals().rate().per_kilobyte();
                 self.estimator.arrived(entry.txid, rate, entry.height);
             }
+            self.dropped.remove(&entry.txid);
             self.events.push(entry.added());
         }
         let others = evicted
@@ -362,7 +370,37 @@ impl Pool {
     /// Selects transactions for a block within `max_bytes` and `max_sigops`, parents before
     /// children. Packages with a negative modified fee are excluded.
     pub fn template(&self, max_bytes: u64, max_sigops: u64) -> TemplateTransactions {
-        block_assembly::template(&self.graph, self.tip, max_bytes, max_sigops)
+        let template = block_assembly::template(&self.graph, self.tip, max_bytes, max_sigops);
+        let bytes = template.transactions.iter().map(|tx| tx.size).sum();
+        let last = self.last_template.lock();
+        *last.unwrap_or_else(PoisonError::into_inner) = Some((template.transactions.len(), bytes));
+        template
+    }
+
+    /// Returns the transaction count and bytes of the last [`Self::template`].
+    pub(super) fn last_template(&self) -> Option<(usize, u64)> {
+        *self
+            .last_template
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the transactions that stay out of the mempool until they are submitted by hand.
+    pub(super) fn dropped(&self) -> Vec<Arc<Transaction>> {
+        self.dropped.values().cloned().collect()
+    }
+
+    /// Keeps transactions that are not in the mempool from entering it, except by hand.
+    pub(super) fn add_dropped(&mut self, transactions: Vec<Arc<Transaction>>) {
+        let by_txid = transactions.into_iter().map(|tx| (tx.txid(), tx));
+        self.dropped.extend(by_txid);
+    }
+
+    /// Undoes [`Self::add_dropped`].
+    pub(super) fn remove_dropped(&mut self, txids: &[Txid]) {
+        for txid in txids {
+            self.dropped.remove(txid);
+        }
     }
 
     /// Removes the transactions that a pair replaces and links the pair, without trimming.
@@ -411,6 +449,7 @@ impl Pool {
             time: now,
             local,
             relay: local,
+            by_hand: local,
             kind: AdmissionKind::New,
             max_fee_rate: None,
         };

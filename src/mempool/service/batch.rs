@@ -313,6 +313,7 @@ mod tests {
                 time: 0,
                 local: true,
                 relay: true,
+                by_hand: true,
                 kind: AdmissionKind::New,
                 max_fee_rate: None,
             },

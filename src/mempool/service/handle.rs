@@ -1,6 +1,6 @@
 //! [`MempoolHandle`] and the commands it sends to the mempool thread, each with a oneshot reply.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -95,6 +95,8 @@ type Query = Box<dyn FnOnce(&Pool) + Send>;
 pub(in crate::mempool) enum Mode {
     /// Validate and accept each transaction individually.
     Each,
+    /// Like `Each`, for a submission that no user asked for.
+    Rebroadcast,
     /// Treat the batch as a child with its parents, allowing CPFP (`submitpackage`).
     Package,
     /// Validate each transaction as if the earlier ones were accepted, but change nothing
@@ -116,6 +118,8 @@ pub(in crate::mempool) enum Command {
     Submit(BatchRequest),
     /// Run a read-only query.
     Query(Query),
+    /// Change state that no event reports.
+    Update(Box<dyn FnOnce(&mut Pool) + Send>),
     /// Add to a transaction's fee delta.
     Prioritise(Txid, i64, oneshot::Sender<Result<(), TooManyPriorities>>),
     /// Validate transactions read from a mempool file, and reply when all are processed.
@@ -322,6 +326,62 @@ impl MempoolHandle {
         single_result(self.submit_many_blocking(vec![tx.into()], source))
     }
 
+    /// Like [`Self::submit_blocking`] from a local source, for an automatic rebroadcast. A
+    /// transaction that `reorg` dropped is rejected.
+    pub(crate) fn resubmit_blocking(
+        &self,
+        tx: impl Into<Arc<Transaction>>,
+    ) -> Result<Accepted, RejectError> {
+        let submissions = vec![TxSubmission::new(tx.into())];
+        let command = submit_command(submissions, TxSource::Local, Mode::Rebroadcast);
+        single_result(self.send_blocking(command).answers)
+    }
+
+    /// Keeps confirmed transactions out of the mempool after their blocks are disconnected, until
+    /// they are submitted by hand or confirmed again.
+    pub(crate) fn add_dropped_blocking(&self, transactions: Vec<Arc<Transaction>>) {
+        self.update_blocking(move |pool| pool.add_dropped(transactions));
+    }
+
+    /// Undoes [`Self::add_dropped_blocking`].
+    pub(crate) fn remove_dropped_blocking(&self, txids: Vec<Txid>) {
+        self.update_blocking(move |pool| pool.remove_dropped(&txids));
+    }
+
+    /// Returns the transactions that stay out of the mempool until they are submitted by hand.
+    pub(crate) fn dropped_blocking(&self) -> Vec<Arc<Transaction>> {
+        self.update_blocking(|pool| pool.dropped())
+    }
+
+    /// Returns the transaction count and bytes of the last block template, if there was one.
+    pub(crate) fn last_template_blocking(&self) -> Option<(usize, u64)> {
+        self.update_blocking(|pool| pool.last_template())
+    }
+
+    /// Runs `update` on the mempool thread. Returns the default once the thread has stopped.
+    fn update_blocking<T: Default + Send + 'static>(
+        &self,
+        update: impl FnOnce(&mut Pool) -> T + Send + 'static,
+    ) -> T {
+        let (reply, response) = oneshot::channel();
+        // A failed send drops `reply`, and the caller may have dropped the receiver.
+        let update = move |pool: &mut Pool| drop(reply.send(update(pool)));
+        let _ = self
+            .commands
+            .blocking_send(Command::Update(Box::new(update)));
+        response.blocking_recv().unwrap_or_default()
+    }
+
+    /// Records that transactions were sent to a peer.
+    pub(crate) fn mark_broadcast(&self, txids: impl IntoIterator<Item = Txid>) {
+        self.read_view.mark_broadcast(txids);
+    }
+
+    /// Calls `read` with the local transactions that have not been sent to any peer yet.
+    pub(crate) fn with_unbroadcast<T>(&self, read: impl FnOnce(&HashSet<Txid>) -> T) -> T {
+        self.read_view.with_unbroadcast(read)
+    }
+
     /// Submits a batch, which is faster than one at a time because signatures are verified in
     /// parallel. Children may precede their parents. Results are in submission order.
     pub async fn submit_many<T: Into<Arc<Transaction>>>(
@@ -458,6 +518,7 @@ impl MempoolHandle {
             return Err(format!("{} is corrupt: {corruption}", path.display()));
         }
         let now = (self.clock)();
+        saved_txs.retain(|saved| !saved.is_dropped());
         for saved in &mut saved_txs {
             if as_new {
                 saved.time = now;

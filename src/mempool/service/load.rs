@@ -90,6 +90,9 @@ impl Loader {
                     let file = path.display();
                     tracing::warn!(%file, kept = found.len(), "mempool file is corrupt: {corruption}");
                 }
+                let (dropped, found): (Vec<_>, Vec<_>) =
+                    found.into_iter().partition(Saved::is_dropped);
+                pool.add_dropped(dropped.into_iter().map(|saved| saved.tx).collect());
                 pool.is_loaded = found.is_empty();
                 self.queue = found.into();
             }
@@ -140,6 +143,7 @@ impl Loader {
                     time: saved.time,
                     local: saved.local,
                     relay: saved.local,
+                    by_hand: pool.is_loaded,
                     kind,
                     max_fee_rate: None,
                 },

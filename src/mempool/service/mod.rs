@@ -140,6 +140,7 @@ fn start(
         orphans: OrphanProcessor::default(),
         verifier: ScriptVerifier::default(),
         revision: 0,
+        last_expiry: 0,
     };
     let thread = thread::Builder::new()
         .name("mempool".into())
@@ -170,6 +171,9 @@ struct Task {
     verifier: ScriptVerifier,
     /// Counts chain events. A batch's coins are read again if the count has changed.
     revision: u64,
+    /// Unix time of the last expiry check after a submission. The check reads every entry, so it
+    /// runs once a second at most.
+    last_expiry: u64,
 }
 
 impl Task {
@@ -239,6 +243,7 @@ impl Task {
                 time: now,
                 local,
                 relay: local,
+                by_hand: local && mode != Mode::Rebroadcast,
                 kind: AdmissionKind::New,
                 max_fee_rate,
             },
@@ -306,10 +311,17 @@ impl Task {
             clock: &self.clock,
         };
         let outcome = match batch.mode {
-            Mode::Each => acceptor.accept_each(&batch),
+            Mode::Each | Mode::Rebroadcast => acceptor.accept_each(&batch),
             Mode::Package => acceptor.accept_package(&batch),
             Mode::DryRun => acceptor.test_accept(&batch),
         };
+        // Bitcoin Core checks for expiry whenever it accepts a transaction.
+        if batch.mode != Mode::DryRun && outcome.answers.iter().any(Result::is_ok) {
+            let now = (self.clock)();
+            if std::mem::replace(&mut self.last_expiry, now) != now {
+                self.pool.expire(now);
+            }
+        }
         self.orphans
             .after_batch(&batch, &outcome.answers, &self.clock);
         self.publish();
@@ -340,6 +352,10 @@ impl Task {
                 // A fee delta can change the block template.
                 self.notify_changed();
                 let _ = reply.send(result);
+            }
+            Command::Update(update) => {
+                self.catch_up().await?;
+                update(&mut self.pool);
             }
             Command::Restore(found, reply) => self.loader.import(found, reply),
             Command::Orphans(reply) => {

@@ -86,6 +86,7 @@ impl OrphanProcessor {
                 // Gossip did not forward the batch that carried the orphan, because not all of it
                 // was accepted.
                 relay: true,
+                by_hand: false,
                 kind: AdmissionKind::New,
                 max_fee_rate: None,
             },

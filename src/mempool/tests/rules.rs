@@ -27,7 +27,7 @@ fn t01_malformed_transactions_are_misbehavior() {
     for (tx, reason) in [
         (no_inputs, "bad-txns-vin-empty"),
         (no_outputs, "bad-txns-vout-empty"),
-        (negative, "bad-txns-vout-toolarge"),
+        (negative, "bad-txns-vout-negative"),
         (too_much, "bad-txns-in-belowout"),
         (coinbase, "bad-cb-length"),
     ] {
@@ -425,6 +425,8 @@ fn t14_each_policy_limit_has_its_reject_reason() {
     let mut model = Model::new(
         Policy {
             min_relay_fee: 1000,
+            // With the default, the size limit is reached first.
+            max_tx_sigops: 2500,
             ..Policy::default()
         },
         40,

@@ -7,6 +7,8 @@
 //!
 //! The controller never blocks on the mempool. While transaction selection is pending, it still
 //! submits solved blocks and reacts to further tip changes.
+//!
+//! The same thread runs the timer of regtest's automatic blocks.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -105,6 +107,13 @@ pub fn spawn(
         .take(threads)
         .map(|index| workers::start(index, salt, &config, Arc::clone(&shared), sender.clone()))
         .collect::<std::io::Result<Vec<_>>>()?;
+    let handle = MinerHandle {
+        config,
+        shared: Arc::clone(&shared),
+        wake: Arc::clone(&wake),
+        regtest: Arc::default(),
+    };
+    let regtest = handle.regtest(&chain, &mempool);
     let controller = Controller {
         events: chain.events().subscribe(),
         mempool_changed: mempool.changed(),
@@ -112,8 +121,8 @@ pub fn spawn(
         chain,
         clock,
         payout: config.payout,
-        shared: Arc::clone(&shared),
-        wake: Arc::clone(&wake),
+        shared,
+        wake,
         current: None,
         pending: None,
         rejected_tip: None,
@@ -126,7 +135,12 @@ pub fn spawn(
     let thread = thread::Builder::new().name("miner".into()).spawn(move || {
         let _alive = alive;
         let stop = stop;
-        let result = runtime.block_on(controller.run(reports));
+        let result = runtime.block_on(async {
+            tokio::select! {
+                result = controller.run(reports) => result,
+                never = regtest.run() => match never {},
+            }
+        });
         drop(stop);
         let panicked = workers
             .into_iter()
@@ -141,14 +155,7 @@ pub fn spawn(
     })?;
     // Only the mining threads may keep the report channel open.
     drop(sender);
-    Ok((
-        MinerHandle {
-            config,
-            shared,
-            wake,
-        },
-        MinerTask { thread, ended },
-    ))
+    Ok((handle, MinerTask { thread, ended }))
 }
 
 struct Controller {

@@ -8,6 +8,9 @@ use tokio::sync::Notify;
 
 use super::config::{HashRate, MinerConfig};
 use super::shared_work::SharedWork;
+use crate::chain::ChainHandle;
+use crate::mempool::MempoolHandle;
+use crate::miner::regtest::{AutoMining, Regtest, RegtestState};
 use crate::miner::template::Template;
 use crate::primitives::PubkeyHash;
 
@@ -38,6 +41,7 @@ pub struct MinerHandle {
     pub(super) config: MinerConfig,
     pub(super) shared: Arc<SharedWork>,
     pub(super) wake: Arc<Notify>,
+    pub(super) regtest: Arc<RegtestState>,
 }
 
 impl MinerHandle {
@@ -89,6 +93,25 @@ impl MinerHandle {
     /// Returns false while a paced miner falls clearly behind its rate.
     pub(crate) fn keeps_rate(&self) -> bool {
         self.shared.keeps_rate()
+    }
+
+    /// Returns when blocks are mined automatically.
+    pub(crate) fn auto_mining(&self) -> AutoMining {
+        *self.regtest.settings.borrow()
+    }
+
+    /// Sets when blocks are mined automatically. Must be called on regtest only.
+    pub(crate) fn set_auto_mining(&self, settings: AutoMining) {
+        self.regtest.settings.send_replace(settings);
+    }
+
+    /// Returns the regtest tools. The handle holds no chain, which would keep the database open.
+    pub(crate) fn regtest(&self, chain: &ChainHandle, mempool: &MempoolHandle) -> Regtest {
+        Regtest {
+            chain: chain.clone(),
+            mempool: mempool.clone(),
+            state: Arc::clone(&self.regtest),
+        }
     }
 
     /// Publishes a template that makes the mining threads panic, to test panic handling.

@@ -99,15 +99,16 @@ pub(super) struct Submission {
 /// A well-formed request.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Request {
-    pub(super) id: Value,
+    /// The request ID; `None` for a notification, which gets no response.
+    pub(super) id: Option<Value>,
     pub(super) call: Call,
 }
 
 /// A line that could not be parsed as a request.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Malformed {
-    /// The request ID, or null if none could be read.
-    pub(super) id: Value,
+    /// The request ID; null if none could be read, and `None` for a notification.
+    pub(super) id: Option<Value>,
     pub(super) rejection: Rejection,
 }
 
@@ -118,7 +119,7 @@ pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
         return Ok(None);
     }
     let without_id = |message: &str| Malformed {
-        id: Value::Null,
+        id: Some(Value::Null),
         rejection: Rejection::other(message),
     };
     let value: Value = serde_json::from_slice(line).map_err(|_| without_id("invalid JSON"))?;
@@ -138,7 +139,10 @@ pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
         None if fields.contains_key("result") || fields.contains_key("error") => return Ok(None),
         _ => {
             let rejection = Rejection::other("invalid request: no method");
-            return Err(Malformed { id, rejection });
+            return Err(Malformed {
+                id: Some(id),
+                rejection,
+            });
         }
     };
     let params = match fields.remove("params") {
@@ -146,6 +150,7 @@ pub(super) fn parse(line: &[u8]) -> Result<Option<Request>, Malformed> {
         // Some miners omit an empty parameter list.
         _ => Vec::new(),
     };
+    let id = Some(id).filter(|id| !id.is_null());
     match call(&method, &params) {
         Ok(call) => Ok(Some(Request { id, call })),
         Err(rejection) => Err(Malformed { id, rejection }),
@@ -242,7 +247,9 @@ fn extensions(params: &[Value]) -> Option<Vec<Extension>> {
             },
             "minimum-difficulty" => {
                 let value = option("minimum-difficulty.value")?.as_f64()?;
-                Extension::MinimumDifficulty(Difficulty::new(value)?)
+                // BIP310: 0 removes the minimum.
+                let none = (value == 0.0).then_some(Difficulty::MIN);
+                Extension::MinimumDifficulty(none.or(Difficulty::new(value))?)
             }
             "subscribe-extranonce" => Extension::SubscribeExtraNonce,
             other => Extension::Unknown(sanitize(other)),
@@ -396,7 +403,7 @@ mod tests {
         ] {
             let line = format!(r#"{{"id":5,"method":"mining.submit","params":{bad}}}"#);
             let malformed = parse_text(&line).unwrap_err();
-            assert_eq!(malformed.id, json!(5));
+            assert_eq!(malformed.id, Some(json!(5)));
             assert!(malformed.rejection.message.contains("extranonce2"), "{bad}");
         }
         for bad in ["[0]", "[-1]", "[\"x\"]", "[]"] {
@@ -420,7 +427,7 @@ mod tests {
             let id = json!(line);
             let wrapped = json!({ "id": id, "method": "mining.authorize", "params": [line] });
             let request = parse_text(&wrapped.to_string()).unwrap().unwrap();
-            prop_assert_eq!(request.id, id);
+            prop_assert_eq!(request.id, Some(id));
         }
     }
 }

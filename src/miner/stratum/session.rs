@@ -170,23 +170,21 @@ impl Session {
             }
             Err(malformed) => (malformed.id, Err(malformed.rejection)),
         };
-        match result {
-            Ok(result) => {
-                self.rejections = 0;
-                // Miners expect the response before any notifications that the request triggered.
-                output.lines.insert(0, protocol::response(&id, &result));
-            }
-            Err(rejection) => {
-                // Stale shares are not the miner's error, so they do not count towards
-                // disconnection.
-                self.rejections += u32::from(rejection.code != Code::Stale);
-                output
-                    .lines
-                    .insert(0, protocol::error_response(&id, &rejection));
-                if self.rejections >= MAX_REJECTIONS {
-                    output.close = Some("too many consecutive rejected requests");
-                }
-            }
+        match &result {
+            Ok(_) => self.rejections = 0,
+            // Stale shares are not the miner's error, so they do not count towards disconnection.
+            Err(rejection) => self.rejections += u32::from(rejection.code != Code::Stale),
+        }
+        if self.rejections >= MAX_REJECTIONS {
+            output.close = Some("too many consecutive rejected requests");
+        }
+        if let Some(id) = id {
+            let response = match result {
+                Ok(result) => protocol::response(&id, &result),
+                Err(rejection) => protocol::error_response(&id, &rejection),
+            };
+            // Miners expect the response before any notifications that the request triggered.
+            output.lines.insert(0, response);
         }
         output
     }

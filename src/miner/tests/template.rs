@@ -99,9 +99,11 @@ fn time_range_keeps_template_target() {
             let bits = required_bits(&spec, &hard, time).bits;
             assert_eq!(bits, template.bits(), "{late}");
         }
-        let after = required_bits(&spec, &hard, times.end() + 1).bits;
+        let bits = |time| required_bits(&spec, &hard, time).bits;
+        let (before, after) = (times.start() - 1, times.end().checked_add(1));
+        assert_ne!(after.map(bits), Some(template.bits()), "{late}");
         assert!(
-            after != template.bits() || after == spec.pow_limit,
+            before == hard.median_time_past || bits(before) != template.bits(),
             "{late}"
         );
         assert!(*times.start() > hard.median_time_past, "{late}");

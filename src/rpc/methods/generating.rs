@@ -8,9 +8,10 @@ use serde_json::json;
 use crate::chain::PreparedBlock;
 use crate::keys::Address;
 use crate::miner::{
-    GenerateError, GenerateOptions, generate_block_blocking, generate_with_options_blocking,
+    Dating, GenerateError, GenerateOptions, generate_block_blocking, generate_dated_blocking,
 };
 use crate::primitives::{Decode, Encode, PubkeyHash, Transaction, Txid};
+use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::wallet::Descriptor;
@@ -24,7 +25,7 @@ const MAXTRIES: Param = optional(
 const MORE: Param = optional(
     "more",
     Kind::Integer,
-    "Number of blocks that later calls will generate. Timestamps are backdated so that the last of those blocks has the current time",
+    "Number of blocks that later calls will generate. Timestamps are backdated so that the last of those blocks has the current time, unless a mock time is set",
 )
 .with_default("0");
 
@@ -124,9 +125,24 @@ fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult {
     };
     let found = until_cancelled(call, |cancel| {
         let mempool = Some(&context.mempool);
-        generate_with_options_blocking(&context.chain, mempool, &wanted, &context.clock, cancel)
+        generate_dated_blocking(
+            &context.chain,
+            mempool,
+            &wanted,
+            dating(context),
+            &context.clock,
+            cancel,
+        )
     })?;
     Ok(json!(found))
+}
+
+/// Blocks are backdated only on the real clock.
+pub(super) fn dating(context: &RpcContext) -> Dating {
+    match &context.mock_time {
+        Some(clock) if clock.is_mocked() => Dating::StartNow,
+        Some(_) | None => Dating::EndNow,
+    }
 }
 
 fn generateblock(call: &Call<'_>) -> RpcResult {

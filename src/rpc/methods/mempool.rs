@@ -1,6 +1,6 @@
 //! Mempool methods.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 
 use serde_json::{Map, Value, json};
@@ -166,7 +166,9 @@ fn getmempoolinfo(call: &Call<'_>) -> RpcResult {
         "mempoolminfee": units(info.min_fee_rate),
         "minrelaytxfee": units(info.min_relay_fee),
         "incrementalrelayfee": units(info.incremental_fee),
-        "unbroadcastcount": 0,
+        "unbroadcastcount": call.context.mempool.with_unbroadcast(HashSet::len),
+        "permitbaremultisig": false,
+        "maxdatacarriersize": 0,
         "fullrbf": true,
     }))
 }
@@ -230,7 +232,9 @@ fn listed(call: &Call<'_>, entries: &[EntryInfo], is_verbose: bool) -> RpcResult
     if !is_verbose {
         return Ok(entries.iter().map(|entry| json!(entry.txid)).collect());
     }
-    let member = |entry: &EntryInfo| format!("\"{}\":{}", entry.txid, describe(entry));
+    let unbroadcast = call.context.mempool.with_unbroadcast(HashSet::clone);
+    let member =
+        |entry: &EntryInfo| format!("\"{}\":{}", entry.txid, describe(entry, &unbroadcast));
     let members = join_with_commas(entries.iter().map(member));
     call.raw_result(wrap_in_place("{", members, "}"))
 }
@@ -253,7 +257,11 @@ fn relatives(call: &Call<'_>, found: Option<Vec<EntryInfo>>) -> RpcResult {
 fn getmempoolentry(call: &Call<'_>) -> RpcResult {
     let txid = call.args.required_txid("txid")?;
     let entry = call.context.mempool.entry_blocking(txid);
-    Ok(describe(&entry.ok_or_else(not_in_mempool)?))
+    let entry = entry.ok_or_else(not_in_mempool)?;
+    Ok(call
+        .context
+        .mempool
+        .with_unbroadcast(|unbroadcast| describe(&entry, unbroadcast)))
 }
 
 fn not_in_mempool() -> RpcError {
@@ -351,7 +359,7 @@ fn importmempool(call: &Call<'_>) -> RpcResult {
     }
 }
 
-fn describe(entry: &EntryInfo) -> Value {
+fn describe(entry: &EntryInfo, unbroadcast: &HashSet<Txid>) -> Value {
     json!({
         "vsize": entry.size,
         "weight": entry.size.saturating_mul(4),
@@ -371,7 +379,7 @@ fn describe(entry: &EntryInfo) -> Value {
         "depends": entry.depends,
         "spentby": entry.spent_by,
         "bip125-replaceable": true,
-        "unbroadcast": false,
+        "unbroadcast": unbroadcast.contains(&entry.txid),
     })
 }
 

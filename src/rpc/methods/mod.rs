@@ -11,6 +11,7 @@ pub(crate) mod mempool;
 pub(crate) mod mining;
 pub(crate) mod network;
 pub(crate) mod raw_transactions;
+pub(crate) mod regtest;
 pub(crate) mod util;
 pub(crate) mod wallet;
 
@@ -26,6 +27,7 @@ static CATEGORIES: &[(&str, &[Method])] = &[
     ("Blockchain", blockchain::verify::METHODS),
     ("Control", control::METHODS),
     ("Generating", generating::METHODS),
+    ("Generating", regtest::METHODS),
     ("Mempool", mempool::METHODS),
     ("Mining", mining::METHODS),
     ("Mining", mining::hash_rate::METHODS),

@@ -12,7 +12,8 @@ use super::method::{Method, Param};
 const HEAD: &str = "\
 # JSON-RPC reference
 
-Method names, parameters, results and error codes follow Bitcoin Core. Extensions are marked \"Quarry:\".
+Method names, parameters, results and error codes follow Bitcoin Core 31.99, with [a few differences](#differences-from-bitcoin-core).
+Extensions are marked \"Quarry:\".
 
 The same information is available from `quarry rpc help METHOD`, and as an OpenRPC document from `rpc.discover` or
 `http://127.0.0.1:7668/openrpc.json`. This page is generated from `src/rpc/methods`; regenerate it with
@@ -33,6 +34,25 @@ The same information is available from `quarry rpc help METHOD`, and as an OpenR
   sat/vB, as each parameter states.
 - **Options objects** accept only the listed members. An unknown key or a wrong type fails with error -3 before the call has any
   effect. Named calls may also pass options as top-level parameters.
+
+## Differences from Bitcoin Core
+
+These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are listed at the end.
+
+| area | Quarry |
+|---|---|
+| Scripts | P2PKH only: no witnesses, multisig or `data` outputs, and no version 3 (TRUC) transactions |
+| Relay policy | The minimum fee is 0 and the dust limit is 1 satoshi. Ancestor and descendant limits replace cluster limits |
+| Reject reasons | Script failures are `mandatory-script-verify-flag-failed`, BIP68 failures are `non-BIP68-final` in blocks too, and `bad-version` has no suffix |
+| Chain data | No pruning, block filters or UTXO snapshots. All transactions and addresses are indexed |
+| `initialblockdownload` | True while the node is behind its peers or its best header, whatever the age of the tip |
+| `generatetoaddress` | Large batches are backdated to end at the current time, unless a mock time is set |
+| `invalidateblock` | Fails with -8 for the genesis block, which Core ignores |
+| Wallets | Names are not paths. No blank wallets and no `avoid_reuse` |
+| Wallet fees | Zero, or the mempool's minimum, unless `fee_rate` or `conf_target` is given. `conf_target` needs no `estimate_mode` |
+| Wallet transactions | Inputs and outputs are not shuffled, change is last, and the lock time is always the tip's height. Every input counts as 148 bytes |
+| Sending | A transaction that the mempool rejects fails with -4 and is not stored, unless only its lock time is in the future. `sendmany` applies `minconf` |
+| PSBTs | New ones are version 0 unless `psbt_version` is 2. Both versions are read |
 
 ## HTTP status codes
 

@@ -332,10 +332,12 @@ fn bind(
 /// Runs calls of one method, through its batch handler if it has one.
 fn run(scope: &RequestScope<'_>, method: &Method, calls: &[Call<'_>]) -> Vec<RpcResult> {
     let _active = scope.context.active.enter(method.name);
-    match methods::batch_handler(method.name) {
-        Some(batch_handler) => batch_handler(calls),
-        None => calls.iter().map(|call| (method.run)(call)).collect(),
-    }
+    methods::regtest::with_automine(scope.context, || {
+        match methods::batch_handler(method.name) {
+            Some(batch_handler) => batch_handler(calls),
+            None => calls.iter().map(|call| (method.run)(call)).collect(),
+        }
+    })
 }
 
 fn not_run() -> RpcError {

@@ -27,14 +27,16 @@ use tokio_util::sync::CancellationToken;
 
 use crate::chain::SettableClock;
 use crate::chain::testing::TestChain;
+use crate::consensus::ChainSpec;
 use crate::http::testing::{Response, exchange};
 use crate::mempool::testing::Running;
+use crate::miner::{self, MinerConfig, MinerTask};
 use crate::wallet::Wallet;
 use crate::wallet_service::WalletService;
 
 use super::{ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext, RpcUser};
 
-/// A test node without networking or miner. Shuts down on drop.
+/// A test node without networking. Shuts down on drop.
 pub(crate) struct Node {
     pub context: Arc<RpcContext>,
     /// Declared before `chain` so that it is dropped first.
@@ -45,6 +47,7 @@ pub(crate) struct Node {
     pub stop: CancellationToken,
     pub runtime: Runtime,
     server: Option<JoinHandle<()>>,
+    miner_task: Option<MinerTask>,
 }
 
 impl Node {
@@ -56,25 +59,40 @@ impl Node {
     }
 
     pub fn without_wallet() -> Self {
-        Self::start(Vec::new())
+        Self::start(TestChain::new(), Vec::new(), false)
     }
 
     /// A node without a wallet that accepts these RPC users.
     pub fn with_users(users: Vec<RpcUser>) -> Self {
-        Self::start(users)
+        Self::start(TestChain::new(), users, false)
     }
 
-    fn start(users: Vec<RpcUser>) -> Self {
-        let chain = TestChain::new();
+    /// A node on the real regtest chain, with a default wallet and a paused miner.
+    pub fn regtest() -> Self {
+        let node = Self::start(TestChain::with_spec(ChainSpec::regtest()), Vec::new(), true);
+        Wallet::create(node.dir.path().join("wallet.json"), None).expect("empty directory");
+        node
+    }
+
+    fn start(chain: TestChain, users: Vec<RpcUser>, has_miner: bool) -> Self {
         let dir = tempfile::tempdir().expect("temporary directory");
         let runtime = Runtime::new().expect("a runtime");
         let mempool = Running::over(&chain);
+        let start_miner = || {
+            let config = MinerConfig {
+                enabled: false,
+                ..miner::testing::paid(1)
+            };
+            let (handle, mempool) = (chain.handle().clone(), mempool.handle().clone());
+            miner::spawn(config, handle, mempool, chain.as_clock()).expect("the miner starts")
+        };
+        let (miner, miner_task) = has_miner.then(start_miner).unzip();
         let cookie = Arc::new(Cookie::create(dir.path()).expect("empty directory"));
         let stop = CancellationToken::new();
         let context = Arc::new(RpcContext {
             chain: chain.handle().clone(),
             mempool: mempool.handle().clone(),
-            miner: None,
+            miner,
             stratum: None,
             network: None,
             expects_peers: false,
@@ -117,6 +135,7 @@ impl Node {
             stop,
             runtime,
             server: Some(server),
+            miner_task,
         }
     }
 
@@ -182,6 +201,10 @@ impl Drop for Node {
         self.stop.cancel();
         if let Some(server) = self.server.take() {
             let _ = self.runtime.block_on(server);
+        }
+        if let Some((miner, task)) = self.context.miner.as_ref().zip(self.miner_task.take()) {
+            miner.stop();
+            let _ = task.join();
         }
     }
 }

@@ -10,10 +10,12 @@ use serde_json::{Value, json};
 
 use self::rig::{MINER, NODE, Rig, Share, parent, work_on};
 use super::difficulty::Difficulty;
+use super::jobs::Work;
 use super::limits::{HANDSHAKE_TIMEOUT, IDLE_TIMEOUT, MAX_JOBS, MAX_NAMES, MAX_REJECTIONS};
 use super::session::{Event, SessionOutput};
 use crate::consensus::{ChainSpec, ParentContext, check_block_context_free};
 use crate::keys::Address;
+use crate::miner::template::Template;
 use crate::primitives::{Block, BlockHash, CompactTarget, Script};
 
 fn block_of(output: &mut SessionOutput) -> Block {
@@ -380,4 +382,66 @@ fn auxiliary_methods_get_responses() {
     assert!(version.as_str().expect("a string").starts_with("Quarry/"));
     let unknown = rig.request("mining.get_transactions", json!([]));
     assert_eq!(unknown["error"][0], 20);
+}
+
+// The genesis block is long overdue, so every timestamp gives the easiest target.
+#[test]
+fn ntime_can_roll_to_the_future_limit_on_a_fresh_chain() {
+    let spec = ChainSpec::dev();
+    let now = spec.genesis.time + 1_000_000;
+    let template = Template::assemble(&spec, parent(&spec), Vec::new(), NODE, now.into()).unwrap();
+    let mut rig = Rig::new(
+        &Arc::new(Work {
+            template,
+            urgent: true,
+        }),
+        &spec,
+    );
+    rig.join("worker");
+    for (time, is_in_range) in [
+        (now - 15, true),
+        (now + 15, true),
+        (now + 60, true),
+        (now + 61, false),
+    ] {
+        let share = Share {
+            extra_nonce2: 0,
+            time,
+            nonce: 0,
+            version_bits: 0,
+        };
+        // Error 23 (low difficulty) means that the timestamp was accepted.
+        assert_eq!(rig.code(share), if is_in_range { 23 } else { 20 }, "{time}");
+    }
+}
+
+#[test]
+fn minimum_difficulty_of_zero_removes_the_minimum() {
+    let mut rig = Rig::mining();
+    let unlimited = rig.difficulty;
+    let mut configure = |value: u32| {
+        let options = json!({ "minimum-difficulty.value": value });
+        let result = rig.ok("mining.configure", json!([["minimum-difficulty"], options]));
+        assert_eq!(result, json!({ "minimum-difficulty": true }));
+        rig.difficulty
+    };
+    assert_eq!(configure(2048), Some(2048.0));
+    assert_eq!(configure(0), unlimited);
+}
+
+#[test]
+fn notification_takes_effect_without_a_response() {
+    let mut rig = Rig::mining();
+    let mut send = |line: Value| {
+        let output = rig.session.on_line(line.to_string().as_bytes(), rig.now);
+        rig.receive(output)
+    };
+    let params = json!([["minimum-difficulty"], { "minimum-difficulty.value": 8 }]);
+    assert_eq!(
+        send(json!({ "id": null, "method": "mining.configure", "params": params })),
+        None
+    );
+    assert_eq!(send(json!({ "method": "mining.unknown" })), None);
+    assert_eq!(send(json!("no request")).unwrap()["error"][0], 20);
+    assert_eq!(rig.difficulty, Some(8.0));
 }

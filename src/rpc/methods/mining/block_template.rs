@@ -12,13 +12,15 @@ use serde_json::{Map, Value, json};
 use tokio::time::{sleep, timeout};
 
 use crate::chain::ProposalError;
-use crate::consensus::ChainSpec;
+use crate::consensus::{ChainSpec, RuleError};
 use crate::miner::{CoinbaseReserve, Template, build_template_with_reserve_blocking};
-use crate::primitives::{Block, BlockHash, Decode, Encode, PubkeyHash, Txid};
+use crate::primitives::{Block, BlockHash, Encode, PubkeyHash, Txid};
 use crate::rpc::context::{MAX_LONG_POLLS, RpcContext};
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::core_types;
 use crate::rpc::schema::method::{Call, RpcResult};
+
+use super::{EMPTY_BLOCK, decode_prefix};
 
 /// Maximum duration of a long poll, so that a vanished client cannot hold its permit forever.
 const LONG_POLL_TIME: Duration = Duration::from_secs(10 * 60);
@@ -84,10 +86,12 @@ fn proposal(call: &Call<'_>, request: &Map<String, Value>) -> RpcResult {
         )
     };
     let bytes = hex::decode(data.trim()).map_err(|error| failed(&error))?;
-    let block = Block::from_bytes(&bytes).map_err(|error| failed(&error))?;
+    let block: Block = decode_prefix(&bytes, "Block decode failed")?;
+    let is_empty = block.transactions.is_empty();
     let now = (call.context.clock)();
     match call.context.reader().check_proposal(block, now) {
         Ok(()) => Ok(Value::Null),
+        Err(ProposalError::Rule(RuleError::CoinbaseMissing)) if is_empty => Ok(json!(EMPTY_BLOCK)),
         Err(ProposalError::Storage(error)) => db_read(Err(error)),
         Err(error) => Ok(json!(error.reject_reason())),
     }

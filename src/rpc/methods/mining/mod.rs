@@ -7,10 +7,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::chain::{BlockAccepted, SubmitError, Tip};
-use crate::consensus::required_bits;
-use crate::miner::{HashRate, WorkerInfo};
-use crate::primitives::{Block, BlockHeader, Decode};
+use crate::consensus::{RuleError, required_bits};
+use crate::miner::{CoinbaseReserve, HashRate, WorkerInfo};
+use crate::primitives::{Amount, Block, BlockHeader, Decode, Reader};
 use crate::rpc::error::{RpcError, code};
+use crate::rpc::json::amount::amount;
 use crate::rpc::json::core_types;
 use crate::rpc::json::core_types::difficulty;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
@@ -18,6 +19,9 @@ use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, requir
 use super::consistent_read::read_at_tip;
 use block_template::getblocktemplate;
 use hash_rate::{HASH_RATE_BLOCKS, hash_rate};
+
+/// Bitcoin Core's reject reason for a block without transactions.
+const EMPTY_BLOCK: &str = "bad-blk-length";
 
 pub(crate) static METHODS: &[Method] = &[
     Method {
@@ -94,9 +98,17 @@ fn getmininginfo(call: &Call<'_>) -> RpcResult {
         .mempool
         .info_blocking()
         .map_or(0, |info| info.count);
-    read_at_tip(call.context.reader(), |tip| {
+    let mut info = read_at_tip(call.context.reader(), |tip| {
         Ok(mining_info(call, tip, unconfirmed))
-    })
+    })?;
+    if let Some((count, bytes)) = call.context.mempool.last_template_blocking() {
+        // Bitcoin Core counts the space reserved for the coinbase, not the coinbase itself.
+        let bytes = bytes + CoinbaseReserve::EXTERNAL.bytes();
+        let bytes = bytes.min(call.context.spec().max_block_size.into());
+        info["currentblockweight"] = json!(bytes * core_types::WEIGHT as u64);
+        info["currentblocktx"] = json!(count);
+    }
+    Ok(info)
 }
 
 fn mining_info(call: &Call<'_>, tip: &Tip, unconfirmed: usize) -> Value {
@@ -114,6 +126,7 @@ fn mining_info(call: &Call<'_>, tip: &Tip, unconfirmed: usize) -> Value {
         "networkhashps": hash_rate(reader, tip.height, HASH_RATE_BLOCKS),
         "miner": miner_status(call),
         "pooledtx": unconfirmed,
+        "blockmintxfee": amount(Amount::ZERO),
         "chain": reader.spec().name,
         "next": {
             "height": tip.height.saturating_add(1),
@@ -206,14 +219,11 @@ fn getstratuminfo(call: &Call<'_>) -> RpcResult {
 
 /// Follows Bitcoin Core's `submitblock` and `BIP22ValidationResult`.
 fn submitblock(call: &Call<'_>) -> RpcResult {
-    let bytes = call.args.required_hex("hexdata", "Block decode failed")?;
-    let block = Block::from_bytes(&bytes).map_err(|error| {
-        RpcError::new(
-            code::DESERIALIZATION_ERROR,
-            format!("Block decode failed ({error})"),
-        )
-    })?;
+    const FAILED: &str = "Block decode failed";
+    let block: Block = decode_prefix(&call.args.required_hex("hexdata", FAILED)?, FAILED)?;
+    let is_empty = block.transactions.is_empty();
     match call.context.chain.submit_block_blocking(block) {
+        Err(SubmitError::Invalid(RuleError::CoinbaseMissing)) if is_empty => Ok(json!(EMPTY_BLOCK)),
         Ok(BlockAccepted::NewTip { .. }) => Ok(Value::Null),
         Ok(BlockAccepted::SideBranch { .. }) => Ok(json!("inconclusive")),
         Ok(BlockAccepted::AlreadyKnown) => Ok(json!("duplicate")),
@@ -224,16 +234,24 @@ fn submitblock(call: &Call<'_>) -> RpcResult {
 
 fn submitheader(call: &Call<'_>) -> RpcResult {
     const FAILED: &str = "Block header decode failed";
-    let bytes = call.args.required_hex("hexdata", FAILED)?;
-    let header = BlockHeader::from_bytes(&bytes).map_err(|error| {
-        RpcError::new(code::DESERIALIZATION_ERROR, format!("{FAILED} ({error})"))
-    })?;
+    let header: BlockHeader = decode_prefix(&call.args.required_hex("hexdata", FAILED)?, FAILED)?;
     match call.context.chain.submit_headers_blocking(vec![header]) {
         Ok(_) => Ok(Value::Null),
         Err(SubmitError::UnknownParent(parent)) => Err(RpcError::new(
             code::VERIFY_ERROR,
             format!("Must submit previous header ({parent}) first"),
         )),
-        Err(error) => Err(error.into()),
+        Err(error @ (SubmitError::Stopped | SubmitError::Storage(_))) => Err(error.into()),
+        Err(error) => Err(RpcError::new(
+            code::VERIFY_ERROR,
+            format!("{}, {error}", error.reject_reason()),
+        )),
     }
+}
+
+/// Decodes a block or a header and ignores any bytes after it, as Bitcoin Core does. `failure`
+/// prefixes the error message.
+fn decode_prefix<T: Decode>(bytes: &[u8], failure: &str) -> Result<T, RpcError> {
+    T::decode(&mut Reader::new(bytes))
+        .map_err(|error| RpcError::new(code::DESERIALIZATION_ERROR, format!("{failure} ({error})")))
 }

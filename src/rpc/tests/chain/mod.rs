@@ -2,7 +2,9 @@
 
 mod blocks;
 mod generating;
+mod mining;
 mod proofs;
 mod queries;
+mod regtest;
 mod reorgs;
 mod template;

@@ -45,7 +45,7 @@ pub const ALL: &[Mutation] = &[
     received(
         "a negative output",
         "OutputValue",
-        Core::Rejects("bad-txns-vout-negative"),
+        Core::Same,
         |draft, ctx| {
             ctx.respend(draft, |payment| payment.outputs[0].1 = u64::MAX);
             true

@@ -1,0 +1,246 @@
+//! Methods for developing against regtest: automatic blocks, the faucet and reorgs on demand.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::keys::{Address, SecretKey};
+use crate::miner::{AutoMining, MinerHandle, Regtest, RegtestError};
+use crate::primitives::{Amount, COIN, PubkeyHash, Txid};
+use crate::rpc::context::RpcContext;
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::json::amount::amount;
+use crate::rpc::schema::arguments::Arguments;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+
+use super::generating::dating;
+
+/// Maximum recipients of one faucet payment, which keeps it within the mempool's size limit.
+const MAX_RECIPIENTS: usize = 1000;
+
+const PAYOUT: Param = optional(
+    "address",
+    Kind::Text,
+    "The address that receives the rewards of all automatic blocks (default: unchanged, at first the faucet)",
+);
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "faucet",
+        params: &[
+            required(
+                "address",
+                Kind::Any,
+                "The address to pay, or an array of addresses",
+            ),
+            optional(
+                "amount",
+                Kind::Amount,
+                "The amount for each address, in coins",
+            )
+            .with_default("1"),
+        ],
+        description: "Quarry: pays an address and confirms the payment in a block of its own (regtest only). If the faucet has too few mature coins, it first mines empty blocks: 100 on a fresh chain. It uses no wallet.",
+        result: "{\"txid\": \"hex\", \"vout\": n (the output of the first address; the others follow it), \"amount\": n, \"blockhash\": \"hex\", \"height\": n} (object)",
+        run: faucet,
+    },
+    Method {
+        name: "reorg",
+        params: &[
+            required("depth", Kind::Integer, "The number of blocks to disconnect"),
+            optional(
+                "drop",
+                Kind::List,
+                "Txids to leave out. They stay out of the mempool until they are submitted again by hand",
+            ),
+            optional(
+                "double_spend",
+                Kind::List,
+                "Txids to double-spend. If no unlocked wallet has a key for the inputs, the nearest ancestor with known keys is replaced, such as a faucet payment",
+            ),
+        ],
+        description: "Quarry: replaces the last blocks with a competing branch that is one block longer (regtest only). Other transactions are mined again at the same heights.",
+        result: "{\"fork\": {\"hash\": \"hex\", \"height\": n}, \"disconnected\": [{\"hash\": \"hex\", \"height\": n}, ...] (highest first), \"connected\": [{\"hash\": \"hex\", \"height\": n}, ...] (lowest first), \"dropped\": [\"txid\", ...] (including descendants), \"double_spends\": [{\"txid\": \"hex\", \"replaced\": \"hex\" (txid or its ancestor), \"replacement\": \"hex\"}, ...]} (object)",
+        run: reorg,
+    },
+    Method {
+        name: "setautomine",
+        params: &[
+            required("enabled", Kind::Boolean, "Whether to mine automatically"),
+            PAYOUT,
+        ],
+        description: "Quarry: mines a block for each transaction that enters the mempool (regtest only). A call that sends a transaction returns once it is confirmed.",
+        result: "null",
+        run: setautomine,
+    },
+    Method {
+        name: "setblocktime",
+        params: &[
+            required(
+                "seconds",
+                Kind::Amount,
+                "The interval, from 0.01 seconds to a year, or 0 to stop",
+            )
+            .with_example("1"),
+            PAYOUT,
+        ],
+        description: "Quarry: mines a block with the mempool's transactions at a fixed interval (regtest only).",
+        result: "null",
+        run: setblocktime,
+    },
+];
+
+/// Runs `handle`. If automine is on and the mempool changed meanwhile, mines its transactions
+/// before returning, so that the client never sees its own transaction unconfirmed.
+pub(crate) fn with_automine<T>(context: &RpcContext, handle: impl FnOnce() -> T) -> T {
+    let Some(miner) = context
+        .miner
+        .as_ref()
+        .filter(|miner| miner.auto_mining().automine)
+    else {
+        return handle();
+    };
+    let changes = || *context.mempool.changed().borrow();
+    let before = changes();
+    let result = handle();
+    if changes() != before {
+        // The background task meets the same error and logs it.
+        let _ = miner
+            .regtest(&context.chain, &context.mempool)
+            .mine_each_transaction();
+    }
+    result
+}
+
+/// Returns the miner and its tools, or an error for `method` on another network.
+fn tools<'a>(call: &Call<'a>, method: &str) -> Result<(&'a MinerHandle, Regtest), RpcError> {
+    let context = call.context;
+    let Some(miner) = context
+        .miner
+        .as_ref()
+        .filter(|_| context.mock_time.is_some())
+    else {
+        let message = format!("{method} is for regression testing (--chain regtest) only");
+        return Err(RpcError::new(code::MISC_ERROR, message));
+    };
+    Ok((miner, miner.regtest(&context.chain, &context.mempool)))
+}
+
+/// Returns the current settings with the call's `address`, if it has one.
+fn settings(call: &Call<'_>, miner: &MinerHandle) -> Result<AutoMining, RpcError> {
+    let mut settings = miner.auto_mining();
+    if let Some(address) = call.args.text(PAYOUT.name) {
+        settings.payout = Some(parse_address(call, address)?);
+    }
+    Ok(settings)
+}
+
+fn parse_address(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcError> {
+    Ok(Address::parse(text, call.context.spec().address_version)?.pubkey_hash())
+}
+
+fn setautomine(call: &Call<'_>) -> RpcResult {
+    let (miner, tools) = tools(call, "setautomine")?;
+    let automine = call.args.boolean("enabled").unwrap_or_default();
+    miner.set_auto_mining(AutoMining {
+        automine,
+        ..settings(call, miner)?
+    });
+    tools.mine_each_transaction()?;
+    Ok(Value::Null)
+}
+
+fn setblocktime(call: &Call<'_>) -> RpcResult {
+    let (miner, tools) = tools(call, "setblocktime")?;
+    let seconds = call.args.any("seconds");
+    let seconds = seconds.and_then(|value| value.as_f64().or_else(|| value.as_str()?.parse().ok()));
+    let block_time = match seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()) {
+        Some(Duration::ZERO) => None,
+        Some(time) if AutoMining::BLOCK_TIMES.contains(&time) => Some(time),
+        Some(_) | None => {
+            let message = "seconds must be a number from 0.01 to 31536000, or 0 to stop";
+            return Err(RpcError::invalid_parameter(message));
+        }
+    };
+    miner.set_auto_mining(AutoMining {
+        block_time,
+        ..settings(call, miner)?
+    });
+    // No timed block may appear after a call that stops them has returned.
+    tools.wait_for_turn();
+    Ok(Value::Null)
+}
+
+fn faucet(call: &Call<'_>) -> RpcResult {
+    let (_, tools) = tools(call, "faucet")?;
+    let texts = match (call.args.text("address"), call.args.list("address")) {
+        (Some(text), _) => vec![text],
+        (None, Some(list)) if (1..=MAX_RECIPIENTS).contains(&list.len()) => {
+            call.args.required_texts("address")?
+        }
+        (None, _) => {
+            let message = format!(
+                "address must be an address or an array of 1 to {MAX_RECIPIENTS} addresses"
+            );
+            return Err(RpcError::invalid_parameter(message));
+        }
+    };
+    let recipients = texts.into_iter().map(|text| parse_address(call, text));
+    let recipients = recipients.collect::<Result<Vec<_>, _>>()?;
+    let value = match call.args.any("amount") {
+        Some(_) => call.args.positive_amount("amount")?,
+        None => Amount::from_units(COIN).expect("one coin is below the maximum"),
+    };
+    let (txid, block) = tools.faucet(&recipients, value, dating(call.context))?;
+    Ok(json!({
+        "txid": txid, "vout": 0, "amount": amount(value), "blockhash": block.hash, "height": block.height,
+    }))
+}
+
+fn reorg(call: &Call<'_>) -> RpcResult {
+    let (_, tools) = tools(call, "reorg")?;
+    let depth = call.args.required_integer("depth")?;
+    let (drops, double_spends) = (txids(call, "drop")?, txids(call, "double_spend")?);
+    let keys = |hash: &PubkeyHash| wallet_key(call.context, hash);
+    Ok(json!(tools.reorg(depth, &drops, &double_spends, &keys)?))
+}
+
+fn txids(call: &Call<'_>, name: &str) -> Result<Vec<Txid>, RpcError> {
+    let list = call.args.list(name).unwrap_or_default();
+    list.iter()
+        .map(|value| Arguments::txid_in(name, value))
+        .collect()
+}
+
+/// Looks for a key in all loaded wallets. Locked and watch-only wallets have none to offer.
+fn wallet_key(context: &RpcContext, hash: &PubkeyHash) -> Option<SecretKey> {
+    context.wallet.names().iter().find_map(|name| {
+        let wallet = context.wallet.select(Some(name)).ok()?;
+        wallet
+            .with_keys(|wallet| wallet.secret_key_for(hash))
+            .ok()?
+            .ok()?
+    })
+}
+
+impl From<RegtestError> for RpcError {
+    fn from(error: RegtestError) -> Self {
+        let code = match error {
+            RegtestError::Submit(error) => return error.into(),
+            RegtestError::FaucetEmpty { .. } => code::WALLET_INSUFFICIENT_FUNDS,
+            RegtestError::UnknownTransaction(_) => code::INVALID_ADDRESS_OR_KEY,
+            RegtestError::Depth { .. }
+            | RegtestError::Unconfirmed(_)
+            | RegtestError::TooDeep { .. }
+            | RegtestError::Coinbase(_)
+            | RegtestError::NoKey(_)
+            | RegtestError::AncestorTooDeep { .. }
+            | RegtestError::AlsoDropped(_) => code::INVALID_PARAMETER,
+            RegtestError::Database(_) => code::DATABASE_ERROR,
+            RegtestError::Outpaced | RegtestError::Generate(_) | RegtestError::Template(_) => {
+                code::MISC_ERROR
+            }
+        };
+        Self::new(code, error.to_string())
+    }
+}
