@@ -8,10 +8,10 @@ use tracing::{Level, enabled};
 
 use crate::consensus::ChainSpec;
 use crate::keys::Address;
-use crate::rpc::error::{RpcError, truncated};
+use crate::rpc::error::{RpcError, code, truncated};
 use crate::rpc::schema::core_methods::reason;
 use crate::rpc::schema::method::{
-    Call, Kind, Method, Param, RpcResult, SAMPLE_ADDRESS, SAMPLE_BLOCK, optional,
+    Call, Kind, Method, Param, RpcResult, SAMPLE_ADDRESS, SAMPLE_BLOCK, optional, required,
 };
 use crate::rpc::schema::openrpc::openrpc;
 
@@ -126,6 +126,17 @@ pub(crate) static METHODS: &[Method] = &[
         description: "Gets and sets the logging categories that log at debug level.",
         result: "{\"<category>\": true|false, ...} (object)",
         run: logging,
+    },
+    Method {
+        name: "mockscheduler",
+        params: &[required(
+            "delta_time",
+            Kind::Integer,
+            "The seconds by which to advance the timers, from 1 to 3600",
+        )],
+        description: "Advances the wallets' rebroadcast and unlock timers, without changing the clock (regtest only).",
+        result: "null",
+        run: mockscheduler,
     },
     Method {
         name: "syncwithvalidationinterfacequeue",
@@ -267,6 +278,23 @@ fn logging(call: &Call<'_>) -> RpcResult {
         }
     }
     Ok(debug_categories())
+}
+
+fn mockscheduler(call: &Call<'_>) -> RpcResult {
+    if call.context.mock_time.is_none() {
+        let message = "mockscheduler is for regression testing (--chain regtest) only";
+        return Err(RpcError::new(code::MISC_ERROR, message));
+    }
+    let seconds: i64 = call.args.required_integer("delta_time")?;
+    if !(1..=3600).contains(&seconds) {
+        let message = "delta_time must be between 1 and 3600 seconds (1 hr)";
+        return Err(RpcError::new(code::MISC_ERROR, message));
+    }
+    let elapsed = Duration::from_secs(seconds.unsigned_abs());
+    call.context
+        .wallet
+        .advance_timers(&call.wallet_context(), elapsed);
+    Ok(Value::Null)
 }
 
 fn syncwithvalidationinterfacequeue(call: &Call<'_>) -> RpcResult {

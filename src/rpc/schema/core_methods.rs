@@ -197,7 +197,6 @@ const OLD_IMPORTS: &str =
     "also removed from Bitcoin Core; use `importdescriptors` or `listdescriptors true`";
 const INDEXED: &str =
     "wallet history comes from the address index, so it is never imported or removed manually";
-const RESCANS: &str = "rescans read only the wallet's blocks and finish before the call returns";
 const HD_KEYS: &str = "a wallet's HD keys come from its recovery phrase; see `gethdkeys`";
 const SCRIPTS: &str = "the chain supports only P2PKH, not multisig";
 const SIGNER: &str =
@@ -210,7 +209,6 @@ const INTERNAL: &str = "used only by Bitcoin Core's own tests";
 /// Each unsupported method and the reason, sorted by name.
 pub(crate) static UNSUPPORTED: &[(&str, &str)] = &[
     ("abortprivatebroadcast", PRIVATE_BROADCAST),
-    ("abortrescan", RESCANS),
     ("addconnection", INTERNAL),
     ("addhdkey", HD_KEYS),
     ("addmultisigaddress", SCRIPTS),
@@ -253,7 +251,6 @@ pub(crate) static UNSUPPORTED: &[(&str, &str)] = &[
     ("importwallet", OLD_IMPORTS),
     ("loadtxoutset", SNAPSHOTS),
     ("migratewallet", OLD_WALLETS),
-    ("mockscheduler", INTERNAL),
     ("newkeypool", OLD_WALLETS),
     ("pruneblockchain", PRUNING),
     ("removeprunedfunds", INDEXED),

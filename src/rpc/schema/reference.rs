@@ -52,6 +52,10 @@ These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are lis
 | Wallet fees | Zero, or the mempool's minimum, unless `fee_rate` or `conf_target` is given. `conf_target` needs no `estimate_mode` |
 | Wallet transactions | Inputs and outputs are not shuffled, change is last, and the lock time is always the tip's height. Every input counts as 148 bytes |
 | Sending | A transaction that the mempool rejects fails with -4 and is not stored, unless only its lock time is in the future. `sendmany` applies `minconf` |
+| Rebroadcast | Only transactions that spend the wallet's coins: every minute, and as soon as their lock time passes |
+| `abandontransaction` | Also abandons the transactions that the given one replaced |
+| Rescans | Loading a wallet or importing a descriptor covers the whole chain, whatever the `timestamp`. `abortrescan` stops only `rescanblockchain`. Other calls wait for a rescan, so `scanning` is always false |
+| Wallet results | `gettransaction` has no `fee` if an input is foreign. `getreceivedby*` and `listreceivedby*` omit inactive and replaced transactions. `getaddressinfo.timestamp` ignores the mock time |
 | PSBTs | New ones are version 0 unless `psbt_version` is 2. Both versions are read |
 
 ## HTTP status codes

@@ -157,3 +157,18 @@ fn hash_rate_is_set_paused_and_removed() {
     }
     assert_eq!(Node::new().code("sethashrate", json!([5])), -1);
 }
+
+#[test]
+fn mockscheduler_advances_the_unlock_timer() {
+    let node = Node::new();
+    node.call("encryptwallet", json!(["secret"]));
+    node.call("walletpassphrase", json!(["secret", 5000]));
+    let is_locked = || node.call("getwalletinfo", json!([]))["unlocked_until"] == 0;
+    node.call("mockscheduler", json!([3600]));
+    assert!(!is_locked());
+    node.call("mockscheduler", json!([1400]));
+    assert!(is_locked());
+    for seconds in [0, -1, 3601] {
+        assert_eq!(node.code("mockscheduler", json!([seconds])), -1);
+    }
+}

@@ -328,3 +328,27 @@ fn block_time_mines_the_mempool_until_it_is_turned_off() {
         assert_eq!(node.code("setblocktime", json!([seconds])), -8);
     }
 }
+
+#[test]
+fn wallet_does_not_rebroadcast_a_dropped_transaction() {
+    let node = Node::regtest();
+    call(
+        &node,
+        "faucet",
+        json!([node.call("getnewaddress", json!([])), 5]),
+    );
+    let paid = node.call(
+        "sendtoaddress",
+        json!([node.context.address(key_hash(3)), 2]),
+    );
+    mine(&node, 1);
+    call(&node, "reorg", json!([1, [paid]]));
+    node.call("mockscheduler", json!([3600]));
+    assert_eq!(node.call("getrawmempool", json!([])), json!([]));
+    let record = node.call("gettransaction", json!([paid]));
+    assert_eq!(record["confirmations"], 0);
+    assert_eq!(
+        node.call("sendrawtransaction", json!([record["hex"]])),
+        paid
+    );
+}
