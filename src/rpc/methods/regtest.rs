@@ -112,15 +112,15 @@ pub(crate) fn with_automine<T>(context: &RpcContext, handle: impl FnOnce() -> T)
     result
 }
 
-/// Returns the miner and its tools, or an error for `method` on another network.
-fn tools<'a>(call: &Call<'a>, method: &str) -> Result<(&'a MinerHandle, Regtest), RpcError> {
+/// Returns the miner and its tools, or an error on another network.
+fn tools<'a>(call: &Call<'a>) -> Result<(&'a MinerHandle, Regtest), RpcError> {
     let context = call.context;
     let Some(miner) = context
         .miner
         .as_ref()
         .filter(|_| context.mock_time.is_some())
     else {
-        let message = format!("{method} is for regression testing (--chain regtest) only");
+        let message = "This method works only on regtest; start the node with --chain regtest";
         return Err(RpcError::new(code::MISC_ERROR, message));
     };
     Ok((miner, miner.regtest(&context.chain, &context.mempool)))
@@ -140,7 +140,7 @@ fn parse_address(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcError> {
 }
 
 fn setautomine(call: &Call<'_>) -> RpcResult {
-    let (miner, tools) = tools(call, "setautomine")?;
+    let (miner, tools) = tools(call)?;
     let automine = call.args.boolean("enabled").unwrap_or_default();
     miner.set_auto_mining(AutoMining {
         automine,
@@ -151,7 +151,7 @@ fn setautomine(call: &Call<'_>) -> RpcResult {
 }
 
 fn setblocktime(call: &Call<'_>) -> RpcResult {
-    let (miner, tools) = tools(call, "setblocktime")?;
+    let (miner, tools) = tools(call)?;
     let seconds = call.args.any("seconds");
     let seconds = seconds.and_then(|value| value.as_f64().or_else(|| value.as_str()?.parse().ok()));
     let block_time = match seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()) {
@@ -172,7 +172,7 @@ fn setblocktime(call: &Call<'_>) -> RpcResult {
 }
 
 fn faucet(call: &Call<'_>) -> RpcResult {
-    let (_, tools) = tools(call, "faucet")?;
+    let (_, tools) = tools(call)?;
     let texts = match (call.args.text("address"), call.args.list("address")) {
         (Some(text), _) => vec![text],
         (None, Some(list)) if (1..=MAX_RECIPIENTS).contains(&list.len()) => {
@@ -198,7 +198,7 @@ fn faucet(call: &Call<'_>) -> RpcResult {
 }
 
 fn reorg(call: &Call<'_>) -> RpcResult {
-    let (_, tools) = tools(call, "reorg")?;
+    let (_, tools) = tools(call)?;
     let depth = call.args.required_integer("depth")?;
     let (drops, double_spends) = (txids(call, "drop")?, txids(call, "double_spend")?);
     let keys = |hash: &PubkeyHash| wallet_key(call.context, hash);
