@@ -33,6 +33,8 @@ pub(crate) mod plan;
 mod process;
 pub(crate) mod random;
 pub(crate) mod remote;
+pub(crate) mod report;
+pub(crate) mod scenario;
 pub(crate) mod status;
 pub(crate) mod topology;
 mod traffic;

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::num::NonZeroU32;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -12,6 +13,7 @@ use crate::lab::NODES;
 use crate::lab::topology::Topology;
 use crate::lab::values::{Bandwidth, Coins, Delay, NodeRef, Percent, TrafficRate};
 use crate::node::ListenAt;
+use crate::util::input::clean;
 use crate::util::units::parse_duration;
 
 const NETWORK: &str = "The network";
@@ -59,7 +61,8 @@ pub(crate) struct NetworkArgs {
     /// Open the dashboard in a browser
     #[arg(long)]
     pub(crate) open: bool,
-    /// Dashboard listen address; 0.0.0.0 lets others watch [default: 127.0.0.1:7660]
+    /// Dashboard listen address; 0.0.0.0 lets others watch, and port 0 lets the OS choose the ports
+    /// of the nodes too [default: 127.0.0.1:7660]
     #[arg(long, value_name = "IP:PORT")]
     pub(crate) dashboard_listen: Option<ListenAt>,
     #[command(subcommand)]
@@ -147,6 +150,16 @@ pub(crate) enum NetworkCommand {
     Next,
     /// Stop the network and keep its chains and wallets
     Down,
+    /// Run a scenario on a network of its own, and write CSV files and a report
+    #[command(
+        after_help = "Examples:\n  quarry network run race-attack --out race\n  quarry network run stale-rate --out stale --set latency=20ms,50ms,100ms"
+    )]
+    Run(RunArgs),
+    /// List the built-in scenarios, or print one to copy
+    Scenarios {
+        /// The scenario to print
+        name: Option<String>,
+    },
     /// Run one supervised node: like `up`, but stops when standard input closes
     // Without the alias, `n` would also be a prefix of `next`.
     #[command(hide = true, alias = "n")]
@@ -194,6 +207,39 @@ pub(crate) struct PayArgs {
     /// Spend the coins of an earlier payment again
     #[arg(long, value_name = "TXID|LABEL")]
     pub(crate) double_spend: Option<String>,
+}
+
+/// Arguments of `network run`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct RunArgs {
+    /// A scenario file, or the name of a built-in scenario (see `network scenarios`)
+    #[arg(value_name = "SCENARIO")]
+    pub(crate) scenario: String,
+    /// Directory for report.html, summary.json and the CSV files
+    #[arg(long, value_name = "DIR")]
+    pub(crate) out: PathBuf,
+    /// Set a parameter of the scenario; several values sweep it. Repeatable
+    #[arg(long, value_name = "KEY=V1,V2…", value_parser = parse_setting)]
+    pub(crate) set: Vec<(String, Vec<String>)>,
+    /// Run each combination of values this many times, and pool the results
+    #[arg(long, value_name = "N", default_value = "1",
+        value_parser = RangedU64ValueParser::<usize>::new().range(1..=1000))]
+    pub(crate) repeat: usize,
+    /// Replace earlier results in the output directory
+    #[arg(long)]
+    pub(crate) overwrite: bool,
+}
+
+fn parse_setting(text: &str) -> Result<(String, Vec<String>), String> {
+    let (key, values) = clean(text).split_once('=').unwrap_or_default();
+    let values: Vec<_> = values
+        .split(',')
+        .map(|value| clean(value).to_owned())
+        .collect();
+    if key.trim().is_empty() || values.iter().any(String::is_empty) {
+        return Err("expected KEY=VALUE or KEY=V1,V2…, such as latency=20ms,50ms".to_owned());
+    }
+    Ok((key.trim().to_owned(), values))
 }
 
 /// One side of a partition.

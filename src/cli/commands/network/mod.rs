@@ -1,6 +1,7 @@
 //! The `network` command: runs a network on this machine with [`crate::lab`], and controls it.
 
 mod control;
+mod scenario;
 mod start;
 mod table;
 mod view;
@@ -16,6 +17,8 @@ pub(super) fn run(context: Context, args: &NetworkArgs) -> CliResult {
     match &args.command {
         None => start::run(context, args),
         Some(NetworkCommand::Node(_)) => up::run_as_child(context),
+        Some(NetworkCommand::Run(args)) => scenario::run(context, args),
+        Some(NetworkCommand::Scenarios { name }) => scenario::list(&context, name.as_deref()),
         Some(command) => {
             context.start_logs()?;
             control::run(&context, command)

@@ -25,6 +25,7 @@ use crate::lab::event::Level;
 use crate::lab::layout::LinkShape;
 use crate::lab::plan::{self, ChainParameters, NodePlan, Plan};
 use crate::lab::remote::Remote;
+use crate::lab::scenario::Scenario;
 use crate::lab::topology::Topology;
 use crate::lab::{Action, Controller, LabError, Options, fatal_error};
 use crate::os::files::{Readers, create_private_dir_all, write_atomic};
@@ -42,12 +43,33 @@ const REFRESH: Duration = Duration::from_millis(50);
 const DETACHED: &str = "QUARRY_NETWORK_DETACHED";
 
 pub(super) fn run(context: Context, args: &NetworkArgs) -> CliResult {
-    let plan = plan(&context, args)?;
+    let scenario = scenario(&context, args)?;
+    let plan = match &scenario {
+        Some(scenario) => scenario.plan(),
+        None => plan(&context, args)?,
+    };
     plan.validate().map_err(CliError::usage)?;
     if args.detach && env::var_os(DETACHED).is_none() {
         return detach(&context, args);
     }
-    up::run_until_stopped(|stop| run_in_foreground(&context, args, plan, stop))
+    up::run_until_stopped(|stop| run_in_foreground(&context, args, plan, scenario, stop))
+}
+
+fn scenario(context: &Context, args: &NetworkArgs) -> CliResult<Option<Scenario>> {
+    let Some(name) = &args.scenario else {
+        return Ok(None);
+    };
+    if context.settings.chain.is_some() {
+        return Err(CliError::usage(
+            "--scenario creates a chain of its own and cannot be combined with --chain",
+        ));
+    }
+    let seed = args
+        .seed
+        .map(|seed| ("network.seed".to_owned(), seed.to_string()));
+    Scenario::load(name, seed.as_slice())
+        .map(Some)
+        .map_err(CliError::usage)
 }
 
 /// Returns the plan that the flags describe.
@@ -104,6 +126,7 @@ async fn run_in_foreground(
     context: &Context,
     args: &NetworkArgs,
     plan: Plan,
+    scenario: Option<Scenario>,
     stop: CancellationToken,
 ) -> CliResult {
     let explain = |error| explain(context, error);
@@ -118,7 +141,7 @@ async fn run_in_foreground(
         .await
         .map_err(explain)?;
     let options = Options {
-        free_ports: false,
+        free_ports: args.dashboard_listen.is_some_and(|at| at.port == Some(0)),
         fresh: args.fresh,
         log_level: context.settings.log_level.clone(),
     };
@@ -128,7 +151,14 @@ async fn run_in_foreground(
     if args.open && !args.detach {
         open_browser(context, &dashboard.remote);
     }
-    let result = supervise(context, &controller, &dashboard.remote, screen.as_deref()).await;
+    let result = supervise(
+        context,
+        &controller,
+        scenario,
+        &dashboard.remote,
+        screen.as_deref(),
+    )
+    .await;
     if let Some(screen) = &screen {
         screen.set_status("Stopping…".to_owned());
     }
@@ -146,6 +176,7 @@ async fn run_in_foreground(
 async fn supervise(
     context: &Context,
     controller: &Arc<Controller>,
+    scenario: Option<Scenario>,
     remote: &Remote,
     screen: Option<&Screen>,
 ) -> CliResult {
@@ -153,7 +184,13 @@ async fn supervise(
     let keyed = Arc::clone(controller);
     let _keys = screen.and_then(|_| keyboard::watch(stop.clone(), move |key| press(&keyed, key)));
     let starting = Arc::clone(controller);
-    let mut work = spawn_blocking(move || starting.bring_up());
+    let mut work = spawn_blocking(move || {
+        starting.bring_up()?;
+        if let Some(scenario) = scenario {
+            scenario.play(&starting);
+        }
+        Ok::<_, LabError>(())
+    });
     let mut is_working = true;
     let mut view = View::new(context, screen, controller, remote);
     let mut reader = controller.log().subscribe();

@@ -1,0 +1,172 @@
+//! `network run` and `network scenarios`: headless experiments, and the built-in scenarios.
+
+use std::io::{self, IsTerminal};
+use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressStyle};
+use serde_json::json;
+use tokio::task::spawn_blocking;
+
+use crate::cli::args::network::RunArgs;
+use crate::cli::commands::up;
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::output::Output;
+use crate::lab::report::run::Status;
+use crate::lab::scenario::experiment::{Conclusion, Experiment, Progress, Settings};
+use crate::lab::scenario::{self, Scenario, Source};
+use crate::util::format;
+use crate::util::input::escape_controls;
+
+/// Interval between progress lines if standard error is not a terminal.
+const LINE_INTERVAL: Duration = Duration::from_secs(30);
+/// The length of the progress bar, in steps.
+const BAR_STEPS: u64 = 1_000;
+
+/// Runs a scenario and writes its results. Fails if an assertion does.
+pub(super) fn run(context: Context, args: &RunArgs) -> CliResult {
+    for (index, (key, _)) in args.set.iter().enumerate() {
+        if args.set[..index].iter().any(|(earlier, _)| earlier == key) {
+            let remedy = format!("to sweep it, write --set {key}=V1,V2");
+            return Err(CliError::usage(format!(
+                "--set {key} is given twice; {remedy}"
+            )));
+        }
+    }
+    let experiment =
+        Experiment::load(&args.scenario, &args.set, args.repeat).map_err(CliError::usage)?;
+    context.start_logs()?;
+    let out = context.out;
+    up::run_until_stopped(|stop| async move {
+        let settings = Settings {
+            out: args.out.clone(),
+            overwrite: args.overwrite,
+            log_level: context.settings.log_level.clone(),
+            stop,
+        };
+        let work = move || experiment.run(&settings, &mut Display::new(out));
+        let conclusion = spawn_blocking(work).await.or_fail_to("run the scenario")?;
+        conclude(out, conclusion.or_fail()?)
+    })
+}
+
+fn conclude(out: Output, conclusion: Conclusion) -> CliResult {
+    let Conclusion {
+        status,
+        error,
+        summary,
+        mut lines,
+        report,
+    } = conclusion;
+    lines.push(format!("report: {}", report.display()));
+    match out.show(|| summary, || escape_controls(&lines.join("\n"))) {
+        // The exit code must show a failed assertion even if nobody reads the output.
+        Ok(()) | Err(CliError::PipeClosed) => {}
+        Err(error) => return Err(error),
+    }
+    Err(CliError::Failure(match status {
+        Status::Passed => return Ok(()),
+        Status::Failed => "an assertion failed".to_owned(),
+        Status::Interrupted => "interrupted; the results cover the time until then".to_owned(),
+        Status::Error => error.unwrap_or_default(),
+    }))
+}
+
+/// Shows progress on standard error: a bar on a terminal, and otherwise a line now and then.
+struct Display {
+    out: Output,
+    bar: ProgressBar,
+    last_line: Instant,
+}
+
+impl Display {
+    fn new(out: Output) -> Self {
+        Self {
+            out,
+            bar: ProgressBar::hidden(),
+            last_line: Instant::now(),
+        }
+    }
+
+    fn print(&self, text: &str) {
+        if !self.out.is_json() {
+            // A closed standard output must not cost the results of a long run.
+            let _ = self.out.line(escape_controls(text));
+        }
+    }
+}
+
+impl Progress for Display {
+    fn start(&mut self, number: usize, runs: usize, label: &str) {
+        if runs > 1 {
+            self.print(format!("run {number} of {runs}  {label}").trim_end());
+        }
+        if io::stderr().is_terminal() && !self.out.is_json() {
+            let style = ProgressStyle::with_template(
+                "{wide_bar:.cyan/blue} {percent:>3} %  {msg}  {elapsed}",
+            );
+            self.bar =
+                ProgressBar::new(BAR_STEPS).with_style(style.expect("the template is a constant"));
+            self.bar.set_message("starting the nodes");
+        }
+    }
+
+    fn advance(&mut self, fraction: f64, blocks: usize, trials: usize) {
+        let mut text = format::count(blocks, "block");
+        if trials > 0 {
+            text += &format!(", {}", format::count(trials, "trial"));
+        }
+        if self.bar.is_hidden() && self.last_line.elapsed() >= LINE_INTERVAL {
+            self.last_line = Instant::now();
+            self.out
+                .note(format_args!("{:3.0} %  {text}", fraction * 100.0));
+        }
+        self.bar.set_position((fraction * BAR_STEPS as f64) as u64);
+        self.bar.set_message(text);
+    }
+
+    fn finish(&mut self, lines: &[String]) {
+        self.bar.finish_and_clear();
+        self.print(&lines.join("\n"));
+    }
+}
+
+/// Lists the built-in scenarios, or prints the file of one.
+pub(super) fn list(context: &Context, name: Option<&str>) -> CliResult {
+    if let Some(name) = name {
+        let source = Source::built_in(name).ok_or_else(|| {
+            let names = scenario::built_in_names();
+            CliError::usage(format!(
+                "there is no built-in scenario '{name}'; expected one of: {names}"
+            ))
+        })?;
+        let text = source.text.trim_end();
+        return context.out.show(
+            || json!({ "name": name, "file": &*source.text }),
+            || text.to_owned(),
+        );
+    }
+    let all = scenario::BUILT_IN
+        .iter()
+        .map(|(name, _)| Scenario::load(name, &[]));
+    let all: Vec<_> = all.collect::<Result<_, _>>().or_fail()?;
+    let object = |found: &Scenario| {
+        json!({
+            "name": found.source.name,
+            "title": found.title,
+            "description": found.description,
+            "parameters": found.parameters,
+        })
+    };
+    let entry = |found: &Scenario| {
+        let parameters = match found.parameter_list() {
+            list if list.is_empty() => String::new(),
+            list => format!("\n{:16}parameters: {}", "", list.join(" ")),
+        };
+        format!("{:16}{}{parameters}", found.source.name, found.description)
+    };
+    context.out.show(
+        || all.iter().map(object).collect(),
+        || Vec::from_iter(all.iter().map(entry)).join("\n"),
+    )
+}

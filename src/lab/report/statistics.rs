@@ -1,0 +1,297 @@
+//! Estimates with confidence intervals: proportions, means, batch means and quantiles.
+
+use std::collections::BTreeMap;
+
+/// Number of batches into which a correlated series is split. More batches are shorter, and so
+/// less independent; fewer widen the interval.
+const BATCHES: usize = 20;
+
+/// Buckets per factor of e in a [`Histogram`], for a resolution of 0.5 %.
+const BUCKETS_PER_E: f64 = 200.0;
+
+/// The smallest duration that a [`Histogram`] distinguishes, in seconds.
+const SMALLEST: f64 = 1e-6;
+
+/// A confidence level.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Level {
+    P95,
+    P99,
+}
+
+impl Level {
+    /// The two-sided quantile of the normal distribution.
+    const fn z(self) -> f64 {
+        match self {
+            Self::P95 => 1.959_964,
+            Self::P99 => 2.575_829,
+        }
+    }
+
+    /// The two-sided quantile of Student's t distribution.
+    fn t(self, degrees: u64) -> f64 {
+        let exact = match self {
+            Self::P95 => [12.706, 4.303, 3.182, 2.776, 2.571],
+            Self::P99 => [63.657, 9.925, 5.841, 4.604, 4.032],
+        };
+        if let Some(value) = exact.get(degrees.saturating_sub(1) as usize) {
+            return *value;
+        }
+        // The Cornish-Fisher expansion is within 0.3 % from six degrees of freedom.
+        let (z, n) = (self.z(), degrees as f64);
+        z + (z.powi(3) + z) / (4.0 * n)
+            + (5.0 * z.powi(5) + 16.0 * z.powi(3) + 3.0 * z) / (96.0 * n.powi(2))
+            + (3.0 * z.powi(7) + 19.0 * z.powi(5) + 17.0 * z.powi(3) - 15.0 * z)
+                / (384.0 * n.powi(3))
+    }
+}
+
+/// The running sums from which a mean and its variance follow.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Moments {
+    count: u64,
+    sum: f64,
+    squares: f64,
+}
+
+impl Moments {
+    pub(crate) fn add(&mut self, value: f64) {
+        self.count += 1;
+        self.sum += value;
+        self.squares += value * value;
+    }
+
+    pub(crate) fn mean(&self) -> Option<f64> {
+        (self.count > 0).then(|| self.sum / self.count as f64)
+    }
+
+    /// Half the width of the mean's interval, which needs two values.
+    fn margin(&self, level: Level) -> Option<f64> {
+        let n = self.count as f64;
+        (self.count > 1).then(|| {
+            let variance = (self.squares - self.sum * self.sum / n).max(0.0) / (n - 1.0);
+            level.t(self.count - 1) * (variance / n).sqrt()
+        })
+    }
+
+    fn merge(&mut self, other: &Self) {
+        self.count += other.count;
+        self.sum += other.sum;
+        self.squares += other.squares;
+    }
+}
+
+/// The data behind one measured value. Samples of repeated runs can be merged.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Sample {
+    /// `batches` holds the batch means if successive outcomes are correlated, and is otherwise
+    /// empty.
+    Proportion {
+        hits: u64,
+        total: u64,
+        batches: Moments,
+    },
+    /// The mean of independent values, none of which is negative.
+    Mean(Moments),
+}
+
+impl Sample {
+    /// A proportion of independent outcomes.
+    pub(crate) fn proportion(hits: usize, total: usize) -> Self {
+        Self::Proportion {
+            hits: hits as u64,
+            total: total as u64,
+            batches: Moments::default(),
+        }
+    }
+
+    /// A proportion of outcomes that come in streaks, for which a binomial interval is too narrow.
+    pub(crate) fn correlated(outcomes: &[bool]) -> Self {
+        let hits = |outcomes: &[bool]| outcomes.iter().filter(|hit| **hit).count();
+        let mut batches = Moments::default();
+        let count = BATCHES.min(outcomes.len());
+        for batch in 0..count {
+            let [start, end] = [batch, batch + 1].map(|edge| edge * outcomes.len() / count);
+            batches.add(hits(&outcomes[start..end]) as f64 / (end - start) as f64);
+        }
+        Self::Proportion {
+            hits: hits(outcomes) as u64,
+            total: outcomes.len() as u64,
+            batches,
+        }
+    }
+
+    pub(crate) fn mean(values: impl IntoIterator<Item = f64>) -> Self {
+        let mut moments = Moments::default();
+        values.into_iter().for_each(|value| moments.add(value));
+        Self::Mean(moments)
+    }
+
+    pub(crate) const fn size(&self) -> u64 {
+        match self {
+            Self::Proportion { total, .. } => *total,
+            Self::Mean(moments) => moments.count,
+        }
+    }
+
+    /// The estimate, or `None` for an empty sample.
+    pub(crate) fn value(&self) -> Option<f64> {
+        match self {
+            Self::Proportion { hits, total, .. } => {
+                (*total > 0).then(|| *hits as f64 / *total as f64)
+            }
+            Self::Mean(moments) => moments.mean(),
+        }
+    }
+
+    /// Wilson's score interval for a proportion, widened to the batch means' interval if there are
+    /// any; Student's interval for a mean.
+    pub(crate) fn interval(&self, level: Level) -> Option<[f64; 2]> {
+        let value = self.value()?;
+        match self {
+            Self::Proportion { total, batches, .. } => {
+                let (n, z) = (*total as f64, level.z());
+                let centre = (value + z * z / (2.0 * n)) / (1.0 + z * z / n);
+                let spread = z * (value * (1.0 - value) / n + z * z / (4.0 * n * n)).sqrt()
+                    / (1.0 + z * z / n);
+                let margin = batches.margin(level).unwrap_or(0.0);
+                Some([
+                    (centre - spread).min(value - margin).max(0.0),
+                    (centre + spread).max(value + margin).min(1.0),
+                ])
+            }
+            Self::Mean(moments) => {
+                let margin = moments.margin(level)?;
+                Some([(value - margin).max(0.0), value + margin])
+            }
+        }
+    }
+
+    /// Whether the interval contains `value`, or `None` if the sample is too small to have one.
+    pub(crate) fn contains(&self, value: f64, level: Level) -> Option<bool> {
+        let [low, high] = self.interval(level)?;
+        Some((low..=high).contains(&value))
+    }
+
+    /// Adds the sample of another run of the same measurement.
+    pub(crate) fn merge(&mut self, other: &Self) {
+        match (self, other) {
+            (
+                Self::Proportion {
+                    hits,
+                    total,
+                    batches,
+                },
+                Self::Proportion {
+                    hits: more_hits,
+                    total: more_total,
+                    batches: more_batches,
+                },
+            ) => {
+                *hits += more_hits;
+                *total += more_total;
+                batches.merge(more_batches);
+            }
+            (Self::Mean(moments), Self::Mean(more)) => moments.merge(more),
+            _ => debug_assert!(false, "samples of different measurements"),
+        }
+    }
+}
+
+/// A distribution of durations in seconds, in bounded memory.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Histogram {
+    buckets: BTreeMap<u16, u64>,
+    count: u64,
+}
+
+impl Histogram {
+    pub(crate) fn add(&mut self, seconds: f64) {
+        let bucket = ((seconds.max(SMALLEST) / SMALLEST).ln() * BUCKETS_PER_E).round();
+        *self.buckets.entry(bucket as u16).or_default() += 1;
+        self.count += 1;
+    }
+
+    /// The value below which `fraction` of the values lie, or `None` if there are none.
+    pub(crate) fn quantile(&self, fraction: f64) -> Option<f64> {
+        let mut steps = self.cumulative();
+        steps.find_map(|(value, below)| (below >= fraction).then_some(value))
+    }
+
+    /// Each distinct value, with the fraction of all values that do not exceed it.
+    pub(crate) fn cumulative(&self) -> impl Iterator<Item = (f64, f64)> {
+        self.buckets.iter().scan(0, |seen, (bucket, count)| {
+            *seen += count;
+            let value = SMALLEST * (f64::from(*bucket) / BUCKETS_PER_E).exp();
+            Some((value, *seen as f64 / self.count as f64))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[track_caller]
+    fn assert_interval(sample: &Sample, level: Level, expected: [f64; 2]) {
+        let found = sample.interval(level).unwrap();
+        let is_near = (0..2).all(|side| (found[side] - expected[side]).abs() < 1e-3);
+        assert!(is_near, "{found:?}, expected {expected:?}");
+    }
+
+    #[test]
+    fn proportion_has_wilsons_interval() {
+        assert_interval(&Sample::proportion(50, 100), Level::P95, [0.4038, 0.5962]);
+        assert_interval(&Sample::proportion(50, 100), Level::P99, [0.3753, 0.6247]);
+        assert_interval(&Sample::proportion(0, 10), Level::P95, [0.0, 0.2775]);
+    }
+
+    #[test]
+    fn mean_has_students_interval() {
+        let sample = Sample::mean([1.0, 2.0, 3.0, 4.0, 5.0]);
+        assert_interval(&sample, Level::P95, [1.037, 4.963]);
+        for (degrees, level, expected) in [
+            (6, Level::P99, 3.707),
+            (19, Level::P95, 2.093),
+            (19, Level::P99, 2.861),
+        ] {
+            assert!((level.t(degrees) / expected - 1.0).abs() < 0.003);
+        }
+    }
+
+    #[test]
+    fn small_samples_have_no_interval() {
+        assert_eq!(Sample::proportion(0, 0).value(), None);
+        assert_eq!(Sample::correlated(&[]).interval(Level::P95), None);
+        assert_eq!(Sample::mean([2.0]).value(), Some(2.0));
+        assert_eq!(Sample::mean([2.0]).contains(2.0, Level::P95), None);
+    }
+
+    #[test]
+    fn streaks_widen_the_interval() {
+        let streaks: Vec<bool> = (0..1000).map(|index| index / 50 % 2 == 0).collect();
+        assert_interval(&Sample::correlated(&streaks), Level::P95, [0.26, 0.74]);
+        let even: Vec<bool> = (0..1000).map(|index| index % 2 == 0).collect();
+        assert_interval(&Sample::correlated(&even), Level::P95, [0.469, 0.531]);
+    }
+
+    #[test]
+    fn merged_samples_equal_one_larger_sample() {
+        let mut sample = Sample::proportion(20, 30);
+        sample.merge(&Sample::proportion(30, 70));
+        assert_interval(&sample, Level::P95, [0.4038, 0.5962]);
+        let mut sample = Sample::mean([1.0, 2.0]);
+        sample.merge(&Sample::mean([3.0, 4.0, 5.0]));
+        assert_interval(&sample, Level::P95, [1.037, 4.963]);
+    }
+
+    #[test]
+    fn histogram_finds_quantiles_within_its_resolution() {
+        let mut histogram = Histogram::default();
+        assert_eq!(histogram.quantile(0.5), None);
+        (1..=1000).for_each(|millis| histogram.add(f64::from(millis) / 1000.0));
+        for fraction in [0.1, 0.5, 0.95, 1.0] {
+            assert!((histogram.quantile(fraction).unwrap() / fraction - 1.0).abs() < 0.006);
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! The results of several runs: a sweep over `--set` values, repeats, or both.
+
+use serde_json::{Value, json};
+
+use super::analysis::Measurement;
+use super::run::{Results, Status};
+use crate::lab::scenario::Scenario;
+
+/// One combination of the swept values.
+#[derive(Debug, Clone)]
+pub(crate) struct Point {
+    /// The value of each swept key, as the user wrote it.
+    pub(crate) values: Vec<String>,
+    pub(crate) scenario: Scenario,
+    /// The directory and results of each repeat.
+    pub(crate) runs: Vec<(String, Results)>,
+}
+
+impl Point {
+    /// The measurements of all repeats as one sample each.
+    pub(super) fn pooled(&self) -> Vec<Measurement> {
+        let mut pooled: Vec<Measurement> = Vec::new();
+        for found in self
+            .runs
+            .iter()
+            .flat_map(|(_, run)| &run.analysis.measurements)
+        {
+            match pooled.iter_mut().find(|known| known.key == found.key) {
+                Some(known) => known.sample.merge(&found.sample),
+                None => pooled.push(found.clone()),
+            }
+        }
+        pooled
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Sweep {
+    /// The keys that have several values.
+    pub(crate) keys: Vec<String>,
+    /// Never empty. The values of the first key change slowest.
+    pub(crate) points: Vec<Point>,
+    pub(crate) status: Status,
+}
+
+impl Sweep {
+    /// Names a point, as in `q=0.3 n=2`.
+    pub(crate) fn label(&self, point: &Point) -> String {
+        let pairs = self.keys.iter().zip(&point.values);
+        Vec::from_iter(pairs.map(|(key, value)| format!("{key}={value}"))).join(" ")
+    }
+
+    pub(super) fn runs(&self) -> impl Iterator<Item = (&Point, &str, &Results)> {
+        (self.points.iter()).flat_map(|point| {
+            point
+                .runs
+                .iter()
+                .map(move |(directory, run)| (point, &**directory, run))
+        })
+    }
+
+    /// The content of `summary.json`.
+    pub(crate) fn summary(&self) -> Value {
+        let points = self.points.iter().map(|point| {
+            let runs = point.runs.iter().map(|(directory, run)| {
+                json!({
+                    "directory": directory,
+                    "seed": run.seed,
+                    "status": run.status.to_string(),
+                    "error": run.error,
+                    "overloaded": run.overload.is_some(),
+                    "comparison": run.analysis.comparison_json(),
+                })
+            });
+            let pooled = point
+                .pooled()
+                .into_iter()
+                .map(|found| (found.key.clone(), found.to_json()));
+            json!({
+                "parameters": point.scenario.parameters,
+                "measurements": serde_json::Map::from_iter(pooled),
+                "runs": Vec::from_iter(runs),
+            })
+        });
+        let first = &self.points[0].scenario;
+        json!({
+            "scenario": first.source.name,
+            "title": first.title,
+            "version": env!("CARGO_PKG_VERSION"),
+            "status": self.status.to_string(),
+            "overloaded": self.runs().any(|(_, _, run)| run.overload.is_some()),
+            "swept": self.keys,
+            "points": Vec::from_iter(points),
+        })
+    }
+
+    /// The main result of each point as a line of text.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let line = |point: &Point| {
+            let label = if self.keys.is_empty() {
+                "all runs".to_owned()
+            } else {
+                self.label(point)
+            };
+            Some(format!("{label}  {}", point.pooled().first()?))
+        };
+        self.points.iter().filter_map(line).collect()
+    }
+}

@@ -1,0 +1,122 @@
+//! The published formulas with which measurements are compared.
+
+/// The stale rate of miners with the given `shares`, when a block takes `delay` to reach every
+/// other miner and the network finds one per `interval`. It holds while the result is small.
+pub(crate) fn stale_rate(shares: &[f64], delay: f64, interval: f64) -> f64 {
+    // A miner does not compete with its own block. For N equal miners this is 1 - 1/N.
+    let others = 1.0 - shares.iter().map(|share| share * share).sum::<f64>();
+    let x = others.max(0.0) * delay / interval;
+    x / (1.0 + x)
+}
+
+/// The probability that an attacker with share `q` and one pre-mined block reverses
+/// `confirmations` blocks. Without `give_up`, the deficit at which the attacker stops, this is the
+/// result of Rosenfeld, "Analysis of hashrate-based double-spending" (2014).
+pub(crate) fn race_success(q: f64, confirmations: u32, give_up: Option<u32>) -> f64 {
+    let p = 1.0 - q;
+    // The attacker's blocks during the confirmations are negative binomial. With as many as there
+    // are confirmations, the pre-mined block has already won the race.
+    let mut chance = p.powf(f64::from(confirmations));
+    let mut failure = 0.0;
+    for found in 0..confirmations {
+        failure += chance * (1.0 - overtake(q, confirmations - found - 1, give_up));
+        chance *= q * f64::from(confirmations + found) / f64::from(found + 1);
+    }
+    (1.0 - failure).clamp(0.0, 1.0)
+}
+
+/// The gambler's ruin: the probability of getting one block ahead from `deficit` blocks behind.
+fn overtake(q: f64, deficit: u32, give_up: Option<u32>) -> f64 {
+    let odds = |blocks: u32| (q / (1.0 - q)).powf(f64::from(blocks + 1));
+    match give_up {
+        None => odds(deficit).min(1.0),
+        Some(limit) if deficit >= limit => 0.0,
+        Some(limit) if (q - 0.5).abs() < 1e-9 => f64::from(limit - deficit) / f64::from(limit + 1),
+        Some(limit) if odds(limit).is_infinite() => 1.0,
+        Some(limit) => (odds(deficit) - odds(limit)) / (1.0 - odds(limit)),
+    }
+}
+
+/// A selfish miner's fraction of the main chain, with share `alpha`, if the fraction `gamma` of the
+/// honest hash rate builds on its block in a tie. From Eyal and Sirer, "Majority is not enough"
+/// (2014).
+pub(crate) fn selfish_revenue(alpha: f64, gamma: f64) -> f64 {
+    if alpha >= 0.5 {
+        return 1.0;
+    }
+    let gain = alpha * (1.0 - alpha).powi(2) * (4.0 * alpha + gamma * (1.0 - 2.0 * alpha));
+    (gain - alpha.powi(3)) / (1.0 - alpha * (1.0 + (2.0 - alpha) * alpha))
+}
+
+/// The revenue that Eyal and Sirer's model gives for one sequence of blocks (true: the attacker
+/// found it). It has the run's luck but none of its delays.
+pub(crate) fn selfish_replay(finders: impl Iterator<Item = bool>, gamma: f64) -> Option<f64> {
+    let (mut own, mut honest) = (0.0, 0.0);
+    let (mut lead, mut is_tie) = (0_u32, false);
+    for is_attacker in finders {
+        let (own_gain, honest_gain);
+        (lead, is_tie, own_gain, honest_gain) = match (is_attacker, is_tie, lead) {
+            (true, true, _) | (false, false, 2) => (0, false, 2.0, 0.0),
+            (true, false, _) => (lead + 1, false, 0.0, 0.0),
+            (false, true, _) => (0, false, gamma, 2.0 - gamma),
+            (false, false, 0) => (0, false, 0.0, 1.0),
+            (false, false, 1) => (0, true, 0.0, 0.0),
+            (false, false, _) => (lead - 1, false, 1.0, 0.0),
+        };
+        own += own_gain;
+        honest += honest_gain;
+    }
+    own += f64::from(lead);
+    (own + honest > 0.0).then(|| own / (own + honest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[track_caller]
+    fn assert_near(found: f64, expected: f64) {
+        assert!((found - expected).abs() < 5e-4, "{found} != {expected}");
+    }
+
+    #[test]
+    fn race_success_matches_rosenfeld() {
+        assert_near(race_success(0.1, 1, None), 0.200);
+        assert_near(race_success(0.3, 2, None), 0.432);
+        assert_near(race_success(0.5, 6, None), 1.0);
+        assert_near(race_success(0.7, 6, None), 1.0);
+    }
+
+    #[test]
+    fn giving_up_lowers_the_success() {
+        assert_near(race_success(0.3, 2, Some(1000)), 0.432);
+        // One confirmation: the attacker finds the next block, or wins the tie that follows.
+        assert_near(race_success(0.3, 1, Some(1)), 0.3 + 0.7 * 0.3);
+        assert_near(race_success(0.5, 1, Some(1)), 0.75);
+        assert_near(race_success(0.99, 1, Some(1000)), 1.0);
+    }
+
+    #[test]
+    fn selfish_revenue_matches_eyal_and_sirer() {
+        assert_near(selfish_revenue(0.25, 0.0), 0.195);
+        assert_near(selfish_revenue(0.4, 0.0), 0.484);
+        // The thresholds at which selfish mining starts to pay.
+        assert_near(selfish_revenue(1.0 / 3.0, 0.0), 1.0 / 3.0);
+        assert_near(selfish_revenue(0.25, 0.5), 0.25);
+    }
+
+    #[test]
+    fn replay_counts_the_blocks_that_stay() {
+        let replay = |finders: &str| selfish_replay(finders.chars().map(|c| c == 'A'), 0.0);
+        assert_eq!(replay(""), None);
+        assert_eq!(replay("AHH"), Some(0.0));
+        assert_eq!(replay("AHAHH"), Some(0.5));
+        assert_eq!(replay("AAAHHH"), Some(0.75));
+    }
+
+    #[test]
+    fn stale_rate_leaves_out_a_miners_own_blocks() {
+        assert_near(stale_rate(&[0.25; 4], 0.1, 1.0), 0.075 / 1.075);
+        assert_near(stale_rate(&[1.0], 0.1, 1.0), 0.0);
+    }
+}

@@ -1,0 +1,191 @@
+//! Conditions on what has happened in a run, for which steps wait and which assertions check.
+
+use std::fmt::{self, Display};
+
+use super::observations::Observations;
+
+/// A number that describes the run so far. `docs/scenarios.md` defines each.
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    strum::Display,
+    strum::EnumString,
+    strum::IntoStaticStr,
+    strum::VariantNames,
+)]
+#[strum(serialize_all = "snake_case")]
+pub(super) enum Metric {
+    Height,
+    Blocks,
+    StaleBlocks,
+    StaleRate,
+    MeanInterval,
+    MedianDelay,
+    Share,
+    Revenue,
+    Reorgs,
+    DeepestReorg,
+    Tips,
+    ForkDepth,
+    Confirmations,
+    Seen,
+    Trials,
+    SuccessRate,
+}
+
+/// Whether a metric takes an argument.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Need {
+    Never,
+    Optional,
+    Always,
+}
+
+impl Metric {
+    pub(super) const fn node(self) -> Need {
+        match self {
+            Self::Share | Self::Revenue | Self::Confirmations => Need::Always,
+            Self::Height | Self::Blocks | Self::Reorgs | Self::DeepestReorg | Self::Seen => {
+                Need::Optional
+            }
+            _ => Need::Never,
+        }
+    }
+
+    pub(super) const fn payment(self) -> Need {
+        match self {
+            Self::Confirmations | Self::Seen => Need::Always,
+            _ => Need::Never,
+        }
+    }
+
+    /// The current value, or `None` if there is no data for it.
+    pub(super) fn measure(
+        self,
+        seen: &Observations,
+        node: Option<usize>,
+        payment: Option<&str>,
+    ) -> Option<f64> {
+        let nodes =
+            || (seen.numbered()).filter(|(number, _)| node.is_none_or(|node| node == *number));
+        let public = || nodes().filter(|(number, _)| node.is_some() || seen.is_public(*number));
+        let count = match self {
+            Self::StaleRate => return seen.stale_rate().value(),
+            Self::MeanInterval => return seen.mean_interval().value(),
+            Self::MedianDelay => return seen.arrival_delays.quantile(0.5),
+            Self::Share => return seen.share(node?).value(),
+            Self::Revenue => return seen.revenue(node?).value(),
+            Self::SuccessRate => return seen.success_rate().value(),
+            Self::Height => {
+                let tips = public().filter_map(|(_, node)| node.tip);
+                tips.map(|tip| seen.tree.height(tip) as usize).max()?
+            }
+            Self::Blocks => nodes().map(|(_, node)| node.found).sum(),
+            Self::StaleBlocks => seen.stale_blocks(),
+            Self::Reorgs => public().map(|(_, node)| node.reorgs).sum(),
+            Self::DeepestReorg => public().map(|(_, node)| node.deepest_reorg).max()? as usize,
+            Self::Tips => seen.tips().len(),
+            Self::ForkDepth => seen.fork_depth(),
+            Self::Confirmations => seen.confirmations(payment?, node?)? as usize,
+            Self::Seen => {
+                let seen_by = &seen.payment(payment?)?.seen_by;
+                nodes()
+                    .filter(|(number, _)| seen_by.contains(number))
+                    .count()
+            }
+            Self::Trials => seen.trials,
+        };
+        Some(count as f64)
+    }
+}
+
+/// Bounds on a metric, both inclusive.
+#[derive(Debug, Clone)]
+pub(super) struct Condition {
+    pub(super) metric: Metric,
+    /// A node's number and name.
+    pub(super) node: Option<(usize, String)>,
+    /// A payment's label.
+    pub(super) payment: Option<String>,
+    pub(super) min: Option<f64>,
+    pub(super) max: Option<f64>,
+}
+
+impl Condition {
+    pub(super) fn at_least(metric: Metric, min: u32) -> Self {
+        Self {
+            metric,
+            node: None,
+            payment: None,
+            min: Some(min.into()),
+            max: None,
+        }
+    }
+
+    fn measure(&self, seen: &Observations) -> Option<f64> {
+        let node = self.node.as_ref().map(|(number, _)| *number);
+        self.metric.measure(seen, node, self.payment.as_deref())
+    }
+
+    fn admits(&self, value: f64) -> bool {
+        self.min.is_none_or(|min| value >= min) && self.max.is_none_or(|max| value <= max)
+    }
+
+    pub(super) fn holds(&self, seen: &Observations) -> bool {
+        self.measure(seen).is_some_and(|value| self.admits(value))
+    }
+
+    pub(super) fn check(&self, seen: &Observations) -> Check {
+        let value = self.measure(seen);
+        Check {
+            condition: self.to_string(),
+            value,
+            passed: value.is_some_and(|value| self.admits(value)),
+        }
+    }
+}
+
+impl Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.metric)?;
+        match (&self.payment, &self.node) {
+            (Some(payment), Some((_, node))) => write!(f, " of '{payment}' at {node}")?,
+            (Some(payment), None) => write!(f, " of '{payment}'")?,
+            (None, Some((_, node))) => write!(f, " of {node}")?,
+            (None, None) => {}
+        }
+        match (self.min, self.max) {
+            (Some(min), Some(max)) if min == max => write!(f, " = {min}"),
+            (Some(min), Some(max)) => write!(f, " from {min} to {max}"),
+            (Some(min), None) => write!(f, " >= {min}"),
+            (None, Some(max)) => write!(f, " <= {max}"),
+            (None, None) => Ok(()),
+        }
+    }
+}
+
+/// The result of an assertion.
+#[derive(Debug, Clone, serde::Serialize)]
+pub(crate) struct Check {
+    pub(crate) condition: String,
+    /// `None` if there was no data, or if the run ended before the assertion's step.
+    pub(crate) value: Option<f64>,
+    pub(crate) passed: bool,
+}
+
+impl Display for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.value {
+            Some(value) => write!(
+                f,
+                "{} (measured {})",
+                self.condition,
+                (value * 1e6).round() / 1e6
+            ),
+            None => write!(f, "{} (not measured)", self.condition),
+        }
+    }
+}

@@ -1,0 +1,270 @@
+//! Runs a scenario without an audience, once for each combination of values and each repeat.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+use tokio_util::sync::CancellationToken;
+
+use super::observations::Observations;
+use super::player::{Player, Recorder};
+use super::{Scenario, ScenarioError, Source};
+use crate::lab::event::Record;
+use crate::lab::report::analysis::Analysis;
+use crate::lab::report::files::{self, RunFiles};
+use crate::lab::report::run::{Results, Run, Status, Story};
+use crate::lab::report::sweep::{Point, Sweep};
+use crate::lab::{Controller, Lab, LabError, Options};
+use crate::node::DataDir;
+use crate::os::files::create_private_dir;
+
+/// Maximum number of runs in one experiment.
+const MAX_RUNS: usize = 1_000;
+
+/// Where an experiment reports its progress.
+pub(crate) trait Progress {
+    /// Run `number` of `runs` starts. `label` names its swept values.
+    fn start(&mut self, number: usize, runs: usize, label: &str);
+    /// `fraction` is the part of the run that is done.
+    fn advance(&mut self, fraction: f64, blocks: usize, trials: usize);
+    /// The run has ended with these results.
+    fn finish(&mut self, lines: &[String]);
+}
+
+/// How and where an experiment runs.
+pub(crate) struct Settings {
+    pub(crate) out: PathBuf,
+    /// Whether earlier results in `out` may be replaced.
+    pub(crate) overwrite: bool,
+    /// The `--log-level` of the nodes.
+    pub(crate) log_level: Option<String>,
+    pub(crate) stop: CancellationToken,
+}
+
+/// The end of an experiment whose results have been written.
+pub(crate) struct Conclusion {
+    pub(crate) status: Status,
+    /// Why the last run could not go on.
+    pub(crate) error: Option<String>,
+    /// The content of `summary.json`.
+    pub(crate) summary: Value,
+    /// For several runs, the main result of each combination of values.
+    pub(crate) lines: Vec<String>,
+    pub(crate) report: PathBuf,
+}
+
+/// Validated runs that have not started.
+pub(crate) struct Experiment {
+    sweep: Sweep,
+    repeat: usize,
+}
+
+impl Experiment {
+    /// Loads the scenario for every combination of `values`, so that a bad value is found before
+    /// the first run.
+    pub(crate) fn load(
+        name_or_path: &str,
+        values: &[(String, Vec<String>)],
+        repeat: usize,
+    ) -> Result<Self, ScenarioError> {
+        let source = Source::find(name_or_path)?;
+        let runs = values.iter().fold(repeat, |runs, (_, values)| {
+            runs.saturating_mul(values.len())
+        });
+        if runs > MAX_RUNS {
+            return Err(ScenarioError::TooManyRuns(MAX_RUNS));
+        }
+        let mut combinations = vec![Vec::new()];
+        for (key, values) in values {
+            let extend = |before: &Vec<(String, String)>| {
+                Vec::from_iter(
+                    values
+                        .iter()
+                        .map(|value| [&before[..], &[(key.clone(), value.clone())]].concat()),
+                )
+            };
+            combinations = combinations.iter().flat_map(extend).collect();
+        }
+        let swept = values.iter().filter(|(_, values)| values.len() > 1);
+        let keys: Vec<_> = swept.map(|(key, _)| key.clone()).collect();
+        let points = combinations.into_iter().map(|overrides| {
+            let scenario = Scenario::from_source(&source, &overrides)?;
+            let swept = overrides.into_iter().filter(|(key, _)| keys.contains(key));
+            Ok(Point {
+                values: swept.map(|(_, value)| value).collect(),
+                scenario,
+                runs: Vec::new(),
+            })
+        });
+        let points = points.collect::<Result<_, ScenarioError>>()?;
+        Ok(Self {
+            sweep: Sweep {
+                keys,
+                points,
+                status: Status::Passed,
+            },
+            repeat,
+        })
+    }
+
+    /// A failed assertion does not keep the later runs from starting; anything else does.
+    pub(crate) fn run(
+        self,
+        settings: &Settings,
+        progress: &mut dyn Progress,
+    ) -> Result<Conclusion, LabError> {
+        let Self { mut sweep, repeat } = self;
+        let out = &settings.out;
+        files::prepare(out, settings.overwrite)?;
+        let runs = sweep.points.len() * repeat;
+        let report = out.join(files::REPORT);
+        if runs == 1 {
+            progress.start(1, 1, "");
+            let (results, summary) = run_once(&sweep.points[0].scenario, out, settings, progress)?;
+            let Results { status, error, .. } = results;
+            return Ok(Conclusion {
+                status,
+                error,
+                summary,
+                lines: Vec::new(),
+                report,
+            });
+        }
+        let mut error = None;
+        for index in 0..runs {
+            if settings.stop.is_cancelled() {
+                sweep.status = sweep.status.max(Status::Interrupted);
+            } else {
+                progress.start(index + 1, runs, &sweep.label(&sweep.points[index / repeat]));
+                let point = &mut sweep.points[index / repeat];
+                let mut scenario = point.scenario.clone();
+                scenario.plan.seed += (index % repeat) as u64;
+                let directory = files::run_directory(index + 1, runs);
+                let (results, _) = run_once(&scenario, &out.join(&directory), settings, progress)?;
+                sweep.status = sweep.status.max(results.status);
+                error.clone_from(&results.error);
+                point.runs.push((directory, results));
+            }
+            if sweep.status > Status::Failed {
+                break;
+            }
+        }
+        files::write_sweep(out, &sweep)?;
+        Ok(Conclusion {
+            status: sweep.status,
+            error,
+            summary: sweep.summary(),
+            lines: sweep.lines(),
+            report,
+        })
+    }
+}
+
+/// The data directory of one run's lab, which is deleted when this is dropped.
+struct Scratch(PathBuf);
+
+impl Scratch {
+    fn create() -> Result<Self, LabError> {
+        let failed = || {
+            LabError::io(format!(
+                "create a directory in {}",
+                std::env::temp_dir().display()
+            ))
+        };
+        let name =
+            getrandom::u64().map_err(|error| failed()(std::io::Error::other(error.to_string())))?;
+        let path = std::env::temp_dir().join(format!("quarry-run-{name:016x}"));
+        create_private_dir(&path).map_err(failed())?;
+        Ok(Self(path))
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        if let Err(error) = fs::remove_dir_all(&self.0) {
+            tracing::warn!(%error, path = %self.0.display(), "cannot delete the nodes' data");
+        }
+    }
+}
+
+struct Recording<'a> {
+    files: RunFiles,
+    story: Story,
+    progress: &'a mut dyn Progress,
+}
+
+impl Recorder for Recording<'_> {
+    fn record(&mut self, record: &Record, seen: &Observations) -> Result<(), LabError> {
+        self.story.add(record, seen);
+        self.files.record(record, seen)
+    }
+
+    fn progress(&mut self, fraction: f64, seen: &Observations) {
+        self.progress
+            .advance(fraction, seen.finds.len(), seen.trials);
+    }
+}
+
+/// Runs a scenario on a lab of its own, and writes what was measured even if it ends early.
+fn run_once(
+    scenario: &Scenario,
+    directory: &Path,
+    settings: &Settings,
+    progress: &mut dyn Progress,
+) -> Result<(Results, Value), LabError> {
+    let mut recording = Recording {
+        files: RunFiles::create(directory)?,
+        story: Story::default(),
+        progress,
+    };
+    let scratch = Scratch::create()?;
+    let lab = Lab::new(DataDir::new(scratch.0.clone()));
+    let options = Options {
+        free_ports: true,
+        fresh: false,
+        log_level: settings.log_level.clone(),
+    };
+    // The controller cancels its token when it shuts down, which must not end a sweep.
+    let controller =
+        Controller::start(&lab, scenario.plan(), &options, settings.stop.child_token())?;
+    let mut player = Player::new(scenario, &controller, Some(&mut recording));
+    let played = controller.bring_up().and_then(|()| player.play());
+    let Player {
+        seen, load, checks, ..
+    } = player;
+    let (started_at, ended) = (controller.log().started_at(), controller.log().now());
+    // Nodes that had to be killed have no bearing on the results, and their data is deleted.
+    let _ = controller.shutdown();
+    let (status, error) = match played {
+        Ok(()) if checks.iter().all(|check| check.passed) => (Status::Passed, None),
+        Ok(()) => (Status::Failed, None),
+        Err(_) if settings.stop.is_cancelled() => (Status::Interrupted, None),
+        // The log that this error points to is deleted with the lab.
+        Err(LabError::NodeExited { number, reason, .. }) => (
+            Status::Error,
+            Some(format!("node {number} exited: {reason}")),
+        ),
+        Err(error) => (Status::Error, Some(error.to_string())),
+    };
+    let results = Results {
+        seed: scenario.plan.seed,
+        status,
+        error,
+        analysis: Analysis::new(scenario, &seen),
+        checks,
+        overload: load.overload(scenario.plan.block_time),
+    };
+    let run = Run {
+        scenario,
+        seen: &seen,
+        load: &load,
+        story: &recording.story,
+        started_at,
+        ended,
+        results,
+    };
+    recording.files.finish(&run)?;
+    recording.progress.finish(&run.lines());
+    let summary = run.summary();
+    Ok((run.results, summary))
+}

@@ -1,0 +1,261 @@
+//! The scenario format: what a file means, and where a bad one is wrong.
+
+use std::time::Duration;
+
+use super::strategy::Kind;
+use super::{BUILT_IN, Scenario, Source};
+use crate::lab::topology::Topology;
+
+const END: &str = "\n[end]\nblocks = 5\n";
+
+fn load(text: &str, overrides: &[(&str, &str)]) -> Result<Scenario, String> {
+    let source = Source {
+        name: "test.toml".to_owned(),
+        text: text.into(),
+    };
+    let overrides = overrides
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+    Scenario::from_source(&source, &Vec::from_iter(overrides)).map_err(|error| error.to_string())
+}
+
+fn built_in(name: &str, overrides: &[(&str, &str)]) -> Result<Scenario, String> {
+    load(&Source::built_in(name).unwrap().text, overrides)
+}
+
+fn shares(scenario: &Scenario) -> Vec<f64> {
+    let rounded = scenario
+        .plan
+        .nodes
+        .iter()
+        .map(|node| (node.share * 1e6).round() / 1e6);
+    rounded.collect()
+}
+
+#[test]
+fn built_in_scenarios_have_valid_plans() {
+    for (name, _) in BUILT_IN {
+        let scenario = Scenario::load(name, &[]).unwrap();
+        scenario.plan().validate().unwrap();
+        assert!(!scenario.description.is_empty(), "{name}");
+    }
+}
+
+#[test]
+fn examples_in_the_manual_are_valid() {
+    let examples = include_str!("../../../docs/scenarios.md")
+        .split("```toml\n")
+        .skip(1);
+    let loaded = examples.map(|example| load(example.split("```").next().unwrap(), &[]).unwrap());
+    assert!(loaded.count() >= 2);
+}
+
+#[test]
+fn nodes_without_a_share_split_the_rest() {
+    let text = "[network]\nnodes = 4\n[[node]]\nshare = \"40%\"\n[[node]]\nname = \"b\"\n[[node]]\nshare = 0.1";
+    let scenario = load(&format!("{text}{END}"), &[]).unwrap();
+    assert_eq!(shares(&scenario), [0.4, 0.25, 0.1, 0.25]);
+    assert_eq!(scenario.plan.nodes[1].name, "b");
+}
+
+#[test]
+fn topology_is_laid_over_the_nodes_without_the_attacker() {
+    let text =
+        "[network]\nnodes = 4\ntopology = \"line\"\n[[node]]\n[[node]]\nstrategy = \"selfish\"";
+    let scenario = load(&format!("{text}{END}"), &[]).unwrap();
+    assert_eq!(
+        scenario.plan.topology,
+        Topology::Edges(vec![(1, 3), (3, 4)])
+    );
+    assert_eq!(scenario.attacker.unwrap().peers, [1, 3, 4]);
+}
+
+#[test]
+fn overrides_change_parameters_and_settings() {
+    let overrides = [
+        ("q", "0.1"),
+        ("n", "1"),
+        ("block_time", "2s"),
+        ("network.seed", "7"),
+    ];
+    let scenario = built_in("race-attack", &overrides).unwrap();
+    assert_eq!(shares(&scenario), [0.9, 0.1]);
+    assert_eq!(scenario.plan.block_time, Some(Duration::from_secs(2)));
+    assert_eq!(scenario.plan.seed, 7);
+    assert_eq!(
+        scenario.parameter_list().join(" "),
+        "q=0.1 n=1 give_up=6 trials=300 block_time=2s network.seed=7"
+    );
+    assert_eq!(
+        scenario.attacker.unwrap().kind,
+        Kind::Race {
+            confirmations: 1,
+            give_up: 6
+        }
+    );
+}
+
+#[test]
+fn bad_override_is_named_instead_of_a_line() {
+    for (key, value, expected) in [
+        ("q", "30", "`share` must be a fraction from 0 to 1"),
+        ("q", "0", "both need some of the hash rate"),
+        (
+            "n",
+            "1.5",
+            "`confirmations` must be a whole number from 1 to 100, not 1.5",
+        ),
+        ("latency", "50", "`latency`: invalid duration '50'"),
+        (
+            "alpha",
+            "1",
+            "unknown key; expected a parameter (q, n, give_up, trials) or",
+        ),
+    ] {
+        let error = built_in("race-attack", &[(key, value)]).unwrap_err();
+        assert!(
+            error.starts_with(&format!("--set {key}={value}: ")),
+            "{error}"
+        );
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+/// In each case, `^` marks the position that the error must name.
+#[test]
+fn errors_name_the_line_and_column() {
+    let cases = [
+        ("title = \"é\" ^x", "expected newline"),
+        ("[network^", "`]`"),
+        ("[network]\n^latncy = \"1ms\"", "unknown key `latncy`"),
+        ("[^netwrok]", "unknown key `netwrok`"),
+        ("[network]\nnodes = ^0", "from 1 to"),
+        ("[network]\nnodes = ^99999999999999999999", "too large"),
+        (
+            "[network]\nnodes = 200\ntopology = ^\"mesh\"",
+            "19900 links",
+        ),
+        ("[network]\nlatency = ^50", "invalid duration"),
+        ("[network]\nblock_time = ^\"1ms\"", "the block time must be"),
+        ("[network]\ntraffic = ^nan", "transactions per second"),
+        ("[network]\ntopology = ^\"tree\"", "expected mesh"),
+        (
+            "[network]\ntopology = ^\"random:5\"",
+            "needs more than 5 nodes",
+        ),
+        ("[network]\ntopology = ^[[1, 2]]", "disconnected"),
+        (
+            "[network]\ntopology = [[1, 2], [2, ^4]]",
+            "unknown node '4'",
+        ),
+        (
+            "[network]\nlatency = ^\"$delay\"",
+            "no `delay` in [parameters]",
+        ),
+        ("[parameters]\n^delay = 1", "not used"),
+        ("[parameters]\nn = ^-1\n[network]\nnodes = \"$n\"", "not -1"),
+        (
+            "[chain]\nsubsidy = 1\nmax_block_size = ^5",
+            "max_block_size",
+        ),
+        ("^[node]\nname = \"a\"", "[[node]]"),
+        (
+            "[[node]]\nname = \"a\"\n[[node]]\nname = ^\"A\"",
+            "used twice",
+        ),
+        ("[[node]]\nshare = ^50", "0.3 or \"30%\""),
+        (
+            "[[node]]\nshare = 0.5\n[[node]]\nshare = ^0.3",
+            "add up to 0.8",
+        ),
+        ("[[node]]\nstrategy = ^\"greedy\"", "\"selfish\""),
+        (
+            "[[node]]\n^[[node]]\nstrategy = \"race\"",
+            "`confirmations` is missing",
+        ),
+        ("[[node]]\n^give_up = 3", "needs a `strategy`"),
+        (
+            "[[node]]\n[[node]]\nstrategy = \"selfish\"\n[[link]]\na = 1\nb = ^2",
+            "has no links",
+        ),
+        ("[[step]]\naction = ^\"dance\"", "one of cut, heal"),
+        (
+            "[[step]]\naction = \"heal\"\n^node = 1",
+            "unknown key `node`",
+        ),
+        ("^[[step]]\naction = \"mine\"", "`node` is missing"),
+        (
+            "[[step]]\naction = \"cut\"\ngroups = [[1], [^\"zed\"]]",
+            "unknown node 'zed'",
+        ),
+        (
+            "[[step]]\naction = \"cut\"\ngroups = ^[[1, 2, 3]]",
+            "two groups",
+        ),
+        (
+            "[[step]]\naction = \"shares\"\nshares = ^[50, 30, 10]",
+            "add up to 90",
+        ),
+        (
+            "[[step]]\naction = \"kill\"\nnode = 1\n[[step]]\naction = \"mine\"\nnode = ^1",
+            "has stopped",
+        ),
+        ("[[step]]\naction = \"start\"\nnode = ^1", "running already"),
+        (
+            "[[step]]\naction = \"pay\"\nfrom = 1\nto = 2\namount = ^-1",
+            "`amount`",
+        ),
+        (
+            "[[step]]\ntitle = \"t\"\nfocus = ^\"x\"",
+            "no earlier payment",
+        ),
+        (
+            "[[step]]\nat = \"5s\"\n[[step]]\nat = ^\"2s\"",
+            "order of the file",
+        ),
+        ("[[step]]\nat = ^00:00:05", "duration"),
+        (
+            "[end]\ntime = \"5s\"\n[[step]]\nat = ^\"6s\"",
+            "ends before",
+        ),
+        ("[end]\ntrials = ^5", "strategy = \"race\""),
+        (
+            "[network]\nmining = false\n^[end]\nblocks = 5",
+            "mining is off",
+        ),
+        ("[[assert]]\nmetric = ^\"luck\"", "one of height"),
+        ("^[[assert]]\nmetric = \"tips\"", "`min`"),
+        (
+            "[[assert]]\nmetric = \"tips\"\nnode = ^1\nmin = 1",
+            "takes no node",
+        ),
+        (
+            "[[assert]]\nmetric = \"stale_rate\"\nmin = 0.2\nmax = ^0.1",
+            "less than `min`",
+        ),
+        ("^", "nothing to do"),
+    ];
+    let mut wrong = Vec::new();
+    for (marked, expected) in cases {
+        let (before, _) = marked.split_once('^').unwrap();
+        let (line, column) = (
+            before.split('\n').count(),
+            before.rsplit('\n').next().unwrap().chars().count() + 1,
+        );
+        let error = load(&marked.replace('^', ""), &[])
+            .err()
+            .unwrap_or_default();
+        if !error.starts_with(&format!("test.toml, line {line}, column {column}: "))
+            || !error.contains(expected)
+        {
+            wrong.push(format!("{marked:?}: {error}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn added_node_can_be_used_by_later_steps() {
+    let text = "[[step]]\naction = \"add\"\n[[step]]\naction = \"mine\"\nnode = 4";
+    assert_eq!(load(text, &[]).unwrap().steps.len(), 2);
+}
