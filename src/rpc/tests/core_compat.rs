@@ -159,7 +159,7 @@ fn errors_use_bitcoin_core_wording() {
         (
             "sendtoaddress",
             json!({ "address": EXTERNAL_ADDRESS, "amount": 0.001, "fee_rate": 100_000 }),
-            -4,
+            -6,
             "Fee exceeds maximum configured by user",
         ),
         (

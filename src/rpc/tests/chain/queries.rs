@@ -344,7 +344,7 @@ fn raw_transactions_are_created_decoded_and_combined() {
     );
 
     for (method, params, code) in [
-        ("createrawtransaction", json!([[{ "vout": 0 }], {}]), -8),
+        ("createrawtransaction", json!([[{ "vout": 0 }], {}]), -3),
         (
             "createrawtransaction",
             json!([[{ "txid": "00", "vout": 0 }], {}]),
