@@ -151,6 +151,24 @@ bench-mempool: ## Measure mempool throughput by RPC and gossip, and a full 300 M
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench mempool
 
+bench-esplora: ## Measure Esplora API latency for an address with 100,000 transactions
+	@deploy/setup
+	$(CARGO) bench --profile release --locked --bench esplora
+
+bench-lab: ## Measure the lab: startup, memory per node and the accuracy of its links
+	@deploy/setup
+	$(CARGO) bench --profile release --locked --bench lab
+
+bench-dashboard: ## Time blocks from being found to being on the dashboard; NODES (8), HISTORY (0), BLOCKS (60)
+	@deploy/setup browser
+	$(CARGO) build --release --locked
+	$(BROWSER_PYTHON) tests/browser/bench.py --nodes $(or $(NODES),8) --history $(or $(HISTORY),0) --blocks $(or $(BLOCKS),60)
+
+screenshot: ## Run a lab until it forks, and write the README's docs/images/dashboard.png
+	@deploy/setup browser
+	$(CARGO) build --release --locked
+	$(BROWSER_PYTHON) tests/browser/screenshot.py
+
 difficulty: ## Simulate difficulty adjustment; writes the tables and plots of docs/reference/difficulty.md
 	@deploy/setup tests
 	QUARRY_WRITE_DIFFICULTY=1 $(CARGO) test $(TEST_BUILD) --test difficulty

@@ -1,4 +1,4 @@
-"""Starts Chromium, the `quarry` binary and labs, for the tests, the screenshot and the benchmark."""
+"""Starts Chromium, the `quarry` binary and labs, for the tests, screenshot and benchmark."""
 
 import contextlib
 import json

@@ -35,6 +35,7 @@ const figure = (title, value, note, body) =>
       null,
       h("h3", null, title),
       h("strong", null, value),
+      " ",
       h("span.muted", null, note),
     ),
     body,

@@ -1,0 +1,196 @@
+"""The dashboard's reading of event logs that a real lab would take too long to produce."""
+
+import json
+
+import pytest
+from playwright.sync_api import expect
+
+HOSTILE = '<img src=x onerror="alert(1)"></text><script>alert(2)</script>&amp;'
+FAKE_STREAM = """window.EventSource = class {
+    constructor() { window.stream = this; }
+    close() {}
+};
+setInterval(() => window.isOpen && stream.onmessage({data: "[]"}), 1000);"""
+
+
+class Log:
+    """Writes records, and sends them to the page in place of the lab's."""
+
+    def __init__(self, page):
+        self.page = page
+        self.records = []
+        self.t = 0
+        self.heights = {}
+
+    def add(self, kind, **fields):
+        self.records.append({"t": self.t, "type": kind, **fields})
+
+    def start(self, names):
+        self.add(
+            "lab", chain="lab", block_time=2, seed=1, topology="line", started_at=1, version=""
+        )
+        self.nodes = range(1, len(names) + 1)
+        for node, name in enumerate(names, start=1):
+            self.add("node", node=node, name=name, color="#3366cc", state="up", explorer=None)
+        for b in self.nodes[1:]:
+            self.add("link", a=b - 1, b=b, latency_ms=100, jitter_ms=0, bandwidth=None, up=True)
+        self.add("shares", shares=[1 / len(names)] * len(names), mining=True)
+        self.add("started")
+
+    def mine(self, block, parent, miner, followers):
+        """Adds a block 2 s after the last one. It reaches `followers` 100 ms later."""
+        height = self.heights[block] = self.heights.get(parent, 0) + 1
+        self.t += 1.9
+        self.add(
+            "block", hash=block, parent=parent, height=height, transactions=1, size=1, payments=[]
+        )
+        self.add("block_seen", hash=block, node=miner, mined=True)
+        self.add("tip", hash=block, node=miner, height=height)
+        self.t += 0.1
+        for node in set(followers) - {miner}:
+            self.add("block_seen", hash=block, node=node, mined=False)
+            self.add("tip", hash=block, node=node, height=height)
+
+    def extend(self, first, last):
+        for height in range(first, last + 1):
+            self.mine(f"b{height}", f"b{height - 1}", 1, self.nodes)
+
+    def send(self):
+        self.add("clock")
+        self.page.evaluate(
+            """(data) => {
+                if (!window.isOpen) stream.onopen();
+                window.isOpen = true;
+                stream.onmessage({data});
+            }""",
+            json.dumps(self.records),
+        )
+        self.records = []
+
+
+@pytest.fixture
+def log(page, start_lab):
+    page.add_init_script(FAKE_STREAM)
+    page.goto(start_lab("--nodes", 1, "--no-mine", "--traffic", 0).control_url)
+    return Log(page)
+
+
+def block(page, name):
+    return page.locator(f'[data-hash="{name}"]')
+
+
+def test_hostile_names_and_captions_stay_text(page, log):
+    log.start([HOSTILE, HOSTILE])
+    log.extend(1, 2)
+    log.add("note", level="warning", text=HOSTILE)
+    log.add("payment", txid="aa", to=2, amount="1.00000000", label=HOSTILE, **{"from": 1})
+    log.add("caption", title=HOSTILE, text=HOSTILE, step=1, steps=2, waiting=True, focus="aa")
+    log.add("node", node=2, name=HOSTILE, color="#3366cc", state="failed", reason=HOSTILE)
+    log.send()
+
+    def assert_text(selector):
+        expect(page.locator(selector).first).to_contain_text(HOSTILE)
+        assert page.locator('img[src="x"], body script').count() == 0
+
+    for selector in ["h1", "#lesson h2", "#lesson p", ".tree-tag", ".tree-marker", "#topology"]:
+        assert_text(selector)
+    assert_text("#events")
+    assert_text("article")
+    for tab in ["Charts", "Nodes", "Payments"]:
+        page.get_by_role("tab", name=tab).click()
+        assert_text(f'[role="tabpanel"][aria-label="{tab}"]')
+    page.locator('[data-node="2"] .body').click()
+    assert_text(".reason")
+    assert page.evaluate("document.documentElement.scrollWidth") == page.viewport_size["width"]
+
+
+def test_charts_show_the_values_of_a_known_run(page, log):
+    log.start(["Alice", "Bob"])
+    log.extend(1, 2)
+    log.mine("lost", "b2", 2, [])
+    log.extend(3, 4)
+    log.send()
+    # The intervals are 2, 4 and 2 seconds.
+    expect(page.locator("figure strong")).to_have_text(["2.67 s", "20%", "100 ms", "5"])
+    expect(page.locator("figure li")).to_have_text(["Alice80%", "Bob20%"])
+
+
+def test_tree_follows_the_tip_until_the_user_scrolls(page, log):
+    log.start(["Alice", "Bob"])
+    log.extend(1, 100)
+    log.send()
+    expect(block(page, "b100")).to_be_in_viewport()
+    log.extend(101, 120)
+    log.send()
+    expect(block(page, "b120")).to_be_in_viewport()
+
+    page.locator("#tree").hover()
+    page.mouse.wheel(0, -100_000)
+    expect(block(page, "b1")).to_be_in_viewport()
+    log.extend(121, 140)
+    log.send()
+    expect(page.locator("#headline")).to_contain_text("block 140")
+    expect(block(page, "b1")).to_be_in_viewport()
+    page.get_by_role("button", name="Latest block").click()
+    expect(block(page, "b140")).to_be_in_viewport()
+
+
+def test_branch_that_fell_out_of_view_keeps_a_marker(page, log):
+    log.start(["Alice", "Bob"])
+    log.extend(1, 3)
+    log.mine("short", "b3", 2, [])
+    for height in range(4, 60):
+        log.mine(f"b{height}", f"b{height - 1}", 1, [])
+    log.send()
+    expect(page.locator("h1")).to_have_text(
+        "The chain has forked after block 3: branch B leads by 55 blocks."
+    )
+    expect(page.get_by_text("← A: Bob at 4")).to_be_in_viewport()
+
+
+def test_node_that_syncs_from_before_the_known_history_is_no_fork(page, log):
+    log.start(["Alice", "Bob"])
+    log.heights["b500"] = 500
+    log.extend(501, 503)
+    log.mine("b1", "genesis", 2, [])
+    log.send()
+    expect(page.locator("h1")).to_have_text("All 2 nodes are on one chain.")
+    expect(page.get_by_text("← Bob at 1")).to_be_in_viewport()
+
+
+def test_long_run_keeps_the_document_and_the_history_bounded(page, log):
+    log.start([f"node-{number}" for number in range(1, 11)])
+    log.extend(1, 6000)
+    log.send()
+    expect(block(page, "b6000")).to_be_in_viewport()
+    assert page.locator(".tree-block").count() < 20
+    assert page.locator("*").count() < 1500
+
+    block(page, "b6000").press("Home")
+    expect(page.locator(".tree-block:focus")).to_have_attribute("data-hash", "b1001")
+
+
+def test_two_hundred_nodes_can_each_be_selected(page, log):
+    log.start([f"node-{number}" for number in range(1, 201)])
+    log.extend(1, 3)
+    log.send()
+    for number in [1, 100, 200]:
+        page.locator(f'[data-node="{number}"] .body').click()
+        expect(page.get_by_role("tabpanel", name=f"node-{number}", exact=True)).to_be_visible()
+    expect(page.get_by_role("button", name="Cut off 3 nodes")).to_be_enabled()
+
+
+def test_idle_page_requests_no_frames(page, log):
+    log.start(["Alice", "Bob"])
+    log.extend(1, 3)
+    log.send()
+    expect(page.get_by_role("button", name="Split in half")).to_be_enabled()
+    page.evaluate("""() => {
+        window.requests = 0;
+        window.requestAnimationFrame = () => { requests++; };
+    }""")
+    for _ in range(60):
+        log.t += 1
+        log.send()
+    expect(page.locator("#scrubber time")).to_have_text("1:06")
+    assert page.evaluate("[requests, document.getAnimations().length]") == [0, 0]
