@@ -74,14 +74,12 @@ pub enum NetworkError {
     Task(String),
 }
 
-/// A peer address that cannot be parsed.
+/// A peer address or ban target that cannot be parsed.
 #[derive(Debug, Error, Clone, PartialEq, Eq)]
-#[error(
-    "invalid peer address '{input}' ({reason}); use host:port, /ip4/1.2.3.4/tcp/7667, /ip4/1.2.3.4/udp/7667/quic-v1 or /dns4/name/tcp/7667, optionally followed by /p2p/<id>"
-)]
+#[error("invalid peer address '{input}': {reason}")]
 pub struct AddressError {
     /// The input, truncated if very long.
     pub input: String,
-    /// Why the input is invalid.
+    /// Why the input is invalid, and what is expected instead.
     pub reason: String,
 }

@@ -2,10 +2,10 @@
 
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::controls::{AllowedPeer, ControlError, LinkRule, check_length};
+use super::controls::{AllowedPeer, ControlError, Controls, LinkRule, check_length};
 use super::discovery::Route;
 use super::error::AddressError;
-use super::info::{AddedPeer, BanInfo, KnownPeer, NetworkStatus, PeerInfo};
+use super::info::{AddedPeer, BanInfo, Diagnosis, KnownPeer, NetworkStatus, PeerDetails, PeerInfo};
 use super::peers::BanTarget;
 use super::transport::{Bandwidth, ByteCounts, Shaper};
 
@@ -13,7 +13,7 @@ use super::transport::{Bandwidth, ByteCounts, Shaper};
 #[derive(Debug)]
 pub(super) enum Command {
     /// List connected peers.
-    Peers(oneshot::Sender<Vec<PeerInfo>>),
+    Peers(oneshot::Sender<Vec<PeerDetails>>),
     /// Add a manual peer. Replies true if it was not one already.
     Add(Route, oneshot::Sender<bool>),
     /// Remove a manual peer and disconnect it. Replies true if it was found.
@@ -38,8 +38,6 @@ pub(super) enum Command {
     SetActive(bool, oneshot::Sender<()>),
     /// Replace the list of allowed peers.
     SetAllowed(Option<Vec<AllowedPeer>>, oneshot::Sender<()>),
-    /// Read the list of allowed peers.
-    Allowed(oneshot::Sender<Option<Vec<AllowedPeer>>>),
     /// Panic, to test task supervision.
     #[cfg(test)]
     Panic,
@@ -69,8 +67,10 @@ pub(super) enum RemoveTarget {
 pub struct NetworkHandle {
     pub(super) commands: mpsc::Sender<Command>,
     pub(super) status: watch::Receiver<NetworkStatus>,
+    pub(super) diagnosis: watch::Receiver<Diagnosis>,
     pub(super) local_peer_id: String,
     pub(super) bandwidth: Bandwidth,
+    pub(super) allowed: watch::Receiver<Option<Vec<AllowedPeer>>>,
     pub(super) shaper: Shaper,
 }
 
@@ -84,7 +84,18 @@ impl NetworkHandle {
 
     /// Returns the peers that have completed the status handshake, in no particular order.
     pub async fn peers(&self) -> Vec<PeerInfo> {
+        let peers = self.peer_details().await;
+        peers.into_iter().map(|peer| peer.info).collect()
+    }
+
+    /// Like [`Self::peers`], with more fields.
+    pub(crate) async fn peer_details(&self) -> Vec<PeerDetails> {
         self.ask(Command::Peers).await.unwrap_or_default()
+    }
+
+    /// Returns why the node has no peers or is behind them. It is updated twice per second.
+    pub(crate) fn diagnosis(&self) -> Diagnosis {
+        self.diagnosis.borrow().clone()
     }
 
     /// Adds a manual peer, like `--peer`. Returns false if it was already added.
@@ -186,11 +197,6 @@ impl NetworkHandle {
         Ok(())
     }
 
-    /// Returns the list of allowed peers, or `None` if all peers may connect.
-    pub(crate) async fn allowed_peers(&self) -> Option<Vec<AllowedPeer>> {
-        self.ask(Command::Allowed).await.flatten()
-    }
-
     /// Replaces all link rules, also for open connections. `seed` determines the jitter.
     pub(crate) fn set_links(
         &self,
@@ -200,9 +206,12 @@ impl NetworkHandle {
         self.shaper.set(rules, seed)
     }
 
-    /// Returns the link rules.
-    pub(crate) fn links(&self) -> Vec<LinkRule> {
-        self.shaper.rules()
+    /// Returns the allowed peers and the link rules, also after the task has ended.
+    pub(crate) fn controls(&self) -> Controls {
+        Controls {
+            allowed: self.allowed.borrow().clone(),
+            links: self.shaper.rules(),
+        }
     }
 
     /// Makes the network task panic, to test task supervision.

@@ -31,11 +31,11 @@ pub struct PeerInfo {
     pub bytes: ByteCounts,
     /// The peer's user agent, in printable ASCII.
     pub agent: String,
-    /// Tip height claimed by the peer.
+    /// Height of the best block that the peer has claimed or relayed.
     pub height: u32,
-    /// Tip hash claimed by the peer.
+    /// Hash of that block.
     pub best_hash: BlockHash,
-    /// Chain work claimed by the peer.
+    /// Chain work at that block.
     pub work: Work,
     /// Misbehavior score, from 0 up to the ban threshold of 100.
     pub score: f64,
@@ -45,6 +45,31 @@ pub struct PeerInfo {
     pub messages_received: u64,
     /// Requests and responses sent. Outgoing gossip is not counted per peer.
     pub messages_sent: u64,
+}
+
+/// A connected peer, with the fields that only `getpeerinfo` reports.
+#[derive(Debug, Clone)]
+pub(crate) struct PeerDetails {
+    pub(crate) info: PeerInfo,
+    /// The height that headers presync has reached, while it runs.
+    pub(crate) presync_height: Option<u32>,
+    /// Whether we request addresses from this peer, or it has requested ours.
+    pub(crate) exchanges_addresses: bool,
+    /// Addresses received from this peer.
+    pub(crate) addresses_received: u64,
+}
+
+/// Why the node has no peers or does not follow them, in words for the operator.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Diagnosis {
+    /// Every current fault. Having no peers is one only if a setting or a failure causes it.
+    pub(crate) warnings: Vec<String>,
+    /// Why no peer is connected, if none is.
+    pub(crate) alone: Option<String>,
+    /// Why the node is behind all of its peers and not catching up, if it is.
+    pub(crate) stuck: Option<&'static str>,
+    /// Whether every configured peer has turned out to be this node, so that none is to be awaited.
+    pub(crate) has_only_itself: bool,
 }
 
 /// The current network state, for the status line and health checks.

@@ -102,9 +102,9 @@ pub(super) const COMMAND_BUFFER: usize = 32;
 /// bytes, since large blocks would use too much memory.
 pub(super) const MISSING_WINDOW: usize = 8 * MAX_BLOCKS;
 
-/// Per-peer quota for status requests.
+/// Per-peer quota for status requests, by which peers report each new tip.
 pub(super) fn status_quota() -> TokenBucket {
-    TokenBucket::new(5, Duration::from_secs(15))
+    TokenBucket::new(30, Duration::from_secs(15))
 }
 
 /// Per-peer quota for serving headers and blocks, in bytes. A quota by block count would make a

@@ -47,9 +47,10 @@ pub(crate) use controls::{AllowedPeer, ControlError, Controls, LinkRule, Shape};
 pub use error::{AddressError, NetworkError};
 pub use handle::NetworkHandle;
 pub use info::{AddedPeer, BanInfo, KnownPeer, NetworkMetrics, NetworkStatus, PeerInfo};
+pub(crate) use info::{Diagnosis, PeerDetails};
 
 pub use discovery::check_peers_file;
 pub use peers::{BanAction, BanTarget, Misbehavior, Scores, check_identity};
-pub(crate) use service::spawn_with_controls;
+pub(crate) use service::{canonical_peer_address, spawn_with_controls};
 pub use service::{check_external_address, check_free, check_peer_address, spawn};
 pub use transport::{ByteCounts, NetworkKeyError, check_network_key, create_network_key};

@@ -2,11 +2,14 @@
 
 use std::process::{Command, Stdio};
 
-/// Returns a command that creates a network namespace and runs the shell line `setup` in it. The
-/// caller appends the program and its arguments. Returns `None` if `unshare` or `ip` is missing or
+/// Returns a command that creates network and mount namespaces and runs the shell line `setup` in
+/// them. The caller appends the program and its arguments. Returns `None` if `unshare` or `ip` is missing or
 /// not permitted.
 pub fn command(setup: &str) -> Option<Command> {
-    let ways: [&[&str]; 2] = [&["--net"], &["--net", "--map-root-user"]];
+    let ways: [&[&str]; 2] = [
+        &["--net", "--mount"],
+        &["--net", "--mount", "--map-root-user"],
+    ];
     let begin = |way: &[&str], line: &str| {
         let mut command = Command::new("unshare");
         command.args(way).args(["sh", "-c", line]);

@@ -113,6 +113,54 @@ async fn dns_address_grants_manual_status_only_to_its_peer_id() {
     a.stop().await;
 }
 
+/// The name of a headless Service resolves to all its nodes, the asking one included, and changes.
+#[test]
+fn manual_name_leads_to_all_of_its_changing_addresses() {
+    isolated(|test_env: TestEnv| async move {
+        // The name is defined in a hosts file that only this process's mount namespace sees.
+        if !test_env.is_public() {
+            return;
+        }
+        let hosts = tempfile::NamedTempFile::new().expect("a file can be created");
+        let resolve_to = |numbers: &[u8]| {
+            let lines = numbers
+                .iter()
+                .map(|n| format!("127.0.1.{n} service.test\n"));
+            std::fs::write(hosts.path(), lines.collect::<String>()).expect("the file is writable");
+        };
+        resolve_to(&[1]);
+        let mut mount = std::process::Command::new("mount");
+        let mounted = mount
+            .arg("--bind")
+            .arg(hosts.path())
+            .arg("/etc/hosts")
+            .status();
+        assert!(mounted.is_ok_and(|status| status.success()));
+        let start = |number: u8, peers: &'static [&str]| {
+            Node::start_with(spec(), None, move |config| {
+                config
+                    .listen
+                    .push(SocketAddr::from(([127, 0, 1, number], 7667)));
+                config.peers = peers.iter().map(|&peer| peer.into()).collect();
+            })
+        };
+        let node = start(1, &["service.test"]).await;
+        let mut others = Vec::new();
+        for number in 2..=4 {
+            others.push(start(number, &[]).await);
+        }
+        resolve_to(&[1, 2, 3]);
+        until("two addresses are connected", || node.peers() == 2).await;
+        resolve_to(&[1, 3, 4]);
+        until("the later address is connected", || node.peers() == 3).await;
+        assert!(node.network.peers().await.iter().all(|peer| peer.reserved));
+        assert_eq!(test_env.lines_with("WARN"), [""; 0]);
+        for node in others.into_iter().chain([node]) {
+            node.stop().await;
+        }
+    });
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn traffic_is_counted_on_both_sides() {
     let a = Node::new(&[]).await;

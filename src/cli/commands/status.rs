@@ -62,6 +62,7 @@ fn online_status(client: &Client, backend: &Backend) -> CliResult<Status> {
         BlockHeader::from_bytes(&header).or_fail_to("decode the getblockheader response")?;
     let mempool = client.call("getmempoolinfo", json!([])).or_fail()?;
     let chain = client.call("getblockchaininfo", json!([])).or_fail()?;
+    let network = client.call("getnetworkinfo", json!([])).or_fail()?;
     let node = client.node();
     Ok(Status {
         node: Some(json!({
@@ -69,7 +70,9 @@ fn online_status(client: &Client, backend: &Backend) -> CliResult<Status> {
             "rpc": node.rpc,
             "explorer": node.explorer,
             "uptime": client.call("uptime", json!([])).or_fail()?,
-            "peers": client.call("getconnectioncount", json!([])).or_fail()?,
+            "peers": network["connections"],
+            "why_no_peers": network["why_no_peers"],
+            "warnings": network["warnings"],
             "mempool": mempool["size"],
             "headers": chain["headers"],
             "mining": mining(client)?,
@@ -118,7 +121,7 @@ fn format_text(context: &Context, status: &Status) -> String {
                     |at| format!("http://{}/", Endpoints::local(at)),
                 );
             rows.push(("Explorer", explorer));
-            rows.push(("Peers", node["peers"].to_string()));
+            rows.push(("Peers", peers(node)));
             rows.push(("Mining", miner(&node["mining"]["miner"])));
             let mempool_size = node["mempool"].as_u64().unwrap_or(0);
             rows.push(("Mempool", format::count(mempool_size, "transaction")));
@@ -130,11 +133,25 @@ fn format_text(context: &Context, status: &Status) -> String {
         .and_then(|node| node["headers"].as_u64());
     rows.push(("Height", progress(status.height, headers)));
     rows.push(("Tip", format!("{}, {age}", status.tip)));
+    let warnings = status
+        .node
+        .as_ref()
+        .and_then(|node| node["warnings"].as_array());
+    let warnings = warnings.into_iter().flatten().filter_map(Value::as_str);
+    rows.extend(warnings.map(|warning| ("Warning", warning.to_owned())));
     let lines: Vec<_> = rows
         .iter()
         .map(|(name, value)| format!("{name:<12} {value}"))
         .collect();
     lines.join("\n")
+}
+
+/// Formats the number of peers, with the reason for having none unless a warning gives it.
+fn peers(node: &Value) -> String {
+    match node["why_no_peers"].as_str() {
+        Some(cause) if node["warnings"][0].is_null() => format!("0 ({cause})"),
+        Some(_) | None => node["peers"].to_string(),
+    }
 }
 
 fn miner(miner: &Value) -> String {

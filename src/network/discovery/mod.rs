@@ -4,12 +4,14 @@
 //! - `address_book`, `peers_file`: known peers, and their storage in `peers.json`.
 //! - `kademlia`: discovery in large networks.
 //! - `observed`, `own_addresses`: this node's external addresses.
+//! - `multicast`: detection of an interface on which mDNS cannot work.
 //! - `duplicate_id`: detection of a LAN node with our peer ID.
 
 mod address_book;
 mod duplicate_id;
 mod kademlia;
 mod multiaddr;
+mod multicast;
 mod observed;
 mod own_addresses;
 mod peers_file;
@@ -21,6 +23,7 @@ pub(super) use multiaddr::{
     Route, ip_of, is_dialable, is_local, is_quic, peer_id_of, quic_address, reachable,
     socket_address, socket_text, strip_peer_id, with_listen_port,
 };
+pub(super) use multicast::MulticastCheck;
 pub(super) use observed::Confirmed;
 pub(super) use own_addresses::OwnAddresses;
 pub(super) use peers_file::PeerStore;

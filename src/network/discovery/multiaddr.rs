@@ -10,6 +10,10 @@ use crate::network::error::AddressError;
 
 /// Maximum length of an address string. A host name has up to 253 bytes and a peer ID 52.
 const MAX_INPUT: usize = 512;
+/// The port of a peer whose address has none.
+const DEFAULT_PORT: u16 = 7667;
+/// The remedy for an invalid peer address.
+const FORMATS: &str = "use host, host:port, /ip4/1.2.3.4/tcp/7667, /ip4/1.2.3.4/udp/7667/quic-v1 or /dns4/name/tcp/7667; a multiaddr may end in /p2p/<id>";
 
 /// The address of a peer to dial.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,46 +42,69 @@ impl Route {
         }
     }
 
-    /// Parses `host:port`, `1.2.3.4:port`, `[::1]:port`, `/ip4/…/tcp/…[/p2p/…]`,
+    /// Parses `host[:port]`, `1.2.3.4[:port]`, `::1`, `[::1][:port]`, `/ip4/…/tcp/…[/p2p/…]`,
     /// `/ip4/…/udp/…/quic-v1[/p2p/…]` or `/dns4/…/tcp/…[/p2p/…]`.
     ///
     /// # Errors
     /// [`AddressError`] with the input and the reason.
     pub(crate) fn parse(input: &str) -> Result<Self, AddressError> {
-        let fail = |reason: String| AddressError {
-            input: input.into(),
-            reason,
-        };
+        Self::parse_with(input, Some(DEFAULT_PORT)).map_err(|reason| AddressError {
+            input: input
+                .chars()
+                .take(if input.len() > MAX_INPUT {
+                    80
+                } else {
+                    MAX_INPUT
+                })
+                .collect(),
+            reason: format!("{reason}; {FORMATS}"),
+        })
+    }
+
+    /// Like [`Self::parse`], with another default port or none. An error is the reason alone.
+    pub(crate) fn parse_with(input: &str, default_port: Option<u16>) -> Result<Self, String> {
         // Base58 decoding takes quadratic time, and error messages repeat the input.
         if input.len() > MAX_INPUT {
-            return Err(AddressError {
-                input: input.chars().take(80).collect(),
-                reason: "too long".into(),
-            });
+            return Err("too long".into());
         }
         if input.starts_with('/') {
             let address: Multiaddr = input
                 .parse()
-                .map_err(|error| fail(format!("not a multiaddr: {error}")))?;
-            return Self::from_multiaddr(&address).map_err(|reason| fail(reason.into()));
+                .map_err(|error| format!("not a multiaddr: {error}"))?;
+            return Self::from_multiaddr(&address).map_err(String::from);
         }
-        if let Ok(address) = input.parse::<SocketAddr>() {
-            return Ok(Self::Addresses {
-                addresses: vec![socket_address(address)],
-                peer: None,
-            });
+        let default_port = || default_port.ok_or("the port is missing");
+        let at = |address| Self::Addresses {
+            addresses: vec![socket_address(address)],
+            peer: None,
+        };
+        if let Ok(address) = input.parse() {
+            return Ok(at(address));
         }
-        let (host, port) = input
-            .rsplit_once(':')
-            .ok_or_else(|| fail("the port is missing".into()))?;
-        let port = port
-            .parse()
-            .ok()
-            .filter(|port| *port != 0)
-            .ok_or_else(|| fail(format!("invalid port '{port}': expected 1 to 65535")))?;
+        let in_brackets = input
+            .strip_prefix('[')
+            .and_then(|rest| rest.strip_suffix(']'));
+        if let Ok(ip) = in_brackets.unwrap_or(input).parse() {
+            return Ok(at(SocketAddr::new(ip, default_port()?)));
+        }
+        let (host, port) = match input.rsplit_once(':') {
+            Some((host, port)) => {
+                let number = port.parse().ok().filter(|port| *port != 0);
+                let invalid = || format!("invalid port '{port}': expected 1 to 65535");
+                (host, number.ok_or_else(invalid)?)
+            }
+            None if input.parse::<PeerId>().is_ok() => {
+                return Err("a peer ID alone is not an address".into());
+            }
+            // A resolver would read a lone port number as an IP address.
+            None if input.chars().all(|c| c.is_ascii_digit() || c == '.') => {
+                return Err("expected a host name or an IP address".into());
+            }
+            None => (input, default_port()?),
+        };
         let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
         if host.is_empty() || host.len() > 253 || !host.chars().all(allowed) {
-            return Err(fail(format!("invalid host name '{host}'")));
+            return Err(format!("invalid host name '{host}'"));
         }
         Ok(Self::Name {
             host: host.into(),
@@ -226,7 +253,11 @@ pub(crate) fn strip_peer_id(address: &Multiaddr) -> Multiaddr {
 /// Whether `ip` is loopback, private or link-local, and so probably the operator's own machine.
 pub(crate) fn is_local(ip: IpAddr) -> bool {
     match ip.to_canonical() {
-        IpAddr::V4(ip) => ip.is_loopback() || ip.is_private() || ip.is_link_local(),
+        IpAddr::V4(ip) => {
+            // 100.64.0.0/10 (RFC 6598) is used by Tailscale and by pod networks.
+            let is_shared = matches!(ip.octets(), [100, 64..=127, ..]);
+            ip.is_loopback() || ip.is_private() || ip.is_link_local() || is_shared
+        }
         IpAddr::V6(ip) => {
             ip == Ipv6Addr::LOCALHOST || ip.is_unique_local() || ip.is_unicast_link_local()
         }
@@ -301,6 +332,10 @@ mod tests {
         let cases = [
             ("1.2.3.4:7667".to_owned(), ip("/ip4/1.2.3.4/tcp/7667", None)),
             ("[::1]:7667".into(), ip("/ip6/::1/tcp/7667", None)),
+            ("1.2.3.4".into(), ip("/ip4/1.2.3.4/tcp/7667", None)),
+            ("::1".into(), ip("/ip6/::1/tcp/7667", None)),
+            ("[::1]".into(), ip("/ip6/::1/tcp/7667", None)),
+            ("node_1".into(), name("node_1", 7667, None)),
             ("node_1:7667".into(), name("node_1", 7667, None)),
             ("/ip4/1.2.3.4/tcp/1".into(), ip("/ip4/1.2.3.4/tcp/1", None)),
             (
@@ -330,7 +365,9 @@ mod tests {
     fn parse_error_contains_the_input() {
         for text in [
             "",
-            "host",
+            "7667",
+            "1.2.3",
+            "12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN",
             "host:",
             "host:0",
             "host:65536",
@@ -357,6 +394,8 @@ mod tests {
             "192.168.1.1",
             "172.17.0.2",
             "169.254.1.1",
+            "100.64.0.0",
+            "100.127.255.255",
             "::1",
             "fd00::1",
             "fe80::1",
@@ -364,7 +403,14 @@ mod tests {
         ] {
             assert!(is_local(ip.parse().unwrap()), "{ip}");
         }
-        for ip in ["8.8.8.8", "172.32.0.1", "2001:db8::1", "::ffff:8.8.8.8"] {
+        for ip in [
+            "8.8.8.8",
+            "100.63.255.255",
+            "100.128.0.0",
+            "172.32.0.1",
+            "2001:db8::1",
+            "::ffff:8.8.8.8",
+        ] {
             assert!(!is_local(ip.parse().unwrap()), "{ip}");
         }
     }

@@ -130,6 +130,11 @@ impl PeerStore {
         self.bans.remove(target, unix)
     }
 
+    /// See [`Bans::expire`].
+    pub(crate) fn expire_bans(&mut self, unix: u64) {
+        self.changed |= self.bans.expire(unix);
+    }
+
     /// Lifts all bans.
     pub(crate) fn clear_bans(&mut self) {
         self.changed = true;

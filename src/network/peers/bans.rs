@@ -212,6 +212,14 @@ impl Bans {
         removed.is_some_and(|ban| ban.until > unix)
     }
 
+    /// Ends the bans that have expired at `unix`, so that setting the clock back cannot revive
+    /// them. Their entries remain to count repeat offences. Returns whether there were any.
+    pub(crate) fn expire(&mut self, unix: u64) -> bool {
+        let bans = self.0.values_mut();
+        let expired = bans.filter(|ban| (1..=unix).contains(&ban.until));
+        expired.map(|ban| ban.until = 0).count() > 0
+    }
+
     /// Lifts all bans.
     pub(crate) fn clear(&mut self) {
         self.0.clear();
@@ -235,6 +243,15 @@ impl Bans {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn invalid_ban_target_gets_its_own_remedy() {
+        let error = "10.0.0.0/33".parse::<BanTarget>().unwrap_err().to_string();
+        assert!(
+            error.contains("a subnet such as") && !error.contains("host:port"),
+            "{error}"
+        );
+    }
 
     #[test]
     fn ban_duration_grows_with_repeat_offences() {

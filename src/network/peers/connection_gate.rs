@@ -20,9 +20,9 @@ use libp2p::{Multiaddr, PeerId};
 
 use super::connection_counts::{ConnectionCounts, Direction};
 use super::{BanTarget, Slots, Subnet};
+use crate::chain::{Clock, system_clock};
 use crate::network::discovery::{ip_of, is_local};
 use crate::network::limits::{MAX_PER_IP, MAX_PER_SUBNET};
-use crate::primitives::unix_now;
 
 /// Maximum number of blocked peers, and of blocked subnets. The earliest to expire is evicted.
 const MAX_BLOCKED: usize = 1_000;
@@ -32,9 +32,19 @@ const MAX_BLOCKED: usize = 1_000;
 #[error("{0}")]
 pub(super) struct Denied(pub(super) &'static str);
 
+/// The Unix time by which blocks expire.
+struct BanClock(Clock);
+
+impl Default for BanClock {
+    fn default() -> Self {
+        Self(system_clock())
+    }
+}
+
 /// Enforces the list of allowed peers, bans, per-IP limits and connection slots.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct ConnectionGate {
+    clock: BanClock,
     /// Whether all connections are denied (`setnetworkactive false`).
     closed: bool,
     /// The only peers that may connect, if restricted. No ban or limit applies to them.
@@ -50,6 +60,15 @@ pub(crate) struct ConnectionGate {
 }
 
 impl ConnectionGate {
+    /// Replaces the system clock, so that bans follow `setmocktime`.
+    pub(crate) fn set_clock(&mut self, clock: Clock) {
+        self.clock = BanClock(clock);
+    }
+
+    fn now(&self) -> u64 {
+        (self.clock.0)()
+    }
+
     /// Starts or stops denying all connections.
     pub(crate) fn set_closed(&mut self, closed: bool) {
         self.closed = closed;
@@ -71,6 +90,11 @@ impl ConnectionGate {
     /// Whether there is a list of allowed peers.
     pub(crate) fn is_restricted(&self) -> bool {
         self.allowed.is_some()
+    }
+
+    /// Whether the list of allowed peers is empty.
+    pub(crate) fn allows_nobody(&self) -> bool {
+        self.allowed.as_ref().is_some_and(HashSet::is_empty)
     }
 
     /// Whether `peer` is on the list of allowed peers.
@@ -101,7 +125,8 @@ impl ConnectionGate {
 
     /// Denies connections with `peer` for `time`.
     pub(crate) fn block_peer(&mut self, peer: PeerId, time: Duration) {
-        insert_bounded(&mut self.peers, peer, time);
+        let until = self.now().saturating_add(time.as_secs());
+        insert_bounded(&mut self.peers, peer, until);
     }
 
     /// Lifts the block on `peer`.
@@ -114,7 +139,8 @@ impl ConnectionGate {
         match target {
             BanTarget::Peer(peer) => self.block_peer(peer, time),
             BanTarget::Subnet(subnet) => {
-                insert_bounded(&mut self.subnets, subnet, time);
+                let until = self.now().saturating_add(time.as_secs());
+                insert_bounded(&mut self.subnets, subnet, until);
             }
         }
     }
@@ -131,7 +157,7 @@ impl ConnectionGate {
 
     /// Whether `ip` is in a blocked subnet.
     pub(crate) fn is_ip_blocked(&self, ip: IpAddr) -> bool {
-        let now = unix_now();
+        let now = self.now();
         let mut subnets = self.subnets.iter();
         subnets.any(|(subnet, end)| *end > now && subnet.contains(ip))
     }
@@ -152,7 +178,7 @@ impl ConnectionGate {
     pub(crate) fn is_blocked(&self, peer: &PeerId) -> bool {
         self.peers
             .get(peer)
-            .is_some_and(|until| *until > unix_now())
+            .is_some_and(|until| *until > self.now())
     }
 
     /// Removes blocks that have expired at `unix`, so that setting the clock back cannot revive
@@ -233,11 +259,7 @@ fn prefix(ip: IpAddr, bits: (u32, u32)) -> (bool, u128) {
     }
 }
 
-fn insert_bounded<K: Copy + Eq + std::hash::Hash>(
-    map: &mut HashMap<K, u64>,
-    key: K,
-    time: Duration,
-) {
+fn insert_bounded<K: Copy + Eq + std::hash::Hash>(map: &mut HashMap<K, u64>, key: K, until: u64) {
     if map.len() >= MAX_BLOCKED
         && !map.contains_key(&key)
         && let Some(first) = map
@@ -247,7 +269,7 @@ fn insert_bounded<K: Copy + Eq + std::hash::Hash>(
     {
         map.remove(&first);
     }
-    map.insert(key, unix_now().saturating_add(time.as_secs()));
+    map.insert(key, until);
 }
 
 impl NetworkBehaviour for ConnectionGate {
@@ -345,6 +367,7 @@ impl NetworkBehaviour for ConnectionGate {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::primitives::unix_now;
 
     fn try_connect(gate: &mut ConnectionGate, id: usize, ip: &str) -> bool {
         let remote: Multiaddr = format!("{ip}/tcp/1").parse().unwrap();

@@ -14,7 +14,7 @@ use crate::network::limits::{
     HANDSHAKE_TIMEOUT, addresses_quota, block_transactions_quota, chain_quota, ignored_quota,
     mempool_quota, status_quota,
 };
-use crate::network::sync::PeerKey;
+use crate::network::sync::{PeerKey, PeerStatus};
 use crate::primitives::BlockHash;
 use crate::util::TokenBucket;
 use crate::wire::Status;
@@ -58,6 +58,16 @@ pub(crate) struct Peer {
     pub(crate) connections: Vec<Connection>,
     /// The latest status; `None` until the handshake completes.
     pub(crate) status: Option<Status>,
+    /// The best block that the peer has relayed since that status.
+    pub(crate) relayed: Option<PeerStatus>,
+    /// The listen addresses in the latest identify message, and the connection that carried it.
+    pub(crate) identified: Option<(ConnectionId, Vec<Multiaddr>)>,
+    /// Whether the peer's connections come from different nodes with the same identity key.
+    pub(crate) has_twin: bool,
+    /// Whether either side has requested addresses.
+    pub(crate) exchanges_addresses: bool,
+    /// Addresses received.
+    pub(crate) addresses_received: u64,
     /// Deadline for the status handshake.
     pub(crate) handshake_until: Duration,
     /// When to request the peer's status next.
@@ -131,6 +141,11 @@ impl Peer {
             key,
             connections: vec![connection],
             status: None,
+            relayed: None,
+            identified: None,
+            has_twin: false,
+            exchanges_addresses: false,
+            addresses_received: 0,
             handshake_until: now + HANDSHAKE_TIMEOUT,
             next_poll: now,
             next_addresses: now,
@@ -165,6 +180,19 @@ impl Peer {
             ungossiped_tip: None,
             missed: 0,
         }
+    }
+
+    /// The best block that the peer has claimed or relayed; `None` before the handshake.
+    pub(crate) fn best(&self) -> Option<PeerStatus> {
+        let status = self.status.as_ref()?;
+        let relayed = self
+            .relayed
+            .filter(|relayed| relayed.work > status.total_work);
+        Some(relayed.unwrap_or(PeerStatus {
+            best_hash: status.best_hash,
+            best_height: status.best_height,
+            work: status.total_work,
+        }))
     }
 
     /// The remote address of the first connection.
@@ -243,6 +271,7 @@ impl PeerTable {
         let peer = self.peers.get_mut(id)?;
         if peer.connections.iter().any(|other| other.id != connection) {
             peer.connections.retain(|other| other.id != connection);
+            peer.has_twin &= peer.connections.len() > 1;
             return None;
         }
         let peer = self.peers.remove(id)?;

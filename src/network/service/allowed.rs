@@ -6,21 +6,21 @@
 use std::collections::HashSet;
 
 use libp2p::PeerId;
+use tokio::sync::watch;
 
 use super::context::Context;
 use crate::network::controls::AllowedPeer;
 use crate::network::peers::Dialer;
 
-/// Owns the list of allowed peers as the operator gave it.
-#[derive(Default)]
+/// Owns the list of allowed peers as the operator gave it, and publishes it to handles.
 pub(super) struct AllowList {
     /// `None` allows all peers.
-    entries: Option<Vec<AllowedPeer>>,
+    entries: watch::Sender<Option<Vec<AllowedPeer>>>,
 }
 
 impl AllowList {
-    pub(super) fn entries(&self) -> Option<Vec<AllowedPeer>> {
-        self.entries.clone()
+    pub(super) const fn new(entries: watch::Sender<Option<Vec<AllowedPeer>>>) -> Self {
+        Self { entries }
     }
 
     /// Replaces the list, and disconnects the peers that are not on it.
@@ -40,13 +40,14 @@ impl AllowList {
             list.map(|list| list.iter().filter_map(AllowedPeer::id).collect());
         match &ids {
             Some(ids) => tracing::info!(peers = ids.len(), "only the allowed peers may connect"),
-            None if self.entries.is_some() => tracing::info!("all peers may connect again"),
+            None if ctx.is_restricted() => tracing::info!("all peers may connect again"),
             None => {}
         }
         ctx.swarm.behaviour_mut().gate.set_allowed(ids);
         let routes = list.map(|list| list.iter().filter_map(AllowedPeer::route).collect());
         dialer.set_allowed(ctx.now(), routes);
-        self.entries = entries;
+        self.entries.send_replace(entries);
+        ctx.last_failure = None;
         let connected: Vec<PeerId> = ctx.swarm.connected_peers().copied().collect();
         for id in connected {
             update_gossip(ctx, &id);

@@ -9,7 +9,6 @@ use crate::network::BanInfo;
 use crate::network::discovery::{PeerStore, ip_of};
 use crate::network::limits::{INCOMPATIBLE_PEER_TIMEOUT, MANUAL_PEER_LOG_LINES};
 use crate::network::peers::{BanAction, BanTarget, Dialer, Misbehavior, Peer, Scores};
-use crate::primitives::unix_now;
 use crate::util::{LogLimiter, millis};
 
 /// An IPv4 address or IPv6 /64 is banned once this many of its peers have been banned.
@@ -67,7 +66,7 @@ impl BanManager {
             }
             return;
         }
-        let unix = unix_now();
+        let unix = ctx.chain.now();
         let ban = store.punish(id, unix);
         let time = Duration::from_secs(ban.until.saturating_sub(unix));
         if ctx.may_log() {
@@ -100,6 +99,7 @@ impl BanManager {
         let manual = ctx.peers.get(&id).is_some_and(|peer| peer.manual);
         let address = ctx.peers.get(&id).and_then(|peer| peer.address().cloned());
         if manual || ctx.is_allowed(&id) {
+            ctx.last_failure = Some(format!("peer {id} is incompatible ({reason})"));
             if self.manual_log_limiter.allows(millis(now)) {
                 tracing::warn!(peer = %id, ?address, reason, "manual peer is incompatible");
             }
@@ -128,7 +128,7 @@ pub(super) fn ban(
     {
         return false;
     }
-    let unix = unix_now();
+    let unix = ctx.chain.now();
     store.ban(&target, unix, until);
     let time = Duration::from_secs(until.saturating_sub(unix));
     ctx.swarm.behaviour_mut().gate.block(target, time);
@@ -164,22 +164,32 @@ pub(super) fn unban(
     dialer: &mut Dialer,
     target: &BanTarget,
 ) -> bool {
-    let found = store.unban(target, unix_now());
+    let found = store.unban(target, ctx.chain.now());
     unblock(ctx, dialer, target);
     found
 }
 
 /// Lifts all bans.
 pub(super) fn clear(ctx: &mut Context, store: &mut PeerStore, dialer: &mut Dialer) {
-    for (target, _) in store.bans(unix_now()) {
+    for (target, _) in store.bans(ctx.chain.now()) {
         unblock(ctx, dialer, &target);
     }
     store.clear_bans();
 }
 
+/// Ends the bans that have expired. The dialer needs this too, because its monotonic clock follows
+/// neither `setmocktime` nor a system suspend.
+pub(super) fn expire(ctx: &mut Context, store: &mut PeerStore, dialer: &mut Dialer) {
+    let unix = ctx.chain.now();
+    store.expire_bans(unix);
+    for peer in ctx.swarm.behaviour_mut().gate.take_expired(unix) {
+        dialer.resume(&peer);
+    }
+}
+
 /// Lists the active bans.
-pub(super) fn list(store: &PeerStore) -> Vec<BanInfo> {
-    let bans = store.bans(unix_now()).into_iter();
+pub(super) fn list(ctx: &Context, store: &PeerStore) -> Vec<BanInfo> {
+    let bans = store.bans(ctx.chain.now()).into_iter();
     bans.map(|(target, ban)| BanInfo {
         target: target.to_string(),
         created: ban.created,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use libp2p::core::ConnectedPoint;
 use libp2p::swarm::{ConnectionError, ConnectionId, ListenError};
-use libp2p::{PeerId, ping};
+use libp2p::{Multiaddr, PeerId, ping};
 
 use super::clock::Timer;
 use super::context::Context;
@@ -122,6 +122,12 @@ pub(super) fn on_disconnected(
 ) -> Option<Peer> {
     let peer = ctx.peers.disconnect(&id, connection)?;
     tracing::debug!(peer = %id, ?cause, "disconnected");
+    let is_wanted = peer.manual || ctx.is_allowed(&id);
+    if peer.status.is_none() && is_wanted && !peer.inbound() && cause.is_some() {
+        ctx.last_failure = Some(format!(
+            "peer {id} closes the connection; it may have no free slot, or may not allow this node"
+        ));
+    }
     if peer.status.is_some() {
         let reason = match &cause {
             Some(cause) => cause.to_string(),
@@ -153,6 +159,42 @@ pub(super) fn check_restarted(ctx: &mut Context, now: Duration) {
         tracing::debug!(peer = %id, "peer has restarted; closing its connections");
         ctx.disconnect(id);
     }
+}
+
+/// Maximum listen addresses of a peer that are compared.
+const MAX_COMPARED_ADDRESSES: usize = 16;
+
+/// Records the listen addresses reported on one of a peer's connections, and detects two nodes that
+/// share an identity key: their connections are both new, but report different addresses. An old
+/// connection proves nothing, because it may be left from before a restart.
+pub(super) fn on_identify(
+    ctx: &mut Context,
+    id: PeerId,
+    connection: ConnectionId,
+    mut listens: Vec<Multiaddr>,
+) {
+    let (now, restart_age) = (ctx.now(), ctx.config.link_times.restart_age);
+    let Some(peer) = ctx.peers.get_mut(&id) else {
+        return;
+    };
+    listens.sort_unstable();
+    listens.truncate(MAX_COMPARED_ADDRESSES);
+    let is_new = |id| {
+        let mut all = peer.connections.iter();
+        all.any(|one| one.id == id && now <= one.since + restart_age)
+    };
+    // A starting node's list only grows, so each list must have an address that the other lacks.
+    let lacks = |one: &[Multiaddr], other: &[Multiaddr]| other.iter().any(|at| !one.contains(at));
+    if let Some((other, theirs)) = &peer.identified
+        && *other != connection
+        && is_new(*other)
+        && lacks(theirs, &listens)
+        && lacks(&listens, theirs)
+    {
+        tracing::debug!(peer = %id, ?listens, ?theirs, "two nodes use one peer ID");
+        peer.has_twin = true;
+    }
+    peer.identified = Some((connection, listens));
 }
 
 /// Closes duplicate outbound connections, which arise from dialing a peer both by address and

@@ -93,6 +93,8 @@ pub(super) struct Context {
     pub(super) chain: ChainHandle,
     pub(super) mempool: MempoolHandle,
     pub(super) tasks: JoinSet<TaskResult>,
+    /// Why a configured peer last failed to connect. Cleared by any successful handshake.
+    pub(super) last_failure: Option<String>,
     /// Limits the log lines that any remote peer can trigger.
     log_limiter: LogLimiter,
     clock: Clock,
@@ -121,6 +123,7 @@ impl Context {
             chain,
             mempool,
             tasks: JoinSet::new(),
+            last_failure: None,
             log_limiter: LogLimiter::new("misbehaving and incompatible peers", UNTRUSTED_LOG_LINES),
             clock: Clock::start(),
             outgoing: HashMap::new(),

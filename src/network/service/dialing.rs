@@ -1,13 +1,13 @@
 //! Outbound connections: dials due targets, resolves DNS names, and handles mDNS and dial errors.
 
 use std::collections::HashMap;
-use std::error::Error;
 use std::hash::RandomState;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use libp2p::core::ConnectedPoint;
+use libp2p::core::transport::TransportError;
 use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::swarm::{ConnectionId, DialError};
@@ -21,12 +21,11 @@ use crate::network::discovery::{
     NetGroup, Route, ip_of, is_dialable, is_quic, socket_address, strip_peer_id,
 };
 use crate::network::handle::RemoveTarget;
-use crate::network::limits::MAX_MDNS_PEERS;
+use crate::network::limits::{DIAL_TIMEOUT, MAX_MDNS_PEERS};
 use crate::network::peers::{Dialer, Peer, Slots, Source, TargetId, select_surplus};
+use crate::network::transport::{TcpFailure, short_reason};
 use crate::primitives::unix_now;
 
-/// Maximum addresses dialed per DNS name.
-const MAX_RESOLVED: usize = 16;
 /// Minimum age of a surplus outbound connection before it is closed, so that a peer from across a
 /// partition has time to share its chain.
 const MIN_SURPLUS_AGE: Duration = Duration::from_secs(60);
@@ -61,10 +60,6 @@ impl DialManager {
     pub(super) fn dial_due(&mut self, ctx: &mut Context, discovery: &mut Discovery) {
         if ctx.swarm.behaviour().gate.is_closed() {
             return;
-        }
-        // The dialer's monotonic clock stops during system suspend, so follow the gate's expiry.
-        for peer in ctx.swarm.behaviour_mut().gate.take_expired(unix_now()) {
-            self.dialer.resume(&peer);
         }
         let now = ctx.now();
         if !ctx.is_restricted() {
@@ -126,6 +121,19 @@ impl DialManager {
         mut addresses: Vec<Multiaddr>,
         peer: Option<PeerId>,
     ) {
+        // libp2p would skip these addresses, and report only that there are none.
+        let own: Vec<_> = addresses
+            .extract_if(.., |at| is_own_listener(ctx, at))
+            .collect();
+        if addresses.is_empty() {
+            self.dial_failed(ctx, discovery, target, peer);
+        }
+        for address in &own {
+            self.drop_own_address(target, address);
+        }
+        if addresses.is_empty() {
+            return;
+        }
         let is_allowed = self.dialer.is_allowed_target(target);
         if !is_allowed && !self.dialer.is_manual_target(target) {
             let gate = &ctx.swarm.behaviour().gate;
@@ -201,9 +209,19 @@ impl DialManager {
         }
     }
 
-    /// Logs why a manual peer or bootnode is unreachable, unless that was logged recently.
-    fn log_failure(&mut self, ctx: &Context, target: TargetId, reason: &str) {
+    /// Stops dialing one of our own listen addresses.
+    fn drop_own_address(&mut self, target: TargetId, address: &Multiaddr) {
+        if let Some(name) = self.dialer.remove_listen_address(target, address) {
+            tracing::warn!("peer {name} is this node's own address; ignoring it");
+        }
+    }
+
+    /// Records why a configured peer is unreachable, and logs it unless that was done recently.
+    fn log_failure(&mut self, ctx: &mut Context, target: TargetId, reason: &str) {
         let now = ctx.now();
+        if let Some(name) = self.dialer.failure_to_report(target) {
+            ctx.last_failure = Some(format!("peer {name} cannot be reached ({reason})"));
+        }
         if let Some(name) = self.dialer.failure_to_log(now, target) {
             tracing::warn!("peer {name} cannot be reached ({reason}); will retry");
         }
@@ -219,12 +237,13 @@ impl DialManager {
         endpoint: &ConnectedPoint,
     ) -> bool {
         let mut manual = self.dialer.is_manual(&id);
+        let address = strip_peer_id(endpoint.get_remote_address());
         if let Some(dial) = self.dials.remove(&connection) {
+            self.dialer.reached(dial.target, &address, id);
             self.dialer.connected(now, dial.target, id);
             manual |= self.dialer.is_manual_target(dial.target);
         }
         if !endpoint.is_listener() {
-            let address = strip_peer_id(endpoint.get_remote_address());
             discovery
                 .store
                 .address_book_mut()
@@ -257,13 +276,27 @@ impl DialManager {
         };
         addresses.sort();
         addresses.dedup();
-        // Skip our own addresses, unless there are no others: a load balancer may route elsewhere.
+        addresses.retain(|address| !is_own_listener(ctx, address));
+        // Skip addresses that have led back to us, unless there are no others: a load balancer may
+        // route elsewhere next time.
         let is_own = |address: &Multiaddr| discovery.own_addresses.is_self(address);
         if !addresses.iter().all(is_own) {
             addresses.retain(|address| !is_own(address));
         }
-        addresses.truncate(MAX_RESOLVED);
-        self.dial(ctx, discovery, target, addresses, peer);
+        if addresses.is_empty()
+            && let Some(route) = self.dialer.route(target)
+            && !self.dialer.is_self(target)
+        {
+            tracing::info!("peer {route} resolves only to this node; waiting for other addresses");
+            ctx.last_failure = None;
+        }
+        let connected = |peer: &PeerId| ctx.peers.contains(peer);
+        let addresses = self
+            .dialer
+            .resolved(ctx.now(), target, addresses, connected);
+        if !addresses.is_empty() {
+            self.dial(ctx, discovery, target, addresses, peer);
+        }
     }
 
     pub(super) fn on_dial_error(
@@ -318,15 +351,24 @@ impl DialManager {
             }
             DialError::LocalPeerId { address } => {
                 let address = strip_peer_id(&address);
-                if let Some(target) = target {
-                    self.dialer.remove_own_address(target, &address);
+                let is_external = discovery
+                    .own_addresses
+                    .external()
+                    .any(|own| *own == address);
+                let is_listener = is_external || is_own_listener(ctx, &address);
+                match target {
+                    Some(target) if is_listener => self.drop_own_address(target, &address),
+                    Some(target) => self.dialer.remove_own_address(target, &address),
+                    None => {}
                 }
                 if let Some(expected) = peer {
                     self.dialer.forget(&expected, &address);
                 }
-                let is_listener = ctx.swarm.listeners().any(|own| *own == address);
                 // Warn only once per address, since DNS names that resolve to it are redialed.
                 if discovery.own_addresses.record_self_dial(&address) && !is_listener {
+                    ctx.last_failure = Some(format!(
+                        "the node at {address} uses the same node.key as this one"
+                    ));
                     let key = ctx.config.identity_file.display();
                     tracing::warn!(
                         "the node at {address} has our own peer ID; unless it is this node, one data directory is a copy of the other and the two cannot connect; stop one of them, delete its node.key (here {key}) and restart it"
@@ -492,26 +534,37 @@ fn is_remote_failure(error: &DialError) -> bool {
     }
 }
 
+/// Whether `address` certainly leads to this node.
+fn is_own_listener(ctx: &Context, address: &Multiaddr) -> bool {
+    // A wildcard listener also accepts connections to all of 127.0.0.0/8, and to 0.0.0.0.
+    let is_wildcard = ctx
+        .config
+        .listen
+        .iter()
+        .any(|own| own.ip().is_unspecified());
+    let is_this_host = ip_of(address).is_some_and(|ip| ip.is_loopback() || ip.is_unspecified());
+    let is_alias = |own: &Multiaddr| {
+        let version = |address| ip_of(address).map(|ip| ip.is_ipv4());
+        version(own) == version(address) && own.iter().skip(1).eq(address.iter().skip(1))
+    };
+    let mut listeners = ctx.swarm.listeners();
+    listeners.any(|own| own == address || is_wildcard && is_this_host && is_alias(own))
+}
+
 /// A short reason for a dial error that suggests a wrong address or network key, if it is one.
 fn why_unreachable(error: &DialError) -> Option<String> {
     match error {
         DialError::Transport(ways) => {
-            let (_, error) = ways.first()?;
-            let (cause, kind) = innermost(error);
-            let text = cause.to_string();
-            let text = text.split(" (os error").next().unwrap_or_default();
-            let reason: String = text.chars().take(200).collect();
-            Some(match kind {
-                // If no TCP connection was made, the network key cannot be the cause.
-                Some(
-                    io::ErrorKind::ConnectionRefused
-                    | io::ErrorKind::HostUnreachable
-                    | io::ErrorKind::NetworkUnreachable
-                    | io::ErrorKind::TimedOut,
-                ) => reason,
-                Some(_) | None => {
-                    format!("{reason}, or the peer uses a different --network-key-file")
+            let (address, error) = ways.first()?;
+            Some(match (TcpFailure::behind(error), error) {
+                (Some(TcpFailure::Socket(reason)), _) => reason.clone(),
+                (Some(TcpFailure::Handshake(reason)), _) => format!(
+                    "the handshake failed: {reason}; the peer may use a different --network-key-file, or may reject this IP address"
+                ),
+                (None, TransportError::Other(_)) if !is_quic(address) => {
+                    format!("timed out after {DIAL_TIMEOUT:?}")
                 }
+                (None, _) => short_reason(error),
             })
         }
         DialError::WrongPeerId { obtained, .. } => {
@@ -525,47 +578,11 @@ fn why_unreachable(error: &DialError) -> Option<String> {
     }
 }
 
-/// Returns an error's root cause, and the kind of the innermost I/O error in its chain.
-fn innermost<'a>(
-    error: &'a (dyn Error + 'static),
-) -> (&'a (dyn Error + 'static), Option<io::ErrorKind>) {
-    let mut last: &'a (dyn Error + 'static) = error;
-    let mut kind = None;
-    loop {
-        let system = last.downcast_ref::<io::Error>();
-        kind = system.map(io::Error::kind).or(kind);
-        let wrapped = system
-            .and_then(io::Error::get_ref)
-            .map(|inner| inner as &(dyn Error + 'static));
-        match wrapped.or_else(|| last.source()) {
-            Some(inner) => last = inner,
-            None => return (last, kind),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use libp2p::core::transport::TransportError;
     use libp2p::swarm::ConnectionDenied;
 
     use super::*;
-
-    #[test]
-    fn dial_errors_are_summarized() {
-        let reason = |error: io::Error| {
-            // Transports wrap the underlying error.
-            let error = TransportError::Other(io::Error::other(error));
-            let address = socket_address(([127, 0, 0, 1], 1).into());
-            why_unreachable(&DialError::Transport(vec![(address, error)]))
-                .expect("transport errors have a reason")
-        };
-        let refused = reason(io::ErrorKind::ConnectionRefused.into());
-        assert_eq!(refused, "connection refused");
-        let broken = reason(io::ErrorKind::UnexpectedEof.into());
-        assert!(broken.contains("--network-key-file"), "{broken}");
-        assert_eq!(why_unreachable(&DialError::Aborted), None);
-    }
 
     #[test]
     fn local_dial_errors_are_not_attributed_to_the_peer() {

@@ -10,7 +10,7 @@ use super::context::{Context, Outgoing};
 use super::task_result::TaskResult;
 use crate::network::KnownPeer;
 use crate::network::discovery::{
-    Confirmed, DiscoveredPeer, OwnAddresses, PeerStore, Scope, advertisable, ip_of,
+    Confirmed, DiscoveredPeer, MulticastCheck, OwnAddresses, PeerStore, Scope, advertisable, ip_of,
     kademlia_protocol_id, reachable, strip_peer_id, with_listen_port,
 };
 use crate::network::limits::{ADDRESSES_PERIOD, OUTBOUND_TARGET};
@@ -36,6 +36,7 @@ const WALK_INTERVAL_IDLE: Duration = Duration::from_secs(600);
 pub(super) struct Discovery {
     pub(super) store: PeerStore,
     pub(super) own_addresses: OwnAddresses,
+    pub(super) multicast: MulticastCheck,
     /// Random per process, so that an attacker cannot predict which addresses we dial or share.
     salt: u64,
     /// When the next Kademlia random walk is due.
@@ -47,6 +48,7 @@ impl Discovery {
         Self {
             store,
             own_addresses: OwnAddresses::new(external),
+            multicast: MulticastCheck::default(),
             salt,
             next_walk: Duration::ZERO,
         }
@@ -77,7 +79,10 @@ impl Discovery {
     }
 
     /// Adds the addresses from a peer's response to the address book.
-    pub(super) fn on_addresses(&mut self, ctx: &Context, id: PeerId, list: &[PeerAddress]) {
+    pub(super) fn on_addresses(&mut self, ctx: &mut Context, id: PeerId, list: &[PeerAddress]) {
+        if let Some(peer) = ctx.peers.get_mut(&id) {
+            peer.addresses_received += list.len() as u64;
+        }
         let source = ctx.peers.get(&id).and_then(|peer| ip_of(peer.address()?));
         let Some(source) = source else { return };
         let (unix, local) = (unix_now(), *ctx.swarm.local_peer_id());
@@ -257,6 +262,7 @@ pub(super) fn request_addresses(ctx: &mut Context, now: Duration) {
     for (id, peer) in ctx.peers.iter_mut() {
         if peer.status.is_some() && !peer.inbound() && now >= peer.next_addresses {
             peer.next_addresses = now + pause;
+            peer.exchanges_addresses = true;
             due.push(*id);
         }
     }

@@ -363,8 +363,9 @@ impl GossipRelay {
         snapshot: ChainSnapshot,
     ) {
         self.block_quota.end(source, 1);
-        let peer = source.and_then(|source| ctx.peers.get(&source));
+        let peer = source.and_then(|source| ctx.peers.get_mut(&source));
         if let (Some(status), Some(peer)) = (has, peer) {
+            peer.relayed = peer.relayed.filter(|best| best.work > status.work).or(has);
             let peer = peer.key;
             ctx.notify_sync(SyncEvent::PeerHas { peer, status });
         }
@@ -457,7 +458,12 @@ impl GossipRelay {
     pub(super) fn publish(&mut self, ctx: &mut Context, publication: Publication) {
         let (topic, data) = self.address(&publication);
         match ctx.swarm.behaviour_mut().gossip.publish(topic, data) {
-            Ok(_) => {}
+            Ok(_) => {
+                if let Publication::Transactions { transactions, .. } = &publication {
+                    ctx.mempool
+                        .mark_broadcast(transactions.iter().map(|tx| tx.txid()));
+                }
+            }
             // Normal for a node without peers.
             Err(PublishError::NoPeersSubscribedToTopic) => self.outbox.hold(publication),
             // Gossipsub has marked these bytes as seen and will never send them.

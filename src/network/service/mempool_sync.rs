@@ -113,6 +113,7 @@ pub(super) fn serve(
 ) -> Response {
     let max = u64::try_from(budget.min(MAX_MEMPOOL_PAGE_BYTES)).unwrap_or(u64::MAX);
     let page = mempool.page_blocking(after.map(Cursor::from_bytes), max);
+    mempool.mark_broadcast(page.transactions.iter().map(|(_, tx)| tx.txid()));
     let transactions = page.transactions.into_iter();
     Response::Mempool(MempoolPage {
         transactions: transactions.map(|(_, transaction)| transaction).collect(),

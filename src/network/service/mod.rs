@@ -18,6 +18,7 @@
 //! | [`CompactDriver`] | compact block reconstruction |
 //! | [`RequestServer`] | responses to peers' requests |
 //! | [`Reporter`] | status and peer details for handles |
+//! | [`Diagnoser`] | why the node has no peers or is behind them |
 //!
 //! `validation`, `tx_validation` and `chain_snapshot` contain the background tasks that call the
 //! chain and the mempool; each returns a [`TaskResult`].
@@ -29,6 +30,7 @@ mod clock;
 mod compact;
 mod connections;
 mod context;
+mod diagnosis;
 mod dialing;
 mod discovery;
 mod gossip;
@@ -72,6 +74,7 @@ use clock::Timer;
 use compact::CompactDriver;
 use connections::ConnectionManager;
 use context::{Context, Effect, Outgoing};
+use diagnosis::Diagnoser;
 use dialing::DialManager;
 use discovery::Discovery;
 use gossip::GossipRelay;
@@ -82,7 +85,7 @@ use status_exchange::StatusExchange;
 use sync::SyncDriver;
 use task_result::TaskResult;
 
-pub(crate) use start::spawn_with_controls;
+pub(crate) use start::{canonical_peer_address, spawn_with_controls};
 pub use start::{check_external_address, check_free, check_peer_address, spawn};
 
 /// Interval of the timer tick, which is also the shortest delay of a transaction batch.
@@ -111,6 +114,7 @@ struct Service {
     compact: CompactDriver,
     server: RequestServer,
     reporter: Reporter,
+    diagnoser: Diagnoser,
     maintenance_timer: Timer,
     save_timer: Timer,
 }
@@ -246,6 +250,9 @@ impl Service {
             }
             SwarmEvent::NewListenAddr { address, .. } => {
                 tracing::info!(%address, "listening");
+                if ctx.config.mdns {
+                    self.discovery.multicast.on_listen_address(&address);
+                }
                 self.publish_status();
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
@@ -287,7 +294,12 @@ impl Service {
     fn on_behaviour_event(&mut self, event: BehaviourEvent) {
         let ctx = &mut self.ctx;
         match event {
-            BehaviourEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
+            BehaviourEvent::Identify(identify::Event::Received {
+                peer_id,
+                info,
+                connection_id,
+            }) => {
+                connections::on_identify(ctx, peer_id, connection_id, info.listen_addrs.clone());
                 let dialer = &mut self.dialing.dialer;
                 match status_exchange::incompatibility(ctx, &info) {
                     Some(reason) => self.bans.drop_incompatible(ctx, dialer, peer_id, &reason),
@@ -372,6 +384,7 @@ impl Service {
             return;
         };
         peer.received += 1;
+        peer.exchanges_addresses |= protocol == Protocol::Addresses;
         if !serving::check_limits(ctx, id, &request) {
             ctx.send_response(id, protocol, channel, Response::RateLimited);
             return;
@@ -408,6 +421,8 @@ impl Service {
                 if let Response::Status(status) = response {
                     status_exchange::on_status(ctx, &self.sync, &self.gossip, peer, status);
                     status_exchange::send_tip_if_needed(ctx, peer);
+                } else {
+                    status_exchange::on_rate_limited(ctx, &peer);
                 }
             }
             (Outgoing::Sync(request), Response::Headers(headers)) => self
@@ -651,7 +666,7 @@ impl Service {
         let (store, dialer) = (&mut self.discovery.store, &mut self.dialing.dialer);
         match command {
             Command::Peers(reply) => {
-                let _ = reply.send(self.reporter.peer_infos(ctx, &self.bans));
+                let _ = reply.send(self.reporter.peer_details(ctx, &self.bans, &self.sync));
             }
             Command::Add(route, reply) => {
                 let _ = reply.send(!dialer.has_manual(&route));
@@ -662,6 +677,7 @@ impl Service {
                 let _ = reply.send(());
             }
             Command::Remove(target, reply) => {
+                ctx.last_failure = None;
                 let _ = reply.send(self.dialing.remove(ctx, target));
             }
             Command::Added(reply) => {
@@ -680,7 +696,8 @@ impl Service {
                 let _ = reply.send(bans::unban(ctx, store, dialer, &target));
             }
             Command::Bans(reply) => {
-                let _ = reply.send(bans::list(store));
+                bans::expire(ctx, store, dialer);
+                let _ = reply.send(bans::list(ctx, store));
             }
             Command::ClearBans(reply) => {
                 bans::clear(ctx, store, dialer);
@@ -695,9 +712,6 @@ impl Service {
                 self.set_allowed(peers);
                 self.dialing.dial_due(&mut self.ctx, &mut self.discovery);
                 let _ = reply.send(());
-            }
-            Command::Allowed(reply) => {
-                let _ = reply.send(self.allowed.entries());
             }
             #[cfg(test)]
             Command::Panic => panic!("boo in the network"),
@@ -737,12 +751,13 @@ impl Service {
     fn maintain_peers(&mut self, now: Duration) {
         let ctx = &mut self.ctx;
         dialing::check_mdns_flood(ctx);
+        bans::expire(ctx, &mut self.discovery.store, &mut self.dialing.dialer);
         self.dialing.dial_due(ctx, &mut self.discovery);
         status_exchange::check_handshakes(ctx, now);
         connections::check_restarted(ctx, now);
         connections::close_duplicates(ctx, now);
         if !self.sync.is_behind() {
-            status_exchange::share_new_tip(ctx, now);
+            self.status.share_new_tip(ctx, now);
             self.mempool_sync.request_pages(ctx, now);
         }
         status_exchange::poll_peers(ctx, now);
@@ -751,6 +766,7 @@ impl Service {
             self.discovery.kademlia_tick(ctx, now);
         }
         self.gossip.check_liveness(ctx, now);
+        self.diagnoser.update(ctx, &self.dialing.dialer, &self.sync);
         self.publish_status();
     }
 

@@ -11,8 +11,7 @@ use super::gossip::GossipRelay;
 use super::sync::SyncDriver;
 use crate::network::discovery::peer_id_of;
 use crate::network::transport::Bandwidth;
-use crate::network::{NetworkMetrics, NetworkStatus, PeerInfo};
-use crate::primitives::unix_now;
+use crate::network::{NetworkMetrics, NetworkStatus, PeerDetails, PeerInfo};
 use crate::util::millis;
 
 /// Owns the status channel and the bandwidth counters.
@@ -77,14 +76,19 @@ impl Reporter {
                 .mesh_peers(&gossip.topics.transactions.hash())
                 .count(),
             silent_links: gossip.silent_links,
-            bans: discovery.store.bans(unix_now()).len(),
+            bans: discovery.store.bans(ctx.chain.now()).len(),
             addresses: discovery.store.address_book().len(),
             bytes: self.bandwidth.total(),
         }
     }
 
     /// Describes each peer that has completed the handshake.
-    pub(super) fn peer_infos(&self, ctx: &Context, bans: &BanManager) -> Vec<PeerInfo> {
+    pub(super) fn peer_details(
+        &self,
+        ctx: &Context,
+        bans: &BanManager,
+        sync: &SyncDriver,
+    ) -> Vec<PeerDetails> {
         let now = ctx.now();
         let gossip = &ctx.swarm.behaviour().gossip;
         ctx.peers
@@ -92,9 +96,9 @@ impl Reporter {
             // The connections of excluded peers are being closed.
             .filter(|(id, _)| !ctx.swarm.behaviour().gate.is_excluded(id))
             .filter_map(|(id, peer)| {
-                let status = peer.status.as_ref()?;
+                let best = peer.best()?;
                 let connection = peer.connections.first()?;
-                Some(PeerInfo {
+                let info = PeerInfo {
                     number: peer.key.0,
                     peer_id: id.to_string(),
                     address: connection.address.to_string(),
@@ -106,13 +110,19 @@ impl Reporter {
                     least_latency_ms: peer.min_latency.map(millis),
                     bytes: self.bandwidth.of(id),
                     agent: peer.agent.clone(),
-                    height: status.best_height,
-                    best_hash: status.best_hash,
-                    work: status.total_work,
+                    height: best.best_height,
+                    best_hash: best.best_hash,
+                    work: best.work,
                     score: bans.score(now, id),
                     gossip_score: gossip.peer_score(id).unwrap_or_default(),
                     messages_received: peer.received,
                     messages_sent: peer.sent,
+                };
+                Some(PeerDetails {
+                    info,
+                    presync_height: sync.machine.presync_height(peer.key),
+                    exchanges_addresses: peer.exchanges_addresses,
+                    addresses_received: peer.addresses_received,
                 })
             })
             .collect()

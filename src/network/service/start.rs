@@ -18,6 +18,7 @@ use super::clock::Timer;
 use super::compact::CompactDriver;
 use super::connections::ConnectionManager;
 use super::context::Context;
+use super::diagnosis::Diagnoser;
 use super::dialing::DialManager;
 use super::discovery::Discovery;
 use super::gossip::GossipRelay;
@@ -37,10 +38,9 @@ use crate::network::peers::{Dialer, Source, load_or_create_identity};
 use crate::network::sync::SyncState;
 use crate::network::transport::{Bandwidth, NetworkKey, Shaper};
 use crate::network::{
-    AddressError, ControlError, Controls, NetworkConfig, NetworkError, NetworkHandle,
+    AddressError, ControlError, Controls, Diagnosis, NetworkConfig, NetworkError, NetworkHandle,
     NetworkMetrics, NetworkStatus, behaviour,
 };
-use crate::primitives::unix_now;
 
 /// Starts the network task. Must be called inside a tokio runtime.
 ///
@@ -95,9 +95,10 @@ pub(crate) fn spawn_with_controls(
         bandwidth.clone(),
         shaper.clone(),
     )?;
-    for ban in book.bans(unix_now()) {
-        let left = ban.1.until.saturating_sub(unix_now());
-        let gate = &mut swarm.behaviour_mut().gate;
+    let (gate, clock) = (&mut swarm.behaviour_mut().gate, chain.clone());
+    gate.set_clock(Arc::new(move || clock.now()));
+    for ban in book.bans(chain.now()) {
+        let left = ban.1.until.saturating_sub(chain.now());
         gate.block(ban.0, Duration::from_secs(left));
     }
     let mut dialer = Dialer::default();
@@ -161,7 +162,11 @@ pub(crate) fn spawn_with_controls(
         external: Vec::new(),
         metrics: NetworkMetrics::default(),
     });
+    let (diagnosis, diagnosed) = watch::channel(Diagnosis::default());
+    let (allow_list, listed) = watch::channel(allowed.clone());
     let handle = NetworkHandle {
+        allowed: listed,
+        diagnosis: diagnosed,
         commands,
         status: watched,
         local_peer_id: local_peer_id.to_string(),
@@ -180,7 +185,7 @@ pub(crate) fn spawn_with_controls(
             discovery: Discovery::new(book, external, address_salt),
             dialing: DialManager::new(dialer),
             connections: ConnectionManager::new(),
-            allowed: AllowList::default(),
+            allowed: AllowList::new(allow_list),
             bans: BanManager::new(),
             status: StatusExchange::new(),
             sync: SyncDriver::new(snapshot, Arc::clone(&source)),
@@ -189,6 +194,7 @@ pub(crate) fn spawn_with_controls(
             compact: CompactDriver::default(),
             server: RequestServer::default(),
             reporter: Reporter::new(status, bandwidth),
+            diagnoser: Diagnoser::new(diagnosis),
             maintenance_timer: Timer::new(MAINTENANCE_INTERVAL),
             save_timer: Timer::new(SAVE_INTERVAL),
         };
@@ -208,7 +214,7 @@ fn external_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, NetworkError> 
             input: text.clone(),
             reason,
         };
-        let route = Route::parse(text).map_err(|error| refused(error.reason))?;
+        let route = Route::parse_with(text, None).map_err(refused)?;
         let Route::Addresses {
             addresses,
             peer: None,
@@ -230,6 +236,11 @@ fn external_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, NetworkError> 
 /// [`AddressError`] with the input and the reason.
 pub fn check_peer_address(text: &str) -> Result<(), AddressError> {
     Route::parse(text).map(drop)
+}
+
+/// Returns a peer address in the form in which [`NetworkHandle::added_peers`] lists it.
+pub(crate) fn canonical_peer_address(text: &str) -> Option<String> {
+    Route::parse(text).ok().map(|route| route.to_string())
 }
 
 /// Validates an external address without starting the network.

@@ -13,26 +13,33 @@ use crate::events::{Event as NodeEvent, PeerEvent};
 use crate::network::behaviour::protocol_id;
 use crate::network::peers::Peer;
 use crate::network::sync::{Event as SyncEvent, PeerStatus};
+use crate::primitives::BlockHash;
+use crate::util::TokenBucket;
 use crate::wire::{Protocol, Status};
 
 /// Bounds on the interval between status polls of one peer.
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(30);
-/// Minimum interval between status broadcasts. Peers allow 5 status requests per 15 s.
+/// Minimum interval between status broadcasts. Some peers allow 5 status requests per 15 s.
 const BROADCAST_INTERVAL: Duration = Duration::from_secs(5);
+/// Polls per [`MIN_POLL_INTERVAL`], over all peers, that only report a new tip. This bounds their
+/// cost in a dense network with short block intervals.
+const TIP_POLLS: u64 = 32;
 
 /// Schedules the status broadcasts that cover for gossip, within the peers' quotas.
 pub(super) struct StatusExchange {
     /// Broadcasts that have been requested and not sent yet.
     pending: u8,
     timer: Timer,
+    tip_polls: TokenBucket,
 }
 
 impl StatusExchange {
-    pub(super) const fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self {
             pending: 0,
             timer: Timer::new(BROADCAST_INTERVAL),
+            tip_polls: TokenBucket::new(TIP_POLLS, MIN_POLL_INTERVAL),
         }
     }
 
@@ -46,6 +53,21 @@ impl StatusExchange {
     pub(super) fn tick(&mut self, ctx: &mut Context, now: Duration) {
         if self.take_due(now) {
             poll_all(ctx, now);
+        }
+    }
+
+    /// Makes a poll due for the peers that have not been told our tip, as far as the quotas allow.
+    /// Gossip does not confirm a block, so this is how peers learn each other's heights.
+    pub(super) fn share_new_tip(&mut self, ctx: &mut Context, now: Duration) {
+        let tip = ctx.chain.reader().tip().hash;
+        for (_, peer) in ctx.peers.iter_mut() {
+            if peer.told_tip != tip
+                && !peer.polling
+                && peer.status_requests.available(now) > 0
+                && (peer.needs_tip || self.tip_polls.try_acquire(now, 1))
+            {
+                peer.next_poll = now;
+            }
         }
     }
 
@@ -105,7 +127,9 @@ pub(super) fn on_status(
     peer.agent.clone_from(&status.agent);
     peer.next_poll = now + poll;
     peer.status = Some(status);
+    peer.relayed = None;
     let key = peer.key;
+    ctx.last_failure = None;
     // A tip whose header we already have needs no further proof.
     if let Some(status) = chain_up_to(ctx.chain.reader(), &claim.best_hash) {
         ctx.notify_sync(SyncEvent::PeerHas { peer: key, status });
@@ -219,14 +243,10 @@ fn poll_all(ctx: &mut Context, now: Duration) {
     poll_peers(ctx, now);
 }
 
-/// Polls the peers that have not been told our tip, as far as their quotas allow. Gossip does not
-/// confirm a block, so this is how peers learn each other's heights between regular polls.
-pub(super) fn share_new_tip(ctx: &mut Context, now: Duration) {
-    let tip = ctx.chain.reader().tip().hash;
-    for (_, peer) in ctx.peers.iter_mut() {
-        if peer.told_tip != tip && peer.status_requests.available(now) > 0 {
-            peer.next_poll = now;
-        }
+/// Records that a peer rejected our status for its quota, and so has not learned our tip.
+pub(super) fn on_rate_limited(ctx: &mut Context, id: &PeerId) {
+    if let Some(peer) = ctx.peers.get_mut(id) {
+        peer.told_tip = BlockHash::default();
     }
 }
 

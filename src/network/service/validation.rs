@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use super::chain_snapshot::{SnapshotSource, chain_up_to};
 use super::task_result::{AnnouncementResult, TaskResult};
 use crate::chain::{BlockAccepted, ChainHandle, ChainReader, SubmitError};
-use crate::consensus::RuleError;
+use crate::consensus::{RuleError, check_header_context_free};
 use crate::network::NetworkError;
 use crate::network::gossip::Form;
 use crate::network::peers::Misbehavior;
@@ -47,12 +47,13 @@ pub(super) async fn validate_headers(
     chain: ChainHandle,
     snapshots: Arc<SnapshotSource>,
     peer: PeerKey,
-    headers: Vec<BlockHeader>,
+    mut headers: Vec<BlockHeader>,
     min_work: Work,
     presync: Option<Box<HeadersPresync>>,
 ) -> TaskResult {
     let (reader, source) = (chain.reader().clone(), Arc::clone(&snapshots));
     let now = chain.now();
+    let ends_in_future = drop_future_headers(&reader, now, &mut headers);
     let check = move || source.check_headers_work(&reader, now, headers, min_work, presync);
     let (stored, presync) = match tokio::task::spawn_blocking(check).await {
         Ok(Ok(outcome)) => (Ok(outcome.store), outcome.weighing),
@@ -66,6 +67,9 @@ pub(super) async fn validate_headers(
         Ok(headers) => {
             let last = headers.last().map(BlockHeader::hash);
             match store_headers(&chain, headers).await {
+                Ok(HeadersValidationResult::Accepted) if ends_in_future => {
+                    (HeadersValidationResult::Future, last)
+                }
                 Ok(result) => (result, last),
                 Err(gone) => return TaskResult::ChainStopped(gone),
             }
@@ -86,6 +90,24 @@ pub(super) async fn validate_headers(
         },
         Err(error) => TaskResult::ChainStopped(error),
     }
+}
+
+/// Removes the headers from the first one that is dated too far in the future, so that those before
+/// it can be stored. Returns whether any were removed.
+fn drop_future_headers(reader: &ChainReader, now: u64, headers: &mut Vec<BlockHeader>) -> bool {
+    let spec = reader.spec();
+    let latest = now.saturating_add(spec.max_future_drift.into());
+    let is_future = |header: &BlockHeader| {
+        u64::from(header.time) > latest && reader.header_info(&header.hash()).is_none()
+    };
+    // A header without proof of work stays, so that its sender is penalized.
+    let has_work = |header| check_header_context_free(spec, header, &header.hash()).is_ok();
+    let first = headers.iter().position(is_future);
+    let Some(first) = first.filter(|at| *at > 0 && has_work(&headers[*at])) else {
+        return false;
+    };
+    headers.truncate(first);
+    true
 }
 
 /// Stores headers. An error means that the chain has stopped.

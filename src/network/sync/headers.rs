@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::constants::stall_timeout;
 use super::machine::Sync;
-use super::peer::{HeaderState, NextHeaders, Peer};
+use super::peer::{HeaderState, NextHeaders, Obstacle, Peer};
 use super::presync::HeadersPresync;
 use super::types::{Action, HeadersValidationResult, PeerKey, SyncMisbehavior};
 use crate::network::limits::REQUEST_COST;
@@ -206,6 +206,7 @@ impl Sync {
                 peer.stalls = 0;
                 if presync.is_none() {
                     peer.unconnected = 0;
+                    peer.obstacle = None;
                 }
                 let is_redownload_starting = presync
                     .as_ref()
@@ -213,6 +214,7 @@ impl Sync {
                 if (full || is_redownload_starting) && goes_on {
                     let next = presync.as_ref().map_or(last, |presync| presync.next());
                     peer.next = NextHeaders::After(next);
+                    peer.presync_height = presync.as_ref().map_or(0, |presync| presync.height());
                     peer.presync = presync;
                 } else {
                     self.settle_claim(now, key, presync.as_deref(), out);
@@ -228,13 +230,20 @@ impl Sync {
                 peer.unconnected = 0;
                 SyncMisbehavior::UnconnectedHeaders
             }
-            HeadersValidationResult::Invalid => SyncMisbehavior::InvalidHeaders,
+            HeadersValidationResult::Invalid => {
+                peer.obstacle = Some(Obstacle::InvalidBlock);
+                SyncMisbehavior::InvalidHeaders
+            }
             HeadersValidationResult::OtherChain => SyncMisbehavior::FalseClaim,
             HeadersValidationResult::OnInvalid => {
                 peer.found_on_invalid(now);
                 return;
             }
-            HeadersValidationResult::Future | HeadersValidationResult::OurFault => {
+            HeadersValidationResult::Future => {
+                peer.found_in_future(now);
+                return;
+            }
+            HeadersValidationResult::OurFault => {
                 peer.back_off(now);
                 return;
             }
@@ -275,6 +284,8 @@ impl Sync {
             peer.refute(now, false);
             if is_light {
                 peer.wait_for_more(now);
+            } else if is_false {
+                peer.obstacle = Some(Obstacle::Undelivered);
             }
         }
         if is_false {

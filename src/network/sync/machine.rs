@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::downloads::Downloads;
-use super::peer::{HeaderState, NextHeaders, Peer};
+use super::peer::{HeaderState, NextHeaders, Obstacle, Peer};
 use super::types::{
     Action, CandidateTips, ChainSnapshot, Event, PeerKey, PeerStatus, RequestFailure, RequestId,
     SyncMisbehavior, SyncState,
@@ -230,9 +230,11 @@ impl Sync {
         let peers = self.peers.values();
         let mut ends: Vec<_> = peers
             .filter(|peer| !peer.is_withholding(self.now))
-            .flat_map(|peer| [Some(peer.claimed), peer.proven])
+            .flat_map(|peer| {
+                let proven = peer.proven.map(|proven| proven.best_hash);
+                [Some(peer.claimed.best_hash), proven, peer.latest]
+            })
             .flatten()
-            .map(|status| status.best_hash)
             .collect();
         ends.sort_unstable();
         ends.dedup();
@@ -240,6 +242,24 @@ impl Sync {
             had: ends,
             stuck: self.unavailable.blocks(self.now),
         }
+    }
+
+    /// What keeps us from following a peer's chain, assuming that it has more work than ours.
+    pub(crate) fn obstacle(&self, key: PeerKey) -> Option<Obstacle> {
+        self.peers.get(&key)?.current_obstacle(self.now)
+    }
+
+    /// The height that the presync of a peer's headers has reached, while it runs.
+    pub(crate) fn presync_height(&self, key: PeerKey) -> Option<u32> {
+        let peer = self.peers.get(&key)?;
+        let is_lent = matches!(
+            peer.header_state,
+            HeaderState::Validating {
+                in_presync: true,
+                ..
+            }
+        );
+        (is_lent || peer.presync.is_some()).then_some(peer.presync_height)
     }
 
     /// Whether the peer claims more work than the sync target.

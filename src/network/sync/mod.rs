@@ -43,6 +43,7 @@ pub use compat::*;
 pub use constants::min_relay_height;
 pub use machine::{Sizes, Sync};
 pub(super) use mempool::MempoolSync;
+pub(super) use peer::Obstacle;
 pub use presync::{HeadersPresync, PresyncError, PresyncOutcome, check_headers_work};
 pub use types::{
     Action, BlockValidationResult, CandidateTips, ChainSnapshot, Event, HeadersValidationResult,

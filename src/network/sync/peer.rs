@@ -14,6 +14,10 @@ const CLAIM_GRACE: Duration = Duration::from_secs(15);
 /// How long a refuted claim is ignored. Afterwards the peer may have the headers, or we may have
 /// reconsidered an invalid block.
 const REFUTED_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a chain that continues in the future is not requested again.
+const FUTURE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Consecutive stalls and failures after which a peer counts as not delivering.
+const MAX_STALLS: u32 = 3;
 /// Maximum doublings of [`REFUTED_TIMEOUT`] before a withholding peer is retried.
 const MAX_WITHHELD: u32 = 6;
 
@@ -56,6 +60,19 @@ pub(super) struct Refuted {
     pub(super) on_invalid: bool,
 }
 
+/// Why we do not follow a peer's chain although it has more work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Obstacle {
+    /// A block's timestamp is too far ahead of our clock.
+    FutureBlock,
+    /// A block is invalid, or marked invalid by the operator.
+    InvalidBlock,
+    /// The chain has less than the minimum chain work.
+    LowWork,
+    /// The peer does not send the headers or the blocks.
+    Undelivered,
+}
+
 /// The sync state of one peer.
 #[derive(Debug)]
 pub(super) struct Peer {
@@ -63,6 +80,13 @@ pub(super) struct Peer {
     pub(super) claimed: PeerStatus,
     /// The best chain of valid headers that the peer has sent or referenced.
     pub(super) proven: Option<PeerStatus>,
+    /// The chain that the peer referenced last. It has less work than `proven` if the peer has left
+    /// that chain after `invalidateblock`.
+    pub(super) latest: Option<BlockHash>,
+    /// What was wrong with the peer's latest headers.
+    pub(super) obstacle: Option<Obstacle>,
+    /// The height that `presync` has reached. It stays available while a task holds `presync`.
+    pub(super) presync_height: u32,
     /// The best chain whose headers the peer sent in response to our requests, as opposed to merely
     /// relaying one header. Cleared when a block is invalidated.
     pub(super) sent: Option<PeerStatus>,
@@ -104,6 +128,9 @@ impl Peer {
         Self {
             claimed: status,
             proven: None,
+            latest: None,
+            obstacle: None,
+            presync_height: 0,
             sent: None,
             credit_until: None,
             header_state: HeaderState::Idle,
@@ -155,6 +182,7 @@ impl Peer {
     /// Pauses requests to a peer whose chain has too little work. Otherwise each new tip would
     /// trigger a presync of the whole chain.
     pub(super) fn wait_for_more(&mut self, now: Duration) {
+        self.obstacle = Some(Obstacle::LowWork);
         self.paused_until = self.paused_until.max(now + REFUTED_TIMEOUT);
     }
 
@@ -163,6 +191,25 @@ impl Peer {
         self.refute(now, true);
         self.back_off(now);
         self.on_invalid = true;
+        self.obstacle = Some(Obstacle::InvalidBlock);
+    }
+
+    /// Ignores for a while the claim of a peer whose chain continues in the future. There is no
+    /// backoff, so that the blocks before that point are downloaded.
+    pub(super) fn found_in_future(&mut self, now: Duration) {
+        self.presync = None;
+        self.refuted = Some(Refuted {
+            claim: self.claimed.best_hash,
+            until: now + FUTURE_TIMEOUT,
+            on_invalid: false,
+        });
+        self.obstacle = Some(Obstacle::FutureBlock);
+    }
+
+    /// What keeps us from following this peer's chain, assuming that it has more work than ours.
+    pub(super) fn current_obstacle(&self, now: Duration) -> Option<Obstacle> {
+        let is_silent = self.is_withholding(now) || self.stalls >= MAX_STALLS;
+        self.obstacle.or(is_silent.then_some(Obstacle::Undelivered))
     }
 
     /// Shortens the backoff of a peer on an invalid chain, because the block may have been
@@ -195,12 +242,22 @@ impl Peer {
 
     /// Records the peer's latest status.
     pub(super) fn claim(&mut self, status: PeerStatus) {
+        // A tip loses work only when the peer invalidates a block, perhaps the same one as we did.
+        if self.on_invalid && status.work < self.claimed.work {
+            self.on_invalid = false;
+            self.obstacle = None;
+            (self.stalls, self.paused_until) = (0, Duration::ZERO);
+        }
         self.claimed = status;
         self.refuted = self.refuted.filter(|old| old.claim == status.best_hash);
     }
 
     /// Records that the peer referenced a valid header and should have the chain up to it.
     pub(super) fn prove(&mut self, status: PeerStatus) {
+        self.latest = Some(status.best_hash);
+        if status.work >= self.claimed.work {
+            self.obstacle = None;
+        }
         if self.proven.is_none_or(|proven| status.work > proven.work) {
             self.proven = Some(status);
             self.credit_until = None;

@@ -3,6 +3,7 @@
 
 mod bandwidth;
 mod close_timeout;
+mod failure;
 mod go_away;
 mod psk;
 mod shaping;
@@ -20,10 +21,12 @@ use super::limits::{
     CLOSE_TIMEOUT, QUIC_CONNECTION_BYTES, QUIC_STREAM_BYTES, QUIC_TIMEOUT, YAMUX_STREAMS,
 };
 use close_timeout::CloseTimeout;
+use failure::TcpError;
 use go_away::Yamux;
 
 pub(super) use bandwidth::Bandwidth;
 pub use bandwidth::ByteCounts;
+pub(super) use failure::{TcpFailure, short_reason};
 pub(super) use psk::NetworkKey;
 pub use psk::{NetworkKeyError, check_network_key, create_network_key};
 pub(super) use shaping::Shaper;
@@ -62,6 +65,12 @@ pub(crate) fn build(
         .map(|(peer, connection), _| {
             let connection = CloseTimeout::new(connection, CLOSE_TIMEOUT);
             (peer, StreamMuxerBox::new(connection))
+        })
+        .map_err(|error| {
+            // Each of the three handshakes puts the errors of the layers below it on the left.
+            let below_yamux = error.as_ref().left();
+            let below_noise = below_yamux.and_then(|error| error.as_ref().left());
+            TcpError::new(&error, below_noise.is_some_and(|error| error.is_left()))
         });
     let transport = if with_quic {
         quic::tokio::Transport::new(quic_config(key))

@@ -6,11 +6,13 @@
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use libp2p::pnet::{PnetConfig, PreSharedKey};
 use zeroize::Zeroizing;
+
+use crate::util::input::read_stream;
 
 /// The two header lines of a key file.
 const HEAD: &str = "/key/swarm/psk/1.0.0/\n/base16/\n";
@@ -90,11 +92,7 @@ impl NetworkKey {
         }
         let file = File::open(path).map_err(failed)?;
         check_mode(&file, path).map_err(failed)??;
-        // Preallocate, because reallocation would leave copies of the key in memory.
-        let mut text = Zeroizing::new(String::with_capacity(MAX_FILE as usize + 1));
-        file.take(MAX_FILE + 1)
-            .read_to_string(&mut text)
-            .map_err(failed)?;
+        let text = read_stream(file, MAX_FILE).map_err(failed)?;
         let mut lines = text.lines();
         for expected in HEAD.lines() {
             if lines.next().map(str::trim_end) != Some(expected) {

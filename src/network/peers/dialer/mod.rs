@@ -12,6 +12,7 @@
 mod target;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use libp2p::{Multiaddr, PeerId};
@@ -32,6 +33,10 @@ const MAX_TARGETS: usize = 1_100;
 const MAX_ADDRESSES: usize = 8;
 /// Maximum peer IDs remembered per target, since one DNS name can resolve to many nodes.
 const MAX_PEERS: usize = 64;
+/// Maximum addresses dialed at once per DNS name.
+const MAX_RESOLVED: usize = 16;
+/// Interval between lookups of a service name whose addresses are all connected.
+const RESOLVE_INTERVAL: Duration = Duration::from_secs(10);
 /// When two nodes discover each other by mDNS, the one with the larger peer ID waits this long
 /// before dialing, to avoid a duplicate connection.
 const MDNS_DIAL_DELAY: Duration = Duration::from_secs(3);
@@ -56,6 +61,10 @@ pub(crate) struct Dialer {
     full_since: Option<Duration>,
     /// Whether there is a list of allowed peers. Only the operator's targets are dialed then.
     is_restricted: bool,
+    /// Whether a manual peer or bootnode was dropped for being one of our listen addresses.
+    has_dropped_self: bool,
+    /// Random per process, so that nodes differ in their jitter and their choice of addresses.
+    salt: RandomState,
 }
 
 impl Dialer {
@@ -348,30 +357,109 @@ impl Dialer {
         if target.in_flight == 0 && matches!(target.source, Source::OneShot | Source::Advertised) {
             self.targets.remove(&id);
         } else if target.in_flight == 0 {
-            // Up to 25% jitter, different for each target, so that nodes do not dial in lockstep.
+            // Up to 25% jitter, different for each node, so that nodes do not dial in lockstep.
             let delay = target.delay(now);
-            let jitter = (id.0.wrapping_mul(0x9e37_79b9) >> 7) % (millis(delay) / 4 + 1);
+            let jitter = self.salt.hash_one((id, target.failures)) % (millis(delay) / 4 + 1);
             target.next = now + delay + Duration::from_millis(jitter);
             target.failures = target.failures.saturating_add(1);
         }
     }
 
-    /// Returns the address of a manual peer or bootnode whose failure should be logged now: the
-    /// first failure, then one per [`FAILURE_LOG_INTERVAL`]. A DNS name that has just connected is
-    /// not reported for its other addresses.
-    pub(crate) fn failure_to_log(&mut self, now: Duration, id: TargetId) -> Option<String> {
-        let target = self.targets.get_mut(&id)?;
+    /// Returns the address of a target that the operator gave, once its failures are worth a report.
+    pub(crate) fn failure_to_report(&self, id: TargetId) -> Option<String> {
+        let target = self.targets.get(&id)?;
         let is_given = match target.source {
             Source::Manual | Source::Bootnode => true,
             // The nodes of a network start at about the same time, in any order.
             Source::Allowed => target.failures >= ALLOWED_QUICK_RETRIES,
             Source::OneShot | Source::Mdns | Source::Known | Source::Advertised => false,
         };
-        if !is_given || target.in_flight > 0 || now < target.quiet_until {
-            return None;
-        }
+        (is_given && target.in_flight == 0).then(|| target.given.to_string())
+    }
+
+    /// Like [`Self::failure_to_report`], for the first failure and then one per
+    /// [`FAILURE_LOG_INTERVAL`]. A DNS name that is connected is not logged for its other addresses.
+    pub(crate) fn failure_to_log(&mut self, now: Duration, id: TargetId) -> Option<String> {
+        let name = self.failure_to_report(id)?;
+        let target = self
+            .targets
+            .get_mut(&id)
+            .filter(|target| now >= target.quiet_until)?;
         target.quiet_until = now + FAILURE_LOG_INTERVAL;
-        Some(target.given.to_string())
+        Some(name)
+    }
+
+    /// Selects which of a name's resolved `addresses`, without our own, to dial: a random sample of
+    /// those that lead to no connected peer. If there are none, the attempt ends here.
+    pub(crate) fn resolved(
+        &mut self,
+        now: Duration,
+        id: TargetId,
+        mut addresses: Vec<Multiaddr>,
+        connected: impl Fn(&PeerId) -> bool,
+    ) -> Vec<Multiaddr> {
+        let Some(target) = self.targets.get_mut(&id) else {
+            return Vec::new();
+        };
+        target.is_self = addresses.is_empty();
+        target.reached.retain(|(_, peer)| connected(peer));
+        if !target.reached.is_empty() {
+            target.quiet_until = now + FAILURE_LOG_INTERVAL;
+        }
+        addresses.retain(|address| target.reached.iter().all(|(known, _)| known != address));
+        addresses.sort_by_key(|address| self.salt.hash_one((address, now)));
+        addresses.truncate(MAX_RESOLVED.min(MAX_PEERS.saturating_sub(target.reached.len())));
+        if addresses.is_empty() {
+            target.in_flight = 0;
+            target.next = now + RESOLVE_INTERVAL;
+            if target.source == Source::OneShot {
+                self.targets.remove(&id);
+            }
+        }
+        addresses
+    }
+
+    /// Records which peer a service name's `address` leads to.
+    pub(crate) fn reached(&mut self, id: TargetId, address: &Multiaddr, peer: PeerId) {
+        if let Some(target) = self
+            .targets
+            .get_mut(&id)
+            .filter(|target| target.is_service())
+        {
+            target.reached.push((address.clone(), peer));
+        }
+    }
+
+    /// Whether the target is a name that last resolved only to our own addresses.
+    pub(crate) fn is_self(&self, id: TargetId) -> bool {
+        self.targets.get(&id).is_some_and(|target| target.is_self)
+    }
+
+    /// Whether there is anything to dial.
+    pub(crate) fn has_targets(&self) -> bool {
+        !self.targets.is_empty()
+    }
+
+    /// Whether manual peers or bootnodes were given, and all have turned out to be this node.
+    pub(crate) fn has_only_itself(&self) -> bool {
+        let is_given =
+            |target: &&Target| matches!(target.source, Source::Manual | Source::Bootnode);
+        let mut given = self.targets.values().filter(is_given).peekable();
+        (self.has_dropped_self || given.peek().is_some()) && given.all(|target| target.is_self)
+    }
+
+    /// Like [`Self::remove_own_address`], for an address on which we listen. Returns the address of
+    /// the manual peer or bootnode that this removed, if any.
+    pub(crate) fn remove_listen_address(
+        &mut self,
+        id: TargetId,
+        address: &Multiaddr,
+    ) -> Option<String> {
+        let name = self.failure_to_report(id);
+        self.remove_own_address(id, address);
+        let name = name.filter(|_| !self.targets.contains_key(&id));
+        self.has_dropped_self |= name.is_some();
+        name
     }
 
     /// Records that an attempt connected to `peer`.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use libp2p::PeerId;
+use libp2p::{Multiaddr, PeerId};
 
 use crate::network::discovery::{NetGroup, Route};
 
@@ -63,6 +63,10 @@ pub(super) struct Target {
     pub(super) given: Route,
     /// Peer IDs that were reached through this target.
     pub(super) peers: Vec<PeerId>,
+    /// For a service name, the peer that was last reached at each of its addresses.
+    pub(super) reached: Vec<(Multiaddr, PeerId)>,
+    /// Whether this name last resolved only to our own addresses.
+    pub(super) is_self: bool,
     pub(super) failures: u32,
     pub(super) next: Duration,
     /// Attempts in flight.
@@ -83,6 +87,8 @@ impl Target {
             given: route.clone(),
             route,
             peers: Vec::new(),
+            reached: Vec::new(),
+            is_self: false,
             failures: 0,
             next: when,
             in_flight: 0,
@@ -97,13 +103,19 @@ impl Target {
         matches!(self.source, Source::Allowed | Source::Manual)
     }
 
+    /// Whether this is a manual DNS name without a peer ID. It may stand for many nodes, so it is
+    /// resolved again while some of them are connected.
+    pub(super) fn is_service(&self) -> bool {
+        self.source == Source::Manual && matches!(self.route, Route::Name { peer: None, .. })
+    }
+
     /// Whether the target may be dialed now.
     pub(super) fn is_ready(&self, now: Duration, connected: impl Fn(&PeerId) -> bool) -> bool {
         self.in_flight == 0
             && self.next <= now
             && self.suspended_until <= now
             && !self.route.peer().is_some_and(|peer| connected(&peer))
-            && !self.peers.iter().any(connected)
+            && (self.is_service() || !self.peers.iter().any(connected))
     }
 
     pub(super) fn delay(&self, now: Duration) -> Duration {
@@ -194,6 +206,10 @@ impl Target {
                 SLOW.1
             }
         };
-        self.next = self.next.max(now + pause);
+        self.next = if self.is_service() {
+            now + pause
+        } else {
+            self.next.max(now + pause)
+        };
     }
 }

@@ -417,6 +417,51 @@ fn peer_rediscovered_by_mdns_is_dialed_immediately() {
 }
 
 #[test]
+fn service_name_is_resolved_again_and_only_its_new_addresses_are_dialed() {
+    let mut dialer = Dialer::default();
+    let name = Route::parse("quarry.example").unwrap();
+    let id = dialer.add(Source::Manual, name, ms(0)).unwrap();
+    let mut reached = HashSet::new();
+    let mut round = |dialer: &mut Dialer, now: u64, hosts: u8| {
+        if dialer.due(ms(now), 0, &[], |_| true).is_empty() {
+            return None;
+        }
+        let dialed = dialer.resolved(ms(now), id, (1..=hosts).map(address).collect(), |_| true);
+        dialer.set_attempts(id, dialed.len());
+        for address in &dialed {
+            assert!(
+                reached.insert(address.clone()),
+                "{address} is already connected"
+            );
+            let peer = PeerId::random();
+            dialer.reached(id, address, peer);
+            dialer.connected(ms(now), id, peer);
+        }
+        Some(dialed.len())
+    };
+    assert_eq!(round(&mut dialer, 0, 0), Some(0));
+    assert!(dialer.has_only_itself());
+    assert_eq!(round(&mut dialer, 9_999, 20), None);
+    let rounds = [10_000, 10_500, 11_000, 11_500].map(|now| round(&mut dialer, now, 20));
+    assert_eq!(rounds, [Some(16), Some(4), Some(0), None]);
+    assert!(!dialer.has_only_itself());
+    assert_eq!(round(&mut dialer, 21_000, 21), Some(1));
+    let more = (0..10).filter_map(|step| round(&mut dialer, 22_000 + step, 200));
+    assert_eq!(21 + more.sum::<usize>(), MAX_PEERS);
+}
+
+#[test]
+fn nodes_with_the_same_targets_redial_at_different_times() {
+    let next = |_| {
+        let mut dialer = Dialer::default();
+        let id = dialer.add(Source::Manual, route(1), ms(0)).unwrap();
+        dialer.failed(ms(0), id);
+        dialer.targets[&id].next
+    };
+    assert!((0..20).map(next).collect::<HashSet<_>>().len() > 1);
+}
+
+#[test]
 fn manual_target_with_our_own_id_is_dropped() {
     let mut dialer = Dialer::default();
     let id = dialer.add(Source::Manual, route(1), ms(0)).unwrap();

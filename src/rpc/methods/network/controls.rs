@@ -63,7 +63,7 @@ fn wrong_type(message: &str) -> RpcError {
 }
 
 fn getallowedpeers(call: &Call<'_>) -> RpcResult {
-    let allowed = call.runtime.block_on(network(call)?.allowed_peers());
+    let allowed = network(call)?.controls().allowed;
     Ok(allowed.map_or(Value::Null, |list| {
         list.iter().map(ToString::to_string).collect()
     }))
@@ -91,7 +91,12 @@ fn allowed_peer(entry: &Value) -> Result<AllowedPeer, RpcError> {
 }
 
 fn getlinks(call: &Call<'_>) -> RpcResult {
-    Ok(network(call)?.links().iter().map(describe).collect())
+    Ok(network(call)?
+        .controls()
+        .links
+        .iter()
+        .map(describe)
+        .collect())
 }
 
 fn describe(rule: &LinkRule) -> Value {

@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::network::{NetworkHandle, PeerInfo};
+use crate::network::{NetworkHandle, PeerDetails, PeerInfo};
 use crate::primitives::Amount;
+use crate::rpc::RpcContext;
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::amount::amount;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
@@ -33,7 +34,8 @@ pub(crate) static METHODS: &[Method] = &[
 \"connections\": n, \"connections_in\": n, \"connections_out\": n, \"networks\": [{\"name\": \"str\", \"limited\": true|false, \
 \"reachable\": true|false, \"proxy\": \"str\", \"proxy_randomize_credentials\": true|false}, ...], \"relayfee\": n, \
 \"incrementalfee\": n, \"localaddresses\": [{\"address\": \"str\", \"port\": n, \"score\": n}, ...], \
-\"multiaddresses\": [\"str\", ...] (Quarry: values for --peer), \"warnings\": [\"str\", ...]} (object)",
+\"multiaddresses\": [\"str\", ...] (Quarry: values for --peer), \"why_no_peers\"?: \"str\" (Quarry: present while no peer is connected), \
+\"warnings\": [\"str\", ...]} (object)",
         run: getnetworkinfo,
     },
     Method {
@@ -68,14 +70,15 @@ pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "getpeerinfo",
         params: &[],
-        description: "Returns data about each connected peer. Bytes are counted as in `getnettotals`. Quarry: adds `peerid`, `multiaddress`, `transport`, `score` (misbehavior; banned at 100), `gossip_score` and message counts. `addrbind`, `last_transaction`, `last_block`, `inflight`, `permissions`, `minfeefilter`, `session_id` and the per-message byte counts are always empty or 0.",
+        description: "Returns data about each connected peer. Bytes are counted as in `getnettotals`. Quarry: adds `peerid`, `multiaddress`, `transport`, `score` (misbehavior; banned at 100), `gossip_score` and message counts. `addrbind`, `last_transaction`, `last_block`, `inflight`, `addr_rate_limited`, `permissions`, `minfeefilter`, `session_id` and the per-message byte counts are always empty or 0.",
         result: "[{\"id\": n, \"addr\": \"str\", \"network\": \"str\", \"transport\": \"str\", \"services\": \"hex\", \
 \"servicesnames\": [\"str\", ...], \"relaytxes\": true|false, \"lastsend\": n, \"lastrecv\": n, \"bytessent\": n, \
 \"bytesrecv\": n, \"conntime\": n, \"timeoffset\": n, \"pingtime\"?: n, \"minping\"?: n, \"version\": n, \"subver\": \"str\", \
-\"inbound\": true|false, \"startingheight\": n, \"synced_headers\": n, \"synced_blocks\": n, \"connection_type\": \"str\", \
+\"inbound\": true|false, \"startingheight\": n, \"presynced_headers\": n (-1 outside headers presync), \"synced_headers\": n, \"synced_blocks\": n, \"connection_type\": \"str\", \
 \"peerid\": \"str\", \"best_hash\": \"hex\", \"chainwork\": \"hex\", \"score\": n, \"gossip_score\": n, \
 \"messages_received\": n, \"messages_sent\": n, \"multiaddress\": \"str\", \"addrbind\": \"str\", \"last_transaction\": n, \
 \"last_block\": n, \"bip152_hb_to\": true|false, \"bip152_hb_from\": true|false, \"inflight\": [n, ...], \"permissions\": [\"str\", ...], \
+\"addr_relay_enabled\": true|false, \"addr_processed\": n, \"addr_rate_limited\": n, \
 \"minfeefilter\": n, \"bytessent_per_msg\": {\"<message>\": n, ...}, \"bytesrecv_per_msg\": {\"<message>\": n, ...}, \
 \"transport_protocol_type\": \"str\", \"session_id\": \"str\"}, ...] (array)",
         run: getpeerinfo,
@@ -112,6 +115,12 @@ pub(crate) fn network<'a>(call: &Call<'a>) -> Result<&'a NetworkHandle, RpcError
         )
     };
     call.context.network.as_ref().ok_or_else(none)
+}
+
+/// The `warnings` of a result: why the node has no peers or does not follow them.
+pub(crate) fn warnings(context: &RpcContext) -> Vec<String> {
+    let network = context.network.as_ref();
+    network.map_or_else(Vec::new, |network| network.diagnosis().warnings)
 }
 
 fn setnetworkactive(call: &Call<'_>) -> RpcResult {
@@ -160,7 +169,7 @@ fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
             "proxy_randomize_credentials": false,
         })
     };
-    Ok(json!({
+    let mut result = json!({
         "version": CORE_VERSION,
         "subversion": subversion(),
         "protocolversion": FORMAT_VERSION,
@@ -177,8 +186,15 @@ fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
         "incrementalfee": rate(incremental_fee),
         "localaddresses": local,
         "multiaddresses": reached,
-        "warnings": [],
-    }))
+        "warnings": warnings(call.context),
+    });
+    let alone = network(call)
+        .ok()
+        .and_then(|network| network.diagnosis().alone);
+    if let Some(cause) = alone.filter(|_| peers == 0) {
+        result["why_no_peers"] = json!(cause);
+    }
+    Ok(result)
 }
 
 /// The BIP14 user agent. It must start with `/Satoshi:`, or btcd's RPC client (used by LND) assumes
@@ -249,8 +265,10 @@ fn getnodeaddresses(call: &Call<'_>) -> RpcResult {
 }
 
 fn getpeerinfo(call: &Call<'_>) -> RpcResult {
-    let mut peers = call.runtime.block_on(network(call)?.peers());
-    peers.sort_by(|a, b| (b.connected_seconds, &a.peer_id).cmp(&(a.connected_seconds, &b.peer_id)));
+    let mut peers = call.runtime.block_on(network(call)?.peer_details());
+    peers.sort_by(|PeerDetails { info: a, .. }, PeerDetails { info: b, .. }| {
+        (b.connected_seconds, &a.peer_id).cmp(&(a.connected_seconds, &b.peer_id))
+    });
     let now = (call.context.clock)();
     Ok(peers.iter().map(|peer| describe(peer, now)).collect())
 }
@@ -274,7 +292,8 @@ fn getnettotals(call: &Call<'_>) -> RpcResult {
     }))
 }
 
-fn describe(peer: &PeerInfo, now: u64) -> Value {
+fn describe(details: &PeerDetails, now: u64) -> Value {
+    let peer = &details.info;
     let connection = match (peer.inbound, peer.reserved) {
         (true, _) => "inbound",
         (false, true) => "manual",
@@ -309,6 +328,11 @@ fn describe(peer: &PeerInfo, now: u64) -> Value {
         "messages_received": peer.messages_received,
         "messages_sent": peer.messages_sent,
     });
+    rendered["presynced_headers"] = json!(details.presync_height.map_or(-1, i64::from));
+    rendered["addr_relay_enabled"] = json!(details.exchanges_addresses);
+    rendered["addr_processed"] = json!(details.addresses_received);
+    // Addresses arrive only in response to our requests, so none are rate-limited.
+    rendered["addr_rate_limited"] = json!(0);
     let times = [
         ("pingtime", peer.latency_ms),
         ("minping", peer.least_latency_ms),

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::network::BanTarget;
+use crate::network::{BanTarget, canonical_peer_address};
 use crate::rpc::error::{RpcError, code, truncated};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
@@ -18,7 +18,7 @@ pub(crate) static METHODS: &[Method] = &[
             required(
                 "node",
                 Kind::Text,
-                "host:port, or a multiaddress such as /ip4/10.0.0.7/tcp/7667 or /ip4/10.0.0.7/udp/7667/quic-v1",
+                "host, host:port, or a multiaddress such as /ip4/10.0.0.7/tcp/7667 or /ip4/10.0.0.7/udp/7667/quic-v1",
             )
             .with_example(r#""10.0.0.7:7667""#),
             required(
@@ -156,7 +156,8 @@ fn disconnectnode(call: &Call<'_>) -> RpcResult {
 fn getaddednodeinfo(call: &Call<'_>) -> RpcResult {
     let mut added = call.runtime.block_on(network(call)?.added_peers());
     if let Some(node) = call.args.text("node") {
-        added.retain(|peer| peer.address == node);
+        let node = canonical_peer_address(node);
+        added.retain(|peer| Some(&peer.address) == node.as_ref());
         if added.is_empty() {
             let message = "Error: Node has not been added.";
             return Err(RpcError::new(code::CLIENT_NODE_NOT_ADDED, message));
@@ -182,7 +183,7 @@ fn getaddednodeinfo(call: &Call<'_>) -> RpcResult {
 
 fn listbanned(call: &Call<'_>) -> RpcResult {
     let bans = call.runtime.block_on(network(call)?.bans());
-    let now = crate::primitives::unix_now();
+    let now = call.context.now();
     let rendered = bans.iter().map(|ban| {
         json!({
             "address": ban.target,
@@ -202,7 +203,7 @@ fn setban(call: &Call<'_>) -> RpcResult {
     let target: BanTarget = text.parse().map_err(|_| invalid(no_ban_target(text)))?;
     match call.args.required_text("command")? {
         "add" => {
-            let now = crate::primitives::unix_now();
+            let now = call.context.now();
             let time: u64 = call.args.integer("bantime")?.unwrap_or(0);
             let until = match call.args.boolean("absolute") {
                 Some(true) if time < now => {

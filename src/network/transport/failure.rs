@@ -1,0 +1,54 @@
+//! Distinguishes a TCP connection that could not be opened from one whose handshake failed.
+//!
+//! libp2p wraps transport errors in types that hide their kind and skip levels of the chain of
+//! sources. Only the root cause can be relied on, so the distinction is stored there.
+
+use std::error::Error;
+
+use thiserror::Error;
+
+/// The root cause of a failed TCP connection.
+#[derive(Debug, Error)]
+pub(crate) enum TcpFailure {
+    /// The operating system's error, such as a refused connection.
+    #[error("{0}")]
+    Socket(String),
+    /// The pre-shared key, Noise or Yamux handshake failed.
+    #[error("{0}")]
+    Handshake(String),
+}
+
+impl TcpFailure {
+    /// The failure behind an error of the whole transport. `None` for QUIC, and for a timeout.
+    pub(crate) fn behind<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Self> {
+        root_cause(error).downcast_ref()
+    }
+}
+
+/// The error type of the TCP transport.
+#[derive(Debug, Error)]
+#[error("{0}")]
+pub(super) struct TcpError(#[source] TcpFailure);
+
+impl TcpError {
+    pub(super) fn new(error: &(dyn Error + 'static), is_socket_error: bool) -> Self {
+        let reason = short_reason(error);
+        Self(if is_socket_error {
+            TcpFailure::Socket(reason)
+        } else {
+            TcpFailure::Handshake(reason)
+        })
+    }
+}
+
+/// The message of an error's root cause, without an error number.
+pub(crate) fn short_reason(error: &(dyn Error + 'static)) -> String {
+    let text = root_cause(error).to_string();
+    let text = text.split(" (os error").next().unwrap_or_default();
+    text.chars().take(200).collect()
+}
+
+fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
+    let chain = std::iter::successors(Some(error), |error| (*error).source());
+    chain.last().unwrap_or(error)
+}
