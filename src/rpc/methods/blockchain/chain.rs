@@ -13,6 +13,7 @@ use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::core_types;
 use crate::rpc::json::core_types::difficulty;
 use crate::rpc::methods::consistent_read::read_at_tip;
+use crate::rpc::methods::network::warnings;
 use crate::rpc::schema::method::{
     Call, Kind, Method, Param, RpcResult, SAMPLE_BLOCK, join_with_commas, optional, required,
     wrap_in_place,
@@ -192,7 +193,7 @@ fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> Value {
         "chainwork": tip.chainwork,
         "size_on_disk": size_on_disk(&call.context.database),
         "pruned": false,
-        "warnings": [],
+        "warnings": warnings(call.context),
     })
 }
 

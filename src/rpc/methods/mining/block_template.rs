@@ -59,9 +59,10 @@ fn check_ready_to_mine(context: &RpcContext) -> Result<(), RpcError> {
     if *context.spec() == ChainSpec::regtest() {
         return Ok(());
     }
+    let expects_peers = context.expects_peers && !network.diagnosis().has_only_itself;
     let status = network.status();
     let status = status.borrow();
-    if context.expects_peers && status.peers == 0 {
+    if expects_peers && status.peers == 0 {
         let message = "Quarry is not connected!";
         return Err(RpcError::new(code::CLIENT_NOT_CONNECTED, message));
     }

@@ -17,6 +17,7 @@ use crate::rpc::json::core_types::difficulty;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 use super::consistent_read::read_at_tip;
+use super::network::warnings;
 use block_template::getblocktemplate;
 use hash_rate::{HASH_RATE_BLOCKS, hash_rate};
 
@@ -134,7 +135,7 @@ fn mining_info(call: &Call<'_>, tip: &Tip, unconfirmed: usize) -> Value {
             "difficulty": difficulty(next),
             "target": core_types::target(next),
         },
-        "warnings": [],
+        "warnings": warnings(call.context),
     })
 }
 
