@@ -7,6 +7,7 @@
 //! | `doctor` | read-only diagnosis of a data directory |
 //! | `start`, `running`, `tasks` | startup order, task supervision and graceful shutdown |
 //! | `mining` | pauses mining during sync |
+//! | `funding` | coins for the test accounts on regtest |
 //! | `clock_watch` | warns about a wrong system clock |
 //! | `event_logger`, `telemetry` | logging of node events; log setup |
 //! | `signals` | SIGINT, SIGTERM and SIGHUP |
@@ -23,6 +24,7 @@ mod datadir;
 mod doctor;
 mod event_logger;
 mod fd_limit;
+mod funding;
 mod mining;
 mod running;
 mod signals;

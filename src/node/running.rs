@@ -1,5 +1,6 @@
 //! A running node: status queries, task supervision and graceful shutdown.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,11 +11,13 @@ use tokio_util::sync::CancellationToken;
 use super::config::Endpoints;
 use super::datadir::NetworkDir;
 use super::event_logger::Notice;
+use super::funding;
 use super::tasks::{TaskError, TaskExit, Tasks};
 use crate::chain::{ChainHandle, Tip};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, MinerStatus, StratumHandle, StratumInfo};
 use crate::network::{NetworkHandle, NetworkStatus};
+use crate::primitives::{Amount, PubkeyHash};
 use crate::rpc::{Cookie, NodeFile};
 
 /// Shutdown timeout. Tasks still running after it are abandoned, which is safe for the database.
@@ -135,6 +138,11 @@ impl NodeView {
             miner: self.miner.status(),
             stratum: self.stratum.as_ref().map(StratumHandle::info),
         }
+    }
+
+    /// Returns the value of an address's confirmed and mature coins. Blocking.
+    pub(crate) fn spendable(&self, hash: &PubkeyHash) -> io::Result<Amount> {
+        funding::spendable(self.chain.reader(), hash)
     }
 
     /// Subscribes to future notices.

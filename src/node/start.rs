@@ -23,6 +23,7 @@ use super::config::{Endpoints, NodeConfig};
 use super::datadir::open::{self, OpenError};
 use super::event_logger::{self, NOTICE_CAPACITY};
 use super::fd_limit::{FdLimit, TooFewFiles};
+use super::funding;
 use super::mining::{self, ExpectedPeers};
 use super::running::{Parts, Published, RunningNode};
 use super::tasks::{TaskError, Tasks};
@@ -165,6 +166,13 @@ impl Starting {
         let stratum_address = stratum_port.as_ref().map(|port| port.address);
         let stratum_instead_of = stratum_port.as_ref().and_then(|port| port.instead_of);
 
+        // Before the servers start, so that no client sees the accounts without their coins.
+        if let count @ 1.. = extended.test_accounts() {
+            let (chain, clock) = (self.chain.clone(), self.time.clock());
+            let funded = blocking(move || funding::fund(&chain, &clock, count)).await;
+            funded.flatten().map_err(system("with funded accounts"))?;
+        }
+
         let (mempool, mempool_task) = mempool::spawn_with_file(
             self.chain.clone(),
             Policy::default(),
@@ -190,6 +198,7 @@ impl Starting {
         self.check_cancelled()?;
         let miner = self.miner(config, &mempool)?;
         miner.set_hash_rate(extended.hash_rate);
+        miner.set_auto_mining(extended.auto_mining());
         let stop_miner = mining::StopOnDrop(miner.clone());
         let stratum = match stratum_port {
             None => None,

@@ -5,8 +5,11 @@
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use zeroize::Zeroizing;
+
+use super::units::parse_duration;
 
 /// The byte order mark, with which Windows editors start a file.
 pub(crate) const BOM: char = '\u{feff}';
@@ -64,6 +67,14 @@ pub(crate) fn address(text: &str) -> String {
         return text;
     }
     address.trim_matches('/').to_owned()
+}
+
+/// Parses a duration such as `200ms`, where a number without a unit is in seconds.
+pub(crate) fn seconds(text: &str) -> Result<Duration, String> {
+    match clean(text) {
+        number if number.parse::<f64>().is_ok() => parse_duration(&format!("{number}s")),
+        text => parse_duration(text),
+    }
 }
 
 /// Expands a leading `~`, which shells leave alone in `--flag=~/x`, in quotes and in files.

@@ -8,6 +8,9 @@ use serde_json::{Value, json};
 
 use super::support::{DataDir, FREE_PORTS, wait_until};
 
+/// An address that no wallet in these tests owns.
+pub const STRANGER: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+
 /// A regtest data directory whose background node, if any, is stopped when the test ends.
 pub struct Regtest(DataDir);
 
@@ -182,5 +185,104 @@ fn init_blockchain_takes_the_parameters_of_the_network() {
         "message = \"Héllo\"",
     ] {
         assert!(spec.contains(line), "{line}: {spec}");
+    }
+}
+
+#[test]
+fn funded_accounts_follow_the_test_phrase_and_can_spend() {
+    use bitcoin::bip32::{DerivationPath, Xpriv};
+
+    let datadir = Regtest::new();
+    let summary = datadir.detach(&["--ephemeral", "--fund", "3", "--automine"]);
+    let phrase = "test test test test test test test test test test test junk";
+    assert_eq!(summary["recovery_phrase"], phrase);
+    let seed = bip39::Mnemonic::parse(phrase)
+        .expect("a phrase")
+        .to_seed("");
+    let master = Xpriv::new_master(bitcoin::Network::Regtest, &seed).expect("a key");
+    let curve = bitcoin::secp256k1::Secp256k1::new();
+    for index in 0..3 {
+        let path = format!("m/44'/1'/0'/0/{index}");
+        let steps: DerivationPath = path.parse().expect("a path");
+        let key = master.derive_priv(&curve, &steps).expect("a key").to_priv();
+        let address = bitcoin::Address::p2pkh(key.public_key(&curve), bitcoin::Network::Regtest);
+        let expected = json!({
+            "address": address.to_string(), "private_key": key.to_wif(), "path": path, "balance": 50,
+        });
+        assert_eq!(summary["accounts"][index], expected);
+    }
+    datadir.rpc(&format!("sendtoaddress {STRANGER} 149"));
+    wait_until("the payment is mined", || {
+        datadir.balance(STRANGER) == "149"
+    });
+    datadir.run(&["stop"]).ok();
+    assert!(datadir.is_empty());
+}
+
+#[test]
+fn stored_accounts_are_funded_once_and_never_become_the_default_wallet() {
+    let datadir = Regtest::new();
+    for _ in 0..2 {
+        assert_eq!(
+            datadir.detach(&["--fund", "2"])["accounts"][1]["balance"],
+            50
+        );
+        assert_eq!(datadir.rpc("getblockcount"), 102);
+        datadir.run(&["stop"]).ok();
+    }
+    assert!(!datadir.file("wallet.json").exists());
+}
+
+#[test]
+fn block_time_mines_without_transactions() {
+    let datadir = Regtest::new();
+    datadir.detach(&["--block-time", "100ms"]);
+    wait_until("two blocks are mined", || {
+        datadir.rpc("getblockcount").as_u64() >= Some(2)
+    });
+}
+
+#[test]
+fn regtest_features_are_refused_on_other_networks() {
+    let datadir = DataDir::new();
+    for words in [
+        &["up", "--fund", "1"][..],
+        &["up", "--detach", "--automine"],
+        &["up", "--block-time", "1"],
+        &["faucet", STRANGER],
+        &["reorg", "1"],
+    ] {
+        datadir
+            .run(words)
+            .fails(2, &["only on regtest", "--chain regtest"]);
+    }
+    datadir
+        .run(&["up", "--fund", "101"])
+        .fails(2, &["0 to 100"]);
+    assert_eq!(datadir.snapshot(), []);
+}
+
+#[test]
+fn faucet_pays_and_reorg_takes_the_payment_back() {
+    let datadir = Regtest::new();
+    datadir.detach(&["--ephemeral"]);
+    for (flag, label) in [
+        ("--double-spend", "Double-spent"),
+        ("--drop", "Dropped     "),
+    ] {
+        let paid = datadir.json(&["faucet", STRANGER, "2.5"]);
+        assert_eq!(datadir.balance(STRANGER), "2.5");
+        let txid = paid["txid"].as_str().expect("a txid");
+        let printed = datadir.run(&["reorg", "1", flag, txid]).ok();
+        let tip = datadir.run(&["rpc", "getbestblockhash"]).ok();
+        let old = paid["blockhash"].as_str().expect("a hash");
+        for part in [
+            &format!("Disconnected {} {old}", paid["height"]),
+            &tip,
+            &format!("{label} {txid}"),
+        ] {
+            assert!(printed.contains(part), "{part}: {printed}");
+        }
+        assert_eq!(datadir.balance(STRANGER), "0");
     }
 }

@@ -30,7 +30,7 @@ pub(super) const SEND: &str = "Examples:
 
 pub(super) const UP: &str = "Examples:
   quarry up
-  quarry up --chain regtest --detach --ephemeral
+  quarry up --chain regtest --detach --ephemeral --fund 10
   quarry up --threads 1 --cpu-share 0.25
   quarry up --chain mynet.toml --peer 192.0.2.7:7667 --no-mine";
 
@@ -46,6 +46,14 @@ pub(super) const NETWORK: &str = "Examples:
 pub(super) const MINE: &str = "Examples:
   quarry mine 101 --chain regtest
   quarry mine 1 --address ADDRESS";
+
+pub(super) const FAUCET: &str = "Example:
+  quarry faucet --chain regtest ADDRESS 2.5";
+
+pub(super) const REORG: &str = "Examples:
+  quarry reorg --chain regtest 6
+  quarry reorg --chain regtest 1 --drop TXID
+  quarry reorg --chain regtest 1 --double-spend TXID";
 
 pub(super) const RPC: &str = "Examples:
   quarry rpc help

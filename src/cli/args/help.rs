@@ -6,7 +6,7 @@
 use clap::Command;
 
 /// Help headings and their commands. Every command must be in exactly one group.
-const GROUPS: [(&str, &[&str]); 5] = [
+const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Getting started",
         &[
@@ -44,6 +44,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "reindex",
         ],
     ),
+    ("Development", &["faucet", "reorg"]),
     ("Wallet", &["list-addresses", "restore-wallet", "wallet"]),
     ("Shell", &["completions", "man"]),
 ];

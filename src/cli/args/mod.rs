@@ -24,9 +24,8 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::miner::ThreadCount;
 use crate::node::{ExtendedSettings, LogFormat, Settings, chain_choice};
-use crate::primitives::Amount;
-use crate::util::input::clean;
-use crate::util::units::parse_duration;
+use crate::primitives::{Amount, Txid};
+use crate::util::input::{clean, seconds};
 pub(crate) use network::{NetworkArgs, NetworkCommand};
 pub(crate) use normalise::print_error;
 pub(crate) use send::SendArgs;
@@ -165,6 +164,12 @@ pub(crate) enum Command {
     // Without the alias, `m` would also be a prefix of `man`.
     #[command(alias = "m", after_help = examples::MINE)]
     Mine(MineArgs),
+    /// Pay an address from the regtest faucet, and confirm the payment
+    #[command(after_help = examples::FAUCET)]
+    Faucet(FaucetArgs),
+    /// Replace the last blocks of a regtest chain with a branch that has more work
+    #[command(after_help = examples::REORG)]
+    Reorg(ReorgArgs),
     /// Call a JSON-RPC method of the running node, like bitcoin-cli
     #[command(after_help = examples::RPC)]
     Rpc(RpcArgs),
@@ -297,14 +302,6 @@ fn amount(text: &str) -> Result<Amount, String> {
     parsed.map_err(|error| error.to_string())
 }
 
-/// Parses a duration. A number without a unit is in seconds.
-fn seconds(text: &str) -> Result<Duration, String> {
-    match clean(text) {
-        number if number.parse::<f64>().is_ok() => parse_duration(&format!("{number}s")),
-        text => parse_duration(text),
-    }
-}
-
 fn whole_seconds(text: &str) -> Result<u32, String> {
     let time = seconds(text)?;
     let whole = u32::try_from(time.as_secs())
@@ -345,6 +342,34 @@ pub(crate) struct MineArgs {
     /// wallet if necessary]
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) address: Option<String>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct FaucetArgs {
+    /// Recipient address
+    pub(crate) address: String,
+    /// Amount in coins
+    #[arg(default_value = "1", value_parser = amount, allow_negative_numbers = true)]
+    pub(crate) amount: Amount,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ReorgArgs {
+    /// Number of blocks to disconnect; their other transactions are mined again
+    #[arg(value_parser = one_or_more::<NonZeroU32>)]
+    pub(crate) depth: NonZeroU32,
+    /// Leave this transaction and its descendants unconfirmed until they are submitted again; may
+    /// be repeated
+    #[arg(long, value_name = "TXID", value_delimiter = ',', value_parser = txid)]
+    pub(crate) drop: Vec<Txid>,
+    /// Confirm a conflicting transaction in place of this one; may be repeated
+    #[arg(long, value_name = "TXID", value_delimiter = ',', value_parser = txid)]
+    pub(crate) double_spend: Vec<Txid>,
+}
+
+fn txid(text: &str) -> Result<Txid, &'static str> {
+    let parsed = clean(text).parse();
+    parsed.map_err(|_| "expected a transaction ID of 64 hexadecimal digits")
 }
 
 /// Parses a `NonZero` integer. The standard library's error for 0 is not meant for end users.

@@ -12,6 +12,7 @@ mod network;
 mod network_key;
 mod peers;
 mod print;
+mod regtest;
 mod reindex;
 mod rpc;
 mod rpc_auth;
@@ -66,6 +67,8 @@ fn in_context(context: &Context, command: &Command) -> CliResult {
         Command::GetBalance(args) => balance::run(context, args),
         Command::Send(args) => send::run(context, args),
         Command::Mine(args) => mine::run(context, args),
+        Command::Faucet(args) => regtest::faucet(context, args),
+        Command::Reorg(args) => regtest::reorg(context, args),
         Command::Rpc(args) => rpc::run(context, args),
         Command::NetworkKey(command) => network_key::run(context, command),
         Command::RpcAuth(args) => rpc_auth::run(context, args),

@@ -4,15 +4,23 @@
 //! struct literals, so a new field would break their users. These settings follow the same rules:
 //! each is a flag, an environment variable and a key of the configuration file.
 
+use std::str::FromStr;
+use std::time::Duration;
+
+use clap::builder::BoolishValueParser;
 use serde::Deserialize;
 
 use super::settings::{INTERFACES, MINING, PEERS, WALLET};
 use super::values::{self, cleaned};
 use crate::explorer::{BroadcastPolicy, CorsOrigin};
-use crate::miner::HashRate;
+use crate::miner::{AutoMining, HashRate};
 use crate::network::{AllowedPeer, Controls, LinkRule};
 use crate::primitives::Amount;
-use crate::wallet::ABSURD_FEE;
+use crate::util::input::seconds;
+use crate::util::units::format_duration;
+use crate::wallet::{ABSURD_FEE, MAX_TEST_ACCOUNTS};
+
+const REGTEST: &str = "Regtest";
 
 /// The settings from one source. A field that is `None` falls through to the next source.
 #[derive(Debug, Clone, Default, Deserialize, clap::Args)]
@@ -60,6 +68,22 @@ pub(crate) struct ExtendedSettings {
         value_parser = cleaned::<Amount>)]
     #[serde(deserialize_with = "values::some")]
     max_tx_fee: Option<Amount>,
+
+    /// Give spendable coins to N accounts of a public test phrase, and print their addresses and
+    /// keys; with --ephemeral they are also the default wallet
+    #[arg(long, help_heading = REGTEST, env = "QUARRY_FUND", value_name = "N",
+        value_parser = cleaned::<AccountCount>)]
+    #[serde(deserialize_with = "values::some")]
+    fund: Option<AccountCount>,
+    /// Mine a block at this interval, such as 1s or 200ms; 0 turns it off
+    #[arg(long, help_heading = REGTEST, env = "QUARRY_BLOCK_TIME", value_name = "TIME",
+        value_parser = cleaned::<BlockTime>)]
+    #[serde(deserialize_with = "values::some")]
+    block_time: Option<BlockTime>,
+    /// Mine a block whenever a transaction enters the mempool
+    #[arg(long, help_heading = REGTEST, env = "QUARRY_AUTOMINE", value_parser = BoolishValueParser::new(), value_name = "BOOL",
+        num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
+    automine: Option<bool>,
 }
 
 impl ExtendedSettings {
@@ -73,6 +97,9 @@ impl ExtendedSettings {
             esplora_cors: self.esplora_cors.or(other.esplora_cors),
             esplora_broadcast: self.esplora_broadcast.or(other.esplora_broadcast),
             max_tx_fee: self.max_tx_fee.or(other.max_tx_fee),
+            fund: self.fund.or(other.fund),
+            block_time: self.block_time.or(other.block_time),
+            automine: self.automine.or(other.automine),
         }
     }
 
@@ -84,9 +111,77 @@ impl ExtendedSettings {
         }
     }
 
+    /// Returns the number of test accounts to fund.
+    pub(crate) fn test_accounts(&self) -> u32 {
+        self.fund.map_or(0, |count| count.0)
+    }
+
+    /// Returns when the node mines blocks by itself, apart from the CPU miner.
+    pub(crate) fn auto_mining(&self) -> AutoMining {
+        AutoMining {
+            block_time: self.block_time.and_then(|time| time.0),
+            automine: self.automine.unwrap_or(false),
+            payout: None,
+        }
+    }
+
+    /// Returns a flag in use that works only on regtest.
+    pub(crate) fn regtest_flag(&self) -> Option<&'static str> {
+        let auto = self.auto_mining();
+        let flags = [
+            ("--fund", self.test_accounts() > 0),
+            ("--block-time", auto.block_time.is_some()),
+            ("--automine", auto.automine),
+        ];
+        flags
+            .into_iter()
+            .find_map(|(flag, is_used)| is_used.then_some(flag))
+    }
+
     /// Returns the highest fee that a wallet transaction may pay.
     pub(crate) fn max_tx_fee(&self) -> Amount {
         let default = || Amount::from_units(ABSURD_FEE).expect("the default is below the supply");
         self.max_tx_fee.unwrap_or_else(default)
+    }
+}
+
+/// A value of `--fund`.
+#[derive(Debug, Clone, Copy)]
+struct AccountCount(u32);
+
+impl FromStr for AccountCount {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let count = text
+            .parse()
+            .ok()
+            .filter(|count| *count <= MAX_TEST_ACCOUNTS);
+        count
+            .map(Self)
+            .ok_or_else(|| format!("expected a number of accounts from 0 to {MAX_TEST_ACCOUNTS}"))
+    }
+}
+
+/// A value of `--block-time`; `None` is off.
+#[derive(Debug, Clone, Copy)]
+struct BlockTime(Option<Duration>);
+
+impl FromStr for BlockTime {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match seconds(text)? {
+            Duration::ZERO => Ok(Self(None)),
+            time if AutoMining::BLOCK_TIMES.contains(&time) => Ok(Self(Some(time))),
+            _ => {
+                let (least, most) = AutoMining::BLOCK_TIMES.into_inner();
+                Err(format!(
+                    "expected 0, or {} to {}",
+                    format_duration(least),
+                    format_duration(most)
+                ))
+            }
+        }
     }
 }

@@ -10,3 +10,4 @@ pub(super) mod hd;
 pub(super) mod imports;
 pub(super) mod lock;
 pub(super) mod mnemonic;
+pub(super) mod test_accounts;

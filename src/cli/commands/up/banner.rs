@@ -4,10 +4,13 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
+use super::accounts::Accounts;
 use crate::cli::context::Context;
 use crate::cli::term::screen::Screen;
 use crate::consensus::ChainSpec;
+use crate::miner::AutoMining;
 use crate::node::{Endpoints, NodeConfig};
+use crate::util::units::format_duration;
 
 /// The startup summary. Its serialized fields are the output of `up --json`.
 #[derive(Debug, Serialize)]
@@ -27,6 +30,12 @@ pub(super) struct Summary {
     stratum: Option<String>,
     peer_addresses: Vec<String>,
     stepped_over: Vec<String>,
+    /// The accounts of `--fund`.
+    #[serde(flatten)]
+    pub(super) funded: Option<Accounts>,
+    /// When blocks are mined apart from the CPU miner, in words.
+    #[serde(skip)]
+    auto_mining: Option<String>,
     /// Example commands that address this node.
     #[serde(skip)]
     commands: Vec<String>,
@@ -85,6 +94,8 @@ impl Summary {
             stratum: endpoints.stratum.map(|at| at.to_string()),
             peer_addresses,
             stepped_over: stepped_over.collect(),
+            funded: None,
+            auto_mining: describe(context.extended.auto_mining()),
             commands: commands.map(|words| context.command(words)).into(),
             start_another: match spec {
                 _ if is_custom => "quarry --chain NETWORK.toml up",
@@ -152,7 +163,7 @@ impl Summary {
                 self.threads, self.cpu_share
             ),
             Some(address) => format!("to {address}, threads: {}", self.threads),
-            None => "off".to_owned(),
+            None => self.auto_mining.clone().unwrap_or_else(|| "off".to_owned()),
         };
         let rows = [
             (
@@ -178,6 +189,10 @@ impl Summary {
                 .iter()
                 .map(|note| format!("  note: {note}")),
         );
+        if let Some(funded) = &self.funded {
+            lines.push(String::new());
+            lines.extend(funded.lines());
+        }
         lines
     }
 
@@ -204,6 +219,15 @@ impl Summary {
         lines.push(String::new());
         lines.join("\n")
     }
+}
+
+fn describe(auto: AutoMining) -> Option<String> {
+    let timed = auto
+        .block_time
+        .map(|time| format!("every {}", format_duration(time)));
+    let on_demand = auto.automine.then(|| "for each transaction".to_owned());
+    let times: Vec<_> = timed.into_iter().chain(on_demand).collect();
+    (!times.is_empty()).then(|| format!("a block {}", times.join(" and ")))
 }
 
 #[cfg(test)]

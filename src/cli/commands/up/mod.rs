@@ -1,6 +1,7 @@
 //! The `up` command: runs a node, with a banner and a status line on a terminal, or plain log
 //! output otherwise.
 
+mod accounts;
 mod banner;
 mod detach;
 mod status_line;
@@ -13,7 +14,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
-use tokio::task::spawn_blocking;
+use tokio::task::{block_in_place, spawn_blocking};
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
@@ -28,6 +29,7 @@ use crate::consensus::ChainSpec;
 use crate::node::{self, Ephemeral, Node, NodeConfig, RunningNode, StartError, StratumSettings};
 use crate::primitives::PubkeyHash;
 use crate::rpc::{Client, RpcUser};
+use accounts::Accounts;
 use banner::Summary;
 
 /// Maximum number of tokio worker threads. Few are needed, because mining and validation have their
@@ -52,6 +54,7 @@ enum Report {
 
 /// Runs a node until it is stopped or fails, or with `--detach` starts one.
 pub(super) fn run(context: Context, args: &UpArgs) -> CliResult {
+    check_regtest_flags(&context)?;
     if args.detach && !detach::is_background() {
         return detach::launch(&context);
     }
@@ -60,9 +63,20 @@ pub(super) fn run(context: Context, args: &UpArgs) -> CliResult {
     run_until_stopped(|stop| async {
         if args.ephemeral {
             ephemeral = Some(create_ephemeral(&context)?);
+            accounts::create_wallet(&context)?;
         }
         start_and_run(Arc::new(context), args.detach, stop).await
     })
+}
+
+fn check_regtest_flags(context: &Context) -> CliResult {
+    match context.extended.regtest_flag() {
+        Some(flag) if !is_on_regtest(context) => Err(CliError::Usage(format!(
+            "{flag} works only on regtest, where blocks need no work, but the network is '{}': add --chain regtest",
+            context.spec.name
+        ))),
+        _ => Ok(()),
+    }
 }
 
 fn create_ephemeral(context: &Context) -> CliResult<Ephemeral> {
@@ -82,6 +96,7 @@ fn create_ephemeral(context: &Context) -> CliResult<Ephemeral> {
 /// Like [`run`], but also stops the node when standard input closes. The supervisor holds the other
 /// end of that pipe, so the node cannot outlive it, even if the supervisor is killed.
 pub(super) fn run_as_child(context: Context) -> CliResult {
+    check_regtest_flags(&context)?;
     run_until_stopped(|stop| async move {
         stop_with_input(stop.clone()).or_fail_to("watch standard input")?;
         start_and_run(Arc::new(context), false, stop).await
@@ -297,11 +312,14 @@ async fn run_node(
     let endpoints = node.endpoints().clone();
     let summary = async {
         let addresses = view.peer_addresses(ADDRESS_TIMEOUT).await;
-        Summary::new(context, config, &endpoints, addresses)
+        let mut summary = Summary::new(context, config, &endpoints, addresses);
+        let funded = block_in_place(|| Accounts::read(context, &view));
+        summary.funded = funded.inspect_err(|_| stop.cancel())?;
+        CliResult::Ok(summary)
     };
     let Report::Screen(screen) = report else {
         let announce = async {
-            let summary = summary.await;
+            let summary = summary.await?;
             summary.log();
             match report {
                 // A node whose caller has not learnt that it is running must not stay behind.
@@ -309,7 +327,10 @@ async fn run_node(
                     announce_detached(context, &summary, log, &stop).inspect_err(|_| stop.cancel())
                 }
                 _ if context.out.is_json() => context.out.json(&json!(summary)),
-                _ => Ok(()),
+                _ => summary
+                    .funded
+                    .iter()
+                    .try_for_each(|funded| context.out.line(funded.lines().join("\n"))),
             }
         };
         let (announced, ended) = tokio::join!(announce, node.run_with_cause());
@@ -317,15 +338,16 @@ async fn run_node(
         return announced;
     };
     let show = async {
-        summary.await.print(screen);
+        summary.await?.print(screen);
         let keys = keyboard::watch(stop.clone(), |_| {});
         status_line::run(screen, &view, stop.clone()).await;
-        keys
+        CliResult::Ok(keys)
     };
     let (keys, ended) = tokio::join!(show, node.run_with_cause());
     screen.clear_status();
-    drop(keys);
+    let shown = keys.map(drop);
     ended.or_fail()?;
+    shown?;
     screen.line("Stopped.");
     Ok(())
 }
