@@ -53,6 +53,8 @@ pub mod network;
 
 pub mod wallet_service;
 
+mod snapshot;
+
 pub mod rpc;
 
 pub mod explorer;

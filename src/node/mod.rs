@@ -6,6 +6,7 @@
 //! | `datadir` | data directory layout, database locking, offline access and reindex |
 //! | `doctor` | read-only diagnosis of a data directory |
 //! | `start`, `running`, `tasks` | startup order, task supervision and graceful shutdown |
+//! | `handover` | state kept across the restart that restores a snapshot |
 //! | `mining` | pauses mining during sync |
 //! | `funding` | coins for the test accounts on regtest |
 //! | `clock_watch` | warns about a wrong system clock |
@@ -25,6 +26,7 @@ mod doctor;
 mod event_logger;
 mod fd_limit;
 mod funding;
+mod handover;
 mod mining;
 mod running;
 mod signals;
@@ -53,6 +55,7 @@ pub use doctor::{Diagnosis, Finding, Level, diagnose, shell_word};
 pub use event_logger::Notice;
 pub use fd_limit::TooFewFiles;
 pub(crate) use fd_limit::raise_fd_limit;
+pub(crate) use handover::Handover;
 pub use running::{NodeError, NodeStatus, NodeView, RunningNode};
 pub use signals::stop_on_signals;
 pub use start::{Node, StartError};

@@ -12,13 +12,15 @@ use super::config::Endpoints;
 use super::datadir::NetworkDir;
 use super::event_logger::Notice;
 use super::funding;
+use super::handover::{Adjustable, Handover, Presence, Sockets};
 use super::tasks::{TaskError, TaskExit, Tasks};
-use crate::chain::{ChainHandle, Tip};
+use crate::chain::{ChainHandle, SettableClock, Tip};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, MinerStatus, StratumHandle, StratumInfo};
 use crate::network::{NetworkHandle, NetworkStatus};
 use crate::primitives::{Amount, PubkeyHash};
 use crate::rpc::{Cookie, NodeFile};
+use crate::wallet_service::WalletService;
 
 /// Shutdown timeout. Tasks still running after it are abandoned, which is safe for the database.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(9);
@@ -66,8 +68,12 @@ pub(super) struct Parts {
     pub(super) stratum: Option<StratumHandle>,
     pub(super) notices: broadcast::Sender<Notice>,
     pub(super) endpoints: Endpoints,
+    pub(super) wallets: WalletService,
+    pub(super) time: SettableClock,
+    /// Second handles of the servers' sockets, until shutdown begins.
+    pub(super) sockets: Option<Sockets>,
     /// Removes `node.json` and the RPC cookie when dropped.
-    pub(super) _published: Published,
+    pub(super) published: Published,
 }
 
 /// Guard that removes `node.json` and the RPC cookie, through which commands find the node.
@@ -84,6 +90,10 @@ impl Published {
             node_file,
             cookie,
         }
+    }
+
+    pub(super) fn cookie(&self) -> Arc<Cookie> {
+        Arc::clone(&self.cookie)
     }
 }
 
@@ -197,14 +207,20 @@ impl RunningNode {
     /// the tasks that submit work, then the mempool, and finally the chain. Shutdown takes less
     /// than ten seconds.
     ///
+    /// The `restoresnapshot` RPC also ends the run. The next start then has the restored state.
+    ///
     /// # Errors
     /// The first [`NodeError`] that occurred.
     pub async fn run(self) -> Result<(), NodeError> {
-        self.run_with_cause().await.map_err(|failure| failure.error)
+        self.run_with_cause()
+            .await
+            .map(drop)
+            .map_err(|failure| failure.error)
     }
 
-    /// Like [`Self::run`], but the error exposes the failed task's error as its source.
-    pub(crate) async fn run_with_cause(mut self) -> Result<(), Failure> {
+    /// Like [`Self::run`], but the error exposes the failed task's error as its source. If the
+    /// node stopped to restore a snapshot, returns the state with which to start it again.
+    pub(crate) async fn run_with_cause(mut self) -> Result<Option<Handover>, Failure> {
         let cancel = self.cancel.clone();
         let mut failure = tokio::select! {
             // Check cancellation first, so that a task exiting on request is not mistaken for a
@@ -217,6 +233,10 @@ impl RunningNode {
             tracing::error!(%error, "stopping");
         }
         cancel.cancel();
+        // Without a restart, the sockets must close now, so that new clients are refused.
+        let is_restoring = self.parts.published.dir.snapshots().is_restoring();
+        let kept = self.parts.sockets.take().filter(|_| is_restoring);
+        let kept = kept.map(|sockets| (sockets, self.adjustable()));
         self.parts.chain.begin_shutdown();
         let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         let shut_down = self.shut_down(&mut failure);
@@ -228,12 +248,31 @@ impl RunningNode {
             };
             failure.get_or_insert(Failure { error, cause: None });
         }
-        match failure {
-            Some(error) => Err(error),
-            None => {
-                tracing::info!("node stopped");
-                Ok(())
-            }
+        if let Some(error) = failure {
+            return Err(error);
+        }
+        let Some((sockets, adjustable)) = kept else {
+            tracing::info!("node stopped");
+            return Ok(None);
+        };
+        let presence = Presence {
+            sockets,
+            p2p: self.parts.endpoints.p2p,
+            published: self.parts.published,
+        };
+        Ok(Some(Handover {
+            presence,
+            adjustable,
+        }))
+    }
+
+    fn adjustable(&self) -> Adjustable {
+        Adjustable {
+            time: self.parts.time.clone(),
+            controls: self.parts.network.controls(),
+            hash_rate: self.parts.miner.target_hash_rate(),
+            auto_mining: self.parts.miner.auto_mining(),
+            wallets: self.parts.wallets.names(),
         }
     }
 

@@ -24,6 +24,7 @@ use super::datadir::open::{self, OpenError};
 use super::event_logger::{self, NOTICE_CAPACITY};
 use super::fd_limit::{FdLimit, TooFewFiles};
 use super::funding;
+use super::handover::{Adjustable, Handover, Presence, Sockets};
 use super::mining::{self, ExpectedPeers};
 use super::running::{Parts, Published, RunningNode};
 use super::tasks::{TaskError, Tasks};
@@ -42,6 +43,8 @@ use crate::wallet_service::WalletService;
 const OPEN_CANCEL_TIMEOUT: Duration = Duration::from_secs(4);
 /// Shutdown timeout for the components of a node that failed to start.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(4);
+/// Interval between checks whether the saved mempool has been loaded.
+const LOAD_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The node could not start. Its stored data is unchanged.
 #[derive(Debug, thiserror::Error)]
@@ -88,18 +91,24 @@ impl Node {
         config: NodeConfig,
         stop: CancellationToken,
     ) -> Result<RunningNode, StartError> {
-        Self::start_with(config, &ExtendedSettings::default(), stop).await
+        Self::start_with(config, &ExtendedSettings::default(), None, stop).await
     }
 
-    /// Like [`Self::start`], with the settings that [`NodeConfig`] lacks.
+    /// Like [`Self::start`], with the settings that [`NodeConfig`] lacks. With a `handover`, the
+    /// node takes the place of one that stopped to restore a snapshot.
     pub(crate) async fn start_with(
         config: NodeConfig,
         extended: &ExtendedSettings,
+        handover: Option<Handover>,
         stop: CancellationToken,
     ) -> Result<RunningNode, StartError> {
         let started = Instant::now();
         let files = FdLimit::raise(config.stratum.is_some())?;
-        let time = SettableClock::default();
+        let (presence, adjustable) = match handover {
+            Some(handover) => (Some(handover.presence), handover.adjustable),
+            None => (None, Adjustable::initial(extended)),
+        };
+        let time = adjustable.time.clone();
         let dir = config.folder.network(&config.spec);
         let (chain, writer) = {
             let (dir, spec) = (dir.clone(), config.spec.clone());
@@ -123,7 +132,10 @@ impl Node {
             mempool: None,
         };
         starting.tasks.spawn_join("chain", move || writer.join());
-        match starting.start_components(&config, extended, started).await {
+        match starting
+            .start_components(&config, extended, adjustable, presence, started)
+            .await
+        {
             Ok(parts) => Ok(RunningNode::new(parts, starting.tasks, starting.cancel)),
             Err(error) => {
                 starting.abandon().await;
@@ -148,26 +160,27 @@ impl Starting {
         &mut self,
         config: &NodeConfig,
         extended: &ExtendedSettings,
+        adjustable: Adjustable,
+        presence: Option<Presence>,
         started: Instant,
     ) -> Result<Parts, StartError> {
         let dir = config.folder.network(&config.spec);
-        let offset = config.port_offset;
         self.check_cancelled()?;
-        // A default port must not take a port that is explicitly configured for a service bound
-        // later.
-        let is_configured = |address| config.is_configured(address);
-        let bind = |service, at| ports::bind_unless(service, at, offset, is_configured);
-        let rpc_port = bind(Service::Rpc, config.rpc_listen)?;
-        let explorer_port = bind(Service::Explorer, config.explorer_listen)?;
-        let stratum_port = config
-            .stratum
-            .map(|stratum| bind(Service::Stratum, stratum.listen))
-            .transpose()?;
+        let is_restart = presence.is_some();
+        let (sockets, p2p, published) = match presence {
+            Some(old) => (old.sockets, Some(old.p2p), Some(old.published)),
+            None => (Sockets::bind(config)?, None, None),
+        };
+        let Sockets {
+            rpc: rpc_port,
+            explorer: explorer_port,
+            stratum: stratum_port,
+        } = sockets.try_clone().map_err(system("the servers"))?;
         let stratum_address = stratum_port.as_ref().map(|port| port.address);
         let stratum_instead_of = stratum_port.as_ref().and_then(|port| port.instead_of);
 
         // Before the servers start, so that no client sees the accounts without their coins.
-        if let count @ 1.. = extended.test_accounts() {
+        if !is_restart && let count @ 1.. = extended.test_accounts() {
             let (chain, clock) = (self.chain.clone(), self.time.clock());
             let funded = blocking(move || funding::fund(&chain, &clock, count)).await;
             funded.flatten().map_err(system("with funded accounts"))?;
@@ -184,6 +197,12 @@ impl Starting {
         self.tasks
             .spawn_join("mempool", move || mempool_task.join());
 
+        // The first call after a restore must see the whole restored mempool.
+        while is_restart && mempool.info().await.is_some_and(|info| !info.is_loaded) {
+            self.check_cancelled()?;
+            sleep(LOAD_POLL_INTERVAL).await;
+        }
+
         let (notices, _) = broadcast::channel(NOTICE_CAPACITY);
         let reporter =
             event_logger::report(self.chain.subscribe(), notices.clone(), self.cancel.clone());
@@ -193,12 +212,12 @@ impl Starting {
 
         self.check_cancelled()?;
         let (p2p_address, p2p_instead_of, network) =
-            self.network(config, &extended.controls(), &mempool)?;
+            self.network(config, p2p, &adjustable.controls, &mempool)?;
 
         self.check_cancelled()?;
         let miner = self.miner(config, &mempool)?;
-        miner.set_hash_rate(extended.hash_rate);
-        miner.set_auto_mining(extended.auto_mining());
+        miner.set_hash_rate(adjustable.hash_rate);
+        miner.set_auto_mining(adjustable.auto_mining);
         let stop_miner = mining::StopOnDrop(miner.clone());
         let stratum = match stratum_port {
             None => None,
@@ -220,10 +239,13 @@ impl Starting {
         let wallet =
             WalletService::new(config.folder.path()).with_max_tx_fee(extended.max_tx_fee());
         let loading = wallet.clone();
-        let load = move || loading.load_startup_wallets();
+        let load = move || load_wallets(&loading, &adjustable.wallets);
         blocking(load).await.map_err(system("the wallets"))?;
         self.check_cancelled()?;
-        let cookie = Arc::new(Cookie::create(dir.path())?);
+        let cookie = match &published {
+            Some(published) => published.cookie(),
+            None => Arc::new(Cookie::create(dir.path())?),
+        };
         let context = Arc::new(RpcContext {
             chain: self.chain.clone(),
             mempool: mempool.clone(),
@@ -231,7 +253,7 @@ impl Starting {
             stratum: stratum.clone(),
             network: Some(network.clone()),
             expects_peers: expects_peers(config),
-            wallet,
+            wallet: wallet.clone(),
             long_polls: LongPolls::default(),
             stop: self.cancel.clone(),
             clock: self.time.clock(),
@@ -319,7 +341,10 @@ impl Starting {
             stratum,
             notices,
             endpoints,
-            _published: Published::new(dir, node_file, cookie),
+            wallets: wallet,
+            time: self.time.clone(),
+            sockets: Some(sockets),
+            published: published.unwrap_or_else(|| Published::new(dir, node_file, cookie)),
         })
     }
 
@@ -337,12 +362,19 @@ impl Starting {
     fn network(
         &mut self,
         config: &NodeConfig,
+        previous: Option<SocketAddr>,
         controls: &Controls,
         mempool: &MempoolHandle,
     ) -> Result<(SocketAddr, Option<u16>, NetworkHandle), StartError> {
         const TRIES: usize = 5;
         let dir = config.folder.network(&config.spec);
-        let first = config.listen.first().copied().unwrap_or_default();
+        let first = match previous {
+            Some(at) => ListenAt {
+                ip: Some(at.ip()),
+                port: Some(at.port()),
+            },
+            None => config.listen.first().copied().unwrap_or_default(),
+        };
         let is_busy = |address| is_port_busy(&config.listen, config.quic, address);
         for left in (0..TRIES).rev() {
             let Bound {
@@ -458,6 +490,18 @@ impl Starting {
                 tasks = self.tasks.running().join(", "),
                 "abandoned tasks that did not exit in time"
             );
+        }
+    }
+}
+
+/// Loads the startup wallets and those in `more`. A node works without them, so failures are only
+/// logged.
+fn load_wallets(service: &WalletService, more: &[String]) {
+    service.load_startup_wallets();
+    let loaded = service.names();
+    for name in more.iter().filter(|name| !loaded.contains(name)) {
+        if let Err(error) = service.load_from_disk(name) {
+            tracing::warn!(wallet = name, %error, "cannot load wallet");
         }
     }
 }

@@ -20,6 +20,7 @@ mod shell;
 #[cfg(target_os = "linux")]
 #[path = "../shared/skipped.rs"]
 mod skipped;
+mod snapshots;
 mod support;
 #[cfg(target_os = "linux")]
 mod terminal;

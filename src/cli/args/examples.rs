@@ -55,6 +55,10 @@ pub(super) const REORG: &str = "Examples:
   quarry reorg --chain regtest 1 --drop TXID
   quarry reorg --chain regtest 1 --double-spend TXID";
 
+pub(super) const SNAPSHOT: &str = "Examples:
+  quarry snapshot save funded
+  quarry snapshot restore funded";
+
 pub(super) const RPC: &str = "Examples:
   quarry rpc help
   quarry rpc getblockhash 0

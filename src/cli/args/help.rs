@@ -44,7 +44,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "reindex",
         ],
     ),
-    ("Development", &["faucet", "reorg"]),
+    ("Development", &["faucet", "reorg", "snapshot"]),
     ("Wallet", &["list-addresses", "restore-wallet", "wallet"]),
     ("Shell", &["completions", "man"]),
 ];

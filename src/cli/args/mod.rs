@@ -170,6 +170,9 @@ pub(crate) enum Command {
     /// Replace the last blocks of a regtest chain with a branch that has more work
     #[command(after_help = examples::REORG)]
     Reorg(ReorgArgs),
+    /// Save and restore the chain, the mempool and the wallets, with or without a running node
+    #[command(subcommand, after_help = examples::SNAPSHOT)]
+    Snapshot(SnapshotCommand),
     /// Call a JSON-RPC method of the running node, like bitcoin-cli
     #[command(after_help = examples::RPC)]
     Rpc(RpcArgs),
@@ -432,6 +435,28 @@ pub(crate) struct BenchMinerArgs {
 pub(crate) enum ChainCommand {
     /// Print the chain ID and the chain spec, as TOML that --chain accepts
     Show,
+}
+
+/// Subcommands of `snapshot`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum SnapshotCommand {
+    /// Save the current state
+    Save {
+        /// A new name, using letters, digits, '.', '_' and '-'
+        name: String,
+    },
+    /// Return to a saved state; later blocks and transactions are discarded, but no keys
+    Restore {
+        /// The snapshot's name
+        name: String,
+    },
+    /// List the snapshots of this network
+    List,
+    /// Delete a snapshot
+    Delete {
+        /// The snapshot's name
+        name: String,
+    },
 }
 
 /// Subcommands of `network-key`.

@@ -18,6 +18,7 @@ mod rpc;
 mod rpc_auth;
 mod send;
 mod shell;
+mod snapshot;
 mod status;
 mod stop;
 mod up;
@@ -69,6 +70,7 @@ fn in_context(context: &Context, command: &Command) -> CliResult {
         Command::Mine(args) => mine::run(context, args),
         Command::Faucet(args) => regtest::faucet(context, args),
         Command::Reorg(args) => regtest::reorg(context, args),
+        Command::Snapshot(command) => snapshot::run(context, command),
         Command::Rpc(args) => rpc::run(context, args),
         Command::NetworkKey(command) => network_key::run(context, command),
         Command::RpcAuth(args) => rpc_auth::run(context, args),

@@ -8,6 +8,7 @@
 //! startup-wallets.json    named wallets to load at startup
 //! <network>.ephemeral/    data directory of a running `up --ephemeral`
 //! <network>/db            chain database; `reindex` lists its temporary siblings
+//! <network>/snapshots     named snapshots
 //! <network>/.cookie       RPC credentials, regenerated at each start
 //! <network>/node.json     process ID and addresses of the running node
 //! <network>/node.key      libp2p identity key
@@ -22,6 +23,7 @@ pub(super) mod lock;
 pub(super) mod offline;
 pub(super) mod open;
 pub(super) mod reindex;
+mod restore;
 
 use std::fs;
 use std::io;
@@ -31,6 +33,7 @@ use crate::chain::stored_spec;
 use crate::consensus::{ChainSpec, SpecError};
 use crate::node::config::small_file::read_small_file;
 use crate::os::files::{Readers, create_private_dir_all, write_atomic};
+use crate::snapshot::Snapshots;
 use crate::util::input;
 use lock::lock_holder;
 
@@ -203,6 +206,12 @@ impl NetworkDir {
         self.database().join("CURRENT").exists()
             || self.has_lost_database()
             || self.has_unfinished_reindex()
+            || self.snapshots().is_restoring()
+    }
+
+    /// Returns the network's snapshots.
+    pub(crate) fn snapshots(&self) -> Snapshots {
+        Snapshots::of(&self.0)
     }
 
     /// Returns the ID of the process that has the database open, or `None` if there is none or the

@@ -101,7 +101,8 @@ impl OfflineChain {
         chain
     }
 
-    fn reader(&self) -> &ChainReader {
+    /// Read access to the chain.
+    pub(crate) fn reader(&self) -> &ChainReader {
         self.chain().reader()
     }
 

@@ -17,7 +17,7 @@ use crate::storage::StorageError;
 /// How long a starting node waits for an offline command to release the database.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between attempts to open the database.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The chain database cannot be opened. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
@@ -62,7 +62,7 @@ fn user(pid: &Option<u32>) -> String {
 }
 
 /// Like [`open`], but retries for a few seconds while an offline command holds the database. Fails
-/// immediately if a running node holds it.
+/// immediately if a running node holds it, unless that node is stopping to restore a snapshot.
 pub(crate) fn open_when_free(
     dir: &NetworkDir,
     spec: &ChainSpec,
@@ -75,7 +75,7 @@ pub(crate) fn open_when_free(
             Err(OpenError::InUse { .. })
                 if start.elapsed() < LOCK_TIMEOUT
                     && !stop.is_cancelled()
-                    && Client::find(dir.path()).is_err() =>
+                    && (dir.snapshots().is_restoring() || Client::find(dir.path()).is_err()) =>
             {
                 sleep(POLL_INTERVAL);
             }
@@ -95,15 +95,13 @@ pub(crate) fn open(
         source,
     })?;
     check_unfinished(dir)?;
+    let _no_restore = dir.finish_restore(spec)?;
     if dir.has_lost_database() {
         return Err(OpenError::LostDatabase(dir.database()));
     }
     let opened =
         chain::open(&dir.database(), spec.clone(), options).map_err(|error| match error {
-            ChainError::Storage(StorageError::InUse(_)) => OpenError::InUse {
-                path: dir.path().to_owned(),
-                pid: running_node(dir),
-            },
+            ChainError::Storage(StorageError::InUse(_)) => in_use(dir),
             other => OpenError::Chain(other),
         })?;
     // A reindex may have started and been killed since the first check.
@@ -118,6 +116,13 @@ pub(crate) fn open(
     Ok(opened)
 }
 
+pub(super) fn in_use(dir: &NetworkDir) -> OpenError {
+    OpenError::InUse {
+        path: dir.path().to_owned(),
+        pid: running_node(dir),
+    }
+}
+
 /// Returns the process ID in `node.json`, unless a different process is known to hold the database
 /// lock. The file may be left over from a killed node.
 fn running_node(dir: &NetworkDir) -> Option<u32> {
@@ -126,7 +131,7 @@ fn running_node(dir: &NetworkDir) -> Option<u32> {
     holder.is_none_or(|holder| holder == pid).then_some(pid)
 }
 
-fn check_unfinished(dir: &NetworkDir) -> Result<(), OpenError> {
+pub(super) fn check_unfinished(dir: &NetworkDir) -> Result<(), OpenError> {
     if dir.has_unfinished_reindex() {
         Err(OpenError::UnfinishedReindex(dir.path().to_owned()))
     } else {

@@ -177,6 +177,9 @@ pub fn reindex(
     progress: &mut chain::Progress<'_>,
 ) -> Result<Rebuilt, RebuildError> {
     let (old, new) = (dir.database(), dir.rebuild());
+    dir.finish_restore(spec)
+        .map_err(io::Error::other)
+        .map_err(io_error(&old))?;
     if !old.exists() {
         return finish_swap(dir);
     }

@@ -26,6 +26,10 @@ pub(super) fn check_network_dir(found: &mut Diagnosis, dir: &NetworkDir) {
         unfinished_files(found, dir.path());
     }
     leftover_databases(found, dir);
+    if !found.is_used && dir.snapshots().is_restoring() {
+        let why = "the database may look damaged until a command opens the chain, which finishes the restore";
+        found.note("the restore of a snapshot was interrupted", why, None);
+    }
 }
 
 /// Lists a directory in sorted order. An unreadable directory yields an empty list.

@@ -12,6 +12,7 @@ pub(crate) mod mining;
 pub(crate) mod network;
 pub(crate) mod raw_transactions;
 pub(crate) mod regtest;
+pub(crate) mod snapshots;
 pub(crate) mod util;
 pub(crate) mod wallet;
 
@@ -26,6 +27,7 @@ static CATEGORIES: &[(&str, &[Method])] = &[
     ("Blockchain", blockchain::utxo::METHODS),
     ("Blockchain", blockchain::verify::METHODS),
     ("Control", control::METHODS),
+    ("Control", snapshots::METHODS),
     ("Generating", generating::METHODS),
     ("Generating", regtest::METHODS),
     ("Mempool", mempool::METHODS),

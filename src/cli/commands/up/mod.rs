@@ -26,7 +26,9 @@ use crate::cli::term::keyboard;
 use crate::cli::term::screen::{LogWriter, Screen};
 use crate::cli::wallet_access;
 use crate::consensus::ChainSpec;
-use crate::node::{self, Ephemeral, Node, NodeConfig, RunningNode, StartError, StratumSettings};
+use crate::node::{
+    self, Ephemeral, Handover, Node, NodeConfig, RunningNode, StartError, StratumSettings,
+};
 use crate::primitives::PubkeyHash;
 use crate::rpc::{Client, RpcUser};
 use accounts::Accounts;
@@ -168,10 +170,26 @@ async fn start_and_run(
             () = stop.cancelled() => return Ok(()),
         }
     };
-    match Node::start_with(config.clone(), &context.extended, stop).await {
-        Ok(node) => run_node(&context, &config, node, &report).await,
-        Err(StartError::Stopped) => Ok(()),
-        Err(error) => Err(error).or_fail(),
+    // The node starts again after each restore of a snapshot.
+    let mut handover = None;
+    loop {
+        let is_first = handover.is_none();
+        let node = match Node::start_with(
+            config.clone(),
+            &context.extended,
+            handover,
+            stop.child_token(),
+        )
+        .await
+        {
+            Ok(node) => node,
+            Err(StartError::Stopped) => return Ok(()),
+            Err(error) => return Err(error).or_fail(),
+        };
+        handover = run_node(&context, &config, node, &report, is_first).await?;
+        if handover.is_none() || stop.is_cancelled() {
+            return Ok(());
+        }
     }
 }
 
@@ -301,72 +319,73 @@ fn mine_to(context: &Context) -> CliResult<Option<PubkeyHash>> {
     }
 }
 
-/// Prints the startup summary, then runs the node until it stops.
+/// Runs the node until it stops, and on its first start prints the summary. Returns a handover if
+/// the node must start again.
 async fn run_node(
     context: &Context,
     config: &NodeConfig,
     node: RunningNode,
     report: &Report,
-) -> CliResult {
+    is_first: bool,
+) -> CliResult<Option<Handover>> {
     let (view, stop) = (node.view(), node.stop_token());
     let endpoints = node.endpoints().clone();
-    let summary = async {
-        let addresses = view.peer_addresses(ADDRESS_TIMEOUT).await;
-        let mut summary = Summary::new(context, config, &endpoints, addresses);
-        let funded = block_in_place(|| Accounts::read(context, &view));
-        summary.funded = funded.inspect_err(|_| stop.cancel())?;
-        CliResult::Ok(summary)
-    };
-    let Report::Screen(screen) = report else {
-        let announce = async {
-            let summary = summary.await?;
-            summary.log();
-            match report {
-                // A node whose caller has not learnt that it is running must not stay behind.
-                Report::Detached(log) => {
-                    announce_detached(context, &summary, log, &stop).inspect_err(|_| stop.cancel())
-                }
-                _ if context.out.is_json() => context.out.json(&json!(summary)),
-                _ => summary
-                    .funded
-                    .iter()
-                    .try_for_each(|funded| context.out.line(funded.lines().join("\n"))),
-            }
-        };
-        let (announced, ended) = tokio::join!(announce, node.run_with_cause());
-        ended.or_fail()?;
-        return announced;
-    };
     let show = async {
-        summary.await?.print(screen);
+        if is_first {
+            let addresses = view.peer_addresses(ADDRESS_TIMEOUT).await;
+            let mut summary = Summary::new(context, config, &endpoints, addresses);
+            summary.funded =
+                block_in_place(|| Accounts::read(context, &view)).inspect_err(|_| stop.cancel())?;
+            announce(context, &summary, report, &stop)?;
+        }
+        let Report::Screen(screen) = report else {
+            return CliResult::Ok(None);
+        };
         let keys = keyboard::watch(stop.clone(), |_| {});
         status_line::run(screen, &view, stop.clone()).await;
-        CliResult::Ok(keys)
+        Ok(keys)
     };
     let (keys, ended) = tokio::join!(show, node.run_with_cause());
-    screen.clear_status();
+    if let Report::Screen(screen) = report {
+        screen.clear_status();
+    }
     let shown = keys.map(drop);
-    ended.or_fail()?;
-    shown?;
-    screen.line("Stopped.");
-    Ok(())
+    let handover = ended.or_fail()?;
+    if let Report::Screen(screen) = report {
+        screen.line(if handover.is_some() {
+            "Restoring a snapshot."
+        } else {
+            "Stopped."
+        });
+    }
+    shown.map(|()| handover)
 }
 
-/// Sends the summary to the caller of `up --detach` and lets it return, unless the node is already
-/// stopping.
-fn announce_detached(
+/// Prints the startup summary.
+fn announce(
     context: &Context,
     summary: &Summary,
-    log: &File,
+    report: &Report,
     stop: &CancellationToken,
 ) -> CliResult {
-    if stop.is_cancelled() {
+    let out = context.out;
+    if let Report::Screen(screen) = report {
+        summary.print(screen);
         return Ok(());
     }
-    context
-        .out
-        .show(|| json!(summary), || summary.detached(context))?;
-    detach::release_caller(log).or_fail_to("detach from the terminal")
+    summary.log();
+    match (report, &summary.funded) {
+        // A summary would tell the caller that the node is running.
+        (Report::Detached(_), _) if stop.is_cancelled() => Ok(()),
+        (Report::Detached(log), _) => out
+            .show(|| json!(summary), || summary.detached(context))
+            .and_then(|()| detach::release_caller(log).or_fail_to("detach from the terminal"))
+            // A node whose caller has not learnt of it must not stay behind.
+            .inspect_err(|_| stop.cancel()),
+        _ if out.is_json() => out.json(&json!(summary)),
+        (_, Some(funded)) => out.line(funded.lines().join("\n")),
+        (_, None) => Ok(()),
+    }
 }
 
 #[cfg(test)]

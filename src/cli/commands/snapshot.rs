@@ -1,0 +1,99 @@
+//! The `snapshot` command. A running node saves and restores through its RPC.
+
+use serde_json::json;
+
+use crate::cli::args::SnapshotCommand;
+use crate::cli::backend::{Backend, IfMissing, rpc_failure};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::primitives::unix_now;
+use crate::rpc::Client;
+use crate::snapshot::Snapshot;
+use crate::util::format;
+
+/// Runs a `snapshot` subcommand.
+pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
+    let snapshots = context.network().snapshots();
+    let show = |verb: &str, done: Snapshot| {
+        context.out.show(
+            || json!(done),
+            || {
+                format!(
+                    "{verb} '{}': height {}, tip {}",
+                    done.name, done.height, done.hash
+                )
+            },
+        )
+    };
+    match command {
+        SnapshotCommand::Save { name } => show("Saved", save(context, name)?),
+        SnapshotCommand::Restore { name } => show("Restored", restore(context, name)?),
+        SnapshotCommand::List => {
+            let list = snapshots.list().or_fail()?;
+            context.out.show(|| json!(list), || table(context, &list))
+        }
+        SnapshotCommand::Delete { name } => {
+            snapshots.delete(name).or_fail()?;
+            context.out.show(
+                || json!({ "deleted": name }),
+                || format!("Deleted '{name}'"),
+            )
+        }
+    }
+}
+
+fn save(context: &Context, name: &str) -> CliResult<Snapshot> {
+    let backend = Backend::find(context, IfMissing::Fail)?;
+    let saved = match &backend {
+        Backend::Online(client) => client
+            .get("savesnapshot", json!([name]))
+            .map_err(rpc_failure),
+        Backend::Offline(chain) => context
+            .network()
+            .snapshots()
+            .save(name, chain.reader())
+            .or_fail(),
+    }?;
+    backend.close().map(|()| saved)
+}
+
+fn restore(context: &Context, name: &str) -> CliResult<Snapshot> {
+    let network = context.network();
+    let client = match Client::find(network.path()) {
+        Ok(client) => client,
+        Err(error) if error.is_offline() => {
+            return network.restore_snapshot(name, &context.spec).or_fail();
+        }
+        Err(error) => return Err(CliError::failure(error)),
+    };
+    let restored = client
+        .get("restoresnapshot", json!([name]))
+        .map_err(rpc_failure)?;
+    // This call waits until the node has restarted.
+    client
+        .call("uptime", json!([]))
+        .or_fail_to("reach the node after the restore (its log has the reason)")?;
+    Ok(restored)
+}
+
+fn table(context: &Context, list: &[Snapshot]) -> String {
+    let Some(width) = list.iter().map(|snapshot| snapshot.name.len().max(4)).max() else {
+        return format!("Network '{}' has no snapshots.", context.spec.name);
+    };
+    let mut lines = vec![format!(
+        "{:<width$}  {:>8}  {:<64}  saved",
+        "name", "height", "tip"
+    )];
+    lines.extend(list.iter().map(
+        |Snapshot {
+             name,
+             height,
+             hash,
+             time,
+         }| {
+            let age = format::duration(unix_now().saturating_sub(*time));
+            format!("{name:<width$}  {height:>8}  {hash}  {age} ago")
+        },
+    ));
+    lines.join("\n")
+}

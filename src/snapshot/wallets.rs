@@ -1,0 +1,61 @@
+//! The wallets' part of a snapshot. A snapshot keeps its copies in a data directory's layout.
+
+use std::path::{Path, PathBuf};
+
+use super::{Result, at, files};
+use crate::os::files::create_private_dir_all;
+use crate::primitives::ChainId;
+use crate::wallet::{Wallet, name_of_file, wallet_file, wallets_dir};
+
+/// Lists the wallet files in a data directory or a snapshot, relative to it.
+fn wallet_files(dir: &Path) -> Result<Vec<PathBuf>> {
+    let listed = files::names(&wallets_dir(dir))?;
+    let named = listed
+        .iter()
+        .filter_map(|file| name_of_file(Path::new(file)));
+    let names = [""].into_iter().chain(named);
+    let paths = names.filter_map(|name| wallet_file(Path::new(""), name).ok());
+    Ok(paths.filter(|path| dir.join(path).exists()).collect())
+}
+
+fn copy(from: &Path, to: &Path) -> Result<()> {
+    if let Some(dir) = to.parent() {
+        create_private_dir_all(dir).map_err(at(dir))?;
+    }
+    Ok(Wallet::open(from)?.back_up(to)?)
+}
+
+/// Copies every wallet of the data directory into the snapshot.
+pub(super) fn save(data_dir: &Path, snapshot: &Path) -> Result<()> {
+    let files = wallet_files(data_dir)?;
+    files
+        .iter()
+        .try_for_each(|file| copy(&data_dir.join(file), &snapshot.join(file)))
+}
+
+/// Checks that every wallet in a data directory or a snapshot opens.
+pub(super) fn check(dir: &Path) -> Result<()> {
+    for file in wallet_files(dir)? {
+        Wallet::open(dir.join(file))?;
+    }
+    Ok(())
+}
+
+/// Brings back the wallets that have been deleted since the snapshot, and resets what every wallet
+/// knows about `chain`. Otherwise wallets would broadcast their later payments again.
+pub(super) fn roll_back(data_dir: &Path, snapshot: &Path, chain: &ChainId) -> Result<()> {
+    let saved_files = wallet_files(snapshot)?;
+    for file in saved_files
+        .iter()
+        .filter(|file| !data_dir.join(file).exists())
+    {
+        copy(&snapshot.join(file), &data_dir.join(file))?;
+    }
+    for file in wallet_files(data_dir)? {
+        let saved = saved_files
+            .contains(&file)
+            .then(|| Wallet::open(snapshot.join(&file)));
+        Wallet::open(data_dir.join(file))?.roll_back(chain, saved.transpose()?.as_ref())?;
+    }
+    Ok(())
+}

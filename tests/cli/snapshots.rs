@@ -1,0 +1,157 @@
+//! Snapshots of a running or stopped node.
+
+use std::fs;
+
+use quarry::rpc::Client;
+use serde_json::{Value, json};
+
+use super::development::{Regtest, STRANGER};
+
+/// Starts a node with a spendable block reward and one payment in the mempool, and saves `base`.
+fn with_snapshot() -> Regtest {
+    let datadir = Regtest::new();
+    datadir.run(&["mine", "102"]).ok();
+    datadir.detach(&[]);
+    datadir.rpc(&format!("sendtoaddress {STRANGER} 1"));
+    assert_eq!(datadir.json(&["snapshot", "save", "base"])["height"], 102);
+    datadir
+}
+
+/// Returns what a client can see of the chain, the mempool and the default wallet.
+fn state(datadir: &Regtest) -> Value {
+    let calls = [
+        "getchaintips",
+        "getrawmempool",
+        "getbalances",
+        "listunspent 0",
+    ];
+    let mut seen = calls
+        .map(|call| datadir.rpc(&format!("--wallet= {call}")))
+        .to_vec();
+    seen.push(datadir.rpc("--wallet= getwalletinfo")["txcount"].take());
+    json!(seen)
+}
+
+/// Confirms the mempool and leaves another payment in it.
+fn move_on(datadir: &Regtest) {
+    datadir.run(&["mine", "3"]).ok();
+    datadir.rpc(&format!("--wallet= sendtoaddress {STRANGER} 2"));
+}
+
+#[test]
+fn running_node_returns_to_the_snapshot_and_its_clients_keep_working() {
+    let datadir = with_snapshot();
+    let saved = state(&datadir);
+    let node = fs::read(datadir.file("regtest/node.json")).expect("a running node");
+    let client = Client::find(&datadir.file("regtest")).expect("a running node");
+    move_on(&datadir);
+    let later = state(&datadir);
+    datadir.run(&["snapshot", "save", "later"]).ok();
+    for _ in 0..2 {
+        client
+            .call("restoresnapshot", json!(["base"]))
+            .expect("restore");
+        assert_eq!(
+            client.call("getrawmempool", json!([])).expect("no refusal"),
+            saved[1]
+        );
+        assert_eq!(state(&datadir), saved);
+        move_on(&datadir);
+    }
+    datadir.run(&["snapshot", "restore", "later"]).ok();
+    assert_eq!(state(&datadir), later);
+    assert_eq!(
+        fs::read(datadir.file("regtest/node.json")).expect("a running node"),
+        node
+    );
+    datadir.run(&["stop"]).ok();
+    datadir.run(&["verify-chain"]).ok();
+}
+
+#[test]
+fn restore_keeps_every_key_and_the_settings_made_over_rpc() {
+    let datadir = with_snapshot();
+    let address = datadir.run(&["rpc", "getnewaddress"]).ok();
+    let wif = "cMahea7zqjxrtgAbB7LSGbcQUr1uX1ojuat9jZodMN87JcbXMTcA";
+    datadir.rpc(&format!("importprivkey {wif}"));
+    let keys = datadir.rpc("listdescriptors true");
+    datadir.rpc("createwallet shop");
+    datadir.rpc("setallowedpeers []");
+    datadir.run(&["snapshot", "restore", "base"]).ok();
+    assert_eq!(datadir.rpc("listwallets"), json!(["", "shop"]));
+    assert_eq!(datadir.rpc("getallowedpeers"), json!([]));
+    assert_eq!(datadir.rpc("--wallet= listdescriptors true"), keys);
+    assert!(datadir.run(&["list-addresses"]).ok().contains(&address));
+}
+
+#[test]
+fn stopped_node_is_restored_even_without_its_wallet_and_database() {
+    let datadir = with_snapshot();
+    let saved = state(&datadir);
+    datadir.run(&["stop"]).ok();
+    datadir.run(&["snapshot", "save", "stopped"]).ok();
+    datadir.run(&["mine", "1"]).ok();
+    fs::remove_file(datadir.file("wallet.json")).expect("the test owns the file");
+    fs::remove_file(datadir.file("regtest/db/CURRENT")).expect("the test owns the file");
+    datadir.run(&["snapshot", "restore", "stopped"]).ok();
+    datadir.detach(&[]);
+    wait_for_state(&datadir, &saved);
+}
+
+/// A node that starts anew loads its mempool in the background.
+fn wait_for_state(datadir: &Regtest, expected: &Value) {
+    super::support::wait_until("the mempool is loaded", || {
+        datadir.rpc("getmempoolinfo")["loaded"] == true
+    });
+    assert_eq!(state(datadir), *expected);
+}
+
+#[test]
+fn interrupted_restore_is_finished_by_the_next_start() {
+    let datadir = with_snapshot();
+    let saved = state(&datadir);
+    // The restore is interrupted after its commit, halfway through the database, or without one.
+    let interruptions: [fn(&Regtest); 3] = [
+        |_| {},
+        |datadir| fs::write(datadir.file("regtest/db/CURRENT"), "").expect("write"),
+        |datadir| fs::remove_dir_all(datadir.file("regtest/db")).expect("remove"),
+    ];
+    for interrupt in interruptions {
+        move_on(&datadir);
+        datadir.run(&["stop"]).ok();
+        fs::write(datadir.file("regtest/snapshots/.restoring"), "base").expect("write");
+        interrupt(&datadir);
+        datadir
+            .run(&["snapshot", "delete", "base"])
+            .fails(1, &["still being restored"]);
+        datadir.detach(&[]);
+        wait_for_state(&datadir, &saved);
+    }
+}
+
+#[test]
+fn bad_names_and_damaged_snapshots_change_nothing() {
+    let datadir = with_snapshot();
+    move_on(&datadir);
+    let before = state(&datadir);
+    fs::remove_file(datadir.file("regtest/snapshots/base/db/CURRENT")).expect("remove");
+    for (words, why) in [
+        (["save", "base"], "exists already"),
+        (["save", "../x"], "invalid snapshot name"),
+        (["delete", ".."], "invalid snapshot name"),
+        (["restore", "other"], "no snapshot named 'other'"),
+        (["restore", "base"], "db/CURRENT is missing"),
+    ] {
+        datadir
+            .run(&[&["snapshot"], &words[..]].concat())
+            .fails(1, &[why]);
+    }
+    assert_eq!(state(&datadir), before);
+    assert_eq!(
+        datadir.json(&["snapshot", "list"]),
+        datadir.rpc("listsnapshots")
+    );
+    assert!(datadir.run(&["snapshot", "list"]).ok().contains("\nbase "));
+    datadir.rpc("deletesnapshot base");
+    assert_eq!(datadir.json(&["snapshot", "list"]), json!([]));
+}
