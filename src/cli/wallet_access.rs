@@ -69,7 +69,15 @@ pub(crate) fn load_in_node(context: &Context, client: Client) -> CliResult<Clien
 pub(crate) fn unlock(context: &Context, wallet: &mut Wallet) -> CliResult {
     if wallet.is_locked() {
         let passphrase = context.passphrase.existing()?;
-        wallet.unlock(&passphrase).or_fail()?;
+        let hint = match passphrase.as_str() {
+            "" => "; the given passphrase is empty",
+            text if text.trim() != text => {
+                "; the given passphrase starts or ends with white space, which counts"
+            }
+            _ => "",
+        };
+        let unlocked = wallet.unlock(&passphrase).or_fail();
+        unlocked.map_err(|error| error.map_message(|text| text + hint))?;
     }
     Ok(())
 }

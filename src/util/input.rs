@@ -168,7 +168,13 @@ pub(crate) fn position(text: &str, offset: usize) -> String {
     let before = text.bytes().take(offset);
     let index = before.filter(|byte| *byte == b'\n').count();
     let line = text.lines().nth(index).unwrap_or_default().trim();
-    format!("line {} (`{}`)", index + 1, shorten(line, MAX_LINE_CHARS))
+    // A no-break or zero-width space would look like no mistake at all.
+    let shown = line.chars().map(|c| match c {
+        c if is_blank(c) && !c.is_ascii() => c.escape_unicode().to_string(),
+        c => c.to_string(),
+    });
+    let shown: String = shown.take(MAX_LINE_CHARS + 1).collect();
+    format!("line {} (`{}`)", index + 1, shorten(&shown, MAX_LINE_CHARS))
 }
 
 fn shorten(text: &str, max_chars: usize) -> String {
@@ -257,6 +263,7 @@ mod tests {
         let error = toml_error(&text, &text.parse::<toml::Table>().unwrap_err());
         assert!(error.starts_with("line 2 (`b = [[["), "{error}");
         assert!(error.len() < 300 && !error.contains('\n'), "{error}");
+        assert_eq!(position("a =\u{a0}1", 3), "line 1 (`a =\\u{a0}1`)");
     }
 
     #[test]

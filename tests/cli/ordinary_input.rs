@@ -71,6 +71,8 @@ fn byte_order_mark_is_not_part_of_a_passphrase() {
     assert!(marked.is_err(), "the mark was stored");
     let piped = "echo secret | \"$quarry\" --passphrase-file /dev/stdin wallet phrase";
     assert_eq!(datadir.shell(piped).ok(), PHRASE);
+    let spaced = datadir.shell(&piped.replace("secret", "'secret '"));
+    spaced.fails(1, &["wrong passphrase", "white space"]);
 }
 
 #[test]

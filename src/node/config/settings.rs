@@ -232,6 +232,9 @@ impl Settings {
             reason,
         })?;
         let path = path::absolute(path).unwrap_or_else(|_| path.to_owned());
+        settings
+            .chain
+            .take_if(|chain| input::clean(chain).is_empty());
         let base = path.with_file_name("");
         let beside = |file: &Path| base.join(input::expand_home(file, &base));
         settings.network_key_file = settings.network_key_file.as_deref().map(beside);
@@ -424,6 +427,7 @@ mod tests {
         let key = std::env::home_dir().expect("a home directory").join("key");
         for (written, clean) in [
             ("\u{feff}peer = 'a:1, b:2,'\r\n", "peer = ['a:1', 'b:2']"),
+            ("chain = ''", ""),
             ("rpc-listen = 9000", "rpc-listen = '9000'"),
             (
                 "listen = [9000, 'localhost, ::1']",
