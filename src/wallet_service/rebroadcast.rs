@@ -1,7 +1,6 @@
 //! Records outgoing transactions in the wallet's journal, and rebroadcasts or abandons them.
 
 use crate::consensus::is_final;
-use crate::mempool::TxSource;
 use crate::primitives::{Transaction, Txid};
 use crate::wallet::{Outgoing, TxStatus, TxStore, Wallet, WalletError};
 
@@ -72,7 +71,7 @@ pub(super) fn rebroadcast(
         if sent.is_some_and(|sent| sent.replaced_by.is_some()) {
             continue;
         }
-        match context.mempool.submit_blocking(tx.clone(), TxSource::Local) {
+        match context.mempool.resubmit_blocking(tx.clone()) {
             Ok(accepted) => was_accepted |= accepted.newly,
             Err(error) => {
                 tracing::debug!(%txid, %error, "mempool rejected a rebroadcast wallet transaction");
