@@ -50,6 +50,21 @@ impl Funds {
         }
     }
 
+    /// Queries the total balance of `owners`.
+    pub(crate) fn of_all(
+        context: &Context,
+        backend: &Backend,
+        owners: impl IntoIterator<Item = PubkeyHash>,
+    ) -> CliResult<Self> {
+        owners.into_iter().try_fold(Self::default(), |sum, owner| {
+            sum.plus(&Self::of(
+                backend,
+                &context.spec,
+                &context.address_of(owner),
+            )?)
+        })
+    }
+
     /// Adds two balances.
     pub(crate) fn plus(&self, other: &Self) -> CliResult<Self> {
         let sum = |one: Amount, other: Amount| {
@@ -72,7 +87,10 @@ impl Funds {
         let immature = format!("immature (spendable at {maturity} confirmations)");
         let others = [
             (self.immature, immature.as_str()),
-            (self.pending, "incoming in unconfirmed transactions"),
+            (
+                self.pending,
+                "incoming in unconfirmed transactions (change is spendable at once)",
+            ),
             (self.being_spent, "being spent by unconfirmed transactions"),
         ];
         let others: Vec<_> = others
@@ -81,7 +99,13 @@ impl Funds {
             .map(|(amount, what)| format!("{amount} {what}"))
             .collect();
         let spendable = self.spendable;
-        (!others.is_empty()).then(|| format!("{spendable} can be spent now, {}", others.join(", ")))
+        // Whether an unconfirmed output is change depends on the wallet, not on the address.
+        let state = if self.pending > Amount::ZERO {
+            "confirmed and spendable"
+        } else {
+            "can be spent now"
+        };
+        (!others.is_empty()).then(|| format!("{spendable} {state}, {}", others.join(", ")))
     }
 
     fn read(response: &Value) -> CliResult<Self> {
@@ -184,10 +208,14 @@ mod tests {
         assert_eq!(funds.parts(&spec), None);
         funds.spendable = amount("1.5");
         funds.immature = amount("50");
+        assert_eq!(
+            funds.parts(&spec).unwrap(),
+            "1.5 can be spent now, 50 immature (spendable at 101 confirmations)"
+        );
         funds.pending = amount("2");
         assert_eq!(
             funds.parts(&spec).unwrap(),
-            "1.5 can be spent now, 50 immature (spendable at 101 confirmations), 2 incoming in unconfirmed transactions"
+            "1.5 confirmed and spendable, 50 immature (spendable at 101 confirmations), 2 incoming in unconfirmed transactions (change is spendable at once)"
         );
     }
 }

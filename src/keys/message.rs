@@ -6,8 +6,8 @@
 
 use k256::ecdsa::{RecoveryId, Signature as EcdsaSignature, VerifyingKey};
 
-use super::secp::{PublicKey, SecretKey};
-use crate::primitives::{PubkeyHash, sha256d, write_compact_size};
+use super::secp::SecretKey;
+use crate::primitives::{PubkeyHash, hash160, sha256d, write_compact_size};
 
 /// Domain separator that prevents a message signature from being valid for a transaction.
 const MESSAGE_MAGIC: &[u8] = b"Bitcoin Signed Message:\n";
@@ -36,7 +36,7 @@ pub fn sign_message(key: &SecretKey, message: &[u8]) -> [u8; 65] {
 }
 
 /// Recovers the hash of the public key that signed a message. Returns `None` if the signature is
-/// invalid or its key is uncompressed.
+/// invalid.
 pub fn message_signer(signature: &[u8; 65], message: &[u8]) -> Option<PubkeyHash> {
     let (first, rest) = signature.split_first()?;
     let (compressed, recovery) = match first.checked_sub(COMPRESSED) {
@@ -48,8 +48,8 @@ pub fn message_signer(signature: &[u8; 65], message: &[u8]) -> Option<PubkeyHash
     let signature = EcdsaSignature::from_slice(rest).ok()?;
     let hash = message_hash(message);
     let point = VerifyingKey::recover_from_prehash(&hash, &signature, recovery).ok()?;
-    // Other software can sign with an uncompressed key, but this chain has no address for one.
-    compressed.then(|| PublicKey::from_point(point).pubkey_hash())
+    let key = point.to_sec1_point(compressed);
+    Some(hash160(key.as_bytes()))
 }
 
 #[cfg(test)]
@@ -71,7 +71,7 @@ mod tests {
             other[at] ^= 1;
             assert_ne!(message_signer(&other, b"pay me"), Some(signer), "{at}");
         }
-        for first in [0, 26, 27, 35, 39, 255] {
+        for first in [0, 26, 35, 39, 255] {
             let mut other = good;
             other[0] = first;
             assert_eq!(message_signer(&other, b"pay me"), None, "{first}");
@@ -96,6 +96,11 @@ mod tests {
             let signature = secp.sign_ecdsa_recoverable(&digest, &secret);
             let bytes = MessageSignature::new(signature, true).serialize();
             prop_assert_eq!(message_signer(&bytes, message.as_bytes()), Some(key.public_key().pubkey_hash()));
+
+            let uncompressed = bitcoin::PublicKey::new_uncompressed(secret.public_key(&secp));
+            let signer = PubkeyHash::from_bytes(uncompressed.pubkey_hash().to_byte_array());
+            let bytes = MessageSignature::new(signature, false).serialize();
+            prop_assert_eq!(message_signer(&bytes, message.as_bytes()), Some(signer));
         }
     }
 }

@@ -127,6 +127,17 @@ impl RpcError {
         Self::not_found(format!("Invalid Bitcoin address: {text} ({error})"))
     }
 
+    /// Converts a wallet error. A failure to build a transaction gets the given `code`.
+    pub(crate) fn of_spend(error: wallet_service::Error, code: i32) -> Self {
+        let is_creation_failure = error.is_creation_failure();
+        let error = Self::from(error);
+        if is_creation_failure {
+            Self { code, ..error }
+        } else {
+            error
+        }
+    }
+
     /// Error -32603: a bug or other internal failure.
     pub fn internal(message: impl std::fmt::Display) -> Self {
         Self::new(code::INTERNAL_ERROR, format!("internal error: {message}"))
@@ -208,6 +219,9 @@ impl From<WalletError> for RpcError {
 
 impl From<PaymentError> for RpcError {
     fn from(error: PaymentError) -> Self {
+        // Clients match on Bitcoin Core's wording, so it comes first.
+        let detail = error.to_string();
+        let in_core_words = |core| Self::new(code::WALLET_ERROR, format!("{core}: {detail}"));
         let code = match error {
             PaymentError::Wallet(error) => return error.into(),
             PaymentError::NotEnoughFunds { .. } => {
@@ -215,17 +229,24 @@ impl From<PaymentError> for RpcError {
                 return Self::new(code::WALLET_INSUFFICIENT_FUNDS, message);
             }
             PaymentError::AbsurdFee { .. } => {
-                let message = format!(
-                    "Fee exceeds maximum configured by user (e.g. -maxtxfee, maxfeerate): {error}"
-                );
-                return Self::new(code::WALLET_ERROR, message);
+                let core = "Fee exceeds maximum configured by user (e.g. -maxtxfee, maxfeerate)";
+                return in_core_words(core);
             }
-            PaymentError::AmountZero { .. } => code::TYPE_ERROR,
+            PaymentError::AmountZero { .. } => {
+                return in_core_words("Transaction amount too small");
+            }
+            PaymentError::TooLarge { .. } => return in_core_words("Transaction too large"),
+            PaymentError::TooSmallForFee { .. } => {
+                return in_core_words("The transaction amount is too small to pay the fee");
+            }
+            PaymentError::NoRecipients => {
+                let message = "Transaction must have at least one recipient";
+                return Self::invalid_parameter(message);
+            }
             PaymentError::SumOverflow
             | PaymentError::NoSuchOutput(_)
             | PaymentError::DuplicateCoin(_)
-            | PaymentError::FeeRateTooHigh { .. }
-            | PaymentError::NoRecipients => code::INVALID_PARAMETER,
+            | PaymentError::FeeRateTooHigh { .. } => code::INVALID_PARAMETER,
             PaymentError::NotOurs(_) => code::INVALID_ADDRESS_OR_KEY,
             _ => code::WALLET_ERROR,
         };
@@ -284,13 +305,12 @@ impl From<wallet_service::Error> for RpcError {
             Error::NotLoaded | Error::NoneLoaded | Error::FileNotFound(_) => code::WALLET_NOT_FOUND,
             Error::NotSpecified => code::WALLET_NOT_SPECIFIED,
             Error::AlreadyLoaded(_) => code::WALLET_ALREADY_LOADED,
-            Error::InvalidName(_) | Error::NotSpendable(_) | Error::InvalidCoinLock(_) => {
-                code::INVALID_PARAMETER
-            }
+            Error::InvalidName(_) | Error::InvalidCoinLock(_) => code::INVALID_PARAMETER,
             Error::UnknownTransaction | Error::NotAbandonable => code::INVALID_ADDRESS_OR_KEY,
             Error::MempoolChainLimit => code::WALLET_INSUFFICIENT_FUNDS,
             Error::StartupListUnreadable(_)
             | Error::StartupListUpdate(_)
+            | Error::NoSuchCoin(_)
             | Error::Rescanning
             | Error::ShuttingDown
             | Error::PrivateKeysDisabled
@@ -304,13 +324,15 @@ impl From<BumpError> for RpcError {
     fn from(error: BumpError) -> Self {
         let code = match error {
             BumpError::NotPending
-            | BumpError::NotInMempool
+            | BumpError::AlreadyBumped { .. }
+            | BumpError::FeeTooHigh { .. }
             | BumpError::ForeignInputs
             | BumpError::NoWalletOutput => code::WALLET_ERROR,
             BumpError::MempoolDescendants
             | BumpError::WalletDescendants
             | BumpError::ChangeIndex
-            | BumpError::RateTooLow { .. } => code::INVALID_PARAMETER,
+            | BumpError::FeeTooLow { .. } => code::INVALID_PARAMETER,
+            BumpError::InputSpent(_) => code::MISC_ERROR,
             BumpError::ParentNotInMempool => code::INVALID_ADDRESS_OR_KEY,
         };
         Self::new(code, error.to_string())

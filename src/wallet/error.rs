@@ -228,7 +228,9 @@ pub enum PaymentError {
         rate: u64,
     },
     /// The fee is so high that it is probably a mistake; see [`ABSURD_FEE`](super::ABSURD_FEE).
-    #[error("the fee would be {fee} for an amount of {amount}; lower the fee rate")]
+    #[error(
+        "the fee would be {fee} for an amount of {amount}; lower the fee rate, or raise the limit with --max-tx-fee"
+    )]
     AbsurdFee {
         /// The fee.
         fee: Amount,

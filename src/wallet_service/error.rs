@@ -5,7 +5,7 @@ use std::io;
 use std::path::PathBuf;
 
 use crate::mempool::RejectError;
-use crate::primitives::{OutPoint, Txid};
+use crate::primitives::{Amount, OutPoint, Txid};
 use crate::wallet::{PaymentError, WalletError};
 
 /// Why a wallet operation failed.
@@ -37,8 +37,8 @@ pub(crate) enum Error {
     AlreadyLoaded(String),
     #[error("{0}")]
     InvalidName(String),
-    #[error("{0} is not a spendable output of this wallet")]
-    NotSpendable(OutPoint),
+    #[error("Unable to find UTXO for external input: {0} does not exist or is spent in a block")]
+    NoSuchCoin(OutPoint),
     #[error("Invalid parameter, {0}")]
     InvalidCoinLock(&'static str),
     #[error("Invalid or non-wallet transaction id")]
@@ -46,7 +46,7 @@ pub(crate) enum Error {
     #[error("Transaction not eligible for abandonment")]
     NotAbandonable,
     #[error(
-        "Insufficient funds: spending the unconfirmed coins would exceed the mempool's ancestor or descendant limits; wait for the next block"
+        "Unconfirmed UTXOs are available, but spending them creates a chain of transactions that will be rejected by the mempool (too-long-mempool-chain); wait for the next block"
     )]
     MempoolChainLimit,
     #[error("No changes were made: {0}")]
@@ -63,7 +63,7 @@ pub(crate) enum Error {
     Rejected(RejectError),
     /// Insufficient funds (`source`) while the stuck transaction `txid` reserves wallet coins.
     #[error(
-        "a stuck transaction reserves wallet coins, because a reorg removed another of its inputs: run `abandontransaction {txid}` to free them"
+        "a stuck transaction reserves wallet coins, because a reorg removed another of its inputs: call the RPC method `abandontransaction {txid}` to free them"
     )]
     StuckTransaction { source: Box<Error>, txid: Txid },
 }
@@ -71,12 +71,12 @@ pub(crate) enum Error {
 /// Why a transaction's fee cannot be bumped.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BumpError {
-    #[error(
-        "Transaction has been mined, or is conflicted with a mined transaction, or is not in the mempool"
-    )]
+    #[error("Transaction has been mined, or is conflicted with a mined transaction")]
     NotPending,
-    #[error("Transaction is not in the mempool")]
-    NotInMempool,
+    #[error("Cannot bump transaction {txid} which was already bumped by transaction {by}")]
+    AlreadyBumped { txid: Txid, by: Txid },
+    #[error("{0} is already spent")]
+    InputSpent(OutPoint),
     #[error("Transaction contains inputs that don't belong to this wallet")]
     ForeignInputs,
     #[error("Transaction has no unspent output to this wallet")]
@@ -88,14 +88,33 @@ pub(crate) enum BumpError {
     #[error("Change position is out of range")]
     ChangeIndex,
     #[error(
-        "Insufficient total fee: the fee rate must be at least {minimum} sat/kvB (the original rate plus {increment})"
+        "Insufficient total fee {fee}, must be at least {minimum} (oldFee {old} + incrementalFee {increment})"
     )]
-    RateTooLow { minimum: u64, increment: u64 },
+    FeeTooLow {
+        fee: Amount,
+        minimum: Amount,
+        old: Amount,
+        increment: Amount,
+    },
+    #[error(
+        "Specified or calculated fee {fee} is too high (cannot be higher than --max-tx-fee {limit})"
+    )]
+    FeeTooHigh { fee: Amount, limit: Amount },
     #[error("No wallet transaction with this id is in the mempool")]
     ParentNotInMempool,
 }
 
 impl Error {
+    /// Whether no transaction can be built from the wallet's coins on the given terms. Bitcoin Core
+    /// reports all such failures with one code, which depends on the method.
+    pub(crate) const fn is_creation_failure(&self) -> bool {
+        match self {
+            Self::Payment(error) => !matches!(error, PaymentError::Wallet(_)),
+            Self::MempoolChainLimit | Self::StuckTransaction { .. } => true,
+            _ => false,
+        }
+    }
+
     pub(super) const fn is_insufficient_funds(&self) -> bool {
         matches!(
             self,

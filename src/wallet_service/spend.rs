@@ -1,10 +1,15 @@
 //! Builds, signs and broadcasts wallet transactions.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::RangeInclusive;
 
-use crate::mempool::TxSource;
-use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Script, Txid};
+use crate::consensus::RuleError;
+use crate::mempool::{EntryInfo, RejectError, TxSource};
+use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Txid};
+use crate::wallet::spend::ancestors::{self, Relative};
+use crate::wallet::spend::coin_selection::INPUT_BYTES;
+use crate::wallet::spend::tx_builder::{self, FeeTerms};
 use crate::wallet::{
     self, FeeRate, GAP_LIMIT, ListedCoin, MAX_TX_BYTES, Outgoing, Payment, PaymentError,
     PreparedTransaction, SignedTransaction, TxStatus, WalletCoin, WalletError,
@@ -35,10 +40,12 @@ pub(crate) struct SpendRequest {
     pub(crate) confirmations: RangeInclusive<u32>,
     /// Whether unconfirmed outputs of other wallets' transactions may be spent.
     pub(crate) include_unsafe: bool,
-    /// The transaction's `nLockTime`.
-    pub(crate) lock_time: u32,
+    /// The transaction's `nLockTime`; `None` discourages fee sniping.
+    pub(crate) lock_time: Option<u32>,
     /// Minimum absolute fee, regardless of the fee rate.
     pub(crate) least_fee: Amount,
+    /// Maximum absolute fee.
+    pub(crate) max_fee: Amount,
     /// Whether the transaction signals BIP125 replaceability.
     pub(crate) replaceable: bool,
     /// Maximum transaction size.
@@ -47,7 +54,7 @@ pub(crate) struct SpendRequest {
 
 impl SpendRequest {
     /// A request with default options that may spend any of the wallet's coins.
-    pub(crate) const fn new(recipients: Vec<(PubkeyHash, Amount)>, fee_rate: FeeRate) -> Self {
+    pub(crate) fn new(recipients: Vec<(PubkeyHash, Amount)>, fee_rate: FeeRate) -> Self {
         Self {
             recipients,
             fee_payers: Vec::new(),
@@ -59,11 +66,29 @@ impl SpendRequest {
             change_position: None,
             confirmations: 0..=u32::MAX,
             include_unsafe: false,
-            lock_time: 0,
+            lock_time: None,
             least_fee: Amount::ZERO,
-            replaceable: false,
+            max_fee: FeeTerms::default().max_fee,
+            replaceable: true,
             max_bytes: MAX_TX_BYTES,
         }
+    }
+
+    /// A request that spends all of `coins` without change. Recipients with an amount receive it,
+    /// and the others share the rest equally.
+    pub(crate) fn sweep(
+        context: &WalletContext,
+        coins: Vec<WalletCoin>,
+        recipients: &[(PubkeyHash, Option<Amount>)],
+        fee_rate: FeeRate,
+    ) -> Result<Self, PaymentError> {
+        let owed = ancestor_fee(context, &coins, fee_rate)?;
+        let recipients = tx_builder::sweep_amounts(&coins, recipients, fee_rate, owed)?;
+        Ok(Self {
+            fixed: coins,
+            add_inputs: false,
+            ..Self::new(recipients, fee_rate)
+        })
     }
 }
 
@@ -81,6 +106,9 @@ pub(crate) struct TxMetadata {
 /// Maximum number of unconfirmed parent transactions that coin selection excludes, one per retry,
 /// to stay within the mempool's chain limits.
 const MAX_EXCLUDED_PARENTS: u32 = 100;
+/// Maximum number of mempool transactions considered for the ancestors' fee, which takes quadratic
+/// time. The mempool accepts far fewer ancestors, and an omitted descendant only raises the fee.
+const MAX_RELATIVES: usize = 500;
 /// Maximum number of change addresses that spending reveals. This many fill half of the maximum
 /// wallet file size; a full file could not be written, and the wallet could never spend again.
 /// Lower in tests so that they reach it.
@@ -110,20 +138,35 @@ pub(crate) fn spendable(
     coins.map(|coin| wallet_coin(&coin)).collect()
 }
 
-/// Looks up preselected inputs in the wallet, including locked coins.
+/// Looks up preselected inputs. They may be locked, belong to others, or be spent by an unconfirmed
+/// transaction that the new one is to replace.
 ///
 /// # Errors
-/// An outpoint is not the wallet's, is immature, or is already spent.
+/// An outpoint does not exist, or is spent in a block.
 pub(crate) fn preselected_coins(
+    context: &WalletContext,
     open: &OpenWallet<'_>,
     points: &[OutPoint],
 ) -> Result<Vec<WalletCoin>, Error> {
-    let find = |point: &OutPoint| {
-        let coin = open.tx_store.coin(point).filter(|coin| !coin.is_immature);
-        coin.map(|coin| wallet_coin(&coin))
-            .ok_or(Error::NotSpendable(*point))
+    let find = |(point, coin): (&OutPoint, Option<Coin>)| {
+        // The wallet also knows the outputs of its transactions outside the chain and the mempool.
+        let status = open.tx_store.status(&point.txid);
+        let is_unconfirmed = status.is_some_and(|status| !status.is_confirmed());
+        let coin = coin.or_else(|| open.tx_store.output(point).filter(|_| is_unconfirmed));
+        Ok(preselected(*point, coin.ok_or(Error::NoSuchCoin(*point))?))
     };
-    points.iter().map(find).collect()
+    let found = coins_at(context, points)?;
+    points.iter().zip(found).map(find).collect()
+}
+
+/// A coin that is spent whatever its age. It counts as unconfirmed, so that the mempool is asked
+/// for its ancestors.
+pub(super) const fn preselected(outpoint: OutPoint, coin: Coin) -> WalletCoin {
+    WalletCoin {
+        outpoint,
+        coin,
+        confirmations: 0,
+    }
 }
 
 /// Looks up outpoints in the UTXO set and the mempool, ignoring spends by mempool transactions.
@@ -173,8 +216,12 @@ pub(crate) fn prepare(
         Some(address) => open.tx_store.unspent_with(0..=u32::MAX, Some(address)),
         None => Box::new(open.tx_store.unspent_nonzero()),
     };
+    // A replacement must not add unconfirmed inputs (BIP125, rule 2).
+    let is_replacement = !conflicts(context, &request.fixed).is_empty();
     let found = found.filter(|coin| {
-        request.confirmations.contains(&coin.confirmations) && !fixed.contains(&coin.outpoint)
+        request.confirmations.contains(&coin.confirmations)
+            && !fixed.contains(&coin.outpoint)
+            && (coin.confirmations > 0 || !is_replacement)
     });
     let from = spendable(
         open,
@@ -184,11 +231,15 @@ pub(crate) fn prepare(
     let confirmed = from.iter().filter(|coin| coin.confirmations > 0);
     let confirmed: Vec<WalletCoin> = confirmed.copied().collect();
     let change = request.change.or(request.from);
+    let lock_time = request.lock_time.unwrap_or_else(|| {
+        let tip = context.reader().tip();
+        tx_builder::anti_fee_sniping_lock_time(tip.height, tip.header.time, context.now())
+    });
     let payment = Payment {
         fee_payers: request.fee_payers,
         change_position: request.change_position,
         fixed: request.fixed,
-        lock_time: request.lock_time,
+        lock_time,
         least_fee: request.least_fee,
         replaceable: request.replaceable,
         max_bytes: request.max_bytes,
@@ -199,22 +250,108 @@ pub(crate) fn prepare(
             confirmed,
         )
     };
-    let mut prepared = match wallet::prepare(&payment) {
+    let mut prepared = match prepare_package(context, &payment, request.max_fee) {
         // Confirmed coins may be too small to fit the size limit where one unconfirmed coin would
         // do.
         Err(PaymentError::NotEnoughFunds { .. } | PaymentError::TooLarge { .. }) => {
-            prepare_with_unconfirmed(context, Payment { from, ..payment })
+            prepare_with_unconfirmed(context, Payment { from, ..payment }, request.max_fee)
                 .map_err(|error| with_stuck_transaction(context, open, error))?
         }
         other => other?,
     };
-    if let (Some(at), None) = (prepared.change_position, change) {
-        let hash = change_address(context, open)?;
-        if let Some(output) = prepared.tx.outputs.get_mut(at) {
-            output.script_pubkey = Script::p2pkh(&hash);
-        }
+    if prepared.change.is_some() && change.is_none() {
+        prepared.set_change_address(&change_address(context, open)?);
     }
     Ok(prepared)
+}
+
+/// Builds a transaction that reaches the payment's fee rate together with its unconfirmed
+/// ancestors.
+fn prepare_package(
+    context: &WalletContext,
+    payment: &Payment,
+    max_fee: Amount,
+) -> Result<PreparedTransaction, PaymentError> {
+    let mut payment = Cow::Borrowed(payment);
+    let mut terms = FeeTerms {
+        ancestor_fee: Amount::ZERO,
+        max_fee,
+    };
+    // Each round keeps the previous round's inputs, so it is the last one unless it adds an input.
+    loop {
+        let prepared = tx_builder::prepare_with(&payment, terms)?;
+        if terms.ancestor_fee > Amount::ZERO && prepared.coins.len() == payment.fixed.len() {
+            return Ok(prepared);
+        }
+        terms.ancestor_fee = ancestor_fee(context, &prepared.coins, payment.fee_rate)?;
+        if terms.ancestor_fee == Amount::ZERO {
+            return Ok(prepared);
+        }
+        let payment = payment.to_mut();
+        payment.from.retain(|coin| !prepared.coins.contains(coin));
+        payment.fixed = prepared.coins;
+    }
+}
+
+/// The mempool transactions that spend any of `coins`.
+fn conflicts(context: &WalletContext, coins: &[WalletCoin]) -> BTreeSet<Txid> {
+    if coins.is_empty() {
+        return BTreeSet::new();
+    }
+    let points = coins.iter().map(|coin| coin.outpoint).collect();
+    let spenders = context.mempool.spenders_blocking(points);
+    spenders.into_iter().flatten().collect()
+}
+
+/// The fee that raises the unconfirmed ancestors of `coins` to `rate`.
+pub(super) fn ancestor_fee(
+    context: &WalletContext,
+    coins: &[WalletCoin],
+    rate: FeeRate,
+) -> Result<Amount, PaymentError> {
+    let unconfirmed = coins.iter().filter(|coin| coin.confirmations == 0);
+    let parents: BTreeSet<Txid> = unconfirmed.map(|coin| coin.outpoint.txid).collect();
+    if parents.is_empty() || rate == FeeRate::ZERO {
+        return Ok(Amount::ZERO);
+    }
+    let mempool = &context.mempool;
+    let mut entries: BTreeMap<Txid, EntryInfo> = BTreeMap::new();
+    for txid in &parents {
+        let Some(parent) = mempool.entry_blocking(*txid) else {
+            continue;
+        };
+        let found = mempool.ancestors_blocking(*txid).into_iter().flatten();
+        entries.extend(found.chain([parent]).map(|entry| (entry.txid, entry)));
+        if entries.len() >= MAX_RELATIVES {
+            break;
+        }
+    }
+    let ancestors: Vec<Txid> = entries.keys().copied().collect();
+    for txid in ancestors {
+        if entries.len() >= MAX_RELATIVES {
+            break;
+        }
+        let found = mempool.descendants_blocking(txid).into_iter().flatten();
+        entries.extend(found.map(|entry| (entry.txid, entry)));
+    }
+    // A descendant cannot pay for the ancestors if the new transaction replaces it. Nor is it
+    // relied on if it has other unconfirmed parents. Parents sort before their children.
+    let replaced = conflicts(context, coins);
+    let mut entries: Vec<EntryInfo> = entries.into_values().collect();
+    entries.sort_by_key(|entry| entry.ancestors.count);
+    let mut relatives = BTreeMap::new();
+    for entry in entries {
+        let has_parents = entry.depends.iter().all(|it| relatives.contains_key(it));
+        if has_parents && !replaced.contains(&entry.txid) {
+            let relative = Relative {
+                fee: i128::from(entry.fee.units()) + i128::from(entry.priority),
+                size: entry.size,
+                parents: entry.depends,
+            };
+            relatives.insert(entry.txid, relative);
+        }
+    }
+    ancestors::ancestor_fee(relatives, parents.into_iter().collect(), rate)
 }
 
 /// Returns a change address, normally a new one.
@@ -247,15 +384,30 @@ pub(crate) fn change_address(
     }
 }
 
-/// Coin selection including unconfirmed coins. Excludes those whose spending would exceed the
-/// mempool's ancestor or descendant limits.
+/// Coin selection including unconfirmed coins. Excludes those that are worth less than their
+/// ancestors' missing fee, and those whose spending would exceed the mempool's chain limits.
 fn prepare_with_unconfirmed(
     context: &WalletContext,
     mut payment: Payment,
+    max_fee: Amount,
 ) -> Result<PreparedTransaction, Error> {
-    let mempool = &context.mempool;
+    let (mempool, rate) = (&context.mempool, payment.fee_rate);
+    let is_uneconomical = |coin: &WalletCoin| {
+        mempool
+            .entry_blocking(coin.outpoint.txid)
+            .is_some_and(|entry| {
+                let cost = rate.fee(entry.ancestors.size + INPUT_BYTES);
+                let cost = i128::from(cost.unwrap_or(Amount::MAX).units()) - entry.ancestors.fee;
+                cost >= i128::from(coin.coin.value.units())
+            })
+    };
+    if rate > FeeRate::ZERO && payment.fee_payers.is_empty() {
+        payment
+            .from
+            .retain(|coin| coin.confirmations > 0 || !is_uneconomical(coin));
+    }
     for excluded in 0..MAX_EXCLUDED_PARENTS {
-        let prepared = match wallet::prepare(&payment) {
+        let prepared = match prepare_package(context, &payment, max_fee) {
             Err(PaymentError::NotEnoughFunds { .. }) if excluded > 0 => {
                 return Err(Error::MempoolChainLimit);
             }
@@ -282,7 +434,7 @@ fn prepare_with_unconfirmed(
         };
         payment.from.retain(|coin| coin.outpoint.txid != deepest);
     }
-    Ok(wallet::prepare(&payment)?)
+    Ok(prepare_package(context, &payment, max_fee)?)
 }
 
 /// Adds a hint to an insufficient-funds error if a stuck transaction reserves some of the wallet's
@@ -294,12 +446,12 @@ fn with_stuck_transaction(context: &WalletContext, open: &OpenWallet<'_>, error:
         let inputs = sent.into_iter().flat_map(|sent| &sent.tx.inputs);
         let points: Vec<OutPoint> = inputs.map(|input| input.previous_output).collect();
         let coins = coins_at(context, &points).unwrap_or_default();
-        // An input created by a transaction that the wallet knows is not lost: that parent may be
+        // An input created by a transaction that the wallet sent is not lost: that parent may be
         // rebroadcast.
-        let is_lost = coins
-            .iter()
-            .zip(&points)
-            .any(|(coin, point)| coin.is_none() && open.tx_store.status(&point.txid).is_none());
+        let is_lost = coins.iter().zip(&points).any(|(coin, point)| {
+            let parent = open.tx_store.transaction(&point.txid);
+            coin.is_none() && parent.is_none_or(|parent| !parent.is_outgoing())
+        });
         is_lost && coins.iter().any(Option::is_some)
     };
     if error.is_insufficient_funds()
@@ -328,7 +480,8 @@ pub(crate) fn sign(
 }
 
 /// Signs a transaction, records it and submits it to the mempool. Recording comes first, so that
-/// after a crash the wallet knows every transaction that peers may have.
+/// after a crash the wallet knows every transaction that peers may have. A transaction whose lock
+/// time has not passed stays in the wallet, which broadcasts it later.
 pub(crate) fn send(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
@@ -349,7 +502,9 @@ pub(crate) fn send(
         .mempool
         .submit_blocking(signed.tx.clone(), TxSource::Local);
     let coin_type = context.spec().coin_type;
-    if let Err(error) = response {
+    if let Err(error) = response
+        && !is_premature(&error)
+    {
         if let Err(error) = open.wallet.forget_outgoing(chain, txid) {
             let owns = |hash: &PubkeyHash| open.wallet.watches(coin_type, hash);
             open.tx_store
@@ -365,6 +520,14 @@ pub(crate) fn send(
     open.tx_store
         .add_sent_tx(&signed.tx, txid, now, false, &owns);
     Ok(signed)
+}
+
+/// Whether the mempool rejected a transaction for an absolute or relative lock time.
+const fn is_premature(error: &RejectError) -> bool {
+    matches!(
+        error,
+        RejectError::NotFinal { .. } | RejectError::Rule(RuleError::SequenceLock { .. })
+    )
 }
 
 /// Fails if the wallet is locked or has no private keys.

@@ -1,1 +1,90 @@
 //! The `send` command.
+
+use super::support::{DataDir, Run};
+
+/// Runs `send` to `to`, with further arguments separated by spaces.
+fn send(datadir: &DataDir, to: &str, more: &str) -> Run {
+    let words: Vec<&str> = ["send", "--to", to]
+        .into_iter()
+        .chain(more.split(' '))
+        .collect();
+    datadir.run(&words)
+}
+
+/// An address of another wallet.
+fn foreign_address() -> String {
+    DataDir::new().new_address()
+}
+
+/// A regtest directory whose wallet has one mature coin of 50, and a foreign address.
+fn regtest() -> (DataDir, &'static str) {
+    let foreign = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+    let mut datadir = DataDir::new();
+    datadir.set("QUARRY_CHAIN", "regtest");
+    datadir.run(&["mine", "1"]).ok();
+    datadir.run(&["mine", "100", "--address", foreign]).ok();
+    (datadir, foreign)
+}
+
+#[test]
+fn without_from_the_whole_wallet_pays() {
+    for has_node in [false, true] {
+        let (datadir, first, second) = DataDir::with_network();
+        // Without a node, this mines a block that pays 50 to the sender.
+        send(&datadir, &second, &format!("--from {first} --amount 50")).ok();
+        let _node = has_node.then(|| datadir.up(&["--no-mine"]));
+        let to = foreign_address();
+        let short = send(&datadir, &to, "--amount 101");
+        assert_eq!((short.status, &*short.stdout), (1, "Not enough funds!\n"));
+
+        let sent = datadir.json(&["send", "--to", &to, "--amount", "70", "--fee-rate", "1.5"]);
+        // Two inputs and two outputs have 374 bytes.
+        assert_eq!(sent["fee"].as_f64(), Some(0.000_005_61));
+        assert_eq!(sent["block"].is_null(), has_node);
+        // The change is the wallet's, and can be spent at once.
+        let rest = if has_node { "29.99999439" } else { "80" };
+        send(&datadir, &to, &format!("--amount {rest}")).ok();
+    }
+}
+
+#[test]
+fn pasted_addresses_are_cleaned() {
+    let (datadir, first, _) = DataDir::with_network();
+    let to = foreign_address();
+    let more = format!("--from \"{first}\"\r --amount 1");
+    send(&datadir, &format!("\u{a0}bitcoin:{to} "), &more).ok();
+    assert_eq!(datadir.balance(&to), "1");
+}
+
+#[test]
+fn fee_limit_is_configurable() {
+    let (datadir, to) = regtest();
+    let expensive = "--amount 10 --fee-rate 100000";
+    send(&datadir, to, expensive).fails(1, &["0.226", "--max-tx-fee"]);
+    {
+        let _node = datadir.up(&["--no-mine"]);
+        send(&datadir, to, expensive).fails(1, &["0.226", "--max-tx-fee"]);
+    }
+    let _node = datadir.up(&["--no-mine", "--max-tx-fee", "0.3"]);
+    send(&datadir, to, expensive).ok();
+}
+
+#[test]
+fn payment_beyond_the_chain_limit_names_the_limit() {
+    let (datadir, to) = regtest();
+    let from = datadir.run(&["list-addresses"]).ok();
+    let _node = datadir.up(&["--no-mine"]);
+    let payment = format!("--from {from} --amount 0.5");
+    for _ in 0..25 {
+        send(&datadir, to, &payment).ok();
+    }
+    let balance = datadir.run(&["get-balance", "--address", &from]).ok();
+    assert!(!balance.contains("0 can be spent now"), "{balance}");
+    let change = "37.5 incoming in unconfirmed transactions (change is spendable at once)";
+    assert!(balance.contains(change), "{balance}");
+    for payment in [payment.as_str(), "--amount 0.5"] {
+        send(&datadir, to, payment).fails(1, &["too-long-mempool-chain", "next block"]);
+    }
+    datadir.run(&["mine", "1", "--address", to]).ok();
+    send(&datadir, to, &payment).ok();
+}

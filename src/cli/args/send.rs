@@ -1,30 +1,40 @@
 //! Command-line syntax of `send`.
 
 use crate::primitives::Amount;
+use crate::util::input;
+use crate::wallet::FeeRate;
+
+/// Parsed as an amount, a rate of 1 sat/kvB reads as this many satoshis.
+const PARSED_PER_SAT_KVB: u64 = 100_000;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct SendArgs {
-    /// Wallet address to spend from; it also receives the change
+    /// Wallet address to spend from; it also receives the change [default: the whole wallet, with
+    /// change to a new address]
     #[arg(long, value_name = "ADDRESS")]
-    pub(crate) from: String,
+    pub(crate) from: Option<String>,
     /// Recipient address
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) to: String,
     /// Amount in coins, with at most 8 decimals
     #[arg(long, value_name = "COINS", value_parser = positive_amount, allow_hyphen_values = true)]
     pub(crate) amount: Amount,
-    /// Fee rate in satoshis per byte (1 satoshi = 0.00000001 coins)
-    #[arg(long, value_name = "SAT/B", default_value_t = 0, value_parser = fee_rate)]
-    pub(crate) fee_rate: u64,
+    /// Fee rate in satoshis per byte, with at most 3 decimals (1 satoshi = 0.00000001 coins)
+    #[arg(long, value_name = "SAT/B", default_value = "0", value_parser = fee_rate)]
+    pub(crate) fee_rate: FeeRate,
 }
 
-fn fee_rate(text: &str) -> Result<u64, String> {
-    text.parse()
-        .map_err(|_| "expected a whole number of satoshis per byte, such as 0 or 1".to_owned())
+fn fee_rate(text: &str) -> Result<FeeRate, String> {
+    let units = input::clean(text).parse().ok().map(Amount::units);
+    let units = units.filter(|units| units.is_multiple_of(PARSED_PER_SAT_KVB));
+    let expected = "expected satoshis per byte with at most 3 decimals, such as 0, 2 or 1.5";
+    Ok(FeeRate::per_kilobyte(
+        units.ok_or(expected)? / PARSED_PER_SAT_KVB,
+    ))
 }
 
 fn positive_amount(text: &str) -> Result<Amount, String> {
-    match text.parse() {
+    match input::clean(text).parse() {
         Ok(Amount::ZERO) => {
             Err("the amount must be positive: the minimum is 0.00000001".to_owned())
         }
@@ -38,8 +48,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn invalid_fee_rate_is_rejected_with_the_expected_format() {
-        let error = fee_rate("0.5").unwrap_err();
-        assert!(error.contains("whole number of satoshis"), "{error}");
+    fn fee_rate_has_up_to_three_decimals() {
+        for (text, rate) in [("0", 0), ("2", 2_000), ("1.5", 1_500), (" 0.001\r", 1)] {
+            assert_eq!(fee_rate(text), Ok(FeeRate::per_kilobyte(rate)), "{text}");
+        }
+        for text in ["0.0005", "-1", "1,5", "fast", ""] {
+            let error = fee_rate(text).unwrap_err();
+            assert!(error.contains("at most 3 decimals"), "{error}");
+        }
     }
 }

@@ -1,11 +1,10 @@
-//! The `send` command: pays from one wallet address, which also receives the change.
+//! The `send` command: pays from the whole wallet, or from one address that also gets the change.
 //!
 //! A running node builds, signs and relays the transaction. Without a node, this process builds and
 //! signs it, and immediately mines a block that contains it and pays the reward to the sender.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 
-use itertools::Itertools;
 use serde_json::{Value, json};
 
 use crate::cli::args::SendArgs;
@@ -18,8 +17,10 @@ use crate::cli::term::progress;
 use crate::cli::wallet_access;
 use crate::keys::Address;
 use crate::node::OfflineChain;
+use crate::primitives::{PubkeyHash, unix_now};
 use crate::rpc::{Client, ClientError, code};
-use crate::wallet::{FeeRate, Payment, PaymentError, SignedTransaction, Wallet, WalletError};
+use crate::wallet::spend::tx_builder::{FeeTerms, anti_fee_sniping_lock_time};
+use crate::wallet::{Payment, PaymentError, Wallet, sign_prepared};
 
 /// Unlock timeout of the node's wallet, in seconds. It matters only if relocking after the payment
 /// fails.
@@ -50,29 +51,34 @@ impl From<CliError> for SendError {
 
 /// Makes the payment and prints its txid.
 pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
-    let from = context.address("--from", &args.from)?;
+    let from = args.from.as_ref().map(|it| context.address("--from", it));
+    let from = from.transpose()?;
     let to = context.address("--to", &args.to)?;
-    let wallet = wallet_access::open(context)?;
-    if !wallet.owns(&from.pubkey_hash()) {
+    let mut wallet = wallet_access::open(context)?;
+    if let Some(from) = from.filter(|from| !wallet.owns(&from.pubkey_hash())) {
         return Err(CliError::Failure(format!(
             "--from: '{from}' is not an address of this wallet; list its addresses with `{}`",
             context.wallet_command("list-addresses")
         )));
     }
-    let (paid, backend) = match Backend::find(context, IfMissing::Fail)? {
-        Backend::Online(client) => {
-            let client = wallet_access::load_in_node(context, client)?;
-            let paid = pay_online(context, &client, args, &from, &to);
-            (paid, Backend::Online(client))
-        }
+    let backend = match Backend::find(context, IfMissing::Fail)? {
+        Backend::Online(client) => Backend::Online(wallet_access::load_in_node(context, client)?),
+        offline @ Backend::Offline(_) => offline,
+    };
+    let paid = match &backend {
+        Backend::Online(client) => pay_online(context, client, args, from, &to),
         Backend::Offline(chain) => {
-            let paid = pay_offline(context, wallet, &chain, args, &from, &to);
-            (paid, Backend::Offline(chain))
+            if from.is_none() {
+                discover(context, &backend, &mut wallet)?;
+            }
+            pay_offline(context, &mut wallet, chain, args, from, &to)
         }
     };
     let parts = match &paid {
         // The balance breakdown is optional: report insufficient funds even if this query fails.
-        Err(SendError::Funds) => Funds::of(&backend, &context.spec, &from).ok(),
+        Err(SendError::Funds) => {
+            Funds::of_all(context, &backend, payers(context, &wallet, from)).ok()
+        }
         _ => None,
     };
     let parts = parts.and_then(|funds| funds.parts(&context.spec));
@@ -88,9 +94,10 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
                 || "Not enough funds!".to_owned(),
             )?;
             if let Some(parts) = parts {
+                let owner = from.map_or("the wallet".to_owned(), |from| format!("'{from}'"));
                 context
                     .out
-                    .note(format_args!("Balance of '{from}': {parts}."));
+                    .note(format_args!("Balance of {owner}: {parts}."));
             }
             Err(CliError::Reported)
         }
@@ -98,19 +105,39 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     }
 }
 
+/// The addresses whose coins may be spent.
+fn payers(context: &Context, wallet: &Wallet, from: Option<Address>) -> BTreeSet<PubkeyHash> {
+    match from {
+        Some(from) => BTreeSet::from([from.pubkey_hash()]),
+        None => wallet.watched(context.spec.coin_type).collect(),
+    }
+}
+
+/// Adds the used addresses that the wallet has no record of, as a running node does when it syncs.
+fn discover(context: &Context, backend: &Backend, wallet: &mut Wallet) -> CliResult {
+    let coin_type = context.spec.coin_type;
+    funds::discover_addresses(context, backend, |is_used| {
+        if !wallet.undiscovered(coin_type, &mut *is_used)?.is_empty() {
+            wallet.discover(coin_type, &mut *is_used)?;
+        }
+        wallet.discover_imported(coin_type, is_used)
+    })
+}
+
 /// Pays through the running node, and unlocks its wallet temporarily if necessary.
 fn pay_online(
     context: &Context,
     client: &Client,
     args: &SendArgs,
-    from: &Address,
+    from: Option<Address>,
     to: &Address,
 ) -> Result<Receipt, SendError> {
+    let rate = args.fee_rate.units_per_kilobyte();
     let params = json!([
-        from.to_string(),
+        from.map_or("*".to_owned(), |from| from.to_string()),
         to.to_string(),
         coins(args.amount),
-        args.fee_rate
+        format!("{}.{:03}", rate / 1000, rate % 1000)
     ]);
     let pay = || client.call("sendfrom", params.clone());
     let mut response = pay();
@@ -131,12 +158,7 @@ fn pay_online(
         let _ = client.call("walletlock", json!([]));
     }
     let response = response.map_err(|error| match error {
-        error if error.code() == Some(code::WALLET_INSUFFICIENT_FUNDS) => {
-            if let Some(advice) = abandon_advice(context, client) {
-                context.out.note(advice);
-            }
-            SendError::Funds
-        }
+        error if error.code() == Some(code::WALLET_INSUFFICIENT_FUNDS) => SendError::Funds,
         error => SendError::Other(rpc_failure(error)),
     })?;
     Ok(Receipt {
@@ -146,150 +168,60 @@ fn pay_online(
     })
 }
 
-/// Returns the command that releases the coins of a stuck wallet transaction, if there is one.
-/// The advice is best effort, so an RPC error yields `None`.
-fn abandon_advice(context: &Context, client: &Client) -> Option<String> {
-    let tip = client.call("getbestblockhash", json!([])).ok()?;
-    let recent = client.call("listsinceblock", json!([tip])).ok()?;
-    let mempool: HashSet<String> = client.get("getrawmempool", json!([])).ok()?;
-    // Only a transaction that is not confirmed, conflicted or abandoned is replaceable.
-    let reserves_coins = |entry: &&Value| {
-        entry["category"] == "send"
-            && entry["bip125-replaceable"] == "yes"
-            && entry["replaced_by_txid"].is_null()
-            && entry["mempoolconflicts"][0].is_null()
-    };
-    let entries = recent["transactions"].as_array()?.iter();
-    let txid = entries
-        .filter(reserves_coins)
-        .filter_map(|entry| entry["txid"].as_str())
-        .filter(|txid| !mempool.contains(*txid))
-        .dedup()
-        .find(|txid| is_stuck(client, txid).unwrap_or(false))?;
-    let command = context.wallet_command(&format!("rpc abandontransaction {txid}"));
-    Some(format!(
-        "Some of your coins are reserved by transaction {txid}, which cannot confirm because a reorg removed one of its inputs. Run `{command}` to release them."
-    ))
-}
-
-/// Returns true if one input of the wallet transaction `txid` no longer exists while another is
-/// still unspent.
-fn is_stuck(client: &Client, txid: &str) -> Result<bool, ClientError> {
-    let tx = client.call("gettransaction", json!([txid, true, true]))?;
-    let (mut has_unspent, mut has_missing) = (false, false);
-    for input in tx["decoded"]["vin"].as_array().into_iter().flatten() {
-        let coin = client.call("gettxout", json!([input["txid"], input["vout"]]))?;
-        has_unspent |= !coin.is_null();
-        // If the wallet still knows the parent transaction, the coin may come back with it.
-        has_missing |= coin.is_null()
-            && client
-                .call("gettransaction", json!([input["txid"]]))
-                .is_err_and(|error| error.code() == Some(code::INVALID_ADDRESS_OR_KEY));
-    }
-    Ok(has_unspent && has_missing)
-}
-
 fn is_locked(response: &Result<Value, ClientError>) -> bool {
     matches!(response, Err(error) if error.code() == Some(code::WALLET_UNLOCK_NEEDED))
 }
 
-/// Pays without a node: builds the transaction from the database and mines it into a block.
+/// Pays without a node: builds the transaction from the database and mines it into a block. Prompts
+/// for the passphrase only if the funds are sufficient.
 fn pay_offline(
     context: &Context,
-    mut wallet: Wallet,
+    wallet: &mut Wallet,
     chain: &OfflineChain,
     args: &SendArgs,
-    from: &Address,
+    from: Option<Address>,
     to: &Address,
 ) -> Result<Receipt, SendError> {
-    let ledger = funds::ledger(chain, &context.spec, from)?;
-    let payment = Payment::new(
-        vec![(to.pubkey_hash(), args.amount)],
-        FeeRate::per_byte(args.fee_rate),
-        from.pubkey_hash(),
-        ledger.spendable().to_vec(),
-    );
-    let signed = sign(context, &mut wallet, &payment)?;
-    let (txid, fee) = (signed.txid, signed.fee);
-    let spinner = progress::spinner("Mining the block");
-    let mined = chain.mine_transaction(signed.tx, from.pubkey_hash());
-    spinner.finish_and_clear();
-    Ok(Receipt {
-        txid: json!(txid),
-        fee: coins(fee),
-        block: json!(mined.or_fail()?),
-    })
-}
-
-/// Builds and signs the transaction. Prompts for the passphrase only if the funds are sufficient.
-fn sign(
-    context: &Context,
-    wallet: &mut Wallet,
-    payment: &Payment,
-) -> Result<SignedTransaction, SendError> {
-    let result = match wallet.pay(&context.spec, payment) {
-        Err(PaymentError::Wallet(WalletError::Locked)) => {
-            wallet_access::unlock(context, wallet)?;
-            wallet.pay(&context.spec, payment)
-        }
-        other => other,
+    let spec = &context.spec;
+    let mut spendable = Vec::new();
+    for payer in payers(context, wallet, from) {
+        let ledger = funds::ledger(chain, spec, &context.address_of(payer))?;
+        spendable.extend_from_slice(ledger.spendable());
+    }
+    let tip = chain.tip();
+    let recipients = vec![(to.pubkey_hash(), args.amount)];
+    let payment = Payment {
+        lock_time: anti_fee_sniping_lock_time(tip.height, tip.header.time, unix_now()),
+        replaceable: true,
+        ..Payment::new(recipients, args.fee_rate, PubkeyHash::ZERO, spendable)
     };
-    result.map_err(|error| match error {
+    let terms = FeeTerms {
+        max_fee: context.extended.max_tx_fee(),
+        ..FeeTerms::default()
+    };
+    let prepared = wallet.prepare_payment(spec, &payment, terms);
+    let mut prepared = prepared.map_err(|error| match error {
         PaymentError::NotEnoughFunds { .. } => SendError::Funds,
         other => SendError::Other(CliError::failure(other)),
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::runtime::Runtime;
-    use tokio_util::sync::CancellationToken;
-
-    use super::*;
-    use crate::cli::args::{Args, Command};
-    use crate::cli::commands::up;
-    use crate::node::Node;
-
-    #[test]
-    fn transaction_stuck_after_a_reorg_gets_an_abandon_command() {
-        let dir = tempfile::tempdir().expect("create a temporary directory");
-        let flags = "quarry --chain regtest up --no-mine --no-mdns --listen 127.0.0.1:0 \
-            --rpc-listen 127.0.0.1:0 --explorer-listen 127.0.0.1:0 --datadir";
-        let words = flags.split(' ').map(Into::into).chain([dir.path().into()]);
-        let args = Args::read(words).expect("valid arguments");
-        let Command::Up(settings) = args.command else {
-            panic!("expected the up command")
-        };
-        let context = Context::new(&args.global, *settings).expect("valid settings");
-        let ours = wallet_access::payout(&context).expect("create the wallet");
-        let ours = context.address_of(ours).to_string();
-        let theirs = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
-
-        let runtime = Runtime::new().expect("create a runtime");
-        let stop = CancellationToken::new();
-        let config = up::config(&context).expect("valid settings");
-        let node = runtime.block_on(Node::start(config, stop.clone()));
-        let node = runtime.spawn(node.expect("the node starts").run());
-        // Stops the node if an assertion fails; dropping the runtime would otherwise block.
-        let guard = stop.drop_guard();
-        let client = Client::find(context.network().path()).expect("the node is running");
-        let call = |method: &str, params| client.call(method, params).expect(method);
-
-        // Spend two coinbase outputs, then remove the second one from the chain.
-        let blocks = call("generatetoaddress", json!([2, ours]));
-        call("generatetoaddress", json!([100, theirs]));
-        let txid = call("sendtoaddress", json!([theirs, 75]));
-        let txid = txid.as_str().expect("a txid");
-        assert_eq!(abandon_advice(&context, &client), None);
-        call("invalidateblock", json!([blocks[1]]));
-        let advice = abandon_advice(&context, &client).expect("the transaction is stuck");
-        let command = context.command(&format!("rpc abandontransaction {txid}"));
-        assert!(advice.contains(&format!("`{command}`")), "{advice}");
-        call("abandontransaction", json!([txid]));
-        assert_eq!(abandon_advice(&context, &client), None);
-
-        drop(guard);
-        let stopped = runtime.block_on(node).expect("the node does not panic");
-        stopped.expect("graceful shutdown");
+    })?;
+    wallet.check_private_keys().or_fail()?;
+    wallet_access::unlock(context, wallet)?;
+    let sender = match from {
+        Some(from) => from.pubkey_hash(),
+        None => wallet_access::payout(context)?,
+    };
+    if from.is_none() && prepared.change.is_some() {
+        prepared.set_change_address(&wallet.new_change_address(spec.coin_type).or_fail()?);
+    } else {
+        prepared.set_change_address(&sender);
     }
+    let signed = sign_prepared(spec, prepared, |hash| wallet.secret_key_for(hash)).or_fail()?;
+    let spinner = progress::spinner("Mining the block");
+    let mined = chain.mine_transaction(signed.tx, sender);
+    spinner.finish_and_clear();
+    Ok(Receipt {
+        txid: json!(signed.txid),
+        fee: coins(signed.fee),
+        block: json!(mined.or_fail()?),
+    })
 }

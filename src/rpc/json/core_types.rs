@@ -167,7 +167,7 @@ pub(crate) fn transaction(rendered: &TxView<'_>, version: u8) -> Map<String, Val
     let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
     put("txid", json!(txid));
     put("hash", json!(txid));
-    put("version", json!(tx.version));
+    put("version", json!(tx.version.cast_unsigned()));
     put("size", json!(size));
     put("vsize", json!(size));
     put("weight", json!(size * WEIGHT));

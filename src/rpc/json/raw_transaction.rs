@@ -8,19 +8,13 @@ use serde_json::{Map, Value};
 use crate::consensus::ChainSpec;
 use crate::keys::{Address, SighashCache, parse_script_sig, verify};
 use crate::primitives::{
-    Decode, Encode, OutPoint, PubkeyHash, Reader, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut,
-    Txid,
+    Amount, Decode, Encode, OutPoint, PubkeyHash, Reader, SEQUENCE_FINAL, Script, Transaction,
+    TxIn, TxOut, Txid,
 };
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::schema::arguments::Arguments;
+use crate::rpc::schema::arguments::{Arguments, amount_of, type_name};
 use crate::rpc::schema::param::{Kind, Param, optional, required};
-
-use super::amount::parse_amount;
-
-/// The highest `nSequence` that enables `nLockTime`.
-const SEQUENCE_LOCKED: u32 = SEQUENCE_FINAL - 1;
-/// The highest `nSequence` that signals replaceability (BIP125).
-pub(crate) const SEQUENCE_REPLACEABLE: u32 = SEQUENCE_FINAL - 2;
+use crate::wallet::spend::tx_builder::{SEQUENCE_LOCKED, SEQUENCE_REPLACEABLE};
 
 /// Practical minimum size of a signed P2PKH scriptSig: a push opcode, 64 bytes of signature and
 /// sighash type (shorter with probability about 2^-50), and 34 bytes for the public key push.
@@ -43,23 +37,17 @@ pub(crate) const LOCKTIME: Param = optional(
 pub(crate) const TX_VERSION: Param =
     optional("version", Kind::Integer, "Transaction version, 1 or 2").with_default("2");
 
-/// The parameters that [`assemble`] reads.
-pub(crate) const CREATE_PARAMS: &[Param] = &[
-    required(
-        "inputs",
-        Kind::List,
-        "The inputs, as [{\"txid\": \"hex\", \"vout\": n, \"sequence\": n}, ...]",
-    ),
-    OUTPUTS,
-    LOCKTIME,
-    optional(
-        "replaceable",
-        Kind::Boolean,
-        "Signal BIP125 replaceability in the sequence numbers",
-    )
-    .with_default("true"),
-    TX_VERSION,
-];
+pub(crate) const INPUTS: Param = required(
+    "inputs",
+    Kind::List,
+    "The inputs, as [{\"txid\": \"hex\", \"vout\": n, \"sequence\": n}, ...]",
+);
+pub(crate) const REPLACEABLE: Param = optional(
+    "replaceable",
+    Kind::Boolean,
+    "Signal BIP125 replaceability in the sequence numbers. Mempool transactions are replaceable regardless",
+)
+.with_default("true");
 
 /// Accepted for compatibility with Bitcoin Core, and ignored.
 pub(crate) const ISWITNESS: Param = optional(
@@ -68,20 +56,42 @@ pub(crate) const ISWITNESS: Param = optional(
     "Ignored: transactions are always decoded in the non-witness format",
 );
 
-/// Builds an unsigned transaction from the arguments `inputs`, `outputs`, `locktime`, `replaceable`
-/// and `version`. Those that the method does not declare take their defaults.
-pub(crate) fn assemble(args: &Arguments<'_>, address_version: u8) -> Result<Transaction, RpcError> {
-    let lock_time: i64 = args.integer("locktime")?.unwrap_or(0);
-    let lock_time = u32::try_from(lock_time)
-        .map_err(|_| RpcError::invalid_parameter("Invalid parameter, locktime out of range"))?;
-    let version = version(args)?;
-    let replaceable = args.boolean("replaceable");
+/// Builds an unsigned transaction from the arguments `inputs`, `outputs`, `locktime` and `version`.
+pub(crate) fn assemble(
+    args: &Arguments<'_>,
+    replaceable: Option<bool>,
+    address_version: u8,
+) -> Result<Transaction, RpcError> {
+    let lock_time = lock_time(args)?.unwrap_or(0);
+    Ok(Transaction {
+        version: version(args)?,
+        inputs: inputs(args, replaceable, lock_time)?,
+        outputs: outputs(args.any("outputs"), address_version)?,
+        lock_time,
+    })
+}
+
+/// Reads the [`LOCKTIME`] argument or option.
+pub(crate) fn lock_time(args: &Arguments<'_>) -> Result<Option<u32>, RpcError> {
+    let time = args.integer::<i64>(LOCKTIME.name)?;
+    time.map(u32::try_from)
+        .transpose()
+        .map_err(|_| RpcError::invalid_parameter("Invalid parameter, locktime out of range"))
+}
+
+/// Reads the [`INPUTS`] argument or option. Missing sequence numbers follow from `replaceable` and
+/// `lock_time`.
+pub(crate) fn inputs(
+    args: &Arguments<'_>,
+    replaceable: Option<bool>,
+    lock_time: u32,
+) -> Result<Vec<TxIn>, RpcError> {
     let sequence = match (replaceable.unwrap_or(true), lock_time) {
         (true, _) => SEQUENCE_REPLACEABLE,
         (false, 0) => SEQUENCE_FINAL,
         (false, _) => SEQUENCE_LOCKED,
     };
-    let inputs = args.list("inputs").unwrap_or_default().iter();
+    let inputs = args.list(INPUTS.name).unwrap_or_default().iter();
     let inputs: Vec<TxIn> = inputs
         .map(|value| input(value, sequence))
         .collect::<Result<_, _>>()?;
@@ -91,12 +101,7 @@ pub(crate) fn assemble(args: &Arguments<'_>, address_version: u8) -> Result<Tran
             "Invalid parameter combination: Sequence number(s) contradict replaceable option",
         ));
     }
-    Ok(Transaction {
-        version,
-        inputs,
-        outputs: outputs(args.any("outputs"), address_version)?,
-        lock_time,
-    })
+    Ok(inputs)
 }
 
 /// Reads the [`TX_VERSION`] argument or option.
@@ -112,14 +117,9 @@ pub(crate) fn version(args: &Arguments<'_>) -> Result<i32, RpcError> {
 }
 
 /// Parses `{"txid": …, "vout": …, "sequence": …}`. `sequence` is the default sequence number.
-pub(crate) fn input(value: &Value, sequence: u32) -> Result<TxIn, RpcError> {
-    let Value::Object(fields) = value else {
-        return Err(wrong_type(
-            "inputs: each input must be an object with txid and vout",
-        ));
-    };
-    let previous_output = outpoint(fields)?;
-    let sequence = match fields.get("sequence") {
+fn input(value: &Value, sequence: u32) -> Result<TxIn, RpcError> {
+    let previous_output = named_outpoint(value)?;
+    let sequence = match value.get("sequence") {
         None | Some(Value::Null) => sequence,
         Some(value) => whole(value, "sequence number")?,
     };
@@ -128,6 +128,26 @@ pub(crate) fn input(value: &Value, sequence: u32) -> Result<TxIn, RpcError> {
         script_sig: Script::default(),
         sequence,
     })
+}
+
+/// Parses the outpoint of an input, with the errors of Bitcoin Core's `AddInputs`.
+pub(crate) fn named_outpoint(value: &Value) -> Result<OutPoint, RpcError> {
+    let not_a = |expected: &str, found: &Value| {
+        let found = type_name(found);
+        wrong_type(&format!(
+            "JSON value of type {found} is not of expected type {expected}"
+        ))
+    };
+    let fields = value.as_object().ok_or_else(|| not_a("object", value))?;
+    if !value["txid"].is_string() {
+        return Err(not_a("string", &value["txid"]));
+    }
+    Arguments::txid_in("txid", &value["txid"])?;
+    if !value["vout"].is_number() {
+        let message = "Invalid parameter, missing vout key";
+        return Err(RpcError::invalid_parameter(message));
+    }
+    outpoint(fields)
 }
 
 /// Parses the `txid` and `vout` members of an object.
@@ -202,19 +222,19 @@ fn outputs(value: Option<&Value>, address_version: u8) -> Result<Vec<TxOut>, Rpc
 }
 
 fn output(to: PubkeyHash, value: &Value) -> Result<TxOut, RpcError> {
-    let text = match value {
-        Value::String(text) => text.clone(),
-        Value::Number(number) => number.to_string(),
-        Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => {
-            return Err(wrong_type("Amount is not a number or string"));
-        }
-    };
-    let amount = parse_amount(&text)
-        .map_err(|error| RpcError::new(code::TYPE_ERROR, format!("Invalid amount: {error}")))?;
     Ok(TxOut {
-        value: amount.into(),
+        value: output_amount(value)?.into(),
         script_pubkey: Script::p2pkh(&to),
     })
+}
+
+/// Parses the amount of an output.
+pub(crate) fn output_amount(value: &Value) -> Result<Amount, RpcError> {
+    if value.is_string() || value.is_number() {
+        amount_of("amount", value)
+    } else {
+        Err(wrong_type("Amount is not a number or string"))
+    }
 }
 
 /// Decodes a hex-encoded transaction.

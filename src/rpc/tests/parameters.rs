@@ -88,7 +88,7 @@ fn spends_honour_replaceable_and_minconf() {
         let rendered = node.call("getrawtransaction", json!([txid, 1]));
         rendered["vin"][0]["sequence"].as_u64().expect("a number")
     };
-    for (replaceable, expected) in [(json!(true), u32::MAX - 2), (json!(false), u32::MAX)] {
+    for (replaceable, expected) in [(json!(true), u32::MAX - 2), (json!(false), u32::MAX - 1)] {
         let params =
             json!({ "address": EXTERNAL_ADDRESS, "amount": 1, "replaceable": replaceable });
         let txid = node.wallet_call("", "sendtoaddress", params);
@@ -97,13 +97,13 @@ fn spends_honour_replaceable_and_minconf() {
     let many = |least: i64| json!({ "amounts": { EXTERNAL_ADDRESS: 1 }, "minconf": least });
     assert_eq!(node.wallet_error_code("", "sendmany", many(100)), -6);
     let txid = node.wallet_call("", "sendmany", many(2));
-    assert_eq!(sequence(&txid), u64::from(u32::MAX));
-    let txid = node.wallet_call("", "sendmany", many(-1));
-    assert_eq!(sequence(&txid), u64::from(u32::MAX));
-    // `sendall` accepts the option too.
-    let all = json!({ "recipients": [EXTERNAL_ADDRESS], "replaceable": true });
-    let txid = node.wallet_call("", "sendall", all)["txid"].clone();
     assert_eq!(sequence(&txid), u64::from(u32::MAX - 2));
+    let txid = node.wallet_call("", "sendmany", many(-1));
+    assert_eq!(sequence(&txid), u64::from(u32::MAX - 2));
+    // `sendall` accepts the option too.
+    let all = json!({ "recipients": [EXTERNAL_ADDRESS], "replaceable": false });
+    let txid = node.wallet_call("", "sendall", all)["txid"].clone();
+    assert_eq!(sequence(&txid), u64::from(u32::MAX - 1));
 }
 
 /// A negative `maxconf` must not be treated as 0, which would match unconfirmed coins.

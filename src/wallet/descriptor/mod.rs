@@ -2,10 +2,12 @@
 //! and `addr(ADDRESS)` where only the hash is known.
 //!
 //! `KEY` is a compressed public key, a WIF private key, or a BIP32 extended key with a path that
-//! may end in `/*`. An extended private key is derived to its last hardened step when parsed, so
-//! that the remaining steps need only the public key. The hardened steps move to the key origin.
+//! may end in `/*` or `/*h`. An extended private key is derived to its last hardened step when
+//! parsed, so that the remaining steps need only the public key. The hardened steps move to the key
+//! origin. Only a hardened range needs the private key for each index; see [`KeyCache`].
 
 mod checksum;
+mod key_cache;
 mod parse;
 
 use std::fmt;
@@ -18,6 +20,7 @@ use crate::consensus::ChainSpec;
 use crate::keys::{Address, PublicKey, SecretKey};
 use crate::primitives::PubkeyHash;
 
+pub(crate) use key_cache::KeyCache;
 pub use parse::DescriptorError;
 
 /// A key origin (BIP380): the master key's fingerprint and the derivation path.
@@ -66,9 +69,19 @@ struct Extended {
     secret: Option<XPrv>,
     /// Unhardened derivation steps.
     path: Vec<u32>,
-    is_ranged: bool,
+    wildcard: Wildcard,
     /// Cache for [`Extended::parent`], which costs about 50 µs per step.
     parent: OnceLock<Option<XPub>>,
+}
+
+/// The last step of an extended key's path.
+#[derive(Clone)]
+enum Wildcard {
+    None,
+    /// `/*`
+    Unhardened,
+    /// `/*h`, with the public keys that are known without the private key.
+    Hardened(KeyCache),
 }
 
 /// The public key that a descriptor yields at one index.
@@ -164,16 +177,31 @@ impl Descriptor {
                 public,
                 secret,
                 path,
-                is_ranged: true,
+                wildcard: Wildcard::Unhardened,
                 parent: OnceLock::new(),
             })),
         }
     }
 
-    /// Returns whether the descriptor's path ends in `/*`.
+    /// Returns whether the descriptor's path ends in `/*` or `/*h`.
     #[must_use]
     pub fn is_ranged(&self) -> bool {
-        matches!(&self.key, Key::Extended(extended) if extended.is_ranged)
+        matches!(&self.key, Key::Extended(extended) if extended.is_ranged())
+    }
+
+    /// Returns whether the descriptor's path ends in `/*h`.
+    pub(crate) fn has_hardened_range(&self) -> bool {
+        matches!(&self.key, Key::Extended(extended) if matches!(extended.wildcard, Wildcard::Hardened(_)))
+    }
+
+    /// Makes the keys of a hardened range available without the private key.
+    pub(super) fn with_cache(mut self, cache: &KeyCache) -> Self {
+        if let Key::Extended(extended) = &mut self.key
+            && let Wildcard::Hardened(known) = &mut extended.wildcard
+        {
+            known.clone_from(cache);
+        }
+        self
     }
 
     /// Returns whether the descriptor contains a private key.
@@ -193,22 +221,16 @@ impl Descriptor {
     }
 
     /// Returns the public key hashes at indexes `first..end`, or the single hash of an unranged
-    /// descriptor. The list ends early at a hardened index or an invalid BIP32 child (probability
-    /// below 2^-127).
+    /// descriptor. The list ends early at an index from 2^31 on, at an invalid BIP32 child
+    /// (probability below 2^-127), or at a hardened child that is not known.
     #[must_use]
     pub fn hashes(&self, first: u32, end: u32) -> Vec<PubkeyHash> {
         match &self.key {
             Key::Hash(hash) => vec![*hash],
             Key::Single(single) => vec![single.public.pubkey_hash()],
-            Key::Extended(extended) if extended.is_ranged => {
-                let Some(parent) = extended.parent() else {
-                    return Vec::new();
-                };
-                let child = |index| child_key(parent, index);
-                (first..end)
-                    .map_while(child)
-                    .map(|key| key.pubkey_hash())
-                    .collect()
+            Key::Extended(extended) if extended.is_ranged() => {
+                let keys = extended.children(first, end).into_iter();
+                keys.map(|key| key.pubkey_hash()).collect()
             }
             Key::Extended(extended) => {
                 let key = extended.parent().and_then(public_key);
@@ -230,18 +252,17 @@ impl Descriptor {
                 }),
             }),
             Key::Extended(extended) => {
-                let parent = extended.parent()?;
-                let public = if extended.is_ranged {
-                    child_key(parent, index)?
+                let public = if extended.is_ranged() {
+                    extended.children(index, index.checked_add(1)?).pop()?
                 } else {
-                    public_key(parent)?
+                    public_key(extended.parent()?)?
                 };
                 let mut origin = extended.origin.clone().unwrap_or_else(|| KeyOrigin {
                     fingerprint: extended.public.fingerprint(),
                     path: Vec::new(),
                 });
                 origin.path.extend(&extended.path);
-                origin.path.extend(extended.is_ranged.then_some(index));
+                origin.path.extend(extended.last_step(index));
                 Some(DerivedKey { public, origin })
             }
         }
@@ -254,10 +275,8 @@ impl Descriptor {
             Key::Hash(_) => None,
             Key::Single(single) => single.secret.clone(),
             Key::Extended(extended) => {
-                let steps = extended.path.iter().copied();
-                let steps = steps.chain(extended.is_ranged.then_some(index));
-                let mut key = extended.secret.clone()?;
-                for step in steps {
+                let mut key = extended.secret_parent()?;
+                if let Some(step) = extended.last_step(index) {
                     key = key.derive_child(ChildNumber(step)).ok()?;
                 }
                 SecretKey::from_bytes(&Zeroizing::new(key.to_bytes())).ok()
@@ -360,6 +379,40 @@ impl Descriptor {
 }
 
 impl Extended {
+    const fn is_ranged(&self) -> bool {
+        !matches!(self.wildcard, Wildcard::None)
+    }
+
+    /// Returns the child number that the wildcard, if there is one, stands for at `index`.
+    const fn last_step(&self, index: u32) -> Option<u32> {
+        match self.wildcard {
+            Wildcard::None => None,
+            Wildcard::Unhardened => Some(index),
+            Wildcard::Hardened(_) => Some(index | ChildNumber::HARDENED_FLAG),
+        }
+    }
+
+    /// Returns the public keys of the range at `first..end`, up to the first that is unavailable.
+    fn children(&self, first: u32, end: u32) -> Vec<PublicKey> {
+        let Wildcard::Hardened(cache) = &self.wildcard else {
+            let child = |index| child_key(self.parent()?, index);
+            return (first..end).map_while(child).collect();
+        };
+        let parent = self.secret_parent();
+        let derive = |index| {
+            let number = ChildNumber::new(index, true).ok()?;
+            public_key(&parent.as_ref()?.derive_child(number).ok()?.public_key())
+        };
+        let child = |index| cache.get(index).or_else(|| derive(index));
+        (first..end).map_while(child).collect()
+    }
+
+    /// Returns the private key at the end of `path`.
+    fn secret_parent(&self) -> Option<XPrv> {
+        let derive = |key: XPrv, step: &u32| key.derive_child(ChildNumber(*step)).ok();
+        self.path.iter().try_fold(self.secret.clone()?, derive)
+    }
+
     /// Returns the key at the end of `path`, which is the parent of a range's keys.
     fn parent(&self) -> Option<&XPub> {
         let derive = || {
@@ -377,9 +430,11 @@ impl Extended {
         for step in &self.path {
             text += &format!("/{}", ChildNumber(*step).index());
         }
-        if self.is_ranged {
-            text += "/*";
-        }
+        text += match self.wildcard {
+            Wildcard::None => "",
+            Wildcard::Unhardened => "/*",
+            Wildcard::Hardened(_) => "/*h",
+        };
         text
     }
 }

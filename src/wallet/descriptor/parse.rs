@@ -4,14 +4,14 @@ use std::sync::OnceLock;
 
 use bip32::{ChildNumber, ExtendedKey, XPrv, XPub};
 
-use super::{Descriptor, Extended, Key, KeyOrigin, Single, Versions, checksum};
+use super::{Descriptor, Extended, Key, KeyCache, KeyOrigin, Single, Versions, Wildcard, checksum};
 use crate::consensus::ChainSpec;
 use crate::keys::{Address, PublicKey, SecretKey};
 use crate::primitives::Script;
 
-/// Maximum length of a descriptor. A typical origin, extended key and path need under 400
-/// characters.
-const MAX_TEXT: usize = 2_000;
+/// Maximum length of an encoded key, because Base58 decoding takes quadratic time. An extended key
+/// has 111 characters.
+const MAX_KEY_TEXT: usize = 112;
 /// Maximum length of a derivation path, because BIP32 stores the depth in one byte.
 const MAX_STEPS: usize = 255;
 /// Maximum number of alternatives in a multipath step `<…>`. Wallets use two, and each one adds a
@@ -44,13 +44,13 @@ pub enum DescriptorError {
     /// The origin is not `[fingerprint/path]`.
     #[error("invalid key origin: expected the form [d34db33f/44h/0h/0h]")]
     Origin,
-    /// A path step is not a number below 2^31, or the path or descriptor is too long.
+    /// A path step is not a number below 2^31, or the path is too long.
     #[error(
         "invalid derivation path: expected at most 255 numbers below 2147483648, each with an optional h"
     )]
     Path,
-    /// A hardened step follows a public key, or the range is hardened.
-    #[error("hardened steps after a public key and hardened ranges are not supported")]
+    /// A hardened step or range follows a public key.
+    #[error("Cannot derive script without private keys: a hardened step follows a public key")]
     Hardened,
     /// A multipath step `<a;b>` does not have 2 to 10 distinct values, or occurs twice.
     #[error("invalid multipath step: <…> must list 2 to 10 distinct steps and occur only once")]
@@ -63,11 +63,7 @@ impl Descriptor {
     /// # Errors
     /// [`DescriptorError`].
     pub fn parse(text: &str, spec: &ChainSpec) -> Result<Self, DescriptorError> {
-        body(
-            strip_checksum(text)?,
-            Versions::of(spec),
-            spec.address_version,
-        )
+        derivable(strip_checksum(text)?, spec)
     }
 
     /// Like [`parse`](Self::parse), but expands a BIP389 multipath step such as `<0;1>`. Returns at
@@ -76,7 +72,7 @@ impl Descriptor {
     /// # Errors
     /// [`DescriptorError`].
     pub fn parse_all(text: &str, spec: &ChainSpec) -> Result<Vec<Self>, DescriptorError> {
-        let single = |text: &String| body(text, Versions::of(spec), spec.address_version);
+        let single = |text: &String| derivable(text, spec);
         expand(strip_checksum(text)?)?.iter().map(single).collect()
     }
 
@@ -103,9 +99,6 @@ impl Descriptor {
 
 /// Verifies and removes the checksum, if there is one.
 fn strip_checksum(text: &str) -> Result<&str, DescriptorError> {
-    if text.len() > MAX_TEXT {
-        return Err(DescriptorError::Path);
-    }
     match text.split_once('#') {
         None => Ok(text),
         Some((body, sum)) => match checksum::of(body) {
@@ -121,7 +114,7 @@ fn expand(text: &str) -> Result<Vec<String>, DescriptorError> {
         return Ok(vec![text.to_owned()]);
     };
     let (list, after) = rest.split_once('>').ok_or(DescriptorError::Multipath)?;
-    let steps: Vec<&str> = list.split(';').collect();
+    let steps: Vec<&str> = list.split(';').take(MAX_ALTERNATIVES + 1).collect();
     let distinct: std::collections::HashSet<&str> = steps.iter().copied().collect();
     let is_count_right = (2..=MAX_ALTERNATIVES).contains(&steps.len());
     if after.contains('<') || !is_count_right || distinct.len() != steps.len() {
@@ -131,6 +124,15 @@ fn expand(text: &str) -> Result<Vec<String>, DescriptorError> {
         .iter()
         .map(|step| format!("{before}{step}{after}"))
         .collect())
+}
+
+/// Like [`body`], but rejects the public form of a hardened range, from which no key follows.
+fn derivable(text: &str, spec: &ChainSpec) -> Result<Descriptor, DescriptorError> {
+    let descriptor = body(text, Versions::of(spec), spec.address_version)?;
+    if descriptor.has_hardened_range() && !descriptor.has_secret() {
+        return Err(DescriptorError::Hardened);
+    }
+    Ok(descriptor)
 }
 
 /// Parses a descriptor that has no checksum.
@@ -166,7 +168,11 @@ fn key_expression(text: &str, versions: Versions) -> Result<Key, DescriptorError
     };
     let mut parts = text.split('/');
     let key = parts.next().unwrap_or_default();
-    let steps: Vec<&str> = parts.collect();
+    if key.len() > MAX_KEY_TEXT {
+        return Err(DescriptorError::Key);
+    }
+    // Two more than the limit: one for a range, and one to show that the path is too long.
+    let steps: Vec<&str> = parts.take(MAX_STEPS + 2).collect();
     if let Ok(extended) = key.parse::<ExtendedKey>() {
         return extended_key(&extended, origin, &steps, versions);
     }
@@ -194,7 +200,8 @@ fn parse_origin(text: &str) -> Result<KeyOrigin, DescriptorError> {
     let mut fingerprint = [0; 4];
     hex::decode_to_slice(parts.next().unwrap_or_default(), &mut fingerprint)
         .map_err(|_| DescriptorError::Origin)?;
-    let path = parts.map(parse_step).collect::<Result<Vec<_>, _>>()?;
+    let steps = parts.take(MAX_STEPS + 1).map(parse_step);
+    let path = steps.collect::<Result<Vec<_>, _>>()?;
     if path.len() > MAX_STEPS {
         return Err(DescriptorError::Path);
     }
@@ -218,10 +225,10 @@ fn extended_key(
     steps: &[&str],
     versions: Versions,
 ) -> Result<Key, DescriptorError> {
-    let (is_ranged, steps) = match steps.split_last() {
-        Some((&"*", rest)) => (true, rest),
-        Some((&("*h" | "*'" | "*H"), _)) => return Err(DescriptorError::Hardened),
-        _ => (false, steps),
+    let (wildcard, steps) = match steps.split_last() {
+        Some((&"*", rest)) => (Wildcard::Unhardened, rest),
+        Some((&("*h" | "*'" | "*H"), rest)) => (Wildcard::Hardened(KeyCache::default()), rest),
+        _ => (Wildcard::None, steps),
     };
     let path = steps
         .iter()
@@ -241,7 +248,7 @@ fn extended_key(
             public: XPub::try_from(key.clone()).map_err(wrong)?,
             secret: None,
             path,
-            is_ranged,
+            wildcard,
             parent: OnceLock::new(),
         })));
     }
@@ -272,7 +279,7 @@ fn extended_key(
         public: secret.public_key(),
         secret: Some(secret),
         path: path.to_vec(),
-        is_ranged,
+        wildcard,
         parent: OnceLock::new(),
     })))
 }
@@ -343,6 +350,38 @@ mod tests {
     }
 
     #[test]
+    fn long_descriptor_is_accepted() {
+        let text = format!("pkh([d34db33f{}]{WIF})", "/2147483647h".repeat(MAX_STEPS));
+        assert!(text.len() > 3_000 && parse(&text).is_ok());
+    }
+
+    #[test]
+    fn hardened_range_matches_rust_bitcoin() {
+        let private = parse(&format!("pkh({TPRV}/0h/7/*')")).expect("valid input");
+        assert!(private.to_file().ends_with("/7/*h)"));
+        let public = Descriptor::from_file(&private.to_file()).expect("round trip");
+        assert_eq!(public.hashes(0, 3), []);
+        let cache = KeyCache::default().covering(&private, 1, 3);
+        let public = public.with_cache(&cache);
+
+        let secp = bitcoin::secp256k1::Secp256k1::new();
+        let master: bitcoin::bip32::Xpriv = TPRV.parse().expect("valid input");
+        for index in 1..3 {
+            let path = format!("0h/7/{index}h");
+            let steps: bitcoin::bip32::DerivationPath = path.parse().expect("a path");
+            let theirs = master.derive_priv(&secp, &steps).expect("a key");
+            let key = private.secret_key(index).expect("has the private key");
+            assert_eq!(*key.to_bytes(), theirs.private_key.secret_bytes());
+            for descriptor in [&private, &public] {
+                let derived = descriptor.public_key(index).expect("derived or cached");
+                assert_eq!(derived.public, key.public_key());
+                assert_eq!(derived.origin.path_text(), path);
+            }
+        }
+        assert_eq!(public.hashes(1, 9), private.hashes(1, 3));
+    }
+
+    #[test]
     fn pkh_addr_and_raw_yield_same_hash() {
         let secret = parse(&format!("pkh({WIF})")).expect("valid input");
         let public = secret.to_text(&ChainSpec::regtest());
@@ -380,6 +419,8 @@ mod tests {
     #[test]
     fn parse_errors_are_specific_and_leak_no_key() {
         let xpub = "xpub661MyMwAqRbcFtXgS5sYJABqqG9YLmC4Q1Rdap9gSE8NqtwybGhePY2gZ29ESFjqJoCu1Rupje8YtGqsefD265TMg7usUDFdp6W1EGMcet8";
+        let tpub = parse(&format!("pkh({TPRV})")).expect("valid input");
+        let tpub = tpub.extended_key(&ChainSpec::regtest()).expect("extended");
         for (text, error) in [
             (format!("wpkh({WIF})"), DescriptorError::Function),
             (format!("pkh({WIF}"), DescriptorError::Function),
@@ -387,7 +428,8 @@ mod tests {
             ("pkh(02)".to_owned(), DescriptorError::Key),
             (format!("pkh({WIF}/0)"), DescriptorError::Key),
             (format!("pkh([d34d]{WIF})"), DescriptorError::Origin),
-            (format!("pkh({TPRV}/*h)"), DescriptorError::Hardened),
+            (format!("pkh({tpub}/*h)"), DescriptorError::Hardened),
+            (format!("pkh({tpub}/0h/*)"), DescriptorError::Hardened),
             (format!("pkh({TPRV}/x/*)"), DescriptorError::Path),
             (format!("pkh({TPRV}/2147483648/*)"), DescriptorError::Path),
             (format!("pkh({WIF})#aaaaaaaa"), DescriptorError::Checksum),
@@ -396,7 +438,15 @@ mod tests {
                 DescriptorError::Address,
             ),
             ("raw(00)".to_owned(), DescriptorError::Address),
-            ("x".repeat(5000), DescriptorError::Path),
+            ("x".repeat(5000), DescriptorError::Function),
+            (
+                format!("pkh({})", "x".repeat(500_000)),
+                DescriptorError::Key,
+            ),
+            (
+                format!("pkh({TPRV}{})", "/0".repeat(5000)),
+                DescriptorError::Path,
+            ),
         ] {
             assert_eq!(fails(&text), error, "{text}");
             assert!(!error.to_string().contains(WIF));

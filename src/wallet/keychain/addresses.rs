@@ -138,7 +138,7 @@ impl Wallet {
         self.modify(|file, unlocked| {
             for (import, index) in imports {
                 if let Some(record) = file.imports.get_mut(import) {
-                    record.mark_used(index.saturating_add(1));
+                    record.mark_used(index.saturating_add(1), unlocked.as_deref());
                 }
             }
             if in_lookahead {

@@ -5,7 +5,7 @@ use crate::primitives::PubkeyHash;
 use super::account::Account;
 use super::addresses::{AddressRanges, OwnedAddress};
 use super::hd::{self, Branch, GAP_LIMIT, INDEX_END};
-use crate::wallet::descriptor::{Descriptor, KeyOrigin};
+use crate::wallet::descriptor::{Descriptor, KeyCache, KeyOrigin};
 use crate::wallet::error::WalletError;
 use crate::wallet::persist::address_index::AddressLocation;
 use crate::wallet::persist::format::ImportRecord;
@@ -166,13 +166,18 @@ impl Wallet {
             found,
         };
         // Choose the index under the write lock: another process may have revealed addresses.
-        let (import, index) = self.modify(|file, _| {
+        let (import, index) = self.modify(|file, unlocked| {
             let next = file.next_import(coin_type, branch);
             let (import, index) = next.ok_or(WalletError::NoActiveDescriptor)?;
             if index >= INDEX_END {
                 return Err(used_up(index));
             }
-            file.imports[import].mark_used(index + 1);
+            let record = &mut file.imports[import];
+            record.mark_used(index + 1, unlocked.as_deref());
+            if index >= record.end {
+                // The cached keys of a hardened range are used up.
+                return Err(WalletError::Locked);
+            }
             Ok((import, index))
         })?;
         let hash = self.address_index.of_import(import, index);
@@ -215,7 +220,11 @@ impl Wallet {
     ) -> Result<(), WalletError> {
         let mut found = Vec::new();
         for (import, record) in self.file.imports.iter().enumerate() {
-            let descriptor = record.parsed().filter(Descriptor::is_ranged);
+            // Beyond its cached keys, a hardened range can be searched only while unlocked.
+            let unlocked = self.unlocked.as_ref().filter(|_| !record.cache.is_empty());
+            let private = unlocked.and_then(|unlocked| unlocked.decrypt_import(record));
+            let descriptor = private.or_else(|| record.parsed());
+            let descriptor = descriptor.filter(Descriptor::is_ranged);
             let Some(descriptor) = descriptor.filter(|_| record.coin_type == coin_type) else {
                 continue;
             };
@@ -238,10 +247,10 @@ impl Wallet {
         if found.is_empty() {
             return Ok(());
         }
-        self.modify(|file, _| {
+        self.modify(|file, unlocked| {
             for (import, next) in found {
                 if let Some(record) = file.imports.get_mut(import) {
-                    record.mark_used(next);
+                    record.mark_used(next, unlocked.as_deref());
                 }
             }
             Ok(())
@@ -317,8 +326,18 @@ fn add(
     if (whole.1 - whole.0) - (to - from) > MAX_IMPORT_RANGE {
         return Err(wrong_range());
     }
+    let mut cache = known
+        .as_ref()
+        .map_or_else(KeyCache::default, |it| it.cache.clone());
+    if import.descriptor.has_hardened_range() {
+        cache = cache.covering(&import.descriptor, whole.0, whole.1);
+        if cache.indexes() != (whole.0..whole.1) {
+            return Err(WalletError::ImportWithoutKey);
+        }
+    }
     match known {
         Some(record) => {
+            record.cache = cache;
             (record.first, record.end) = whole;
             // Extending a range does not by itself reveal addresses.
             let asked_for = import.next.filter(|_| is_ranged);
@@ -337,6 +356,7 @@ fn add(
             active: import.active,
             change: import.change,
             created: import.created,
+            cache,
         }),
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! The JSON wallet file format, versions 1 to 3, and its validation.
+//! The JSON wallet file format, versions 1 to 4, and its validation.
 //!
 //! The header, each account's xpub and the revealed addresses are unencrypted, so that a locked
 //! wallet can list and derive addresses. The BIP39 entropy is encrypted, or stored as a plaintext
@@ -9,6 +9,7 @@
 //! | 1 | the phrase, accounts and addresses |
 //! | 2 | imported descriptors, labels, watch-only wallets |
 //! | 3 | locked coins |
+//! | 4 | the public keys of imported hardened ranges |
 //!
 //! A file is written with the lowest version that can hold its content, so that older releases can
 //! read it.
@@ -35,19 +36,22 @@ use crate::primitives::{ChainId, Decode, Encode, OutPoint, PubkeyHash, Transacti
 
 use super::io::{FileHash, WriteLock};
 use super::outgoing::Outgoing;
-use crate::wallet::descriptor::Descriptor;
+use crate::wallet::descriptor::{Descriptor, KeyCache};
 use crate::wallet::error::WalletError;
 use crate::wallet::keychain::account::Account;
 use crate::wallet::keychain::encryption::EncryptedSecret;
 use crate::wallet::keychain::hd::{AccountKey, Branch, GAP_LIMIT, INDEX_END};
+use crate::wallet::keychain::lock::Unlocked;
 
 /// The value of `format` in every version.
 const FORMAT: &str = "quarry-wallet";
 /// The newest supported format version.
-pub(crate) const VERSION: u32 = 3;
-/// The version written if no version 3 field is in use.
+pub(crate) const VERSION: u32 = 4;
+/// The version written if no version 4 field is in use.
+const THIRD_VERSION: u32 = 3;
+/// The version written if no later version's field is in use.
 const SECOND_VERSION: u32 = 2;
-/// The version written if no version 2 or 3 field is in use.
+/// The version written if no later version's field is in use.
 const FIRST_VERSION: u32 = 1;
 /// The version in the encryption's associated data. It is fixed, because all file versions encrypt
 /// the same data.
@@ -217,6 +221,9 @@ impl WalletFile {
 
     /// Returns the lowest format version that can represent the content.
     fn needed_version(&self) -> u32 {
+        if self.imports.iter().any(|it| !it.cache.is_empty()) {
+            return VERSION;
+        }
         let is_first = !self.watch_only
             && self.imports.is_empty()
             && self.labels.is_empty()
@@ -224,7 +231,7 @@ impl WalletFile {
         match (self.locked_coins.is_empty(), is_first) {
             (true, true) => FIRST_VERSION,
             (true, false) => SECOND_VERSION,
-            (false, _) => VERSION,
+            (false, _) => THIRD_VERSION,
         }
     }
 
@@ -420,6 +427,9 @@ pub(crate) struct ImportRecord {
     pub(crate) change: bool,
     /// The descriptor's birth time (earliest possible use), in Unix seconds.
     pub(crate) created: u64,
+    /// The public keys at `first..end` of a hardened range; empty for other descriptors.
+    #[serde(default, skip_serializing_if = "KeyCache::is_empty")]
+    pub(crate) cache: KeyCache,
 }
 
 impl ImportRecord {
@@ -432,15 +442,24 @@ impl ImportRecord {
     }
 
     /// Marks the indexes below `next` as revealed, and extends the range [`GAP_LIMIT`] beyond them.
-    pub(crate) fn mark_used(&mut self, next: u32) {
-        self.next = self.next.max(next);
-        let end = self.next.saturating_add(GAP_LIMIT).min(INDEX_END);
-        self.end = self.end.max(end);
+    /// A hardened range is extended only if the wallet is unlocked.
+    pub(crate) fn mark_used(&mut self, next: u32, unlocked: Option<&Unlocked>) {
+        let next = self.next.max(next);
+        let end = self.end.max(next.saturating_add(GAP_LIMIT).min(INDEX_END));
+        if self.cache.is_empty() {
+            self.end = end;
+        } else if end > self.end
+            && let Some(private) = unlocked.and_then(|unlocked| unlocked.decrypt_import(self))
+        {
+            self.cache = self.cache.covering(&private, self.first, end);
+            self.end = self.cache.indexes().end;
+        }
+        self.next = next.min(self.end);
     }
 
     /// Parses the descriptor, which was validated when the file was loaded.
     pub(crate) fn parsed(&self) -> Option<Descriptor> {
-        Descriptor::from_file(&self.descriptor)
+        Some(Descriptor::from_file(&self.descriptor)?.with_cache(&self.cache))
     }
 
     pub(crate) fn check(&self) -> Result<(), String> {
@@ -455,6 +474,14 @@ impl ImportRecord {
         };
         if !range_is_right || !range.contains(&self.next) || self.coin_type >= INDEX_END {
             return Err("an imported descriptor has an invalid range".to_owned());
+        }
+        let is_cache_right = if descriptor.has_hardened_range() {
+            self.cache.indexes() == (self.first..self.end)
+        } else {
+            self.cache.is_empty()
+        };
+        if !is_cache_right {
+            return Err("an imported descriptor's cached keys do not match its range".to_owned());
         }
         match &self.secret {
             Some(encrypted) if hex::decode(encrypted).is_err() => {

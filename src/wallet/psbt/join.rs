@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use super::version2::PsbtVersion;
 use super::{Psbt, PsbtError, to_rust_bitcoin};
 use crate::primitives::{Transaction, sha256};
 
@@ -16,8 +17,12 @@ impl Psbt {
     /// are dropped, because they signed other transactions.
     ///
     /// # Errors
-    /// [`PsbtError::Twice`] if two parts share an input, or [`PsbtError::Transaction`].
+    /// [`PsbtError::Twice`] if two parts share an input, [`PsbtError::Different`] if a
+    /// part is not of version 0, or [`PsbtError::Transaction`].
     pub fn join(parts: &[Self], salt: &[u8; 32]) -> Result<Self, PsbtError> {
+        if parts.iter().any(|part| part.version() != PsbtVersion::V0) {
+            return Err(PsbtError::Different);
+        }
         let mut points = HashSet::new();
         let (mut inputs, mut outputs) = (Vec::new(), Vec::new());
         for part in parts {

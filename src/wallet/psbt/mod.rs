@@ -1,4 +1,4 @@
-//! Partially signed transactions (BIP174, version 0) with P2PKH inputs, for offline signing.
+//! Partially signed transactions (BIP174 and BIP370) with P2PKH inputs, for offline signing.
 //!
 //! rust-bitcoin provides the container, which preserves unknown fields. No other product code uses
 //! that crate, and private keys are never passed to it: [`keys`] creates and verifies the
@@ -6,6 +6,7 @@
 //! the amount.
 
 mod join;
+pub(crate) mod version2;
 
 use std::collections::HashSet;
 use std::sync::{Arc, OnceLock};
@@ -22,6 +23,7 @@ use crate::keys::{self, PublicKey, SIGHASH_ALL, SecretKey, SighashCache};
 use crate::primitives::{Amount, Decode, Encode, OutPoint, PubkeyHash, Script, Transaction, TxOut};
 
 use super::descriptor::{DerivedKey, KeyOrigin};
+use version2::{INPUTS_MODIFIABLE, OUTPUTS_MODIFIABLE};
 
 /// Maximum length of a Base64 PSBT. Inputs embed their previous transactions, so this allows for
 /// two maximum-size blocks.
@@ -121,7 +123,7 @@ impl Psbt {
         Ok(Self::with(inner, tx.clone()))
     }
 
-    /// Parses a Base64-encoded PSBT.
+    /// Parses a Base64-encoded PSBT of version 0 or 2.
     ///
     /// # Errors
     /// [`PsbtError`].
@@ -131,8 +133,7 @@ impl Psbt {
         }
         let bytes = STANDARD.decode(text.trim());
         let bytes = bytes.map_err(|_| PsbtError::Malformed("invalid base64".to_owned()))?;
-        let inner = bitcoin::Psbt::deserialize(&bytes);
-        let inner = inner.map_err(|error| PsbtError::Malformed(error.to_string()))?;
+        let inner = version2::parse(&bytes)?;
         let tx = from_rust_bitcoin(&inner.unsigned_tx).ok_or(PsbtError::Transaction)?;
         check_inputs(&tx)?;
         Ok(Self::with(inner, tx))
@@ -146,7 +147,7 @@ impl Psbt {
     /// Encodes the PSBT in Base64.
     #[must_use]
     pub fn to_text(&self) -> String {
-        STANDARD.encode(self.inner.serialize())
+        STANDARD.encode(self.serialize())
     }
 
     /// Returns the unsigned transaction.
@@ -160,8 +161,14 @@ impl Psbt {
     /// # Errors
     /// [`PsbtError::Different`].
     pub fn combine(&mut self, other: &Self) -> Result<(), PsbtError> {
+        if self.version() != other.version() {
+            return Err(PsbtError::Different);
+        }
+        let modifiable = self.combined_modifiable(other);
         let combined = self.inner.combine(other.inner.clone());
-        combined.map_err(|_| PsbtError::Different)
+        combined.map_err(|_| PsbtError::Different)?;
+        self.set_modifiable(modifiable);
+        Ok(())
     }
 
     /// Attaches an input's previous transaction. Does nothing unless it contains the input's
@@ -253,6 +260,9 @@ impl Psbt {
         match (self.inner.inputs.get_mut(input), public, signature) {
             (Some(fields), Ok(public), Ok(signature)) => {
                 fields.partial_sigs.insert(public, signature);
+                // The signature covers every input and output (BIP370, "Signer").
+                let signed = INPUTS_MODIFIABLE | OUTPUTS_MODIFIABLE;
+                self.set_modifiable(self.modifiable().map(|flags| flags & !signed));
                 true
             }
             _ => false,

@@ -172,3 +172,89 @@ fn wrong_coins_keys_and_hash_types_sign_nothing() {
         assert!(Psbt::parse(text).is_err());
     }
 }
+
+/// A version 2 PSBT from raw maps, each a list of (key type, value).
+fn version_2(global: &[(u8, &[u8])], inputs: &[&[(u8, &[u8])]]) -> Result<Psbt, PsbtError> {
+    let mut bytes = b"psbt\xff".to_vec();
+    let mut put = |maps: [&[(u8, &[u8])]; 2]| {
+        for (key, value) in maps.concat() {
+            bytes.extend([1, key, u8::try_from(value.len()).expect("short")]);
+            bytes.extend(value);
+        }
+        bytes.push(0);
+    };
+    let count = [u8::try_from(inputs.len()).expect("few")];
+    let two = 2_u32.to_le_bytes();
+    put([global, &[(2, &two), (4, &count), (5, &[1]), (0xfb, &two)]]);
+    for (vout, fields) in (0_u32..).zip(inputs) {
+        let txid = Encode::to_bytes(&unsigned().1.txid());
+        put([fields, &[(0x0e, &txid), (0x0f, &vout.to_le_bytes())]]);
+    }
+    let script = Script::p2pkh(&hash(9));
+    put([&[(3, &1_100_u64.to_le_bytes())], &[(4, script.as_bytes())]]);
+    Psbt::parse(&STANDARD.encode(bytes))
+}
+
+#[test]
+fn version_2_describes_the_same_transaction_as_version_0() {
+    let read = version_2(&[], &[&[], &[]]).expect("valid");
+    let mut expected = unsigned().0.transaction().clone();
+    expected.version = 2;
+    assert_eq!(read.transaction(), &expected);
+    assert_eq!(Psbt::parse(&read.to_text()), Ok(read));
+    let made = Psbt::of_version(&expected, version2::PsbtVersion::V2).expect("unsigned");
+    assert_eq!(Psbt::parse(&made.to_text()), Ok(made));
+}
+
+#[test]
+fn version_2_lock_time_follows_bip370() {
+    const TIME: u32 = 1_700_000_000;
+    let [low, high, time] = [10, 20, TIME].map(u32::to_le_bytes);
+    let (low, high, time) = ((0x12, &low[..]), (0x12, &high[..]), (0x11, &time[..]));
+    let lock_time = |inputs: &[&[(u8, &[u8])]]| {
+        let psbt = version_2(&[(3, &7_u32.to_le_bytes())], inputs);
+        psbt.ok().map(|psbt| psbt.transaction().lock_time)
+    };
+    assert_eq!(lock_time(&[&[], &[]]), Some(7));
+    assert_eq!(lock_time(&[&[low], &[], &[high]]), Some(20));
+    assert_eq!(lock_time(&[&[low, time], &[high, time]]), Some(20));
+    assert_eq!(lock_time(&[&[low, time], &[time]]), Some(TIME));
+    assert_eq!(lock_time(&[&[low], &[time]]), None);
+    assert_eq!(lock_time(&[&[(0x11, low.1)]]), None);
+    assert_eq!(lock_time(&[&[(0x12, time.1)]]), None);
+}
+
+#[test]
+fn signing_version_2_clears_the_modifiable_flags() {
+    let blank = version_2(&[(6, &[3])], &[&[], &[]]).expect("valid");
+    let mut signed = blank.clone();
+    signed.put_previous(0, &unsigned().1);
+    assert!(signed.sign(0, &key(1)));
+    assert_eq!(
+        (blank.modifiable(), signed.modifiable()),
+        (Some(3), Some(0))
+    );
+    signed.combine(&blank).expect("the same transaction");
+    assert_eq!(signed.modifiable(), Some(0));
+}
+
+#[test]
+fn malformed_version_2_is_rejected() {
+    let unsigned_tx = unsigned().0.transaction().to_bytes();
+    assert!(version_2(&[(0, &unsigned_tx)], &[&[], &[]]).is_err());
+    assert!(version_2(&[(4, &[1])], &[&[]]).is_err(), "duplicate key");
+    assert!(version_2(&[], &[&[(0x10, &[1])]]).is_err(), "short value");
+    let whole = version_2(&[], &[&[]]).expect("valid").serialize();
+    for length in 0..whole.len() {
+        assert!(
+            Psbt::parse(&STANDARD.encode(&whole[..length])).is_err(),
+            "{length}"
+        );
+    }
+    let mut mixed = version_2(&[], &[&[]]).expect("valid");
+    mixed.inner.version = 0;
+    assert!(
+        Psbt::parse(&mixed.to_text()).is_err(),
+        "version 2 fields in version 0"
+    );
+}

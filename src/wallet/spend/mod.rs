@@ -1,13 +1,14 @@
 //! Spending: coin selection, transaction building and signing.
 
-pub(super) mod coin_selection;
-pub(super) mod tx_builder;
+pub(crate) mod ancestors;
+pub(crate) mod coin_selection;
+pub(crate) mod tx_builder;
 
 use crate::consensus::ChainSpec;
 
 use super::error::PaymentError;
 use super::wallet::Wallet;
-use tx_builder::{Payment, SignedTransaction};
+use tx_builder::{FeeTerms, Payment, PreparedTransaction, SignedTransaction};
 
 impl Wallet {
     /// Selects coins, then builds and signs a transaction; see [`super::build_and_sign`].
@@ -23,13 +24,24 @@ impl Wallet {
         spec: &ChainSpec,
         payment: &Payment,
     ) -> Result<SignedTransaction, PaymentError> {
+        let prepared = self.prepare_payment(spec, payment, FeeTerms::default())?;
+        tx_builder::sign_prepared(spec, prepared, |hash| self.secret_key_for(hash))
+    }
+
+    /// Like [`pay`](Self::pay), but does not sign, and so works while the wallet is locked.
+    pub(crate) fn prepare_payment(
+        &self,
+        spec: &ChainSpec,
+        payment: &Payment,
+        terms: FeeTerms,
+    ) -> Result<PreparedTransaction, PaymentError> {
         let free = Payment {
             from: self.not_reserved(&spec.chain_id(), &payment.from),
             ..payment.clone()
         };
-        match tx_builder::build_and_sign(spec, &free, |hash| self.secret_key_for(hash)) {
+        match tx_builder::prepare_with(&free, terms) {
             Err(PaymentError::NotEnoughFunds { .. }) => {
-                tx_builder::prepare(payment)?;
+                tx_builder::prepare_with(payment, terms)?;
                 Err(PaymentError::Reserved)
             }
             other => other,

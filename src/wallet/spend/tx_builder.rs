@@ -6,6 +6,7 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::time::Duration;
 
 use crate::consensus::{self, ChainSpec};
 use crate::keys::{self, SecretKey};
@@ -19,11 +20,21 @@ use super::coin_selection::{
 };
 use crate::wallet::error::{PaymentError, WalletError};
 
-/// A fee is rejected as absurd if it exceeds both this many satoshis (0.1 coin) and the amount
-/// divided by [`ABSURD_FEE_SHARE`].
+/// The highest fee in satoshis that a transaction may pay unless configured otherwise: 0.1 coin
+/// (Bitcoin Core, `DEFAULT_TRANSACTION_MAXFEE`).
 pub const ABSURD_FEE: u64 = COIN / 10;
-/// A fee above [`ABSURD_FEE`] is rejected if it also exceeds the amount divided by this number.
+/// Has no effect: [`ABSURD_FEE`] applies to a payment of any amount.
+#[deprecated(note = "the fee limit does not depend on the amount")]
 pub const ABSURD_FEE_SHARE: u64 = 10;
+
+/// The highest `nSequence` that enables `nLockTime`.
+pub(crate) const SEQUENCE_LOCKED: u32 = SEQUENCE_FINAL - 1;
+/// The highest `nSequence` that signals replaceability (BIP125).
+pub(crate) const SEQUENCE_REPLACEABLE: u32 = SEQUENCE_FINAL - 2;
+
+/// A tip older than this gives no lock time (Bitcoin Core, `MAX_ANTI_FEE_SNIPING_TIP_AGE`): the
+/// node is probably behind, and its height would identify its transactions.
+const MAX_LOCK_TIME_TIP_AGE: Duration = Duration::from_secs(8 * 3600);
 
 /// Transaction version 2 enables relative lock times (BIP68) and has no other effect here.
 const VERSION: i32 = 2;
@@ -85,6 +96,36 @@ impl Payment {
     }
 }
 
+/// The terms of a payment's fee that come from the node rather than from the payer.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FeeTerms {
+    /// Paid on top of the transaction's own fee, to raise its unconfirmed ancestors to its rate.
+    pub(crate) ancestor_fee: Amount,
+    /// The highest acceptable fee, unless the payment sets `allow_absurd_fee`.
+    pub(crate) max_fee: Amount,
+}
+
+impl Default for FeeTerms {
+    fn default() -> Self {
+        Self {
+            ancestor_fee: Amount::ZERO,
+            max_fee: Amount::from_units(ABSURD_FEE).expect("0.1 coin is a valid amount"),
+        }
+    }
+}
+
+/// Returns the lock time that keeps a transaction out of blocks that compete with the tip, so that
+/// its fee gives miners no reason to reorg (Bitcoin Core, `DiscourageFeeSniping`). Core backdates
+/// one in ten at random, which would make the outcome of a reorg test random.
+pub(crate) fn anti_fee_sniping_lock_time(tip_height: u32, tip_time: u32, now: u64) -> u32 {
+    let age = Duration::from_secs(now.saturating_sub(u64::from(tip_time)));
+    if age > MAX_LOCK_TIME_TIP_AGE {
+        0
+    } else {
+        tip_height
+    }
+}
+
 /// A funded but unsigned transaction.
 #[derive(Debug, Clone)]
 pub struct PreparedTransaction {
@@ -108,6 +149,14 @@ impl PreparedTransaction {
     pub fn signed_bytes(&self) -> Result<u64, PaymentError> {
         let (inputs, outputs) = (self.tx.inputs.len(), self.tx.outputs.len());
         tx_bytes(inputs as u64, outputs as u64)
+    }
+
+    /// Pays the change output, if there is one, to `hash`.
+    pub(crate) fn set_change_address(&mut self, hash: &PubkeyHash) {
+        let position = self.change_position;
+        if let Some(output) = position.and_then(|at| self.tx.outputs.get_mut(at)) {
+            output.script_pubkey = Script::p2pkh(hash);
+        }
     }
 }
 
@@ -172,21 +221,31 @@ pub fn sign_prepared(
 /// # Errors
 /// [`PaymentError`].
 pub fn prepare(payment: &Payment) -> Result<PreparedTransaction, PaymentError> {
+    prepare_with(payment, FeeTerms::default())
+}
+
+/// Like [`prepare`], with the node's fee terms.
+pub(crate) fn prepare_with(
+    payment: &Payment,
+    terms: FeeTerms,
+) -> Result<PreparedTransaction, PaymentError> {
     let target = check_recipients(payment)?;
-    let mut selection = select_with(&payment.fixed, &payment.from, &target)?;
+    let mut selection = with_extra_fee(payment, &target, terms.ancestor_fee)?;
     if selection.fee < payment.least_fee {
         selection = with_min_fee(payment, &target, &selection)?;
     }
-    check_fee(&selection, &target, payment.allow_absurd_fee)?;
+    if selection.fee > terms.max_fee && !payment.allow_absurd_fee {
+        let (fee, amount) = (selection.fee, target.amount);
+        return Err(PaymentError::AbsurdFee { fee, amount });
+    }
     let outputs = outputs(payment, selection.recipients_part(target.amount))?;
     let input = |coin: &WalletCoin| TxIn {
         previous_output: coin.outpoint,
         script_sig: Script::from(Vec::new()),
-        // The lock time is enforced only if some input has a non-final sequence number.
-        sequence: match (payment.replaceable, payment.lock_time) {
-            (true, _) => SEQUENCE_FINAL - 2,
-            (false, 0) => SEQUENCE_FINAL,
-            (false, _) => SEQUENCE_FINAL - 1,
+        sequence: if payment.replaceable {
+            SEQUENCE_REPLACEABLE
+        } else {
+            SEQUENCE_LOCKED
         },
     };
     let mut tx = Transaction {
@@ -211,6 +270,22 @@ pub fn prepare(payment: &Payment) -> Result<PreparedTransaction, PaymentError> {
         change: selection.change,
         change_position,
     })
+}
+
+/// Selects coins for `target` and for a fee that exceeds its rate by `extra`.
+fn with_extra_fee(
+    payment: &Payment,
+    target: &Target,
+    extra: Amount,
+) -> Result<Selection, PaymentError> {
+    let raised = |amount: Amount| amount.checked_add(extra).ok_or(PaymentError::SumOverflow);
+    let mut target = *target;
+    if !target.recipients_pay {
+        target.amount = raised(target.amount)?;
+    }
+    let mut selection = select_with(&payment.fixed, &payment.from, &target)?;
+    selection.fee = raised(selection.fee)?;
+    Ok(selection)
 }
 
 /// Repeats coin selection at the fee rate at which `selection`'s size pays `payment.least_fee`.
@@ -285,16 +360,6 @@ fn check_recipients(payment: &Payment) -> Result<Target, PaymentError> {
     })
 }
 
-fn check_fee(selection: &Selection, target: &Target, allowed: bool) -> Result<(), PaymentError> {
-    let (fee, amount) = (selection.fee, target.amount);
-    let share = fee.units().saturating_mul(ABSURD_FEE_SHARE);
-    let absurd = fee.units() > ABSURD_FEE && share > amount.units();
-    if absurd && !allowed {
-        return Err(PaymentError::AbsurdFee { fee, amount });
-    }
-    Ok(())
-}
-
 /// Keeps only the coins whose value exceeds the fee for spending them at `fee_rate`.
 ///
 /// # Errors
@@ -319,13 +384,29 @@ pub fn prepare_all(
     fee_rate: FeeRate,
     lock_time: u32,
 ) -> Result<PreparedTransaction, PaymentError> {
+    let paid = sweep_amounts(coins, recipients, fee_rate, Amount::ZERO)?;
+    prepare(&Payment {
+        fixed: coins.to_vec(),
+        lock_time,
+        ..Payment::new(paid, fee_rate, PubkeyHash::ZERO, Vec::new())
+    })
+}
+
+/// Returns what each recipient of [`prepare_all`] gets, after the fee and `ancestor_fee`.
+pub(crate) fn sweep_amounts(
+    coins: &[WalletCoin],
+    recipients: &[(PubkeyHash, Option<Amount>)],
+    fee_rate: FeeRate,
+    ancestor_fee: Amount,
+) -> Result<Vec<(PubkeyHash, Amount)>, PaymentError> {
     let count = |length: usize| u64::try_from(length).unwrap_or(u64::MAX);
     let fee = fee_rate.fee(tx_bytes(count(coins.len()), count(recipients.len()))?)?;
     let total = Amount::checked_sum(coins.iter().map(|coin| coin.coin.value));
     let total = total.ok_or(PaymentError::SumOverflow)?;
     let named = recipients.iter().filter_map(|(_, amount)| *amount);
     let named = Amount::checked_sum(named).ok_or(PaymentError::SumOverflow)?;
-    let needed = named.checked_add(fee).ok_or(PaymentError::SumOverflow)?;
+    let needed = Amount::checked_sum([named, fee, ancestor_fee]);
+    let needed = needed.ok_or(PaymentError::SumOverflow)?;
     let short = PaymentError::NotEnoughFunds {
         available: total,
         needed,
@@ -358,12 +439,7 @@ pub fn prepare_all(
         };
         paid.push((*hash, amount));
     }
-    let whole = Payment {
-        fixed: coins.to_vec(),
-        lock_time,
-        ..Payment::new(paid, fee_rate, PubkeyHash::ZERO, Vec::new())
-    };
-    prepare(&whole)
+    Ok(paid)
 }
 
 fn sign(
@@ -385,4 +461,18 @@ fn sign(
         keys::sign_input(tx, input, key);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lock_time_is_the_tip_height_unless_the_tip_is_old() {
+        let at = |now| anti_fee_sniping_lock_time(200, 1_000, now);
+        assert_eq!(
+            [0, 1_000 + 8 * 3600, 1_001 + 8 * 3600].map(at),
+            [200, 200, 0]
+        );
+    }
 }

@@ -226,7 +226,7 @@ fn recipient_amount_may_be_below_dust_limit() {
     assert!(matches!(all(1), Err(PaymentError::NotEnoughFunds { .. })));
 }
 
-/// W5: a fee is absurd if it exceeds both 0.1 coin and a tenth of the amount.
+/// W5: a fee is absurd if it exceeds 0.1 coin, whatever the amount.
 #[test]
 fn w05_absurd_fee_requires_override() {
     let (_dir, mut wallet) = plain();
@@ -250,12 +250,10 @@ fn w05_absurd_fee_requires_override() {
             .expect("the absurd fee is allowed"),
         &from,
     );
-    assert!(
-        wallet
-            .pay(&ChainSpec::regtest(), &with_rate(40 * COIN, 100_000))
-            .is_ok(),
-        "the fee is under a tenth of the amount"
-    );
+    assert!(matches!(
+        wallet.pay(&ChainSpec::regtest(), &with_rate(40 * COIN, 100_000)),
+        Err(PaymentError::AbsurdFee { .. })
+    ));
     assert!(
         wallet
             .pay(&ChainSpec::regtest(), &with_rate(DUST_LIMIT, 40_000))

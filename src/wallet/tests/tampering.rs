@@ -78,12 +78,12 @@ fn w02_truncated_or_extended_file_is_rejected() {
 fn unsupported_files_get_specific_errors() {
     let (_dir, wallet) = plain();
     let good = fs::read_to_string(wallet.path()).expect("read");
-    let newer = good.replace("\"version\": 1", "\"version\": 4");
+    let newer = good.replace("\"version\": 1", "\"version\": 5");
     let other = good.replace("quarry-wallet", "other-wallet");
     for (text, part) in [
         (
             newer.as_str(),
-            "wallet format 4, but this version of quarry supports up to format 3",
+            "wallet format 5, but this version of quarry supports up to format 4",
         ),
         (other.as_str(), "not a Quarry wallet file"),
         ("", "not JSON"),

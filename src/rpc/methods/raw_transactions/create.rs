@@ -8,7 +8,8 @@ use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::core_types;
 use crate::rpc::json::core_types::TxView;
 use crate::rpc::json::raw_transaction::{
-    CREATE_PARAMS, ISWITNESS, assemble, check_size, decode, decode_unfunded, is_signed,
+    INPUTS, ISWITNESS, LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble, check_size, decode,
+    decode_unfunded, is_signed,
 };
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, required};
 use crate::wallet_service::spend;
@@ -30,7 +31,7 @@ pub(crate) static METHODS: &[Method] = &[
     },
     Method {
         name: "createrawtransaction",
-        params: CREATE_PARAMS,
+        params: &[INPUTS, OUTPUTS, LOCKTIME, REPLACEABLE, TX_VERSION],
         description: "Creates an unsigned transaction. The inputs are not checked, and the transaction is neither stored nor broadcast.",
         result: "\"hex\" (string) the transaction",
         run: createrawtransaction,
@@ -58,7 +59,8 @@ pub(crate) static METHODS: &[Method] = &[
 ];
 
 fn createrawtransaction(call: &Call<'_>) -> RpcResult {
-    let tx = assemble(call.args, call.context.spec().address_version)?;
+    let replaceable = call.args.boolean(REPLACEABLE.name);
+    let tx = assemble(call.args, replaceable, call.context.spec().address_version)?;
     Ok(json!(hex::encode(tx.to_bytes())))
 }
 

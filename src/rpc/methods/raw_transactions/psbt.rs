@@ -1,11 +1,16 @@
-//! Creating, combining and finalizing PSBTs (BIP174), without a wallet.
+//! Creating, combining and finalizing PSBTs (BIP174, BIP370), without a wallet.
 
 use serde_json::{Value, json};
 
 use crate::primitives::{Encode, Script};
 use crate::rpc::error::{RpcError, code, db_read};
-use crate::rpc::json::raw_transaction::{CREATE_PARAMS, ISWITNESS, assemble, check_size, decode};
+use crate::rpc::json::raw_transaction::{
+    INPUTS, ISWITNESS, LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble, check_size,
+    decode_unfunded,
+};
+use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::psbt::version2::PsbtVersion;
 use crate::wallet::{InputState, Psbt};
 
 pub(crate) const JOINPSBTS: Method = Method {
@@ -13,7 +18,7 @@ pub(crate) const JOINPSBTS: Method = Method {
     params: &[required(
         "txs",
         Kind::List,
-        "Two or more base64-encoded PSBTs with no inputs in common",
+        "Two or more base64-encoded version 0 PSBTs with no inputs in common",
     )
     .with_example(r#"["PSBT1", "PSBT2"]"#)],
     description: "Joins the inputs and outputs of several PSBTs into one, shuffled and without signatures.",
@@ -30,7 +35,12 @@ fn joinpsbts(call: &Call<'_>) -> RpcResult {
     }
     let mut parts = Vec::with_capacity(texts.len());
     for text in texts {
-        parts.push(Psbt::parse(text)?);
+        let part = Psbt::parse(text)?;
+        if part.version() != PsbtVersion::V0 {
+            let message = "joinpsbts only operates on version 0 PSBTs";
+            return Err(RpcError::invalid_parameter(message));
+        }
+        parts.push(part);
     }
     let mut salt = [0_u8; 32];
     getrandom::fill(&mut salt).map_err(RpcError::internal)?;
@@ -43,9 +53,23 @@ pub(crate) const MAX_PREVIOUS: usize = 64 << 20;
 
 pub(crate) const PSBT: Param = required("psbt", Kind::Text, "The base64-encoded PSBT");
 
+pub(crate) const PSBT_VERSION: Param = optional(
+    "psbt_version",
+    Kind::Integer,
+    "The PSBT version: 0 (BIP174) or 2 (BIP370)",
+)
+.with_default("0");
+
 pub(crate) const CREATEPSBT: Method = Method {
     name: "createpsbt",
-    params: CREATE_PARAMS,
+    params: &[
+        INPUTS,
+        OUTPUTS,
+        LOCKTIME,
+        REPLACEABLE,
+        TX_VERSION,
+        PSBT_VERSION,
+    ],
     description: "Creates a PSBT from the given inputs and outputs. The inputs are not checked.",
     result: "\"str\" (string) the base64-encoded PSBT",
     run: createpsbt,
@@ -61,6 +85,7 @@ pub(crate) const CONVERTTOPSBT: Method = Method {
             "Discard any signatures instead of failing (default: false)",
         ),
         ISWITNESS,
+        PSBT_VERSION,
     ],
     description: "Converts a raw transaction to a PSBT.",
     result: "\"str\" (string) the base64-encoded PSBT",
@@ -93,6 +118,17 @@ pub(crate) const FINALIZEPSBT: Method = Method {
     result: "{\"psbt\"?: \"str\", \"hex\"?: \"hex\", \"complete\": true|false} (object)",
     run: finalizepsbt,
 };
+
+/// Reads the [`PSBT_VERSION`] argument or option.
+pub(crate) fn psbt_version(args: &Arguments<'_>) -> Result<PsbtVersion, RpcError> {
+    match args.integer::<i64>(PSBT_VERSION.name)? {
+        None | Some(0) => Ok(PsbtVersion::V0),
+        Some(2) => Ok(PsbtVersion::V2),
+        Some(_) => Err(RpcError::invalid_parameter(
+            "The PSBT version can only be 2 or 0",
+        )),
+    }
+}
 
 /// Parses the `psbt` argument and checks its size.
 pub(crate) fn psbt_argument(call: &Call<'_>) -> Result<Psbt, RpcError> {
@@ -135,18 +171,23 @@ pub(crate) fn fill_previous(call: &Call<'_>, psbt: &mut Psbt) -> Result<(), RpcE
 }
 
 fn createpsbt(call: &Call<'_>) -> RpcResult {
-    let tx = assemble(call.args, call.context.spec().address_version)?;
-    Ok(json!(Psbt::of(&tx)?.to_text()))
+    let replaceable = call.args.boolean(REPLACEABLE.name);
+    let tx = assemble(call.args, replaceable, call.context.spec().address_version)?;
+    Ok(json!(
+        Psbt::of_version(&tx, psbt_version(call.args)?)?.to_text()
+    ))
 }
 
 fn converttopsbt(call: &Call<'_>) -> RpcResult {
-    let mut tx = decode(call.args.required_text("hexstring")?)?;
+    let mut tx = decode_unfunded(call.args.required_text("hexstring")?)?;
     if call.args.boolean("permitsigdata").unwrap_or(false) {
         for input in &mut tx.inputs {
             input.script_sig = Script::default();
         }
     }
-    Ok(json!(Psbt::of(&tx)?.to_text()))
+    Ok(json!(
+        Psbt::of_version(&tx, psbt_version(call.args)?)?.to_text()
+    ))
 }
 
 /// The result of a signing method. As in Bitcoin Core, `complete` requires finalized inputs, not

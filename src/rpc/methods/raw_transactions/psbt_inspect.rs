@@ -3,12 +3,15 @@
 use serde_json::{Map, Value, json};
 
 use crate::primitives::{Amount, Encode, Transaction};
-use crate::rpc::json::amount::amount;
+use crate::rpc::json::amount::{amount, signed_amount};
 use crate::rpc::json::core_types;
 use crate::rpc::json::core_types::TxView;
 use crate::rpc::json::script_asm::asm;
 use crate::rpc::schema::method::{Call, Method, RpcResult};
-use crate::wallet::{FeeRate, InputState, PsbtKey};
+use crate::wallet::psbt::version2::{
+    HAS_SIGHASH_SINGLE, INPUTS_MODIFIABLE, OUTPUTS_MODIFIABLE, PsbtVersion,
+};
+use crate::wallet::{FeeRate, InputState, Psbt, PsbtKey};
 
 use super::psbt::{PSBT, psbt_argument, states};
 
@@ -16,7 +19,7 @@ pub(crate) const DECODEPSBT: Method = Method {
     name: "decodepsbt",
     params: &[PSBT],
     description: "Decodes a base64-encoded PSBT.",
-    result: "{\"tx\": {...}, \"global_xpubs\": [...], \"psbt_version\": n, \"proprietary\": [...], \"unknown\": {...}, \"inputs\": [{...}, ...], \"outputs\": [{...}, ...], \"fee\"?: n} (object)",
+    result: "{\"tx\": {...}, \"global_xpubs\": [...], \"tx_version\"?: n, \"fallback_locktime\"?: n, \"input_count\"?: n, \"output_count\"?: n, \"inputs_modifiable\"?: true|false, \"outputs_modifiable\"?: true|false, \"has_sighash_single\"?: true|false, \"psbt_version\": n, \"proprietary\": [...], \"unknown\": {...}, \"inputs\": [{...}, ...], \"outputs\": [{...}, ...], \"fee\"?: n} (object)",
     run: decodepsbt,
 };
 
@@ -93,7 +96,7 @@ fn decodepsbt(call: &Call<'_>) -> RpcResult {
     let mut response = json!({
         "tx": show(psbt.transaction()),
         "global_xpubs": [],
-        "psbt_version": 0,
+        "psbt_version": psbt.version() as u32,
         "proprietary": [],
         "unknown": {},
         "inputs": inputs.collect::<Vec<_>>(),
@@ -102,7 +105,44 @@ fn decodepsbt(call: &Call<'_>) -> RpcResult {
     if let Some(fee) = psbt.fee() {
         response["fee"] = amount(fee);
     }
+    if psbt.version() == PsbtVersion::V2 {
+        put_version_2_fields(&mut response, &psbt, version);
+    }
     Ok(response)
+}
+
+/// Adds the BIP370 fields to the result of `decodepsbt`.
+fn put_version_2_fields(response: &mut Value, psbt: &Psbt, address_version: u8) {
+    let put = |fields: &mut Value, name: &str, number: Option<u32>| {
+        if let Some(number) = number {
+            fields[name] = json!(number);
+        }
+    };
+    let tx = psbt.transaction();
+    response["tx_version"] = json!(tx.version.cast_unsigned());
+    put(response, "fallback_locktime", psbt.fallback_lock_time());
+    response["input_count"] = json!(tx.inputs.len());
+    response["output_count"] = json!(tx.outputs.len());
+    if let Some(flags) = psbt.modifiable() {
+        response["inputs_modifiable"] = json!(flags & INPUTS_MODIFIABLE != 0);
+        response["outputs_modifiable"] = json!(flags & OUTPUTS_MODIFIABLE != 0);
+        response["has_sighash_single"] = json!(flags & HAS_SIGHASH_SINGLE != 0);
+    }
+    for (at, input) in tx.inputs.iter().enumerate() {
+        let fields = &mut response["inputs"][at];
+        fields["previous_txid"] = json!(input.previous_output.txid);
+        fields["previous_vout"] = json!(input.previous_output.vout);
+        if let Some(locks) = psbt.input_locks(at) {
+            put(fields, "sequence", locks.sequence);
+            put(fields, "time_locktime", locks.time);
+            put(fields, "height_locktime", locks.height);
+        }
+    }
+    for (at, output) in tx.outputs.iter().enumerate() {
+        let fields = &mut response["outputs"][at];
+        fields["amount"] = signed_amount(output.value.0.cast_signed().into());
+        fields["script"] = core_types::script_pubkey(&output.script_pubkey, address_version);
+    }
 }
 
 /// The BIP174 role that must process an input next.

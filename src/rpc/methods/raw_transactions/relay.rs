@@ -5,15 +5,12 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::chain::TxLocation;
-use crate::mempool::{RejectClass, RejectError, TxSource, TxSubmission};
+use crate::mempool::{Policy, RejectClass, RejectError, TxSource, TxSubmission};
 use crate::primitives::{Amount, Block, BlockHash, COIN, Coin, Decode, Encode, Transaction, Txid};
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::core_types;
 use crate::rpc::json::core_types::TxView;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-
-/// Default `maxfeerate` in sat/kvB (Bitcoin Core, `DEFAULT_MAX_RAW_TX_FEE_RATE`: 0.1 coins/kvB).
-const DEFAULT_MAX_FEE_RATE: u64 = 10_000_000;
 
 pub(crate) const MAX_FEE_RATE: Param = optional(
     "maxfeerate",
@@ -236,7 +233,7 @@ fn offer(call: &Call<'_>) -> Result<TxSubmission, RpcError> {
 /// The call's `maxfeerate` in sat/kvB; `None` for no limit.
 pub(crate) fn max_fee_rate(call: &Call<'_>) -> Result<Option<u64>, RpcError> {
     let given = call.args.amount(MAX_FEE_RATE.name)?;
-    let rate = given.map_or(DEFAULT_MAX_FEE_RATE, Amount::units);
+    let rate = given.map_or(Policy::DEFAULT_MAX_FEE_RATE, Amount::units);
     // Such a value is probably an absolute fee passed by mistake (Bitcoin Core, `ParseFeeRate`).
     if rate >= COIN {
         return Err(RpcError::invalid_parameter(

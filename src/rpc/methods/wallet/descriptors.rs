@@ -10,7 +10,7 @@ use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::raw_transaction::outpoint;
 use crate::rpc::json::scan_objects::{check_count, index, range_of};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::wallet::{Descriptor, Import, ListedDescriptor};
+use crate::wallet::{Descriptor, DescriptorError, Import, ListedDescriptor};
 
 use super::addresses::{checked_label, label};
 
@@ -26,7 +26,7 @@ pub(crate) const IMPORTDESCRIPTORS: Method = Method {
         "Objects with `desc` (pkh(KEY), addr(ADDRESS) or raw(HEX), with checksum) and `timestamp` (Unix time or \"now\"), and optionally `active`, `range` (end or [begin, end], adding up to 20000 indexes), `next_index`, `internal` (for change) and `label`",
     )],
     description: "Imports descriptors. A wallet with private keys accepts only private descriptors, and a watch-only wallet only public ones. Their history is found immediately through the address index. Imports cannot be restored from the recovery phrase.",
-    result: "[{\"success\": true|false, \"error\"?: {...}}, ...] (array) one result per request",
+    result: "[{\"success\": true|false, \"warnings\"?: [\"str\", ...], \"error\"?: {...}}, ...] (array) one result per request",
     run: importdescriptors,
 };
 
@@ -78,7 +78,8 @@ fn importdescriptors(call: &Call<'_>) -> RpcResult {
         }
         let mut responses = Vec::with_capacity(requests.len());
         for request in requests {
-            let done = parse_import(call, request).and_then(|(imports, label)| {
+            let mut warnings = Vec::new();
+            let done = parse_import(call, request, &mut warnings).and_then(|(imports, label)| {
                 wallet.import(coin_type, &imports)?;
                 if let Some(label) = label {
                     let hashes: Vec<PubkeyHash> = imports
@@ -89,10 +90,14 @@ fn importdescriptors(call: &Call<'_>) -> RpcResult {
                 }
                 Ok(())
             });
-            responses.push(match done {
+            let mut response = match done {
                 Ok(()) => json!({ "success": true }),
                 Err(error) => json!({ "success": false, "error": error.to_json() }),
-            });
+            };
+            if !warnings.is_empty() {
+                response["warnings"] = json!(warnings);
+            }
+            responses.push(response);
         }
         Ok(Value::Array(responses))
     })
@@ -102,6 +107,7 @@ fn importdescriptors(call: &Call<'_>) -> RpcResult {
 fn parse_import(
     call: &Call<'_>,
     request: &Value,
+    warnings: &mut Vec<&'static str>,
 ) -> Result<(Vec<Import>, Option<String>), RpcError> {
     let wrong = |message: &str| RpcError::new(code::TYPE_ERROR, message);
     let fields = request
@@ -124,7 +130,14 @@ fn parse_import(
     }
     let text = fields.get("desc").and_then(Value::as_str);
     let text = text.ok_or_else(|| RpcError::invalid_parameter("Descriptor not found."))?;
-    let descriptors = Descriptor::parse_checked(text, call.context.spec())?;
+    let descriptors = Descriptor::parse_checked(text, call.context.spec());
+    let descriptors = descriptors.map_err(|error| match error {
+        DescriptorError::Hardened => RpcError::new(
+            code::WALLET_ERROR,
+            "Cannot expand descriptor. Probably because of hardened derivations without private keys provided",
+        ),
+        other => other.into(),
+    })?;
     let created = match fields.get("timestamp") {
         Some(Value::String(now)) if now == "now" => call.context.now(),
         Some(time) if time.is_u64() => time.as_u64().unwrap_or_default(),
@@ -160,7 +173,10 @@ fn parse_import(
     }
     let range = match range {
         Some(range) => range_of(range)?,
-        None => (0, DEFAULT_RANGE),
+        None => {
+            warnings.extend(is_ranged.then_some("Range not given, using default keypool range"));
+            (0, DEFAULT_RANGE)
+        }
     };
     let next = fields.get("next_index").or_else(|| fields.get("next"));
     let next = next.filter(|next| !next.is_null());

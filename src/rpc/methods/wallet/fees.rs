@@ -26,6 +26,10 @@ pub(crate) const CONF_TARGET: Param = optional(
     "Estimate the fee rate for confirmation within this many blocks",
 );
 
+/// The former name of `conf_target` in `bumpfee`.
+pub(crate) const OLD_CONF_TARGET: Param =
+    optional("confTarget", Kind::Integer, "Deprecated: use conf_target");
+
 /// The alternative fee option of `fundrawtransaction`, in coins/kvB.
 pub(crate) const FEE_PER_KILOBYTE: &[Param] = &[optional(
     "feeRate",
@@ -33,11 +37,33 @@ pub(crate) const FEE_PER_KILOBYTE: &[Param] = &[optional(
     "The fee rate in coins/kvB, as an alternative to fee_rate",
 )];
 
+/// Where a fee rate came from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FeeReason {
+    Explicit,
+    Estimate,
+    MempoolMinimum,
+    /// The default of zero: no estimate was requested, or none is available.
+    Fallback,
+}
+
+impl FeeReason {
+    /// The name in `fee_reason` (Bitcoin Core, `StringForFeeReason`).
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Explicit => "None",
+            Self::Estimate => "Target 85% Threshold",
+            Self::MempoolMinimum => "Mempool Min Fee",
+            Self::Fallback => "Fallback fee",
+        }
+    }
+}
+
 /// The fee rate requested by the call's arguments or options.
 pub(crate) fn requested_rate(
     call: &Call<'_>,
     options: Option<&Arguments<'_>>,
-) -> Result<FeeRate, RpcError> {
+) -> Result<(FeeRate, FeeReason), RpcError> {
     let value = |name| {
         let within = options.and_then(|options| options.any(name));
         match (call.args.any(name), within) {
@@ -47,56 +73,67 @@ pub(crate) fn requested_rate(
             (outside, within) => Ok(outside.or(within)),
         }
     };
-    let (fee_rate, per_kilobyte) = (value("fee_rate")?, value("feeRate")?);
-    let target = value("conf_target")?;
-    let count = [fee_rate, per_kilobyte, target]
-        .into_iter()
-        .flatten()
-        .count();
-    if count > 1 {
+    let (target, mode) = (value("conf_target")?, value("estimate_mode")?);
+    let old_target = value(OLD_CONF_TARGET.name)?;
+    if target.is_some() && old_target.is_some() {
         return Err(RpcError::invalid_parameter(
-            "Cannot specify both conf_target and fee_rate, or fee_rate and feeRate. Please provide one of them.",
+            "confTarget and conf_target options should not both be set. Use conf_target (confTarget is deprecated).",
         ));
     }
-    check_estimate_mode(value("estimate_mode")?)?;
-    if let Some(rate) = fee_rate {
-        return per_byte(rate);
-    }
-    if let Some(rate) = per_kilobyte {
-        return Ok(FeeRate::per_kilobyte(amount_of("feeRate", rate)?.units()));
-    }
-    if let Some(target) = target {
-        let blocks = conf_target(target.as_u64())?;
-        let block_size = call.context.spec().max_block_size;
-        let estimate = call
-            .context
-            .mempool
-            .estimate_fee_blocking(blocks, block_size);
-        if let Some(found) = estimate {
-            return Ok(FeeRate::per_kilobyte(found.rate));
+    let target = target.or(old_target);
+    let (name, rate) = match (value("fee_rate")?, value("feeRate")?) {
+        (Some(_), Some(_)) => {
+            return Err(RpcError::invalid_parameter(
+                "Cannot specify both fee_rate (sat/vB) and feeRate (BTC/kvB)",
+            ));
         }
+        (Some(rate), None) => ("fee_rate", per_byte(rate)),
+        (None, Some(rate)) => {
+            let rate = amount_of("feeRate", rate).map(Amount::units);
+            ("feeRate", rate.map(FeeRate::per_kilobyte))
+        }
+        (None, None) => {
+            check_estimate_mode(mode)?;
+            return automatic_rate(call, target);
+        }
+    };
+    if target.is_some() {
+        return Err(RpcError::invalid_parameter(format!(
+            "Cannot specify both conf_target and {name}. Please provide either a confirmation target in blocks for automatic fee estimation, or an explicit fee rate."
+        )));
     }
-    Ok(mempool_minimum(call))
+    let mode = mode.and_then(Value::as_str);
+    if mode.is_some_and(|mode| !mode.eq_ignore_ascii_case("unset")) {
+        let message = format!("Cannot specify both estimate_mode and {name}");
+        return Err(RpcError::invalid_parameter(message));
+    }
+    Ok((rate?, FeeReason::Explicit))
 }
 
-/// The mempool's current minimum fee rate, which rises when it is full.
-pub(crate) fn mempool_minimum(call: &Call<'_>) -> FeeRate {
-    let info = call.context.mempool.info_blocking();
-    let rate = info.map_or(0, |info| info.min_fee_rate.max(info.min_relay_fee));
-    FeeRate::per_kilobyte(rate)
+/// The estimate for `target`, but at least the mempool's minimum, which rises when it is full.
+fn automatic_rate(
+    call: &Call<'_>,
+    target: Option<&Value>,
+) -> Result<(FeeRate, FeeReason), RpcError> {
+    let (mempool, block_size) = (&call.context.mempool, call.context.spec().max_block_size);
+    let blocks = target.map(|it| conf_target(it.as_u64())).transpose()?;
+    let estimate = blocks.and_then(|blocks| mempool.estimate_fee_blocking(blocks, block_size));
+    let info = mempool.info_blocking();
+    let minimum = info.map_or(0, |info| info.min_fee_rate.max(info.min_relay_fee));
+    let (rate, reason) = match estimate {
+        Some(estimate) if estimate.rate >= minimum => (estimate.rate, FeeReason::Estimate),
+        None if minimum == 0 => (0, FeeReason::Fallback),
+        Some(_) | None => (minimum, FeeReason::MempoolMinimum),
+    };
+    Ok((FeeRate::per_kilobyte(rate), reason))
 }
 
 /// Parses a fee rate in sat/vB with up to 3 decimals.
 pub(crate) fn per_byte(value: &Value) -> Result<FeeRate, RpcError> {
-    let units = amount_of("fee_rate", value).map(Amount::units);
-    match units
-        .ok()
-        .filter(|units| units.is_multiple_of(PARSED_PER_SAT_KVB))
-    {
-        Some(units) => Ok(FeeRate::per_kilobyte(units / PARSED_PER_SAT_KVB)),
-        None => Err(RpcError::new(
-            code::TYPE_ERROR,
-            "Invalid amount: fee_rate must be a non-negative rate in sat/vB with up to 3 decimals",
-        )),
+    let units = amount_of("fee_rate", value)?.units();
+    if !units.is_multiple_of(PARSED_PER_SAT_KVB) {
+        let message = "Invalid amount: fee_rate is in sat/vB, with up to 3 decimals";
+        return Err(RpcError::new(code::TYPE_ERROR, message));
     }
+    Ok(FeeRate::per_kilobyte(units / PARSED_PER_SAT_KVB))
 }

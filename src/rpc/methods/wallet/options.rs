@@ -5,10 +5,12 @@ use std::ops::RangeInclusive;
 
 use serde_json::Value;
 
-use crate::primitives::{Amount, PubkeyHash, Transaction};
+use crate::primitives::{Amount, OutPoint, PubkeyHash, Transaction, hash160};
 use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::json::raw_transaction::{self, REPLACEABLE};
 use crate::rpc::schema::arguments::{Arguments, type_name};
 use crate::rpc::schema::method::{Call, Kind, Param, optional};
+use crate::wallet::{Descriptor, WalletCoin};
 use crate::wallet_service::OpenWallet;
 use crate::wallet_service::spend::SpendRequest;
 
@@ -104,15 +106,10 @@ pub(crate) const TX_OPTIONS: &[Param] = &[
     optional(
         "locktime",
         Kind::Integer,
-        "The block height or Unix time before which the transaction cannot be mined",
+        "The block height or Unix time before which the transaction cannot be mined (default for send and sendall: the current height). The wallet keeps the transaction until then",
     )
     .with_alias("lock_time"),
-    optional(
-        "replaceable",
-        Kind::Boolean,
-        "Signal BIP125 replaceability in the sequence numbers",
-    )
-    .with_default("false"),
+    REPLACEABLE,
     optional(
         "include_watching",
         Kind::Boolean,
@@ -122,13 +119,16 @@ pub(crate) const TX_OPTIONS: &[Param] = &[
     optional(
         "solving_data",
         Kind::Object,
-        "Ignored: only wallet coins are spent, and all inputs have the same size",
+        "The public keys of preselected inputs that are not the wallet's, as {\"pubkeys\": [\"hex\", ...], \"descriptors\": [\"str\", ...]}",
     ),
 ];
 
 /// Valid range of `max_tx_weight` (Bitcoin Core: 4 × `MIN_STANDARD_TX_NONWITNESS_SIZE` to
 /// `MAX_STANDARD_TX_WEIGHT`).
 const MAX_WEIGHTS: RangeInclusive<u64> = 260..=400_000;
+
+/// Valid range of an input's weight: from an input without a script to `MAX_STANDARD_TX_WEIGHT`.
+const INPUT_WEIGHTS: RangeInclusive<i64> = 165..=400_000;
 
 /// Parses the [`CONFIRMATIONS`] options into a range.
 pub(crate) fn confirmations(options: &Arguments<'_>) -> Result<RangeInclusive<u32>, RpcError> {
@@ -179,10 +179,9 @@ pub(crate) fn apply_options(
     request.fee_payers = fee_payers(call, &request.recipients, payers.unwrap_or_default())?;
     request.include_unsafe = options.boolean("include_unsafe").unwrap_or(false);
     request.confirmations = confirmations(options)?;
-    if let Some(time) = options.integer("locktime")? {
-        request.lock_time = time;
-    }
-    request.replaceable = options.boolean("replaceable").unwrap_or(false);
+    request.lock_time = raw_transaction::lock_time(options)?.or(request.lock_time);
+    request.replaceable = options.boolean(REPLACEABLE.name).unwrap_or(true);
+    request.max_fee = call.context.wallet.max_tx_fee();
     if let Some(weight) = options.integer::<i64>("max_tx_weight")? {
         let weight = u64::try_from(weight).ok();
         let weight = weight.filter(|weight| MAX_WEIGHTS.contains(weight));
@@ -191,6 +190,11 @@ pub(crate) fn apply_options(
             RpcError::new(code::WALLET_ERROR, message)
         };
         request.max_bytes = weight.ok_or_else(outside)? / 4;
+    }
+    if options.text("change_type").is_some() && request.change.is_some() {
+        return Err(RpcError::invalid_parameter(
+            "Cannot specify both change address and address type options",
+        ));
     }
     if options
         .text("change_type")
@@ -202,6 +206,90 @@ pub(crate) fn apply_options(
     }
     request.add_inputs = options.boolean("add_inputs").unwrap_or(request.add_inputs);
     Ok(())
+}
+
+/// Requires a weight or a public key for each of `coins` that is not the wallet's, as Bitcoin Core
+/// does. This keeps a mistyped outpoint from funding a transaction that nobody can sign.
+///
+/// `weights` are objects with `txid`, `vout` and `weight`.
+pub(crate) fn check_solvable<'a>(
+    call: &Call<'_>,
+    open: &OpenWallet<'_>,
+    options: &Arguments<'_>,
+    coins: &[WalletCoin],
+    weights: impl Iterator<Item = &'a Value>,
+) -> Result<(), RpcError> {
+    let weighed: HashSet<OutPoint> = weights.map(weighed_input).collect::<Result<_, _>>()?;
+    let solvable = solvable_hashes(call, options)?;
+    let is_unsolvable = |coin: &&WalletCoin| {
+        let hash = &coin.coin.pubkey_hash;
+        !open.wallet.owns(hash) && !solvable.contains(hash) && !weighed.contains(&coin.outpoint)
+    };
+    let Some(coin) = coins.iter().find(is_unsolvable) else {
+        return Ok(());
+    };
+    let (txid, vout) = (coin.outpoint.txid.to_string(), coin.outpoint.vout);
+    let message = format!(
+        "Not solvable pre-selected input COutPoint({txid:.10}, {vout}): it is not the wallet's; give its public key in solving_data"
+    );
+    Err(RpcError::new(code::WALLET_ERROR, message))
+}
+
+/// Checks an input's weight and returns its outpoint. The weight is not used, because all inputs
+/// have the same maximum size.
+fn weighed_input(value: &Value) -> Result<OutPoint, RpcError> {
+    let point = raw_transaction::named_outpoint(value)?;
+    let (least, most) = INPUT_WEIGHTS.into_inner();
+    let wrong = match value["weight"].as_i64() {
+        None => "missing weight key".to_owned(),
+        Some(weight) if weight < least => format!("weight cannot be less than {least}"),
+        Some(weight) if weight > most => {
+            format!("weight cannot be greater than the maximum standard tx weight of {most}")
+        }
+        Some(_) => return Ok(point),
+    };
+    let message = format!("Invalid parameter, {wrong}");
+    Err(RpcError::invalid_parameter(message))
+}
+
+/// The hashes of the public keys in the `solving_data` option.
+fn solvable_hashes(
+    call: &Call<'_>,
+    options: &Arguments<'_>,
+) -> Result<HashSet<PubkeyHash>, RpcError> {
+    let data = options.any("solving_data").unwrap_or(&Value::Null);
+    let texts = |name: &str| -> Result<Vec<&str>, RpcError> {
+        let texts = match &data[name] {
+            Value::Null => Some(Vec::new()),
+            Value::Array(list) => list.iter().map(Value::as_str).collect(),
+            _ => None,
+        };
+        let message = format!("solving_data: {name} must be an array of strings");
+        texts.ok_or_else(|| RpcError::new(code::TYPE_ERROR, message))
+    };
+    let mut hashes = HashSet::new();
+    for text in texts("pubkeys")? {
+        let wrong = |what| RpcError::not_found(format!("Pubkey \"{}\" {what}", truncated(text)));
+        let key = hex::decode(text).map_err(|_| wrong("must be a hex string"))?;
+        if !matches!(key.len(), 33 | 65) {
+            return Err(wrong("must have a length of either 33 or 65 bytes"));
+        }
+        hashes.insert(hash160(&key));
+    }
+    // No script helps to spend a P2PKH output, so scripts are only checked.
+    if let Some(text) = texts("scripts")?.iter().find(|it| hex::decode(it).is_err()) {
+        let text = truncated(text);
+        return Err(RpcError::not_found(format!("'{text}' is not hex")));
+    }
+    for text in texts("descriptors")? {
+        call.check_cancelled()?;
+        let descriptors = Descriptor::parse_all(text, call.context.spec()).map_err(|error| {
+            RpcError::invalid_parameter(format!("Unable to parse descriptor: {error}"))
+        })?;
+        let solvable = descriptors.iter().filter(|it| it.is_solvable());
+        hashes.extend(solvable.flat_map(|descriptor| descriptor.hashes(0, 1)));
+    }
+    Ok(hashes)
 }
 
 /// Resolves a list of output indexes and addresses to the indexes of the recipients that pay the

@@ -5,17 +5,17 @@ use serde_json::json;
 use crate::primitives::Transaction;
 use crate::rpc::error::RpcError;
 use crate::rpc::json::amount::amount;
-use crate::rpc::json::raw_transaction::{LOCKTIME, OUTPUTS, TX_VERSION, assemble};
+use crate::rpc::json::raw_transaction::{LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble};
 use crate::rpc::methods::raw_transactions::psbt::{
-    PSBT, fill_previous, finalize_all, processed, psbt_argument,
+    PSBT, PSBT_VERSION, fill_previous, finalize_all, processed, psbt_argument, psbt_version,
 };
 use crate::rpc::methods::raw_transactions::sign::{SIGHASH_TYPE, check_hash_type};
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional};
 use crate::wallet::Psbt;
 use crate::wallet_service::psbt::{add_key_origins, signing_key};
-use crate::wallet_service::{OpenWallet, spend};
+use crate::wallet_service::{OpenWallet, spend, wallet_transaction};
 
-use super::raw::{FUND_OPTIONS, fund};
+use super::raw::{FUND_OPTIONS, change_position, fund_raw};
 
 pub(crate) const WALLETCREATEFUNDEDPSBT: Method = Method {
     name: "walletcreatefundedpsbt",
@@ -23,7 +23,7 @@ pub(crate) const WALLETCREATEFUNDEDPSBT: Method = Method {
         optional(
             "inputs",
             Kind::List,
-            "Wallet coins that must be spent (default: none)",
+            "Coins that must be spent, as [{\"txid\": \"hex\", \"vout\": n, \"sequence\": n}, ...] (default: none)",
         ),
         // Effectively required, but declared optional because it follows an optional parameter.
         Param {
@@ -38,6 +38,7 @@ pub(crate) const WALLETCREATEFUNDEDPSBT: Method = Method {
             "Include BIP32 derivation paths for inputs and change (default: true)",
         ),
         TX_VERSION,
+        PSBT_VERSION,
     ],
     description: "Creates and funds a PSBT with everything an offline signer needs. Also works in a watch-only wallet.",
     result: "{\"psbt\": \"str\", \"fee\": n, \"changepos\": n} (object)",
@@ -78,6 +79,17 @@ pub(crate) fn fill(
     with_keys: bool,
 ) -> Result<(), RpcError> {
     fill_previous(call, psbt)?;
+    // The wallet also has its transactions that are neither in the chain nor in the mempool.
+    for input in 0..psbt.transaction().inputs.len() {
+        let point = psbt
+            .point(input)
+            .filter(|point| open.tx_store.output(point).is_some());
+        if let Some(point) = point.filter(|_| !psbt.is_final(input) && psbt.coin(input).is_none())
+            && let Some(previous) = wallet_transaction(&call.wallet_context(), open, &point.txid)?
+        {
+            psbt.put_previous(input, &previous);
+        }
+    }
     if with_keys {
         add_key_origins(open, psbt);
     }
@@ -85,16 +97,18 @@ pub(crate) fn fill(
 }
 
 fn walletcreatefundedpsbt(call: &Call<'_>) -> RpcResult {
-    let tx = assemble(call.args, call.context.spec().address_version)?;
+    let replaceable = call.args.options("options")?.boolean(REPLACEABLE.name);
+    let version = psbt_version(call.args)?;
+    let tx = assemble(call.args, replaceable, call.context.spec().address_version)?;
     let with_keys = call.args.boolean("bip32derivs").unwrap_or(true);
     call.wallet()?.with_synced(|open| {
-        let (funded, fee, position) = fund(call, open, &tx, tx.inputs.is_empty())?;
-        let mut psbt = Psbt::of(&funded)?;
+        let funded = fund_raw(call, open, &tx, tx.inputs.is_empty())?;
+        let mut psbt = Psbt::of_version(&funded.tx, version)?;
         fill(call, open, &mut psbt, with_keys)?;
         Ok(json!({
             "psbt": psbt.to_text(),
-            "fee": amount(fee),
-            "changepos": position,
+            "fee": amount(funded.fee),
+            "changepos": change_position(&funded),
         }))
     })
 }
@@ -132,7 +146,11 @@ pub(crate) fn complete_psbt(
 }
 
 /// Signs every input for which the wallet has the key.
-fn sign_all(call: &Call<'_>, open: &OpenWallet<'_>, psbt: &mut Psbt) -> Result<(), RpcError> {
+pub(crate) fn sign_all(
+    call: &Call<'_>,
+    open: &OpenWallet<'_>,
+    psbt: &mut Psbt,
+) -> Result<(), RpcError> {
     for input in 0..psbt.transaction().inputs.len() {
         call.check_cancelled()?;
         let Some((_, hash)) = psbt.coin(input) else {

@@ -5,24 +5,21 @@ use serde_json::{Map, Value, json};
 use crate::primitives::{Amount, PubkeyHash};
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::amount::amount;
+use crate::rpc::json::raw_transaction::{REPLACEABLE, output_amount};
 use crate::rpc::methods::util::ESTIMATE_MODE;
-use crate::rpc::schema::arguments::amount_of;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
-use crate::wallet::SignedTransaction;
+use crate::wallet::{PaymentError, SignedTransaction};
 use crate::wallet_service::spend::{SpendRequest, TxMetadata};
-use crate::wallet_service::{OpenWallet, spend};
+use crate::wallet_service::{Error, spend};
 
 use super::addresses::{address_of, unique};
 use super::fees;
-use super::fees::{CONF_TARGET, FEE_RATE};
+use super::fees::{CONF_TARGET, FEE_RATE, FeeReason};
 use super::options::{AVOID_REUSE, check_avoid_reuse, fee_payers, within};
 
-const REPLACEABLE: Param = optional(
-    "replaceable",
-    Kind::Boolean,
-    "Signal BIP125 replaceability in the sequence numbers. Mempool transactions are replaceable regardless",
-)
-.with_default("false");
+/// The value of `sendfrom`'s `from` that stands for the whole wallet.
+const ANY_ADDRESS: &str = "*";
+
 const COMMENT: Param = optional(
     "comment",
     Kind::Text,
@@ -42,13 +39,13 @@ pub(crate) const SENDFROM: Method = Method {
         required(
             "from",
             Kind::Text,
-            "The address to spend from, which also receives the change",
+            "The address to spend from, which also receives the change; \"*\" spends from the whole wallet, with change to a new address",
         ),
         required("to", Kind::Text, "The recipient address"),
         required("amount", Kind::Amount, "The amount in coins"),
         FEE_RATE,
     ],
-    description: "Quarry: sends an amount using only the coins of one wallet address.",
+    description: "Quarry: sends an amount using only the coins of one wallet address. Unlike sendtoaddress, it returns -6 only if the funds are insufficient.",
     result: "{\"txid\": \"hex\", \"fee\": n, \"change\": n} (object)",
     run: sendfrom,
 };
@@ -116,51 +113,41 @@ pub(crate) const SENDMANY: Method = Method {
 
 fn sendfrom(call: &Call<'_>) -> RpcResult {
     let version = call.context.spec().address_version;
-    let from = call.args.required_address("from", version)?;
+    let from = match call.args.required_text("from")? {
+        ANY_ADDRESS => None,
+        _ => Some(call.args.required_address("from", version)?),
+    };
     let to = call.args.required_address("to", version)?;
     let paid = call.args.positive_amount("amount")?;
-    let rate = fees::requested_rate(call, None)?;
+    let (rate, _) = fees::requested_rate(call, None)?;
+    let context = call.wallet_context();
     call.wallet()?.with_synced(|open| {
         spend::check_unlocked(open)?;
-        if !open.wallet.owns(&from) {
+        if let Some(from) = from.filter(|from| !open.wallet.owns(from)) {
             let address = call.context.address(from);
             let message = format!("{address} is not an address of this wallet");
             return Err(RpcError::new(code::INVALID_ADDRESS_OR_KEY, message));
         }
         let request = SpendRequest {
-            from: Some(from),
+            from,
+            max_fee: call.context.wallet.max_tx_fee(),
             ..SpendRequest::new(vec![(to, paid)], rate)
         };
-        Ok(describe(&pay(call, open, request, TxMetadata::default())?))
+        let prepared = spend::prepare(&context, open, request).map_err(|error| match error {
+            Error::Payment(PaymentError::NotEnoughFunds { .. }) => error.into(),
+            other => RpcError::of_spend(other, code::WALLET_ERROR),
+        })?;
+        let signed = spend::send(&context, open, prepared, TxMetadata::default())?;
+        Ok(describe(&signed))
     })
 }
 
-pub(crate) fn pay(
-    call: &Call<'_>,
-    open: &mut OpenWallet<'_>,
-    request: SpendRequest,
-    metadata: TxMetadata,
-) -> Result<SignedTransaction, RpcError> {
-    spend::check_unlocked(open)?;
-    let prepared = spend::prepare(&call.wallet_context(), open, request)?;
-    Ok(spend::send(
-        &call.wallet_context(),
-        open,
-        prepared,
-        metadata,
-    )?)
-}
-
-fn sendtoaddress(call: &Call<'_>) -> RpcResult {
-    let to = address_of(call, call.args.required_text("address")?)?;
-    let paid = call.args.positive_amount("amount")?;
-    let rate = fees::requested_rate(call, None)?;
-    check_avoid_reuse(call)?;
-    let subtract = call.args.boolean("subtractfeefromamount").unwrap_or(false);
+/// Sends `request` with the arguments that `sendtoaddress` and `sendmany` share.
+fn pay(call: &Call<'_>, request: SpendRequest, reason: FeeReason) -> RpcResult {
     let request = SpendRequest {
-        replaceable: call.args.boolean(REPLACEABLE.name).unwrap_or(false),
-        fee_payers: if subtract { vec![0] } else { Vec::new() },
-        ..SpendRequest::new(vec![(to, paid)], rate)
+        replaceable: call.args.boolean(REPLACEABLE.name).unwrap_or(true),
+        max_fee: call.context.wallet.max_tx_fee(),
+        ..request
     };
     let text = |name| call.args.text(name).unwrap_or_default().to_owned();
     let metadata = TxMetadata {
@@ -168,9 +155,32 @@ fn sendtoaddress(call: &Call<'_>) -> RpcResult {
         to: text("comment_to"),
         replaces: None,
     };
-    let wallet = call.wallet()?;
-    let signed = wallet.with_synced(|open| pay(call, open, request, metadata))?;
-    Ok(send_result(call, &signed))
+    let context = call.wallet_context();
+    let signed = call.wallet()?.with_synced(|open| {
+        spend::check_unlocked(open)?;
+        let prepared = spend::prepare(&context, open, request)
+            .map_err(|error| RpcError::of_spend(error, code::WALLET_INSUFFICIENT_FUNDS))?;
+        Ok(spend::send(&context, open, prepared, metadata)?)
+    })?;
+    if !call.args.boolean(VERBOSE.name).unwrap_or(false) {
+        return Ok(json!(signed.txid));
+    }
+    let mut fields = describe(&signed);
+    fields["fee_reason"] = json!(reason.name());
+    Ok(fields)
+}
+
+fn sendtoaddress(call: &Call<'_>) -> RpcResult {
+    let to = address_of(call, call.args.required_text("address")?)?;
+    let paid = output_amount(call.args.any("amount").unwrap_or(&Value::Null))?;
+    let (rate, reason) = fees::requested_rate(call, None)?;
+    check_avoid_reuse(call)?;
+    let subtract = call.args.boolean("subtractfeefromamount").unwrap_or(false);
+    let request = SpendRequest {
+        fee_payers: if subtract { vec![0] } else { Vec::new() },
+        ..SpendRequest::new(vec![(to, paid)], rate)
+    };
+    pay(call, request, reason)
 }
 
 fn sendmany(call: &Call<'_>) -> RpcResult {
@@ -184,7 +194,8 @@ fn sendmany(call: &Call<'_>) -> RpcResult {
         ));
     }
     let amounts = call.args.any("amounts");
-    let amounts = amounts.ok_or_else(|| RpcError::invalid_parameter("Missing amounts"))?;
+    let amounts = amounts.ok_or_else(|| RpcError::new(code::MISC_ERROR, "Missing amounts"))?;
+    let (rate, reason) = fees::requested_rate(call, None)?;
     let recipients = recipients(call, amounts)?;
     let payers = call.args.list("subtractfeefrom").unwrap_or_default();
     let fee_payers = fee_payers(call, &recipients, payers)?;
@@ -192,16 +203,9 @@ fn sendmany(call: &Call<'_>) -> RpcResult {
     let request = SpendRequest {
         fee_payers,
         confirmations: within(least, i64::MAX),
-        replaceable: call.args.boolean(REPLACEABLE.name).unwrap_or(false),
-        ..SpendRequest::new(recipients, fees::requested_rate(call, None)?)
+        ..SpendRequest::new(recipients, rate)
     };
-    let metadata = TxMetadata {
-        comment: call.args.text("comment").unwrap_or_default().to_owned(),
-        ..TxMetadata::default()
-    };
-    let wallet = call.wallet()?;
-    let signed = wallet.with_synced(|open| pay(call, open, request, metadata))?;
-    Ok(send_result(call, &signed))
+    pay(call, request, reason)
 }
 
 /// Parses `{"address": n, ...}` or an array of such objects, rejecting duplicate addresses.
@@ -212,15 +216,9 @@ pub(crate) fn recipients(
     let mut found: Vec<(PubkeyHash, Amount)> = Vec::new();
     let mut take = |fields: &Map<String, Value>| {
         for (address, value) in fields {
-            let hash = address_of(call, address)?;
-            let units = amount_of("amount", value)?;
-            if units == Amount::ZERO {
-                let message = "Invalid amount: must be at least 0.00000001";
-                return Err(RpcError::new(code::TYPE_ERROR, message));
-            }
-            found.push((hash, units));
+            found.push((address_of(call, address)?, output_amount(value)?));
         }
-        Ok(())
+        Ok::<(), RpcError>(())
     };
     match value {
         Value::Object(fields) => take(fields)?,
@@ -243,21 +241,6 @@ pub(crate) fn recipients(
     }
     unique(call, found.iter().map(|(hash, _)| *hash))?;
     Ok(found)
-}
-
-fn send_result(call: &Call<'_>, signed: &SignedTransaction) -> Value {
-    if !call.args.boolean("verbose").unwrap_or(false) {
-        return json!(signed.txid);
-    }
-    let mut fields = describe(signed);
-    let was_asked = call.args.any("fee_rate").is_some();
-    let reason = if was_asked {
-        "PayTxFee set"
-    } else {
-        "Fallback fee"
-    };
-    fields["fee_reason"] = json!(reason);
-    fields
 }
 
 fn describe(signed: &SignedTransaction) -> Value {

@@ -255,7 +255,8 @@ fn r12_locked_wallet_rejects_methods_that_need_private_keys() {
     let until = node.wallet_call("", "getwalletinfo", json!([]))["unlocked_until"]
         .as_u64()
         .expect("number");
-    assert!(until > 1_600_000_000);
+    let now = node.chain.clock.load(std::sync::atomic::Ordering::Relaxed);
+    assert_eq!(until, now + 600);
     std::thread::sleep(std::time::Duration::from_millis(1_300));
     node.wallet_call("", "signmessage", json!([mine, "still unlocked"]));
     node.wallet_call("", "walletpassphrase", json!(["one", 0]));

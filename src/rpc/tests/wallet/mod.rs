@@ -1,6 +1,7 @@
 //! Tests of the wallet, PSBT and descriptor methods.
 
 mod basics;
+mod building;
 mod descriptors;
 mod history;
 mod joinpsbts;

@@ -20,6 +20,17 @@ impl Node {
         code.unwrap_or_else(|| panic!("{method} succeeded: {response}"))
     }
 
+    /// Asserts that a call to the default wallet fails with `code` and a message containing `part`.
+    #[track_caller]
+    pub(crate) fn assert_fails(&self, method: &str, params: Value, code: i32, part: &str) {
+        let response = self.request_at("/wallet/", method, params);
+        let error = &response["error"];
+        let has_part = error["message"]
+            .as_str()
+            .is_some_and(|it| it.contains(part));
+        assert!(error["code"] == code && has_part, "{method}: {response}");
+    }
+
     /// Mines `blocks` blocks to a new address of the wallet, and returns the address.
     pub(crate) fn mine_to_wallet(&self, wallet: &str, blocks: u32) -> Value {
         let address = self.wallet_call(wallet, "getnewaddress", json!([]));
@@ -160,7 +171,7 @@ fn sendmany_send_and_sendall_respect_coin_control() {
     );
     for (method, params, code) in [
         ("sendmany", json!(["x", { one: 1 }]), -8),
-        ("sendmany", json!(["", { one: 0 }]), -3),
+        ("sendmany", json!(["", { one: 0 }]), -6),
         ("sendmany", json!(["", { one: 1 }, 1, "", [other]]), -8),
         (
             "send",
@@ -310,10 +321,6 @@ fn transaction_dropped_from_the_mempool_can_be_abandoned() {
     let abandoned = node.wallet_call("", "gettransaction", json!([sent["txid"]]));
     assert_eq!(abandoned["details"][0]["abandoned"], json!(true));
     assert_eq!(
-        node.wallet_error_code("", "abandontransaction", json!([sent["txid"]])),
-        -5
-    );
-    assert_eq!(
         text(&node.wallet_call("", "getbalance", json!([]))),
         "50.00000000"
     );
@@ -324,12 +331,16 @@ fn transaction_dropped_from_the_mempool_can_be_abandoned() {
 #[test]
 fn insufficient_funds_error_names_a_stuck_transaction() {
     let node = Node::new();
-    node.mine_to_wallet("", 2);
+    let mine = node.mine_to_wallet("", 1);
     let external = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+    node.call("createwallet", json!(["payer"]));
+    node.mine_to_wallet("payer", 1);
+    let payers_block = node.call("getbestblockhash", json!([]));
+    node.wallet_call("payer", "sendtoaddress", json!([mine, 30]));
+    node.call("generatetoaddress", json!([1, external]));
     let stuck = node.wallet_call("", "sendtoaddress", json!([external, 75]));
-    let tip = node.call("getbestblockhash", json!([]));
-    node.call("invalidateblock", json!([tip]));
-    let response = node.request("sendtoaddress", json!([external, 20]));
+    node.call("invalidateblock", json!([payers_block]));
+    let response = node.request_at("/wallet/", "sendtoaddress", json!([external, 20]));
     let message = response["error"]["message"]
         .as_str()
         .expect("error message");

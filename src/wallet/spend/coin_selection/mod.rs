@@ -24,7 +24,7 @@ pub const MAX_TX_BYTES: u64 = 100_000;
 const FIXED_BYTES: u64 = 4 + 4;
 /// Outpoint 36, script length 1, signature push 1 + 72, key push 1 + 33, sequence 4. A low-S DER
 /// signature has at most 71 bytes, plus one for the sighash type.
-pub(super) const INPUT_BYTES: u64 = 36 + 1 + 73 + 34 + 4;
+pub(crate) const INPUT_BYTES: u64 = 36 + 1 + 73 + 34 + 4;
 /// Value 8, script length 1, script 25.
 pub(super) const OUTPUT_BYTES: u64 = 8 + 1 + 25;
 
@@ -335,7 +335,7 @@ fn sum<'a>(coins: impl Iterator<Item = &'a WalletCoin>) -> Result<Amount, Paymen
 }
 
 /// Returns the maximum signed size in bytes of a transaction with these input and output counts.
-pub(super) fn tx_bytes(inputs: u64, outputs: u64) -> Result<u64, PaymentError> {
+pub(crate) fn tx_bytes(inputs: u64, outputs: u64) -> Result<u64, PaymentError> {
     let bytes = || {
         let inputs_bytes = inputs
             .checked_mul(INPUT_BYTES)?
