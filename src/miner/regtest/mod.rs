@@ -56,7 +56,7 @@ pub(crate) enum RegtestError {
     )]
     Coinbase(Txid),
     #[error(
-        "cannot double-spend {0}: neither the faucet nor an unlocked wallet of this node has a key for its inputs or for those of its ancestors"
+        "cannot double-spend {0}: no unlocked wallet, test account or faucet of this node has a key for its inputs or for those of its ancestors"
     )]
     NoKey(Txid),
     #[error(

@@ -1,5 +1,7 @@
 //! Methods for developing against regtest: automatic blocks, the faucet and reorgs on demand.
 
+use std::collections::HashMap;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -12,11 +14,20 @@ use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::amount::amount;
 use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::{Branch, MAX_TEST_ACCOUNTS, test_keys};
 
 use super::generating::dating;
 
 /// Maximum recipients of one faucet payment, which keeps it within the mempool's size limit.
 const MAX_RECIPIENTS: usize = 1000;
+
+/// The keys of the accounts that `quarry up --fund` pays, and as many of their change keys.
+static TEST_KEYS: LazyLock<HashMap<PubkeyHash, SecretKey>> = LazyLock::new(|| {
+    let branches = [Branch::External, Branch::Change].into_iter();
+    let keys = branches.flat_map(|branch| test_keys(branch, MAX_TEST_ACCOUNTS));
+    keys.map(|key| (key.public_key().pubkey_hash(), key))
+        .collect()
+});
 
 const PAYOUT: Param = optional(
     "address",
@@ -56,7 +67,7 @@ pub(crate) static METHODS: &[Method] = &[
             optional(
                 "double_spend",
                 Kind::List,
-                "Txids to double-spend. If no unlocked wallet has a key for the inputs, the nearest ancestor with known keys is replaced, such as a faucet payment",
+                "Txids to double-spend. If neither an unlocked wallet nor a --fund account has a key for the inputs, the nearest ancestor with known keys is replaced, such as a faucet payment",
             ),
         ],
         description: "Quarry: replaces the last blocks with a competing branch that is one block longer (regtest only). Other transactions are mined again at the same heights.",
@@ -201,7 +212,8 @@ fn reorg(call: &Call<'_>) -> RpcResult {
     let (_, tools) = tools(call)?;
     let depth = call.args.required_integer("depth")?;
     let (drops, double_spends) = (txids(call, "drop")?, txids(call, "double_spend")?);
-    let keys = |hash: &PubkeyHash| wallet_key(call.context, hash);
+    let keys =
+        |hash: &PubkeyHash| wallet_key(call.context, hash).or_else(|| TEST_KEYS.get(hash).cloned());
     Ok(json!(tools.reorg(depth, &drops, &double_spends, &keys)?))
 }
 

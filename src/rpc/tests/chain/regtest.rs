@@ -5,13 +5,15 @@ use std::sync::atomic::Ordering;
 
 use serde_json::{Value, json};
 
-use crate::chain::testing::{TestChain, coinbase_coin, key_hash, pay};
+use crate::chain::testing::{TestChain, coinbase_coin, key, key_hash, pay};
 use crate::events::{ChainEvent, Event};
+use crate::keys::sign_input;
 use crate::mempool::testing::Running;
 use crate::mempool::{self, Policy, TxSource};
-use crate::miner::testing::wait_until;
+use crate::miner::testing::{sleep_briefly, wait_until};
 use crate::primitives::{COIN, Encode, OutPoint, Transaction, Txid};
 use crate::rpc::tests::Node;
+use crate::wallet::{Branch, test_keys};
 
 /// Calls a method and checks its result against the documented schema.
 fn call(node: &Node, method: &str, params: Value) -> Value {
@@ -98,7 +100,7 @@ fn reorg_is_one_tip_change_and_keeps_transactions_at_their_heights() {
     let funding = fund(&node);
     let mut locked = pay(2, &[first_output(funding)], &[(3, COIN)]);
     (locked.lock_time, locked.inputs[0].sequence) = (101, 0);
-    crate::keys::sign_input(&mut locked, 0, &crate::chain::testing::key(2));
+    sign_input(&mut locked, 0, &key(2));
     send(&node, &locked);
     mine(&node, 5);
     let old_tip = node.chain.reader().tip().hash;
@@ -322,7 +324,7 @@ fn block_time_mines_the_mempool_until_it_is_turned_off() {
     let tip = node.chain.reader().tip();
     assert_eq!(height_of(&node, tx), Some(102));
     assert!(u64::from(tip.header.time) >= now);
-    crate::miner::testing::sleep_briefly();
+    sleep_briefly();
     assert_eq!(node.chain.reader().tip(), tip);
     for seconds in [json!(-1), json!(0.001), json!(1e30), json!("soon")] {
         assert_eq!(node.code("setblocktime", json!([seconds])), -8);
@@ -351,4 +353,19 @@ fn wallet_does_not_rebroadcast_a_dropped_transaction() {
         node.call("sendrawtransaction", json!([record["hex"]])),
         paid
     );
+}
+
+#[test]
+fn transaction_of_a_test_account_is_double_spent_directly() {
+    let node = Node::regtest();
+    let account = test_keys(Branch::External, 1).remove(0);
+    let address = node.context.address(account.public_key().pubkey_hash());
+    let funding = txid(&call(&node, "faucet", json!([address]))["txid"]);
+    let mut tx = pay(2, &[first_output(funding)], &[(3, COIN)]);
+    sign_input(&mut tx, 0, &account);
+    send(&node, &tx);
+    mine(&node, 1);
+    let result = call(&node, "reorg", json!([1, [], [tx.txid()]]));
+    assert_eq!(result["double_spends"][0]["replaced"], json!(tx.txid()));
+    assert_eq!(balance(&node, 3), 0);
 }
