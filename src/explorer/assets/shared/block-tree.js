@@ -142,6 +142,8 @@ export class BlockTree {
     });
     this.#stage.addEventListener("keydown", (event) => this.#navigate(event));
     this.#scroller.addEventListener("scroll", () => {
+      // A resize can move the view before the observer reports it.
+      if (this.#scroller.clientWidth !== this.#width) return;
       if (Math.abs(this.#scroller.scrollLeft - this.#ownScroll) < 1) return;
       this.#scrollTo(this.#scroller.scrollLeft, false);
     });
