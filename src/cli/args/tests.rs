@@ -196,10 +196,14 @@ fn invalid_amounts_are_rejected_with_the_reason() {
 
 /// Returns the first word of `typed` (a command line without the program name) that is neither a
 /// subcommand nor a flag of the preceding command.
-fn unknown_word<'a>(mut command: &clap::Command, typed: &'a str) -> Option<&'a str> {
+fn unknown_word<'a>(root: &clap::Command, typed: &'a str) -> Option<&'a str> {
+    let mut command = root;
     let mut words = typed.split_whitespace().peekable();
     while let Some(word) = words.next() {
-        if let Some(flag) = word.strip_prefix("--") {
+        if word == "--" {
+            // `network exec` runs the rest as a command of its own.
+            command = root;
+        } else if let Some(flag) = word.strip_prefix("--") {
             let name = flag.split('=').next();
             let mut known = command.get_arguments();
             let Some(argument) = known.find(|argument| {

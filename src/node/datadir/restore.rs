@@ -43,7 +43,7 @@ impl NetworkDir {
                 other => OpenError::Folder {
                     path: self.database(),
                     source: io::Error::other(format!(
-                        "the restore of a snapshot is unfinished: {other}"
+                        "the restore of a snapshot is unfinished: {other}; fix that, or restore another snapshot"
                     )),
                 },
             })
