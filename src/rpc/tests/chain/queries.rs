@@ -358,7 +358,7 @@ fn raw_transactions_are_created_decoded_and_combined() {
         (
             "createrawtransaction",
             json!([[{ "txid": "00".repeat(32), "vout": "0" }], {}]),
-            -3,
+            -8,
         ),
         ("createrawtransaction", json!([[7], {}]), -3),
         ("createrawtransaction", json!([[], { "nonsense": 1 }]), -5),
