@@ -67,12 +67,23 @@ impl Wallet {
         self.journal.sent().spenders(chain, point)
     }
 
-    /// Returns the coins that are neither locked nor spent by a non-abandoned outgoing transaction.
+    /// Returns the coins that are neither locked nor spent by an outgoing transaction that is still
+    /// pending: not abandoned, and not replaced by a later spend of one of its inputs.
     pub(super) fn not_reserved(&self, chain: &ChainId, coins: &[WalletCoin]) -> Vec<WalletCoin> {
         let locked: HashSet<OutPoint> = self.locked_coins(chain).collect();
+        let kept = |txid: &Txid| {
+            self.outgoing_payment(chain, txid)
+                .filter(|it| !it.abandoned)
+        };
+        let newest_spender = |point: &OutPoint| {
+            let spenders = self.outgoing_spenders(chain, point).iter();
+            spenders.rev().find(|txid| kept(txid).is_some())
+        };
         let matches = |txid: &Txid| {
-            let sent = self.outgoing_payment(chain, txid);
-            sent.is_some_and(|sent| !sent.abandoned)
+            kept(txid).is_some_and(|sent| {
+                let mut inputs = sent.tx.inputs.iter();
+                inputs.all(|input| newest_spender(&input.previous_output) == Some(txid))
+            })
         };
         let is_free = |coin: &&WalletCoin| {
             let spenders = self.outgoing_spenders(chain, &coin.outpoint);

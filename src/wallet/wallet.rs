@@ -226,6 +226,8 @@ impl Wallet {
             checked: HashSet::new(),
         };
         wallet.journal.refresh()?;
+        // Only a node reads the history, but every command reports that it is unsafe or unreadable.
+        drop(wallet.history_file().lines()?);
         wallet.apply_journal();
         Ok(wallet)
     }

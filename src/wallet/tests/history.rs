@@ -57,7 +57,7 @@ fn w09_world_readable_history_is_rejected() {
     let path = wallet.path().with_extension("json.history");
     fs::set_permissions(path, fs::Permissions::from_mode(0o644)).expect("ours");
     assert!(matches!(
-        wallet.history(CHAIN),
+        Wallet::open(wallet.path()),
         Err(WalletError::WrongMode { .. })
     ));
 }

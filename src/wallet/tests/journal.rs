@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use super::super::persist::format::OutgoingRecord;
 use super::super::testing::transaction;
-use super::super::{Branch, Outgoing, Wallet, WalletError};
+use super::super::{Branch, Outgoing, Wallet, WalletCoin, WalletError};
 use super::{COIN_TYPE, encrypted, plain};
-use crate::primitives::{ChainId, OutPoint, PubkeyHash, Txid};
+use crate::primitives::{Amount, ChainId, Coin, OutPoint, PubkeyHash, Txid};
 
 const CHAIN: ChainId = ChainId::from_bytes([1; 32]);
 
@@ -77,6 +77,29 @@ fn outgoing_txs_persist_per_chain_with_metadata() {
         wallet.record_outgoing(CHAIN, &[long], |_| false),
         Err(WalletError::TextTooLong { .. })
     ));
+}
+
+#[test]
+fn replaced_tx_reserves_no_coin_without_a_node() {
+    let (_dir, mut wallet) = plain();
+    let coins = [0, 1].map(|vout| WalletCoin {
+        outpoint: OutPoint {
+            txid: Txid::ZERO,
+            vout,
+        },
+        coin: Coin {
+            value: Amount::ZERO,
+            pubkey_hash: PubkeyHash::ZERO,
+            height: 1,
+            is_coinbase: false,
+        },
+        confirmations: 1,
+    });
+    let both = transaction(&coins.map(|coin| coin.outpoint), [(PubkeyHash::ZERO, 1)], 0);
+    record(&mut wallet, Outgoing::new(both, 9));
+    assert!(wallet.not_reserved(&CHAIN, &coins).is_empty());
+    record(&mut wallet, sent(1));
+    assert_eq!(wallet.not_reserved(&CHAIN, &coins), coins[..1]);
 }
 
 /// Outgoing transactions go to the journal. About 335 large ones would exceed the wallet file's
