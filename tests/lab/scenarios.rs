@@ -12,6 +12,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use super::cli::{DataDir, wait_until};
+use super::support::Lab;
+
 /// A working directory, which also holds the data directory and the temporary files.
 struct Workspace(tempfile::TempDir);
 
@@ -153,6 +156,27 @@ fn double_spend_reverses_the_shops_payment() {
         .map(|check| check["value"].as_f64().unwrap())
         .collect();
     assert_eq!(values, [1.0, 0.0, 2.0]);
+}
+
+#[test]
+fn lesson_waits_at_each_caption_and_works_a_second_time() {
+    let mut datadir = DataDir::new();
+    for _ in 0..2 {
+        let lab = Lab::start_in(datadir, "--scenario double-spend");
+        let heights = [[1, 1, 1, 1], [1, 1, 1, 1], [1, 1, 1, 1], [2, 2, 1, 1], [2, 2, 1, 1], [2, 2, 3, 3], [3, 3, 3, 3]];
+        for (step, heights) in (1..).zip(heights) {
+            let mut caption = Value::Null;
+            wait_until("the next caption", || {
+                caption = lab.events("caption").pop().unwrap_or_default();
+                caption["step"] == step
+            });
+            assert_eq!(lab.column("height"), json!(heights), "step {step}");
+            assert_eq!(caption["waiting"], step < 7);
+            assert_eq!(lab.run("next").status == 0, step < 7);
+        }
+        assert_eq!(lab.column("tip")[0], lab.column("tip")[2]);
+        datadir = lab.down();
+    }
 }
 
 #[test]

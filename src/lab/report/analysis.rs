@@ -263,7 +263,7 @@ impl Analysis {
         )];
         if let Some(adjusted) = comparison.adjusted {
             let verdict = match result.sample.contains(adjusted, Level::P99) {
-                Some(true) => "lies inside the interval and accounts for the difference",
+                Some(true) => "lies inside the interval",
                 _ => "is outside the interval too",
             };
             let (inputs, adjusted) = (&comparison.inputs, result.unit.format(adjusted));
@@ -380,8 +380,7 @@ fn race(
 }
 
 fn selfish(seen: &Observations, node: usize, alpha: f64) -> (Measurement, (f64, Comparison)) {
-    let label = format!("Revenue of {}", seen.name(node));
-    let result = Measurement::fraction("revenue", label, seen.revenue(node));
+    let result = Measurement::fraction("revenue", "Selfish miner's revenue", seen.revenue(node));
     let contests = Contests::count(seen, node);
     let measured = seen.share(node).value();
     let gamma = Sample::proportion(contests.ties_won, contests.ties).value();

@@ -101,8 +101,9 @@ pub(super) fn render(seen: &Observations) -> Markup {
                 svg.tree width=(width) height=(height) role="img" aria-label="Block tree" {
                     @for block in &blocks {
                         @if let (Some([x, y]), Some(find)) = (place(*block), seen.blocks[*block].find) {
-                            @let parent = seen.tree.parent(*block).and_then(place);
-                            @let [from_x, from_y] = parent.map_or([x - 16, 2 + BLOCK[1] / 2], |[x, y]| [x + BLOCK[0], y]);
+                            @let parent = seen.tree.parent(*block);
+                            @let edge = [x - 16, if parent.is_some_and(|parent| is_stale[parent]) { y } else { 2 + BLOCK[1] / 2 }];
+                            @let [from_x, from_y] = parent.and_then(place).map_or(edge, |[x, y]| [x + BLOCK[0], y]);
                             @let color = seen.node(find.miner).map_or("gray", |node| node.color);
                             g.stale[is_stale[*block]] color=(color) {
                                 title { (seen.blocks[*block].hash) " found by " (seen.name(find.miner)) " at " (format!("{:.3}", find.time)) " s" }

@@ -73,7 +73,7 @@ fn measurements<'a>(
         section.card {
             h2 { (heading) }
             .scroll { table {
-                thead { tr { th { (first) } th { "Measured" } th { "95 % interval" } th { "Sample" } th { "Theory" } th { "Theory and 99 % interval" } } }
+                thead { tr { th { (first) } th { "Measured" } th { "95 % interval" } th { "Sample" } th { "Theory" } th { "Theory in the 99 % interval?" } } }
                 tbody { @for (name, found) in rows { tr {
                     th scope="row" { (name) }
                     td { strong { (found.value()) } }
@@ -265,15 +265,15 @@ fn growth_plot(seen: &Observations) -> Plot {
     let is_stale = seen.stale_flags();
     let every = seen.finds.len().div_ceil(LINE_POINTS).max(1);
     let mut counts = [0.0; 2];
-    let mut lines = [vec![(0.0, 0.0)], vec![(0.0, 0.0)]];
+    let mut lines = [(); 2].map(|()| vec![(seen.started.unwrap_or_default(), 0.0)]);
     for finds in seen.finds.chunks(every) {
-        let mut time = 0.0;
+        let (before, mut time) = (counts, 0.0);
         for find in finds {
             counts[usize::from(is_stale[find.block])] += 1.0;
             time = find.time;
         }
-        for (line, count) in lines.iter_mut().zip(counts) {
-            line.push((time, count));
+        for ((line, before), count) in lines.iter_mut().zip(before).zip(counts) {
+            line.extend([(time, before), (time, count)]);
         }
     }
     let [main, stale] = lines.map(Mark::Line);
@@ -303,10 +303,10 @@ pub(super) fn run(run: &Run<'_>) -> Markup {
     let (analysis, plan) = (&results.analysis, &scenario.plan);
     let mut facts = scenario.parameter_list();
     facts.push(format::count(plan.nodes.len(), "node"));
-    facts.extend(
-        plan.block_time
-            .map(|time| format!("block time {}", format_duration(time))),
-    );
+    let block_time = plan
+        .block_time
+        .filter(|_| !scenario.parameters.contains_key("block_time"));
+    facts.extend(block_time.map(|time| format!("block time {}", format_duration(time))));
     facts.extend([
         format!("seed {}", results.seed),
         format!("ran {}", format::duration(run.duration() as u64)),

@@ -13,6 +13,8 @@ use crate::util::format;
 
 /// Maximum entries of a run's story. `events.jsonl` has them all.
 const MAX_ENTRIES: usize = 200;
+/// Maximum number of warnings on the terminal, the latest first.
+const MAX_PRINTED_WARNINGS: usize = 3;
 
 /// How a run or a sweep ended, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
@@ -202,12 +204,14 @@ impl Run<'_> {
     /// The results as lines of text.
     pub(crate) fn lines(&self) -> Vec<String> {
         let (seen, results) = (self.seen, &self.results);
+        let delay = seen.arrival_delays.quantile(0.5);
+        let delay = delay.map(|delay| format!(", median delay {}", Unit::Seconds.format(delay)));
         let mut lines = vec![format!(
-            "{} in {}, {} stale, median delay {}",
+            "{} in {}, {} stale{}",
             format::count(seen.finds.len(), "block"),
             format::duration(self.duration() as u64),
             seen.stale_blocks(),
-            Unit::Seconds.format(seen.arrival_delays.quantile(0.5))
+            delay.unwrap_or_default()
         )];
         lines.extend(results.analysis.headline().map(ToString::to_string));
         lines.extend(results.analysis.explanation());
@@ -217,6 +221,13 @@ impl Run<'_> {
                 if check.passed { "passed" } else { "FAILED" }
             )
         }));
+        let warnings = self.story.0.iter().filter(|entry| entry.is_warning);
+        lines.extend(
+            warnings
+                .rev()
+                .take(MAX_PRINTED_WARNINGS)
+                .map(|entry| format!("warning: {}", entry.text)),
+        );
         lines.extend(
             results
                 .overload

@@ -26,6 +26,8 @@ pub(super) struct Attacker<'a> {
     strategy: Option<Strategy>,
     /// The last block carried to each node, which its events may not show yet.
     carried: HashMap<usize, BlockId>,
+    /// The lab's time at the end of the last transfer, until which events had to wait.
+    pub(super) busy_until: f64,
 }
 
 impl<'a> Attacker<'a> {
@@ -35,6 +37,7 @@ impl<'a> Attacker<'a> {
             controller,
             strategy: None,
             carried: HashMap::new(),
+            busy_until: 0.0,
         }
     }
 
@@ -159,6 +162,7 @@ impl<'a> Attacker<'a> {
             }
         }
         self.carried.insert(to, block);
+        self.busy_until = self.controller.log().now();
         Ok(())
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::util::units;
+use crate::util::{input, units};
 
 /// Where a value was written.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,7 +61,10 @@ impl Value {
     pub(super) fn parse(source: &str) -> Parsed<Self> {
         let table = DeTable::parse(source).map_err(|error| {
             let offset = error.span().map_or(0, |span| span.start);
-            Origin::File(offset).problem(error.message())
+            let start = source[..source.floor_char_boundary(offset)].rfind('\n').map_or(0, |at| at + 1);
+let line = source[start..].lines().next().unwrap_or_default();
+let hint = line.chars().find(|c| is_pasted(*c)).map(|c| format!("; the line has the character U+{:04X}, so retype its spaces and quotation marks", u32::from(c)));
+Origin::File(offset).problem(format!("{}{}", error.message(), hint.unwrap_or_default()))
         })?;
         let root = Spanned::new(0..0, DeValue::Table(table.into_inner()));
         Self::convert("", 0, &root)
@@ -214,10 +217,12 @@ impl Value {
     where
         T: TryFrom<i64> + PartialOrd + Display,
     {
-        let number = match self.data {
-            Data::Integer(number) => T::try_from(number).ok(),
+        let number = match &self.data {
+            Data::Integer(number) => Some(*number),
+            Data::Text(text) => text.trim().parse().ok(),
             _ => None,
         };
+        let number = number.and_then(|number: i64| T::try_from(number).ok());
         number
             .filter(|number| range.contains(number))
             .ok_or_else(|| {
@@ -226,22 +231,20 @@ impl Value {
             })
     }
 
-    /// Any finite number.
-    pub(super) fn number(&self) -> Parsed<f64> {
-        match self.data {
-            Data::Integer(number) => Ok(number as f64),
-            Data::Float(number) if number.is_finite() => Ok(number),
-            _ => Err(self.expected("a number")),
-        }
-    }
-
     /// A number from 0 to 1, or a percentage with its sign.
     pub(super) fn fraction(&self) -> Parsed<f64> {
         let fraction = match &self.data {
-            Data::Text(text) => (text.strip_suffix('%'))
-                .and_then(|percent| percent.trim().parse::<f64>().ok())
-                .map(|percent| percent / 100.0),
-            _ => self.number().ok(),
+            Data::Text(text) => match text.trim().strip_suffix('%') {
+                Some(percent) => percent
+                    .trim()
+                    .parse()
+                    .ok()
+                    .map(|percent: f64| percent / 100.0),
+                None => text.trim().parse().ok(),
+            },
+            Data::Integer(number) => Some(*number as f64),
+            Data::Float(number) => Some(*number),
+            _ => None,
         };
         let fraction = fraction.filter(|fraction| (0.0..=1.0).contains(fraction));
         fraction.ok_or_else(|| self.expected("a fraction from 0 to 1, such as 0.3 or \"30%\""))
@@ -284,6 +287,11 @@ impl Value {
             ))),
         }
     }
+}
+
+/// Whether a character looks like TOML syntax, or like nothing, but comes from a formatted text.
+fn is_pasted(c: char) -> bool {
+    !c.is_ascii() && (c.is_whitespace() || input::is_invisible(c) || "“”„‘’".contains(c))
 }
 
 fn is_identifier(name: &str) -> bool {

@@ -187,6 +187,7 @@ impl Scenario {
         let (mut plan, attacker) = network::read(root)?;
         let timeline = Timeline::read(root, &mut plan, attacker.as_ref())?;
         let title = root.read("title", Value::text)?;
+        let title = title.filter(|title| !title.trim().is_empty());
         let description = root.read("description", Value::text)?;
         Ok(Self {
             source: source.clone(),
@@ -220,6 +221,9 @@ impl Scenario {
     pub(crate) fn play(&self, controller: &Controller) {
         let mut player = Player::new(self, controller, None);
         let log = controller.log();
+        if self.steps.iter().all(|step| step.caption.is_none()) && !self.description.is_empty() {
+            log.note(Level::Info, format!("{}: {}", self.title, self.description));
+        }
         if let Err(error) = player.play() {
             if !controller.stop_token().is_cancelled() {
                 log.note(
@@ -235,6 +239,9 @@ impl Scenario {
         let analysis = Analysis::new(self, &player.seen);
         if let Some(result) = analysis.headline().filter(|found| found.theory.is_some()) {
             log.note(Level::Info, result.to_string());
+        }
+        if self.end.is_set() {
+            log.note(Level::Info, "the scenario has ended, and mining is paused");
         }
     }
 }

@@ -344,7 +344,12 @@ impl<'a> Player<'a> {
         if let Event::BlockSeen { .. } = record.event {
             self.last_change = Instant::now();
             if self.seen.started.is_some() {
-                self.load.add_lag(self.controller.log().now() - record.t);
+                // Waiting for the strategy's own transfers is no sign of load.
+                let ready = self
+                    .attacker
+                    .as_ref()
+                    .map_or(record.t, |attacker| attacker.busy_until.max(record.t));
+                self.load.add_lag(self.controller.log().now() - ready);
             }
         }
         if let Some(attacker) = &mut self.attacker

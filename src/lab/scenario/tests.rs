@@ -126,6 +126,11 @@ fn bad_override_is_named_instead_of_a_line() {
 fn errors_name_the_line_and_column() {
     let cases = [
         ("title = \"é\" ^x", "expected newline"),
+        ("title =^\u{a0}\"t\"", "the line has the character U+00A0"),
+        (
+            "[[step]]\naction = 'pay'\nfrom = 1\nto = 2\namount = 1\nlabel = 'a'\n[[step]]\naction = 'pay'\nfrom = 2\ndouble_spend = ^'a'",
+            "only node 1",
+        ),
         ("[network^", "`]`"),
         ("[network]\n^latncy = \"1ms\"", "unknown key `latncy`"),
         ("[^netwrok]", "unknown key `netwrok`"),
@@ -252,6 +257,27 @@ fn errors_name_the_line_and_column() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn numbers_in_quotation_marks_are_numbers() {
+    let scenario = load(
+        "[network]\nnodes = '2'\n[[node]]\nshare = '0.25'\n[end]\nblocks = '5'",
+        &[],
+    );
+    assert_eq!(shares(&scenario.unwrap()), [0.25, 0.75]);
+}
+
+#[test]
+fn step_that_controls_the_miners_gives_the_nodes_miners() {
+    let block_time = |step: &str| {
+        load(&format!("[network]\nmining = false\n[[step]]\n{step}"), &[])
+            .unwrap()
+            .plan
+            .block_time
+    };
+    assert_eq!(block_time("action = 'heal'"), None);
+    assert!(block_time("action = 'shares'\nshares = [100, 0, 0]").is_some());
 }
 
 #[test]

@@ -3,13 +3,13 @@
 //! The steps are rehearsed on the lab's layout, so that a step which cannot work is rejected before
 //! any node starts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::time::Duration;
 
 use super::attacker::Role;
 use super::condition::{Condition, Metric, Need};
-use super::document::{Data, Parsed, Table, Value};
+use super::document::{Parsed, Table, Value};
 use super::network::{DEFAULT_BLOCK_TIME, LINK_KEYS, Names};
 use super::observations::MAX_BLOCKS;
 use super::strategy::Kind;
@@ -90,13 +90,13 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    /// Gives `plan` a block time if it has none and a step turns mining on.
+    /// Gives `plan` a block time if it has none and a step controls the miners.
     pub(super) fn read(root: Table<'_>, plan: &mut Plan, attacker: Option<&Role>) -> Parsed<Self> {
         let layout = plan.layout().map_err(|error| root.origin.problem(error))?;
         let mut rehearsal = Rehearsal {
             layout,
             attacker,
-            labels: BTreeSet::new(),
+            labels: BTreeMap::new(),
             down: BTreeSet::new(),
             time: Duration::ZERO,
         };
@@ -109,7 +109,7 @@ impl Timeline {
             (assertions.map(|value| rehearsal.condition(value))).collect::<Parsed<_>>()?;
         let has =
             |wanted: fn(&Action) -> bool| steps.iter().flat_map(|step| &step.action).any(wanted);
-        if has(|action| matches!(action, Action::Mining { on: true })) {
+        if has(|action| matches!(action, Action::Mining { .. } | Action::Shares { .. })) {
             plan.block_time.get_or_insert(DEFAULT_BLOCK_TIME);
         }
         let origin = root.section("end", &END_KEYS)?.origin;
@@ -135,7 +135,8 @@ impl Timeline {
 struct Rehearsal<'a> {
     layout: Layout,
     attacker: Option<&'a Role>,
-    labels: BTreeSet<String>,
+    /// The sender of each labelled payment.
+    labels: BTreeMap<String, usize>,
     /// The nodes that a step has stopped.
     down: BTreeSet<usize>,
     /// The earliest time at which the last step can happen.
@@ -225,7 +226,10 @@ impl Rehearsal<'_> {
     fn label(&self, value: &Value) -> Parsed<String> {
         let label = value.text()?;
         let unknown = || value.invalid(format!("no earlier payment has the label {label:?}"));
-        self.labels.get(label).cloned().ok_or_else(unknown)
+        self.labels
+            .contains_key(label)
+            .then(|| label.to_owned())
+            .ok_or_else(unknown)
     }
 
     fn running(&self, value: &Value) -> Parsed<usize> {
@@ -323,14 +327,23 @@ impl Rehearsal<'_> {
     }
 
     fn payment(&mut self, step: Table<'_>) -> Parsed<Payment> {
-        let double_spend = step.read("double_spend", |label| self.label(label))?;
+        let from = self.running(step.required("from")?)?;
+        let double_spend = step.read("double_spend", |value| {
+            let label = self.label(value)?;
+            match self.labels[&label] {
+                sender if sender == from => Ok(label),
+                sender => {
+                    Err(value.invalid(format!("only node {sender} can spend those coins again")))
+                }
+            }
+        })?;
         let label = step.read("label", |value| match value.text()? {
-            label if self.labels.insert(label.to_owned()) => Ok(label.to_owned()),
+            label if self.labels.insert(label.to_owned(), from).is_none() => Ok(label.to_owned()),
             label => Err(value.invalid(format!("an earlier payment has the label {label:?}"))),
         })?;
         Ok(Payment {
-            from: self.running(step.required("from")?)?.into(),
-            to: self.names().node(step.required("to")?)?.into(),
+            from: from.into(),
+            to: self.running(step.required("to")?)?.into(),
             amount: step.required("amount")?.parsed()?,
             label,
             via: step
@@ -368,13 +381,12 @@ impl Rehearsal<'_> {
         };
         let node = argument("node", metric.node())?.map(|node| self.names().node(node));
         let payment = argument("payment", metric.payment())?.map(|label| self.label(label));
-        let bound = |value: &Value| match (metric, &value.data) {
-            (Metric::MeanInterval | Metric::MedianDelay, _) => Ok(value.duration()?.as_secs_f64()),
-            (Metric::StaleRate | Metric::Share | Metric::Revenue | Metric::SuccessRate, _) => {
+        let bound = |value: &Value| match metric {
+            Metric::MeanInterval | Metric::MedianDelay => Ok(value.duration()?.as_secs_f64()),
+            Metric::StaleRate | Metric::Share | Metric::Revenue | Metric::SuccessRate => {
                 value.fraction()
             }
-            (_, Data::Integer(count @ 0..)) => Ok(*count as f64),
-            _ => Err(value.expected("a whole number, 0 or more")),
+            _ => value.integer(0..=u32::MAX).map(f64::from),
         };
         let [min, max, equals] = ["min", "max", "equals"].map(|key| table.read(key, bound));
         let (min, max) = match (min?, max?, equals?) {
