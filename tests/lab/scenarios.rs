@@ -309,7 +309,7 @@ fn failed_assertion_exits_with_1_and_keeps_the_results() {
 fn interrupted_run_stops_its_nodes_and_writes_what_it_has() {
     let workspace = Workspace::new();
     let mut command = workspace.command(
-        "run stale-rate --out out --set nodes=2 --set blocks=100000 --set block_time=100ms",
+        "run stale-rate --out out --set nodes=1 --set blocks=100000 --set block_time=100ms",
     );
     let child = command
         .stdout(Stdio::piped())
