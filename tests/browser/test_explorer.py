@@ -124,12 +124,21 @@ def test_search_accepts_shortened_hashes(page, node):
     expect(page.locator("main")).to_contain_text("Invalid search '<b>x'")
 
 
+def test_tree_follows_the_tip_from_the_start(page, node):
+    page.goto(node.url)
+    for _ in range(2):
+        [tip] = node.mine(1)
+        expect(page.locator(f'.tree-block[data-hash="{tip}"]')).to_be_in_viewport(ratio=1)
+    expect(page.get_by_role("button", name="Latest block")).to_be_hidden()
+
+
 def test_live_update_keeps_the_scroll_position_of_the_page_and_the_tree(page, node):
     page.goto(node.url)
     # The leftmost block in view, with its position on the screen.
     in_view = """() => [...document.querySelectorAll(".tree-block")]
         .map((block) => [Math.round(block.getBoundingClientRect().x), block.dataset.hash])
         .filter(([x]) => x > 0).sort(([a], [b]) => a - b)[0]"""
+    expect(page.locator(f'.tree-block[data-hash="{node.active}"]')).to_be_in_viewport()
     page.locator(".tree-scroller").evaluate("(scroller) => { scroller.scrollLeft = 2000; }")
     expect(page.get_by_role("button", name="Latest block")).to_be_visible()
     page.evaluate("scrollTo(0, 150)")

@@ -101,14 +101,16 @@ fn describe(spend: &Spend) -> Markup {
 /// Draws a band from each input row to the middle, and from there to each output row. Its thickness
 /// is its share of `total`. With `has_fee`, the last output is the fee.
 fn diagram(inputs: &[f64], outputs: &[f64], total: f64, has_fee: bool) -> Markup {
+    let shorter_rows = inputs.len().min(outputs.len());
+    let centre = ROW_MIDDLE + (shorter_rows.saturating_sub(1) * ROW_PITCH) as f64 / 2.0;
     let bands = |values: &[f64], edge: f64, has_fee: bool| {
-        let (middle, mut top) = (WIDTH / 2.0, ROW_MIDDLE - TRUNK / 2.0);
+        let (middle, mut top) = (WIDTH / 2.0, centre - TRUNK / 2.0);
         let bend = middle.midpoint(edge);
         let paths = values.iter().enumerate().map(|(row, value)| {
             let share = (value / total).min(1.0) * TRUNK;
             let thickness = share.max(THINNEST);
             let outer = (row * ROW_PITCH) as f64 + ROW_MIDDLE - thickness / 2.0;
-            let inner = top.min(ROW_MIDDLE + TRUNK / 2.0 - thickness);
+            let inner = top.min(centre + TRUNK / 2.0 - thickness);
             top += share;
             let (outer_end, inner_end) = (outer + thickness, inner + thickness);
             let path = format!(

@@ -117,7 +117,7 @@ fn input(fields: &mut Annotated<'_>, name: &str, input: &TxIn, is_coinbase: bool
 }
 
 fn output(fields: &mut Annotated<'_>, name: &str, output: &TxOut, version: u8) {
-    let amount = format!("{} satoshis, or {}", output.value.0, value(output.value));
+    let amount = format!("{} satoshis = {}", output.value.0, value(output.value));
     fields.field(8, Role::Number, format!("{name}: value"), amount);
     let script = &output.script_pubkey;
     script_length(fields, script);
