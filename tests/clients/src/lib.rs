@@ -1,5 +1,5 @@
 //! Harness for testing Quarry with unmodified Bitcoin Core clients. It starts a `regtest` node and
-//! exposes its RPC address and cookie file.
+//! exposes its RPC address, its cookie file and the URL of its Esplora API.
 //!
 //! The `quarry` binary comes from the target directory shared with the main workspace. Build it
 //! with `cargo build --release`; `make test` does so first.
@@ -32,12 +32,14 @@ pub struct Node {
     _watchdog: Watchdog,
     address: String,
     peer_address: String,
+    explorer: String,
 }
 
 /// The listen addresses that a node publishes in `node.json`.
 struct ListenAddresses {
     rpc: String,
     p2p: String,
+    explorer: String,
 }
 
 impl Node {
@@ -84,9 +86,10 @@ impl Node {
             child,
             address: String::new(),
             peer_address: String::new(),
+            explorer: String::new(),
         };
         let begun = Instant::now();
-        let ListenAddresses { rpc, p2p } = loop {
+        let ListenAddresses { rpc, p2p, explorer } = loop {
             if let Some(listen_addresses) = listen_addresses(node.dir.path()) {
                 break listen_addresses;
             }
@@ -95,6 +98,7 @@ impl Node {
         };
         node.address = rpc;
         node.peer_address = p2p;
+        node.explorer = explorer;
         node
     }
 
@@ -108,6 +112,12 @@ impl Node {
     #[must_use]
     pub fn peer_address(&self) -> &str {
         &self.peer_address
+    }
+
+    /// Returns the base URL of the Esplora API.
+    #[must_use]
+    pub fn esplora_url(&self) -> String {
+        format!("http://{}/api", self.explorer)
     }
 
     /// Returns the path of the RPC cookie file.
@@ -152,6 +162,7 @@ fn listen_addresses(datadir: &Path) -> Option<ListenAddresses> {
     Some(ListenAddresses {
         rpc: node["rpc"].as_str()?.to_owned(),
         p2p: node["p2p"][0].as_str()?.to_owned(),
+        explorer: node["explorer"].as_str()?.to_owned(),
     })
 }
 
