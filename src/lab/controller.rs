@@ -45,7 +45,7 @@ const HASHES_PER_DIFFICULTY: f64 = 4_295_032_833.0;
 /// Maximum total hash rate, about that of one core, whatever the chain's difficulty asks for.
 const MAX_HASH_RATE: f64 = 50e6;
 /// Maximum length of a payment's label, in characters.
-const MAX_LABEL_LENGTH: usize = 80;
+pub(super) const MAX_LABEL_LENGTH: usize = 80;
 
 /// A running lab.
 pub(crate) struct Controller {

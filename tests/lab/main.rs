@@ -6,6 +6,7 @@ mod bad_input;
 #[path = "../cli/support.rs"]
 mod cli;
 mod commands;
+mod scenarios;
 mod support;
 #[path = "../shared/watchdog.rs"]
 mod watchdog;
