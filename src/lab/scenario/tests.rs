@@ -285,3 +285,10 @@ fn added_node_can_be_used_by_later_steps() {
     let text = "[[step]]\naction = \"add\"\n[[step]]\naction = \"mine\"\nnode = 4";
     assert_eq!(load(text, &[]).unwrap().steps.len(), 2);
 }
+
+#[test]
+fn overlong_label_is_rejected_with_its_position() {
+    let step = "[[step]]\naction = 'pay'\nfrom = 1\nto = 2\namount = 1";
+    let error = load(&format!("{step}\nlabel = '{}'", "x".repeat(81)), &[]).unwrap_err();
+    assert!(error.contains("line 6, column 9: `label`"), "{error}");
+}

@@ -14,6 +14,7 @@ use super::network::{DEFAULT_BLOCK_TIME, LINK_KEYS, Names};
 use super::observations::MAX_BLOCKS;
 use super::strategy::Kind;
 use crate::lab::action::Payment;
+use crate::lab::controller::MAX_LABEL_LENGTH;
 use crate::lab::layout::Layout;
 use crate::lab::plan::{self, Plan};
 use crate::lab::values::NodeRef;
@@ -338,6 +339,9 @@ impl Rehearsal<'_> {
             }
         })?;
         let label = step.read("label", |value| match value.text()? {
+            label if label.chars().count() > MAX_LABEL_LENGTH => {
+                Err(value.expected(format!("at most {MAX_LABEL_LENGTH} characters long")))
+            }
             label if self.labels.insert(label.to_owned(), from).is_none() => Ok(label.to_owned()),
             label => Err(value.invalid(format!("an earlier payment has the label {label:?}"))),
         })?;
