@@ -245,6 +245,24 @@ def test_payment_is_followed_from_the_mempool_into_a_block(page, lab):
     expect(page.locator(".tree-badge")).to_have_count(1)
 
 
+def test_payment_is_spent_again_across_a_partition(page, lab):
+    lab.act(action="fund", node=1)
+    visit(page, lab.control_url)
+    expect(page.locator(".tree-marker")).to_have_text([re.compile("Tip of all nodes")])
+    lab.act(action="cut", groups=[[1, 2], [3]])
+    wait_for_peers(page, lab, [[2], [1], []])
+    page.get_by_role("tab", name="Payments").click()
+    button(page, "Pay").click()
+    button(page, "Spend again").click()
+
+    rivals = page.get_by_role("tabpanel", name="Double spend").get_by_role("article")
+    expect(rivals.first.locator('[data-state="mempool"] button')).to_have_count(2)
+    expect(rivals.last.locator('[data-state="mempool"] button')).to_have_count(1)
+    lab.act(action="mine", node=3, count=1)
+    button(page, "Heal").click()
+    expect(rivals).to_contain_text(["Lost", "Winner"])
+
+
 def test_page_keeps_the_last_state_of_a_lab_that_is_gone(page, quarry, lab):
     visit(page, lab.control_url)
     fork(page, lab)

@@ -27,6 +27,7 @@ const tree = new BlockTree(byId("tree"), { onSelect: (id) => view.show({ kind: "
 const topology = new Topology(byId("topology"), view);
 
 let frame = 0;
+let drawsEverything = false;
 let slowTimer = 0;
 let slowDue = 0;
 
@@ -35,7 +36,7 @@ let slowDue = 0;
  * @param {boolean} everything
  */
 function schedule(everything) {
-  if (everything) slowDue = 0;
+  if (everything) drawsEverything = true;
   if (!frame) frame = requestAnimationFrame(draw);
 }
 
@@ -49,12 +50,15 @@ function draw() {
   render(byId("headline"), headline(view));
   drawLesson(byId("lesson"), view);
 
-  clearTimeout(slowTimer);
   const start = performance.now();
-  if (start < slowDue) {
-    slowTimer = setTimeout(() => schedule(true), slowDue - start);
+  if (!drawsEverything) {
+    // In a later frame, so that a new block does not wait for the charts.
+    if (!slowTimer) slowTimer = setTimeout(() => schedule(true), slowDue - start);
     return;
   }
+  drawsEverything = false;
+  clearTimeout(slowTimer);
+  slowTimer = 0;
   document.body.dataset.connection = view.connection;
   render(byId("header"), header(view));
   render(byId("network-title"), networkTitle(view));

@@ -75,6 +75,11 @@ export class Model {
   caption = new History();
   #transactionCount = 0;
 
+  get isInLesson() {
+    const caption = this.caption.latest;
+    return caption !== undefined && (caption.waiting || caption.step < caption.steps);
+  }
+
   /** Without miners, blocks are only made on request and hash shares mean nothing. */
   get hasMiners() {
     return Boolean(this.lab?.block_time);

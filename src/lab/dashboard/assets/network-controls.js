@@ -24,6 +24,8 @@ export function networkControls(view) {
   const { snapshot, selection } = view;
   if (!view.hasAccess) return h("span.muted", null, "Select a node or a link to see its details.");
 
+  // During a lesson, Next is the only button that stands out.
+  const main = view.model.isInLesson ? "button.button" : "button.button.primary";
   const isSplit = snapshot.groups.length > 0;
   const chosen = snapshot.nodes.filter(({ node }) => selection.has(node));
   const cut = () => {
@@ -43,14 +45,14 @@ export function networkControls(view) {
     h("span.muted", null, hint),
     (!isSplit || chosen.length > 0) &&
       h(
-        "button.button.primary",
+        main,
         { key: chosen.length && isSplit ? "cut" : "main", disabled: !canCut, onclick: cut },
         icon("cut"),
         h("span", null, label),
       ),
     isSplit &&
       h(
-        chosen.length ? "button.button" : "button.button.primary",
+        chosen.length ? "button.button" : main,
         { key: "main", disabled: !view.canControl, onclick: () => view.act({ action: "heal" }) },
         icon("heal"),
         h("span", null, "Heal"),

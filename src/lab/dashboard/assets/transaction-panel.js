@@ -190,12 +190,11 @@ export function transactionPanel(view, txid) {
     .sort((a, b) => a.t - b.t);
   if (!all.length) return empty("This transaction does not exist yet at the moment shown.");
   if (all.length === 1) {
-    const isLesson = view.model.caption.latest?.waiting;
     return h(
       "div.columns.two",
       null,
       card(view, all[0], false),
-      view.hasAccess && !isLesson && tx.payment && doubleSpendForm(view, tx.payment),
+      view.hasAccess && !view.model.isInLesson && tx.payment && doubleSpendForm(view, tx.payment),
     );
   }
   const coin = all[0].inputs.find((input) => all[1].inputs.includes(input)) ?? "";

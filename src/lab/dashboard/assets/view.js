@@ -76,7 +76,7 @@ export class View {
    * @param {{action: string} & Record<string, unknown>} action
    */
   async act(action) {
-    const key = JSON.stringify(action);
+    const key = JSON.stringify([action, this.model.caption.latest?.step]);
     // A double click must not pay twice, or skip a step of a lesson.
     if (this.#pending.has(key) && action.action !== "mine") return;
     this.#pending.add(key);
