@@ -103,7 +103,7 @@ impl Regtest {
         Ok(coins)
     }
 
-    /// Returns how many blocks the faucet must mine, from height `next`, before it can pay `wanted`.
+    /// Returns how many blocks the faucet must mine, from height `next`, to pay `wanted`.
     fn blocks_until_funded(
         &self,
         coins: &[FaucetCoin],
@@ -146,7 +146,7 @@ impl Regtest {
     }
 }
 
-/// Selects coins worth at least `wanted`, which `coins` must cover, and returns them with the change.
+/// Returns coins worth at least `wanted`, which `coins` must cover, and the change.
 ///
 /// The oldest sufficient coin is preferred to the change of a recent payment, so that dropping one
 /// payment in a reorg does not drop the later ones.
