@@ -125,7 +125,7 @@ pub(super) fn on_disconnected(
     let is_wanted = peer.manual || ctx.is_allowed(&id);
     if peer.status.is_none() && is_wanted && !peer.inbound() && cause.is_some() {
         ctx.last_failure = Some(format!(
-            "peer {id} closes the connection; it may have no free slot, or may not allow this node"
+            "peer {id} closes the connection; it may have no free slot, may not allow this node, or may be connected to another node with the same node.key"
         ));
     }
     if peer.status.is_some() {

@@ -297,6 +297,15 @@ impl Dialer {
             let Some(target) = self.targets.get(&id) else {
                 continue;
             };
+            // A second connection would take the slot that the peer keeps for our reconnects.
+            if !target.is_persistent()
+                && self
+                    .targets
+                    .values()
+                    .any(|other| other.may_be_reaching(target))
+            {
+                continue;
+            }
             if let Some(group) = target.group().filter(|_| target.is_discovered()) {
                 let count = taken.entry(group).or_default();
                 if *count >= share {

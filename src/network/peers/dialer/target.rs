@@ -109,6 +109,28 @@ impl Target {
         self.source == Source::Manual && matches!(self.route, Route::Name { peer: None, .. })
     }
 
+    /// Whether a dial of this target, which has no peer ID, is in flight and may reach the peer of
+    /// `other`. A name can lead anywhere until it has been tried.
+    pub(super) fn may_be_reaching(&self, other: &Self) -> bool {
+        let Some(peer) = other.route.peer() else {
+            return false;
+        };
+        if self.in_flight == 0 || self.route.peer().is_some() {
+            return false;
+        }
+        self.peers.contains(&peer)
+            || match (&self.route, &other.route) {
+                (Route::Name { .. }, _) => self.failures == 0 && self.peers.is_empty(),
+                (
+                    Route::Addresses { addresses, .. },
+                    Route::Addresses {
+                        addresses: theirs, ..
+                    },
+                ) => addresses.iter().any(|address| theirs.contains(address)),
+                (Route::Addresses { .. }, Route::Name { .. }) => false,
+            }
+    }
+
     /// Whether the target may be dialed now.
     pub(super) fn is_ready(&self, now: Duration, connected: impl Fn(&PeerId) -> bool) -> bool {
         self.in_flight == 0

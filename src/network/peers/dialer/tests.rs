@@ -450,6 +450,24 @@ fn service_name_is_resolved_again_and_only_its_new_addresses_are_dialed() {
     assert_eq!(21 + more.sum::<usize>(), MAX_PEERS);
 }
 
+/// After a restart, a manual peer is also in the address book.
+#[test]
+fn peer_known_by_address_and_by_id_is_dialed_once() {
+    for given in [route(1), Route::parse("hub.example").unwrap()] {
+        let (mut dialer, peer) = (Dialer::default(), PeerId::random());
+        let id = dialer.add(Source::Manual, given.clone(), ms(0)).unwrap();
+        dialer.learn(Source::Known, peer, address(1), ms(0));
+        assert_eq!(dialer.due(ms(0), 0, &[], |_| false), [(id, given)]);
+        dialer.failed(ms(0), id);
+        let due = dialer.due(ms(500), 0, &[], |_| false);
+        assert_eq!(
+            due[0].1.peer(),
+            Some(peer),
+            "the other target gets its turn"
+        );
+    }
+}
+
 #[test]
 fn nodes_with_the_same_targets_redial_at_different_times() {
     let next = |_| {

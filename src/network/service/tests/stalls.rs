@@ -69,7 +69,12 @@ fn minimum_chain_work_is_named() {
 #[test]
 fn hub_names_the_key_file_of_two_peers_with_one_identity() {
     let hub = Node::with_peers(&[]);
-    let original = Node::with_peers(&[&hub]);
+    // As after a restart, the original knows the hub both by address and by peer ID.
+    let original = Node::start(None, |config| {
+        config.peers = vec![hub.address().split("/p2p/").next().unwrap().into()];
+        config.bootnodes = vec![hub.address()];
+    });
+    until("the original connects", || hub.has_exactly(&[&original]));
     let _copy = Node::start(None, |config| {
         config.identity_file = original.dir.path().join("node.key");
         config.peers = vec![hub.address()];
