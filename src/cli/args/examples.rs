@@ -39,9 +39,11 @@ pub(super) const STOP: &str = "Examples:
   quarry stop --chain regtest";
 
 pub(super) const NETWORK: &str = "Examples:
-  quarry network --nodes 5
-  quarry network cut
-  quarry network heal";
+  quarry network --open
+  quarry network --nodes 8 --topology ring --latency 100ms --block-time 2s
+  quarry network cut 1,2 3
+  quarry network heal
+  quarry network run selfish-mining --out results";
 
 pub(super) const MINE: &str = "Examples:
   quarry mine 101 --chain regtest

@@ -1,4 +1,4 @@
-//! Checks each wallet file and its journal (the `.sent` file).
+//! Checks each wallet file and its journal and history (the `.sent` and `.history` files).
 
 use std::io;
 use std::path::Path;
@@ -103,7 +103,7 @@ fn check_wallet(
 }
 
 /// Returns the consequence of a wallet error and the command that fixes it. The path in `error` may
-/// be the wallet's journal rather than `wallet`.
+/// be the wallet's journal or history rather than `wallet`.
 fn fix_for(error: &WalletError, wallet: &Path, restore: &str) -> (String, Option<String>) {
     let close = |path: &Path| Some(format!("chmod 600 {}", shell_word(path)));
     let copy_of = |path: &str| {
@@ -119,7 +119,7 @@ fn fix_for(error: &WalletError, wallet: &Path, restore: &str) -> (String, Option
             close(path),
         ),
         WalletError::WrongMode { path, .. } => (
-            "the journal reveals the wallet's payments, so the wallet does not open while other users can read it",
+            "this file reveals the wallet's payments, so the wallet does not open while other users can read it",
             close(path),
         ),
         WalletError::Io { path, source, .. }
@@ -136,7 +136,7 @@ fn fix_for(error: &WalletError, wallet: &Path, restore: &str) -> (String, Option
             if path != wallet =>
         {
             (
-                "the wallet does not open with this journal; without it, transactions that are in no mempool are lost, and up to 20 recent addresses are generated again",
+                "the wallet does not open with this file; without it, transactions that are in no mempool are lost, and up to 20 recent addresses are generated again",
                 Some(move_aside_command(path)),
             )
         }
