@@ -127,7 +127,7 @@ impl Index {
         let mut served = 0;
         let mut tips = events.subscribe();
         loop {
-            let is_following = matches!(self.finished.borrow().1, Outcome::Complete(..));
+            let is_following = store.is_some();
             tokio::select! {
                 biased;
                 () = self.cancel.cancelled() => break,
