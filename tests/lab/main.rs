@@ -8,5 +8,6 @@ mod cli;
 mod commands;
 mod scenarios;
 mod support;
+#[allow(dead_code)]
 #[path = "../shared/watchdog.rs"]
 mod watchdog;
