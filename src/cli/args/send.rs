@@ -25,7 +25,12 @@ pub(crate) struct SendArgs {
 }
 
 fn fee_rate(text: &str) -> Result<FeeRate, String> {
-    let units = input::clean(text).parse().ok().map(Amount::units);
+    let text = input::clean(text);
+    // A whole rate may exceed any amount. The payment then reports it as too high.
+    if let Ok(whole) = text.parse::<u64>() {
+        return Ok(FeeRate::per_byte(whole));
+    }
+    let units = text.parse().ok().map(Amount::units);
     let units = units.filter(|units| units.is_multiple_of(PARSED_PER_SAT_KVB));
     let expected = "expected satoshis per byte with at most 3 decimals, such as 0, 2 or 1.5";
     Ok(FeeRate::per_kilobyte(
