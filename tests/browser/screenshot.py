@@ -17,7 +17,7 @@ def mine_until(page, lab, blocks):
 
 
 def fork(page, lab):
-    """Partitions the network, and tells whether that gave two branches that fit the picture."""
+    """Partitions the network. Returns true if that gave two branches that fit the picture."""
     lab.act(action="cut", groups=[[1, 2, 3], [4, 5]])
     before = max(node["height"] for node in lab.nodes())
     while True:

@@ -110,7 +110,7 @@ export class BlockTree {
   #following = true;
   /** The block that the Tab key reaches. */
   #cursor = "";
-  /** The last scroll position that this class set, to tell its own scrolling from the user's. */
+  /** The last scroll position that this class set, which is not scrolling by the user. */
   #ownScroll = 0;
   #width = 0;
   #height = 0;

@@ -22,7 +22,7 @@ export function adoptToken() {
 
 const authorization = () => ({ Authorization: `Bearer ${token}` });
 
-/** Tells whether the lab accepts the token. */
+/** Returns true if the lab accepts the token. */
 export async function hasAccess() {
   if (!token) return false;
   const response = await fetch("api/access", { headers: authorization() }).catch(() => null);

@@ -98,7 +98,7 @@ export class Snapshot {
   }
 
   /**
-   * Tells whether `block` is in the chain that ends in `tip`.
+   * Returns true if `block` is in the chain that ends in `tip`.
    * @param {Block} tip
    * @param {Block} block
    */
