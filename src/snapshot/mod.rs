@@ -12,7 +12,7 @@
 //! # Invariants
 //! - A snapshot appears and disappears by one rename, and never changes.
 //! - Writing `.restoring` commits a restore; nothing else has changed before. While that file
-//!   exists, whoever opens the chain first repeats the whole restore. So an interrupted restore
+//!   exists, opening the chain first repeats the whole restore. So an interrupted restore
 //!   leaves the old state or the new one.
 //! - A restore never replaces or deletes a wallet file, so no key is lost.
 //! - Every change, and every opening of the chain, holds the lock on the `snapshots` directory.

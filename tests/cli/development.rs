@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::support::{DataDir, FREE_PORTS, wait_until};
 
 /// An address that no wallet in these tests owns.
-pub const STRANGER: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+pub const RECIPIENT: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
 
 /// A regtest data directory whose background node, if any, is stopped when the test ends.
 pub struct Regtest(DataDir);
@@ -211,9 +211,9 @@ fn funded_accounts_follow_the_test_phrase_and_can_spend() {
         });
         assert_eq!(summary["accounts"][index], expected);
     }
-    datadir.rpc(&format!("sendtoaddress {STRANGER} 149"));
+    datadir.rpc(&format!("sendtoaddress {RECIPIENT} 149"));
     wait_until("the payment is mined", || {
-        datadir.balance(STRANGER) == "149"
+        datadir.balance(RECIPIENT) == "149"
     });
     datadir.run(&["stop"]).ok();
     assert!(datadir.is_empty());
@@ -249,7 +249,7 @@ fn regtest_features_are_refused_on_other_networks() {
         &["up", "--fund", "1"][..],
         &["up", "--detach", "--automine"],
         &["up", "--block-time", "1"],
-        &["faucet", STRANGER],
+        &["faucet", RECIPIENT],
         &["reorg", "1"],
     ] {
         datadir
@@ -270,8 +270,8 @@ fn faucet_pays_and_reorg_takes_the_payment_back() {
         ("--double-spend", "Double-spent"),
         ("--drop", "Dropped     "),
     ] {
-        let paid = datadir.json(&["faucet", STRANGER, "2.5"]);
-        assert_eq!(datadir.balance(STRANGER), "2.5");
+        let paid = datadir.json(&["faucet", RECIPIENT, "2.5"]);
+        assert_eq!(datadir.balance(RECIPIENT), "2.5");
         let txid = paid["txid"].as_str().expect("a txid");
         let printed = datadir.run(&["reorg", "1", flag, txid]).ok();
         let tip = datadir.run(&["rpc", "getbestblockhash"]).ok();
@@ -283,6 +283,6 @@ fn faucet_pays_and_reorg_takes_the_payment_back() {
         ] {
             assert!(printed.contains(part), "{part}: {printed}");
         }
-        assert_eq!(datadir.balance(STRANGER), "0");
+        assert_eq!(datadir.balance(RECIPIENT), "0");
     }
 }

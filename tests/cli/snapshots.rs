@@ -5,14 +5,14 @@ use std::fs;
 use quarry::rpc::Client;
 use serde_json::{Value, json};
 
-use super::development::{Regtest, STRANGER};
+use super::development::{RECIPIENT, Regtest};
 
 /// Starts a node with a spendable block reward and one payment in the mempool, and saves `base`.
 fn with_snapshot() -> Regtest {
     let datadir = Regtest::new();
     datadir.run(&["mine", "102"]).ok();
     datadir.detach(&[]);
-    datadir.rpc(&format!("sendtoaddress {STRANGER} 1"));
+    datadir.rpc(&format!("sendtoaddress {RECIPIENT} 1"));
     assert_eq!(datadir.json(&["snapshot", "save", "base"])["height"], 102);
     datadir
 }
@@ -35,7 +35,7 @@ fn state(datadir: &Regtest) -> Value {
 /// Confirms the mempool and leaves another payment in it.
 fn move_on(datadir: &Regtest) {
     datadir.run(&["mine", "3"]).ok();
-    datadir.rpc(&format!("--wallet= sendtoaddress {STRANGER} 2"));
+    datadir.rpc(&format!("--wallet= sendtoaddress {RECIPIENT} 2"));
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn stopped_node_is_restored_even_without_its_wallet_and_database() {
     wait_for_state(&datadir, &saved);
 }
 
-/// A node that starts anew loads its mempool in the background.
+/// A newly started node loads its mempool in the background.
 fn wait_for_state(datadir: &Regtest, expected: &Value) {
     super::support::wait_until("the mempool is loaded", || {
         datadir.rpc("getmempoolinfo")["loaded"] == true
