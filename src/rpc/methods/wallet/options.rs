@@ -219,11 +219,12 @@ pub(crate) fn check_solvable<'a>(
     coins: &[WalletCoin],
     weights: impl Iterator<Item = &'a Value>,
 ) -> Result<(), RpcError> {
-    let weighed: HashSet<OutPoint> = weights.map(weighed_input).collect::<Result<_, _>>()?;
+    let with_weight: HashSet<OutPoint> =
+        weights.map(check_input_weight).collect::<Result<_, _>>()?;
     let solvable = solvable_hashes(call, options)?;
     let is_unsolvable = |coin: &&WalletCoin| {
         let hash = &coin.coin.pubkey_hash;
-        !open.wallet.owns(hash) && !solvable.contains(hash) && !weighed.contains(&coin.outpoint)
+        !open.wallet.owns(hash) && !solvable.contains(hash) && !with_weight.contains(&coin.outpoint)
     };
     let Some(coin) = coins.iter().find(is_unsolvable) else {
         return Ok(());
@@ -237,7 +238,7 @@ pub(crate) fn check_solvable<'a>(
 
 /// Checks an input's weight and returns its outpoint. The weight is not used, because all inputs
 /// have the same maximum size.
-fn weighed_input(value: &Value) -> Result<OutPoint, RpcError> {
+fn check_input_weight(value: &Value) -> Result<OutPoint, RpcError> {
     let point = raw_transaction::named_outpoint(value)?;
     let (least, most) = INPUT_WEIGHTS.into_inner();
     let wrong = match value["weight"].as_i64() {

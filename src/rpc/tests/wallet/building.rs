@@ -98,12 +98,12 @@ fn foreign_input_is_funded_with_solving_data() {
     let info = node.wallet_call("other", "getaddressinfo", json!([address]));
     let coin = first_coin(&node, "other");
     let raw = node.call("createrawtransaction", json!([[coin], { EXTERNAL: 70 }]));
-    let mut weighed = coin.clone();
-    weighed["weight"] = json!(592);
+    let mut weighted = coin.clone();
+    weighted["weight"] = json!(592);
     for options in [
         json!({ "solving_data": { "pubkeys": [info["pubkey"]] } }),
         json!({ "solving_data": { "descriptors": [info["desc"]] } }),
-        json!({ "input_weights": [weighed] }),
+        json!({ "input_weights": [weighted] }),
     ] {
         let made = call(&node, "fundrawtransaction", json!([raw, options]));
         let tx = node.call("decoderawtransaction", json!([made["hex"]]));
@@ -111,7 +111,7 @@ fn foreign_input_is_funded_with_solving_data() {
         assert_eq!(tx["vout"][1]["value"].to_string(), "30.00000000");
     }
     let data = |data: Value| json!({ "solving_data": data });
-    weighed["weight"] = json!(164);
+    weighted["weight"] = json!(164);
     for (options, code, part) in [
         (json!({}), -4, "Not solvable pre-selected input COutPoint("),
         (
@@ -123,7 +123,7 @@ fn foreign_input_is_funded_with_solving_data() {
         (data(json!({ "scripts": ["x"] })), -5, "'x' is not hex"),
         (data(json!({ "descriptors": ["x"] })), -8, "Unable to parse"),
         (json!({ "input_weights": [coin] }), -8, "missing weight key"),
-        (json!({ "input_weights": [weighed] }), -8, "less than 165"),
+        (json!({ "input_weights": [weighted] }), -8, "less than 165"),
     ] {
         node.assert_fails("fundrawtransaction", json!([raw, options]), code, part);
     }
