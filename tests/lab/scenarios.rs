@@ -163,7 +163,15 @@ fn lesson_waits_at_each_caption_and_works_a_second_time() {
     let mut datadir = DataDir::new();
     for _ in 0..2 {
         let lab = Lab::start_in(datadir, "--scenario double-spend");
-        let heights = [[1, 1, 1, 1], [1, 1, 1, 1], [1, 1, 1, 1], [2, 2, 1, 1], [2, 2, 1, 1], [2, 2, 3, 3], [3, 3, 3, 3]];
+        let heights = [
+            [1, 1, 1, 1],
+            [1, 1, 1, 1],
+            [1, 1, 1, 1],
+            [2, 2, 1, 1],
+            [2, 2, 1, 1],
+            [2, 2, 3, 3],
+            [3, 3, 3, 3],
+        ];
         for (step, heights) in (1..).zip(heights) {
             let mut caption = Value::Null;
             wait_until("the next caption", || {

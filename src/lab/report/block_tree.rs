@@ -93,7 +93,8 @@ pub(super) fn render(seen: &Observations) -> Markup {
             figcaption {
                 "Block tree"
                 span.muted {
-                    @if blocks.len() < seen.finds.len() { " · heights " (first) " to " (last) ", with the longest fork" }
+                    @if blocks.len() < seen.finds.len() { " · heights " (first) " to " (last) }
+                    @if blocks.len() < seen.finds.len() && seen.stale_blocks() > 0 { ", with the longest fork" }
                     " · the main chain is on top, and stale blocks are dashed"
                 }
             }

@@ -11,7 +11,7 @@ use crate::lab::scenario::condition::Check;
 use crate::lab::scenario::observations::Observations;
 use crate::util::format;
 
-/// Maximum entries of a run's story. `events.jsonl` has them all.
+/// Maximum entries of a run's story, with as many more for warnings. `events.jsonl` has them all.
 const MAX_ENTRIES: usize = 200;
 /// Maximum number of warnings on the terminal, the latest first.
 const MAX_PRINTED_WARNINGS: usize = 3;
@@ -97,7 +97,7 @@ impl Story {
             }
             _ => return,
         };
-        if self.0.len() < MAX_ENTRIES {
+        if self.0.len() < MAX_ENTRIES * (1 + usize::from(is_warning)) {
             self.0.push(Entry {
                 time: record.t,
                 title,

@@ -140,10 +140,18 @@ impl Experiment {
                 let mut scenario = point.scenario.clone();
                 scenario.plan.seed += (index % repeat) as u64;
                 let directory = files::run_directory(index + 1, runs);
-                let (results, _) = run_once(&scenario, &out.join(&directory), settings, progress)?;
-                sweep.status = sweep.status.max(results.status);
-                error.clone_from(&results.error);
-                point.runs.push((directory, results));
+                match run_once(&scenario, &out.join(&directory), settings, progress) {
+                    Ok((results, _)) => {
+                        sweep.status = sweep.status.max(results.status);
+                        error.clone_from(&results.error);
+                        point.runs.push((directory, results));
+                    }
+                    // The finished runs still get their report.
+                    Err(failure) => {
+                        sweep.status = Status::Error;
+                        error = Some(failure.to_string());
+                    }
+                }
             }
             if sweep.status > Status::Failed {
                 break;

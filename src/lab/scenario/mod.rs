@@ -279,11 +279,26 @@ fn resolve_parameters(
         })?;
         let value = Value::from_override(flag_key, key, text);
         reported.insert(flag_key.clone(), scalar(&value)?);
-        *document.entry(section)?.entry(key)? = value;
+        let entry = document.entry(section)?.entry(key)?;
+        if let Origin::Override(earlier) = &entry.origin {
+            return Err(value
+                .origin
+                .problem(format!("--set {earlier} sets the same key")));
+        }
+        *entry = value;
     }
     let parameters = document.entry("parameters")?.entries()?.to_vec();
+    unused.clone_from(&parameters);
     document.substitute(&parameters, &mut unused)?;
-    Ok(reported)
+    match unused
+        .iter()
+        .find(|parameter| matches!(parameter.origin, Origin::Override(_)))
+    {
+        Some(parameter) => Err(parameter
+            .origin
+            .problem("another --set replaces the value that this parameter gives")),
+        None => Ok(reported),
+    }
 }
 
 /// The section and key that `--set KEY` changes.

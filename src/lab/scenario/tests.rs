@@ -292,3 +292,19 @@ fn overlong_label_is_rejected_with_its_position() {
     let error = load(&format!("{step}\nlabel = '{}'", "x".repeat(81)), &[]).unwrap_err();
     assert!(error.contains("line 6, column 9: `label`"), "{error}");
 }
+
+#[test]
+fn two_spellings_of_one_setting_are_rejected() {
+    let twice = [("block_time", "1s"), ("network.block_time", "2s")];
+    assert!(
+        built_in("stale-rate", &twice)
+            .unwrap_err()
+            .contains("sets the same key")
+    );
+    let shadowed = [("latency", "20ms"), ("network.latency", "0ms")];
+    assert!(
+        built_in("stale-rate", &shadowed)
+            .unwrap_err()
+            .starts_with("--set latency=20ms: another")
+    );
+}
