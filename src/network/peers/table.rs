@@ -77,7 +77,7 @@ pub(crate) struct Peer {
     /// Whether a status request is in flight.
     pub(crate) polling: bool,
     /// The tip in our latest status to the peer.
-    pub(crate) told_tip: BlockHash,
+    pub(crate) last_sent_tip: BlockHash,
     /// Whether the peer may lack our tip, and should get our status as soon as possible.
     pub(crate) needs_tip: bool,
     /// Keeps our status requests within the peer's quota.
@@ -150,7 +150,7 @@ impl Peer {
             next_poll: now,
             next_addresses: now,
             polling: false,
-            told_tip: BlockHash::default(),
+            last_sent_tip: BlockHash::default(),
             needs_tip: false,
             status_requests: status_quota().with_margin(),
             agent: String::new(),

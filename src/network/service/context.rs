@@ -201,7 +201,7 @@ impl Context {
                 Response::Headers(_) | Response::RawBlocks(_) => {
                     peer.quotas.chain.charge(response_bytes(&response) as u64);
                 }
-                Response::Status(status) => peer.told_tip = status.best_hash,
+                Response::Status(status) => peer.last_sent_tip = status.best_hash,
                 Response::Blocks(_)
                 | Response::BlockTransactions(_)
                 | Response::Mempool(_)
@@ -220,7 +220,7 @@ impl Context {
         let (now, status) = (self.now(), self.own_status());
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.polling = true;
-            peer.told_tip = status.best_hash;
+            peer.last_sent_tip = status.best_hash;
             peer.needs_tip = false;
             // Only optional requests wait for this quota, but all of them use it.
             peer.status_requests.try_acquire(now, 1);

@@ -56,12 +56,12 @@ impl StatusExchange {
         }
     }
 
-    /// Makes a poll due for the peers that have not been told our tip, as far as the quotas allow.
+    /// Makes a poll due for the peers that have not been sent our tip, as far as the quotas allow.
     /// Gossip does not confirm a block, so this is how peers learn each other's heights.
     pub(super) fn share_new_tip(&mut self, ctx: &mut Context, now: Duration) {
         let tip = ctx.chain.reader().tip().hash;
         for (_, peer) in ctx.peers.iter_mut() {
-            if peer.told_tip != tip
+            if peer.last_sent_tip != tip
                 && !peer.polling
                 && peer.status_requests.available(now) > 0
                 && (peer.needs_tip || self.tip_polls.try_acquire(now, 1))
@@ -212,7 +212,7 @@ pub(super) fn send_tip_if_needed(ctx: &mut Context, id: PeerId) {
     let Some(peer) = ctx.peers.get_mut(&id) else {
         return;
     };
-    peer.needs_tip &= peer.told_tip != tip;
+    peer.needs_tip &= peer.last_sent_tip != tip;
     if peer.needs_tip && !peer.polling && (is_allowed || peer.status_requests.available(now) > 0) {
         ctx.send_status(id);
     }
@@ -246,7 +246,7 @@ fn poll_all(ctx: &mut Context, now: Duration) {
 /// Records that a peer rejected our status for its quota, and so has not learned our tip.
 pub(super) fn on_rate_limited(ctx: &mut Context, id: &PeerId) {
     if let Some(peer) = ctx.peers.get_mut(id) {
-        peer.told_tip = BlockHash::default();
+        peer.last_sent_tip = BlockHash::default();
     }
 }
 
