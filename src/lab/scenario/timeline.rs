@@ -1,6 +1,6 @@
 //! Reads what happens in a scenario: `[[step]]`, `[end]` and `[[assert]]`.
 //!
-//! The steps are rehearsed on the lab's layout, so that a step which cannot work is rejected before
+//! A dry run applies the steps to the layout, so that a step which cannot work is rejected before
 //! any node starts.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -94,20 +94,19 @@ impl Timeline {
     /// Gives `plan` a block time if it has none and a step controls the miners.
     pub(super) fn read(root: Table<'_>, plan: &mut Plan, attacker: Option<&Role>) -> Parsed<Self> {
         let layout = plan.layout().map_err(|error| root.origin.problem(error))?;
-        let mut rehearsal = Rehearsal {
+        let mut dry_run = DryRun {
             layout,
             attacker,
             labels: BTreeMap::new(),
             down: BTreeSet::new(),
             time: Duration::ZERO,
         };
-        let end = rehearsal.end(root)?;
+        let end = dry_run.end(root)?;
         let steps = root.sections("step")?.iter();
-        let steps: Vec<_> =
-            (steps.map(|step| rehearsal.step(step, &end))).collect::<Parsed<_>>()?;
+        let steps: Vec<_> = (steps.map(|step| dry_run.step(step, &end))).collect::<Parsed<_>>()?;
         let assertions = root.sections("assert")?.iter();
         let assertions =
-            (assertions.map(|value| rehearsal.condition(value))).collect::<Parsed<_>>()?;
+            (assertions.map(|value| dry_run.condition(value))).collect::<Parsed<_>>()?;
         let has =
             |wanted: fn(&Action) -> bool| steps.iter().flat_map(|step| &step.action).any(wanted);
         if has(|action| matches!(action, Action::Mining { .. } | Action::Shares { .. })) {
@@ -133,7 +132,7 @@ impl Timeline {
 }
 
 /// The state of the lab after the steps read so far.
-struct Rehearsal<'a> {
+struct DryRun<'a> {
     layout: Layout,
     attacker: Option<&'a Role>,
     /// The sender of each labelled payment.
@@ -144,7 +143,7 @@ struct Rehearsal<'a> {
     time: Duration,
 }
 
-impl Rehearsal<'_> {
+impl DryRun<'_> {
     fn names(&self) -> Names<'_> {
         Names {
             names: &self.layout.names,
@@ -258,12 +257,12 @@ impl Rehearsal<'_> {
                 let groups = step.read("groups", Value::list)?.unwrap_or_default();
                 let groups: Vec<_> = groups.iter().map(group).collect::<Parsed<_>>()?;
                 let first = [vec![NodeRef::from(1)]];
-                let rehearsed = if groups.is_empty() {
+                let checked = if groups.is_empty() {
                     &first[..]
                 } else {
                     &groups
                 };
-                self.layout.cut(rehearsed).map_err(failed("groups"))?;
+                self.layout.cut(checked).map_err(failed("groups"))?;
                 Action::Cut { groups }
             }
             "heal" => Action::Heal {},
