@@ -201,9 +201,7 @@ impl Wallet {
             copied.journal.copy_to(&lock)?;
         }
         // Later records win, so a surviving history goes after the backup's.
-        let history = || History::new(path, copied.file.id);
-        let lines = copied.history_file().lines()?.chain(history().lines()?);
-        history().replace(&lock, lines)?;
+        History::new(path, copied.file.id).prepend(&lock, copied.history_file().lines()?)?;
         let hash = copied.file.save(&lock)?;
         Self::of_file(path, copied.file, hash, copied.unlocked)
     }

@@ -121,6 +121,23 @@ impl History {
         _: &WriteLock,
         lines: impl Iterator<Item = Result<Line, WalletError>>,
     ) -> Result<(), WalletError> {
+        self.write(lines, None)
+    }
+
+    /// Atomically inserts lines before the content, which is kept even if it is another wallet's.
+    pub(crate) fn prepend(
+        &self,
+        _: &WriteLock,
+        lines: impl Iterator<Item = Result<Line, WalletError>>,
+    ) -> Result<(), WalletError> {
+        self.write(lines, self.open(OpenOptions::new().read(true))?)
+    }
+
+    fn write(
+        &self,
+        lines: impl Iterator<Item = Result<Line, WalletError>>,
+        rest: Option<File>,
+    ) -> Result<(), WalletError> {
         let mut lines = lines.peekable();
         if lines.peek().is_none() && !self.path.exists() {
             return Ok(());
@@ -132,6 +149,9 @@ impl History {
             bytes.clear();
             write_line(&mut bytes, &self.wallet, &line?);
             file.write_all(&bytes).map_err(failed)?;
+        }
+        if let Some(mut rest) = rest {
+            std::io::copy(&mut rest, &mut file).map_err(failed)?;
         }
         let file = file.into_inner().map_err(|it| failed(it.into_error()))?;
         file.finish().map_err(failed)

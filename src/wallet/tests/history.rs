@@ -75,6 +75,17 @@ fn restoring_a_backup_keeps_a_newer_history() {
 }
 
 #[test]
+fn restoring_a_backup_keeps_the_history_of_a_moved_wallet() {
+    let ((_dir, moved), (_other_dir, other)) = (plain(), plain());
+    append(&moved, CHAIN, 1);
+    append(&other, CHAIN, 3);
+    fs::remove_file(moved.path()).expect("the file exists");
+    let restored = Wallet::restore_file(moved.path(), other.path()).expect("vacant");
+    assert_eq!(read(&restored, CHAIN), [record(3)]);
+    assert_eq!(read(&moved, CHAIN), [record(1)]);
+}
+
+#[test]
 fn roll_back_replaces_the_state_of_one_chain() {
     let (dir, mut wallet) = encrypted();
     wallet.lock().expect("encrypted");

@@ -401,7 +401,7 @@ fn w06_tx_stays_outgoing_when_one_input_is_missing() {
     }
 }
 
-/// If the wallet has no record of a parent, it cannot tell that the spender is dead. Once a reorg
+/// If the wallet has no record of a parent, its spender is inactive. Once a reorg
 /// restores the coin, the spender must reserve it, or the next payment would spend it again.
 #[test]
 fn w06_outgoing_tx_reserves_input_restored_by_reorg() {
