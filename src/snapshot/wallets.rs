@@ -52,10 +52,20 @@ pub(super) fn roll_back(data_dir: &Path, snapshot: &Path, chain: &ChainId) -> Re
         copy(&snapshot.join(file), &data_dir.join(file))?;
     }
     for file in wallet_files(data_dir)? {
-        let saved = saved_files
-            .contains(&file)
-            .then(|| Wallet::open(snapshot.join(&file)));
-        Wallet::open(data_dir.join(file))?.roll_back(chain, saved.transpose()?.as_ref())?;
+        let copy = snapshot.join(&file);
+        let saved = saved_files.contains(&file).then(|| Wallet::open(&copy));
+        let (mut wallet, saved) = (Wallet::open(data_dir.join(file))?, saved.transpose()?);
+        if saved
+            .as_ref()
+            .is_some_and(|saved| saved.fingerprint() != wallet.fingerprint())
+        {
+            tracing::warn!(
+                "{} is not the wallet that the snapshot saved, and is kept; the saved one is {}",
+                wallet.path().display(),
+                copy.display()
+            );
+        }
+        wallet.roll_back(chain, saved.as_ref())?;
     }
     Ok(())
 }

@@ -155,3 +155,17 @@ fn bad_names_and_damaged_snapshots_change_nothing() {
     datadir.rpc("deletesnapshot base");
     assert_eq!(datadir.json(&["snapshot", "list"]), json!([]));
 }
+
+#[test]
+fn wallet_recreated_under_a_saved_name_is_kept_with_a_warning() {
+    let datadir = Regtest::new();
+    datadir.run(&["mine", "1"]).ok();
+    datadir.run(&["snapshot", "save", "base"]).ok();
+    fs::remove_file(datadir.file("wallet.json")).expect("the test owns the file");
+    datadir.run(&["create-wallet"]).ok();
+    let phrase = datadir.run(&["wallet", "phrase"]).ok();
+    let restored = datadir.run(&["snapshot", "restore", "base"]);
+    assert!(restored.stderr.contains("base/wallet.json"), "{restored:?}");
+    restored.ok();
+    assert_eq!(datadir.run(&["wallet", "phrase"]).ok(), phrase);
+}

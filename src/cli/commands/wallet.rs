@@ -190,7 +190,7 @@ pub(super) fn secrets(context: &Context, command: &WalletCommand) -> CliResult {
                 || json!({ "encrypted": encrypted }),
                 || {
                     if encrypted {
-                        "The wallet is encrypted. Earlier copies and backups are not affected."
+                        "The wallet is encrypted. Earlier backups and snapshots are not affected."
                             .to_owned()
                     } else {
                         "The wallet is stored without a passphrase.".to_owned()
