@@ -110,7 +110,7 @@ impl Session {
 struct Process {
     /// `None` once the exit has been reported.
     child: Option<Child>,
-    /// Whether the lab has told it to end.
+    /// Whether the lab has stopped or killed it.
     is_dismissed: bool,
     session: Option<Arc<Session>>,
 }
@@ -203,7 +203,7 @@ impl Member {
         Ok(())
     }
 
-    /// Tells the node to shut down, or kills it. Does not wait.
+    /// Starts a graceful shutdown of the node, or kills it. Does not wait.
     pub(super) fn dismiss(&self, kill: bool) -> Result<(), LabError> {
         let mut process = lock(&self.process);
         let child = process

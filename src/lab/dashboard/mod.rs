@@ -145,7 +145,7 @@ impl Dashboard {
         })
     }
 
-    /// Waits for the last responses after the lab was told to stop, and removes `lab.json`.
+    /// Waits for the last responses once the lab is stopping, and removes `lab.json`.
     pub(crate) async fn close(self) {
         if let Err(error) = self.task.await {
             tracing::error!(%error, "the dashboard server failed");
