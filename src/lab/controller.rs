@@ -2,6 +2,7 @@
 //!
 //! Every method blocks, and any thread may call it.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::thread::{self, sleep};
@@ -36,6 +37,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(180);
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long an action waits for its effect on connections and tips.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the start waits for the stored chains of the nodes to converge.
+const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval at which a wait checks the nodes, or whether the lab is stopping.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// File descriptors to ask for: a pipe and a few sockets per node, and the dashboard's connections.
@@ -115,10 +118,10 @@ impl Controller {
             self.wait_until_up(&member)?;
         }
         self.send_controls()?;
-        if self.wait_for_convergence(START_TIMEOUT)? == Convergence::Pending {
-            return Err(LabError::Timeout(
-                "the nodes to connect and sync".to_owned(),
-            ));
+        self.wait_for_links(START_TIMEOUT)?;
+        // A node may have a stored reason to stay behind, such as an invalidated block.
+        if self.wait_for_convergence(INITIAL_SYNC_TIMEOUT)? == Convergence::Pending {
+            self.log.note(Level::Warning, "some nodes have less work than others: they are still syncing, or reject the best chain");
         }
         self.set_traffic(self.plan.traffic)?;
         let chain = self.rpc(1, "getblockchaininfo", json!([]))?;
@@ -290,19 +293,24 @@ impl Controller {
     }
 
     /// Waits until the nodes have exactly the intended connections.
-    fn wait_for_links(&self) -> Result<(), LabError> {
-        let linked = self.poll(SETTLE_TIMEOUT, |_| Some(()))?;
+    fn wait_for_links(&self, timeout: Duration) -> Result<(), LabError> {
+        let linked = self.poll(timeout, |_| Some(()))?;
         linked.ok_or_else(|| LabError::Timeout("the nodes to change their connections".to_owned()))
     }
 
     /// Waits until the nodes have the intended connections, and no node has less work than one that
     /// it can reach. Returns [`Convergence::Pending`] on timeout.
     pub(crate) fn wait_for_convergence(&self, timeout: Duration) -> Result<Convergence, LabError> {
+        let mut goals = BTreeMap::new();
         let found = self.poll(timeout, |layout| {
             let sessions = self.sessions();
             let components = layout.components(sessions.iter().map(|session| session.number));
-            Some(links::convergence(&sessions, &components))
-                .filter(|found| *found != Convergence::Pending)
+            Some(links::convergence(
+                &sessions,
+                &components,
+                layout.mining.then_some(&mut goals),
+            ))
+            .filter(|found| *found != Convergence::Pending)
         })?;
         Ok(found.unwrap_or(Convergence::Pending))
     }
@@ -469,7 +477,7 @@ impl Controller {
             }
             Ok(layout.groups.clone())
         })?;
-        self.wait_for_links()?;
+        self.wait_for_links(SETTLE_TIMEOUT)?;
         for group in groups
             .iter_mut()
             .filter(|group| group.iter().any(|node| running.contains(node)))
@@ -484,6 +492,10 @@ impl Controller {
 
     /// Waits until the nodes converge, so that the user's next command sees the reorg.
     fn heal(&self) -> Result<Outcome, LabError> {
+        // Send every control again, which also undoes what the user has changed over RPC.
+        for session in self.sessions() {
+            lock(&session.applied).clear();
+        }
         let outcome = if self.change(|layout| Ok(layout.heal()))? {
             "healed"
         } else {
@@ -494,6 +506,7 @@ impl Controller {
             (Convergence::Pending, _) => "the nodes are still connecting or syncing".to_owned(),
             (_, parts @ [_, _, ..]) => format!("no running node or link joins nodes {}", format_groups(parts)),
             (Convergence::Tie, _) => "all nodes are connected, and their branches have equal work: the next block decides".to_owned(),
+            (Convergence::CaughtUp, _) => "all nodes are connected and have caught up".to_owned(),
             (Convergence::Agreed, _) => "all nodes are connected and have the same tip".to_owned(),
         };
         Ok(Outcome::done(format!("{outcome}: {state}")))
@@ -501,7 +514,7 @@ impl Controller {
 
     fn link(&self, change: &LinkChange) -> Result<Outcome, LabError> {
         let ((a, b), link) = self.change(|layout| layout.change_link(change))?;
-        self.wait_for_links()?;
+        self.wait_for_links(SETTLE_TIMEOUT)?;
         Ok(Outcome::done(format!(
             "link {a}-{b}: {}, latency {}, jitter {}, bandwidth {}",
             if link.up { "up" } else { "down" },

@@ -84,6 +84,7 @@ pub(super) fn follow(
         let controls = [
             ("setlinks", json!([links, seed])),
             ("setallowedpeers", json!([allowed])),
+            ("setnetworkactive", json!([true])),
         ];
         let rate = session.payout.is_some().then_some(("sethashrate", rate));
         let mut applied = lock(&session.applied);
@@ -127,6 +128,9 @@ pub(crate) enum Convergence {
     Pending,
     /// The nodes have different tips with equal work. The next block decides.
     Tie,
+    /// Each node has reached the work that the best one had at first, but new blocks are on their
+    /// way. On slow links with fast blocks, the tips are never all equal.
+    CaughtUp,
     /// The nodes have the same tip.
     Agreed,
 }
@@ -137,8 +141,13 @@ struct ChainInfo {
     chainwork: String,
 }
 
-/// Asks the nodes for their tips, and compares those within each of `components`.
-pub(super) fn convergence(sessions: &[Arc<Session>], components: &[Vec<usize>]) -> Convergence {
+/// Asks the nodes for their tips, and compares those within each of `components`. While the nodes
+/// mine, `goals` keeps the most work that each component had in the first call, by its first node.
+pub(super) fn convergence(
+    sessions: &[Arc<Session>],
+    components: &[Vec<usize>],
+    mut goals: Option<&mut BTreeMap<usize, String>>,
+) -> Convergence {
     // Query the nodes at the same time, because a mining network changes its tip often.
     let chains = for_each(sessions, |session| {
         Some((
@@ -154,6 +163,13 @@ pub(super) fn convergence(sessions: &[Arc<Session>], components: &[Vec<usize>]) 
         let Some([first, others @ ..]) = chains.as_deref() else {
             return Convergence::Pending;
         };
+        // Hex numbers of one length compare as their values do.
+        let works = others.iter().chain([first]).map(|chain| &chain.chainwork);
+        let has_caught_up = goals.as_mut().is_some_and(|goals| {
+            let most = works.clone().max().cloned().unwrap_or_default();
+            let goal = &*goals.entry(component[0]).or_insert(most);
+            works.clone().all(|work| work >= goal)
+        });
         if others
             .iter()
             .all(|other| other.bestblockhash == first.bestblockhash)
@@ -164,6 +180,8 @@ pub(super) fn convergence(sessions: &[Arc<Session>], components: &[Vec<usize>]) 
             .all(|other| other.chainwork == first.chainwork)
         {
             Convergence::Tie
+        } else if has_caught_up {
+            Convergence::CaughtUp
         } else {
             Convergence::Pending
         }

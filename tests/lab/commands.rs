@@ -273,3 +273,29 @@ fn detach_returns_a_linked_network_or_the_reason_why_there_is_none() {
         .run(&["network", "status"])
         .fails(1, &["no network is running"]);
 }
+
+#[test]
+fn heal_undoes_rpc_changes_and_a_node_that_rejects_the_chain_does_not_block_the_start() {
+    let flags = "--nodes 2 --no-mine --block-time 1s";
+    let lab = Lab::start(flags);
+    lab.rpc(1, "setnetworkactive false");
+    lab.rpc(2, "setallowedpeers []");
+    lab.ok("mine 1");
+    assert!(lab.ok("heal").ends_with("the same tip"));
+    let tip = lab.rpc(2, "getbestblockhash");
+    lab.rpc(2, &format!("invalidateblock {}", tip.as_str().unwrap()));
+    let lab = Lab::start_in(lab.down(), flags);
+    assert_eq!(lab.column("height"), json!([1, 0]));
+    assert!(
+        json!(lab.events("note"))
+            .to_string()
+            .contains("reject the best chain")
+    );
+}
+
+#[test]
+fn heal_returns_although_new_blocks_are_always_on_their_way() {
+    let lab = Lab::start("--hash-shares 100,0 --block-time 100ms --latency 1s --traffic 0");
+    let healed = lab.ok("heal");
+    assert!(healed.contains("all nodes are connected"), "{healed}");
+}

@@ -231,9 +231,7 @@ impl Site {
 }
 
 async fn status(State(site): State<Arc<Site>>) -> Response {
-    let url = site.remote.url.clone();
-    site.respond(&site.actions, |controller| Ok(Status::of(controller, url)))
-        .await
+    Json(Status::of(&site.controller, site.remote.url.clone())).into_response()
 }
 
 async fn access(State(site): State<Arc<Site>>, headers: HeaderMap) -> Response {
@@ -246,6 +244,10 @@ async fn action(State(site): State<Arc<Site>>, headers: HeaderMap, body: Bytes) 
         return rejection;
     }
     match serde_json::from_slice::<Action>(&body) {
+        // This one ends the slow actions, so it must not wait behind them.
+        Ok(down @ Action::Down {}) => {
+            Json(site.controller.apply(&down).unwrap_or_default()).into_response()
+        }
         Ok(action) => {
             site.respond(&site.actions, move |controller| controller.apply(&action))
                 .await
