@@ -13,7 +13,7 @@ const LAYERS: [(&str, &str); 21] = [
     ("wire", "primitives"),
     ("http", ""),
     ("events", "primitives"),
-    ("consensus", "primitives keys"),
+    ("consensus", "util primitives keys"),
     ("storage", "primitives"),
     ("chain", "os primitives events consensus storage"),
     ("mempool", "os primitives events consensus chain"),

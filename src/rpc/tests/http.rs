@@ -346,10 +346,13 @@ fn r07_idle_connections_are_evicted_without_leaking_slots() {
         });
         stream
     };
-    let mut busy: Vec<TcpStream> = (1..MAX_CONNECTIONS).map(|_| occupy(body.len())).collect();
-    for stream in &mut busy {
-        send(stream, body.to_owned());
-    }
+    // Each body follows at once, because a request holds a handler permit while its body is read.
+    let long_poll = |_| {
+        let mut stream = occupy(body.len());
+        send(&mut stream, body.to_owned());
+        stream
+    };
+    let busy: Vec<TcpStream> = (1..MAX_CONNECTIONS).map(long_poll).collect();
     until("every connection is busy, including this one", || {
         let info = node.call("getrpcinfo", serde_json::json!([]));
         let active = info["active_commands"].as_array();
