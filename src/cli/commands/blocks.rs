@@ -49,9 +49,10 @@ pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
     let mut next = reader
         .next_prepared(spec)
         .or_fail_to(format!("import {shown}"))?;
-    if next.is_none() {
+    // An empty file is a valid list of no blocks.
+    if next.is_none() && reader.offset() > 0 {
         return Err(CliError::Failure(format!(
-            "cannot import {shown}: the file has no blocks; it is empty or holds only zeros"
+            "cannot import {shown}: the file has no blocks; it holds only zeros"
         )));
     }
     let mut import = Import {
