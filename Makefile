@@ -151,6 +151,10 @@ bench-mempool: ## Measure mempool throughput by RPC and gossip, and a full 300 M
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench mempool
 
+bench-dev-chain: ## Time a detached regtest node's start, a reorg and the restore of a snapshot
+	@deploy/setup
+	$(CARGO) bench --profile release --locked --bench dev_chain
+
 bench-esplora: ## Measure Esplora API latency for an address with 100,000 transactions
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench esplora

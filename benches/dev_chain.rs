@@ -1,4 +1,4 @@
-//! Benchmark of the commands with which tests drive a regtest chain: `cargo bench --bench dev_chain`.
+//! Benchmark of the commands with which tests drive a regtest chain: `make bench-dev-chain`.
 //!
 //! Measures each command from its start to its exit, and prints the median, minimum and maximum of
 //! several runs.

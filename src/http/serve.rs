@@ -12,6 +12,8 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{ConnectInfo, Request};
+use axum::http::HeaderValue;
+use axum::http::header::CONNECTION;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
@@ -155,14 +157,21 @@ async fn connection(
     let close = CancellationToken::new();
     let state = Connection::new(idle, close.clone());
     let app = TowerToHyperService::new(app);
+    let stopping = cancel.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
         if let Some(client) = client {
             request.extensions_mut().insert(ConnectInfo(client));
         }
         let busy = state.begin();
         let response = app.call(request);
+        let stopping = stopping.clone();
         async move {
-            let response = response.await?;
+            let mut response = response.await?;
+            // The client's next request must reach a restarted server, not this one.
+            if stopping.is_cancelled() {
+                let close = HeaderValue::from_static("close");
+                response.headers_mut().insert(CONNECTION, close);
+            }
             Ok::<_, Infallible>(response.map(|body| BusyBody::new(body, busy)))
         }
     });
@@ -185,6 +194,30 @@ async fn connection(
 mod tests {
     use super::super::testing::get;
     use super::*;
+
+    #[test]
+    fn response_that_stops_the_server_closes_its_connection() {
+        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+        let cancel = CancellationToken::new();
+        let stop = cancel.clone();
+        let handler = move || {
+            stop.cancel();
+            std::future::ready(())
+        };
+        let app = Router::new().route("/", axum::routing::get(handler));
+        let address = runtime.block_on(async {
+            let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+            let address = listener.local_addr().expect("an address");
+            serve("test", listener, app, Limits { connections: 1 }, cancel);
+            address
+        });
+        let mut stream = std::net::TcpStream::connect(address).expect("the server listens");
+        stream
+            .write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            .expect("a request");
+        let response = std::io::read_to_string(stream).expect("a response");
+        assert!(response.contains("Connection: close\r\n"), "{response}");
+    }
 
     // The 503 response must reach the client although the socket was only just accepted.
     #[test]
