@@ -194,6 +194,7 @@ impl Controller {
                 report = reports.recv(), if reporting => match report {
                     Some(Report::Solved { template, extra_nonce, header }) => {
                         self.on_solved(&template, extra_nonce, header).await;
+                        self.shared.in_flight.fetch_sub(1, Ordering::SeqCst);
                     }
                     Some(Report::Ended) if !self.shared.is_stopped() => return Err(MinerError::WorkerPanicked),
                     Some(Report::Ended) => {}

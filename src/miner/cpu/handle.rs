@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
@@ -13,6 +14,11 @@ use crate::mempool::MempoolHandle;
 use crate::miner::regtest::{AutoMining, Regtest, RegtestState};
 use crate::miner::template::Template;
 use crate::primitives::PubkeyHash;
+
+/// How long a pause waits for the chain to take the miner's last block.
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(20);
+/// Interval at which a pause checks whether the miner is idle.
+const PAUSE_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A snapshot of the CPU miner's state.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -85,6 +91,19 @@ impl MinerHandle {
         self.wake.notify_one();
     }
 
+    /// If the miner is paused, blocks until the blocks that it found before the pause have been
+    /// submitted, so that none follows later. Gives up after [`PAUSE_TIMEOUT`].
+    pub(crate) fn wait_for_pause(&self) {
+        let begin = Instant::now();
+        while !self.shared.wants_work()
+            && self.shared.in_flight.load(Ordering::SeqCst) > 0
+            && !self.shared.is_stopped()
+            && begin.elapsed() < PAUSE_TIMEOUT
+        {
+            sleep(PAUSE_POLL_INTERVAL);
+        }
+    }
+
     /// Returns the rate at which the miner is paced, if it is.
     pub(crate) fn target_hash_rate(&self) -> Option<HashRate> {
         self.shared.pace()
@@ -129,7 +148,7 @@ impl MinerHandle {
         // Publish repeatedly, because a miner without a payout address may withdraw the template.
         for _ in 0..100 {
             self.shared.publish(Arc::clone(&template));
-            std::thread::sleep(Duration::from_millis(10));
+            sleep(Duration::from_millis(10));
         }
     }
 

@@ -59,6 +59,8 @@ pub(super) struct SharedWork {
     pub(super) work: AtomicU64,
     /// Number of threads that are currently mining.
     pub(super) active_threads: AtomicUsize,
+    /// Number of searches that are running, or whose block the controller has yet to submit.
+    pub(super) in_flight: AtomicUsize,
     is_enabled: AtomicBool,
 }
 
@@ -85,6 +87,7 @@ impl SharedWork {
             rate: AtomicU64::new(0),
             work: AtomicU64::new(0),
             active_threads: AtomicUsize::new(0),
+            in_flight: AtomicUsize::new(0),
             is_enabled: AtomicBool::new(enabled),
         }
     }

@@ -362,6 +362,26 @@ fn rate_of_zero_pauses_and_no_rate_removes_pacing() {
     join(task).unwrap();
 }
 
+// At this rate a block is nearly always on its way to the chain.
+#[test]
+fn no_block_follows_a_pause() {
+    let node = Node::new();
+    let (miner, task) = paced(&node, paid(1), "0");
+    let height = || node.chain.reader().tip().height;
+    for _ in 0..5 {
+        let before = height();
+        miner.set_hash_rate(Some("1M".parse().unwrap()));
+        wait_until("a block", || height() > before);
+        miner.set_hash_rate(Some("0".parse().unwrap()));
+        miner.wait_for_pause();
+        let paused_at = height();
+        sleep_briefly();
+        assert_eq!(height(), paused_at);
+    }
+    miner.stop();
+    join(task).unwrap();
+}
+
 #[test]
 fn solution_that_is_not_due_is_discarded_when_the_tip_changes() {
     let node = Node::new();

@@ -90,6 +90,7 @@ fn run(shared: &SharedWork, mut worker: Worker, is_paced: bool, reports: &mpsc::
         if tip.0 != work.template.parent() {
             tip = (work.template.parent(), Instant::now());
         }
+        shared.in_flight.fetch_add(1, Ordering::SeqCst);
         shared.active_threads.fetch_add(1, Ordering::Relaxed);
         let found = if is_paced {
             worker.mine_paced(shared, &work, tip.1)
@@ -106,6 +107,8 @@ fn run(shared: &SharedWork, mut worker: Worker, is_paced: bool, reports: &mpsc::
             if reports.blocking_send(report).is_err() {
                 return;
             }
+        } else {
+            shared.in_flight.fetch_sub(1, Ordering::SeqCst);
         }
     }
 }

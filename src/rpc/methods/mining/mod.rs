@@ -65,7 +65,7 @@ pub(crate) static METHODS: &[Method] = &[
             "Hashes per second, such as 5000 or \"1.5M\". 0 pauses the miner, and null removes pacing",
         )
         .with_example("250000")],
-        description: "Quarry: paces the CPU miner, so that the mean time to a block is the block's work divided by the rate.",
+        description: "Quarry: paces the CPU miner, so that the mean time to a block is the block's work divided by the rate. A pause returns once the miner's last block has been submitted.",
         result: "null",
         run: sethashrate,
     },
@@ -157,6 +157,7 @@ fn sethashrate(call: &Call<'_>) -> RpcResult {
         return Err(RpcError::new(code::MISC_ERROR, message));
     };
     miner.set_hash_rate(rate);
+    miner.wait_for_pause();
     Ok(Value::Null)
 }
 
