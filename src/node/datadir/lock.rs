@@ -48,13 +48,19 @@ fn lock(_: &File) -> io::Result<bool> {
 /// other containers.
 #[cfg(target_os = "linux")]
 pub(crate) fn lock_holder(path: &Path) -> Option<u32> {
+    use std::io::{BufRead, BufReader, Read};
     use std::os::unix::fs::MetadataExt;
 
     let lock = fs::metadata(path.join("LOCK")).ok()?;
     let inode = lock.ino().to_string();
     // proc_locks(5): in `1: POSIX  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`, 1234 is the process ID
     // and 5678 the inode.
-    let locks = fs::read_to_string("/proc/locks").ok()?;
+    let mut locks = String::new();
+    // Each read resumes at a line number, so it skips a line if any process has released a lock
+    // since the previous one. With the buffer, a read takes a whole page of lines.
+    let mut list = BufReader::new(File::open("/proc/locks").ok()?);
+    list.fill_buf().ok()?;
+    list.read_to_string(&mut locks).ok()?;
     locks.lines().find_map(|line| {
         let words: Vec<_> = line.split_whitespace().collect();
         let held = words.get(1) == Some(&"POSIX");
