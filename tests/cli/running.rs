@@ -13,15 +13,10 @@ fn first_start_creates_a_wallet_and_mines_to_it() {
     let address = datadir.run(&["list-addresses"]).ok();
     assert_eq!(node.summary["mining_address"], address.as_str());
     assert_eq!(node.summary["network"], "dev");
-    wait_until("a block is mined", || {
-        datadir.run(&["rpc", "getblockcount"]).ok() != "0"
+    wait_until("the wallet has a block reward", || {
+        datadir.json(&["rpc", "getbalance"]).as_f64() >= Some(50.0)
     });
-    let balance: f64 = datadir
-        .run(&["rpc", "getbalance"])
-        .ok()
-        .parse()
-        .expect("a number");
-    assert!(balance >= 50.0);
+    assert_ne!(datadir.run(&["rpc", "getblockcount"]).ok(), "0");
     assert_eq!(datadir.run(&["rpc", "stop"]).status, 0);
     assert_eq!(node.wait(), Some(0));
 }

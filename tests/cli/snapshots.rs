@@ -6,12 +6,17 @@ use quarry::rpc::Client;
 use serde_json::{Value, json};
 
 use super::development::{RECIPIENT, Regtest};
+use super::support::{FREE_PORTS, wait_until};
 
 /// Starts a node with a spendable block reward and one payment in the mempool, and saves `base`.
 fn with_snapshot() -> Regtest {
     let datadir = Regtest::new();
     datadir.run(&["mine", "102"]).ok();
-    datadir.detach(&[]);
+    // A restore releases the P2P port and binds it again. On 127.0.0.1, the OS could give it to
+    // another test in between.
+    let mut up = [&["up", "--detach"], &FREE_PORTS[2..]].concat();
+    up.extend(["--listen", "127.0.0.3:0"]);
+    datadir.run(&up).ok();
     datadir.rpc(&format!("sendtoaddress {RECIPIENT} 1"));
     assert_eq!(datadir.json(&["snapshot", "save", "base"])["height"], 102);
     datadir
@@ -100,7 +105,7 @@ fn stopped_node_is_restored_even_without_its_wallet_and_database() {
 
 /// A newly started node loads its mempool in the background.
 fn wait_for_state(datadir: &Regtest, expected: &Value) {
-    super::support::wait_until("the mempool is loaded", || {
+    wait_until("the mempool is loaded", || {
         datadir.rpc("getmempoolinfo")["loaded"] == true
     });
     assert_eq!(state(datadir), *expected);
