@@ -15,7 +15,7 @@ const LAYERS: [(&str, &str); 21] = [
     ("events", "primitives"),
     ("consensus", "util primitives keys"),
     ("storage", "primitives"),
-    ("chain", "os primitives events consensus storage"),
+    ("chain", "os primitives keys events consensus storage"),
     ("mempool", "os primitives events consensus chain"),
     ("wallet", "os util primitives keys consensus"),
     (

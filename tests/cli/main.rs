@@ -10,6 +10,8 @@ mod ordinary_input;
 #[cfg(target_os = "linux")]
 mod pid_namespace;
 #[cfg(target_os = "linux")]
+mod pod;
+#[cfg(target_os = "linux")]
 mod pychain;
 mod recovery;
 mod running;
