@@ -1,5 +1,7 @@
-//! Operating system helpers: atomic file writes, private directories and thread priorities.
+//! Operating system helpers: atomic file writes, private directories, the file modes of Kubernetes
+//! pods, and thread priorities.
 
 mod compat;
 pub mod files;
+pub(crate) mod pod;
 pub mod threads;

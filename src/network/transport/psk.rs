@@ -25,7 +25,7 @@ pub enum NetworkKeyError {
     /// The file to create already exists and was not overwritten.
     #[error("{} already exists and was not overwritten; choose another file with --out", .0.display())]
     Exists(PathBuf),
-    /// The path is not a regular file. Symbolic links are rejected too.
+    /// The path is not a regular file or a symbolic link to one.
     #[error("the network key {} is not a regular file", .0.display())]
     NotAFile(PathBuf),
     /// The file is accessible to other users.
@@ -74,8 +74,8 @@ impl NetworkKey {
     /// Reads a key file.
     ///
     /// # Errors
-    /// [`NetworkKeyError`]. As for wallet files, symbolic links and files that other users can
-    /// access are rejected.
+    /// [`NetworkKeyError`]. A file that other users can access is rejected, unless it is a pod's
+    /// Secret. Symbolic links are followed, and the mode of their target counts.
     pub(crate) fn load(path: &Path) -> Result<Self, NetworkKeyError> {
         let failed = |source| NetworkKeyError::Io {
             action: "read",
@@ -87,7 +87,7 @@ impl NetworkKey {
             what,
         };
         // Check before opening, because opening a FIFO blocks until it has a writer.
-        if !fs::symlink_metadata(path).map_err(failed)?.is_file() {
+        if !fs::metadata(path).map_err(failed)?.is_file() {
             return Err(NetworkKeyError::NotAFile(path.into()));
         }
         let file = File::open(path).map_err(failed)?;
@@ -161,6 +161,7 @@ fn check_mode(file: &File, path: &Path) -> io::Result<Result<(), NetworkKeyError
     let mode = file.metadata()?.permissions().mode() & 0o7777;
     Ok(match mode & 0o077 {
         0 => Ok(()),
+        _ if crate::os::pod::is_read_only_mount(file) => Ok(()),
         _ => Err(NetworkKeyError::WrongMode {
             path: path.into(),
             mode,
@@ -225,7 +226,7 @@ mod tests {
 
     #[cfg(unix)]
     #[test]
-    fn symlink_and_loose_permissions_are_rejected() {
+    fn loose_permissions_are_rejected_also_behind_a_symlink() {
         use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("network.key");
@@ -234,15 +235,21 @@ mod tests {
         assert_eq!(mode & 0o7777, 0o600);
         let link = dir.path().join("link");
         std::os::unix::fs::symlink(&path, &link).unwrap();
-        let error = NetworkKey::load(&link).unwrap_err();
+        assert_eq!(
+            *NetworkKey::load(&link).unwrap().0,
+            *NetworkKey::load(&path).unwrap().0
+        );
+        let error = NetworkKey::load(dir.path()).unwrap_err();
         assert!(matches!(error, NetworkKeyError::NotAFile(_)));
-        for mode in [0o644, 0o640, 0o602] {
+        for mode in [0o644, 0o640, 0o440, 0o602] {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
-            let error = NetworkKey::load(&path).unwrap_err();
-            assert!(
-                matches!(error, NetworkKeyError::WrongMode { .. }),
-                "{error}"
-            );
+            for path in [&path, &link] {
+                let error = NetworkKey::load(path).unwrap_err();
+                assert!(
+                    matches!(error, NetworkKeyError::WrongMode { .. }),
+                    "{error}"
+                );
+            }
         }
     }
 }

@@ -164,7 +164,12 @@ fn check_mode(found: &mut Diagnosis, path: &Path, it: &fs::Metadata) {
     use std::os::unix::fs::PermissionsExt;
 
     let mode = it.permissions().mode() & 0o777;
-    if mode & 0o022 != 0 {
+    let forbidden = if crate::os::pod::is_fs_group_dir(it) {
+        0o002
+    } else {
+        0o022
+    };
+    if mode & forbidden != 0 {
         let what = format!(
             "{} is writable by other users (mode {mode:03o})",
             path.display()

@@ -20,6 +20,7 @@ use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use crate::os::files::{self, AtomicFile, Readers};
+use crate::os::pod;
 use crate::wallet::error::WalletError;
 
 /// Maximum size of a wallet file: 64 MiB, about 300,000 addresses. This bounds memory use on load.
@@ -33,8 +34,10 @@ const LOCK_WAIT: Duration = Duration::from_secs(30);
 const LOCK_PAUSE: Duration = Duration::from_millis(1);
 /// Number of attempts to open a file that writers keep replacing.
 const READ_TRIES: u32 = 16;
-/// Permission bits that must be clear: all group and other bits.
-const FORBIDDEN_MODE: u32 = 0o077;
+/// Permission bits of the group, which must be clear unless it is a pod's `fsGroup`.
+const GROUP_BITS: u32 = 0o070;
+/// Permission bits of all other users, which must always be clear.
+const OTHER_BITS: u32 = 0o007;
 
 /// File metadata that cheaply detects whether a file was replaced or modified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,7 +111,11 @@ pub(crate) fn open_checked(
         if !same_file(&metadata, &opened) {
             continue;
         }
-        if let Some(mode) = mode(&opened).filter(|mode| mode & FORBIDDEN_MODE != 0) {
+        let is_exposed = |mode: &u32| {
+            mode & OTHER_BITS != 0
+                || mode & GROUP_BITS != 0 && !pod::has_fs_group(&opened, parent_dir(path))
+        };
+        if let Some(mode) = mode(&opened).filter(is_exposed) {
             return Err(WalletError::WrongMode {
                 path: path.to_owned(),
                 mode,
