@@ -42,6 +42,8 @@ RUN if ls /usr/lib/*/libstdc++.so.6; \
     && useradd --uid 10001 --create-home --shell /usr/sbin/nologin quarry \
     && install -d -o quarry -g quarry -m 0700 /data
 COPY deploy/replica /usr/local/bin/quarry-replica
+COPY deploy/dashboard /usr/local/bin/quarry-dashboard
+COPY deploy/lab.toml /etc/quarry/lab.toml
 COPY --from=builder /out/quarry /usr/local/bin/quarry
 
 # P2P, RPC and explorer. By default the last two listen only on the container's loopback.

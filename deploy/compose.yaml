@@ -1,4 +1,4 @@
-# A mining network: docker compose -f deploy/compose.yaml up --build --scale node=3
+# A mining network with a dashboard: docker compose -f deploy/compose.yaml up --build --scale node=3
 #
 # Works with Compose v2 and with docker-compose 1.29. The nodes find each other by mDNS on the network that compose
 # makes; no peer addresses are configured.
@@ -18,19 +18,46 @@ services:
       - QUARRY_DATADIR=/home/quarry/node
       # The explorer is read-only; from the host it is reached through the port below.
       - QUARRY_EXPLORER_LISTEN=0.0.0.0:7669
-      # dev, regtest or the path of a spec file inside the container, when set.
+      # For the lab, which has a password. The port is not published.
+      - QUARRY_RPC_LISTEN=0.0.0.0:7668
+      # dev, regtest or the path of a spec file inside the container, such as /etc/quarry/lab.toml, when set.
       - QUARRY_CHAIN
       # On regtest, mDNS is off unless it is enabled explicitly.
       - QUARRY_NO_MDNS=false
       # `true` leaves the blocks to `quarry mine`, as on regtest unless it is `false`.
       - QUARRY_NO_MINE
+      # Hashes per second while no lab is attached, when set.
+      - QUARRY_HASH_RATE
     volumes:
       # One volume for the service, with one directory per replica (see deploy/replica).
       - data:/data
     ports:
-      # The explorer, on a free port of the host's loopback, another for each replica. RPC is not published: it is
-      # for commands run inside the container.
+      # The explorer, on a free port of the host's loopback, another for each replica.
       - "127.0.0.1::7669"
+    init: true
+    restart: unless-stopped
+    stop_grace_period: 30s
+
+  # The dashboard, and the controller that links the nodes and paces their miners. `--scale lab=0` leaves it out.
+  lab:
+    image: ${QUARRY_IMAGE:-quarry}
+    # The node service builds it.
+    pull_policy: never
+    entrypoint: [quarry-dashboard]
+    environment:
+      - QUARRY_ATTACH=node
+      - QUARRY_CHAIN
+      - QUARRY_DATADIR=/home/quarry/lab
+      - QUARRY_DASHBOARD_LISTEN=0.0.0.0:7660
+      - QUARRY_RPC_USER=lab
+      - QUARRY_RPC_PASSWORD_FILE=/data/credentials/rpc-password
+    # The credentials, and any chain spec that another compose file mounts into the nodes.
+    volumes_from: ["node:ro"]
+    ports:
+      # A free port, unless the variable names one.
+      - "127.0.0.1:${QUARRY_DASHBOARD_PORT:-}:7660"
+    healthcheck:
+      test: [CMD, quarry, network, status]
     init: true
     restart: unless-stopped
     stop_grace_period: 30s

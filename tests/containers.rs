@@ -47,6 +47,19 @@ fn p17_five_containers_converge_after_partitions_restarts_and_a_pause() {
     run_script("tests/containers/network.sh");
 }
 
+/// Runs five nodes and the lab under Compose. The lab partitions them, so that the chain forks, and
+/// heals them, so that one side reorganizes.
+#[test]
+fn attached_lab_partitions_and_heals_five_containers() {
+    run_script("tests/containers/lab.sh");
+}
+
+/// Installs the Helm chart on a cluster that the script creates.
+#[test]
+fn helm_chart_runs_a_mining_network() {
+    run_script("tests/containers/kubernetes.sh");
+}
+
 /// Needs the output of `make dist`.
 #[test]
 fn debian_package_installs_and_mines_in_a_bare_container() {

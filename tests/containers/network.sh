@@ -7,6 +7,9 @@
 # Exits with 77 where it cannot run, having said why. With QUARRY_TEST_LONG set, the nodes run the `dev` network as it
 # is, with its 10 s blocks; else the same with 2 s blocks.
 #
+# The lab is left out, so that the nodes find each other by themselves; lab.sh tests it. With QUARRY_TEST_NO_BUILD set,
+# the image is made from the binary in RELEASE_DIR (image.sh) instead of from source.
+#
 # Base images: $BUILDER_IMAGE and $RUNTIME_IMAGE where both are set; else stand-ins (stand-ins.sh) where they can be
 # made; else the Dockerfile's own where they are present or can be pulled.
 set -euo pipefail
@@ -203,7 +206,13 @@ if ! docker compose version > /dev/null 2>&1; then
     command -v docker-compose > /dev/null || skip "Compose is not installed"
     compose=(docker-compose)
 fi
-if [ -n "${BUILDER_IMAGE:-}" ] && [ -n "${RUNTIME_IMAGE:-}" ]; then
+options=(--no-dashboard)
+if [ -n "${QUARRY_TEST_NO_BUILD:-}" ]; then
+    RUNTIME_IMAGE=${RUNTIME_IMAGE:-$("$root/tests/containers/stand-ins.sh" --runtime)}
+    export RUNTIME_IMAGE
+    "$root/tests/containers/image.sh" "$release_dir" "$QUARRY_IMAGE"
+    options+=(--no-build)
+elif [ -n "${BUILDER_IMAGE:-}" ] && [ -n "${RUNTIME_IMAGE:-}" ]; then
     say "base images from the environment: $BUILDER_IMAGE, $RUNTIME_IMAGE"
 elif [ "$(id -u)" = 0 ] && command -v debootstrap > /dev/null && command -v rustc > /dev/null; then
     { read -r BUILDER_IMAGE && read -r RUNTIME_IMAGE; } < <("$root/tests/containers/stand-ins.sh" "$release_dir") ||
@@ -239,7 +248,7 @@ fi
 "$root/deploy/network" --down --volumes > /dev/null 2>&1 || true # what an interrupted run left
 docker network rm "$aside" > /dev/null 2>&1 || true
 nodes=4
-start "$root/deploy/network" --num-nodes $nodes
+start "$root/deploy/network" --num-nodes $nodes "${options[@]}"
 say "$nodes containers are up"
 
 check "the node does not run as root" test "$(docker exec "${ids[1]}" id -u)" != 0
@@ -256,7 +265,7 @@ wait_for $((spacing * 60)) "they have made ten blocks" height_at_least 1 10
 # --- One comes late. From the same image, even if the source was edited meanwhile.
 nodes=5
 late=$(height 1)
-start "${compose[@]}" up --no-build --detach --scale node=$nodes
+start "${compose[@]}" up --no-build --detach --scale node=$nodes --scale lab=0
 wait_for 60 "a late joiner has their $late blocks" height_at_least 5 "$late"
 wait_for 90 "all are healthy" healthy 1 2 3 4 5
 wait_for 60 "each is connected to the four others" connected
@@ -343,7 +352,7 @@ for ((i = 1; i <= nodes; i++)); do
 done
 "$root/deploy/network" --down > /dev/null 2>&1
 ids=()
-start "${compose[@]}" up --no-build --detach --scale node=$nodes
+start "${compose[@]}" up --no-build --detach --scale node=$nodes --scale lab=0
 wait_for 90 "made anew, all are healthy" healthy 1 2 3 4 5
 for ((i = 1; i <= nodes; i++)); do
     check "node $i has its own wallet again" cmp "$scratch/addresses-$i" <(node "$i" list-addresses)

@@ -23,7 +23,7 @@ package=$(grep -o 'quarry_.*\.deb' "$dist/SHA256SUMS")
 if [ -n "${RUNTIME_IMAGE:-}" ]; then
     image=$RUNTIME_IMAGE
 elif [ "$(id -u)" = 0 ] && command -v debootstrap > /dev/null; then
-    image=$("$root/tests/containers/stand-ins.sh" "$1" | tail -n 1)
+    image=$("$root/tests/containers/stand-ins.sh" --runtime)
 else
     image=$(sed -n 's/^ARG RUNTIME_IMAGE=//p' "$root/Dockerfile")
     docker image inspect "$image" > /dev/null 2>&1 || docker pull --quiet "$image" ||

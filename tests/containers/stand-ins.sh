@@ -2,6 +2,7 @@
 # Base images for the container test where no registry can be reached, made from Debian's or Ubuntu's own packages.
 #
 #     stand-ins.sh RELEASE_DIR
+#     stand-ins.sh --runtime      only the runtime image
 #
 # The runtime image is a bare system of the release that this machine runs. The builder image is the same with
 # g++ and libclang, and on top of them this machine's Rust toolchain, its downloaded crates and the compiled
@@ -37,6 +38,7 @@ make_systems() {
     tar -C "$work/system" --exclude=./var/cache/apt --exclude=./var/lib/apt/lists --exclude=./usr/share/doc \
         --exclude=./usr/share/man --exclude=./usr/share/locale --exclude=./dev --exclude=./proc -c . |
         docker import - $runtime > /dev/null
+    [ "$release_dir" != --runtime ] || return 0
 
     say "g++ and libclang on top of it for the builder image"
     cp /etc/resolv.conf "$work/system/etc/resolv.conf"
@@ -75,6 +77,12 @@ make_builder() {
     docker commit --change "ENV XDG_CACHE_HOME=${XDG_CACHE_HOME:-$HOME/.cache}" --change "ENV CARGO_HOME=$cargo_home CARGO_TARGET_DIR=/target CARGO_NET_OFFLINE=true" \
         "$container" "$builder" > /dev/null
 }
+
+if [ "$release_dir" = --runtime ]; then
+    have $runtime || make_systems
+    echo "$runtime"
+    exit
+fi
 
 { have $runtime && have $system; } || make_systems
 if ! have "$builder"; then
