@@ -14,12 +14,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::block_index::BlockIndex;
-use super::connect::{ChainUpdate, ConnectError, FinishedUpdate, stored_block};
+use super::connect::{ChainUpdate, ConnectError, FinishedUpdate, NewBlock, stored_block};
 use super::engine::{Engine, PendingWrite};
 use super::error::SubmitError;
 use super::state::SharedState;
 use super::verify::check_local_corruption;
-use crate::consensus::{CheckedBlock, RuleError};
+use crate::consensus::RuleError;
 use crate::events::{BlockSeen, ChainEvent, Event};
 use crate::primitives::{Block, BlockHash, UtxoDiff};
 use crate::storage::{Batch, Durability, StorageError};
@@ -39,7 +39,7 @@ pub(super) struct TipChange<'p> {
     pending: Option<&'p PendingWrite>,
     /// The newly submitted block that triggered the change. `None` for a manual change and at
     /// startup.
-    new_block: Option<&'p CheckedBlock>,
+    new_block: Option<&'p NewBlock>,
     /// The announcement of the new block, until it is published.
     seen: Option<BlockSeen>,
     /// Whether `invalidateblock`, `reconsiderblock` or `preciousblock` triggered the change.
@@ -140,7 +140,7 @@ impl<'s> Route<'s> {
     fn connect_blocks(
         &self,
         update: &mut ChainUpdate<'_, '_>,
-        new_block: Option<&CheckedBlock>,
+        new_block: Option<&NewBlock>,
     ) -> Result<usize, StepError> {
         let mut connected = 0;
         for hash in &self.connect {
@@ -342,10 +342,10 @@ impl Engine {
             &self.shared.store,
             &self.shared.block_index(),
             (&hash, &rule),
-            change.new_block.map(|block| &**block.block()),
+            change.new_block.map(|new| &**new.block.block()),
             &route.disconnect,
         )?;
-        let is_new = change.new_block.is_some_and(|block| block.hash() == hash);
+        let is_new = change.new_block.is_some_and(|new| new.block.hash() == hash);
         self.reject(hash, &rule, is_new)?;
         change.rejected.push((hash, rule));
         // Publish the steps committed so far: the next one may go back, or to a third branch.
@@ -540,7 +540,7 @@ impl Engine {
 
 /// Adds the pending block body and header records to the batch.
 fn put_pending(batch: &mut Batch<'_>, block_index: &BlockIndex, pending: &PendingWrite) {
-    if let Some(block) = &pending.block
+    if let Some(NewBlock { block, .. }) = &pending.block
         && let Some(record) = block_index.get(&block.hash())
     {
         batch.put_body(&block.hash(), record.height, &pending.raw);

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use super::block_index::BlockIndex;
 use super::coin_cache::CoinCache;
-use super::script_pool::PendingScripts;
+use super::hints::OfferedHints;
+use super::script_pool::{PendingScripts, Urgency};
 use super::state::SharedState;
 use crate::consensus::{CheckedBlock, ConnectContext, RuleError, connect_block};
 use crate::primitives::{
@@ -77,7 +78,7 @@ pub(super) struct CoinsView<'a> {
 impl CoinsView<'_> {
     /// Fetches the coins that the block spends, with one batched database read.
     fn fetch(&self, block: &CheckedBlock) -> Result<HashMap<OutPoint, Coin>, StorageError> {
-        let mut found = HashMap::new();
+        let mut found = HashMap::with_capacity(block.spent_outpoints().count());
         let mut missing = Vec::new();
         for outpoint in block.spent_outpoints() {
             let changed = self.changes.iter().find_map(|diff| diff.get(&outpoint));
@@ -112,6 +113,8 @@ pub(super) fn validate_for_connect(
     block: &CheckedBlock,
     height: u32,
     coins: &CoinsView<'_>,
+    offered: Option<&OfferedHints>,
+    urgency: Urgency,
 ) -> Result<ConnectEffects, ConnectError> {
     let parent = block.block().header.prev_block;
     let context = ConnectContext {
@@ -129,7 +132,9 @@ pub(super) fn validate_for_connect(
     Ok(ConnectEffects {
         diff: effect.diff,
         undo: effect.undo,
-        scripts: shared.scripts.verify(block.block(), effect.script_checks),
+        scripts: shared
+            .scripts
+            .verify(block, effect.script_checks, offered, urgency),
     })
 }
 
@@ -152,16 +157,23 @@ pub(super) fn put_connected(
     batch.put_header(&hash, &connected);
 }
 
-/// Adds a block's verified transactions to the signature cache.
-pub(super) fn cache_verified(
+/// Adds the hints of a block whose scripts are verified to the batch.
+pub(super) fn put_hints(
+    batch: &mut Batch<'_>,
     shared: &SharedState,
-    block: &CheckedBlock,
-    scripts: Option<&PendingScripts>,
+    hash: &BlockHash,
+    height: u32,
+    scripts: &PendingScripts,
 ) {
-    if let Some(scripts) = scripts {
-        let txids = scripts.transactions().map(|index| block.txids()[index]);
-        shared.signatures.extend(txids);
+    if let Some(hints) = scripts.hints(&shared.signatures) {
+        batch.put_hints(hash, height, &hints);
     }
+}
+
+/// A block that is being submitted and is not on disk yet.
+pub(super) struct NewBlock {
+    pub block: CheckedBlock,
+    pub hints: Option<OfferedHints>,
 }
 
 /// A connected block whose scripts are being verified.
@@ -246,11 +258,14 @@ impl<'s, 't> ChainUpdate<'s, 't> {
     pub fn connect(
         &mut self,
         hash: &BlockHash,
-        new_block: Option<&CheckedBlock>,
+        new_block: Option<&NewBlock>,
     ) -> Result<(), ConnectError> {
-        let block = match new_block {
-            Some(block) if block.hash() == *hash => block.clone(),
-            _ => stored_block(&self.shared.store, hash)?,
+        let (shared, block_index) = (self.shared, self.block_index);
+        let (block, offered, urgency) = match new_block {
+            Some(NewBlock { block, hints }) if block.hash() == *hash => {
+                (block.clone(), hints.as_ref(), Urgency::Now)
+            }
+            _ => (stored_block(&shared.store, hash)?, None, Urgency::Batched),
         };
         let height = self.height_of(hash);
         let coins = CoinsView {
@@ -258,15 +273,23 @@ impl<'s, 't> ChainUpdate<'s, 't> {
             cache: self.cache,
             store: &self.shared.store,
         };
-        let effects =
-            match validate_for_connect(self.shared, self.block_index, &block, height, &coins) {
-                Ok(effects) => effects,
-                Err(error) => {
-                    // A script failure in an earlier block takes precedence.
-                    self.verify()?;
-                    return Err(error);
-                }
-            };
+        let validated = validate_for_connect(
+            shared,
+            block_index,
+            &block,
+            height,
+            &coins,
+            offered,
+            urgency,
+        );
+        let effects = match validated {
+            Ok(effects) => effects,
+            Err(error) => {
+                // A script failure in an earlier block takes precedence.
+                self.verify()?;
+                return Err(error);
+            }
+        };
         if let Some(record) = self.block_index.get(hash) {
             put_connected(&mut self.batch, &block, &effects.undo, record);
         }
@@ -298,7 +321,15 @@ impl<'s, 't> ChainUpdate<'s, 't> {
         scripts
             .wait()
             .map_err(|error| ConnectError::Rule(block.hash(), error))?;
-        cache_verified(self.shared, &block, Some(&scripts));
+        let height = self.height_of(&block.hash());
+        put_hints(
+            &mut self.batch,
+            self.shared,
+            &block.hash(),
+            height,
+            &scripts,
+        );
+        scripts.add_to_cache(&self.shared.signatures);
         Ok(())
     }
 

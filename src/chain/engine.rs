@@ -6,7 +6,7 @@ use std::sync::{Arc, RwLock};
 
 use super::block_index::BlockIndex;
 use super::coin_cache::CoinCache;
-use super::connect::{ChainUpdate, ConnectError};
+use super::connect::{ChainUpdate, ConnectError, NewBlock};
 use super::error::{ChainError, SubmitError};
 use super::prepared::PreparedBlock;
 use super::script_pool::ScriptPool;
@@ -48,7 +48,7 @@ pub struct HeadersAccepted {
 /// that they cause.
 pub(super) struct PendingWrite {
     /// The newly submitted block, if any.
-    pub block: Option<CheckedBlock>,
+    pub block: Option<NewBlock>,
     /// The serialization of `block`.
     pub raw: Vec<u8>,
     /// Blocks whose header records must be written.
@@ -146,7 +146,7 @@ impl Engine {
         let block = CheckedBlock::trusted(Arc::new(genesis), hash);
         let block_index = shared.block_index();
         let mut update = ChainUpdate::new(&shared, &block_index, &self.coins, batch);
-        let connected = update.connect(&hash, Some(&block));
+        let connected = update.connect(&hash, Some(&NewBlock { block, hints: None }));
         match connected.and_then(|()| update.verify()) {
             Ok(()) => {}
             Err(ConnectError::Storage(error)) => return Err(error.into()),
@@ -269,7 +269,10 @@ impl Engine {
             .map_or(0, |record| record.height);
         let pending = PendingWrite {
             seen: Some(block.seen(height)),
-            block: Some(checked),
+            block: Some(NewBlock {
+                block: checked,
+                hints: block.offered_hints().cloned(),
+            }),
             defer_sync: block.is_sync_deferred(),
             raw: block.into_raw(),
             changed,

@@ -18,14 +18,14 @@ use std::sync::Arc;
 
 use super::block_index::BlockIndex;
 use super::connect::{
-    COIN_BYTES, CoinsView, ConnectEffects, ConnectError, cache_verified, missing, put_connected,
+    COIN_BYTES, CoinsView, ConnectEffects, ConnectError, missing, put_connected, put_hints,
     validate_for_connect,
 };
 use super::engine::{BlockAccepted, Engine};
 use super::error::SubmitError;
 use super::handle::Reply;
 use super::prepared::PreparedBlock;
-use super::script_pool::PendingScripts;
+use super::script_pool::{PendingScripts, Urgency};
 use super::state::SharedState;
 use crate::consensus::CheckedBlock;
 use crate::events::ChainEvent;
@@ -131,16 +131,24 @@ impl<'s> IbdPipeline<'s> {
             cache: &engine.coins,
             store: &shared.store,
         };
-        let effects =
-            match validate_for_connect(shared, &block_index, &checked, record.height, &coins) {
-                Ok(effects) => effects,
-                Err(ConnectError::Rule(..)) => return Ok(Some((block, reply))),
-                Err(ConnectError::Storage(error)) => {
-                    let failure = SubmitError::from(error);
-                    let _ = reply.send(Err(failure.clone()));
-                    return Err(failure);
-                }
-            };
+        let validated = validate_for_connect(
+            shared,
+            &block_index,
+            &checked,
+            record.height,
+            &coins,
+            block.offered_hints(),
+            Urgency::Batched,
+        );
+        let effects = match validated {
+            Ok(effects) => effects,
+            Err(ConnectError::Rule(..)) => return Ok(Some((block, reply))),
+            Err(ConnectError::Storage(error)) => {
+                let failure = SubmitError::from(error);
+                let _ = reply.send(Err(failure.clone()));
+                return Err(failure);
+            }
+        };
         drop(block_index);
         if is_new {
             self.insert_header(engine, &checked, &record);
@@ -294,6 +302,13 @@ fn write(
     let stats = engine.stats.after(diff, tip, record.height);
     let stats = stats.ok_or_else(|| missing("a consistent UTXO statistics record", &tip))?;
     batch.apply(diff, &stats);
+    // The transactions stay out of the signature cache: old blocks are rarely disconnected.
+    for staged in blocks {
+        if let Some(scripts) = &staged.scripts {
+            let (hash, height) = (staged.checked.hash(), staged.record.height);
+            put_hints(&mut batch, &shared, &hash, height, scripts);
+        }
+    }
     let time = u64::from(record.header.time);
     let count = u32::try_from(blocks.len()).unwrap_or(u32::MAX);
     let durability = engine.durability(count, true);
@@ -315,7 +330,6 @@ fn write(
     engine.update_coin_cache(diff, time, now);
     engine.stats = stats;
     for staged in blocks {
-        cache_verified(&shared, &staged.checked, staged.scripts.as_ref());
         let seen = staged.block.seen(staged.record.height);
         shared.events.publish_block_seen(seen);
         engine.publish(ChainEvent::Connected {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::prepared::PreparedBlock;
 use super::reader::ChainReader;
+use super::script_pool::Urgency;
 use super::state::SharedState;
 use crate::consensus::{
     CheckedBlock, ConnectContext, ParentContext, RuleError, check_header_contextual, connect_block,
@@ -135,7 +136,10 @@ impl SharedState {
         };
         let is_verified = |txid: &_| self.signatures.contains(txid);
         let effect = connect_block(&self.spec, block, &context, coins, &is_verified)?;
-        match self.scripts.verify(block.block(), effect.script_checks) {
+        match self
+            .scripts
+            .verify(block, effect.script_checks, None, Urgency::Now)
+        {
             None => Ok(()),
             Some(scripts) => Ok(scripts.wait()?),
         }

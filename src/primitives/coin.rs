@@ -81,6 +81,14 @@ pub struct UtxoDiff {
 }
 
 impl UtxoDiff {
+    /// An empty diff with room for the given numbers of spent and created coins.
+    pub(crate) fn with_capacity(spent: usize, created: usize) -> Self {
+        Self {
+            spent: HashMap::with_capacity(spent),
+            created: HashMap::with_capacity(created),
+        }
+    }
+
     /// Records the creation of a coin.
     pub fn create(&mut self, outpoint: OutPoint, coin: Coin) {
         // Recreating an identical coin, as when a block is disconnected and reconnected, cancels

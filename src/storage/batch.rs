@@ -1,19 +1,33 @@
 //! Atomic write batches, the only way to modify the database.
+//!
+//! Most entries have keys that begin with a hash. A batch writes those in key order, so that
+//! RocksDB finds each position in the memtable next to the previous one (see `options`).
 
-use rocksdb::WriteBatch;
+use rocksdb::{ColumnFamily, WriteBatch};
 
 use super::checksum;
 use super::codec;
-use super::keys::{self, column, meta};
-use super::records::{HeaderRecord, StoredHeader, encode_stats};
+use super::keys::{self, ADDRESS_HISTORY_LEN, column, meta};
+use super::records::{HeaderRecord, StoredHeader, TransactionRecord, encode_stats};
 use super::store::Store;
-use crate::primitives::{BlockHash, BlockUndo, CoinStats, PubkeyHash, Txid, UtxoDiff};
+use crate::primitives::{
+    BlockHash, BlockUndo, Coin, CoinStats, OutPoint, PubkeyHash, Txid, UtxoDiff,
+};
+
+/// Changes to one column family in the order in which they were made: a key and its new value, or
+/// `None` for a deletion.
+type Changes<const KEY_LEN: usize, V> = Vec<([u8; KEY_LEN], Option<V>)>;
 
 /// A set of changes that [`Store::commit`] writes atomically.
 #[must_use = "a batch does nothing until it is committed"]
 pub struct Batch<'s> {
     store: &'s Store,
-    pub(super) inner: WriteBatch,
+    inner: WriteBatch,
+    /// Index entries, held back so that those of all blocks in the batch are sorted together.
+    history: Changes<ADDRESS_HISTORY_LEN, Txid>,
+    transactions: Changes<32, TransactionRecord>,
+    /// The value being written. Reused, to save an allocation per entry.
+    value: Vec<u8>,
 }
 
 impl<'s> Batch<'s> {
@@ -21,27 +35,81 @@ impl<'s> Batch<'s> {
         Self {
             store,
             inner: WriteBatch::default(),
+            history: Vec::new(),
+            transactions: Vec::new(),
+            value: Vec::new(),
         }
     }
 
-    /// Size of the batch in bytes.
+    /// Approximate size of the batch in bytes.
     pub fn size(&self) -> usize {
         self.inner.size_in_bytes()
+            + size_of_val(&self.history[..])
+            + size_of_val(&self.transactions[..])
+    }
+
+    /// Adds the index entries and returns the complete batch.
+    pub(super) fn finish(mut self) -> WriteBatch {
+        let history = std::mem::take(&mut self.history);
+        self.write_sorted(column::ADDRESS_HISTORY, history, |txid, out| {
+            out.extend_from_slice(txid.as_bytes());
+        });
+        let transactions = std::mem::take(&mut self.transactions);
+        self.write_sorted(column::TRANSACTIONS, transactions, |record, out| {
+            out.extend_from_slice(record.block.as_bytes());
+            out.extend_from_slice(&record.index.to_be_bytes());
+        });
+        self.inner
     }
 
     pub(super) fn put(&mut self, column: &'static str, key: &[u8], value: &[u8]) {
-        let column_family = self.store.column(column);
-        match checksum::suffix(column, key, value) {
-            Some(checksum) => {
-                let entry = [value, &checksum].concat();
-                self.inner.put_cf(column_family, key, entry);
-            }
-            None => self.inner.put_cf(column_family, key, value),
-        }
+        let handle = self.store.column(column);
+        self.put_with(column, handle, key, |out| out.extend_from_slice(value));
     }
 
-    fn delete(&mut self, column: &'static str, key: &[u8]) {
+    /// Stores the value that `encode` appends, followed by its checksum.
+    fn put_with(
+        &mut self,
+        column: &'static str,
+        handle: &ColumnFamily,
+        key: &[u8],
+        encode: impl FnOnce(&mut Vec<u8>),
+    ) {
+        self.value.clear();
+        encode(&mut self.value);
+        if let Some(checksum) = checksum::suffix(column, key, &self.value) {
+            self.value.extend_from_slice(&checksum);
+        }
+        self.inner.put_cf(handle, key, &self.value);
+    }
+
+    pub(super) fn delete(&mut self, column: &'static str, key: &[u8]) {
         self.inner.delete_cf(self.store.column(column), key);
+    }
+
+    /// Writes changes in key order. Of several changes to one key, the last one takes effect.
+    fn write_sorted<const KEY_LEN: usize, V>(
+        &mut self,
+        column: &'static str,
+        changes: Changes<KEY_LEN, V>,
+        encode: impl Fn(&V, &mut Vec<u8>),
+    ) {
+        // Sorting integers is several times faster than comparing and moving whole entries. The
+        // position breaks ties, so equal keys keep their order.
+        let prefix = |key: &[u8]| key.first_chunk().copied().map_or(0, u64::from_be_bytes);
+        let prefixes = changes.iter().map(|(key, _)| prefix(key));
+        let mut order: Vec<(u64, usize)> = prefixes.zip(0..).collect();
+        order.sort_unstable_by_key(|(prefix, _)| *prefix);
+        for same_prefix in order.chunk_by_mut(|a, b| a.0 == b.0) {
+            same_prefix.sort_unstable_by_key(|(_, at)| (&changes[*at].0, *at));
+        }
+        let handle = self.store.column(column);
+        for (_, at) in order {
+            match &changes[at] {
+                (key, Some(value)) => self.put_with(column, handle, key, |out| encode(value, out)),
+                (key, None) => self.inner.delete_cf(handle, key),
+            }
+        }
     }
 
     /// Stores a header record.
@@ -55,6 +123,14 @@ impl<'s> Batch<'s> {
         self.put(column::BODIES, &keys::block(height, hash), body);
     }
 
+    /// Stores a block's signature hints, unless there are none. Like the body, they stay when the
+    /// block is disconnected.
+    pub(crate) fn put_hints(&mut self, hash: &BlockHash, height: u32, hints: &[u8]) {
+        if !hints.is_empty() {
+            self.put(column::BODIES, &keys::hints(height, hash), hints);
+        }
+    }
+
     /// Adds a block to the active chain: its height index entry, undo data and transaction index
     /// entries.
     pub fn put_active(&mut self, hash: &BlockHash, height: u32, undo: &BlockUndo, txids: &[Txid]) {
@@ -62,8 +138,9 @@ impl<'s> Batch<'s> {
         let key = keys::block(height, hash);
         self.put(column::UNDO, &key, &codec::encode(undo));
         for (index, txid) in (0_u32..).zip(txids) {
-            let location = [&hash.as_bytes()[..], &index.to_be_bytes()].concat();
-            self.put(column::TRANSACTIONS, txid.as_bytes(), &location);
+            let block = *hash;
+            let record = TransactionRecord { block, index };
+            self.transactions.push((txid.to_bytes(), Some(record)));
         }
     }
 
@@ -72,51 +149,42 @@ impl<'s> Batch<'s> {
         self.delete(column::HEIGHTS, &height.to_be_bytes());
         self.delete(column::UNDO, &keys::block(height, hash));
         for txid in txids {
-            self.delete(column::TRANSACTIONS, txid.as_bytes());
+            self.transactions.push((txid.to_bytes(), None));
         }
     }
 
     /// Adds a confirmed transaction to an address's history.
     pub fn put_history(&mut self, hash: &PubkeyHash, height: u32, index: u32, txid: &Txid) {
         let key = keys::address_history(hash, height, index);
-        self.put(column::ADDRESS_HISTORY, &key, txid.as_bytes());
+        self.history.push((key, Some(*txid)));
     }
 
     /// The inverse of [`Batch::put_history`].
     pub fn delete_history(&mut self, hash: &PubkeyHash, height: u32, index: u32) {
-        self.delete(
-            column::ADDRESS_HISTORY,
-            &keys::address_history(hash, height, index),
-        );
+        let key = keys::address_history(hash, height, index);
+        self.history.push((key, None));
     }
 
     /// Applies a diff to the UTXO set and the address index, and stores the new UTXO set
     /// statistics.
     pub fn apply(&mut self, diff: &UtxoDiff, stats: &CoinStats) {
-        // Sorted keys insert faster than keys in hash map order.
-        let mut spent: Vec<_> = diff.spent().collect();
-        let mut created: Vec<_> = diff.created().collect();
-        spent.sort_unstable_by_key(|(outpoint, _)| *outpoint);
-        created.sort_unstable_by_key(|(outpoint, _)| *outpoint);
-        // Delete first: an outpoint may be both spent and created, and then the new coin must
-        // remain.
-        for (outpoint, _) in &spent {
-            self.delete(column::COINS, &keys::outpoint(outpoint));
-        }
-        for (outpoint, coin) in &created {
-            let bytes = codec::encode(coin);
-            self.put(column::COINS, &keys::outpoint(outpoint), &bytes);
-        }
-        spent.sort_by_key(|(_, coin)| coin.pubkey_hash);
-        created.sort_by_key(|(_, coin)| coin.pubkey_hash);
-        for (outpoint, coin) in spent {
-            let key = keys::address_coin(&coin.pubkey_hash, outpoint);
-            self.delete(column::ADDRESS_COINS, &key);
-        }
-        for (outpoint, coin) in created {
-            let key = keys::address_coin(&coin.pubkey_hash, outpoint);
-            self.put(column::ADDRESS_COINS, &key, &codec::encode(coin));
-        }
+        let by_outpoint = coin_changes(diff, |outpoint, _| keys::outpoint(outpoint));
+        self.write_sorted(column::COINS, by_outpoint, codec::encode_into);
+        let by_address = coin_changes(diff, |outpoint, coin| {
+            keys::address_coin(&coin.pubkey_hash, outpoint)
+        });
+        self.write_sorted(column::ADDRESS_COINS, by_address, codec::encode_into);
         self.put(column::META, meta::COIN_STATS, &encode_stats(stats));
     }
+}
+
+/// The changes of a diff under the keys that `key` assigns. Deletions come first: an outpoint may
+/// be both spent and created, and then the new coin must remain.
+fn coin_changes<const KEY_LEN: usize>(
+    diff: &UtxoDiff,
+    key: impl Fn(&OutPoint, &Coin) -> [u8; KEY_LEN],
+) -> Changes<KEY_LEN, &Coin> {
+    let spent = diff.spent().map(|(at, coin)| (key(at, coin), None));
+    let created = diff.created().map(|(at, coin)| (key(at, coin), Some(coin)));
+    spent.chain(created).collect()
 }

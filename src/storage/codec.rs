@@ -12,8 +12,15 @@ const CONFIG: Configuration = standard();
 
 /// Serializes a record.
 pub(super) fn encode<T: Serialize>(record: &T) -> Vec<u8> {
-    bincode::serde::encode_to_vec(record, CONFIG)
-        .expect("records are plain data and encode into memory")
+    let mut bytes = Vec::new();
+    encode_into(record, &mut bytes);
+    bytes
+}
+
+/// Appends a serialized record to `out`.
+pub(super) fn encode_into<T: Serialize>(record: &T, out: &mut Vec<u8>) {
+    bincode::serde::encode_into_std_write(record, out, CONFIG)
+        .expect("records are plain data and encode into memory");
 }
 
 /// Deserializes a record, rejecting trailing bytes.

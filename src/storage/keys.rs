@@ -46,7 +46,22 @@ pub(super) fn block(height: u32, hash: &BlockHash) -> [u8; 36] {
     key
 }
 
-/// Extracts the block hash from a body or undo key.
+const HINTS_LEN: usize = 37;
+
+/// The key of a block's signature hints, which follow its body in the `bodies` column family.
+/// Version 0.1.0 ignores keys of this length, so hints need no new schema version.
+pub(super) fn hints(height: u32, hash: &BlockHash) -> [u8; HINTS_LEN] {
+    let mut key = [b'h'; HINTS_LEN];
+    key[..36].copy_from_slice(&block(height, hash));
+    key
+}
+
+/// Whether a key of the `bodies` column family is that of a block's hints.
+pub(super) const fn is_hints(key: &[u8]) -> bool {
+    key.len() == HINTS_LEN
+}
+
+/// Extracts the block hash from a body or undo key. `None` for any other key.
 pub(super) fn parse_block(key: &[u8]) -> Option<BlockHash> {
     let hash = key.get(4..)?.try_into().ok()?;
     Some(BlockHash::from_bytes(hash))
@@ -69,17 +84,25 @@ pub(super) fn parse_outpoint(key: &[u8]) -> Option<OutPoint> {
     })
 }
 
-pub(super) fn address_coin(hash: &PubkeyHash, coin: &OutPoint) -> Vec<u8> {
-    [&hash.as_bytes()[..], &outpoint(coin)].concat()
+pub(super) fn address_coin(hash: &PubkeyHash, coin: &OutPoint) -> [u8; 20 + OUTPOINT_LEN] {
+    let mut key = [0; 20 + OUTPOINT_LEN];
+    key[..20].copy_from_slice(hash.as_bytes());
+    key[20..].copy_from_slice(&outpoint(coin));
+    key
 }
 
-pub(super) fn address_history(hash: &PubkeyHash, height: u32, index: u32) -> Vec<u8> {
-    [
-        &hash.as_bytes()[..],
-        &height.to_be_bytes(),
-        &index.to_be_bytes(),
-    ]
-    .concat()
+pub(super) const ADDRESS_HISTORY_LEN: usize = 28;
+
+pub(super) fn address_history(
+    hash: &PubkeyHash,
+    height: u32,
+    index: u32,
+) -> [u8; ADDRESS_HISTORY_LEN] {
+    let mut key = [0; ADDRESS_HISTORY_LEN];
+    key[..20].copy_from_slice(hash.as_bytes());
+    key[20..24].copy_from_slice(&height.to_be_bytes());
+    key[24..].copy_from_slice(&index.to_be_bytes());
+    key
 }
 
 /// Extracts the height and the transaction index from an address history key.

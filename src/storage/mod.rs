@@ -17,6 +17,7 @@
 //! | `meta` | name | schema version, chain ID, chain spec, UTXO set statistics |
 //! | `headers` | block hash | [`HeaderRecord`] |
 //! | `bodies` | height (u32), block hash | serialized block |
+//! | `bodies` | height (u32), block hash, `h` | the block's signature hints (optional) |
 //! | `undo` | height (u32), block hash | the coins that the block spent |
 //! | `heights` | height (u32) | hash of the active chain's block |
 //! | `coins` | txid, output index (u32) | [`Coin`](crate::primitives::Coin) |

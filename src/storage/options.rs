@@ -13,8 +13,13 @@ const BLOCK_CACHE_SHARD_BITS: i32 = 1;
 /// Memtable size per column family. Larger memtables delay flushes; smaller ones create many SST
 /// files.
 const WRITE_BUFFER_BYTES: usize = 16 << 20;
-/// Total memtable size across all column families.
-const ALL_WRITE_BUFFERS_BYTES: usize = 64 << 20;
+/// Total memtable size across all column families. Memory use reaches twice this while a flush is
+/// running. Each flush adds a level-0 file, so a smaller size means more compactions.
+const ALL_WRITE_BUFFERS_BYTES: usize = 32 << 20;
+/// Makes a memtable start each insertion from the position of the previous one, which is fast for
+/// the sorted keys of a batch. RocksDB keeps one position per key prefix, here the empty prefix.
+/// The `rocksdb` crate has no setter for this option.
+const INSERT_HINT: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.0";
 /// Level-0 file count that triggers compaction. Spends touch the whole key range, so each
 /// compaction rewrites the entire next level: hundreds of megabytes at ten million UTXOs. Using 32
 /// instead of RocksDB's default of 4 cuts that work to an eighth, but each lookup checks more Bloom
@@ -71,7 +76,9 @@ pub(super) fn column_options(name: &str) -> Options {
     if matches!(name, column::COINS | column::TRANSACTIONS) {
         table.set_bloom_filter(10.0, false);
     }
-    let mut options = Options::default();
+    let mut options = Options::default()
+        .get_options_from_string(INSERT_HINT)
+        .expect("RocksDB knows this option");
     options.set_block_based_table_factory(&table);
     options.set_write_buffer_size(WRITE_BUFFER_BYTES);
     options.set_level_zero_file_num_compaction_trigger(L0_COMPACTION_TRIGGER);

@@ -36,6 +36,7 @@ fn filled() -> (TempDir, Store) {
     let mut batch = store.batch();
     batch.put_header(&hash, &record);
     batch.put_body(&hash, 0, &genesis.to_bytes());
+    batch.put_hints(&hash, 0, &[5; 32]);
     batch.put_active(&hash, 0, &BlockUndo { spent: vec![coin] }, &[txid]);
     batch.put_history(&coin.pubkey_hash, 0, 0, &txid);
     batch.apply(&diff, &CoinStats::EMPTY);
@@ -99,6 +100,7 @@ fn read_all(store: &Store) -> Result<(), StorageError> {
     assert!(store.coin_stats()?.is_some());
     assert_eq!(store.headers().collect::<Result<Vec<_>, _>>()?.len(), 1);
     assert_eq!(store.body(&hash)?, Some(genesis));
+    assert_eq!(store.hints(&hash)?, Some(vec![5; 32]));
     assert_eq!(store.undo(&hash)?.unwrap().spent.len(), 1);
     assert_eq!(store.hash_at(0)?, Some(hash));
     assert!(store.coins(&[OutPoint { txid, vout: 0 }])?[0].is_some());
@@ -163,6 +165,73 @@ fn d07_value_moved_to_another_key_is_detected() {
     store.put_raw(column::COINS, &super::keys::outpoint(&elsewhere), coin);
     let error = store.coins(&[elsewhere]).unwrap_err();
     assert_eq!(corrupt_column(&error), column::COINS);
+}
+
+/// Hints share a column family with the bodies, but a repair never takes them for one, and a block
+/// can be read without them.
+#[test]
+fn hints_are_optional_and_are_not_bodies() {
+    let (_dir, store) = filled();
+    let genesis = ChainSpec::regtest().genesis_block();
+    let hash = genesis.hash();
+    let mut bodies = Vec::new();
+    store.scan_bodies(&mut |height, hash| bodies.push((height, hash)));
+    assert_eq!(bodies, [(0, hash)]);
+
+    let key = super::keys::hints(0, &hash);
+    store.put_raw(column::BODIES, &key, b"nonsense");
+    assert_eq!(store.body(&hash).unwrap(), Some(genesis));
+    let scans = store.scan_all(&mut |_| {});
+    let corrupt = scans.iter().filter(|(_, scan)| scan.unreadable > 0);
+    assert_eq!(
+        corrupt.map(|(name, _)| *name).collect::<Vec<_>>(),
+        [column::BODIES]
+    );
+
+    store.delete_raw(column::BODIES, &key);
+    let mut batch = store.batch();
+    batch.put_hints(&hash, 0, &[]);
+    store.commit(batch, Durability::Buffered).unwrap();
+    assert_eq!(store.hints(&hash).unwrap(), None);
+}
+
+#[test]
+fn rewriting_hints_changes_nothing_else() {
+    let (_dir, store) = filled();
+    let hash = ChainSpec::regtest().genesis_block().hash();
+    let mut others = store.dump();
+    others.retain(|(_, key, _)| *key != super::keys::hints(0, &hash));
+    assert_eq!(store.rewrite_hints(|hints| hints.repeat(2)).unwrap(), 1);
+    assert_eq!(store.hints(&hash).unwrap(), Some(vec![5; 64]));
+    assert_eq!(store.rewrite_hints(|_| Vec::new()).unwrap(), 1);
+    assert_eq!(store.dump(), others);
+}
+
+/// A reorg deletes and rewrites the same index entries in one batch, which sorts them by key.
+#[test]
+fn last_change_to_a_key_in_a_batch_takes_effect() {
+    let (_dir, store) = filled();
+    let owner = |number: u8| PubkeyHash::from_bytes([100 + number % 3; 20]);
+    let txid = |number: u8| Txid::from_bytes([number; 32]);
+    let mut batch = store.batch();
+    for round in 0..9 {
+        for number in (0..200).rev() {
+            if (round + number) % 2 == 0 {
+                batch.put_history(&owner(number), 1, number.into(), &txid(round));
+            } else {
+                batch.delete_history(&owner(number), 1, number.into());
+            }
+        }
+    }
+    store.commit(batch, Durability::Buffered).unwrap();
+    for first in 0..3 {
+        let kept = (first..200).step_by(3).filter(|number| number % 2 == 0);
+        let expected: Vec<_> = kept.map(|number| (1, u32::from(number), txid(8))).collect();
+        assert_eq!(
+            store.history_since(&owner(first), 0, 200).unwrap(),
+            expected
+        );
+    }
 }
 
 /// RocksDB creates column families one at a time, so a crash can leave only some of them.

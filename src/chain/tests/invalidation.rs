@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 
 use super::activation::TipChange;
+use super::connect::NewBlock;
 use super::engine::{Engine, PendingWrite};
 use super::*;
 use crate::consensus::CheckedBlock;
@@ -193,7 +194,10 @@ fn crash_after_invalidation_leaves_no_candidate_with_missing_body() {
     let checked = CheckedBlock::trusted(Arc::new(b1.clone()), b1.hash());
     let pending = PendingWrite {
         seen: None,
-        block: Some(checked),
+        block: Some(NewBlock {
+            block: checked,
+            hints: None,
+        }),
         raw: b1.to_bytes(),
         changed,
         defer_sync: false,

@@ -186,7 +186,7 @@ impl Store {
     pub fn commit(&self, batch: Batch<'_>, durability: Durability) -> Result<(), StorageError> {
         let mut options = WriteOptions::default();
         options.set_sync(durability == Durability::Synced);
-        Ok(self.db.write_opt(batch.inner, &options)?)
+        Ok(self.db.write_opt(batch.finish(), &options)?)
     }
 
     /// Fsyncs the write-ahead log, making all commits so far durable.
@@ -271,6 +271,43 @@ impl Store {
     /// Fails if the database cannot be read or written.
     pub fn raw_body(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
         self.get_by_block(column::BODIES, hash)
+    }
+
+    /// Reads a block's signature hints. `None` if the block was stored without them.
+    pub(crate) fn hints(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
+        match self.header(hash)? {
+            Some(record) => self.get(column::BODIES, &keys::hints(record.height, hash)),
+            None => Ok(None),
+        }
+    }
+
+    /// Replaces the hints of every block by `change(hints)`, or deletes them if that is empty, and
+    /// returns the number of blocks that had hints. Benchmarks and tests use it to make a peer that
+    /// serves wrong hints or none.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    #[doc(hidden)]
+    pub fn rewrite_hints(
+        &self,
+        change: impl Fn(Vec<u8>) -> Vec<u8>,
+    ) -> Result<usize, StorageError> {
+        let mut count = 0;
+        for entry in self.entries(column::BODIES, IteratorMode::Start) {
+            let (key, value) = entry?;
+            if !keys::is_hints(&key) {
+                continue;
+            }
+            let mut batch = self.batch();
+            match &change(value)[..] {
+                [] => batch.delete(column::BODIES, &key),
+                hints => batch.put(column::BODIES, &key, hints),
+            }
+            self.commit(batch, Durability::Buffered)?;
+            count += 1;
+        }
+        self.flush()?;
+        Ok(count)
     }
 
     /// Reads a block.
