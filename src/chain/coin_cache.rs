@@ -4,15 +4,15 @@ use std::collections::HashMap;
 
 use crate::primitives::{Coin, OutPoint, UtxoDiff};
 
-/// Maximum coins per generation. Each of the two generations takes about 42 MB. Small in tests, so
-/// that they exercise eviction.
-const GENERATION: usize = if cfg!(test) { 8 } else { 450_000 };
+/// Maximum coins per generation: the capacity of a hash table with 2^18 slots, about 21 MB. Small
+/// in tests, so that they exercise eviction.
+const GENERATION: usize = if cfg!(test) { 8 } else { (1 << 18) / 8 * 7 };
 
 /// A two-generation cache of a subset of the stored UTXO set.
 ///
 /// # Invariants
 /// Every cached coin equals the stored coin. After each commit, the caller must therefore pass the
-/// diff to [`CoinCache::apply`] or clear the cache.
+/// diff to [`CoinCache::apply`] or clear the cache. An outpoint is in at most one generation.
 #[derive(Default)]
 pub(super) struct CoinCache {
     young: HashMap<OutPoint, Coin>,
@@ -28,18 +28,27 @@ impl CoinCache {
     /// Applies a committed UTXO diff.
     pub fn apply(&mut self, diff: &UtxoDiff) {
         for (outpoint, _) in diff.spent() {
-            self.young.remove(outpoint);
-            self.old.remove(outpoint);
+            if self.young.remove(outpoint).is_none() {
+                self.old.remove(outpoint);
+            }
         }
         for (outpoint, coin) in diff.created() {
-            if self.young.len() >= GENERATION {
-                self.old = std::mem::take(&mut self.young);
+            if self.is_young_full() {
+                std::mem::swap(&mut self.young, &mut self.old);
+                self.young.clear();
             }
             // Otherwise a stale coin with the same outpoint could resurface from the old
             // generation.
             self.old.remove(outpoint);
             self.young.insert(*outpoint, *coin);
         }
+    }
+
+    /// Removals leave tombstones that reduce a table's capacity. The table therefore also counts
+    /// as full if the next insertion would double it beyond the size of a generation.
+    fn is_young_full(&self) -> bool {
+        let len = self.young.len();
+        len >= GENERATION || (len > GENERATION / 2 && len == self.young.capacity())
     }
 
     /// Empties the cache and frees its memory.

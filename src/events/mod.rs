@@ -18,6 +18,8 @@ const MAX_EVENTS: usize = 8_192;
 const REMOVALS_PER_EVENT: usize = 4;
 /// Maximum serialized size of the blocks and transactions held by retained events.
 const MAX_BYTES: usize = 32 << 20;
+/// The same limit while the log has no subscriber, as during an offline import or a reindex.
+const MAX_BYTES_UNSUBSCRIBED: usize = 1 << 20;
 
 /// An event from any component of the node.
 #[derive(Debug, Clone)]
@@ -209,7 +211,7 @@ impl Ring {
         self.next - self.retained.len() as u64
     }
 
-    fn push(&mut self, entry: Entry) {
+    fn push(&mut self, entry: Entry, max_bytes: usize) {
         let (bytes, cost) = match &entry {
             Entry::Event(event, _) => match &**event {
                 Event::Mempool(MempoolEvent::Removed { .. }) => (0, 1),
@@ -223,7 +225,7 @@ impl Ring {
         self.next += 1;
         // The newest event stays even if it alone is over the limit.
         while self.retained.len() > 1
-            && (self.cost > MAX_EVENTS * REMOVALS_PER_EVENT || self.bytes > MAX_BYTES)
+            && (self.cost > MAX_EVENTS * REMOVALS_PER_EVENT || self.bytes > max_bytes)
         {
             if let Some(oldest) = self.retained.pop_front() {
                 self.bytes -= oldest.bytes;
@@ -267,9 +269,13 @@ impl EventLog {
     }
 
     fn append(&self, entry: Entry) {
+        let max_bytes = match self.next.receiver_count() {
+            0 => MAX_BYTES_UNSUBSCRIBED,
+            _ => MAX_BYTES,
+        };
         let next = {
             let mut ring = self.ring();
-            ring.push(entry);
+            ring.push(entry, max_bytes);
             ring.next
         };
         self.next.send_replace(next);
@@ -284,7 +290,7 @@ impl EventLog {
             let mut ring = self.ring();
             let has_read_all = own.next == ring.next;
             for event in events {
-                ring.push(event.into());
+                ring.push(event.into(), MAX_BYTES);
             }
             if has_read_all {
                 own.next = ring.next;
@@ -397,6 +403,7 @@ impl EventReader {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::primitives::{Decode, HEADER_LEN, TxOut};
 
     fn event(height: u32) -> Event {
         Event::Chain(ChainEvent::HeadersAdvanced { height })
@@ -419,6 +426,35 @@ mod tests {
             own.try_next().is_some(),
             "an earlier unread event must not be skipped"
         );
+    }
+
+    #[test]
+    fn log_without_subscribers_releases_blocks_early() {
+        let mut block = Block::from_bytes(&[0; HEADER_LEN + 1]).unwrap();
+        block.transactions.push(Transaction {
+            version: 1,
+            inputs: Vec::new(),
+            outputs: vec![TxOut {
+                value: Amount::ZERO.into(),
+                script_pubkey: vec![0; MAX_BYTES_UNSUBSCRIBED].into(),
+            }],
+            lock_time: 0,
+        });
+        let block = Arc::new(block);
+        let log = EventLog::default();
+        let retained_after_three_blocks = || {
+            for height in 0..3 {
+                log.publish(Event::Chain(ChainEvent::Connected {
+                    hash: BlockHash::ZERO,
+                    height,
+                    block: Arc::clone(&block),
+                }));
+            }
+            Arc::strong_count(&block) - 1
+        };
+        assert_eq!(retained_after_three_blocks(), 1);
+        let _subscriber = log.subscribe();
+        assert_eq!(retained_after_three_blocks(), 4);
     }
 
     #[test]

@@ -46,9 +46,9 @@ const LONG: u64 = 4 * 3_600;
 /// Allowed memory growth in MB per hour, for 9,000 block headers and 10,800 wallet transactions. It
 /// excludes RocksDB, whose cache takes about a day to fill and has its own limit.
 const MAX_GROWTH: f64 = 10.0;
-/// Limit on RocksDB's memory: two sets of memtables (64 MiB each; one is flushed while the other
+/// Limit on RocksDB's memory: two sets of memtables (32 MiB each; one is flushed while the other
 /// fills) plus the block cache (64 MiB).
-const MAX_DATABASE_KIB: u64 = (2 * 64 + 64) << 10;
+const MAX_DATABASE_KIB: u64 = (2 * 32 + 64) << 10;
 /// Limit on open SST files. About nine are added every 90 minutes, until a compaction.
 const MAX_SST_FILES: usize = 256;
 /// Limit on resident memory in short runs: startup usage (48 MiB) plus twice the memtables and the
