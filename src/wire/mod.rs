@@ -6,8 +6,8 @@
 //! consensus validation.
 //!
 //! The schema is `proto/quarry.proto`, and the size limits are in [`limits`]. Request-response
-//! messages are in `messages`, `block_transactions`, `mempool` and `addresses`; gossipsub messages
-//! are in `gossip`.
+//! messages are in `messages`, `hinted_blocks`, `block_transactions`, `mempool` and `addresses`;
+//! gossipsub messages are in `gossip`.
 
 pub mod limits;
 
@@ -17,6 +17,7 @@ mod compat;
 mod error;
 mod fields;
 mod gossip;
+mod hinted_blocks;
 mod mempool;
 mod messages;
 mod proto;
@@ -25,6 +26,9 @@ pub use addresses::PeerAddress;
 pub use block_transactions::BlockTransactionsRequest;
 pub use error::WireError;
 pub use gossip::{BlockGossip, CompactBlock, decode_transaction_batch, encode_transaction_batch};
+// Public only for the fuzz targets and the integration tests.
+#[doc(hidden)]
+pub use hinted_blocks::{HintedBlock, HintedBlocks};
 pub use mempool::{MempoolCursor, MempoolPage};
 pub use messages::{HeadersRequest, Protocol, Request, Response, Status};
 

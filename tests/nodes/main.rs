@@ -9,6 +9,7 @@ mod cable;
 mod faults;
 #[cfg(target_os = "linux")]
 mod group;
+mod hints;
 #[cfg(target_os = "linux")]
 mod lan;
 mod loopback;

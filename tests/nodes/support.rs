@@ -1,5 +1,6 @@
 //! Helpers to start, query and wait for node processes. Every wait has a timeout and a description.
 
+use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -137,6 +138,11 @@ impl Node {
     /// Returns the node's output so far.
     pub fn log(&self) -> String {
         std::fs::read_to_string(self.dir.path().join("test.log")).unwrap_or_default()
+    }
+
+    /// Returns the directory of the chain database.
+    pub fn database(&self) -> PathBuf {
+        self.dir.path().join(&self.chain).join("db")
     }
 
     /// Copies another node's identity key, as copying its data directory would. Both nodes must

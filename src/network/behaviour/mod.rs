@@ -17,7 +17,7 @@ use super::limits::{
     max_streams, request_timeout,
 };
 use super::peers::ConnectionGate;
-use super::req_resp::Codec;
+use super::req_resp::{Codec, Version};
 use super::transport::{self, Bandwidth, NetworkKey, Shaper};
 use super::{NetworkConfig, NetworkError};
 use crate::primitives::ChainId;
@@ -45,8 +45,11 @@ pub(crate) struct Behaviour {
     pub(crate) status: request_response::Behaviour<Codec>,
     /// Block headers following a locator.
     pub(crate) headers: request_response::Behaviour<Codec>,
-    /// Blocks by hash.
+    /// Blocks by hash. Serves both versions and requests version 1.
     pub(crate) blocks: request_response::Behaviour<Codec>,
+    /// Requests blocks in version 2. One behaviour that proposes both versions would spend a round
+    /// trip on negotiation before each request.
+    pub(crate) hinted_blocks: request_response::Behaviour<Codec>,
     /// Missing transactions of compact blocks.
     pub(crate) block_transactions: request_response::Behaviour<Codec>,
     /// Mempool sync.
@@ -58,7 +61,7 @@ pub(crate) struct Behaviour {
 }
 
 impl Behaviour {
-    /// The behaviour of one request-response protocol.
+    /// The behaviour of one request-response protocol, for all responses and version 1 requests.
     pub(crate) fn requests(
         &mut self,
         protocol: Protocol,
@@ -74,21 +77,29 @@ impl Behaviour {
     }
 }
 
-/// The chain-specific protocol ID: `/quarry/<net>/<name>/1`.
-pub(crate) fn protocol_id(chain: &ChainId, protocol: Protocol) -> StreamProtocol {
-    StreamProtocol::try_from_owned(format!("/quarry/{}/{}/1", chain.short(), protocol.name()))
+/// The chain-specific protocol ID: `/quarry/<net>/<name>/<version>`.
+pub(crate) fn protocol_id(chain: &ChainId, protocol: Protocol, version: Version) -> StreamProtocol {
+    let (net, name) = (chain.short(), protocol.name());
+    StreamProtocol::try_from_owned(format!("/quarry/{net}/{name}{}", version.suffix()))
         .expect("the protocol ID starts with a slash")
 }
 
 fn requests(chain: &ChainId, protocol: Protocol) -> request_response::Behaviour<Codec> {
+    versioned_requests(chain, protocol, [(Version::V1, ProtocolSupport::Full)])
+}
+
+fn versioned_requests(
+    chain: &ChainId,
+    protocol: Protocol,
+    versions: impl IntoIterator<Item = (Version, ProtocolSupport)>,
+) -> request_response::Behaviour<Codec> {
     let config = request_response::Config::default()
         .with_request_timeout(request_timeout(protocol))
         .with_max_concurrent_streams(max_streams(protocol));
-    request_response::Behaviour::with_codec(
-        Codec::new(protocol),
-        [(protocol_id(chain, protocol), ProtocolSupport::Full)],
-        config,
-    )
+    let ids = versions
+        .into_iter()
+        .map(|(version, support)| (protocol_id(chain, protocol, version), support));
+    request_response::Behaviour::with_codec(Codec::new(protocol), ids, config)
 }
 
 fn behaviour(
@@ -128,7 +139,19 @@ fn behaviour(
         kademlia: Toggle::from(config.kademlia.then(|| Kademlia::new(chain, local))),
         status: requests(chain, Protocol::Status),
         headers: requests(chain, Protocol::Headers),
-        blocks: requests(chain, Protocol::Blocks),
+        blocks: versioned_requests(
+            chain,
+            Protocol::Blocks,
+            [
+                (Version::V1, ProtocolSupport::Full),
+                (Version::V2, ProtocolSupport::Inbound),
+            ],
+        ),
+        hinted_blocks: versioned_requests(
+            chain,
+            Protocol::Blocks,
+            [(Version::V2, ProtocolSupport::Outbound)],
+        ),
         block_transactions: requests(chain, Protocol::BlockTransactions),
         mempool: requests(chain, Protocol::Mempool),
         addresses: requests(chain, Protocol::Addresses),

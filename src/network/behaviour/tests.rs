@@ -13,6 +13,7 @@ use super::{Behaviour, BehaviourEvent, build};
 use crate::network::NetworkConfig;
 use crate::network::gossip::MeshSize;
 use crate::network::limits::max_streams;
+use crate::network::req_resp::Version;
 use crate::network::testing::listen;
 use crate::network::transport::{Bandwidth, Shaper};
 use crate::primitives::{BlockHash, ChainId};
@@ -124,7 +125,7 @@ async fn trap13_concurrent_requests_in_both_directions_are_served() {
         for protocol in Protocol::ALL {
             for _ in 0..at_once(protocol) {
                 let behaviour = swarm.behaviour_mut().requests(protocol);
-                behaviour.send_request(&peer, Ok(request(protocol)));
+                behaviour.send_request(&peer, Ok((request(protocol), Version::V1)));
             }
         }
     };
@@ -171,7 +172,7 @@ async fn trap13_concurrent_requests_in_both_directions_are_served() {
                     let swarm = if at_a { &mut a } else { &mut b };
                     let behaviour = swarm.behaviour_mut().requests(protocol);
                     behaviour
-                        .send_response(channel, Response::RateLimited)
+                        .send_response(channel, Response::RateLimited.into())
                         .unwrap();
                 }
             }

@@ -94,6 +94,8 @@ pub(crate) struct Peer {
     pub(crate) listens: Option<Multiaddr>,
     /// Whether the peer supports our Kademlia protocol.
     pub(crate) kademlia: bool,
+    /// Whether the peer's identify message lists version 2 of the blocks protocol.
+    pub(crate) serves_hints: bool,
     /// Manual peers are exempt from connection limits and bans.
     pub(crate) manual: bool,
     /// Whether the peer has a loopback or private address.
@@ -159,6 +161,7 @@ impl Peer {
             warned: false,
             listens: None,
             kademlia: false,
+            serves_hints: false,
             manual,
             local: ip.is_some_and(is_local),
             evicted: false,

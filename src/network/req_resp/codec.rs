@@ -8,14 +8,11 @@ use std::io;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::{StreamProtocol, request_response};
 
+use super::message::{Received, Reply, Version};
 use crate::wire::{Protocol, Request, Response, WireError};
 
 /// Growth increment of the read buffer, in bytes.
 const STEP: usize = 64 << 10;
-
-/// A decoded request, or the reason that it is malformed. libp2p emits no event for a request that
-/// the codec fails, so errors travel as values to let the service penalize the sender.
-pub(crate) type Received = Result<Request, String>;
 
 /// The codec of one protocol.
 #[derive(Debug, Clone)]
@@ -26,6 +23,14 @@ pub(crate) struct Codec {
 impl Codec {
     pub(crate) fn new(protocol: Protocol) -> Self {
         Self { protocol }
+    }
+}
+
+fn version_of(id: &StreamProtocol) -> Version {
+    if id.as_ref().ends_with(Version::V2.suffix()) {
+        Version::V2
+    } else {
+        Version::V1
     }
 }
 
@@ -83,28 +88,32 @@ impl From<WireError> for io::Error {
 impl request_response::Codec for Codec {
     type Protocol = StreamProtocol;
     type Request = Received;
-    type Response = Response;
+    type Response = Reply;
 
-    async fn read_request<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Received>
+    async fn read_request<T>(&mut self, id: &StreamProtocol, io: &mut T) -> io::Result<Received>
     where
         T: AsyncRead + Unpin + Send,
     {
         match read_frame(io, self.protocol.max_request()).await {
             Ok(frame) => {
                 let request = Request::decode(self.protocol, &frame);
-                Ok(request.map_err(|error| error.to_string()))
+                let request = request.map_err(|error| error.to_string());
+                Ok(request.map(|request| (request, version_of(id))))
             }
             Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(Err(error.to_string())),
             Err(broken) => Err(broken),
         }
     }
 
-    async fn read_response<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Response>
+    async fn read_response<T>(&mut self, id: &StreamProtocol, io: &mut T) -> io::Result<Reply>
     where
         T: AsyncRead + Unpin + Send,
     {
         let frame = read_frame(io, self.protocol.max_response()).await?;
-        Ok(Response::decode(self.protocol, &frame)?)
+        if self.protocol == Protocol::Blocks {
+            return Ok(Reply::EncodedBlocks(version_of(id), frame));
+        }
+        Ok(Response::decode(self.protocol, &frame)?.into())
     }
 
     async fn write_request<T>(
@@ -116,7 +125,8 @@ impl request_response::Codec for Codec {
     where
         T: AsyncWrite + Unpin + Send,
     {
-        let chunks = vec![request.map_err(invalid)?.encode()];
+        let (request, _) = request.map_err(invalid)?;
+        let chunks = vec![request.encode()];
         write_frame(io, chunks, self.protocol.max_request()).await
     }
 
@@ -124,7 +134,7 @@ impl request_response::Codec for Codec {
         &mut self,
         _: &StreamProtocol,
         io: &mut T,
-        response: Response,
+        response: Reply,
     ) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,

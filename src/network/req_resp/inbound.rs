@@ -7,20 +7,25 @@ use libp2p::PeerId;
 use libp2p::request_response::{InboundRequestId, ResponseChannel};
 
 use super::budget::{BudgetAction, ResponseBudget, SizeRange, Ticket};
+use super::message::{Reply, Version};
 use crate::network::discovery::NetGroup;
 use crate::network::sync::PeerKey;
 use crate::primitives::{Block, BlockHash, BlockHeader, Decode, Encode};
 use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_HEADERS, MAX_MEMPOOL_PAGE_BYTES};
-use crate::wire::{BlockTransactionsRequest, HeadersRequest, MempoolCursor, Protocol, Response};
+use crate::wire::{BlockTransactionsRequest, HeadersRequest, MempoolCursor, Protocol};
 
 /// Size of a serialized block header.
 pub(crate) const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;
+
+/// Block bytes per byte reserved for signature hints. An ordinary input has 147 bytes or more, and
+/// its hint 32.
+const BLOCK_BYTES_PER_HINT_BYTE: usize = 4;
 
 /// A request that needs data from the chain or the mempool.
 #[derive(Debug)]
 pub(crate) enum Query {
     Headers(HeadersRequest),
-    Blocks(Vec<BlockHash>),
+    Blocks(Vec<BlockHash>, Version),
     /// Transactions of a block that is not under reconstruction.
     BlockTransactions(BlockTransactionsRequest),
     /// The mempool page that follows this cursor.
@@ -31,7 +36,7 @@ impl Query {
     pub(crate) fn protocol(&self) -> Protocol {
         match self {
             Self::Headers(_) => Protocol::Headers,
-            Self::Blocks(_) => Protocol::Blocks,
+            Self::Blocks(..) => Protocol::Blocks,
             Self::BlockTransactions(_) => Protocol::BlockTransactions,
             Self::Mempool(_) => Protocol::Mempool,
         }
@@ -39,13 +44,27 @@ impl Query {
 
     /// Size bounds of the response. `block` is the maximum block size, and `in_memory` is the block
     /// whose transactions are requested, if it is in memory.
-    pub(crate) fn size(&self, block: usize, in_memory: Option<&Block>) -> SizeRange {
+    ///
+    /// Only a proven peer's minimum includes hints, so that a peer that never reads holds no more
+    /// memory by asking for them.
+    pub(crate) fn size(
+        &self,
+        block: usize,
+        in_memory: Option<&Block>,
+        is_proven: bool,
+    ) -> SizeRange {
         match self {
             Self::Headers(_) => SizeRange::exact(MAX_HEADERS * HEADER_BYTES),
-            Self::Blocks(hashes) => SizeRange {
-                min: block,
-                max: (hashes.len().max(1) * block).min(BLOCKS_SOFT_LIMIT + block),
-            },
+            Self::Blocks(hashes, version) => {
+                let each = match version {
+                    Version::V1 => block,
+                    Version::V2 => block + block / BLOCK_BYTES_PER_HINT_BYTE,
+                };
+                SizeRange {
+                    min: if is_proven { each } else { block },
+                    max: (hashes.len().max(1) * each).min(BLOCKS_SOFT_LIMIT + block),
+                }
+            }
             // These responses are usually small and should not wait for a whole block's budget.
             Self::BlockTransactions(request) => {
                 let bytes = in_memory.map(|in_memory| transactions_size(in_memory, request));
@@ -68,7 +87,7 @@ fn transactions_size(block: &Block, request: &BlockTransactionsRequest) -> usize
 pub(crate) struct QueuedRequest {
     pub(crate) peer: PeerId,
     pub(crate) query: Query,
-    pub(crate) channel: ResponseChannel<Response>,
+    pub(crate) channel: ResponseChannel<Reply>,
 }
 
 /// A request for transactions of a block that we are still reconstructing. Compact blocks are
@@ -77,7 +96,7 @@ pub(crate) struct DeferredRequest {
     pub(crate) peer: PeerId,
     pub(crate) id: InboundRequestId,
     pub(crate) request: BlockTransactionsRequest,
-    pub(crate) channel: ResponseChannel<Response>,
+    pub(crate) channel: ResponseChannel<Reply>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -145,6 +164,11 @@ impl InboundRequests {
         true
     }
 
+    /// See [`ResponseBudget::is_proven`].
+    pub(crate) fn is_proven(&self, peer: PeerKey) -> bool {
+        self.budget.is_proven(peer)
+    }
+
     /// See [`ResponseBudget::next`].
     pub(crate) fn next(&mut self, now: Duration, peers: usize) -> Option<BudgetAction> {
         self.budget.next(now, peers)
@@ -197,20 +221,30 @@ impl InboundRequests {
 mod tests {
     use super::*;
     use crate::chain::testing::TestChain;
-    use crate::wire::limits::MAX_BLOCK_BYTES;
+    use crate::network::limits::MAX_SERVING_BYTES;
+    use crate::wire::limits::{MAX_BLOCK_BYTES, MAX_BLOCKS};
 
     #[test]
     fn response_sizes_fit_the_wire_limits() {
         let hash = BlockHash::default();
         let block = MAX_BLOCK_BYTES;
-        for count in [1, 2, 16] {
-            let size = Query::Blocks(vec![hash; count]).size(block, None);
-            assert!(size.min == block && size.max >= block);
-            assert!(size.max + 1_000 <= Protocol::Blocks.max_response());
+        for count in [1, 2, 16, MAX_BLOCKS] {
+            for version in [Version::V1, Version::V2] {
+                for is_proven in [false, true] {
+                    let query = Query::Blocks(vec![hash; count], version);
+                    let size = query.size(block, None, is_proven);
+                    let has_room_for_hints = is_proven && version == Version::V2;
+                    let hints = if has_room_for_hints { block / 4 } else { 0 };
+                    assert_eq!(size.min, block + hints);
+                    assert!(size.min <= size.max && size.min <= MAX_SERVING_BYTES / 4);
+                    // A block and its hints each have a tag and a length of up to four bytes.
+                    assert!(size.max + 10 * count + 2 <= Protocol::Blocks.max_response());
+                }
+            }
         }
         let transactions =
             BlockTransactionsRequest::new(hash, vec![0]).expect("one index is valid");
-        let size = Query::BlockTransactions(transactions).size(block, None);
+        let size = Query::BlockTransactions(transactions).size(block, None, false);
         assert!(size.max <= Protocol::BlockTransactions.max_response());
     }
 
@@ -225,7 +259,7 @@ mod tests {
             Query::BlockTransactions(request.expect("the indexes ascend"))
         };
         let coinbase = block.transactions[0].encoded_len();
-        let size = |indexes| transactions(indexes).size(MAX_BLOCK_BYTES, Some(&block));
+        let size = |indexes| transactions(indexes).size(MAX_BLOCK_BYTES, Some(&block), false);
         assert_eq!(size(vec![0]), SizeRange::exact(coinbase));
         // Index 1 does not exist, so the response will be empty.
         assert_eq!(size(vec![0, 1]), SizeRange::exact(coinbase));

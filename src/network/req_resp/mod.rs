@@ -1,13 +1,16 @@
 //! Request-response support that is independent of the event loop.
 //!
 //! - `codec`: message framing.
+//! - `message`: what the codec exchanges with the service.
 //! - `inbound`: the requests that are being served.
 //! - `budget`: the memory budget for responses, as a pure state machine.
 
 mod budget;
 mod codec;
 mod inbound;
+mod message;
 
 pub(super) use budget::{BudgetAction, Ticket};
-pub(super) use codec::{Codec, Received};
+pub(super) use codec::Codec;
 pub(super) use inbound::{DeferredRequest, HEADER_BYTES, InboundRequests, Query, QueuedRequest};
+pub(super) use message::{Received, Reply, Version};

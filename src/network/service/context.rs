@@ -16,11 +16,11 @@ use crate::network::behaviour::Behaviour;
 use crate::network::compact::ReconstructionId;
 use crate::network::limits::UNTRUSTED_LOG_LINES;
 use crate::network::peers::{Misbehavior, PeerTable};
-use crate::network::req_resp::HEADER_BYTES;
+use crate::network::req_resp::{HEADER_BYTES, Reply, Version};
 use crate::network::sync::{Event as SyncEvent, PeerKey, RequestId};
 use crate::primitives::{BlockHash, ChainId, Encode};
 use crate::util::{LogLimiter, millis};
-use crate::wire::{CompactBlock, Protocol, Request, Response, Status};
+use crate::wire::{CompactBlock, HintedBlock, Protocol, Request, Response, Status};
 
 /// The purpose of an outbound request, which selects the component that gets its response.
 #[derive(Debug, Clone, Copy)]
@@ -98,8 +98,8 @@ pub(super) struct Context {
     /// Limits the log lines that any remote peer can trigger.
     log_limiter: LogLimiter,
     clock: Clock,
-    /// Outbound requests in flight.
-    outgoing: HashMap<(Protocol, OutboundRequestId), Outgoing>,
+    /// Outbound requests in flight. Each behaviour numbers its own.
+    outgoing: HashMap<(Protocol, Version, OutboundRequestId), Outgoing>,
     effects: VecDeque<Effect>,
 }
 
@@ -169,22 +169,38 @@ impl Context {
 
     /// Sends a request to a connected peer.
     pub(super) fn send_request(&mut self, peer: PeerId, request: Request, purpose: Outgoing) {
+        self.send_versioned(peer, request, Version::V1, purpose);
+    }
+
+    /// Like [`Self::send_request`], in a given version of the request's protocol.
+    pub(super) fn send_versioned(
+        &mut self,
+        peer: PeerId,
+        request: Request,
+        version: Version,
+        purpose: Outgoing,
+    ) {
         let protocol = request.protocol();
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.sent += 1;
         }
-        let behaviour = self.swarm.behaviour_mut().requests(protocol);
-        let id = behaviour.send_request(&peer, Ok(request));
-        self.outgoing.insert((protocol, id), purpose);
+        let behaviour = self.swarm.behaviour_mut();
+        let behaviour = match version {
+            Version::V1 => behaviour.requests(protocol),
+            Version::V2 => &mut behaviour.hinted_blocks,
+        };
+        let id = behaviour.send_request(&peer, Ok((request, version)));
+        self.outgoing.insert((protocol, version, id), purpose);
     }
 
     /// Removes a finished outbound request and returns its purpose.
     pub(super) fn finish_request(
         &mut self,
         protocol: Protocol,
+        version: Version,
         id: OutboundRequestId,
     ) -> Option<Outgoing> {
-        self.outgoing.remove(&(protocol, id))
+        self.outgoing.remove(&(protocol, version, id))
     }
 
     /// Sends a response and charges its size to the peer's quota.
@@ -192,21 +208,20 @@ impl Context {
         &mut self,
         peer: PeerId,
         protocol: Protocol,
-        channel: ResponseChannel<Response>,
-        response: Response,
+        channel: ResponseChannel<Reply>,
+        response: impl Into<Reply>,
     ) {
+        let mut response: Reply = response.into();
+        if let Reply::HintedBlocks(blocks) = &mut response {
+            blocks.is_unmetered = self.is_allowed(&peer);
+        }
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.sent += 1;
-            match &response {
-                Response::Headers(_) | Response::RawBlocks(_) => {
-                    peer.quotas.chain.charge(response_bytes(&response) as u64);
-                }
-                Response::Status(status) => peer.last_sent_tip = status.best_hash,
-                Response::Blocks(_)
-                | Response::BlockTransactions(_)
-                | Response::Mempool(_)
-                | Response::Addresses(_)
-                | Response::RateLimited => {}
+            if matches!(protocol, Protocol::Headers | Protocol::Blocks) {
+                peer.quotas.chain.charge(response_bytes(&response) as u64);
+            }
+            if let Reply::Message(Response::Status(status)) = &response {
+                peer.last_sent_tip = status.best_hash;
             }
         }
         let behaviour = self.swarm.behaviour_mut().requests(protocol);
@@ -257,7 +272,12 @@ impl Context {
 }
 
 /// Payload size of a response built by a background task, excluding protobuf overhead.
-pub(super) fn response_bytes(response: &Response) -> usize {
+pub(super) fn response_bytes(reply: &Reply) -> usize {
+    let response = match reply {
+        Reply::Message(response) => response,
+        Reply::HintedBlocks(hinted) => return hinted.blocks.iter().map(HintedBlock::size).sum(),
+        Reply::EncodedBlocks(_, bytes) => return bytes.len(),
+    };
     match response {
         Response::Headers(headers) => headers.len() * HEADER_BYTES,
         Response::RawBlocks(blocks) => blocks.iter().map(Vec::len).sum(),

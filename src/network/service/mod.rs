@@ -20,11 +20,12 @@
 //! | [`Reporter`] | status and peer details for handles |
 //! | [`Diagnoser`] | why the node has no peers or is behind them |
 //!
-//! `validation`, `tx_validation` and `chain_snapshot` contain the background tasks that call the
-//! chain and the mempool; each returns a [`TaskResult`].
+//! `validation`, `tx_validation`, `block_responses` and `chain_snapshot` contain the background
+//! tasks that call the chain and the mempool; each returns a [`TaskResult`].
 
 mod allowed;
 mod bans;
+mod block_responses;
 mod chain_snapshot;
 mod clock;
 mod compact;
@@ -34,6 +35,7 @@ mod diagnosis;
 mod dialing;
 mod discovery;
 mod gossip;
+mod hint_sources;
 mod mempool_sync;
 mod reporter;
 mod serving;
@@ -63,7 +65,7 @@ use crate::network::compact::{Action as CompactAction, CompactBlocks};
 use crate::network::gossip::{Delivery, drain_deliveries};
 use crate::network::handle::Command;
 use crate::network::peers::{Misbehavior, Peer, Source};
-use crate::network::req_resp::{Query, Received};
+use crate::network::req_resp::{Query, Received, Reply, Version};
 use crate::network::sync::{Event as SyncEvent, RequestFailure};
 use crate::network::{AllowedPeer, NetworkError};
 use crate::primitives::BlockHash;
@@ -97,7 +99,7 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(300);
 /// Maximum queued chain and mempool events handled per loop iteration.
 const EVENTS_AT_ONCE: usize = 256;
 
-type RequestEvent = request_response::Event<Received, Response>;
+type RequestEvent = request_response::Event<Received, Reply>;
 
 /// The event loop and the components that it drives.
 struct Service {
@@ -292,6 +294,7 @@ impl Service {
     }
 
     fn on_behaviour_event(&mut self, event: BehaviourEvent) {
+        use Version::{V1, V2};
         let ctx = &mut self.ctx;
         match event {
             BehaviourEvent::Identify(identify::Event::Received {
@@ -300,6 +303,7 @@ impl Service {
                 connection_id,
             }) => {
                 connections::on_identify(ctx, peer_id, connection_id, info.listen_addrs.clone());
+                sync::on_identify(ctx, &peer_id, &info);
                 let dialer = &mut self.dialing.dialer;
                 match status_exchange::incompatibility(ctx, &info) {
                     Some(reason) => self.bans.drop_incompatible(ctx, dialer, peer_id, &reason),
@@ -314,20 +318,26 @@ impl Service {
                     .on_own_id_announced(ctx, &self.discovery, &addresses)
             }
             BehaviourEvent::Kademlia(peer) => self.discovery.on_kademlia_peer(ctx, peer),
-            BehaviourEvent::Status(event) => self.on_request_event(Protocol::Status, event),
-            BehaviourEvent::Headers(event) => self.on_request_event(Protocol::Headers, event),
-            BehaviourEvent::Blocks(event) => self.on_request_event(Protocol::Blocks, event),
-            BehaviourEvent::BlockTransactions(event) => {
-                self.on_request_event(Protocol::BlockTransactions, event)
+            BehaviourEvent::Status(event) => self.on_request_event(Protocol::Status, V1, event),
+            BehaviourEvent::Headers(event) => self.on_request_event(Protocol::Headers, V1, event),
+            BehaviourEvent::Blocks(event) => self.on_request_event(Protocol::Blocks, V1, event),
+            BehaviourEvent::HintedBlocks(event) => {
+                self.on_request_event(Protocol::Blocks, V2, event)
             }
-            BehaviourEvent::Mempool(event) => self.on_request_event(Protocol::Mempool, event),
-            BehaviourEvent::Addresses(event) => self.on_request_event(Protocol::Addresses, event),
+            BehaviourEvent::BlockTransactions(event) => {
+                self.on_request_event(Protocol::BlockTransactions, V1, event)
+            }
+            BehaviourEvent::Mempool(event) => self.on_request_event(Protocol::Mempool, V1, event),
+            BehaviourEvent::Addresses(event) => {
+                self.on_request_event(Protocol::Addresses, V1, event)
+            }
             BehaviourEvent::Gossip(event) => self.gossip.on_event(ctx, event),
             BehaviourEvent::Gate(never) => match never {},
         }
     }
 
-    fn on_request_event(&mut self, protocol: Protocol, event: RequestEvent) {
+    /// `version` is that of the behaviour's outbound requests.
+    fn on_request_event(&mut self, protocol: Protocol, version: Version, event: RequestEvent) {
         let (ctx, compact) = (&mut self.ctx, &self.compact.machine);
         match event {
             RequestEvent::Message { peer, message, .. } => match message {
@@ -347,7 +357,7 @@ impl Service {
                     request_id,
                     response,
                 } => {
-                    if let Some(purpose) = ctx.finish_request(protocol, request_id) {
+                    if let Some(purpose) = ctx.finish_request(protocol, version, request_id) {
                         self.on_response(peer, purpose, response);
                     }
                 }
@@ -358,7 +368,7 @@ impl Service {
                 error,
                 ..
             } => {
-                if let Some(purpose) = ctx.finish_request(protocol, request_id) {
+                if let Some(purpose) = ctx.finish_request(protocol, version, request_id) {
                     self.on_request_failed(peer, purpose, &error);
                 }
             }
@@ -375,8 +385,8 @@ impl Service {
         &mut self,
         id: PeerId,
         request_id: InboundRequestId,
-        request: Request,
-        channel: ResponseChannel<Response>,
+        (request, version): (Request, Version),
+        channel: ResponseChannel<Reply>,
     ) {
         let ctx = &mut self.ctx;
         let protocol = request.protocol();
@@ -402,7 +412,7 @@ impl Service {
                 return;
             }
             Request::Headers(request) => Query::Headers(request),
-            Request::Blocks(hashes) => Query::Blocks(hashes),
+            Request::Blocks(hashes) => Query::Blocks(hashes, version),
             Request::BlockTransactions(request) => Query::BlockTransactions(request),
             Request::Mempool(after) => Query::Mempool(after),
         };
@@ -410,7 +420,7 @@ impl Service {
             .serve(ctx, &self.compact.machine, id, request_id, query, channel);
     }
 
-    fn on_response(&mut self, peer: PeerId, purpose: Outgoing, response: Response) {
+    fn on_response(&mut self, peer: PeerId, purpose: Outgoing, response: Reply) {
         let ctx = &mut self.ctx;
         if let Some(peer) = ctx.peers.get_mut(&peer) {
             peer.received += 1;
@@ -418,46 +428,27 @@ impl Service {
         match (purpose, response) {
             (Outgoing::Status, response) => {
                 status_exchange::end_poll(ctx, &peer);
-                if let Response::Status(status) = response {
+                if let Reply::Message(Response::Status(status)) = response {
                     status_exchange::on_status(ctx, &self.sync, &self.gossip, peer, status);
                     status_exchange::send_tip_if_needed(ctx, peer);
                 } else {
                     status_exchange::on_rate_limited(ctx, &peer);
                 }
             }
-            (Outgoing::Sync(request), Response::Headers(headers)) => self
-                .sync
-                .handle(ctx, SyncEvent::HeadersAnswered { request, headers }),
-            (Outgoing::Sync(request), Response::Blocks(blocks)) => self
-                .sync
-                .handle(ctx, SyncEvent::BlocksAnswered { request, blocks }),
-            (Outgoing::Sync(request), Response::RateLimited) => {
-                self.sync
-                    .on_request_failed(ctx, request, RequestFailure::RateLimited)
-            }
-            // Unreachable in practice: each codec decodes only its own protocol's responses.
+            (Outgoing::Sync(request), reply) => self.sync.on_response(ctx, peer, request, reply),
             (
-                Outgoing::Sync(request),
-                Response::Status(_)
-                | Response::RawBlocks(_)
-                | Response::BlockTransactions(_)
-                | Response::Mempool(_)
-                | Response::Addresses(_),
-            ) => self
-                .sync
-                .on_request_failed(ctx, request, RequestFailure::Malformed),
-            (Outgoing::BlockTransactions(fill), Response::BlockTransactions(transactions)) => {
-                self.drive_compact(|machine, now| machine.on_response(now, fill, transactions))
-            }
+                Outgoing::BlockTransactions(fill),
+                Reply::Message(Response::BlockTransactions(txs)),
+            ) => self.drive_compact(|machine, now| machine.on_response(now, fill, txs)),
             (Outgoing::BlockTransactions(fill), _) => {
                 self.drive_compact(|machine, now| machine.on_request_failed(now, fill))
             }
-            (Outgoing::Mempool, Response::Mempool(page)) => {
+            (Outgoing::Mempool, Reply::Message(Response::Mempool(page))) => {
                 mempool_sync::validate_page(ctx, peer, page)
             }
             // Rate-limited: retry later.
             (Outgoing::Mempool, _) => self.mempool_sync.on_transactions_dropped(ctx, peer),
-            (Outgoing::Addresses, Response::Addresses(list)) => {
+            (Outgoing::Addresses, Reply::Message(Response::Addresses(list))) => {
                 self.discovery.on_addresses(ctx, peer, &list)
             }
             // Rate-limited: the next request follows at the usual interval.
@@ -535,6 +526,7 @@ impl Service {
                 };
                 self.sync.handle(ctx, event);
             }
+            TaskResult::BlocksDecoded(request, result) => self.sync.on_blocks(ctx, request, result),
             TaskResult::BlocksValidated { results, snapshot } => {
                 let (blocks, tip) = (results.len(), snapshot.tip_height);
                 tracing::debug!(blocks, tip, "blocks validated");

@@ -9,7 +9,7 @@ use libp2p::request_response::{InboundRequestId, ResponseChannel};
 
 use super::context::{Context, response_bytes};
 use super::task_result::TaskResult;
-use super::{mempool_sync, validation};
+use super::{block_responses, mempool_sync, validation};
 use crate::chain::ChainReader;
 use crate::network::NetworkError;
 use crate::network::compact::{CompactBlocks, pick};
@@ -17,7 +17,7 @@ use crate::network::discovery::NetGroup;
 use crate::network::limits::{MAX_SERVING_PER_PEER, REQUEST_COST, blocks_request_cost};
 use crate::network::peers::{Misbehavior, Peer};
 use crate::network::req_resp::{
-    BudgetAction, DeferredRequest, InboundRequests, Query, QueuedRequest, Ticket,
+    BudgetAction, DeferredRequest, InboundRequests, Query, QueuedRequest, Reply, Ticket,
 };
 use crate::network::sync::PeerKey;
 use crate::primitives::{Block, BlockHash};
@@ -44,7 +44,7 @@ impl RequestServer {
         id: PeerId,
         request: InboundRequestId,
         query: Query,
-        channel: ResponseChannel<Response>,
+        channel: ResponseChannel<Reply>,
     ) {
         if let Some(peer) = ctx.peers.get_mut(&id) {
             peer.serving += 1;
@@ -54,7 +54,7 @@ impl RequestServer {
             Query::BlockTransactions(wanted) => {
                 self.serve_block_transactions(ctx, compact, id, request, wanted, channel)
             }
-            Query::Headers(_) | Query::Blocks(_) | Query::Mempool(_) => {
+            Query::Headers(_) | Query::Blocks(..) | Query::Mempool(_) => {
                 self.enqueue(ctx, compact, id, request, query, channel)
             }
         }
@@ -68,7 +68,7 @@ impl RequestServer {
         peer: PeerId,
         id: InboundRequestId,
         request: BlockTransactionsRequest,
-        channel: ResponseChannel<Response>,
+        channel: ResponseChannel<Reply>,
     ) {
         if compact.is_reconstructing(&request.block()) {
             // Bounded by `MAX_SERVING_PER_PEER`, or for allowed peers by the stream limit.
@@ -116,11 +116,13 @@ impl RequestServer {
         id: PeerId,
         request: InboundRequestId,
         query: Query,
-        channel: ResponseChannel<Response>,
+        channel: ResponseChannel<Reply>,
     ) {
         let in_memory = in_memory_block(compact, &query).map(Arc::as_ref);
-        let size = query.size(max_block_size(ctx), in_memory);
-        let address = ctx.peers.get(&id).and_then(Peer::address);
+        let peer = ctx.peers.get(&id);
+        let is_proven = peer.is_some_and(|peer| self.requests.is_proven(peer.key));
+        let size = query.size(max_block_size(ctx), in_memory, is_proven);
+        let address = peer.and_then(Peer::address);
         let group = address
             .and_then(NetGroup::of_address)
             .unwrap_or(NetGroup::Local);
@@ -168,12 +170,14 @@ impl RequestServer {
         let mempool = ctx.mempool.clone();
         ctx.tasks.spawn_blocking(move || {
             let response = match &query {
-                Query::Headers(request) => Ok(validation::serve_headers(&reader, request)),
-                Query::Blocks(hashes) => validation::serve_blocks(&reader, hashes, budget),
-                Query::BlockTransactions(request) => {
-                    block_transactions(&reader, in_memory.as_deref(), request)
+                Query::Headers(request) => Ok(validation::serve_headers(&reader, request).into()),
+                Query::Blocks(hashes, version) => {
+                    block_responses::build(&reader, hashes, *version, budget)
                 }
-                Query::Mempool(after) => Ok(mempool_sync::serve(&mempool, *after, budget)),
+                Query::BlockTransactions(request) => {
+                    block_transactions(&reader, in_memory.as_deref(), request).map(Reply::from)
+                }
+                Query::Mempool(after) => Ok(mempool_sync::serve(&mempool, *after, budget).into()),
             };
             match response {
                 Ok(response) => TaskResult::ResponseBuilt {
@@ -296,7 +300,7 @@ fn admit(peer: &mut Peer, now: Duration, request: &Request) -> bool {
 fn in_memory_block<'a>(compact: &'a CompactBlocks, query: &Query) -> Option<&'a Arc<Block>> {
     match query {
         Query::BlockTransactions(request) => compact.validating(&request.block()),
-        Query::Headers(_) | Query::Blocks(_) | Query::Mempool(_) => None,
+        Query::Headers(_) | Query::Blocks(..) | Query::Mempool(_) => None,
     }
 }
 
@@ -328,10 +332,9 @@ mod tests {
     use libp2p::swarm::ConnectionId;
 
     use super::*;
-    use crate::chain::testing::TestChain;
     use crate::network::discovery::socket_address;
     use crate::network::peers::{Connection, PeerTable};
-    use crate::primitives::{BlockHash, ChainId, Encode, Work};
+    use crate::primitives::{BlockHash, ChainId, Work};
     use crate::wire::Status;
     use crate::wire::limits::MAX_BLOCKS;
 
@@ -365,29 +368,5 @@ mod tests {
         });
         let admitted = (0..10_000).take_while(|_| admit(peer, Duration::ZERO, &request));
         assert_eq!(admitted.count(), 1_008, "64 MiB at 65 KiB each");
-    }
-
-    /// P13.
-    #[test]
-    fn p13_blocks_response_respects_its_budget_but_has_at_least_one_block() {
-        let chain = TestChain::new();
-        let blocks = chain.extend(5);
-        let hashes: Vec<_> = blocks.iter().map(|block| block.hash()).collect();
-        let sizes: Vec<_> = blocks.iter().map(Encode::encoded_len).collect();
-        let served = |budget| {
-            let response = validation::serve_blocks(chain.reader(), &hashes, budget)
-                .expect("the blocks are stored");
-            match &response {
-                Response::RawBlocks(list) => (list.len(), response_bytes(&response)),
-                other => panic!("unexpected {other:?}"),
-            }
-        };
-        assert_eq!(served(0), (1, sizes[0]));
-        assert_eq!(served(sizes[0] + sizes[1]), (2, sizes[0] + sizes[1]));
-        assert_eq!(served(usize::MAX), (5, sizes.iter().sum::<usize>()));
-        // The peer would penalize us for sending an invalid block.
-        let handle = chain.handle();
-        handle.invalidate_block_blocking(hashes[3]).expect("known");
-        assert_eq!(served(usize::MAX).0, 3);
     }
 }

@@ -12,6 +12,7 @@ use super::sync::SyncDriver;
 use crate::events::{Event as NodeEvent, PeerEvent};
 use crate::network::behaviour::protocol_id;
 use crate::network::peers::Peer;
+use crate::network::req_resp::Version;
 use crate::network::sync::{Event as SyncEvent, PeerStatus};
 use crate::primitives::BlockHash;
 use crate::util::TokenBucket;
@@ -148,7 +149,7 @@ pub(super) fn on_status(
 /// Checks the protocols in a peer's identify message. Returns why the peer is incompatible, if it
 /// is.
 pub(super) fn incompatibility(ctx: &Context, info: &identify::Info) -> Option<String> {
-    let ours = protocol_id(&ctx.network.chain_id, Protocol::Status);
+    let ours = protocol_id(&ctx.network.chain_id, Protocol::Status, Version::V1);
     if info.protocols.contains(&ours) {
         return None;
     }

@@ -2,18 +2,32 @@
 
 use std::sync::Arc;
 
+use libp2p::{PeerId, identify};
 use tokio::sync::oneshot;
 
+use super::block_responses;
 use super::chain_snapshot::SnapshotSource;
 use super::context::{Context, Effect, Outgoing};
+use super::hint_sources::HintSources;
+use super::task_result::TaskResult;
 use super::validation::{self, SubmitOrder};
+use crate::chain::PreparedBlock;
+use crate::network::behaviour::protocol_id;
 use crate::network::peers::Misbehavior;
+use crate::network::req_resp::{Reply, Version};
 use crate::network::sync::{
-    Action, ChainSnapshot, Event as SyncEvent, PeerKey, RequestFailure, RequestId, Sync,
+    Action, BlocksResponse, ChainSnapshot, Event as SyncEvent, PeerKey, RequestFailure, RequestId,
+    Sync,
 };
-use crate::primitives::BlockHash;
+use crate::primitives::{Block, BlockHash};
 use crate::util::millis;
-use crate::wire::{HeadersRequest, Request};
+use crate::wire::{HeadersRequest, Protocol, Request, Response};
+
+/// Blocks at which a validation task is full. A task reports its results together, so a task with
+/// all submitted blocks would let the chain run idle before sync submits more.
+const TASK_BLOCKS: usize = 256;
+/// Bytes at which a validation task is full.
+const TASK_BYTES: usize = 2 << 20;
 
 /// Owns the sync state machine and keeps it supplied with chain snapshots.
 pub(super) struct SyncDriver {
@@ -27,6 +41,7 @@ pub(super) struct SyncDriver {
     blocks_sent: Option<oneshot::Receiver<()>>,
     /// Our tip when we fell more than one block behind; `None` once we are synced.
     behind_since: Option<BlockHash>,
+    hint_sources: HintSources,
 }
 
 impl SyncDriver {
@@ -39,6 +54,7 @@ impl SyncDriver {
             is_stale: false,
             blocks_sent: None,
             behind_since: None,
+            hint_sources: HintSources::default(),
         }
     }
 
@@ -53,10 +69,62 @@ impl SyncDriver {
         self.apply(ctx, actions);
     }
 
-    /// Runs the state machine's timers.
+    /// Runs the state machine's timers, and logs the peers whose hints have turned out wrong.
     pub(super) fn tick(&mut self, ctx: &mut Context) {
         let actions = self.machine.tick(millis(ctx.now()));
         self.apply(ctx, actions);
+        for peer in self.hint_sources.take_failed() {
+            if ctx.may_log() {
+                tracing::warn!(%peer, "peer sent wrong signature hints; verifying its blocks without them");
+            }
+        }
+    }
+
+    /// Handles `peer`'s response to one of the state machine's requests.
+    pub(super) fn on_response(
+        &mut self,
+        ctx: &mut Context,
+        peer: PeerId,
+        request: RequestId,
+        reply: Reply,
+    ) {
+        match reply {
+            Reply::EncodedBlocks(version, bytes) => {
+                let spec = Arc::clone(ctx.chain.reader().spec());
+                let source = self.hint_sources.of(peer);
+                // The request stays in flight until the result arrives, which bounds these tasks.
+                ctx.tasks.spawn_blocking(move || {
+                    let result = block_responses::decode(&spec, version, bytes, &source);
+                    TaskResult::BlocksDecoded(request, result)
+                });
+            }
+            Reply::Message(Response::Headers(headers)) => {
+                self.handle(ctx, SyncEvent::HeadersAnswered { request, headers })
+            }
+            Reply::Message(Response::RateLimited) => {
+                self.on_request_failed(ctx, request, RequestFailure::RateLimited)
+            }
+            // Unreachable in practice: each codec decodes only its own protocol's responses.
+            Reply::Message(_) | Reply::HintedBlocks(_) => {
+                self.on_request_failed(ctx, request, RequestFailure::Malformed)
+            }
+        }
+    }
+
+    /// Completes [`Self::on_response`] for a blocks response.
+    pub(super) fn on_blocks(
+        &mut self,
+        ctx: &mut Context,
+        request: RequestId,
+        result: Result<BlocksResponse, RequestFailure>,
+    ) {
+        match result {
+            Ok(response) => {
+                let actions = self.machine.handle_blocks(ctx.now(), request, response);
+                self.apply(ctx, actions);
+            }
+            Err(failure) => self.on_request_failed(ctx, request, failure),
+        }
     }
 
     /// Reports a failed request to the state machine.
@@ -113,13 +181,16 @@ impl SyncDriver {
                         locator,
                         stop: BlockHash::default(),
                     });
-                    send_request(ctx, peer, request, message);
+                    send_request(ctx, peer, request, message, Version::V1);
                 }
                 Action::RequestBlocks {
                     peer,
                     request,
                     hashes,
-                } => send_request(ctx, peer, request, Request::Blocks(hashes)),
+                } => {
+                    let version = self.blocks_version(ctx, peer);
+                    send_request(ctx, peer, request, Request::Blocks(hashes), version);
+                }
                 Action::JudgeHeaders {
                     peer,
                     headers,
@@ -132,12 +203,7 @@ impl SyncDriver {
                     );
                     ctx.tasks.spawn(call);
                 }
-                Action::JudgeBlocks { blocks, more } => {
-                    let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
-                    let order = self.next_order();
-                    let call = validation::validate_blocks(chain, snapshots, blocks, more, order);
-                    ctx.tasks.spawn(call);
-                }
+                Action::JudgeBlocks { blocks, more } => self.submit(ctx, blocks, more),
                 Action::Misbehaved {
                     peer,
                     fault: misbehavior,
@@ -146,6 +212,35 @@ impl SyncDriver {
                         ctx.penalize(peer, Misbehavior::Sync(misbehavior));
                     }
                 }
+            }
+        }
+    }
+
+    /// The version in which to request blocks: with hints, unless the peer has none or wrong ones.
+    fn blocks_version(&mut self, ctx: &Context, key: PeerKey) -> Version {
+        let serves_hints = |id: &PeerId| ctx.peers.get(id).is_some_and(|peer| peer.serves_hints);
+        match ctx.peers.by_key(key).filter(serves_hints) {
+            Some(id) if !self.hint_sources.of(id).has_failed() => Version::V2,
+            _ => Version::V1,
+        }
+    }
+
+    /// Submits blocks to the chain in order, in as many validation tasks as they fill.
+    fn submit(&mut self, ctx: &mut Context, blocks: Vec<Arc<Block>>, more: bool) {
+        let mut task: Vec<PreparedBlock> = Vec::new();
+        let mut bytes = 0;
+        let count = blocks.len();
+        for (number, block) in (1..).zip(blocks) {
+            let block = self.machine.take_prepared(block);
+            bytes += block.raw_len();
+            task.push(block);
+            if number == count || task.len() >= TASK_BLOCKS || bytes >= TASK_BYTES {
+                let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
+                let (blocks, more) = (std::mem::take(&mut task), more || number < count);
+                let order = self.next_order();
+                let call = validation::validate_blocks(chain, snapshots, blocks, more, order);
+                ctx.tasks.spawn(call);
+                bytes = 0;
             }
         }
     }
@@ -178,9 +273,24 @@ impl SyncDriver {
     }
 }
 
-fn send_request(ctx: &mut Context, peer: PeerKey, request: RequestId, message: Request) {
+/// Records whether a peer serves signature hints. Until it has identified itself, we request blocks
+/// in version 1.
+pub(super) fn on_identify(ctx: &mut Context, id: &PeerId, info: &identify::Info) {
+    let hinted = protocol_id(&ctx.network.chain_id, Protocol::Blocks, Version::V2);
+    if let Some(peer) = ctx.peers.get_mut(id) {
+        peer.serves_hints = info.protocols.contains(&hinted);
+    }
+}
+
+fn send_request(
+    ctx: &mut Context,
+    peer: PeerKey,
+    request: RequestId,
+    message: Request,
+    version: Version,
+) {
     match ctx.peers.by_key(peer) {
-        Some(peer) => ctx.send_request(peer, message, Outgoing::Sync(request)),
+        Some(peer) => ctx.send_versioned(peer, message, version, Outgoing::Sync(request)),
         // The peer has disconnected. Sync drops its requests on `PeerGone`.
         None => tracing::debug!(?peer, "dropping request to a disconnected peer"),
     }

@@ -11,13 +11,13 @@ use libp2p::request_response::ResponseChannel;
 use crate::network::compact::ReconstructionId;
 use crate::network::gossip::{Form, Publication};
 use crate::network::peers::{Misbehavior, TargetId};
-use crate::network::req_resp::Ticket;
+use crate::network::req_resp::{Reply, Ticket};
 use crate::network::sync::{
-    BlockValidationResult, ChainSnapshot, HeadersPresync, HeadersValidationResult, PeerKey,
-    PeerStatus,
+    BlockValidationResult, BlocksResponse, ChainSnapshot, HeadersPresync, HeadersValidationResult,
+    PeerKey, PeerStatus, RequestFailure, RequestId,
 };
 use crate::primitives::{Block, BlockHash, Transaction};
-use crate::wire::{BlockGossip, MempoolCursor, Protocol, Response};
+use crate::wire::{BlockGossip, MempoolCursor, Protocol};
 
 /// The result of a background task.
 #[derive(Debug)]
@@ -33,6 +33,8 @@ pub(super) enum TaskResult {
         has: Option<PeerStatus>,
         snapshot: ChainSnapshot,
     },
+    /// The response to a blocks request was decoded.
+    BlocksDecoded(RequestId, Result<BlocksResponse, RequestFailure>),
     /// Blocks downloaded by sync were validated.
     BlocksValidated {
         results: Vec<(BlockHash, BlockValidationResult)>,
@@ -45,8 +47,8 @@ pub(super) enum TaskResult {
         ticket: Ticket,
         /// Size of the response.
         bytes: usize,
-        channel: ResponseChannel<Response>,
-        response: Response,
+        channel: ResponseChannel<Reply>,
+        response: Reply,
     },
     /// A block announcement passed or failed the checks for relay.
     AnnouncementChecked {

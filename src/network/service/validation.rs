@@ -11,17 +11,16 @@ use tokio::sync::oneshot;
 
 use super::chain_snapshot::{SnapshotSource, chain_up_to};
 use super::task_result::{AnnouncementResult, TaskResult};
-use crate::chain::{BlockAccepted, ChainHandle, ChainReader, SubmitError};
+use crate::chain::{BlockAccepted, ChainHandle, ChainReader, PreparedBlock, SubmitError};
 use crate::consensus::{RuleError, check_header_context_free};
-use crate::network::NetworkError;
 use crate::network::gossip::Form;
 use crate::network::peers::Misbehavior;
 use crate::network::sync::{
     BlockValidationResult, ChainSnapshot, HeadersPresync, HeadersValidationResult, PeerKey,
     PresyncError,
 };
-use crate::primitives::{Block, BlockHash, BlockHeader, Work};
-use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_HEADERS};
+use crate::primitives::{Block, BlockHeader, Work};
+use crate::wire::limits::MAX_HEADERS;
 use crate::wire::{BlockGossip, HeadersRequest, Response};
 
 /// Runs [`SnapshotSource::read`] on a blocking thread.
@@ -149,7 +148,7 @@ pub(super) struct SubmitOrder {
 pub(super) async fn validate_blocks(
     chain: ChainHandle,
     snapshots: Arc<SnapshotSource>,
-    blocks: Vec<Arc<Block>>,
+    blocks: Vec<PreparedBlock>,
     more: bool,
     order: SubmitOrder,
 ) -> TaskResult {
@@ -161,8 +160,8 @@ pub(super) async fn validate_blocks(
     let mut pending = Vec::with_capacity(blocks.len());
     let count = blocks.len();
     for (number, block) in (1..).zip(blocks) {
-        let hash = block.header.hash();
-        match chain.send_block(block, more || number < count).await {
+        let hash = block.hash();
+        match chain.send_prepared(block, more || number < count).await {
             Ok(reply) => pending.push((hash, reply)),
             Err(gone) => return TaskResult::ChainStopped(gone.to_string()),
         }
@@ -357,34 +356,4 @@ pub(super) async fn submit_gossip_header(
 /// Builds a headers response. Blocking.
 pub(super) fn serve_headers(reader: &ChainReader, request: &HeadersRequest) -> Response {
     Response::Headers(reader.headers_after(&request.locator, &request.stop, MAX_HEADERS))
-}
-
-/// Builds a blocks response of at most `budget` bytes, but with at least one block if any is found.
-/// Stored invalid blocks are skipped, because the peer would penalize us for them. Blocking.
-pub(super) fn serve_blocks(
-    reader: &ChainReader,
-    hashes: &[BlockHash],
-    budget: usize,
-) -> Result<Response, NetworkError> {
-    let mut blocks = Vec::with_capacity(hashes.len());
-    let mut bytes = 0;
-    for hash in hashes {
-        if bytes > BLOCKS_SOFT_LIMIT {
-            break;
-        }
-        if reader.header_info(hash).is_some_and(|info| info.is_invalid) {
-            continue;
-        }
-        let block = reader
-            .raw_block(hash)
-            .map_err(|error| NetworkError::Chain(error.to_string()))?;
-        if let Some(block) = block {
-            if !blocks.is_empty() && bytes + block.len() > budget {
-                break;
-            }
-            bytes += block.len();
-            blocks.push(block);
-        }
-    }
-    Ok(Response::RawBlocks(blocks))
 }

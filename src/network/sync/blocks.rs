@@ -1,16 +1,15 @@
 //! Block download: assigns missing blocks to peers and handles responses and validation results.
 
 use std::collections::HashSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::constants::{STALL_TIMEOUT, retry_after};
-use super::downloads::BlockSource;
+use super::downloads::{BlockSource, BlocksResponse};
 use super::machine::Sync;
 use super::peer::{NextHeaders, Peer};
 use super::types::{Action, BlockValidationResult, PeerKey, SyncMisbehavior};
 use crate::network::limits::blocks_request_cost;
-use crate::primitives::{Block, BlockHash};
+use crate::primitives::BlockHash;
 use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_BLOCKS};
 
 /// Maximum block requests in flight per peer: one being served and one in transit.
@@ -132,23 +131,21 @@ impl Sync {
         key: PeerKey,
         requested: &[BlockHash],
         elapsed: Duration,
-        blocks: Vec<Arc<Block>>,
+        response: BlocksResponse,
         out: &mut Vec<Action>,
     ) {
-        let mut cost = 0;
-        let mut unsolicited = false;
         let expected: HashSet<_> = requested.iter().copied().collect();
+        let mut blocks = response.blocks;
+        let received = blocks.len();
+        blocks.retain(|block| expected.contains(&block.hash));
+        let unsolicited = blocks.len() < received;
+        let cost: usize = blocks.iter().map(|block| block.bytes).sum();
         let mut sent = HashSet::new();
-        for block in blocks {
-            let hash = block.header.hash();
-            if !expected.contains(&hash) {
-                unsolicited = true;
-                continue;
-            }
-            sent.insert(hash);
-            self.unavailable.forget(&hash);
-            cost += self.downloads.arrived(&hash, key, block) as u64;
+        for block in &blocks {
+            sent.insert(block.hash);
+            self.unavailable.forget(&block.hash);
         }
+        self.downloads.arrived(key, blocks);
         // Responses keep the request's order and may be truncated by size, so only skipped blocks
         // count as unavailable.
         let last = requested.iter().rposition(|hash| sent.contains(hash));
@@ -159,7 +156,9 @@ impl Sync {
         let Some(peer) = self.peers.get_mut(&key) else {
             return;
         };
-        peer.quota.charge(cost);
+        if !response.is_unmetered {
+            peer.quota.charge(cost as u64);
+        }
         if sent.is_empty() {
             // Not misbehavior: peers relay announcements before they have the block.
             peer.paused_until = peer.paused_until.max(now + retry_after(peer.empty));

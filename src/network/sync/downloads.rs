@@ -6,17 +6,59 @@ use std::time::Duration;
 
 use super::constants::retry_after;
 use super::types::PeerKey;
+use crate::chain::PreparedBlock;
 use crate::primitives::{Block, BlockHash, Encode};
 
-/// Maximum bytes of blocks buffered or in flight. The next block in order is always fetched.
+/// Maximum bytes of blocks and signature hints buffered or in flight. The next block in order is
+/// always fetched.
 const WINDOW_BYTES: usize = 32 << 20;
-/// Maximum blocks under validation: enough to keep the chain's threads busy during downloads, and
-/// few enough to react quickly to a failure.
-const MAX_VALIDATING: usize = 512;
+/// Maximum blocks under validation. The chain reports results only when it commits a segment of up
+/// to 500 blocks, and fills a second one meanwhile. With fewer than that it would wait for blocks
+/// while sync waits for results.
+pub(super) const MAX_VALIDATING: usize = 1_536;
 /// Maximum bytes under validation. A larger block is submitted once nothing else is pending.
 const MAX_VALIDATING_BYTES: usize = 16 << 20;
 /// Initial estimate of the average block size, in bytes.
 const INITIAL_BLOCK_SIZE: usize = 64 << 10;
+
+/// A block that a peer has sent.
+#[derive(Debug)]
+pub(crate) struct Download {
+    block: Arc<Block>,
+    pub(super) hash: BlockHash,
+    /// Size of the block and its signature hints.
+    pub(super) bytes: usize,
+    prepared: Option<Box<PreparedBlock>>,
+}
+
+impl Download {
+    /// A block that is ready for the chain, and took `bytes` in its response.
+    pub(crate) fn prepared(prepared: PreparedBlock, bytes: usize) -> Self {
+        Self {
+            block: Arc::clone(prepared.block()),
+            hash: prepared.hash(),
+            bytes,
+            prepared: Some(Box::new(prepared)),
+        }
+    }
+
+    pub(super) fn unprepared(block: Arc<Block>) -> Self {
+        Self {
+            hash: block.hash(),
+            bytes: block.encoded_len(),
+            block,
+            prepared: None,
+        }
+    }
+}
+
+/// A decoded blocks response.
+#[derive(Debug)]
+pub(crate) struct BlocksResponse {
+    pub(crate) blocks: Vec<Download>,
+    /// Whether the peer applies no quota to us, so that we need not stay within one.
+    pub(crate) is_unmetered: bool,
+}
 
 /// The download state of a block.
 #[derive(Debug)]
@@ -43,6 +85,8 @@ struct Wanted {
     tried: Vec<PeerKey>,
     /// The peer that delivered the block.
     from: Option<PeerKey>,
+    /// The delivered block with its hashes and hints, until the caller takes it for the chain.
+    prepared: Option<Box<PreparedBlock>>,
     attempts: u32,
 }
 
@@ -132,6 +176,7 @@ impl Downloads {
                 failed: Vec::new(),
                 tried: Vec::new(),
                 from: None,
+                prepared: None,
                 attempts: 0,
             });
         }
@@ -178,21 +223,35 @@ impl Downloads {
         }
     }
 
-    /// Buffers a block from `peer` if it is still needed and fits the window. The check is needed
-    /// because unvalidated blocks can be far larger than estimated. Returns the block's size.
-    pub(super) fn arrived(&mut self, hash: &BlockHash, peer: PeerKey, block: Arc<Block>) -> usize {
-        let bytes = block.encoded_len();
-        self.average = (self.average * 15 + bytes) / 16;
-        let is_next = self.heights.get(hash).copied() == self.first_height();
-        let fits = is_next || self.held_bytes() + bytes <= WINDOW_BYTES;
-        if let Some(wanted) = self.get_mut(hash)
-            && wanted.is_absent()
-            && fits
-        {
-            wanted.stage = Stage::Ready { block, bytes };
-            wanted.from = Some(peer);
+    /// Buffers the blocks from `peer` that are still needed and fit the window. The check is needed
+    /// because unvalidated blocks can be far larger than estimated.
+    pub(super) fn arrived(&mut self, peer: PeerKey, downloads: Vec<Download>) {
+        let mut held = self.held_bytes();
+        for download in downloads {
+            let Download {
+                block,
+                hash,
+                bytes,
+                prepared,
+            } = download;
+            self.average = (self.average * 15 + bytes) / 16;
+            let is_next = self.heights.get(&hash).copied() == self.first_height();
+            let fits = is_next || held + bytes <= WINDOW_BYTES;
+            if let Some(wanted) = self.get_mut(&hash)
+                && wanted.is_absent()
+                && fits
+            {
+                wanted.stage = Stage::Ready { block, bytes };
+                wanted.from = Some(peer);
+                wanted.prepared = prepared;
+                held += bytes;
+            }
         }
-        bytes
+    }
+
+    /// Takes the prepared form of a downloaded block, if it has one.
+    pub(super) fn take_prepared(&mut self, hash: &BlockHash) -> Option<PreparedBlock> {
+        Some(*self.get_mut(hash)?.prepared.take()?)
     }
 
     /// Records a validation result; `retry_at` is `None` on success. Returns the peer that
@@ -376,12 +435,31 @@ mod tests {
         let peer = PeerKey(1);
         for block in blocks.iter().rev() {
             downloads.mark_requested(&block.hash(), peer);
-            downloads.arrived(&block.hash(), peer, Arc::clone(block));
+            downloads.arrived(peer, vec![Download::unprepared(Arc::clone(block))]);
             downloads.end(&block.hash(), peer, false);
         }
         assert!(downloads.held_bytes() <= WINDOW_BYTES + (6 << 20));
         // The next block in order is always kept. Those that did not fit are requested again.
         assert_eq!(downloads.take_ready().0.len(), 1);
         assert_eq!(downloads.open_count(), 3);
+    }
+
+    #[test]
+    fn hints_count_against_the_window() {
+        let mut block = ChainSpec::regtest().genesis_block();
+        let (mut missing, mut response) = (Vec::new(), Vec::new());
+        for height in 1..=3 {
+            block.header.nonce = height;
+            missing.push((height, block.hash()));
+            let prepared = PreparedBlock::received(Arc::new(block.clone()));
+            response.push(Download::prepared(prepared, WINDOW_BYTES / 2));
+        }
+        let mut downloads = Downloads::default();
+        downloads.set_missing(&missing);
+        downloads.arrived(PeerKey(1), response);
+        assert_eq!(downloads.held_bytes(), WINDOW_BYTES);
+        let is_kept = |(_, hash): &(u32, BlockHash)| downloads.take_prepared(hash).is_some();
+        let kept: Vec<_> = missing.iter().map(is_kept).collect();
+        assert_eq!(kept, [true, true, false]);
     }
 }

@@ -1,16 +1,18 @@
 //! The sync state machine: peers, requests in flight and event dispatch.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use super::downloads::Downloads;
+use super::downloads::{BlocksResponse, Download, Downloads};
 use super::peer::{HeaderState, NextHeaders, Obstacle, Peer};
 use super::types::{
     Action, CandidateTips, ChainSnapshot, Event, PeerKey, PeerStatus, RequestFailure, RequestId,
     SyncMisbehavior, SyncState,
 };
 use super::unavailable_blocks::UnavailableBlocks;
-use crate::primitives::{BlockHash, Work};
+use crate::chain::PreparedBlock;
+use crate::primitives::{Block, BlockHash, Work};
 
 /// Safety bound on requests in flight, far above what the download windows allow.
 const MAX_REQUESTS: usize = 512;
@@ -98,25 +100,11 @@ impl Sync {
                 }
             }
             Event::BlocksAnswered { request, blocks } => {
-                if let Some(Pending::Blocks {
-                    peer,
-                    hashes,
-                    requested_at,
-                    stalled,
-                    ..
-                }) = self.pending.remove(&request)
-                {
-                    self.end_block_request(peer);
-                    if let Some(peer) = self.peers.get_mut(&peer)
-                        && stalled
-                        && !blocks.is_empty()
-                    {
-                        // The peer was only slow, so lift its backoff.
-                        peer.paused_until = now;
-                    }
-                    let elapsed = now.saturating_sub(requested_at);
-                    self.on_blocks(now, peer, &hashes, elapsed, blocks, &mut out);
-                }
+                let response = BlocksResponse {
+                    blocks: blocks.into_iter().map(Download::unprepared).collect(),
+                    is_unmetered: false,
+                };
+                self.on_blocks_response(now, request, response, &mut out);
             }
             Event::RequestFailed { request, failure } => {
                 self.on_failed(now, request, failure, &mut out);
@@ -145,6 +133,27 @@ impl Sync {
         }
         self.drive(now, &mut out);
         out
+    }
+
+    /// Like [`Self::handle`] with [`Event::BlocksAnswered`], for prepared blocks. The caller gets
+    /// them back from [`Self::take_prepared`].
+    pub(crate) fn handle_blocks(
+        &mut self,
+        now: Duration,
+        request: RequestId,
+        response: BlocksResponse,
+    ) -> Vec<Action> {
+        let mut out = Vec::new();
+        self.now = now;
+        self.on_blocks_response(now, request, response, &mut out);
+        self.drive(now, &mut out);
+        out
+    }
+
+    /// Returns the prepared form of a block in the latest [`Action::JudgeBlocks`].
+    pub(crate) fn take_prepared(&mut self, block: Arc<Block>) -> PreparedBlock {
+        let prepared = self.downloads.take_prepared(&block.hash());
+        prepared.unwrap_or_else(|| PreparedBlock::received(block))
     }
 
     /// Handles stalls and expired backoffs at time `now`, in milliseconds.
@@ -360,6 +369,35 @@ impl Sync {
         {
             peer.next = NextHeaders::Restart;
         }
+    }
+
+    fn on_blocks_response(
+        &mut self,
+        now: Duration,
+        request: RequestId,
+        response: BlocksResponse,
+        out: &mut Vec<Action>,
+    ) {
+        let Some(Pending::Blocks {
+            peer,
+            hashes,
+            requested_at,
+            stalled,
+            ..
+        }) = self.pending.remove(&request)
+        else {
+            return;
+        };
+        self.end_block_request(peer);
+        if let Some(peer) = self.peers.get_mut(&peer)
+            && stalled
+            && !response.blocks.is_empty()
+        {
+            // The peer was only slow, so lift its backoff.
+            peer.paused_until = now;
+        }
+        let elapsed = now.saturating_sub(requested_at);
+        self.on_blocks(now, peer, &hashes, elapsed, response, out);
     }
 
     fn on_failed(

@@ -41,6 +41,7 @@ mod tests;
 #[allow(deprecated)]
 pub use compat::*;
 pub use constants::min_relay_height;
+pub(super) use downloads::{BlocksResponse, Download};
 pub use machine::{Sizes, Sync};
 pub(super) use mempool::MempoolSync;
 pub(super) use peer::Obstacle;

@@ -13,7 +13,8 @@ pub const MAX_HEADERS: usize = 2_000;
 /// Maximum hashes in a blocks request. [`BLOCKS_SOFT_LIMIT`] bounds the response. With a much lower
 /// limit, round-trip time would dominate the sync of a chain of small blocks.
 pub const MAX_BLOCKS: usize = 256;
-/// A server stops adding blocks to a response beyond this many bytes, but always sends the first.
+/// A server stops adding blocks to a response beyond this many bytes of blocks and signature hints,
+/// but always sends the first.
 pub const BLOCKS_SOFT_LIMIT: usize = 4 << 20;
 /// Maximum block size on any network, regardless of its chain spec.
 pub const MAX_BLOCK_BYTES: usize = 4_000_000;

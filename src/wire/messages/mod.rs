@@ -19,7 +19,7 @@ use super::{
 use crate::primitives::{Block, BlockHash, BlockHeader, ChainId, Encode, Transaction, Work};
 
 /// Protobuf field number of `BlocksResponse.blocks`.
-const BLOCKS_FIELD: u32 = 1;
+pub(super) const BLOCKS_FIELD: u32 = 1;
 
 /// A request-response protocol, which determines the protocol name and message size limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -51,8 +51,9 @@ const QUARTER: usize = MAX_SERVING_BYTES / 4;
 /// Limit for one unproven peer, regardless of arrival order.
 const UNPROVEN_PER_PEER: usize = HALF / 20;
 
-// The minimum size of any response must fit, or its request would be queued forever.
-const _: () = assert!(MAX_BLOCK_BYTES <= QUARTER);
+// The minimum size of any response must fit, or its request would be queued forever. A block's
+// hints are smaller than the block.
+const _: () = assert!(2 * MAX_BLOCK_BYTES <= QUARTER);
 
 /// Identifies a reservation. Tickets increase and are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -181,6 +182,11 @@ impl ResponseBudget {
         };
         self.reservations.insert(ticket, reservation);
         ticket
+    }
+
+    /// Whether `peer` has read a large response, and has not failed to read one since.
+    pub(crate) fn is_proven(&self, peer: PeerKey) -> bool {
+        self.proven.contains(&peer)
     }
 
     /// Returns the next action, if any. `peers` is the number of connected peers.

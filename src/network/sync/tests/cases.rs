@@ -3,6 +3,7 @@
 use super::node::{branch, work};
 use super::peer::Behavior;
 use super::simulation::Simulation;
+use crate::network::sync::downloads::MAX_VALIDATING;
 use crate::network::sync::{Event, PeerKey, PeerStatus, SyncMisbehavior, SyncState};
 use crate::primitives::BlockHash;
 
@@ -26,9 +27,9 @@ fn ibd_downloads_from_all_peers() {
     let requested: usize = sim.requested.values().sum();
     assert_eq!(requested, 5_000, "each block is requested once");
     assert!(sim.peak_in_flight <= 10);
-    // At most 512 blocks under validation, plus one response.
+    // At most the limit, plus one response.
     assert!(
-        (65..=512 + 256).contains(&sim.peak_validating),
+        (65..=MAX_VALIDATING + 256).contains(&sim.peak_validating),
         "{}",
         sim.peak_validating
     );
