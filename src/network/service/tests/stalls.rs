@@ -150,11 +150,16 @@ fn nodes_that_dial_each_other_at_once_connect() {
             a.has_exactly(&[&b]) && b.has_exactly(&[&a])
         });
         let listen_port = a.address().split("/p2p/").next().unwrap().to_owned();
-        let seen = b.peers().remove(0);
-        assert!(
-            !seen.inbound || seen.address != listen_port,
-            "a dialed from its listen port"
-        );
+        // The first condition can be met by the previous round's connection, which is closing.
+        until("b lists a", || {
+            b.peers().pop().is_some_and(|seen| {
+                assert!(
+                    !seen.inbound || seen.address != listen_port,
+                    "a dialed from its listen port"
+                );
+                true
+            })
+        });
         a.allow(&[]);
         b.allow(&[]);
     }
