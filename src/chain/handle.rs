@@ -210,9 +210,19 @@ impl ChainHandle {
         block: Arc<Block>,
         more: bool,
     ) -> Result<PendingBlockResult, SubmitError> {
+        self.send_prepared(PreparedBlock::received(block), more)
+            .await
+    }
+
+    /// Like [`Self::send_block`], for a prepared block.
+    pub(crate) async fn send_prepared(
+        &self,
+        block: PreparedBlock,
+        more: bool,
+    ) -> Result<PendingBlockResult, SubmitError> {
         let (reply, response) = oneshot::channel();
-        let block = Box::new(PreparedBlock::received(block));
-        let sent = self.commands.send(Command::Block(block, more, reply)).await;
+        let command = Command::Block(Box::new(block), more, reply);
+        let sent = self.commands.send(command).await;
         sent.map_err(|_| SubmitError::Stopped)?;
         Ok(PendingBlockResult(response))
     }

@@ -12,7 +12,8 @@
 //! | `activation` | moving the tip to the best chain; fsync policy |
 //! | `connect` | building a write batch of block disconnects and connects |
 //! | `ibd`, `coin_cache` | batched block connection and the UTXO cache during IBD |
-//! | `script_pool`, `signature_cache` | parallel script verification and its cache |
+//! | `script_pool`, `script_queue`, `signature_cache` | parallel script verification and its cache |
+//! | `hints` | signature verification hints received with a block |
 //! | `prepared` | decoding and context-free checks off the chain thread |
 //! | `proposal` | BIP23 block proposals |
 //! | `writer`, `handle` | the chain thread and its commands |
@@ -30,12 +31,14 @@ mod connect;
 mod engine;
 mod error;
 mod handle;
+mod hints;
 mod ibd;
 mod prepared;
 mod proposal;
 mod reader;
 mod reindex;
 mod script_pool;
+mod script_queue;
 mod signature_cache;
 mod state;
 mod verify;
@@ -53,6 +56,7 @@ pub use compat::*;
 pub use engine::{BlockAccepted, HeadersAccepted};
 pub use error::{ChainError, SubmitError};
 pub use handle::{ChainHandle, PendingBlockResult};
+pub(crate) use hints::HintSource;
 pub use prepared::PreparedBlock;
 pub use proposal::ProposalError;
 pub use reader::{AllCoins, ChainReader, HeaderInfo, Tip, TxLocation};

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use super::hints::{HintSource, OfferedHints};
 use crate::consensus::{ChainSpec, CheckedBlock, RuleError, check_hashed_block_context_free};
 use crate::events::BlockSeen;
 use crate::primitives::{Block, BlockHash, DecodeError, Encode};
@@ -10,14 +11,15 @@ use crate::primitives::{Block, BlockHash, DecodeError, Encode};
 /// A block with its hash and, once computed, its serialization and the result of its context-free
 /// checks.
 ///
-/// Bulk importers prepare blocks on their own thread, so that the chain thread does not have to
-/// decode and hash them.
+/// Importers and block download prepare blocks on other threads, so that the chain thread does not
+/// have to decode and hash them.
 #[derive(Debug, Clone)]
 pub struct PreparedBlock {
     block: Arc<Block>,
     hash: BlockHash,
     raw: Option<Vec<u8>>,
     checked: Option<Result<CheckedBlock, RuleError>>,
+    hints: Option<OfferedHints>,
     defer_sync: bool,
     is_mined: bool,
     first_seen: SystemTime,
@@ -31,6 +33,7 @@ impl PreparedBlock {
             block,
             raw: None,
             checked: None,
+            hints: None,
             defer_sync: false,
             is_mined: false,
             first_seen: SystemTime::now(),
@@ -80,10 +83,26 @@ impl PreparedBlock {
             block,
             hash,
             raw: Some(raw),
+            hints: None,
             defer_sync: false,
             is_mined: false,
             first_seen: SystemTime::now(),
         })
+    }
+
+    /// Attaches the concatenated verification hints that `source` sent with the block. Empty means
+    /// none. Any other length than one hint per non-coinbase input marks `source` as failed.
+    #[must_use]
+    pub(crate) fn with_hints(self, hints: &[u8], source: &HintSource) -> Self {
+        Self {
+            hints: OfferedHints::parse(&self.block, hints, source),
+            ..self
+        }
+    }
+
+    /// The unverified hints that came with the block.
+    pub(super) const fn offered_hints(&self) -> Option<&OfferedHints> {
+        self.hints.as_ref()
     }
 
     /// The block.

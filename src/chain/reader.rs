@@ -287,6 +287,11 @@ impl ChainReader {
         self.store().raw_body(hash)
     }
 
+    /// Reads the concatenated verification hints of a block. `None` if it was stored without hints.
+    pub(crate) fn hints(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
+        self.store().hints(hash)
+    }
+
     /// Reads the undo data of an active-chain block: the coins that it spent, in block order.
     ///
     /// # Errors

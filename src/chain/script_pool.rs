@@ -6,17 +6,29 @@
 //! threads `scripts-…`, which exit when it is dropped.
 
 use std::any::Any;
-use std::collections::VecDeque;
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Builder, JoinHandle};
 
-use crate::consensus::{RuleError, ScriptChecks, SharedScriptChecks};
+use super::hints::{OfferedHints, hint_count};
+use super::script_queue::{ScriptQueue, Unit};
+use super::signature_cache::SignatureCache;
+use crate::consensus::{
+    CheckedBlock, InputRange, RuleError, ScriptChecks, SharedScriptChecks, verify_input_ranges,
+};
+use crate::keys::Hint;
 use crate::os::threads::{BACKGROUND_NICENESS, lower_priority};
-use crate::primitives::Block;
 
-/// Inputs that a worker claims at once: about 1 ms of work, against under 1 µs to claim it.
-const CHUNK_INPUTS: usize = 16;
+/// When the verification of a block's scripts starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Urgency {
+    /// At once, on all cores. For a block whose result is needed next.
+    Now,
+    /// When later blocks have filled a batch, or when someone waits for the result.
+    Batched,
+}
 
 /// The script checks of one transaction.
 struct Check {
@@ -25,40 +37,43 @@ struct Check {
     scripts: SharedScriptChecks,
     /// Total number of inputs in the job's earlier checks.
     before: usize,
+    /// Position of the first input's hint among the block's hints. Unlike `before`, it counts the
+    /// inputs of transactions that need no verification.
+    first_hint: usize,
 }
 
-/// The script checks of one block.
+/// The script checks of one block. Its inputs are numbered across all checks.
 struct Job {
-    block: Arc<Block>,
+    block: CheckedBlock,
     checks: Vec<Check>,
-    inputs: usize,
+    offered: Option<OfferedHints>,
     progress: Mutex<Progress>,
     done: Condvar,
 }
 
 struct Progress {
-    /// Number of chunks not verified yet.
+    /// Number of inputs not verified yet.
     left: usize,
+    /// The verified hint of each input.
+    hints: Vec<Hint>,
     /// The earliest failure in block order, regardless of the order of verification.
     first_failure: Option<(usize, RuleError)>,
-    /// The payload of a worker's panic.
+    /// Whether a worker panicked on this job, and the payload if this job got it.
+    has_panicked: bool,
     panic: Option<Box<dyn Any + Send>>,
 }
 
-/// A handle to a block's script verification in progress.
-pub(super) struct PendingScripts(Arc<Job>);
-
-#[derive(Default)]
-struct Queue {
-    /// Queued jobs, each with the index of its next unclaimed chunk.
-    jobs: VecDeque<(Arc<Job>, usize)>,
-    closed: bool,
+/// A handle to a block's script verification in progress. Dropping it cancels the queued work.
+pub(super) struct PendingScripts {
+    job: Arc<Job>,
+    jobs: Arc<JobQueue>,
 }
 
-#[derive(Default)]
 struct JobQueue {
-    queue: Mutex<Queue>,
+    queue: Mutex<ScriptQueue<Job>>,
     changed: Condvar,
+    /// Set while `queue` is locked, so that no worker misses the notification.
+    is_closed: AtomicBool,
 }
 
 /// The script verification threads.
@@ -70,18 +85,26 @@ pub(super) struct ScriptPool {
 impl ScriptPool {
     /// Spawns one thread per core.
     pub fn start() -> std::io::Result<Self> {
+        Self::with_threads(thread::available_parallelism().map_or(1, usize::from))
+    }
+
+    fn with_threads(count: usize) -> std::io::Result<Self> {
         let mut pool = Self {
-            jobs: Arc::default(),
+            jobs: Arc::new(JobQueue {
+                queue: Mutex::new(ScriptQueue::new(count)),
+                changed: Condvar::new(),
+                is_closed: AtomicBool::new(false),
+            }),
             threads: Vec::new(),
         };
-        for number in 0..thread::available_parallelism().map_or(1, usize::from) {
+        for number in 0..count {
             let jobs = Arc::clone(&pool.jobs);
             let thread = Builder::new()
                 .name(format!("scripts-{number}"))
                 .spawn(move || {
                     lower_priority(BACKGROUND_NICENESS);
-                    while let Some((job, chunk)) = jobs.take() {
-                        job.verify_chunk(chunk);
+                    while let Some(unit) = jobs.take() {
+                        run(&unit);
                     }
                 })?;
             pool.threads.push(thread);
@@ -89,49 +112,40 @@ impl ScriptPool {
         Ok(pool)
     }
 
-    /// Queues the script checks of `block`, each paired with its transaction's index. Returns
-    /// `None` if there is nothing to verify.
+    /// Queues the script checks of `block`, each paired with its transaction's index, in block
+    /// order. Returns `None` if the block spends nothing.
     pub fn verify(
         &self,
-        block: &Arc<Block>,
+        block: &CheckedBlock,
         checks: Vec<(usize, ScriptChecks<'_>)>,
+        offered: Option<&OfferedHints>,
+        urgency: Urgency,
     ) -> Option<PendingScripts> {
-        let mut inputs = 0;
-        let checks: Vec<Check> = checks
-            .into_iter()
-            .map(|(index, checks)| {
-                let before = inputs;
-                inputs += checks.key_hashes.len();
-                Check {
-                    index,
-                    scripts: checks.into(),
-                    before,
-                }
-            })
-            .collect();
-        if inputs == 0 {
+        if checks.is_empty() && hint_count(&block.block().transactions) == 0 {
             return None;
         }
-        let job = Arc::new(Job {
-            block: Arc::clone(block),
-            checks,
-            inputs,
-            progress: Mutex::new(Progress {
-                left: inputs.div_ceil(CHUNK_INPUTS),
-                first_failure: None,
-                panic: None,
-            }),
-            done: Condvar::new(),
-        });
-        self.jobs.lock().jobs.push_back((Arc::clone(&job), 0));
-        self.jobs.changed.notify_all();
-        Some(PendingScripts(job))
+        let job = Arc::new(Job::new(block, checks, offered));
+        let inputs = job.lock().left;
+        if inputs > 0 {
+            let source = offered.map(OfferedHints::source);
+            let source = source.filter(|source| !source.has_failed());
+            self.jobs.update(|queue| match urgency {
+                Urgency::Now => queue.push_now(&job, inputs, source),
+                Urgency::Batched => queue.push_batched(&job, inputs, source),
+            });
+        }
+        Some(PendingScripts {
+            job,
+            jobs: Arc::clone(&self.jobs),
+        })
     }
 }
 
 impl Drop for ScriptPool {
     fn drop(&mut self) {
-        self.jobs.lock().closed = true;
+        let queue = self.jobs.lock();
+        self.jobs.is_closed.store(true, Ordering::Relaxed);
+        drop(queue);
         self.jobs.changed.notify_all();
         for thread in self.threads.drain(..) {
             // Workers catch panics, and `PendingScripts::wait` rethrows them.
@@ -141,76 +155,162 @@ impl Drop for ScriptPool {
 }
 
 impl JobQueue {
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        // Poisoning is harmless: the queue changes only by a push, a pop or an increment.
+    fn lock(&self) -> MutexGuard<'_, ScriptQueue<Job>> {
+        // Poisoning is harmless: no operation on the queue panics midway.
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for the next chunk, oldest job first. Returns `None` once the pool is closed.
-    fn take(&self) -> Option<(Arc<Job>, usize)> {
+    /// Changes the queue, and wakes the workers if there is work for them.
+    fn update(&self, change: impl FnOnce(&mut ScriptQueue<Job>)) {
         let mut queue = self.lock();
-        loop {
-            if queue.closed {
-                return None;
-            }
-            if let Some((job, next)) = queue.jobs.front_mut() {
-                let (job, chunk) = (Arc::clone(job), *next);
-                *next += 1;
-                if (chunk + 1) * CHUNK_INPUTS >= job.inputs {
-                    queue.jobs.pop_front();
-                }
-                return Some((job, chunk));
+        change(&mut queue);
+        let has_ready = queue.has_ready();
+        drop(queue);
+        if has_ready {
+            self.changed.notify_all();
+        }
+    }
+
+    /// Waits for the next unit. Returns `None` once the pool is closed.
+    fn take(&self) -> Option<Unit<Job>> {
+        let mut queue = self.lock();
+        while !self.is_closed.load(Ordering::Relaxed) {
+            if let Some(unit) = queue.pop() {
+                return Some(unit);
             }
             let woken = self.changed.wait(queue);
             queue = woken.unwrap_or_else(PoisonError::into_inner);
         }
+        None
+    }
+}
+
+/// Verifies a unit and reports to its jobs, even after a panic.
+fn run(unit: &Unit<Job>) {
+    let mut panic = catch_unwind(AssertUnwindSafe(|| verify_unit(unit))).err();
+    let has_panicked = panic.is_some();
+    for (job, inputs) in &unit.parts {
+        let mut progress = job.lock();
+        progress.has_panicked |= has_panicked;
+        progress.panic = progress.panic.take().or_else(|| panic.take());
+        progress.left -= inputs.len();
+        if progress.left == 0 {
+            job.done.notify_all();
+        }
+    }
+}
+
+fn verify_unit(unit: &Unit<Job>) {
+    let is_hinted = unit.is_hinted();
+    let (mut ranges, mut origins) = (Vec::new(), Vec::new());
+    for (job, inputs) in &unit.parts {
+        for (first, range) in job.input_ranges(inputs.clone(), is_hinted) {
+            ranges.push(range);
+            origins.push((job, first));
+        }
+    }
+    let outcome = verify_input_ranges(&ranges);
+    if outcome.has_wrong_hints
+        && let Some(source) = &unit.source
+    {
+        source.mark_failed();
+    }
+    for ((job, first), result) in origins.into_iter().zip(outcome.results) {
+        job.lock().record(first, result);
     }
 }
 
 impl Job {
+    fn new(
+        block: &CheckedBlock,
+        checks: Vec<(usize, ScriptChecks<'_>)>,
+        offered: Option<&OfferedHints>,
+    ) -> Self {
+        let transactions = &block.block().transactions;
+        let (mut inputs, mut first_hint, mut counted) = (0, 0, 0);
+        let to_check = |(index, checks): (usize, ScriptChecks<'_>)| {
+            first_hint += hint_count(&transactions[counted..index]);
+            counted = index;
+            let before = inputs;
+            inputs += checks.key_hashes.len();
+            Check {
+                index,
+                scripts: checks.into(),
+                before,
+                first_hint,
+            }
+        };
+        let checks = checks.into_iter().map(to_check).collect();
+        Self {
+            block: block.clone(),
+            checks,
+            offered: offered.cloned(),
+            progress: Mutex::new(Progress {
+                left: inputs,
+                hints: vec![Hint::NONE; inputs],
+                first_failure: None,
+                has_panicked: false,
+                panic: None,
+            }),
+            done: Condvar::new(),
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, Progress> {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn verify_chunk(&self, chunk: usize) {
-        let first = chunk * CHUNK_INPUTS;
-        let outcome = catch_unwind(AssertUnwindSafe(|| {
-            self.verify_inputs(first, self.inputs.min(first + CHUNK_INPUTS))
-        }));
-        let mut progress = self.lock();
-        match outcome {
-            Ok(None) => {}
-            Ok(Some(failure)) => {
-                let is_first = progress
+    /// Splits `inputs` by transaction. Yields each range with the job's number of its first input.
+    fn input_ranges(
+        &self,
+        inputs: Range<usize>,
+        is_hinted: bool,
+    ) -> impl Iterator<Item = (usize, InputRange<'_>)> {
+        let Range { start, end } = inputs;
+        let offered = self.offered.as_ref().filter(|_| is_hinted);
+        // The last check that begins at or before the first input.
+        let from = self.checks.partition_point(|check| check.before <= start) - 1;
+        let checks = self.checks[from..].iter();
+        let checks = checks.take_while(move |check| check.before < end);
+        checks.map(move |check| {
+            let range =
+                start.saturating_sub(check.before)..check.scripts.inputs().min(end - check.before);
+            let hints = check.first_hint + range.start..check.first_hint + range.end;
+            let hints = offered.and_then(|offered| offered.hints().get(hints));
+            let first = check.before + range.start;
+            let range = InputRange {
+                tx: &self.block.block().transactions[check.index],
+                checks: &check.scripts,
+                range,
+                hints: hints.unwrap_or_default(),
+            };
+            (first, range)
+        })
+    }
+}
+
+impl Check {
+    /// This transaction's share of the job's hints.
+    fn hints<'a>(&self, progress: &'a Progress) -> &'a [Hint] {
+        &progress.hints[self.before..][..self.scripts.inputs()]
+    }
+}
+
+impl Progress {
+    /// Records the result for the inputs from `first` on.
+    fn record(&mut self, first: usize, result: Result<Vec<Hint>, RuleError>) {
+        match result {
+            Ok(hints) => self.hints[first..][..hints.len()].copy_from_slice(&hints),
+            Err(error) => {
+                if self
                     .first_failure
                     .as_ref()
-                    .is_none_or(|(at, _)| failure.0 < *at);
-                if is_first {
-                    progress.first_failure = Some(failure);
+                    .is_none_or(|(at, _)| first < *at)
+                {
+                    self.first_failure = Some((first, error));
                 }
             }
-            Err(panic) => progress.panic = Some(panic),
         }
-        progress.left -= 1;
-        if progress.left == 0 {
-            self.done.notify_all();
-        }
-    }
-
-    /// Verifies the inputs `first..end`, numbered across all checks, and returns the first failure.
-    fn verify_inputs(&self, first: usize, end: usize) -> Option<(usize, RuleError)> {
-        // The last check that begins at or before the first input.
-        let from = self.checks.partition_point(|check| check.before <= first) - 1;
-        let checks = self.checks[from..].iter();
-        for check in checks.take_while(|check| check.before < end) {
-            let range =
-                first.saturating_sub(check.before)..check.scripts.inputs().min(end - check.before);
-            let tx = &self.block.transactions[check.index];
-            if let Err(error) = check.scripts.verify_inputs(tx, range) {
-                return Some((check.before, error));
-            }
-        }
-        None
     }
 }
 
@@ -223,14 +323,18 @@ impl PendingScripts {
     /// # Panics
     /// Rethrows the panic of a worker thread.
     pub fn wait(&self) -> Result<(), RuleError> {
-        let mut progress = self.0.lock();
+        if !self.is_done() {
+            self.jobs.update(|queue| queue.release(&self.job));
+        }
+        let mut progress = self.job.lock();
         while progress.left > 0 {
-            let woken = self.0.done.wait(progress);
+            let woken = self.job.done.wait(progress);
             progress = woken.unwrap_or_else(PoisonError::into_inner);
         }
-        if let Some(panic) = progress.panic.take() {
+        if progress.has_panicked {
+            let panic = progress.panic.take();
             drop(progress);
-            resume_unwind(panic);
+            resume_unwind(panic.unwrap_or_else(|| Box::new("script verification panicked")));
         }
         match &progress.first_failure {
             Some((_, error)) => Err(error.clone()),
@@ -238,9 +342,47 @@ impl PendingScripts {
         }
     }
 
-    /// The indexes in the block of the transactions being verified.
-    pub fn transactions(&self) -> impl Iterator<Item = usize> {
-        self.0.checks.iter().map(|check| check.index)
+    /// The block's verified hints, concatenated for storage, or `None` if no input has one. The
+    /// hints of transactions that needed no verification come from `cache`. [`Self::wait`] must
+    /// have succeeded.
+    pub fn hints(&self, cache: &SignatureCache) -> Option<Vec<u8>> {
+        let (job, progress) = (&self.job, self.job.lock());
+        let transactions = &job.block.block().transactions;
+        let mut hints = Vec::with_capacity(hint_count(transactions));
+        let mut checks = job.checks.iter().peekable();
+        for (index, (tx, txid)) in transactions.iter().zip(job.block.txids()).enumerate() {
+            if let Some(check) = checks.next_if(|check| check.index == index) {
+                hints.extend_from_slice(check.hints(&progress));
+            } else if !tx.is_coinbase() {
+                let end = hints.len() + tx.inputs.len();
+                cache.append_hints(txid, &mut hints);
+                hints.resize(end, Hint::NONE);
+            }
+        }
+        let has_any = hints.iter().any(|hint| !hint.is_none());
+        has_any.then(|| hints.into_iter().flat_map(Hint::to_bytes).collect())
+    }
+
+    /// Adds the verified transactions and their hints to `cache`, for the mempool and for other
+    /// branches after a reorg. [`Self::wait`] must have succeeded.
+    pub fn add_to_cache(&self, cache: &SignatureCache) {
+        let progress = self.job.lock();
+        for check in &self.job.checks {
+            let txid = self.job.block.txids()[check.index];
+            cache.insert_with_hints(txid, check.hints(&progress));
+        }
+    }
+
+    fn is_done(&self) -> bool {
+        self.job.lock().left == 0
+    }
+}
+
+impl Drop for PendingScripts {
+    fn drop(&mut self) {
+        if !self.is_done() {
+            self.jobs.lock().cancel(&self.job);
+        }
     }
 }
 
@@ -277,9 +419,9 @@ mod tests {
     /// B23: threads that verify parts of one transaction share its sighash midstates
     /// (CVE-2013-2292). The test counts hashed bytes, so it does not depend on timing.
     #[test]
-    fn b23_chunks_of_a_transaction_share_the_sighash_cache() {
+    fn b23_parts_of_a_transaction_share_the_sighash_cache() {
         let chain = TestChain::new();
-        let spends = [3, 5 * CHUNK_INPUTS, 1, 2 * CHUNK_INPUTS + 5].map(spend);
+        let spends = [3, 80, 1, 37].map(spend);
         let block = Arc::new(chain.block_on(chain.reader().tip().hash, spends.to_vec(), 0));
         let coin = Coin {
             value: Amount::ZERO,
@@ -291,12 +433,20 @@ mod tests {
             let spent = vec![coin; tx.inputs.len()];
             (at + 1, ScriptChecks::new(tx, &spent))
         });
-        let pool = ScriptPool::start().unwrap();
-        let pending = pool.verify(&block, checks.collect()).unwrap();
+        let block = CheckedBlock::trusted(Arc::clone(&block), block.hash());
+        // Eight threads get 16 inputs each.
+        let pool = ScriptPool::with_threads(8).unwrap();
+        let pending = pool
+            .verify(&block, checks.collect(), None, Urgency::Now)
+            .unwrap();
         assert_eq!(pending.wait(), Ok(()));
-        let hashed = pending.0.checks.iter().map(|it| it.scripts.hashed_bytes());
+        let hashed = pending
+            .job
+            .checks
+            .iter()
+            .map(|it| it.scripts.hashed_bytes());
         let [_, large, _, other] = spends.each_ref().map(min_hashed_bytes);
-        // The small transactions fit in one chunk and do not use the shared cache.
+        // The small transactions fit in one unit and do not use the shared cache.
         assert_eq!(hashed.collect::<Vec<_>>(), [0, large, 0, other]);
     }
 }

@@ -314,17 +314,16 @@ pub fn connect_block<'a>(
         median_time_past: context.median_time_past,
         median_time_at: context.median_time_at,
     };
-    let mut diff = UtxoDiff::default();
-    let mut undo = BlockUndo::default();
+    let transactions = &block.block.transactions;
+    let inputs = block.spent_outpoints().count();
+    let outputs = transactions.iter().map(|tx| tx.outputs.len()).sum();
+    let mut diff = UtxoDiff::with_capacity(inputs, outputs);
+    let mut undo = BlockUndo {
+        spent: Vec::with_capacity(inputs),
+    };
     let mut fees = Amount::ZERO;
     let mut script_checks = Vec::new();
-    for (index, (tx, txid)) in block
-        .block
-        .transactions
-        .iter()
-        .zip(&block.txids)
-        .enumerate()
-    {
+    for (index, (tx, txid)) in transactions.iter().zip(&block.txids).enumerate() {
         if !tx.is_coinbase() {
             let overlay = Overlay {
                 diff: &diff,

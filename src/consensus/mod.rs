@@ -12,6 +12,7 @@
 //! | `retarget` | difficulty adjustment |
 //! | `parent_context` | the ancestor data that header rules need |
 //! | `transaction` | transaction, input and script rules |
+//! | `script_batch` | the script rules for many inputs at once |
 //! | `locks` | absolute and relative lock times |
 //! | `block` | block rules and block connection |
 //! | `error`, `rule_switch` | rule violations; disabling a rule for mutation tests |
@@ -30,6 +31,7 @@ mod retarget;
 mod rule_switch;
 #[cfg(feature = "rule-switches")]
 pub mod rule_switch;
+mod script_batch;
 mod spec;
 mod spec_file;
 mod transaction;
@@ -50,6 +52,9 @@ pub use locks::{LOCK_TIME_THRESHOLD, has_relative_lock, is_final};
 pub use network_name::{NetworkNameError, check_network_name};
 pub use parent_context::{MEDIAN_TIME_SPAN, ParentContext, median_time};
 pub use retarget::{RequiredBits, exponential_target, required_bits, times_with_equal_bits};
+pub(crate) use script_batch::{
+    InputRange, full_batch_size, shared_batch_size, verify_input_ranges,
+};
 pub use spec::{BLOCK_VERSION, ChainSpec, GenesisPayout, GenesisSpec, Retarget};
 pub use spec_file::SpecError;
 pub use transaction::{

@@ -89,6 +89,9 @@ fn check_output_scripts(tx: &Transaction) -> Result<(), RuleError> {
 /// No outpoint may be spent twice. Bitcoin Core 0.14 to 0.16 skipped this check for blocks, which
 /// allowed inflation (CVE-2018-17144).
 fn check_duplicate_inputs(tx: &Transaction) -> Result<(), RuleError> {
+    if tx.inputs.len() < 2 {
+        return Ok(());
+    }
     let mut seen = HashSet::with_capacity(tx.inputs.len());
     for input in &tx.inputs {
         if !seen.insert(input.previous_output) {
@@ -240,15 +243,29 @@ impl SharedScriptChecks {
     /// # Errors
     /// The first failure in the range.
     pub fn verify_inputs(&self, tx: &Transaction, range: Range<usize>) -> Result<(), RuleError> {
-        let (own, digests);
+        self.with_digests(tx, &range, |digests| {
+            verify_scripts(tx, &self.key_hashes, digests, range.clone())
+        })
+    }
+
+    /// The key hash of the coin that an input spends.
+    pub(super) fn key_hash(&self, input: usize) -> &PubkeyHash {
+        &self.key_hashes[input]
+    }
+
+    /// Calls `verify` with the sighash midstates for a range of the inputs of `tx`.
+    pub(super) fn with_digests<T>(
+        &self,
+        tx: &Transaction,
+        range: &Range<usize>,
+        verify: impl FnOnce(&SighashCache) -> T,
+    ) -> T {
         if range.len() == self.inputs() {
             // This thread verifies all inputs, so the cache need not be shared.
-            own = SighashCache::new(tx);
-            digests = &own;
+            verify(&SighashCache::new(tx))
         } else {
-            digests = self.digests.get_or_init(|| SighashCache::new(tx));
+            verify(self.digests.get_or_init(|| SighashCache::new(tx)))
         }
-        verify_scripts(tx, &self.key_hashes, digests, range)
     }
 
     /// Bytes hashed through the shared sighash cache.

@@ -5,6 +5,7 @@ mod corruption_check;
 mod disk;
 mod events;
 mod headers;
+mod hints;
 mod ibd;
 mod invalidation;
 mod proposals;

@@ -3,7 +3,9 @@
 //! accepts as deliberate restrictions.
 
 use super::*;
-use crate::consensus::{RuleError, ScriptChecks};
+use crate::consensus::{
+    InputRange, RuleError, ScriptChecks, SharedScriptChecks, verify_input_ranges,
+};
 use crate::keys::{KeyError, ScriptSigError, SignatureError, parse_script_sig, signature_hash};
 use crate::primitives::hash160;
 
@@ -15,7 +17,23 @@ fn verify_script(script: &[u8], owner: PubkeyHash) -> Result<(), RuleError> {
         pubkey_hash: owner,
         ..coin(Amount::MAX)
     };
-    ScriptChecks::new(&tx, &[spent]).verify()
+    verify_both_ways(&[ScriptChecks::new(&tx, &[spent])]).remove(0)
+}
+
+/// Verifies the transactions one at a time and in one batch, which must give the same results.
+fn verify_both_ways(all: &[ScriptChecks<'_>]) -> Vec<Result<(), RuleError>> {
+    let shared: Vec<SharedScriptChecks> = all.iter().cloned().map(Into::into).collect();
+    let ranges = all.iter().zip(&shared).map(|(one, checks)| InputRange {
+        tx: one.tx,
+        checks,
+        range: 0..checks.inputs(),
+        hints: &[],
+    });
+    let batched = verify_input_ranges(&ranges.collect::<Vec<_>>()).results;
+    let batched: Vec<_> = batched.into_iter().map(|it| it.map(drop)).collect();
+    let exact: Vec<_> = all.iter().map(ScriptChecks::verify).collect();
+    assert_eq!(batched, exact);
+    exact
 }
 
 /// Returns the reason why the input script is rejected.
@@ -241,4 +259,44 @@ fn t05_keys_are_compressed_points() {
     // A valid key that does not match the coin's key hash.
     let found = verify_script(&good, PubkeyHash::ZERO);
     assert!(matches!(found, Err(RuleError::WrongKey { index: 0, .. })));
+}
+
+/// Covers every combination of five kinds of input in a transaction with three inputs.
+#[test]
+fn batch_reports_the_first_failure_of_each_transaction() {
+    let valid = spend_tx(&[1, 2, 3].map(outpoint), &[5]);
+    let off_curve = [&[2][..], &[0; 32]].concat();
+    let signature = [valid_der(), vec![1]].concat();
+    let mut cases = Vec::new();
+    for number in 0..125 {
+        let (mut tx, mut key_hashes) = (valid.clone(), vec![key_hash(); 3]);
+        for (at, kind) in [number % 5, number / 5 % 5, number / 25]
+            .into_iter()
+            .enumerate()
+        {
+            let script = &mut tx.inputs[at].script_sig;
+            match kind {
+                0 => {}
+                1 => *script = Script::default(),
+                2 => key_hashes[at] = PubkeyHash::ZERO,
+                3 => *script = with_signature(&signature).into(),
+                _ => {
+                    *script = [push(&signature), push(&off_curve)].concat().into();
+                    key_hashes[at] = hash160(&off_curve);
+                }
+            }
+        }
+        cases.push((tx, key_hashes));
+    }
+    let all = cases.iter().map(|(tx, key_hashes)| ScriptChecks {
+        tx,
+        key_hashes: key_hashes.clone(),
+    });
+    let results = verify_both_ways(&all.collect::<Vec<_>>());
+    assert_eq!(results[0], Ok(()));
+    assert!(results[1..].iter().all(Result::is_err));
+    assert_eq!(
+        results[3 * 5 + 25],
+        Err(RuleError::BadSignature { index: 1 })
+    );
 }

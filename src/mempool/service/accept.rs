@@ -83,7 +83,7 @@ impl Acceptor<'_> {
             None => verify_once(
                 self.chain.signature_cache(),
                 candidate.txid,
-                &candidate.script_checks(),
+                candidate.script_checks(),
             )?,
         }
         candidate.check_max_fee_rate(batch.items[index].arrival.max_fee_rate)

@@ -12,17 +12,14 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::task::{JoinError, JoinSet, spawn_blocking};
 
-use super::{read_coins, verify_once, view};
+use super::{read_coins, view};
 use crate::chain::{ChainHandle, ChainReader, SignatureCache};
-use crate::consensus::{RuleError, ScriptChecks};
+use crate::consensus::{RuleError, ScriptChecks, shared_batch_size};
 use crate::mempool::entry::Arrival;
 use crate::mempool::error::MempoolError;
 use crate::mempool::pool::Pool;
 use crate::mempool::service::handle::{Mode, PackageResult, TxSource};
 use crate::primitives::{Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of};
-
-/// Inputs per script verification job, about a millisecond of work.
-const INPUTS_PER_JOB: usize = 16;
 
 /// A transaction in a batch.
 pub(super) struct BatchItem {
@@ -159,14 +156,22 @@ pub(super) fn fetch_coins(
 }
 
 /// Verifies the scripts of batches on the runtime's blocking threads.
-#[derive(Default)]
 pub(super) struct ScriptVerifier {
+    threads: usize,
     verifying: JoinSet<Batch>,
     /// The transactions of the batches being verified.
     in_flight: HashSet<Txid>,
 }
 
 impl ScriptVerifier {
+    pub(super) fn new(threads: usize) -> Self {
+        Self {
+            threads,
+            verifying: JoinSet::new(),
+            in_flight: HashSet::new(),
+        }
+    }
+
     pub(super) fn batches_in_flight(&self) -> usize {
         self.verifying.len()
     }
@@ -183,11 +188,11 @@ impl ScriptVerifier {
         scripts: Vec<ScriptInput>,
         cache: &Arc<SignatureCache>,
     ) {
-        let jobs: Vec<_> = jobs(scripts)
+        let jobs: Vec<_> = jobs(scripts, self.threads)
             .into_iter()
             .map(|job| {
                 let cache = Arc::clone(cache);
-                spawn_blocking(move || verify_job(&cache, job))
+                spawn_blocking(move || verify_job(&cache, &job))
             })
             .collect();
         let txids = batch.items.iter().map(|item| item.txid);
@@ -224,33 +229,36 @@ fn join<T>(result: Result<T, JoinError>) -> T {
     }
 }
 
-fn jobs(scripts: Vec<ScriptInput>) -> Vec<Vec<ScriptInput>> {
+/// Divides the transactions among the threads, in jobs whose signatures are verified together.
+fn jobs(scripts: Vec<ScriptInput>, threads: usize) -> Vec<Vec<ScriptInput>> {
+    let total = scripts.iter().map(|one| one.key_hashes.len()).sum();
+    let size = shared_batch_size(total, threads, false);
     let mut jobs = Vec::new();
     let (mut job, mut inputs) = (Vec::new(), 0);
     for one in scripts {
         inputs += one.key_hashes.len();
         job.push(one);
-        if inputs >= INPUTS_PER_JOB {
+        if inputs >= size {
             jobs.push(std::mem::take(&mut job));
             inputs = 0;
         }
     }
-    jobs.push(job);
+    if !job.is_empty() {
+        jobs.push(job);
+    }
     jobs
 }
 
-fn verify_job(
-    cache: &SignatureCache,
-    job: Vec<ScriptInput>,
-) -> Vec<(usize, Result<(), RuleError>)> {
-    let result = |scripts: ScriptInput| {
+fn verify_job(cache: &SignatureCache, job: &[ScriptInput]) -> Vec<(usize, Result<(), RuleError>)> {
+    let checks = job.iter().map(|one| {
         let checks = ScriptChecks {
-            tx: &scripts.tx,
-            key_hashes: scripts.key_hashes,
+            tx: &one.tx,
+            key_hashes: one.key_hashes.clone(),
         };
-        (scripts.index, verify_once(cache, scripts.txid, &checks))
-    };
-    job.into_iter().map(result).collect()
+        (one.txid, checks)
+    });
+    let results = cache.verify_all(checks.collect());
+    job.iter().map(|one| one.index).zip(results).collect()
 }
 
 /// Returns the transactions' indexes, parents before children and otherwise in the given order.

@@ -138,7 +138,7 @@ fn start(
         changed,
         loader: Loader::new(file),
         orphans: OrphanProcessor::default(),
-        verifier: ScriptVerifier::default(),
+        verifier: ScriptVerifier::new(cores),
         revision: 0,
         last_expiry: 0,
     };
@@ -482,7 +482,7 @@ impl Task {
         let median_time_at = |height| reader.median_time_at(height);
         let view = view(reader, tip, &coins, &median_time_at);
         step(&mut self.pool, &view, (self.clock)(), &mut |candidate| {
-            verify_once(cache, candidate.txid(), &candidate.script_checks())
+            verify_once(cache, candidate.txid(), candidate.script_checks())
         });
         Ok(())
     }
@@ -539,11 +539,7 @@ fn view<'a>(
 fn verify_once(
     cache: &SignatureCache,
     txid: Txid,
-    checks: &ScriptChecks<'_>,
+    checks: ScriptChecks<'_>,
 ) -> Result<(), RuleError> {
-    if !cache.contains(&txid) {
-        checks.verify()?;
-        cache.insert(txid);
-    }
-    Ok(())
+    cache.verify_all(vec![(txid, checks)]).into_iter().collect()
 }
