@@ -5,11 +5,16 @@ mod message;
 mod secp;
 mod sighash;
 mod signing;
+mod verify;
 mod wif;
 
 pub use address::{Address, AddressError};
 pub use message::{message_signer, sign_message};
 pub use secp::{KeyError, PublicKey, SecretKey, Signature, SignatureError, verify};
 pub use sighash::{SIGHASH_ALL, SighashCache, signature_hash};
+pub(crate) use signing::split_script_sig;
 pub use signing::{ScriptSigError, parse_script_sig, sign_input, signed_script};
+#[doc(hidden)]
+pub use verify::fuzzing;
+pub(crate) use verify::{HINTED_BATCH, Hint, SignatureCheck, UNHINTED_BATCH, verify_many};
 pub use wif::WifError;

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use k256::Scalar;
 use k256::ecdsa::signature::hazmat::{PrehashSigner, PrehashVerifier};
 use k256::ecdsa::{RecoveryId, Signature as EcdsaSignature, SigningKey, VerifyingKey};
 use zeroize::Zeroizing;
@@ -149,6 +150,11 @@ impl fmt::Debug for PublicKey {
 }
 
 impl Signature {
+    /// Returns `r` and `s`.
+    pub(super) fn scalars(&self) -> (Scalar, Scalar) {
+        (*self.0.r(), *self.0.s())
+    }
+
     /// Returns the DER encoding.
     pub fn to_der(&self) -> Vec<u8> {
         self.0.to_der().as_bytes().to_vec()

@@ -60,19 +60,28 @@ pub fn signed_script(digests: &SighashCache, input: usize, key: &SecretKey) -> S
 /// # Errors
 /// Returns a [`ScriptSigError`] for the first invalid part.
 pub fn parse_script_sig(script: &Script) -> Result<(Signature, PublicKey), ScriptSigError> {
+    let (signature, key) = parse_pushes(script)?;
+    Ok((signature, PublicKey::from_bytes(&key)?))
+}
+
+/// Like [`parse_script_sig`], but leaves the key unchecked, because decompressing it costs a square
+/// root. [`verify_many`](super::verify_many) rejects an invalid key.
+pub(crate) fn split_script_sig(script: &Script) -> Option<(Signature, [u8; 33])> {
+    parse_pushes(script).ok()
+}
+
+fn parse_pushes(script: &Script) -> Result<(Signature, [u8; 33]), ScriptSigError> {
     let (signature, rest) = split_push(script.as_bytes())?;
     let (key, rest) = split_push(rest)?;
-    if !rest.is_empty() || key.len() != 33 || signature.len() > MAX_SIGNATURE_PUSH {
+    let key = key.try_into().map_err(|_| ScriptSigError::NotTwoPushes)?;
+    if !rest.is_empty() || signature.len() > MAX_SIGNATURE_PUSH {
         return Err(ScriptSigError::NotTwoPushes);
     }
     let (hash_type, der) = signature.split_last().ok_or(ScriptSigError::NotTwoPushes)?;
     if *hash_type != SIGHASH_ALL {
         return Err(ScriptSigError::HashType(*hash_type));
     }
-    Ok((
-        Signature::from_der_strict(der)?,
-        PublicKey::from_bytes(key)?,
-    ))
+    Ok((Signature::from_der_strict(der)?, key))
 }
 
 /// Splits the data of a leading direct push (1 to 75 bytes) from the remaining script.

@@ -1,0 +1,57 @@
+//! The values of a signature check that both fast paths need, parsed and within range.
+
+use k256::elliptic_curve::ops::Reduce;
+use k256::{FieldBytes, Scalar};
+
+use super::field::Element;
+use super::point::Affine;
+use super::{SignatureCheck, scalar};
+
+/// The claim that R = u₁·G + u₂·Q has the x coordinate r, where u₁ = digest / s and u₂ = r / s.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Claim {
+    /// Position of the check in the caller's slice.
+    pub(super) index: usize,
+    /// x(Q). No point is yet known to have this x coordinate.
+    pub(super) key_x: Element,
+    key_is_odd: bool,
+    /// r as a field element. The rare valid signature with x(R) = r + n is left to k256.
+    pub(super) nonce_x: Element,
+    pub(super) u1: Scalar,
+    pub(super) u2: Scalar,
+}
+
+impl Claim {
+    /// Returns the claims of the checks whose key has a compressed prefix and an x below p.
+    pub(super) fn parse_all(checks: &[SignatureCheck]) -> Vec<Self> {
+        // The type `Signature` guarantees 0 < r < n and 0 < s < n / 2.
+        let s: Vec<_> = checks
+            .iter()
+            .map(|check| check.signature.scalars().1)
+            .collect();
+        let inverses = scalar::inverses(&s);
+        let parse = |(index, check): (usize, &SignatureCheck)| {
+            let [prefix @ (2 | 3), x @ ..] = &check.key else {
+                return None;
+            };
+            let (r, _) = check.signature.scalars();
+            Some(Self {
+                index,
+                key_x: Element::from_bytes(x)?,
+                key_is_odd: *prefix == 3,
+                nonce_x: Element::from_bytes(&r.to_bytes().into())?,
+                u1: Scalar::reduce(&FieldBytes::from(check.digest)) * inverses[index],
+                u2: r * inverses[index],
+            })
+        };
+        let mut claims = Vec::with_capacity(checks.len());
+        claims.extend(checks.iter().enumerate().filter_map(parse));
+        claims
+    }
+
+    /// Returns Q if `y` is its y coordinate. Without the parity test, a signature for −Q would pass.
+    pub(super) fn key_with(&self, y: Element) -> Option<Affine> {
+        let key = Affine { x: self.key_x, y };
+        (key.is_on_curve() && y.is_odd() == self.key_is_odd).then_some(key)
+    }
+}

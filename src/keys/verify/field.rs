@@ -1,0 +1,273 @@
+//! Arithmetic modulo secp256k1's prime p = 2^256 − 2^32 − 977, on four 64-bit limbs.
+//!
+//! Every 256-bit value is a valid operand, so there are no magnitudes to track. Nothing here runs
+//! in constant time: it must never see a secret key.
+//!
+//! Release builds check overflow and do not inline across codegen units, hence the carrying and
+//! wrapping operations and the `inline` attributes.
+
+use std::array;
+use std::ops::{Add, Mul, Neg, Sub};
+
+/// A 256-bit integer, least significant limb first.
+pub(super) type Limbs = [u64; 4];
+
+/// 2^256 mod p.
+const WRAP: u64 = (1 << 32) + 977;
+
+const P: Limbs = [WRAP.wrapping_neg(), u64::MAX, u64::MAX, u64::MAX];
+
+/// A residue modulo p. The limbs may exceed p; comparison and encoding reduce them.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Element(pub(super) Limbs);
+
+impl Element {
+    pub(super) const ZERO: Self = Self([0; 4]);
+    pub(super) const ONE: Self = Self([1, 0, 0, 0]);
+
+    /// Parses a big-endian integer, or returns `None` if it is not below p.
+    pub(super) fn from_bytes(bytes: &[u8; 32]) -> Option<Self> {
+        let element = Self(to_limbs(bytes));
+        (element.reduced() == element.0).then_some(element)
+    }
+
+    /// Returns the big-endian encoding of the representative below p.
+    pub(super) fn to_bytes(self) -> [u8; 32] {
+        let mut bytes = [0; 32];
+        for (chunk, limb) in bytes.rchunks_exact_mut(8).zip(self.reduced()) {
+            chunk.copy_from_slice(&limb.to_be_bytes());
+        }
+        bytes
+    }
+
+    /// Returns the representative below p.
+    #[inline]
+    fn reduced(self) -> Limbs {
+        let (difference, is_below_p) = sub_limbs(self.0, P);
+        if is_below_p { self.0 } else { difference }
+    }
+
+    #[inline(always)]
+    pub(super) fn is_zero(self) -> bool {
+        // The first test settles almost every case.
+        (self.0[0] == 0 || self.0[0] == P[0]) && self.reduced() == [0; 4]
+    }
+
+    pub(super) fn is_odd(self) -> bool {
+        self.reduced()[0] & 1 == 1
+    }
+
+    #[inline(always)]
+    pub(super) fn half(self) -> Self {
+        // Adding p makes an odd value even.
+        let mask = (self.0[0] & 1).wrapping_neg();
+        let ([a, b, c, d], carry) = add_limbs(self.0, [P[0] & mask, mask, mask, mask]);
+        let shift = |low: u64, high: u64| (low >> 1) | (high << 63);
+        Self([
+            shift(a, b),
+            shift(b, c),
+            shift(c, d),
+            shift(d, carry.into()),
+        ])
+    }
+
+    #[inline(always)]
+    pub(super) fn square(self) -> Self {
+        let [a, b, c, d] = self.0;
+        // The six products of different limbs, which count twice.
+        let (t1, carry) = a.carrying_mul(b, 0);
+        let (t2, carry) = a.carrying_mul(c, carry);
+        let (t3, t4) = a.carrying_mul(d, carry);
+        let (t3, carry) = b.carrying_mul(c, t3);
+        let (t4, t5) = b.carrying_mul_add(d, t4, carry);
+        let (t5, t6) = c.carrying_mul(d, t5);
+        let mixed = [0, t1, t2, t3, t4, t5, t6, 0];
+        let mut squares = [0; 8];
+        for i in 0..4 {
+            (squares[2 * i], squares[2 * i + 1]) = self.0[i].carrying_mul(self.0[i], 0);
+        }
+        // The square is below 2^512, so neither sum carries.
+        Self::from_wide(add_limbs(add_limbs(mixed, mixed).0, squares).0)
+    }
+
+    /// Reduces a 512-bit integer by replacing 2^256 with `WRAP`, twice.
+    #[inline(always)]
+    fn from_wide([a, b, c, d, e, f, g, h]: [u64; 8]) -> Self {
+        let ([a, b, c, d], top) = mul_add_row([a, b, c, d], [e, f, g, h], WRAP);
+        let (low, high) = top.carrying_mul(WRAP, 0);
+        let ([a, b], carry) = add_limbs([a, b], [low, high]);
+        if carry {
+            return Self([a, b, c, d]).add_slowly([0, 0, 1, 0]);
+        }
+        Self([a, b, c, d])
+    }
+
+    /// Adds with full carry propagation. The operators use it for carries that random operands
+    /// cause with a probability of 2^-31 or less.
+    #[inline(always)]
+    fn add_slowly(self, small: Limbs) -> Self {
+        std::hint::cold_path();
+        let (sum, carry) = add_limbs(self.0, small);
+        // After a carry the sum is below `small`, so this cannot carry again.
+        Self(add_limbs(sum, [wrap_if(carry), 0, 0, 0]).0)
+    }
+
+    /// The counterpart of [`Self::add_slowly`].
+    #[inline(always)]
+    fn sub_slowly(self, small: Limbs) -> Self {
+        std::hint::cold_path();
+        let (difference, borrow) = sub_limbs(self.0, small);
+        Self(sub_limbs(difference, [wrap_if(borrow), 0, 0, 0]).0)
+    }
+
+    /// Returns the inverse of a nonzero element, as its power p − 2.
+    fn invert(self) -> Self {
+        // `xN` is the power 2^N − 1, whose exponent is N ones.
+        let x2 = self.append(1, self);
+        let x3 = x2.append(1, self);
+        let x11 = x3.append(3, x3).append(3, x3).append(2, x2);
+        let x22 = x11.append(11, x11);
+        let x44 = x22.append(22, x22);
+        let x88 = x44.append(44, x44);
+        let x223 = x88.append(88, x88).append(44, x44).append(3, x3);
+        // In binary, p − 2 is 223 ones, a zero, 22 ones and 00001 011 01.
+        x223.append(23, x22)
+            .append(5, self)
+            .append(3, x2)
+            .append(2, self)
+    }
+
+    /// Shifts the exponent left by `bits` and adds the exponent of `low`.
+    fn append(self, bits: u32, low: Self) -> Self {
+        (0..bits).fold(self, |power, _| power.square()) * low
+    }
+}
+
+impl PartialEq for Element {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        (*self - *other).is_zero()
+    }
+}
+
+impl Add for Element {
+    type Output = Self;
+
+    #[inline(always)]
+    fn add(self, other: Self) -> Self {
+        let ([a, b, c, d], carry) = add_limbs(self.0, other.0);
+        let (a, carry) = a.overflowing_add(wrap_if(carry));
+        if carry {
+            return Self([a, b, c, d]).add_slowly([0, 1, 0, 0]);
+        }
+        Self([a, b, c, d])
+    }
+}
+
+impl Sub for Element {
+    type Output = Self;
+
+    #[inline(always)]
+    fn sub(self, other: Self) -> Self {
+        let ([a, b, c, d], borrow) = sub_limbs(self.0, other.0);
+        let (a, borrow) = a.overflowing_sub(wrap_if(borrow));
+        if borrow {
+            return Self([a, b, c, d]).sub_slowly([0, 1, 0, 0]);
+        }
+        Self([a, b, c, d])
+    }
+}
+
+impl Neg for Element {
+    type Output = Self;
+
+    #[inline(always)]
+    fn neg(self) -> Self {
+        Self(P) - self
+    }
+}
+
+impl Mul for Element {
+    type Output = Self;
+
+    #[inline(always)]
+    fn mul(self, other: Self) -> Self {
+        Self::from_wide(mul_limbs(self.0, other.0))
+    }
+}
+
+/// Replaces each value by its inverse, for one inversion in all and three multiplications each
+/// (Montgomery's trick). A zero stays zero and does not affect the others.
+pub(super) fn invert_all(values: &mut [Element]) {
+    let mut product = Element::ONE;
+    let mut products = vec![product; values.len()];
+    for (value, before) in values.iter().zip(&mut products) {
+        if !value.is_zero() {
+            *before = product;
+            product = product * *value;
+        }
+    }
+    let mut inverse = product.invert();
+    for (value, before) in values.iter_mut().zip(&products).rev() {
+        if !value.is_zero() {
+            (*value, inverse) = (inverse * *before, inverse * *value);
+        }
+    }
+}
+
+/// Parses a big-endian integer.
+#[inline]
+pub(super) fn to_limbs(bytes: &[u8; 32]) -> Limbs {
+    let (chunks, _) = bytes.as_chunks();
+    array::from_fn(|i| u64::from_be_bytes(chunks[3 - i]))
+}
+
+/// Returns the 512-bit product.
+#[inline(always)]
+pub(super) fn mul_limbs(x: Limbs, y: Limbs) -> [u64; 8] {
+    let ([a, b, c, d], e) = mul_add_row([0; 4], x, y[0]);
+    let ([b, c, d, e], f) = mul_add_row([b, c, d, e], x, y[1]);
+    let ([c, d, e, f], g) = mul_add_row([c, d, e, f], x, y[2]);
+    let ([d, e, f, g], h) = mul_add_row([d, e, f, g], x, y[3]);
+    [a, b, c, d, e, f, g, h]
+}
+
+/// Returns `sum + x · factor` as four limbs and a fifth.
+#[inline(always)]
+fn mul_add_row(sum: Limbs, x: Limbs, factor: u64) -> (Limbs, u64) {
+    let (mut low, mut high) = ([0; 4], [0; 4]);
+    for i in 0..4 {
+        (low[i], high[i]) = x[i].carrying_mul(factor, 0);
+    }
+    // The result is below 2^320, so neither sum carries.
+    let (row, _) = add_limbs(
+        [low[0], low[1], low[2], low[3], 0],
+        [0, high[0], high[1], high[2], high[3]],
+    );
+    let ([a, b, c, d, e], _) = add_limbs(row, [sum[0], sum[1], sum[2], sum[3], 0]);
+    ([a, b, c, d], e)
+}
+
+#[inline(always)]
+fn add_limbs<const N: usize>(mut x: [u64; N], y: [u64; N]) -> ([u64; N], bool) {
+    let mut carry = false;
+    for i in 0..N {
+        (x[i], carry) = x[i].carrying_add(y[i], carry);
+    }
+    (x, carry)
+}
+
+#[inline(always)]
+fn sub_limbs(mut x: Limbs, y: Limbs) -> (Limbs, bool) {
+    let mut borrow = false;
+    for i in 0..4 {
+        (x[i], borrow) = x[i].borrowing_sub(y[i], borrow);
+    }
+    (x, borrow)
+}
+
+/// Returns `WRAP` or zero without a branch, which would be unpredictable.
+#[inline(always)]
+fn wrap_if(condition: bool) -> u64 {
+    std::hint::select_unpredictable(condition, WRAP, 0)
+}
