@@ -1,4 +1,4 @@
-//! File modes that Kubernetes imposes on a pod's volumes.
+//! Detects a Kubernetes pod, and the file modes that the kubelet imposes on its volumes.
 //!
 //! Secret files must normally be private to their owner. A pod cannot always arrange that, and it
 //! has no other users to hide them from. These exceptions never apply outside a pod, where the same
@@ -14,8 +14,9 @@ use rustix::fs::{StatVfsMountFlags, fstatvfs};
 /// The bit that makes new files inherit their directory's group.
 const SETGID: u32 = 0o2000;
 
-/// The kubelet sets this variable in every container, even with `enableServiceLinks: false`.
-fn is_pod() -> bool {
+/// Returns whether this process runs in a pod. The kubelet sets the variable in every container,
+/// even with `enableServiceLinks: false`.
+pub(crate) fn is_pod() -> bool {
     env::var_os("KUBERNETES_SERVICE_HOST").is_some_and(|host| !host.is_empty())
 }
 

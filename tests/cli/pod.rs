@@ -139,15 +139,21 @@ fn network_key_may_be_a_secret_only_on_a_read_only_mount_of_a_pod() {
 }
 
 /// A Service has no DNS record until one of its pods is ready, so the first pod cannot wait for it.
+/// Elsewhere, such a name is a mistake or an outage.
 #[test]
-fn node_is_ready_while_its_service_name_does_not_resolve() {
+fn only_a_pod_is_ready_while_its_service_name_does_not_resolve() {
     // A label has at most 63 characters, so the lookup fails without asking any server.
     let service = "x".repeat(64);
-    let datadir = pod();
-    let node = datadir.up(&["--peer", &service]);
-    wait_until("the lookup has failed", || {
-        let cause = &datadir.json(&["rpc", "getnetworkinfo"])["why_no_peers"];
-        cause.as_str().is_some_and(|cause| cause.contains(&service))
-    });
-    assert_eq!(node.page("/ready"), "ready\n");
+    let up = |datadir: &DataDir| {
+        let node = datadir.up(&["--peer", &service]);
+        wait_until("the lookup has failed", || {
+            let cause = &datadir.json(&["rpc", "getnetworkinfo"])["why_no_peers"];
+            cause.as_str().is_some_and(|cause| cause.contains(&service))
+        });
+        node
+    };
+    let mut datadir = pod();
+    assert_eq!(up(&datadir).page("/ready"), "ready\n");
+    datadir.set(POD, "");
+    assert!(up(&datadir).page("/metrics").contains("\nquarry_ready 0\n"));
 }
