@@ -68,7 +68,8 @@ pub(crate) struct Diagnosis {
     pub(crate) alone: Option<String>,
     /// Why the node is behind all of its peers and not catching up, if it is.
     pub(crate) stuck: Option<&'static str>,
-    /// Whether every configured peer has turned out to be this node, so that none is to be awaited.
+    /// Whether every configured peer has turned out to be this node, or in a pod a service name
+    /// without addresses, so that none is to be awaited.
     pub(crate) has_only_itself: bool,
 }
 

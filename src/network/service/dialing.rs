@@ -24,6 +24,7 @@ use crate::network::handle::RemoveTarget;
 use crate::network::limits::{DIAL_TIMEOUT, MAX_MDNS_PEERS};
 use crate::network::peers::{Dialer, Peer, Slots, Source, TargetId, select_surplus};
 use crate::network::transport::{TcpFailure, short_reason};
+use crate::os::pod::is_pod;
 use crate::primitives::unix_now;
 
 /// Minimum age of a surplus outbound connection before it is closed, so that a peer from across a
@@ -269,6 +270,10 @@ impl DialManager {
             Ok(addresses) => addresses.into_iter().map(socket_address).collect(),
             Err(error) => {
                 tracing::debug!(%error, "DNS lookup failed");
+                // Elsewhere, the name is mistyped or DNS is down, and the peer is still expected.
+                if is_pod() {
+                    self.dialer.unresolved(target);
+                }
                 self.dial_failed(ctx, discovery, target, peer);
                 self.log_failure(ctx, target, &error.to_string());
                 return;

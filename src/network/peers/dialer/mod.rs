@@ -411,6 +411,7 @@ impl Dialer {
             return Vec::new();
         };
         target.is_self = addresses.is_empty();
+        target.is_unresolved = false;
         target.reached.retain(|(_, peer)| connected(peer));
         if !target.reached.is_empty() {
             target.quiet_until = now + FAILURE_LOG_INTERVAL;
@@ -449,12 +450,22 @@ impl Dialer {
         !self.targets.is_empty()
     }
 
-    /// Whether manual peers or bootnodes were given, and all have turned out to be this node.
+    /// Whether manual peers or bootnodes were given, and all have turned out to be this node or a
+    /// service name without addresses.
     pub(crate) fn has_only_itself(&self) -> bool {
         let is_given =
             |target: &&Target| matches!(target.source, Source::Manual | Source::Bootnode);
         let mut given = self.targets.values().filter(is_given).peekable();
-        (self.has_dropped_self || given.peek().is_some()) && given.all(|target| target.is_self)
+        (self.has_dropped_self || given.peek().is_some())
+            && given.all(|target| target.is_self || target.is_unresolved)
+    }
+
+    /// Records a failed lookup. A Kubernetes Service has no DNS record until one of its pods is
+    /// ready.
+    pub(crate) fn unresolved(&mut self, id: TargetId) {
+        if let Some(target) = self.targets.get_mut(&id) {
+            target.is_unresolved = target.is_service();
+        }
     }
 
     /// Like [`Self::remove_own_address`], for an address on which we listen. Returns the address of

@@ -67,6 +67,8 @@ pub(super) struct Target {
     pub(super) reached: Vec<(Multiaddr, PeerId)>,
     /// Whether this name last resolved only to our own addresses.
     pub(super) is_self: bool,
+    /// Whether the last lookup of this service name failed.
+    pub(super) is_unresolved: bool,
     pub(super) failures: u32,
     pub(super) next: Duration,
     /// Attempts in flight.
@@ -89,6 +91,7 @@ impl Target {
             peers: Vec::new(),
             reached: Vec::new(),
             is_self: false,
+            is_unresolved: false,
             failures: 0,
             next: when,
             in_flight: 0,
