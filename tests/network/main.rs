@@ -1,6 +1,7 @@
 //! P2P tests with in-process nodes on real sockets.
 
 mod attacks;
+mod blocks_versions;
 mod compact_blocks;
 mod fixture;
 mod floods;
