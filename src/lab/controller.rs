@@ -341,8 +341,25 @@ impl Controller {
         }
         let result = result?;
         let hash_rate = self.hash_rate.get().copied().unwrap_or(0.0);
-        links::follow(&layout, &self.sessions(), hash_rate, self.plan.seed)?;
-        Ok(result)
+        let errors = links::follow(&layout, &self.sessions(), hash_rate, self.plan.seed);
+        // A node that has gone gets its controls when it returns.
+        errors
+            .into_iter()
+            .map(|error| self.notice_exit(error))
+            .find(|error| !matches!(error, LabError::NodeDown(_)))
+            .map_or(Ok(result), Err)
+    }
+
+    /// Replaces the RPC error of a node that is stopping or has exited by [`LabError::NodeDown`].
+    fn notice_exit(&self, error: LabError) -> LabError {
+        let has_gone = |node: usize| {
+            self.member(&node.into())
+                .is_ok_and(|member| !member.is_running())
+        };
+        match error {
+            LabError::Rpc { node, .. } if has_gone(node) => LabError::NodeDown(node),
+            other => other,
+        }
     }
 
     /// Sends the running nodes the controls that they lack.
@@ -382,9 +399,18 @@ impl Controller {
 
     /// Applies an action, and returns once it has taken effect.
     pub(crate) fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
-        if *action != (Action::Down {}) && !self.wait_until(START_TIMEOUT, |model| model.started)? {
-            return Err(LabError::Timeout("the network to start".to_owned()));
+        if *action != (Action::Down {}) {
+            if !self.wait_until(START_TIMEOUT, |model| model.started)? {
+                return Err(LabError::Timeout("the network to start".to_owned()));
+            }
+            // The action must not count on a node that was told to stop just before it.
+            links::for_each(&self.members(), Member::is_running);
         }
+        self.perform(action)
+            .map_err(|error| self.notice_exit(error))
+    }
+
+    fn perform(&self, action: &Action) -> Result<Outcome, LabError> {
         match action {
             Action::Cut { groups } => self.cut(groups),
             Action::Heal {} => self.heal(),

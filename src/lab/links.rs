@@ -20,17 +20,15 @@ const PARALLEL_CALLS: usize = 16;
 pub(super) type Applied = BTreeMap<&'static str, Value>;
 
 /// Calls `work` for each node, several at a time, and returns the results in order.
-pub(super) fn for_each<T: Send>(
-    sessions: &[Arc<Session>],
-    work: impl Fn(&Session) -> T + Sync,
+pub(super) fn for_each<N: Send + Sync, T: Send>(
+    nodes: &[Arc<N>],
+    work: impl Fn(&N) -> T + Sync,
 ) -> Vec<T> {
     let work = &work;
     thread::scope(|scope| {
-        let chunks = sessions.chunks(sessions.len().div_ceil(PARALLEL_CALLS).max(1));
+        let chunks = nodes.chunks(nodes.len().div_ceil(PARALLEL_CALLS).max(1));
         let threads: Vec<_> = chunks
-            .map(|chunk| {
-                scope.spawn(move || Vec::from_iter(chunk.iter().map(|session| work(session))))
-            })
+            .map(|chunk| scope.spawn(move || Vec::from_iter(chunk.iter().map(|node| work(node)))))
             .collect();
         let results = threads.into_iter().map(|thread| thread.join());
         results
@@ -40,13 +38,13 @@ pub(super) fn for_each<T: Send>(
 }
 
 /// Sends each running node the controls that differ from those it has. `hash_rate` is the total of
-/// all nodes. A node that fails does not keep the others from following.
+/// all nodes. Returns the errors: a node that fails does not keep the others from following.
 pub(super) fn follow(
     layout: &Layout,
     sessions: &[Arc<Session>],
     hash_rate: f64,
     seed: u64,
-) -> Result<(), LabError> {
+) -> Vec<LabError> {
     let running: BTreeMap<_, _> = sessions
         .iter()
         .map(|session| (session.number, session))
@@ -96,9 +94,9 @@ pub(super) fn follow(
                 applied.insert(method, params);
             }
         }
-        Ok(())
+        Ok::<_, LabError>(())
     });
-    results.into_iter().collect()
+    results.into_iter().filter_map(Result::err).collect()
 }
 
 fn link(peer_id: &str, shape: LinkShape) -> Value {

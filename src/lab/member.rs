@@ -1,9 +1,10 @@
 //! One node of a lab: its process, its RPC connection, and the thread that follows both.
 
 use std::process::{Child, ExitStatus};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -20,6 +21,11 @@ use crate::rpc::{Client, ClientError};
 
 /// Timeout of an RPC call, so that a frozen node cannot block the lab.
 const RPC_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout of the call that checks whether a node is running. A frozen node delays each action by
+/// this much.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a node may take from its first failed call to its exit.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval at which a node that is starting or exiting is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
 
@@ -35,6 +41,8 @@ pub(super) struct Session {
     pub(super) payout: Option<String>,
     /// The controls that this run has received.
     pub(super) applied: Mutex<Applied>,
+    /// Whether its event stream is open. A node closes it as soon as it begins to shut down.
+    is_streaming: AtomicBool,
 }
 
 impl Session {
@@ -55,6 +63,7 @@ impl Session {
             address,
             client,
             applied: Mutex::default(),
+            is_streaming: AtomicBool::new(false),
         })
     }
 
@@ -149,6 +158,29 @@ impl Member {
             .session
             .clone()
             .ok_or(LabError::NodeDown(self.number))
+    }
+
+    /// Returns true if the node is up and is not shutting down. For a node that is stopping or has
+    /// just exited, first waits until the log shows it as down.
+    pub(super) fn is_running(&self) -> bool {
+        let begin = Instant::now();
+        while let Ok(session) = self.session() {
+            // A stopping node may return an error, reset or refuse the connection, or leave it in
+            // the backlog.
+            let is_alive = match session
+                .client
+                .call_within("uptime", json!([]), PROBE_TIMEOUT)
+            {
+                Ok(_) => true,
+                Err(ClientError::Timeout(_)) => session.is_streaming.load(Ordering::SeqCst),
+                Err(_) => false,
+            };
+            if is_alive || begin.elapsed() > EXIT_TIMEOUT {
+                return true;
+            }
+            sleep(POLL_INTERVAL);
+        }
+        false
     }
 
     /// Returns the process ID, if there is a process.
@@ -254,6 +286,7 @@ impl Member {
             if let Some(session) = &session {
                 // The node is up once the lab knows its tip and misses none of its events.
                 let up = || {
+                    session.is_streaming.store(true, Ordering::SeqCst);
                     let mut process = lock(&self.process);
                     if process.session.replace(Arc::clone(session)).is_none() {
                         self.report(NodeState::Up, session.explorer(), None);
@@ -263,6 +296,7 @@ impl Member {
                 if let Err(error) = observer.follow(session, up) {
                     tracing::debug!(node = self.number, %error, "the event stream has ended");
                 }
+                session.is_streaming.store(false, Ordering::SeqCst);
             }
             sleep(POLL_INTERVAL);
         };

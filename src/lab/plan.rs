@@ -18,7 +18,7 @@ pub(crate) const SCENARIO_CHAIN: &str = "scenario";
 
 /// The allowed block times. A node needs a few milliseconds for each block.
 const BLOCK_TIMES: RangeInclusive<Duration> = Duration::from_millis(20)..=Duration::from_secs(3600);
-/// The fixed target of a lab's own chain: 65,537 hashes per block. That is enough for block
+/// The fixed target of a chain that a lab creates: 65,537 hashes per block. That is enough for block
 /// intervals to be exponential, and leaves the cores to the nodes at any block time.
 const TARGET: CompactTarget = CompactTarget(0x1f00_ffff);
 /// How far from 100 the sum of the shares may be, so that 33.3,33.3,33.3 is accepted.
@@ -196,7 +196,7 @@ pub(crate) fn format_groups(groups: &[Vec<usize>]) -> String {
     groups.iter().map(ranges).collect::<Vec<_>>().join(" | ")
 }
 
-/// The parameters of a lab's own chain that a scenario can choose.
+/// The consensus parameters that a scenario can choose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ChainParameters {
     pub(crate) subsidy: Amount,
