@@ -1,60 +1,70 @@
 //! In-memory UTXO cache, which saves disk reads for recently created coins during IBD.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 
 use crate::primitives::{Coin, OutPoint, UtxoDiff};
 
 /// Maximum coins per generation: the capacity of a hash table with 2^18 slots, about 21 MB. Small
 /// in tests, so that they exercise eviction.
-const GENERATION: usize = if cfg!(test) { 8 } else { (1 << 18) / 8 * 7 };
+const GENERATION: usize = if cfg!(test) { 4 } else { (1 << 18) / 8 * 7 };
+/// Maximum number of generations. Each saves database reads, and adds a probe to every lookup.
+const GENERATIONS: usize = 4;
 
-/// A two-generation cache of a subset of the stored UTXO set.
+type Generation = HashMap<OutPoint, Coin>;
+
+/// The most recently created coins of the stored UTXO set. The cache grows by whole generations,
+/// because a single table would double its memory at a time.
 ///
 /// # Invariants
 /// Every cached coin equals the stored coin. After each commit, the caller must therefore pass the
-/// diff to [`CoinCache::apply`] or clear the cache. An outpoint is in at most one generation.
+/// diff to [`CoinCache::apply`] or clear the cache.
 #[derive(Default)]
 pub(super) struct CoinCache {
-    young: HashMap<OutPoint, Coin>,
-    old: HashMap<OutPoint, Coin>,
+    /// Newest first. A coin in a newer generation hides one in an older generation.
+    generations: VecDeque<Generation>,
 }
 
 impl CoinCache {
     pub fn get(&self, outpoint: &OutPoint) -> Option<Coin> {
-        let found = self.young.get(outpoint);
-        found.or_else(|| self.old.get(outpoint)).copied()
+        let mut generations = self.generations.iter();
+        generations.find_map(|coins| coins.get(outpoint)).copied()
     }
 
     /// Applies a committed UTXO diff.
     pub fn apply(&mut self, diff: &UtxoDiff) {
-        for (outpoint, _) in diff.spent() {
-            if self.young.remove(outpoint).is_none() {
-                self.old.remove(outpoint);
+        for coins in &mut self.generations {
+            for (outpoint, _) in diff.spent() {
+                coins.remove(outpoint);
             }
         }
         for (outpoint, coin) in diff.created() {
-            if self.is_young_full() {
-                std::mem::swap(&mut self.young, &mut self.old);
-                self.young.clear();
+            if self.generations.front().is_none_or(is_full) {
+                self.start_generation();
             }
-            // Otherwise a stale coin with the same outpoint could resurface from the old
-            // generation.
-            self.old.remove(outpoint);
-            self.young.insert(*outpoint, *coin);
+            self.generations[0].insert(*outpoint, *coin);
         }
     }
 
-    /// Removals leave tombstones that reduce a table's capacity. The table therefore also counts
-    /// as full if the next insertion would double it beyond the size of a generation.
-    fn is_young_full(&self) -> bool {
-        let len = self.young.len();
-        len >= GENERATION || (len > GENERATION / 2 && len == self.young.capacity())
+    /// Adds an empty generation. At the limit, it takes over the memory of the oldest one.
+    fn start_generation(&mut self) {
+        let is_at_limit = self.generations.len() == GENERATIONS;
+        let oldest = self.generations.pop_back_if(|_| is_at_limit);
+        let mut coins = oldest.unwrap_or_default();
+        coins.clear();
+        self.generations.push_front(coins);
     }
 
     /// Empties the cache and frees its memory.
     pub fn clear(&mut self) {
         *self = Self::default();
     }
+}
+
+/// Removals leave tombstones that reduce a table's capacity. A generation therefore also counts as
+/// full if the next insertion would double its table beyond the intended size.
+fn is_full(coins: &Generation) -> bool {
+    let len = coins.len();
+    len >= GENERATION || (len > GENERATION / 2 && len == coins.capacity())
 }
 
 #[cfg(test)]
@@ -98,7 +108,8 @@ mod tests {
                     }
                 }
                 cache.apply(&diff);
-                prop_assert!(cache.young.len() + cache.old.len() <= 2 * GENERATION);
+                let cached: usize = cache.generations.iter().map(HashMap::len).sum();
+                prop_assert!(cached <= GENERATIONS * GENERATION);
                 for number in 0..=40 {
                     if let Some(found) = cache.get(&outpoint(number)) {
                         prop_assert_eq!(stored.get(&outpoint(number)), Some(&found));
