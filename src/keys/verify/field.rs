@@ -93,7 +93,7 @@ impl Element {
     /// Reduces a 512-bit integer by replacing 2^256 with `WRAP`, twice.
     #[inline(always)]
     fn from_wide([a, b, c, d, e, f, g, h]: [u64; 8]) -> Self {
-        let ([a, b, c, d], top) = mul_add_row([a, b, c, d], [e, f, g, h], WRAP);
+        let [a, b, c, d, top] = mul_add_row([a, b, c, d], [e, f, g, h], WRAP);
         let (low, high) = top.carrying_mul(WRAP, 0);
         let ([a, b], carry) = add_limbs([a, b], [low, high]);
         if carry {
@@ -225,34 +225,34 @@ pub(super) fn to_limbs(bytes: &[u8; 32]) -> Limbs {
 /// Returns the 512-bit product.
 #[inline(always)]
 pub(super) fn mul_limbs(x: Limbs, y: Limbs) -> [u64; 8] {
-    let ([a, b, c, d], e) = mul_add_row([0; 4], x, y[0]);
-    let ([b, c, d, e], f) = mul_add_row([b, c, d, e], x, y[1]);
-    let ([c, d, e, f], g) = mul_add_row([c, d, e, f], x, y[2]);
-    let ([d, e, f, g], h) = mul_add_row([d, e, f, g], x, y[3]);
+    let [a, b, c, d, e] = mul_row(x, y[0]);
+    let [b, c, d, e, f] = mul_add_row([b, c, d, e], x, y[1]);
+    let [c, d, e, f, g] = mul_add_row([c, d, e, f], x, y[2]);
+    let [d, e, f, g, h] = mul_add_row([d, e, f, g], x, y[3]);
     [a, b, c, d, e, f, g, h]
 }
 
-/// Returns `sum + x · factor` as four limbs and a fifth.
+/// Returns `x · factor`.
 #[inline(always)]
-fn mul_add_row(sum: Limbs, x: Limbs, factor: u64) -> (Limbs, u64) {
-    let (mut low, mut high) = ([0; 4], [0; 4]);
+fn mul_row(x: Limbs, factor: u64) -> [u64; 5] {
+    let (mut low, mut high) = ([0; 5], [0; 5]);
     for i in 0..4 {
-        (low[i], high[i]) = x[i].carrying_mul(factor, 0);
+        (low[i], high[i + 1]) = x[i].carrying_mul(factor, 0);
     }
-    // The result is below 2^320, so neither sum carries.
-    let (row, _) = add_limbs(
-        [low[0], low[1], low[2], low[3], 0],
-        [0, high[0], high[1], high[2], high[3]],
-    );
-    let ([a, b, c, d, e], _) = add_limbs(row, [sum[0], sum[1], sum[2], sum[3], 0]);
-    ([a, b, c, d], e)
+    add_limbs(low, high).0
+}
+
+/// Returns `sum + x · factor`, which is below 2^320.
+#[inline(always)]
+fn mul_add_row([a, b, c, d]: Limbs, x: Limbs, factor: u64) -> [u64; 5] {
+    add_limbs(mul_row(x, factor), [a, b, c, d, 0]).0
 }
 
 #[inline(always)]
 fn add_limbs<const N: usize>(mut x: [u64; N], y: [u64; N]) -> ([u64; N], bool) {
     let mut carry = false;
     for i in 0..N {
-        (x[i], carry) = x[i].carrying_add(y[i], carry);
+        (x[i], carry) = carrying_add(x[i], y[i], carry);
     }
     (x, carry)
 }
@@ -261,9 +261,38 @@ fn add_limbs<const N: usize>(mut x: [u64; N], y: [u64; N]) -> ([u64; N], bool) {
 fn sub_limbs(mut x: Limbs, y: Limbs) -> (Limbs, bool) {
     let mut borrow = false;
     for i in 0..4 {
-        (x[i], borrow) = x[i].borrowing_sub(y[i], borrow);
+        (x[i], borrow) = borrowing_sub(x[i], y[i], borrow);
     }
     (x, borrow)
+}
+
+/// On x86-64 the compiler breaks up chains of the portable operation, but not of the intrinsic.
+#[inline(always)]
+fn carrying_add(x: u64, y: u64, carry: bool) -> (u64, bool) {
+    cfg_select! {
+        target_arch = "x86_64" => {
+            let mut sum = 0;
+            let carry = std::arch::x86_64::_addcarry_u64(carry.into(), x, y, &mut sum);
+            (sum, carry != 0)
+        }
+        _ => {
+            x.carrying_add(y, carry)
+        }
+    }
+}
+
+#[inline(always)]
+fn borrowing_sub(x: u64, y: u64, borrow: bool) -> (u64, bool) {
+    cfg_select! {
+        target_arch = "x86_64" => {
+            let mut difference = 0;
+            let borrow = std::arch::x86_64::_subborrow_u64(borrow.into(), x, y, &mut difference);
+            (difference, borrow != 0)
+        }
+        _ => {
+            x.borrowing_sub(y, borrow)
+        }
+    }
 }
 
 /// Returns `WRAP` or zero without a branch, which would be unpredictable.
