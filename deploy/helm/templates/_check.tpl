@@ -1,0 +1,29 @@
+{{/* Rejects what values.schema.json cannot express, or could not explain. */}}
+{{- define "quarry.check" }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,51}$" .Release.Name) }}
+{{- fail "the release name becomes a Service's: start it with a letter, and use at most 52 letters, digits and hyphens" }}
+{{- end }}
+
+{{- if contains "\x00" .Values.chainSpec }}
+{{- fail "chainSpec is not UTF-8: save the file as UTF-8 instead of UTF-16" }}
+{{- end }}
+{{- $hasBits := include "quarry.chainField" (list . "bits") | regexMatch "^[[:xdigit:]]{8}$" }}
+{{- $hasSpacing := include "quarry.chainField" (list . "target_spacing") | regexMatch "^[1-9][0-9_]*$" }}
+{{- if not (and $hasBits $hasSpacing) }}
+{{- fail "chainSpec has no valid target_spacing or genesis.bits: write the output of `quarry chain show` to a file, and pass --set-file chainSpec=FILE" }}
+{{- end }}
+
+{{- if .Values.blockTime }}
+{{- if ne (include "quarry.chainField" (list . "rule")) "fixed" }}
+{{- fail "blockTime needs a chain with a fixed difficulty: this chainSpec adjusts its difficulty to its own target_spacing" }}
+{{- end }}
+{{- $seconds := include "quarry.blockSeconds" . | float64 }}
+{{- if or (lt $seconds 0.02) (gt $seconds 3600.0) }}
+{{- fail (printf "blockTime is %s: expected 20ms to 60m" .Values.blockTime) }}
+{{- end }}
+{{- end }}
+
+{{- if and .Values.dashboard.enabled (gt (int .Values.nodes) 256) }}
+{{- fail (printf "nodes is %d, but the dashboard controls at most 256: set dashboard.enabled=false" (int .Values.nodes)) }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,95 @@
+{{- if .Values.dashboard.enabled }}
+{{- $component := list . "dashboard" }}
+{{- $name := printf "%s-dashboard" .Release.Name }}
+{{- $credentials := include "quarry.credentialsSecret" . }}
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  labels: {{- include "quarry.labels" $component | nindent 4 }}
+spec:
+  selector: {{- include "quarry.selector" $component | nindent 4 }}
+  ports:
+    - {name: http, port: 7660}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+  labels: {{- include "quarry.labels" $component | nindent 4 }}
+spec:
+  replicas: 1
+  # Two labs would overwrite each other's links.
+  strategy:
+    type: Recreate
+  selector:
+    matchLabels: {{- include "quarry.selector" $component | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "quarry.selector" $component | nindent 8 }}
+        {{- include "quarry.networkLabel" . | nindent 8 }}
+    spec:
+      {{- include "quarry.pod" . | nindent 6 }}
+      containers:
+        - name: dashboard
+          {{- include "quarry.container" . | nindent 10 }}
+          args:
+            - network
+            - attach
+            - --nodes=$(NODES)
+            {{- /* Always given, so that a mesh does not outgrow the lab's limit on links. */}}
+            - --topology={{ .Values.dashboard.topology | default (ternary "random:8" "mesh" (gt (int .Values.nodes) 16)) }}
+            {{- with .Values.blockTime }}
+            - --block-time={{ . }}
+            {{- end }}
+            {{- range .Values.dashboard.args }}
+            - {{ quote . }}
+            {{- end }}
+          env:
+            - name: NODES
+              valueFrom:
+                configMapKeyRef:
+                  name: {{ .Release.Name | quote }}
+                  key: nodes
+            - name: QUARRY_ALLOW_HOST
+              value: {{ printf "%[1]s,%[1]s.%[2]s,%[1]s.%[2]s.svc" $name .Release.Namespace }}
+            - {name: QUARRY_ATTACH, value: {{ include "quarry.host" . | quote }}}
+            - {name: QUARRY_CHAIN, value: /config/chain.toml}
+            - {name: QUARRY_DASHBOARD_LISTEN, value: "0.0.0.0:7660"}
+            - name: QUARRY_DASHBOARD_TOKEN
+              valueFrom:
+                secretKeyRef:
+                  name: {{ $credentials | quote }}
+                  key: dashboard-token
+            - {name: QUARRY_DATADIR, value: /data}
+            - {name: QUARRY_RPC_PASSWORD_FILE, value: /secrets/rpc-password}
+            - {name: QUARRY_RPC_USER, value: lab}
+          ports:
+            - {name: http, containerPort: 7660}
+          livenessProbe:
+            httpGet: {path: /healthy, port: http}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /healthy, port: http}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources: {{- .Values.dashboard.resources | default dict | toYaml | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: config, mountPath: /config, readOnly: true}
+            - {name: credentials, mountPath: /secrets, readOnly: true}
+      volumes:
+        - name: data
+          emptyDir: {}
+        - name: config
+          configMap:
+            name: {{ .Release.Name | quote }}
+            items: [{key: chain.toml, path: chain.toml}]
+        - name: credentials
+          secret:
+            secretName: {{ $credentials | quote }}
+            defaultMode: 0440
+            items: [{key: rpc-password, path: rpc-password}]
+{{- end }}

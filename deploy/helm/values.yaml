@@ -1,0 +1,67 @@
+# Number of mining nodes. Each is a pod with a volume of its own, which outlives the pod.
+nodes: 3
+
+# The image that `make docker` builds. Push it to a registry, or load it into the cluster.
+image:
+  repository: quarry
+  tag: latest
+  pullPolicy: IfNotPresent
+# Secrets with the registry's credentials, such as [{name: registry}].
+imagePullSecrets: []
+
+# The text of a chain spec: --set-file chainSpec=mynet.toml. The default is files/lab.toml, whose
+# difficulty is fixed.
+chainSpec: ""
+# Mean block interval, such as 500ms, 2s or 1m, on a chain with a fixed difficulty. The default is
+# the spec's target_spacing.
+blockTime: ""
+
+# Makes the network private: nodes without its pre-shared key cannot connect.
+networkKey:
+  # Generates a key at the first installation.
+  enabled: false
+  # Uses the entry `network.key` of this Secret instead, whether or not `enabled` is set.
+  existingSecret: ""
+
+# The RPC password of the user `lab` and the dashboard's token are generated at the first
+# installation. Upgrades read them back from the cluster, which `helm template` cannot do.
+credentials:
+  # Uses the entries `rpc-password`, `rpc-auth` and `dashboard-token` of this Secret instead.
+  # `quarry rpc-auth lab` prints the first two. A token has 16 to 128 letters and digits.
+  existingSecret: ""
+
+# Each node's volume. Kubernetes does not let an upgrade change these.
+storage:
+  size: 1Gi
+  # The default is the cluster's default StorageClass.
+  className: ""
+
+# Variables for the nodes, such as QUARRY_LOG_LEVEL: debug. They override the chart's own.
+env: {}
+
+# There is no memory limit, because a node's memory grows with its chain.
+resources:
+  requests:
+    cpu: 20m
+    memory: 64Mi
+
+# Lets Prometheus discover each node's /metrics.
+prometheus:
+  annotations: true
+
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+affinity: {}
+
+# Runs `quarry network attach`, which links the nodes, paces their miners and serves the dashboard.
+dashboard:
+  enabled: true
+  # mesh, ring, line, star or random:DEGREE. The default is mesh, and random:8 above 16 nodes.
+  topology: ""
+  # More flags, such as ["--latency=100ms", "--traffic=1"].
+  args: []
+  resources:
+    requests:
+      cpu: 50m
+      memory: 64Mi
