@@ -52,6 +52,19 @@ pub(crate) enum Action {
     Down {},
 }
 
+impl Action {
+    /// Returns the action's name if it needs control of a node's process.
+    pub(super) const fn process_verb(&self) -> Option<&'static str> {
+        match self {
+            Self::Add {} => Some("add"),
+            Self::Stop { .. } => Some("stop"),
+            Self::Kill { .. } => Some("kill"),
+            Self::Start { .. } => Some("start"),
+            _ => None,
+        }
+    }
+}
+
 const fn one() -> NonZeroU32 {
     NonZeroU32::MIN
 }

@@ -9,9 +9,9 @@ use serde_json::json;
 use super::controller::Controller;
 use super::event::Level;
 use super::links::for_each;
-use super::member::Session;
 use super::model::Model;
 use super::plan::format_groups;
+use super::session::Session;
 use super::{LabError, lock};
 use crate::primitives::BlockHash;
 
@@ -50,6 +50,13 @@ pub(super) fn maintain(controller: &Controller) {
     }
 }
 
+/// Admits the nodes that an attached lab finds.
+pub(super) fn find_nodes(controller: &Controller) {
+    if let Some(finder) = controller.finder() {
+        finder.watch(controller);
+    }
+}
+
 /// Sends background payments at the current rate.
 pub(super) fn send_traffic(controller: &Controller) {
     while send_at_one_rate(controller).is_ok() {}
@@ -82,7 +89,11 @@ fn send_at_one_rate(controller: &Controller) -> Result<(), LabError> {
     }
 }
 
+/// Sends one payment. Returns false if the traffic falls short by it.
 fn send_payment(controller: &Controller) -> bool {
+    if controller.is_lent() {
+        return true;
+    }
     let mut traffic = lock(&controller.traffic);
     let sender = traffic.sender();
     let tip = controller

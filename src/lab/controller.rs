@@ -1,4 +1,4 @@
-//! The controller: starts a lab's nodes and applies actions to them.
+//! The controller: starts or attaches a lab's nodes, and applies actions to them.
 //!
 //! Every method blocks, and any thread may call it.
 
@@ -12,17 +12,20 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::action::{Action, LinkChange, Outcome, Payment};
+use super::attach::{Attachment, Contact, Finder};
 use super::background;
 use super::event::{Event, Level, NodeState};
 use super::layout::{self, Layout};
 use super::links::{self, Convergence};
 use super::log::Log;
-use super::member::{Member, Session};
+use super::member::Member;
 use super::model::Model;
 use super::observer::Observer;
 use super::payments::{self, Funding, History};
 use super::plan::{self, Plan, format_groups};
 use super::process::{Launcher, Options};
+use super::session::Session;
+use super::topology::Topology;
 use super::traffic::Traffic;
 use super::values::{Bandwidth, Delay, NodeRef};
 use super::{Lab, LabError, lock};
@@ -50,10 +53,16 @@ const MAX_HASH_RATE: f64 = 50e6;
 /// Maximum length of a payment's label, in characters.
 pub(super) const MAX_LABEL_LENGTH: usize = 80;
 
+/// Where a lab's nodes come from.
+enum Source {
+    Processes(Box<Launcher>),
+    Attached(Box<Finder>),
+}
+
 /// A running lab.
 pub(crate) struct Controller {
     plan: Plan,
-    launcher: Launcher,
+    source: Source,
     log: Log,
     observer: Arc<Observer>,
     stop: CancellationToken,
@@ -79,7 +88,24 @@ impl Controller {
         stop: CancellationToken,
     ) -> Result<Arc<Self>, LabError> {
         let layout = plan.layout()?;
-        let launcher = Launcher::new(lab, &plan, options)?;
+        let source = Source::Processes(Box::new(Launcher::new(lab, &plan, options)?));
+        Ok(Self::new(plan, layout, source, stop))
+    }
+
+    /// Like [`Self::start`], for nodes that run without the lab. Without `lab`, nothing is locked,
+    /// and the caller must hold a [`Lease`](super::attach::Lease).
+    pub(crate) fn attach(
+        lab: Option<&Lab>,
+        plan: Plan,
+        attachment: Attachment,
+        stop: CancellationToken,
+    ) -> Result<Arc<Self>, LabError> {
+        let layout = plan.layout_for(&[None], Topology::Mesh)?;
+        let source = Source::Attached(Box::new(Finder::new(attachment, lab)?));
+        Ok(Self::new(plan, layout, source, stop))
+    }
+
+    fn new(plan: Plan, layout: Layout, source: Source, stop: CancellationToken) -> Arc<Self> {
         raise_fd_limit(FILE_DESCRIPTORS);
         let log = Log::new();
         log.push(Event::Lab {
@@ -89,9 +115,10 @@ impl Controller {
             topology: plan.topology.to_string(),
             started_at: log.started_at(),
             version: env!("CARGO_PKG_VERSION"),
+            attached: matches!(source, Source::Attached(_)),
         });
-        Ok(Arc::new(Self {
-            launcher,
+        Arc::new(Self {
+            source,
             observer: Arc::new(Observer::new(log.clone())),
             log,
             stop,
@@ -102,21 +129,24 @@ impl Controller {
             payments: History::default(),
             is_waiting: AtomicBool::new(false),
             plan,
-        }))
+        })
     }
 
-    /// Starts and links the nodes, funds the traffic and starts mining.
+    /// Starts or finds the nodes, links them, funds the traffic and starts mining.
     pub(crate) fn bring_up(self: &Arc<Self>) -> Result<(), LabError> {
-        let layout = lock(&self.layout).clone();
-        for name in &layout.names {
-            self.add_member(name)?;
+        match self.finder() {
+            Some(finder) => self.attach_first_nodes(finder)?,
+            None => {
+                let names = lock(&self.layout).names.clone();
+                for name in &names {
+                    self.start_member(&self.add_member(name))?;
+                }
+            }
         }
-        for event in layout.events_since(None) {
+        for event in lock(&self.layout).events_since(None) {
             self.log.push(event);
         }
-        for member in self.members() {
-            self.wait_until_up(&member)?;
-        }
+        self.wait_until_all_up()?;
         self.send_controls()?;
         self.wait_for_links(START_TIMEOUT)?;
         // A node may have a stored reason to stay behind, such as an invalidated block.
@@ -124,13 +154,20 @@ impl Controller {
             self.log.note(Level::Warning, "some nodes have less work than others: they are still syncing, or reject the best chain");
         }
         self.set_traffic(self.plan.traffic)?;
-        let chain = self.rpc(1, "getblockchaininfo", json!([]))?;
+        let first = self.sessions().first().map_or(1, |session| session.number);
+        let chain = self.rpc(first, "getblockchaininfo", json!([]))?;
         let work = chain["difficulty"].as_f64().unwrap_or(0.0) * HASHES_PER_DIFFICULTY;
         let rate = self
             .plan
             .interval()
             .map_or(0.0, |interval| work / interval.as_secs_f64());
-        self.hash_rate.get_or_init(|| rate.min(MAX_HASH_RATE));
+        // Attached nodes have reached their difficulty with cores of their own.
+        let limit = if self.is_attached() {
+            rate
+        } else {
+            MAX_HASH_RATE
+        };
+        self.hash_rate.get_or_init(|| rate.min(limit));
         self.change(|layout| {
             layout.mining = self.plan.mining;
             self.log.push(Event::Started);
@@ -139,6 +176,7 @@ impl Controller {
         for (name, work) in [
             ("maintenance", background::maintain as fn(&Self)),
             ("traffic", background::send_traffic),
+            ("search", background::find_nodes),
         ] {
             let controller = Arc::clone(self);
             let spawned = thread::Builder::new()
@@ -149,9 +187,88 @@ impl Controller {
         Ok(())
     }
 
-    /// Shuts down all nodes gracefully, and kills those that miss the timeout.
+    fn attach_first_nodes(&self, finder: &Finder) -> Result<(), LabError> {
+        let contacts = finder.gather(self)?;
+        let mut names = Vec::from_iter(contacts.iter().map(|contact| contact.name.as_deref()));
+        let attachment = &finder.attachment;
+        let layout = if attachment.is_scenario {
+            self.plan.layout()?
+        } else if attachment.has_default_topology {
+            self.plan
+                .layout_for(&names, Topology::default_for(names.len()))?
+        } else {
+            self.plan.layout_for(&names, self.plan.topology.clone())?
+        };
+        for (name, contact) in layout.names.iter().zip(&contacts) {
+            self.attach_member(&self.add_member(name), Arc::clone(contact))?;
+        }
+        // A strategy's node has no links, so it must get the others' chain before the start.
+        if self.plan.allow_disconnected {
+            names.fill(None);
+            *lock(&self.layout) = self.plan.layout_for(&names, Topology::Star)?;
+            self.wait_until_all_up()?;
+            self.send_controls()?;
+            self.wait_for_convergence(START_TIMEOUT)?;
+        }
+        *lock(&self.layout) = layout;
+        Ok(())
+    }
+
+    /// Adds a node that has appeared, and links it.
+    pub(super) fn admit(&self, contact: Arc<Contact>) -> Result<(), LabError> {
+        let is_default = self
+            .finder()
+            .is_some_and(|finder| finder.attachment.has_default_topology);
+        let member = self.change(|layout| {
+            if is_default {
+                layout.topology = Topology::default_for(layout.names.len() + 1);
+            }
+            let number = layout.add_node(contact.name.as_deref())?;
+            let member = self.add_member(&layout.names[number - 1]);
+            self.attach_member(&member, contact).map(|()| member)
+        })?;
+        self.wait_until_up(&member)?;
+        self.send_controls()
+    }
+
+    /// Gives a node that has returned its links, its side of a partition and its share.
+    pub(super) fn readmit(
+        &self,
+        member: &Arc<Member>,
+        contact: Arc<Contact>,
+    ) -> Result<(), LabError> {
+        self.attach_member(member, contact)?;
+        // A stream that fails again logs no event, so this polls.
+        let begin = Instant::now();
+        while member.session().is_err()
+            && member.contact().is_some()
+            && begin.elapsed() < SETTLE_TIMEOUT
+        {
+            sleep(POLL_INTERVAL);
+        }
+        self.send_controls()
+    }
+
+    /// Shuts down all nodes gracefully, and kills those that miss the timeout. Attached nodes get
+    /// their own settings back instead, and keep running.
     pub(crate) fn shutdown(&self) -> Result<(), LabError> {
         self.stop.cancel();
+        if let Some(finder) = self.finder() {
+            // Under this lock no controls are being sent.
+            let _layout = lock(&self.layout);
+            let members = self.members();
+            // A scenario that has borrowed the nodes restores them when it ends.
+            if !self.is_lent() {
+                finder.release(
+                    members
+                        .iter()
+                        .filter_map(|member| member.contact())
+                        .collect(),
+                );
+            }
+            members.iter().for_each(|member| member.detach());
+            return Ok(());
+        }
         let end_all = |kill| {
             // Under this lock no node is being started.
             for member in lock(&self.members).iter() {
@@ -184,9 +301,29 @@ impl Controller {
         &self.stop
     }
 
-    /// Returns a node's data directory.
-    pub(crate) fn datadir(&self, number: usize) -> DataDir {
-        self.launcher.datadir(number)
+    /// Returns a node's data directory, unless the node is attached.
+    pub(crate) fn datadir(&self, number: usize) -> Option<DataDir> {
+        match &self.source {
+            Source::Processes(launcher) => Some(launcher.datadir(number)),
+            Source::Attached(_) => None,
+        }
+    }
+
+    pub(super) fn finder(&self) -> Option<&Finder> {
+        match &self.source {
+            Source::Processes(_) => None,
+            Source::Attached(finder) => Some(finder),
+        }
+    }
+
+    /// Returns true if the nodes run without the lab.
+    pub(crate) fn is_attached(&self) -> bool {
+        self.finder().is_some()
+    }
+
+    /// Returns true while a scenario in another process controls the nodes.
+    pub(super) fn is_lent(&self) -> bool {
+        matches!(self.finder().map(Finder::hold), Some(Err(LabError::Lent)))
     }
 
     pub(super) fn observer(&self) -> &Observer {
@@ -223,7 +360,8 @@ impl Controller {
             .log
             .model(|model| model.nodes.iter().map(|node| node.state).collect());
         let members = self.members();
-        if !states.iter().all(|state| state.is_down())
+        if self.is_attached()
+            || !states.iter().all(|state| state.is_down())
             || members.iter().any(|member| member.is_dismissed())
         {
             return None;
@@ -232,7 +370,9 @@ impl Controller {
             .iter()
             .zip(states)
             .find(|(_, state)| *state == NodeState::Failed);
-        Some(failed.map_or(Ok(()), |(member, _)| Err(member.exit_error())))
+        Some(failed.map_or(Ok(()), |(member, _)| {
+            Err(member.exit_error(self.datadir(member.number)))
+        }))
     }
 
     /// Waits until the state meets `condition`. Returns false on timeout.
@@ -269,8 +409,17 @@ impl Controller {
                 "node {} to start",
                 member.number
             ))),
-            _ => Err(member.exit_error()),
+            // An attached node may come and go at any time.
+            Some(NodeState::Stopped) if self.is_attached() => Ok(()),
+            _ => Err(member.exit_error(self.datadir(member.number))),
         }
+    }
+
+    fn wait_until_all_up(&self) -> Result<(), LabError> {
+        let members = self.members();
+        members
+            .iter()
+            .try_for_each(|member| self.wait_until_up(member))
     }
 
     /// Polls `check` until it returns a value. Returns `None` on timeout.
@@ -340,6 +489,17 @@ impl Controller {
             self.log.push(event);
         }
         let result = result?;
+        // Nothing may follow the calls that restore an attached node.
+        if self.stop.is_cancelled() {
+            return Err(LabError::Stopping);
+        }
+        let _hold = match self.finder().map(Finder::hold).transpose() {
+            Err(LabError::Lent) => return Ok(result),
+            hold => hold?,
+        };
+        if self.finder().is_some_and(Finder::has_lent) {
+            self.forget_controls();
+        }
         let hash_rate = self.hash_rate.get().copied().unwrap_or(0.0);
         let errors = links::follow(&layout, &self.sessions(), hash_rate, self.plan.seed);
         // A node that has gone gets its controls when it returns.
@@ -367,25 +527,31 @@ impl Controller {
         self.change(|_| Ok(()))
     }
 
-    /// Adds the next node and starts its process.
-    fn add_member(&self, name: &str) -> Result<Arc<Member>, LabError> {
+    /// Makes the next change send every control again.
+    fn forget_controls(&self) {
+        for session in self.sessions() {
+            lock(&session.applied).clear();
+        }
+    }
+
+    /// Adds the next node, which the caller starts or attaches.
+    fn add_member(&self, name: &str) -> Arc<Member> {
         let address = lock(&self.traffic).add_wallet();
         let mut members = lock(&self.members);
         let number = members.len() + 1;
         self.observer.add_address(address.to_string(), number, true);
-        let datadir = self.launcher.datadir(number);
-        let network = datadir.network(&self.plan.chain);
-        let member = Arc::new(Member::new(
-            number,
-            name.to_owned(),
-            datadir,
-            network,
-            self.log.clone(),
-        ));
+        let member = Arc::new(Member::new(number, name.to_owned(), self.log.clone()));
         members.push(Arc::clone(&member));
-        drop(members);
-        self.start_member(&member)?;
-        Ok(member)
+        member
+    }
+
+    fn attach_member(&self, member: &Arc<Member>, contact: Arc<Contact>) -> Result<(), LabError> {
+        // `shutdown` takes this lock too, so it either sees the connection or prevents it.
+        let _members = lock(&self.members);
+        if self.stop.is_cancelled() {
+            return Err(LabError::Stopping);
+        }
+        member.attach(contact, &self.observer)
     }
 
     fn start_member(&self, member: &Arc<Member>) -> Result<(), LabError> {
@@ -394,12 +560,24 @@ impl Controller {
         if self.stop.is_cancelled() {
             return Err(LabError::Stopping);
         }
-        member.start(&self.launcher, &self.observer)
+        match &self.source {
+            Source::Processes(launcher) => member.start(launcher, &self.observer),
+            Source::Attached(_) => Err(LabError::Unavailable("start")),
+        }
     }
 
     /// Applies an action, and returns once it has taken effect.
     pub(crate) fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
+        if let Some(verb) = action.process_verb().filter(|_| self.is_attached()) {
+            return Err(LabError::Unavailable(verb));
+        }
         if *action != (Action::Down {}) {
+            if self.is_lent() {
+                return Err(LabError::Lent);
+            }
+            if self.is_attached() && self.members().is_empty() {
+                return Err(LabError::invalid("the lab is still waiting for its nodes"));
+            }
             if !self.wait_until(START_TIMEOUT, |model| model.started)? {
                 return Err(LabError::Timeout("the network to start".to_owned()));
             }
@@ -447,8 +625,9 @@ impl Controller {
             Action::Pay(payment) => self.pay(payment),
             Action::Add {} => {
                 let member = self.change(|layout| {
-                    let number = layout.add_node()?;
-                    self.add_member(&layout.names[number - 1])
+                    let number = layout.add_node(None)?;
+                    let member = self.add_member(&layout.names[number - 1]);
+                    self.start_member(&member).map(|()| member)
                 })?;
                 self.join(&member, "added")
             }
@@ -465,7 +644,11 @@ impl Controller {
             Action::Next {} => Err(LabError::invalid("no lesson is waiting for its next step")),
             Action::Down {} => {
                 self.stop.cancel();
-                Ok(Outcome::done("the network has stopped"))
+                Ok(Outcome::done(if self.is_attached() {
+                    "the lab has stopped; the nodes keep running"
+                } else {
+                    "the network has stopped"
+                }))
             }
         }
     }
@@ -519,9 +702,7 @@ impl Controller {
     /// Waits until the nodes converge, so that the user's next command sees the reorg.
     fn heal(&self) -> Result<Outcome, LabError> {
         // Send every control again, which also undoes what the user has changed over RPC.
-        for session in self.sessions() {
-            lock(&session.applied).clear();
-        }
+        self.forget_controls();
         let outcome = if self.change(|layout| Ok(layout.heal()))? {
             "healed"
         } else {

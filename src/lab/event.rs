@@ -28,6 +28,8 @@ pub(crate) enum Event {
         /// Unix time in seconds.
         started_at: f64,
         version: &'static str,
+        /// Whether the nodes run without the lab, which then cannot start or stop them.
+        attached: bool,
     },
     /// The current time. It ends each batch that is sent to the dashboard, and is not stored.
     Clock,
@@ -138,9 +140,9 @@ pub(crate) enum Event {
 pub(crate) enum NodeState {
     Starting,
     Up,
-    /// It has shut down, or the lab has killed it.
+    /// It has shut down, the lab has killed it, or an attached lab has lost contact with it.
     Stopped,
-    /// It has exited with an error.
+    /// It has exited with an error, or an attached lab cannot read its events.
     Failed,
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::LabError;
 use super::action::LinkChange;
 use super::event::Event;
-use super::plan::{Plan, default_name};
+use super::plan::{Plan, free_name};
 use super::topology::{Edge, Topology, components, edge};
 use super::values::{Delay, MAX_DELAY, NodeRef};
 
@@ -52,7 +52,8 @@ pub(super) struct Layout {
     pub(super) groups: Vec<Vec<usize>>,
     pub(super) shares: Vec<f64>,
     pub(super) mining: bool,
-    topology: Topology,
+    /// The rule by which an added node is linked.
+    pub(super) topology: Topology,
     /// The shape of a new link.
     shape: LinkShape,
     seed: u64,
@@ -198,7 +199,8 @@ impl Layout {
     }
 
     /// Adds a node with an average share, on the first side of a partition. Returns its number.
-    pub(super) fn add_node(&mut self) -> Result<usize, LabError> {
+    /// It gets a default name unless `name` is valid and free.
+    pub(super) fn add_node(&mut self, name: Option<&str>) -> Result<usize, LabError> {
         let number = self.names.len() + 1;
         super::plan::check_node_count(number)?;
         let neighbours = self.topology.neighbours_of_new(number, self.seed);
@@ -217,15 +219,7 @@ impl Layout {
         };
         self.links
             .extend(neighbours.into_iter().map(|other| ((other, number), link)));
-        let is_free = |name: &String| {
-            !self
-                .names
-                .iter()
-                .any(|used| used.eq_ignore_ascii_case(name))
-        };
-        let name = (number..=2 * number).map(default_name).find(is_free);
-        self.names
-            .push(name.expect("there are more candidates than names in use"));
+        self.names.push(free_name(name, &self.names));
         let share = 1.0 / number as f64;
         self.shares = self
             .shares
@@ -301,7 +295,7 @@ pub(crate) fn resolve<'a>(
 mod tests {
     use super::*;
     use crate::consensus::ChainSpec;
-    use crate::lab::plan::NodePlan;
+    use crate::lab::plan::{NodePlan, default_name};
 
     fn ring(nodes: usize) -> Layout {
         let node = |number| NodePlan {
@@ -353,7 +347,7 @@ mod tests {
     #[test]
     fn added_node_joins_the_ring_with_an_average_share() {
         let mut layout = ring(3);
-        assert_eq!(layout.add_node().unwrap(), 4);
+        assert_eq!(layout.add_node(None).unwrap(), 4);
         layout.heal();
         assert_eq!(open(&layout), [(1, 2), (1, 4), (2, 3), (3, 4)]);
         assert!(

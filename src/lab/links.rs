@@ -9,8 +9,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::layout::{Layout, LinkShape, millis};
-use super::member::Session;
 use super::model::Model;
+use super::session::Session;
 use super::{LabError, lock};
 
 /// Maximum number of nodes that are called at the same time.
@@ -49,6 +49,7 @@ pub(super) fn follow(
         .iter()
         .map(|session| (session.number, session))
         .collect();
+    let ids: BTreeSet<_> = sessions.iter().map(|session| &session.peer_id).collect();
     let mut neighbours: BTreeMap<usize, Vec<(&Session, LinkShape)>> = BTreeMap::new();
     for ((a, b), shape) in layout.open_links() {
         if let (Some(first), Some(second)) = (running.get(&a), running.get(&b)) {
@@ -65,7 +66,7 @@ pub(super) fn follow(
             .map(|(peer, shape)| link(&peer.peer_id, *shape))
             .collect();
         // Only the higher-numbered end dials, so that a link is one connection.
-        let allowed: Vec<_> = neighbours
+        let mut allowed: Vec<_> = neighbours
             .map(|(peer, _)| {
                 if peer.number < session.number {
                     &peer.address
@@ -74,6 +75,12 @@ pub(super) fn follow(
                 }
             })
             .collect();
+        // An attached node keeps its peers outside the lab, unless they could bridge a partition.
+        let earlier = session
+            .contact
+            .iter()
+            .flat_map(|contact| &contact.earlier_peers);
+        allowed.extend(earlier.filter(|id| layout.groups.is_empty() && !ids.contains(id)));
         let share = layout
             .shares
             .get(session.number - 1)

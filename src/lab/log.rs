@@ -43,7 +43,7 @@ struct Shared {
 #[derive(Clone)]
 pub(crate) struct Log(Arc<Shared>);
 
-fn unix_time() -> f64 {
+pub(super) fn unix_time() -> f64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.unwrap_or_default().as_secs_f64()
 }

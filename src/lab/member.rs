@@ -1,26 +1,26 @@
-//! One node of a lab: its process, its RPC connection, and the thread that follows both.
+//! One node of a lab: its process if the lab has started it, and the thread that follows it.
 
 use std::process::{Child, ExitStatus};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::attach::Contact;
 use super::event::{Event, Level, NodeState};
-use super::links::Applied;
 use super::log::Log;
 use super::observer::Observer;
 use super::plan::color;
 use super::process::{Launcher, fatal_error, log_file};
+use super::session::Session;
 use super::{LabError, lock};
 use crate::node::{DataDir, NetworkDir};
-use crate::rpc::{Client, ClientError};
+use crate::rpc::ClientError;
 
-/// Timeout of an RPC call, so that a frozen node cannot block the lab.
-const RPC_TIMEOUT: Duration = Duration::from_secs(30);
+/// Interval at which an attached node is asked whether it is still there.
+const HEARTBEAT: Duration = Duration::from_secs(2);
 /// Timeout of the call that checks whether a node is running. A frozen node delays each action by
 /// this much.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -29,124 +29,33 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval at which a node that is starting or exiting is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
 
-/// The lab's connection to one run of a node.
-pub(super) struct Session {
-    pub(super) number: usize,
-    /// Its wallet methods use the default wallet.
-    pub(super) client: Client,
-    /// The multiaddr at which other nodes dial it, with its peer ID.
-    pub(super) address: String,
-    pub(super) peer_id: String,
-    /// The payout address of its miner, if it has one.
-    pub(super) payout: Option<String>,
-    /// The controls that this run has received.
-    pub(super) applied: Mutex<Applied>,
-    /// Whether its event stream is open. A node closes it as soon as it begins to shut down.
-    is_streaming: AtomicBool,
-}
-
-impl Session {
-    /// Connects to the node with process ID `pid`. Returns `None` if it is not ready yet.
-    fn open(number: usize, dir: &NetworkDir, pid: u32) -> Option<Self> {
-        let client = Client::find(dir.path()).ok()?.for_wallet("");
-        // `node.json` may be left over from an earlier process.
-        let node = Some(client.node()).filter(|node| node.pid == pid)?;
-        let address = node.p2p.first()?.clone();
-        let (_, peer_id) = address.rsplit_once("/p2p/")?;
-        let miner = client.call_within("getminingstatus", json!([]), RPC_TIMEOUT);
-        Some(Self {
-            number,
-            peer_id: peer_id.to_owned(),
-            payout: miner
-                .ok()
-                .and_then(|miner| miner["address"].as_str().map(str::to_owned)),
-            address,
-            client,
-            applied: Mutex::default(),
-            is_streaming: AtomicBool::new(false),
-        })
-    }
-
-    /// Calls an RPC method.
-    pub(super) fn call(&self, method: &str, params: Value) -> Result<Value, LabError> {
-        self.call_within(method, params, RPC_TIMEOUT)
-    }
-
-    pub(super) fn call_within(
-        &self,
-        method: &str,
-        params: Value,
-        timeout: Duration,
-    ) -> Result<Value, LabError> {
-        let result = self.client.call_within(method, params, timeout);
-        result.map_err(|source| LabError::Rpc {
-            node: self.number,
-            source,
-        })
-    }
-
-    /// Calls an RPC method and deserializes its result.
-    pub(super) fn get<T: DeserializeOwned>(
-        &self,
-        method: &str,
-        params: Value,
-    ) -> Result<T, LabError> {
-        self.parse(method, self.call(method, params)?)
-    }
-
-    pub(super) fn parse<T: DeserializeOwned>(
-        &self,
-        method: &str,
-        result: Value,
-    ) -> Result<T, LabError> {
-        serde_json::from_value(result).map_err(|error| LabError::Rpc {
-            node: self.number,
-            source: ClientError::BadAnswer {
-                address: self.client.node().rpc,
-                reason: format!("{method}: {error}"),
-            },
-        })
-    }
-
-    /// Returns the URL of the node's explorer.
-    pub(super) fn explorer(&self) -> Option<String> {
-        let address = self.client.node().explorer?;
-        Some(format!("http://{}/", super::remote::reachable(address)))
-    }
-}
-
 #[derive(Default)]
 struct Process {
     /// `None` once the exit has been reported.
     child: Option<Child>,
     /// Whether the lab has stopped or killed it.
     is_dismissed: bool,
+    /// Set while the node is up.
     session: Option<Arc<Session>>,
+    /// An attached node's connection, from the first contact until it has been reported as down.
+    attached: Option<Arc<Session>>,
+    /// An attached node's latest peer ID.
+    peer_id: Option<String>,
 }
 
 /// A node, whether it is running or not.
 pub(super) struct Member {
     pub(super) number: usize,
     pub(super) name: String,
-    pub(super) datadir: DataDir,
-    network: NetworkDir,
     process: Mutex<Process>,
     log: Log,
 }
 
 impl Member {
-    pub(super) fn new(
-        number: usize,
-        name: String,
-        datadir: DataDir,
-        network: NetworkDir,
-        log: Log,
-    ) -> Self {
+    pub(super) fn new(number: usize, name: String, log: Log) -> Self {
         Self {
             number,
             name,
-            datadir,
-            network,
             process: Mutex::default(),
             log,
         }
@@ -206,12 +115,14 @@ impl Member {
                 self.number
             )));
         }
+        let datadir = launcher.datadir(self.number);
+        let dirs = (datadir.clone(), launcher.network_dir(self.number));
         let started = launcher
             .spawn(self.number, &self.name)
             .and_then(|(child, ignored)| {
                 let (member, observer, pid) = (Arc::clone(self), Arc::clone(observer), child.id());
                 let thread = thread::Builder::new().name(format!("node-{}", self.number));
-                let spawned = thread.spawn(move || member.follow(&observer, pid));
+                let spawned = thread.spawn(move || member.follow(&observer, pid, &dirs.0, &dirs.1));
                 // On an error, dropping the child closes its pipe, which stops it.
                 spawned
                     .map_err(LabError::io("start a thread"))
@@ -225,7 +136,7 @@ impl Member {
         };
         self.report(NodeState::Starting, None, None);
         for key in ignored {
-            let file = self.datadir.settings_file();
+            let file = datadir.settings_file();
             let text = format!(
                 "'{key}' in {} has no effect: the lab sets the links and hash rates",
                 file.display()
@@ -275,33 +186,25 @@ impl Member {
     }
 
     /// Connects to the node, passes its events to the observer, and reports its exit.
-    fn follow(&self, observer: &Observer, pid: u32) {
+    fn follow(&self, observer: &Observer, pid: u32, datadir: &DataDir, network: &NetworkDir) {
         let mut session = None;
         let status = loop {
             if let Some(status) = self.exit_status() {
                 break status;
             }
-            session =
-                session.or_else(|| Session::open(self.number, &self.network, pid).map(Arc::new));
-            if let Some(session) = &session {
-                // The node is up once the lab knows its tip and misses none of its events.
-                let up = || {
-                    session.is_streaming.store(true, Ordering::SeqCst);
-                    let mut process = lock(&self.process);
-                    if process.session.replace(Arc::clone(session)).is_none() {
-                        self.report(NodeState::Up, session.explorer(), None);
-                    }
-                };
-                // The stream ends when the node shuts down, and is reopened in any other case.
-                if let Err(error) = observer.follow(session, up) {
-                    tracing::debug!(node = self.number, %error, "the event stream has ended");
-                }
-                session.is_streaming.store(false, Ordering::SeqCst);
+            session = session.or_else(|| Session::open(self.number, network, pid).map(Arc::new));
+            // The stream ends when the node shuts down, and is reopened in any other case.
+            if let Some(session) = &session
+                && let Err(error) = self.stream(session, observer)
+            {
+                tracing::debug!(node = self.number, %error, "the event stream has ended");
             }
             sleep(POLL_INTERVAL);
         };
-        observer.forget_peers(self.number);
-        let error = fatal_error(&log_file(&self.datadir));
+        if let Some(session) = &session {
+            observer.forget_peers(session);
+        }
+        let error = fatal_error(&log_file(datadir));
         let mut process = lock(&self.process);
         (process.child, process.session) = (None, None);
         if status.success() || process.is_dismissed {
@@ -315,15 +218,112 @@ impl Member {
         }
     }
 
-    /// Returns the error for a node that has exited.
-    pub(super) fn exit_error(&self) -> LabError {
+    /// Passes the node's events to the observer until its stream ends.
+    fn stream(&self, session: &Arc<Session>, observer: &Observer) -> Result<(), LabError> {
+        // The node is up once the lab knows its tip and misses none of its events.
+        let result = observer.follow(session, || {
+            session.is_streaming.store(true, Ordering::SeqCst);
+            let mut process = lock(&self.process);
+            if process.session.replace(Arc::clone(session)).is_none() {
+                self.report(NodeState::Up, session.explorer(), None);
+            }
+        });
+        session.is_streaming.store(false, Ordering::SeqCst);
+        result
+    }
+
+    /// Starts to follow a node that runs without the lab. Does not wait until it is up.
+    pub(super) fn attach(
+        self: &Arc<Self>,
+        contact: Arc<Contact>,
+        observer: &Arc<Observer>,
+    ) -> Result<(), LabError> {
+        let mut process = lock(&self.process);
+        let is_new = process.peer_id.replace(contact.peer_id.clone()).is_none();
+        if is_new {
+            self.report(NodeState::Starting, None, None);
+        }
+        let session = Arc::new(Session::attached(self.number, Arc::clone(&contact)));
+        let thread = || thread::Builder::new().name(format!("node-{}", self.number));
+        let watched = Arc::clone(&session);
+        // A host that vanishes leaves its event stream open.
+        let heartbeat = move || {
+            while !watched.is_closed() && contact.is_alive() {
+                sleep(HEARTBEAT);
+            }
+            watched.close();
+        };
+        let (member, followed, observer) =
+            (Arc::clone(self), Arc::clone(&session), Arc::clone(observer));
+        thread()
+            .spawn(heartbeat)
+            .and_then(|_| thread().spawn(move || member.follow_attached(&followed, &observer)))
+            .inspect_err(|_| session.close())
+            .map_err(LabError::io("start a thread"))?;
+        process.attached = Some(session);
+        Ok(())
+    }
+
+    /// Follows an attached node, and reports it as down when its stream ends. The next search finds
+    /// it again if it is still running.
+    fn follow_attached(&self, session: &Arc<Session>, observer: &Observer) {
+        let result = self.stream(session, observer);
+        session.close();
+        observer.forget_peers(session);
+        let mut process = lock(&self.process);
+        process.attached = None;
+        let was_up = process.session.take().is_some();
+        let reason = result
+            .err()
+            .filter(|_| !was_up)
+            .map(|error| error.to_string());
+        let state = if reason.is_some() {
+            NodeState::Failed
+        } else {
+            NodeState::Stopped
+        };
+        if self
+            .log
+            .model(|model| model.node(self.number).map(|node| node.state))
+            != Some(state)
+        {
+            self.report(state, None, reason);
+        }
+    }
+
+    /// Returns the contact with an attached node, unless the node is down.
+    pub(super) fn contact(&self) -> Option<Arc<Contact>> {
+        lock(&self.process).attached.as_ref()?.contact.clone()
+    }
+
+    /// Returns true if this is the attached node that had this peer ID last.
+    pub(super) fn has_peer_id(&self, id: &str) -> bool {
+        lock(&self.process).peer_id.as_deref() == Some(id)
+    }
+
+    /// Stops following an attached node.
+    pub(super) fn detach(&self) {
+        if let Some(session) = &lock(&self.process).attached {
+            session.close();
+        }
+    }
+
+    /// Returns the error for a node that has exited. An attached node has no `datadir`.
+    pub(super) fn exit_error(&self, datadir: Option<DataDir>) -> LabError {
         let reason = self
             .log
             .model(|model| model.node(self.number)?.reason.clone());
-        LabError::NodeExited {
-            number: self.number,
-            reason: reason.unwrap_or_else(|| "it was stopped".to_owned()),
-            log: log_file(&self.datadir),
+        let (number, reason) = (
+            self.number,
+            reason.unwrap_or_else(|| "it was stopped".to_owned()),
+        );
+        match datadir {
+            Some(datadir) => LabError::NodeExited {
+                number,
+                reason,
+                log: log_file(&datadir),
+            },
+            None => LabError::invalid(format!("node {number}: {reason}")),
         }
     }
 }

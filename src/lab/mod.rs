@@ -1,4 +1,4 @@
-//! A network of many nodes on one machine, each in its own process.
+//! A network of many nodes: processes that the lab starts, or running nodes that it attaches to.
 //!
 //! The nodes are ordinary `quarry` nodes, observed through `/events` and controlled over RPC. The
 //! CLI, the dashboard and scenarios send [`Action`]s to one [`Controller`], and read one event log.
@@ -10,7 +10,8 @@
 //! | `action`, `layout` | changes to a running lab, and the state that they intend |
 //! | `controller`, `links` | applies actions, and makes the nodes follow the layout |
 //! | `background` | the threads that pace the traffic and check the nodes |
-//! | `process`, `member` | a node's process, and the lab's connection to it |
+//! | `member`, `process`, `session` | a node, its process, and the lab's connection to it |
+//! | `attach` | finds the nodes that the lab has not started |
 //! | `observer` | turns the nodes' event streams into the lab's events |
 //! | `event`, `log`, `model`, `status` | the event log, and the state derived from it |
 //! | `payments`, `traffic` | payments on request, and in the background |
@@ -18,6 +19,7 @@
 //! | `scenario`, `report` | experiments from a file, and their results |
 
 pub(crate) mod action;
+pub(crate) mod attach;
 mod background;
 pub(crate) mod controller;
 pub(crate) mod dashboard;
@@ -35,6 +37,7 @@ pub(crate) mod random;
 pub(crate) mod remote;
 pub(crate) mod report;
 pub(crate) mod scenario;
+mod session;
 pub(crate) mod status;
 pub(crate) mod topology;
 mod traffic;
@@ -62,6 +65,7 @@ pub(crate) const NODES: RangeInclusive<u64> = 1..=256;
 /// lock            held while the lab runs
 /// lab.json        the running lab's URL and token
 /// lab.log         standard error of a detached lab
+/// scenario.lock   held while a scenario has borrowed the nodes of an attached lab
 /// node-N/         a node's data directory, with its node.log
 /// scenario/       the nodes of a scenario, deleted when the next one starts
 /// ```
@@ -119,6 +123,14 @@ pub(crate) enum LabError {
     /// An action needs a node that is not running.
     #[error("node {0} is not running")]
     NodeDown(usize),
+    /// An action needs a process or a data directory, which an attached lab does not have.
+    #[error(
+        "'{0}' is unavailable, because the lab is attached to nodes that it did not start; use Docker, Kubernetes or whatever runs them"
+    )]
+    Unavailable(&'static str),
+    /// A scenario in another process controls the attached nodes.
+    #[error("a scenario is running on these nodes; try again when it has ended")]
+    Lent,
     /// Something did not happen in time.
     #[error("timed out waiting for {0}")]
     Timeout(String),

@@ -5,7 +5,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
-use std::io::{self, BufRead, BufReader};
+use std::io::BufRead;
 use std::mem;
 use std::sync::{Arc, Mutex};
 
@@ -14,10 +14,10 @@ use serde_json::{Value, json};
 
 use super::event::{Event, Level, Output};
 use super::log::Log;
-use super::member::Session;
 use super::payments::coins;
+use super::session::Session;
 use super::topology::edge;
-use super::{LabError, lock, remote};
+use super::{LabError, lock};
 use crate::primitives::{Amount, BlockHash, Txid};
 
 /// Number of blocks, and of transactions, that are remembered at least, and twice as many at most.
@@ -92,8 +92,9 @@ pub(super) struct Observer {
     owners: Mutex<HashMap<String, Owner>>,
     /// The node number of each peer ID.
     numbers: Mutex<HashMap<String, usize>>,
-    /// Each node and a peer that it reports.
-    peers: Mutex<HashSet<(usize, usize)>>,
+    /// The IDs of the peers that each node reports, by its own ID. An attached lab may find a peer
+    /// long after it has connected.
+    peers: Mutex<HashMap<String, HashSet<String>>>,
     /// Held while stored blocks are logged, so that only the first node with a chain is asked.
     history: Mutex<()>,
 }
@@ -123,18 +124,12 @@ impl Observer {
             self.add_address(payout.clone(), session.number, false);
         }
         let failed = || LabError::io("read the event stream");
-        let request =
-            remote::agent().get(format!("{}events", session.explorer().unwrap_or_default()));
-        let response = request.call();
-        let response = response.map_err(io::Error::other).map_err(failed())?;
-        if !response.status().is_success() {
-            return Err(failed()(io::Error::other(response.status().to_string())));
-        }
+        let stream = session.open_events().map_err(failed())?;
         // The stream is opened first, so that no change falls between the state and the events.
         self.log_state(session)?;
         ready();
         let mut name = String::new();
-        for line in BufReader::new(response.into_body().into_reader()).lines() {
+        for line in stream.lines() {
             let line = line.map_err(failed())?;
             if let Some(event) = line.strip_prefix("event:") {
                 event.trim().clone_into(&mut name);
@@ -151,9 +146,10 @@ impl Observer {
 
     fn handle(&self, session: &Session, name: &str, data: &Value) -> Result<(), LabError> {
         let node = session.number;
-        let t = data["timestamp"]
-            .as_f64()
-            .map_or_else(|| self.log.now(), |time| self.log.time_of(time));
+        let t = data["timestamp"].as_f64().map_or_else(
+            || self.log.now(),
+            |time| self.log.time_of(time - session.clock_offset()),
+        );
         let hash = |key: &str| session.parse::<BlockHash>(name, data[key].clone());
         let number = |key: &str| session.parse::<u32>(name, data[key].clone());
         let txid = || session.parse::<Txid>(name, data["txid"].clone());
@@ -195,8 +191,8 @@ impl Observer {
                 state: session.parse(name, data["reason"].clone())?,
             },
             "peer_connected" | "peer_disconnected" => {
-                if let Some(peer) = self.number_of(&data["peer"]) {
-                    self.set_peer(node, peer, name == "peer_connected");
+                if let Some(peer) = data["peer"].as_str() {
+                    self.set_peer(session, peer, name == "peer_connected");
                 }
                 return Ok(());
             }
@@ -211,10 +207,6 @@ impl Observer {
         Ok(())
     }
 
-    fn number_of(&self, peer_id: &Value) -> Option<usize> {
-        lock(&self.numbers).get(peer_id.as_str()?).copied()
-    }
-
     /// Logs a node's tip, the blocks that lead to it, and its peers.
     fn log_state(&self, session: &Session) -> Result<(), LabError> {
         let node = session.number;
@@ -224,14 +216,8 @@ impl Observer {
         self.log_history(session, hash)?;
         self.log.push(Event::Tip { node, hash, height });
         let peers: Vec<Value> = session.get("getpeerinfo", json!([]))?;
-        let peers: HashSet<_> = peers
-            .iter()
-            .filter_map(|peer| self.number_of(&peer["peerid"]))
-            .collect();
-        let known: Vec<_> = lock(&self.numbers).values().copied().collect();
-        for peer in known {
-            self.set_peer(node, peer, peers.contains(&peer));
-        }
+        let peers = peers.iter().filter_map(|peer| peer["peerid"].as_str());
+        self.set_peers(session, &peers.collect());
         Ok(())
     }
 
@@ -321,29 +307,42 @@ impl Observer {
         outputs.collect()
     }
 
-    fn set_peer(&self, node: usize, peer: usize, connected: bool) {
+    fn set_peer(&self, session: &Session, peer: &str, connected: bool) {
         let mut peers = lock(&self.peers);
+        let own = peers.entry(session.peer_id.clone()).or_default();
         let has_changed = if connected {
-            peers.insert((node, peer))
+            own.insert(peer.to_owned())
         } else {
-            peers.remove(&(node, peer))
+            own.remove(peer)
         };
-        if has_changed && peers.contains(&(peer, node)) {
-            let (a, b) = edge(node, peer);
+        if has_changed
+            && peers
+                .get(peer)
+                .is_some_and(|theirs| theirs.contains(&session.peer_id))
+            && let Some(peer) = lock(&self.numbers).get(peer)
+        {
+            let (a, b) = edge(session.number, *peer);
             self.log.push(Event::Connection { a, b, connected });
         }
     }
 
-    /// Ends the connections of a node that has exited.
-    pub(super) fn forget_peers(&self, node: usize) {
-        let own: Vec<_> = lock(&self.peers)
+    fn set_peers(&self, session: &Session, peers: &HashSet<&str>) {
+        let known = lock(&self.peers).get(&session.peer_id).cloned();
+        for peer in known
             .iter()
-            .filter(|(from, _)| *from == node)
-            .copied()
-            .collect();
-        for (_, peer) in own {
-            self.set_peer(node, peer, false);
+            .flatten()
+            .filter(|peer| !peers.contains(peer.as_str()))
+        {
+            self.set_peer(session, peer, false);
         }
+        for peer in peers {
+            self.set_peer(session, peer, true);
+        }
+    }
+
+    /// Ends the connections of a node that has exited.
+    pub(super) fn forget_peers(&self, session: &Session) {
+        self.set_peers(session, &HashSet::new());
     }
 }
 

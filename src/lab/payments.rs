@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::member::Session;
+use super::session::Session;
 use super::{LabError, lock};
 use crate::consensus::ChainSpec;
 use crate::keys::Address;

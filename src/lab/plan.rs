@@ -46,6 +46,17 @@ pub(crate) fn default_name(number: usize) -> String {
     }
 }
 
+/// Returns the name for the node after those with the names `used`: `wanted` if that is valid and
+/// free, and otherwise a default name.
+pub(super) fn free_name(wanted: Option<&str>, used: &[String]) -> String {
+    let number = used.len() + 1;
+    let wanted = wanted.filter(|name| check_name(name, &[]).is_ok());
+    let defaults = (number..=2 * number).map(default_name);
+    let mut candidates = wanted.map(str::to_owned).into_iter().chain(defaults);
+    let name = candidates.find(|name| !used.iter().any(|used| used.eq_ignore_ascii_case(name)));
+    name.expect("there are more candidates than names in use")
+}
+
 /// Returns a node's colour.
 pub(crate) const fn color(number: usize) -> &'static str {
     COLORS[(number - 1) % COLORS.len()]
@@ -91,6 +102,40 @@ impl Plan {
     pub(super) fn interval(&self) -> Option<Duration> {
         let spacing = Duration::from_secs(self.chain.target_spacing.into());
         self.block_time.or(self.mining.then_some(spacing))
+    }
+
+    /// Returns the initial layout for the nodes that an attached lab has found, with the names that
+    /// they have. If the plan expects another number of nodes, their shares are equal.
+    pub(super) fn layout_for(
+        &self,
+        found: &[Option<&str>],
+        topology: Topology,
+    ) -> Result<Layout, LabError> {
+        let mut names = Vec::new();
+        for name in found {
+            names.push(free_name(*name, &names));
+        }
+        let count = names.len();
+        let node = |(index, name): (usize, String)| NodePlan {
+            name,
+            share: if count == self.nodes.len() {
+                self.nodes[index].share
+            } else {
+                1.0 / count as f64
+            },
+        };
+        let plan = Self {
+            nodes: names.into_iter().enumerate().map(node).collect(),
+            topology: match &topology {
+                Topology::Random(degree) if *degree >= count => Topology::Mesh,
+                other => other.clone(),
+            },
+            links: Vec::new(),
+            ..self.clone()
+        };
+        let mut layout = plan.layout()?;
+        layout.topology = topology;
+        Ok(layout)
     }
 
     /// Validates the plan and returns its initial layout.

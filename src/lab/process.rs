@@ -13,7 +13,7 @@ use std::{env, io};
 use super::plan::{Plan, SCENARIO_CHAIN};
 use super::{Lab, LabError};
 use crate::consensus::ChainSpec;
-use crate::node::{DataDir, read_small_file};
+use crate::node::{DataDir, NetworkDir, read_small_file};
 use crate::os::files::create_private_dir_all;
 
 /// The prefix of the fatal error that a `quarry` process prints to standard error. The CLI writes
@@ -90,6 +90,11 @@ impl Launcher {
     /// Returns a node's data directory.
     pub(super) fn datadir(&self, number: usize) -> DataDir {
         DataDir::new(self.root.join(format!("node-{number}")))
+    }
+
+    /// Returns the directory of a node's chain.
+    pub(super) fn network_dir(&self, number: usize) -> NetworkDir {
+        self.datadir(number).network(&self.spec)
     }
 
     fn wait_until_unlocked(
@@ -221,7 +226,7 @@ fn node_dirs(root: &Path) -> Vec<(usize, DataDir)> {
 }
 
 /// Locks the lab against a second process. The OS releases the lock when this process exits.
-fn lock(lab: &Lab) -> Result<File, LabError> {
+pub(super) fn lock(lab: &Lab) -> Result<File, LabError> {
     let dir = lab.path();
     create_private_dir_all(&dir)
         .map_err(LabError::io(format!("create directory {}", dir.display())))?;

@@ -26,6 +26,9 @@ pub(crate) struct Remote {
     /// The dashboard's URL, with a trailing slash.
     pub(crate) url: String,
     pub(super) token: String,
+    /// Whether the token outlasts this lab, and must therefore stay out of its output.
+    #[serde(skip)]
+    pub(super) is_token_given: bool,
 }
 
 /// Returns an HTTP client that ignores proxy variables and does not treat a status as an error.
@@ -102,6 +105,15 @@ impl Remote {
     /// Returns the URL that enables the dashboard's controls. Browsers send a fragment to no server.
     pub(crate) fn control_url(&self) -> String {
         format!("{}#token={}", self.url, self.token)
+    }
+
+    /// Returns the URL that the lab itself prints, which may end up in a log.
+    pub(crate) fn printed_url(&self) -> String {
+        if self.is_token_given {
+            self.url.clone()
+        } else {
+            self.control_url()
+        }
     }
 
     pub(super) fn bearer(&self) -> String {

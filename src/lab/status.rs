@@ -17,6 +17,9 @@ pub(crate) struct Status {
     pub(crate) dashboard: String,
     /// Whether all nodes have been started and linked.
     pub(crate) ready: bool,
+    /// Whether the nodes run without the lab.
+    #[serde(default)]
+    pub(crate) attached: bool,
     pub(crate) chain: String,
     /// The intended block interval in seconds, if the nodes have miners.
     pub(crate) block_time: Option<f64>,
@@ -43,10 +46,13 @@ pub(crate) struct NodeStatus {
     pub(crate) hash_share: f64,
     pub(crate) blocks_found: u64,
     pub(crate) color: String,
-    pub(crate) datadir: PathBuf,
+    /// `None` for an attached node.
+    pub(crate) datadir: Option<PathBuf>,
     pub(crate) pid: Option<u32>,
     pub(crate) rpc: Option<SocketAddr>,
     pub(crate) explorer: Option<String>,
+    /// Seconds by which the node's clock is ahead of the lab's. Its events are corrected by this.
+    pub(crate) clock_offset: Option<f64>,
 }
 
 impl Status {
@@ -69,17 +75,21 @@ impl Status {
                 hash_share: model.shares.get(member.number - 1).copied().unwrap_or(0.0),
                 blocks_found: node.blocks_found,
                 color: node.color.to_owned(),
-                datadir: member.datadir.path().to_owned(),
+                datadir: controller
+                    .datadir(member.number)
+                    .map(|dir| dir.path().to_owned()),
                 pid: member.pid(),
                 rpc: member
                     .session()
                     .ok()
                     .map(|session| session.client.node().rpc),
                 explorer: node.explorer,
+                clock_offset: member.session().ok().map(|session| session.clock_offset()),
             });
         Self {
             dashboard,
             ready: model.started,
+            attached: controller.is_attached(),
             chain: controller.plan().chain.name.clone(),
             block_time: controller
                 .plan()

@@ -10,9 +10,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::LabError;
-use super::member::Session;
 use super::payments::{Utxo, mine, size, total, unsigned};
 use super::random::Random;
+use super::session::Session;
 use crate::consensus::ChainSpec;
 use crate::keys::{Address, SecretKey, sign_input};
 use crate::primitives::{Amount, BlockHash, Encode, OutPoint, PubkeyHash, Transaction, sha256};

@@ -266,7 +266,7 @@ impl Starting {
         });
         let follower = rpc::sync_wallets(Arc::clone(&context), self.cancel.clone());
         self.tasks.spawn("wallets", follower);
-        let rpc = rpc::serve(
+        let rpc = rpc::serve_with(
             listener(rpc_port.listener, "the RPC")?,
             context,
             Arc::clone(&cookie),
@@ -274,6 +274,13 @@ impl Starting {
                 connections: Some(self.files.connections()),
                 allowed_hosts: config.allowed_hosts.clone(),
                 users: config.rpc_users.clone(),
+            },
+            rpc::NodeInfo {
+                name: extended.node_name.clone(),
+                p2p: Some(p2p_address),
+                explorer: Some(explorer_port.address),
+                controls: extended.controls(),
+                hash_rate: extended.hash_rate,
             },
             self.cancel.clone(),
         );

@@ -40,3 +40,6 @@ pub use server::active_calls::ActiveCalls;
 pub use server::cookie::{COOKIE_FILE, Cookie, CookieError};
 pub use server::users::{NewUserError, RpcUser, UserError};
 pub use server::{MAX_BODY, RpcConfig, serve};
+
+pub(crate) use methods::network::node_info::NodeInfo;
+pub(crate) use server::serve_with;

@@ -153,7 +153,7 @@ def test_keyboard_partitions_heals_and_walks_the_tree(page, lab):
     lab.act(action="mine", node=1, count=2)
     visit(page, lab.control_url)
     expect(button(page, "Split in half")).to_be_enabled()
-    expect(page.locator(".tree-marker")).to_have_text(re.compile("Tip of all nodes"))
+    expect(page.locator(".tree-marker")).to_have_text([re.compile("Tip of all nodes")])
     status = lab.nodes()
 
     def tab_to(target):

@@ -1,6 +1,7 @@
 //! End-to-end tests of the lab: `quarry network` with its commands, its HTTP API and its scenarios.
 
 mod api;
+mod attach;
 mod bad_input;
 #[allow(dead_code)]
 #[path = "../cli/support.rs"]

@@ -10,6 +10,7 @@ use clap::builder::RangedU64ValueParser;
 
 use super::{UpArgs, one_or_more};
 use crate::lab::NODES;
+use crate::lab::attach::Target;
 use crate::lab::topology::Topology;
 use crate::lab::values::{Bandwidth, Coins, Delay, NodeRef, Percent, TrafficRate};
 use crate::node::ListenAt;
@@ -21,6 +22,18 @@ const NETWORK: &str = "The network";
 /// Arguments of `network`. Without a subcommand, it starts the nodes.
 #[derive(Debug, clap::Args)]
 pub(crate) struct NetworkArgs {
+    #[command(flatten)]
+    pub(crate) lab: LabArgs,
+    /// First delete the chains and wallets of this data directory's previous network
+    #[arg(long)]
+    pub(crate) fresh: bool,
+    #[command(subcommand)]
+    pub(crate) command: Option<NetworkCommand>,
+}
+
+/// The flags that `network` and `network attach` share.
+#[derive(Debug, clap::Args)]
+pub(crate) struct LabArgs {
     /// Number of nodes, at most 256 [default: 3, or one per hash share]
     #[arg(long, help_heading = NETWORK, visible_alias = "num-nodes", value_name = "N",
         value_parser = RangedU64ValueParser::<usize>::new().range(NODES))]
@@ -52,9 +65,6 @@ pub(crate) struct NetworkArgs {
     #[arg(long, help_heading = NETWORK, value_name = "NAME|FILE",
         conflicts_with_all = ["nodes", "topology", "latency", "block_time", "hash_shares", "traffic", "no_mine"])]
     pub(crate) scenario: Option<String>,
-    /// First delete the chains and wallets of this data directory's previous network
-    #[arg(long)]
-    pub(crate) fresh: bool,
     /// Run in the background, and return once all nodes are up and linked
     #[arg(long)]
     pub(crate) detach: bool,
@@ -63,10 +73,51 @@ pub(crate) struct NetworkArgs {
     pub(crate) open: bool,
     /// Dashboard listen address; 0.0.0.0 lets others watch, and port 0 lets the OS choose the ports
     /// of the nodes too [default: 127.0.0.1:7660]
-    #[arg(long, value_name = "IP:PORT")]
+    #[arg(long, env = "QUARRY_DASHBOARD_LISTEN", value_name = "IP:PORT")]
     pub(crate) dashboard_listen: Option<ListenAt>,
-    #[command(subcommand)]
-    pub(crate) command: Option<NetworkCommand>,
+}
+
+/// Arguments of `network attach`.
+#[derive(Debug, clap::Args)]
+#[command(
+    mut_arg("nodes", |arg| arg.help("Number of nodes to wait for before numbering them; more can join later [default: one per HOST or hash share]")),
+    mut_arg("block_time", |arg| arg.help("Mean time between blocks, such as 2s, on a chain with a fixed difficulty [default: the chain's]")),
+    mut_arg("traffic", |arg| arg.help("Random payments per second between the nodes [default: 0]")),
+    mut_arg("no_mine", |arg| arg.help("Pause the nodes' miners while the lab is attached")),
+    mut_arg("dashboard_listen", |arg| arg.help("Dashboard listen address; use 0.0.0.0:7660 in a container [default: 127.0.0.1:7660]")),
+)]
+pub(crate) struct AttachArgs {
+    /// Where the nodes serve RPC, by default on port 7668. Each address of a name is one node
+    #[arg(
+        env = "QUARRY_ATTACH",
+        value_name = "HOST[:PORT]",
+        value_delimiter = ','
+    )]
+    pub(crate) targets: Vec<Target>,
+    #[command(flatten)]
+    pub(crate) credentials: Credentials,
+    /// Host name that the dashboard accepts besides localhost and IP addresses; may be repeated
+    #[arg(
+        long,
+        env = "QUARRY_ALLOW_HOST",
+        value_name = "NAME",
+        value_delimiter = ','
+    )]
+    pub(crate) allow_host: Vec<String>,
+    #[command(flatten)]
+    pub(crate) lab: LabArgs,
+}
+
+/// The RPC credentials of attached nodes.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Credentials {
+    /// RPC user of the attached nodes; the password comes from --password-file,
+    /// QUARRY_RPC_PASSWORD or a prompt
+    #[arg(long, env = "QUARRY_RPC_USER", value_name = "USER")]
+    pub(crate) user: Option<String>,
+    /// Read the RPC password from the first line of this file
+    #[arg(long, env = "QUARRY_RPC_PASSWORD_FILE", value_name = "FILE")]
+    pub(crate) password_file: Option<PathBuf>,
 }
 
 /// Subcommands of `network`. A node is given by its number or its name.
@@ -116,6 +167,8 @@ pub(crate) enum NetworkCommand {
     )]
     Pay(PayArgs),
     /// Add a node
+    // Without the alias, `a` would also be a prefix of `attach`.
+    #[command(alias = "a")]
     Add,
     /// Shut one node down
     Stop {
@@ -148,13 +201,18 @@ pub(crate) enum NetworkCommand {
     },
     /// Continue a lesson with its next step
     Next,
-    /// Stop the network and keep its chains and wallets
+    /// Stop the network and keep its chains and wallets; attached nodes keep running
     Down,
+    /// Run the lab and its dashboard on nodes that are already running, such as containers
+    #[command(
+        after_help = "QUARRY_DASHBOARD_TOKEN sets the dashboard's token, which is otherwise random.\n\nExamples:\n  quarry network attach nodes.example --user lab --password-file lab.password\n  quarry network attach 192.0.2.7 192.0.2.8:9000 --user lab"
+    )]
+    Attach(Box<AttachArgs>),
     /// Run a scenario on a network of its own, and write CSV files and a report
     #[command(
         after_help = "Examples:\n  quarry network run race-attack --out race\n  quarry network run stale-rate --out stale --set latency=20ms,50ms,100ms"
     )]
-    Run(RunArgs),
+    Run(Box<RunArgs>),
     /// List the built-in scenarios, or print one to copy
     Scenarios {
         /// The scenario to print
@@ -228,6 +286,16 @@ pub(crate) struct RunArgs {
     /// Replace earlier results in the output directory
     #[arg(long)]
     pub(crate) overwrite: bool,
+    /// Use the running nodes at these addresses, as `network attach` does, instead of new ones
+    #[arg(
+        long,
+        env = "QUARRY_ATTACH",
+        value_name = "HOST[:PORT]",
+        value_delimiter = ','
+    )]
+    pub(crate) attach: Vec<Target>,
+    #[command(flatten)]
+    pub(crate) credentials: Credentials,
 }
 
 fn parse_setting(text: &str) -> Result<(String, Vec<String>), String> {

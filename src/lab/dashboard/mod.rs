@@ -19,7 +19,7 @@ use axum::http::header::{
     X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
-use axum::middleware::{Next, from_fn};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::sse::{Event as Message, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
@@ -68,8 +68,18 @@ const HEADERS: [(HeaderName, &str); 4] = [
     (CACHE_CONTROL, "no-cache"),
 ];
 
+/// Who may use a dashboard.
+#[derive(Default)]
+pub(crate) struct Access {
+    /// The token that enables the controls. The default is a random one.
+    pub(crate) token: Option<String>,
+    /// The host names that are accepted besides `localhost` and IP addresses.
+    pub(crate) hosts: Vec<String>,
+}
+
 /// State shared by all request handlers.
 struct Site {
+    hosts: HostPolicy,
     controller: Arc<Controller>,
     remote: Remote,
     viewers: Arc<Semaphore>,
@@ -101,11 +111,12 @@ impl Dashboard {
         )))
     }
 
-    /// Starts the server with a new token, and writes `lab.json` for the CLI.
+    /// Starts the server, and writes `lab.json` for the CLI.
     pub(crate) fn serve(
         lab: &Lab,
         controller: &Arc<Controller>,
         listener: TcpListener,
+        access: Access,
     ) -> Result<Self, LabError> {
         let address = listener
             .local_addr()
@@ -118,10 +129,12 @@ impl Dashboard {
             pid: process::id(),
             chain: controller.plan().chain.name.clone(),
             url: format!("http://{}/", reachable(address)),
-            token: hex::encode(token),
+            is_token_given: access.token.is_some(),
+            token: access.token.unwrap_or_else(|| hex::encode(token)),
         };
         remote.publish(lab)?;
         let site = Arc::new(Site {
+            hosts: HostPolicy::new(access.hosts),
             controller: Arc::clone(controller),
             remote: remote.clone(),
             viewers: Arc::new(Semaphore::new(MAX_VIEWERS)),
@@ -162,6 +175,7 @@ fn router(site: Arc<Site>) -> Router {
             "/assets/{*name}",
             get(async |Path(name): Path<String>| asset(&name)),
         )
+        .route("/healthy", get(async || "ok\n"))
         .route("/api/events", get(events))
         .route("/api/status", get(status))
         .route("/api/access", get(access))
@@ -169,12 +183,12 @@ fn router(site: Arc<Site>) -> Router {
         .route("/api/{kind}/{id}", get(query))
         .fallback(async || error(StatusCode::NOT_FOUND, "no such page"))
         .layer(DefaultBodyLimit::max(MAX_BODY))
-        .layer(from_fn(guard))
+        .layer(from_fn_with_state(Arc::clone(&site), guard))
         .with_state(site)
 }
 
-async fn guard(request: Request, next: Next) -> Response {
-    let mut response = match HostPolicy::default().check(request.headers()) {
+async fn guard(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
+    let mut response = match site.hosts.check(request.headers()) {
         Ok(()) => next.run(request).await,
         Err(rejection) => error(StatusCode::FORBIDDEN, rejection),
     };

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use crate::lab::event::NodeState;
 use crate::lab::links::for_each;
-use crate::lab::member::Session;
 use crate::lab::observer::inputs;
 use crate::lab::payments::coins;
+use crate::lab::session::Session;
 use crate::lab::values::NodeRef;
 use crate::lab::{Controller, LabError};
 use crate::primitives::{Amount, BlockHash, Txid};

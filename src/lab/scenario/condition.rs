@@ -81,7 +81,8 @@ impl Metric {
             Self::SuccessRate => return seen.success_rate().value(),
             Self::Height => {
                 let tips = public().filter_map(|(_, node)| node.tip);
-                tips.map(|tip| seen.tree.height(tip) as usize).max()?
+                let height = tips.map(|tip| seen.tree.height(tip)).max()?;
+                height.saturating_sub(seen.base_height) as usize
             }
             Self::Blocks => nodes().map(|(_, node)| node.found).sum(),
             Self::StaleBlocks => seen.stale_blocks(),

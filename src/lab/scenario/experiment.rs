@@ -9,6 +9,8 @@ use tokio_util::sync::CancellationToken;
 use super::observations::Observations;
 use super::player::{Player, Recorder};
 use super::{Scenario, ScenarioError, Source};
+use crate::consensus::ChainSpec;
+use crate::lab::attach::Attachment;
 use crate::lab::event::Record;
 use crate::lab::report::analysis::Analysis;
 use crate::lab::report::files::{self, RunFiles};
@@ -38,6 +40,8 @@ pub(crate) struct Settings {
     pub(crate) overwrite: bool,
     /// The `--log-level` of the nodes.
     pub(crate) log_level: Option<String>,
+    /// The running nodes to use, instead of new ones.
+    pub(crate) attachment: Option<Attachment>,
     pub(crate) stop: CancellationToken,
 }
 
@@ -105,6 +109,12 @@ impl Experiment {
             },
             repeat,
         })
+    }
+
+    /// Moves every run to the chain of attached nodes, or explains why one cannot run on them.
+    pub(crate) fn attach(&mut self, chain: &ChainSpec) -> Result<(), LabError> {
+        let mut points = self.sweep.points.iter_mut();
+        points.try_for_each(|point| point.scenario.attach(chain))
     }
 
     /// A failed assertion does not keep the later runs from starting; anything else does.
@@ -225,16 +235,21 @@ fn run_once(
         story: Story::default(),
         progress,
     };
-    let scratch = Scratch::create()?;
-    let lab = Lab::new(DataDir::new(scratch.0.clone()));
-    let options = Options {
-        free_ports: true,
-        fresh: false,
-        log_level: settings.log_level.clone(),
-    };
     // The controller cancels its token when it shuts down, which must not end a sweep.
-    let controller =
-        Controller::start(&lab, scenario.plan(), &options, settings.stop.child_token())?;
+    let (plan, stop) = (scenario.plan(), settings.stop.child_token());
+    let scratch;
+    let controller = if let Some(attachment) = &settings.attachment {
+        Controller::attach(None, plan, attachment.clone(), stop)?
+    } else {
+        scratch = Scratch::create()?;
+        let lab = Lab::new(DataDir::new(scratch.0.clone()));
+        let options = Options {
+            free_ports: true,
+            fresh: false,
+            log_level: settings.log_level.clone(),
+        };
+        Controller::start(&lab, plan, &options, stop)?
+    };
     let mut player = Player::new(scenario, &controller, Some(&mut recording));
     let played = controller.bring_up().and_then(|()| player.play());
     let Player {

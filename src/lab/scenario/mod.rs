@@ -27,10 +27,11 @@ use std::sync::Arc;
 
 use serde_json::json;
 
-use super::Controller;
 use super::event::Level;
 use super::plan::Plan;
 use super::report::analysis::Analysis;
+use super::{Controller, LabError};
+use crate::consensus::{ChainSpec, Retarget};
 use crate::util::input;
 use attacker::Role;
 use condition::Condition;
@@ -214,6 +215,40 @@ impl Scenario {
     /// The lab that the scenario needs.
     pub(crate) fn plan(&self) -> Plan {
         self.plan.clone()
+    }
+
+    /// Moves the scenario to the chain of attached nodes, or explains why it cannot run on them.
+    pub(crate) fn attach(&mut self, chain: &ChainSpec) -> Result<(), LabError> {
+        let parameters = |spec: &ChainSpec| {
+            [
+                ("subsidy", spec.subsidy.to_string()),
+                ("halving_interval", spec.halving_interval.to_string()),
+                ("maturity", spec.coinbase_maturity.to_string()),
+                ("max_block_size", spec.max_block_size.to_string()),
+            ]
+        };
+        let mut pairs = parameters(&self.plan.chain)
+            .into_iter()
+            .zip(parameters(chain));
+        let verb = (1..)
+            .zip(&self.steps)
+            .find_map(|(number, step): (usize, _)| {
+                Some((number, step.action.as_ref()?.process_verb()?))
+            });
+        let name = &chain.name;
+        let reason = if let Some((number, verb)) = verb {
+            format!("step {number} is '{verb}', which needs control of a node's process")
+        } else if let Some(((key, wanted), (_, actual))) = pairs.find(|(a, b)| a != b) {
+            format!("it needs a new chain with {key} = {wanted}, and '{name}' has {actual}")
+        } else if self.plan.block_time.is_some() && chain.retarget != Retarget::Fixed {
+            format!("its block time needs a chain with a fixed difficulty, and '{name}' retargets")
+        } else {
+            self.plan.chain = chain.clone();
+            return Ok(());
+        };
+        Err(LabError::invalid(format!(
+            "the scenario cannot run on attached nodes: {reason}"
+        )))
     }
 
     /// Plays the scenario for an audience, on a lab that is up: each caption waits for Next, and

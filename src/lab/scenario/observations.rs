@@ -76,6 +76,8 @@ pub(crate) struct Observations {
     attacker: Option<usize>,
     /// The time at which mining began.
     pub(crate) started: Option<f64>,
+    /// The height that conditions count from: 0, unless the run is on the chain of attached nodes.
+    pub(super) base_height: u32,
     payments: HashMap<Txid, Payment>,
     pub(super) labels: HashMap<String, Txid>,
     /// From a block's find to its arrival at each other node.

@@ -32,6 +32,9 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// A run without an audience fails if it waits this long while nothing is mined or received.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// What a reader must know about a run on attached nodes.
+const ATTACHED: &str = "This run is on attached nodes and their existing chain. Times are corrected for \
+    each node's clock offset, to within half an RPC round trip. Delays include the real network.";
 
 /// Receives what happens in a run that has no audience.
 pub(super) trait Recorder {
@@ -89,6 +92,9 @@ impl<'a> Player<'a> {
         let scenario = self.scenario;
         while self.seen.started.is_none() {
             self.pump(TICK)?;
+        }
+        if self.controller.is_attached() {
+            self.controller.log().note(Level::Info, ATTACHED);
         }
         for step in &scenario.steps {
             let number = self.done + 1;
@@ -223,6 +229,7 @@ impl<'a> Player<'a> {
         for number in nodes {
             let height = self.controller.rpc(number, "getblockcount", json!([]));
             let height = height.ok().and_then(|height| height.as_f64());
+            let height = height.map(|height| height - f64::from(self.seen.base_height));
             let is_behind = |seen: &Observations| {
                 seen.node(number).is_some_and(|node| node.is_up)
                     && Metric::Height.measure(seen, Some(number), None) < height
@@ -341,6 +348,10 @@ impl<'a> Player<'a> {
 
     fn handle(&mut self, record: &Record) -> Result<(), LabError> {
         self.seen.apply(record);
+        if record.event == Event::Started && self.controller.is_attached() {
+            let tip = self.seen.best_tip();
+            self.seen.base_height = tip.map_or(0, |tip| self.seen.tree.height(tip));
+        }
         if let Event::BlockSeen { .. } = record.event {
             self.last_change = Instant::now();
             if self.seen.started.is_some() {
@@ -376,6 +387,13 @@ impl<'a> Player<'a> {
             } if self.recorder.is_some() => {
                 let reason = reason.as_deref().unwrap_or("no reason is known");
                 Err(LabError::invalid(format!("node {node} failed: {reason}")))
+            }
+            Event::Node {
+                node,
+                state: NodeState::Stopped,
+                ..
+            } if self.recorder.is_some() && self.controller.is_attached() => {
+                Err(LabError::NodeDown(*node))
             }
             Event::Block { .. } if self.seen.blocks.len() > MAX_BLOCKS => {
                 Err(LabError::invalid(format!(

@@ -300,7 +300,7 @@ impl DryRun<'_> {
                         "a new node is linked to node 1, so list the node with the strategy later",
                     ));
                 }
-                self.layout.add_node().map_err(failed("action"))?;
+                self.layout.add_node(None).map_err(failed("action"))?;
                 Action::Add {}
             }
             "start" => {

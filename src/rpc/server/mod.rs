@@ -32,6 +32,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::http::{self, HostPolicy, Limits, Permit, PermitPool};
+use crate::rpc::NodeInfo;
 use crate::rpc::context::RpcContext;
 use crate::rpc::schema::openrpc::openrpc;
 
@@ -80,6 +81,7 @@ pub struct RpcConfig {
 
 struct Server {
     context: Arc<RpcContext>,
+    node: Arc<NodeInfo>,
     cookie: Arc<Cookie>,
     users: Vec<RpcUser>,
     hosts: HostPolicy,
@@ -99,8 +101,28 @@ pub fn serve(
     config: RpcConfig,
     cancel: CancellationToken,
 ) -> JoinHandle<()> {
+    serve_with(
+        listener,
+        context,
+        cookie,
+        config,
+        NodeInfo::default(),
+        cancel,
+    )
+}
+
+/// Like [`serve`], with the settings that `getnodeinfo` reports.
+pub(crate) fn serve_with(
+    listener: TcpListener,
+    context: Arc<RpcContext>,
+    cookie: Arc<Cookie>,
+    config: RpcConfig,
+    node: NodeInfo,
+    cancel: CancellationToken,
+) -> JoinHandle<()> {
     let server = Arc::new(Server {
         context,
+        node: Arc::new(node),
         cookie,
         users: config.users,
         hosts: HostPolicy::new(config.allowed_hosts),
@@ -242,11 +264,13 @@ async fn run(server: &Server, wallet: Option<String>, permit: Permit, body: Byte
     let cancelled = server.cancel.child_token();
     let _ends_work = cancelled.clone().drop_guard();
     let context = Arc::clone(&server.context);
+    let node = Arc::clone(&server.node);
     let budget = Arc::clone(&server.budget);
     let runtime = Handle::current();
     let work = move |permit: &Permit| {
         let scope = RequestScope {
             context: &context,
+            node: &node,
             wallet: wallet.as_deref(),
             cancelled: &cancelled,
             runtime: &runtime,

@@ -144,7 +144,10 @@ fn exec(
         (remote, _) => remote.and_then(|remote| {
             let mut nodes = remote.status()?.nodes;
             let number = resolve(node, nodes.iter().map(|node| node.name.as_str()))?;
-            Ok(nodes.swap_remove(number - 1).datadir)
+            nodes
+                .swap_remove(number - 1)
+                .datadir
+                .ok_or(LabError::Unavailable("exec"))
         }),
     };
     let mut command = Command::new(env::current_exe().or_fail_to("find the quarry executable")?);

@@ -1,5 +1,6 @@
-//! The `network` command: runs a network on this machine with [`crate::lab`], and controls it.
+//! The `network` command: runs a network with [`crate::lab`], and controls it.
 
+mod attach;
 mod control;
 mod scenario;
 mod start;
@@ -15,7 +16,8 @@ use crate::lab::LabError;
 /// Runs a `network` subcommand or, without one, runs the network until it is stopped.
 pub(super) fn run(context: Context, args: &NetworkArgs) -> CliResult {
     match &args.command {
-        None => start::run(context, args),
+        None => start::run(&context, args),
+        Some(NetworkCommand::Attach(args)) => attach::run(&context, args),
         Some(NetworkCommand::Node(_)) => up::run_as_child(context),
         Some(NetworkCommand::Run(args)) => scenario::run(context, args),
         Some(NetworkCommand::Scenarios { name }) => scenario::list(&context, name.as_deref()),

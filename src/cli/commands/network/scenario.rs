@@ -7,11 +7,13 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 use tokio::task::spawn_blocking;
 
+use super::attach;
 use crate::cli::args::network::RunArgs;
 use crate::cli::commands::up;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::output::Output;
+use crate::lab::attach::Lease;
 use crate::lab::report::run::Status;
 use crate::lab::scenario::experiment::{Conclusion, Experiment, Progress, Settings};
 use crate::lab::scenario::{self, Scenario, Source};
@@ -33,8 +35,18 @@ pub(super) fn run(context: Context, args: &RunArgs) -> CliResult {
             )));
         }
     }
-    let experiment =
+    let mut experiment =
         Experiment::load(&args.scenario, &args.set, args.repeat).map_err(CliError::usage)?;
+    let (attachment, _lease) = if args.attach.is_empty() {
+        (None, None)
+    } else {
+        experiment.attach(&context.spec).map_err(CliError::usage)?;
+        let attachment = attach::for_scenario(&args.attach, &args.credentials)?;
+        (
+            Some(attachment),
+            Some(Lease::take(&context.lab()).or_fail()?),
+        )
+    };
     context.start_logs()?;
     let out = context.out;
     up::run_until_stopped(|stop| async move {
@@ -42,6 +54,7 @@ pub(super) fn run(context: Context, args: &RunArgs) -> CliResult {
             out: args.out.clone(),
             overwrite: args.overwrite,
             log_level: context.settings.log_level.clone(),
+            attachment,
             stop,
         };
         let work = move || experiment.run(&settings, &mut Display::new(out));

@@ -14,13 +14,15 @@ use tokio_util::sync::CancellationToken;
 use super::view::View;
 use super::{control, explain};
 use crate::cli::args::NetworkArgs;
+use crate::cli::args::network::LabArgs;
 use crate::cli::commands::up;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::keyboard;
 use crate::cli::term::screen::Screen;
 use crate::consensus::ChainSpec;
-use crate::lab::dashboard::Dashboard;
+use crate::lab::attach::Attachment;
+use crate::lab::dashboard::{Access, Dashboard};
 use crate::lab::event::Level;
 use crate::lab::layout::LinkShape;
 use crate::lab::plan::{self, ChainParameters, NodePlan, Plan};
@@ -42,28 +44,60 @@ const REFRESH: Duration = Duration::from_millis(50);
 /// Set for the background process of `--detach`, which gets the same arguments.
 const DETACHED: &str = "QUARRY_NETWORK_DETACHED";
 
-pub(super) fn run(context: Context, args: &NetworkArgs) -> CliResult {
-    let scenario = scenario(&context, args)?;
-    let plan = match &scenario {
-        Some(scenario) => scenario.plan(),
-        None => plan(&context, args)?,
-    };
-    plan.validate().map_err(CliError::usage)?;
-    if args.detach && env::var_os(DETACHED).is_none() {
-        return detach(&context, args);
-    }
-    up::run_until_stopped(|stop| run_in_foreground(&context, args, plan, scenario, stop))
+/// Where the nodes of a network come from.
+pub(super) enum Nodes {
+    /// The lab starts them. With `fresh`, it first deletes those of earlier labs.
+    Started {
+        fresh: bool,
+    },
+    Attached(Attachment, Access),
 }
 
-fn scenario(context: &Context, args: &NetworkArgs) -> CliResult<Option<Scenario>> {
-    let Some(name) = &args.scenario else {
-        return Ok(None);
-    };
-    if context.settings.chain.is_some() {
+pub(super) fn run(context: &Context, args: &NetworkArgs) -> CliResult {
+    let flags = &args.lab;
+    if flags.scenario.is_some() && context.settings.chain.is_some() {
         return Err(CliError::usage(
             "--scenario creates a chain of its own and cannot be combined with --chain",
         ));
     }
+    let scenario = scenario(flags)?;
+    let plan = match &scenario {
+        Some(scenario) => scenario.plan(),
+        None => plan(context, flags)?,
+    };
+    plan.validate().map_err(CliError::usage)?;
+    launch(
+        context,
+        flags,
+        plan,
+        scenario,
+        Nodes::Started { fresh: args.fresh },
+    )
+}
+
+/// Runs a lab in the background, or until it is stopped.
+pub(super) fn launch(
+    context: &Context,
+    args: &LabArgs,
+    plan: Plan,
+    scenario: Option<Scenario>,
+    nodes: Nodes,
+) -> CliResult {
+    if args.detach && !is_detached() {
+        return detach(context, args, &nodes);
+    }
+    up::run_until_stopped(|stop| run_in_foreground(context, args, plan, scenario, nodes, stop))
+}
+
+/// Returns true in the background process of `--detach`.
+pub(super) fn is_detached() -> bool {
+    env::var_os(DETACHED).is_some()
+}
+
+pub(super) fn scenario(args: &LabArgs) -> CliResult<Option<Scenario>> {
+    let Some(name) = &args.scenario else {
+        return Ok(None);
+    };
     let seed = args
         .seed
         .map(|seed| ("network.seed".to_owned(), seed.to_string()));
@@ -73,13 +107,7 @@ fn scenario(context: &Context, args: &NetworkArgs) -> CliResult<Option<Scenario>
 }
 
 /// Returns the plan that the flags describe.
-fn plan(context: &Context, args: &NetworkArgs) -> CliResult<Plan> {
-    let listed = Some(args.hash_shares.len()).filter(|count| *count > 0);
-    let count = args.nodes.or(listed).unwrap_or(DEFAULT_NODES);
-    let shares = match listed {
-        Some(_) => plan::fractions(&args.hash_shares, count).or_bad("--hash-shares")?,
-        None => vec![1.0 / count as f64; count],
-    };
+fn plan(context: &Context, args: &LabArgs) -> CliResult<Plan> {
     let chain = match args.block_time {
         Some(_) if context.settings.chain.is_some() => {
             return Err(CliError::usage(
@@ -91,6 +119,17 @@ fn plan(context: &Context, args: &NetworkArgs) -> CliResult<Plan> {
             plan::lab_chain(&name, block_time, ChainParameters::default()).or_bad("--block-time")?
         }
         None => context.spec.clone(),
+    };
+    plan_on(chain, args, DEFAULT_NODES)
+}
+
+/// Returns the plan that the flags describe on `chain`.
+pub(super) fn plan_on(chain: ChainSpec, args: &LabArgs, default_nodes: usize) -> CliResult<Plan> {
+    let listed = Some(args.hash_shares.len()).filter(|count| *count > 0);
+    let count = args.nodes.or(listed).unwrap_or(default_nodes);
+    let shares = match listed {
+        Some(_) => plan::fractions(&args.hash_shares, count).or_bad("--hash-shares")?,
+        None => vec![1.0 / count as f64; count],
     };
     // Regtest has no difficulty to pace, and its subsidy soon halves to zero.
     let mining = !args.no_mine && chain != ChainSpec::regtest();
@@ -124,9 +163,10 @@ fn plan(context: &Context, args: &NetworkArgs) -> CliResult<Plan> {
 
 async fn run_in_foreground(
     context: &Context,
-    args: &NetworkArgs,
+    args: &LabArgs,
     plan: Plan,
     scenario: Option<Scenario>,
+    nodes: Nodes,
     stop: CancellationToken,
 ) -> CliResult {
     let explain = |error| explain(context, error);
@@ -140,14 +180,26 @@ async fn run_in_foreground(
     let listener = Dashboard::bind(args.dashboard_listen.unwrap_or_default())
         .await
         .map_err(explain)?;
-    let options = Options {
-        free_ports: args.dashboard_listen.is_some_and(|at| at.port == Some(0)),
-        fresh: args.fresh,
-        log_level: context.settings.log_level.clone(),
+    let lab = context.lab();
+    let (controller, access) = match nodes {
+        Nodes::Started { fresh } => {
+            let options = Options {
+                free_ports: args.dashboard_listen.is_some_and(|at| at.port == Some(0)),
+                fresh,
+                log_level: context.settings.log_level.clone(),
+            };
+            (
+                Controller::start(&lab, plan, &options, stop),
+                Access::default(),
+            )
+        }
+        Nodes::Attached(attachment, access) => (
+            Controller::attach(Some(&lab), plan, attachment, stop),
+            access,
+        ),
     };
-    let controller =
-        Controller::start(&context.lab(), plan, &options, stop.clone()).map_err(explain)?;
-    let dashboard = Dashboard::serve(&context.lab(), &controller, listener).map_err(explain)?;
+    let controller = controller.map_err(explain)?;
+    let dashboard = Dashboard::serve(&lab, &controller, listener, access).map_err(explain)?;
     if args.open && !args.detach {
         open_browser(context, &dashboard.remote);
     }
@@ -231,7 +283,7 @@ fn press(controller: &Arc<Controller>, key: char) {
 }
 
 /// Runs the same command in the background, and waits until its network is ready.
-fn detach(context: &Context, args: &NetworkArgs) -> CliResult {
+fn detach(context: &Context, args: &LabArgs, nodes: &Nodes) -> CliResult {
     let lab = context.lab();
     // Check first, because the running network is writing to the log.
     if lab.find(None).is_ok() {
@@ -246,7 +298,11 @@ fn detach(context: &Context, args: &NetworkArgs) -> CliResult {
         .and_then(|()| write_atomic(&path, b"", Readers::Owner))
         .and_then(|()| File::options().append(true).open(&path))
         .or_fail_to(format_args!("write {}", path.display()))?;
-    let mut child = Command::new(env::current_exe().or_fail_to("find the quarry executable")?)
+    let mut command = Command::new(env::current_exe().or_fail_to("find the quarry executable")?);
+    if let Nodes::Attached(attachment, _) = nodes {
+        command.env("QUARRY_RPC_PASSWORD", attachment.password.as_str());
+    }
+    let mut child = command
         .args(env::args_os().skip(1).filter(|word| word != "--json"))
         .env(DETACHED, "1")
         .process_group(0)

@@ -69,8 +69,13 @@ impl<'a> View<'a> {
             } else {
                 "h heals the network"
             };
+            let quit = if status.attached {
+                "q detaches the lab"
+            } else {
+                "q stops it"
+            };
             screen.set_status(format!(
-                "{}\n{} | {keys}, q stops it",
+                "{}\n{} | {keys}, {quit}",
                 table::nodes(&status.nodes),
                 table::summary(&status)
             ));
@@ -157,7 +162,7 @@ impl<'a> View<'a> {
     }
 
     fn print_banner(&self) -> CliResult {
-        let dashboard = format!("Dashboard: {}", self.remote.control_url());
+        let dashboard = format!("Dashboard: {}", self.remote.printed_url());
         let Some(screen) = self.screen else {
             // With --json, every line of standard output describes a node.
             if self.context.out.is_json() {
@@ -166,13 +171,20 @@ impl<'a> View<'a> {
             }
             return self.context.out.line(dashboard);
         };
+        let (place, example) = if self.controller.is_attached() {
+            ("attached".to_owned(), "network status")
+        } else {
+            (
+                format!("in {}", self.context.lab().path().display()),
+                "network exec 1 -- status",
+            )
+        };
         let lines = [
             format!(
-                "Quarry {}: {} on network {}, in {}",
+                "Quarry {}: {} on network {}, {place}",
                 env!("CARGO_PKG_VERSION"),
                 format::count(self.model.nodes.len(), "node"),
                 self.controller.plan().chain.name,
-                self.context.lab().path().display()
             ),
             String::new(),
             dashboard.bold().to_string(),
@@ -180,7 +192,7 @@ impl<'a> View<'a> {
             "Or in another terminal:".to_owned(),
             format!("  {}", self.context.command("network cut")),
             format!("  {}", self.context.command("network mine 1")),
-            format!("  {}", self.context.command("network exec 1 -- status")),
+            format!("  {}", self.context.command(example)),
             String::new(),
         ];
         screen.line(&lines.join("\n"));
@@ -220,7 +232,7 @@ impl<'a> View<'a> {
                 "peers": node.peers.len(),
                 "blocks_found": node.blocks_found,
                 "explorer": explorer,
-                "datadir": self.controller.datadir(number).path(),
+                "datadir": self.controller.datadir(number).map(|dir| dir.path().to_owned()),
             })
         };
         let text = || {
@@ -229,7 +241,10 @@ impl<'a> View<'a> {
                 count => format!(", REORG: {count} replaced"),
             };
             let (height, tip, peers) = (node.height, format::tail(&tip), node.peers.len());
-            format!("node {number}: height {height}, tip {tip}, peers: {peers}{reorg}, {explorer}")
+            let comma = if explorer.is_empty() { "" } else { ", " };
+            format!(
+                "node {number}: height {height}, tip {tip}, peers: {peers}{reorg}{comma}{explorer}"
+            )
         };
         out.show_line(json, text)
     }

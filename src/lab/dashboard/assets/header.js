@@ -26,14 +26,14 @@ export function header(view) {
   if (lab?.block_time)
     pace = mining ? `a block every ${duration(lab.block_time)}` : "mining paused";
   const parameters = lab ? `${count(nodes.length, "node")} · ${pace}` : "";
-  const hint = "To control the lab, open the link with the token that `quarry network` printed.";
+  const hint = "To control the lab, open the link that `quarry network status` prints.";
   return [
     h(
       "div.brand",
       null,
       h("img", { src: "assets/icon.svg", alt: "" }),
       "Quarry",
-      h("span.muted", null, "lab"),
+      h("span.muted", null, lab?.attached ? "attached lab" : "lab"),
     ),
     h(
       "span.parameters.muted",
@@ -51,7 +51,7 @@ export function header(view) {
             action: "mining",
             on: !mining,
           }),
-        actionButton(view, "Add node", { action: "add" }),
+        !lab?.attached && actionButton(view, "Add node", { action: "add" }),
       ),
     h(
       "button.button.theme",

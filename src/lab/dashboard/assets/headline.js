@@ -78,11 +78,18 @@ function summarize(view) {
     return {
       state: "waiting",
       title: "The lab is starting…",
-      reason: `${running.length} of ${count(nodes.length, "node")} up.`,
+      reason:
+        model.lab.attached && !nodes.length
+          ? "It is waiting for its nodes."
+          : `${running.length} of ${count(nodes.length, "node")} up.`,
     };
   }
-  if (!running.length)
-    return { state: "gone", title: "No node is running.", reason: "Select a node to start it." };
+  if (!running.length) {
+    const reason = model.lab.attached
+      ? "The lab keeps looking for them."
+      : "Select a node to start it.";
+    return { state: "gone", title: "No node is running.", reason };
+  }
   if (snapshot.branches.length > 1) return fork(view);
 
   const atTip = snapshot.tips.get(tip) ?? [];

@@ -24,6 +24,8 @@ import { coins, count, percent } from "./words.js";
 const TONES = { starting: "", up: ".good", stopped: ".warn", failed: ".bad" };
 /** A balance is requested again after any record, but at most this often. */
 const REFRESH_SECONDS = 1;
+const UNAVAILABLE =
+  "Stop, Kill and Start are unavailable: the lab did not start this node. A node that returns rejoins by itself.";
 
 /** @param {LabNode} node */
 const stateBadge = (node) => h(`span.badge${TONES[node.state]}`, null, node.state);
@@ -59,7 +61,9 @@ function controls(view, self) {
   const { nodes } = view.snapshot;
   const { node } = self;
   const other = nodes.find((candidate) => candidate !== self)?.node;
+  const unavailable = view.model.lab?.attached && h("p.muted", null, UNAVAILABLE);
   if (self.state === "stopped" || self.state === "failed") {
+    if (unavailable) return unavailable;
     return h("div.controls", null, actionButton(view, "Start", { action: "start", node }));
   }
   const [partner] = [...view.selection].filter((selected) => selected !== node);
@@ -72,8 +76,8 @@ function controls(view, self) {
       "div.controls",
       null,
       actionButton(view, "Mine a block", { action: "mine", node, count: 1 }),
-      actionButton(view, "Stop", { action: "stop", node }),
-      actionButton(view, "Kill", { action: "kill", node }),
+      !unavailable && actionButton(view, "Stop", { action: "stop", node }),
+      !unavailable && actionButton(view, "Kill", { action: "kill", node }),
       canLink &&
         actionButton(view, `Link to ${view.model.name(partner)}`, {
           action: "link",
@@ -102,6 +106,7 @@ function controls(view, self) {
           }),
         ),
     ),
+    unavailable,
   ];
 }
 

@@ -5,7 +5,7 @@
  * @typedef {"starting" | "up" | "stopped" | "failed"} NodeState
  *
  * @typedef {{type: "lab", chain: string, block_time: number | null, seed: number, topology: string,
- *   started_at: number, version: string}} LabRecord
+ *   started_at: number, version: string, attached: boolean}} LabRecord
  * @typedef {{type: "node", node: number, name: string, color: string, state: NodeState,
  *   explorer: string | null, reason: string | null}} NodeRecord
  * @typedef {{type: "link", a: number, b: number, latency_ms: number, jitter_ms: number,

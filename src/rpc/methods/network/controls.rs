@@ -63,10 +63,13 @@ fn wrong_type(message: &str) -> RpcError {
 }
 
 fn getallowedpeers(call: &Call<'_>) -> RpcResult {
-    let allowed = network(call)?.controls().allowed;
-    Ok(allowed.map_or(Value::Null, |list| {
+    Ok(allowed_list(network(call)?.controls().allowed.as_deref()))
+}
+
+pub(super) fn allowed_list(allowed: Option<&[AllowedPeer]>) -> Value {
+    allowed.map_or(Value::Null, |list| {
         list.iter().map(ToString::to_string).collect()
-    }))
+    })
 }
 
 fn setallowedpeers(call: &Call<'_>) -> RpcResult {
@@ -99,7 +102,7 @@ fn getlinks(call: &Call<'_>) -> RpcResult {
         .collect())
 }
 
-fn describe(rule: &LinkRule) -> Value {
+pub(super) fn describe(rule: &LinkRule) -> Value {
     let milliseconds = |time: Duration| match time.as_nanos() {
         nanos if nanos % 1_000_000 == 0 => json!(time.as_millis()),
         nanos => json!(nanos as f64 / 1e6),

@@ -1,6 +1,7 @@
 //! Network methods: P2P status, peer information and traffic.
 
 mod controls;
+pub(crate) mod node_info;
 pub(crate) mod peers;
 
 use std::collections::HashSet;
@@ -104,6 +105,7 @@ pub(crate) static METHODS: &[Method] = &[
     controls::GET_ALLOWED_PEERS,
     controls::SET_ALLOWED_PEERS,
     controls::GET_LINKS,
+    node_info::GET_NODE_INFO,
     controls::SET_LINKS,
 ];
 

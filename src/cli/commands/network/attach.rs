@@ -1,0 +1,123 @@
+//! `network attach`: runs the lab on nodes that are already running.
+
+use std::env;
+use std::time::Duration;
+
+use super::start::{self, Nodes};
+use crate::cli::args::network::{AttachArgs, Credentials, LabArgs};
+use crate::cli::context::Context;
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::term::passphrase::rpc_password;
+use crate::consensus::{ChainSpec, Retarget};
+use crate::lab::attach::{Attachment, Target};
+use crate::lab::dashboard::Access;
+use crate::lab::plan::{self, Plan};
+use crate::util::input::clean;
+
+const TOKEN_VARIABLE: &str = "QUARRY_DASHBOARD_TOKEN";
+/// How long `--detach` looks for the nodes. In the foreground there is no limit.
+const DETACH_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) fn run(context: &Context, args: &AttachArgs) -> CliResult {
+    if args.targets.is_empty() {
+        return Err(CliError::usage(
+            "no nodes are given; name them as HOST[:PORT], or in QUARRY_ATTACH",
+        ));
+    }
+    let flags = &args.lab;
+    let mut scenario = start::scenario(flags)?;
+    let plan = match &mut scenario {
+        Some(scenario) => {
+            scenario.attach(&context.spec).map_err(CliError::usage)?;
+            scenario.plan()
+        }
+        None => plan(context, flags, args.targets.len())?,
+    };
+    let access = Access {
+        token: token()?,
+        hosts: args
+            .allow_host
+            .iter()
+            .map(|name| clean(name).to_owned())
+            .collect(),
+    };
+    let attachment = Attachment {
+        timeout: flags.detach.then_some(DETACH_TIMEOUT),
+        is_scenario: scenario.is_some(),
+        // Regtest has no difficulty to pace, so its miners stay as they are unless a flag says so.
+        paces_miners: scenario.is_some() || plan.mining || plan.block_time.is_some(),
+        has_default_topology: flags.topology.is_none(),
+        ..for_scenario(&args.targets, &args.credentials)?
+    };
+    start::launch(
+        context,
+        flags,
+        plan,
+        scenario,
+        Nodes::Attached(attachment, access),
+    )
+}
+
+/// Reads the password, and describes the attachment of a headless scenario.
+pub(super) fn for_scenario(targets: &[Target], credentials: &Credentials) -> CliResult<Attachment> {
+    /// The nodes are expected to be running, so a lack of them is reported soon.
+    const TIMEOUT: Duration = Duration::from_secs(10);
+    let Some(user) = &credentials.user else {
+        return Err(CliError::usage(
+            "attached nodes need --user or QUARRY_RPC_USER; create credentials with `quarry rpc-auth USER`",
+        ));
+    };
+    // The background process gets the password from its parent, which may have read a pipe.
+    let file = credentials
+        .password_file
+        .as_deref()
+        .filter(|_| !start::is_detached());
+    Ok(Attachment {
+        targets: targets.to_vec(),
+        user: user.clone(),
+        password: rpc_password(file, user)?,
+        timeout: Some(TIMEOUT),
+        is_scenario: true,
+        paces_miners: true,
+        has_default_topology: false,
+    })
+}
+
+/// Returns the plan that the flags describe. Its nodes are those to wait for.
+fn plan(context: &Context, flags: &LabArgs, targets: usize) -> CliResult<Plan> {
+    let chain = context.spec.clone();
+    let spacing = Duration::from_secs(chain.target_spacing.into());
+    if let Some(block_time) = flags.block_time {
+        plan::check_block_time(block_time).or_bad("--block-time")?;
+        if block_time != spacing && chain.retarget != Retarget::Fixed {
+            return Err(CliError::usage(format!(
+                "--block-time needs a chain with a fixed difficulty, and '{}' retargets",
+                chain.name
+            )));
+        }
+    }
+    let is_paced = chain != ChainSpec::regtest() || flags.block_time.is_some();
+    Ok(Plan {
+        // With a block time, `resume` can start the miners that --no-mine has paused.
+        block_time: flags.block_time.or(flags.no_mine.then_some(spacing)),
+        mining: is_paced && !flags.no_mine,
+        traffic: flags.traffic.map_or(0.0, |rate| rate.0),
+        ..start::plan_on(chain, flags, targets)?
+    })
+}
+
+/// Reads the dashboard's token from the environment. The error does not repeat it.
+fn token() -> CliResult<Option<String>> {
+    let text = env::var_os(TOKEN_VARIABLE).unwrap_or_default();
+    let text = text.to_string_lossy();
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+    match clean(&text) {
+        "" => Ok(None),
+        token if (16..=128).contains(&token.len()) && token.chars().all(is_allowed) => {
+            Ok(Some(token.to_owned()))
+        }
+        _ => Err(CliError::usage(format!(
+            "{TOKEN_VARIABLE} must have 16 to 128 letters, digits, hyphens or underscores"
+        ))),
+    }
+}

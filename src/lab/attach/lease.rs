@@ -1,0 +1,91 @@
+//! Lends the nodes of an attached lab to a scenario that another process runs.
+//!
+//! The scenario holds `scenario.lock` exclusively, and the lab holds it shared while it sends
+//! controls. The OS releases the lock, so a scenario that is killed returns the nodes too.
+
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Write};
+use std::mem;
+use std::path::PathBuf;
+use std::sync::Mutex;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use crate::lab::{Lab, LabError, lock};
+use crate::os::files::create_private_dir_all;
+
+/// How long a scenario waits for the lab to finish sending controls.
+const TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+fn path(lab: &Lab) -> PathBuf {
+    lab.path().join("scenario.lock")
+}
+
+/// Keeps the attached lab of a data directory, if there is one, from controlling its nodes.
+pub(crate) struct Lease {
+    _lock: File,
+}
+
+impl Lease {
+    pub(crate) fn take(lab: &Lab) -> Result<Self, LabError> {
+        let path = path(lab);
+        let failed = || LabError::io(format!("lock {}", path.display()));
+        create_private_dir_all(&lab.path()).map_err(failed())?;
+        let file = File::options().create(true).append(true).open(&path);
+        let mut file = file.map_err(failed())?;
+        let begin = Instant::now();
+        loop {
+            match file.try_lock() {
+                Ok(()) => break,
+                Err(TryLockError::WouldBlock) if begin.elapsed() < TIMEOUT => sleep(POLL_INTERVAL),
+                Err(TryLockError::WouldBlock) => return Err(LabError::Lent),
+                Err(TryLockError::Error(error)) => return Err(failed()(error)),
+            }
+        }
+        // A new value tells the lab of a lease that began and ended between two of its checks.
+        let mark = getrandom::u64().map_err(|error| io::Error::other(error.to_string()));
+        let written = mark.and_then(|mark| {
+            file.set_len(0)?;
+            writeln!(file, "{mark:016x}")
+        });
+        written.map_err(failed())?;
+        Ok(Self { _lock: file })
+    }
+}
+
+/// The lab's side of the lock.
+pub(super) struct Lender {
+    path: PathBuf,
+    /// The content of the file after the last lease that the lab knows of.
+    mark: Mutex<Vec<u8>>,
+}
+
+impl Lender {
+    pub(super) fn new(lab: &Lab) -> Result<Self, LabError> {
+        let path = path(lab);
+        let created = File::options().create(true).append(true).open(&path);
+        created.map_err(LabError::io(format!("write {}", path.display())))?;
+        Ok(Self {
+            path,
+            mark: Mutex::default(),
+        })
+    }
+
+    /// Keeps scenarios out until the result is dropped. Fails if one has the nodes.
+    pub(super) fn hold(&self) -> Result<File, LabError> {
+        let failed = || LabError::io(format!("lock {}", self.path.display()));
+        let file = File::open(&self.path).map_err(failed())?;
+        match file.try_lock_shared() {
+            Ok(()) => Ok(file),
+            Err(TryLockError::WouldBlock) => Err(LabError::Lent),
+            Err(TryLockError::Error(error)) => Err(failed()(error)),
+        }
+    }
+
+    /// Returns true if a scenario has had the nodes since the last call.
+    pub(super) fn has_lent(&self) -> bool {
+        let mark = fs::read(&self.path).unwrap_or_default();
+        mem::replace(&mut *lock(&self.mark), mark.clone()) != mark
+    }
+}

@@ -1,0 +1,52 @@
+//! `getnodeinfo`: what a controller on another host needs to know about a node.
+
+use std::net::SocketAddr;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde_json::{Value, json};
+
+use crate::miner::HashRate;
+use crate::network::Controls;
+use crate::rpc::schema::method::{Call, Method, RpcResult};
+
+use super::controls::{allowed_list, describe};
+use super::network;
+
+/// The settings with which a node was started.
+#[derive(Debug, Default)]
+pub(crate) struct NodeInfo {
+    pub(crate) name: Option<String>,
+    pub(crate) p2p: Option<SocketAddr>,
+    pub(crate) explorer: Option<SocketAddr>,
+    pub(crate) controls: Controls,
+    pub(crate) hash_rate: Option<HashRate>,
+}
+
+pub(super) const GET_NODE_INFO: Method = Method {
+    name: "getnodeinfo",
+    params: &[],
+    description: "Quarry: returns the node's identity, listen addresses and system time, which `setmocktime` does not change. `configured` holds the arguments of `setallowedpeers`, `setlinks` and `sethashrate` that restore the node's own settings.",
+    result: "{\"name\": \"str\"|null, \"peerid\": \"str\", \"chain\": \"str\", \"chainid\": \"hex\", \"p2p\": \"str\"|null, \"explorer\": \"str\"|null, \
+\"time\": n (Unix seconds), \"uptime\": n (seconds), \"configured\": {\"allowedpeers\": [\"str\", ...]|null, \"links\": [...], \"hashrate\": n|null}} (object)",
+    run: getnodeinfo,
+};
+
+fn getnodeinfo(call: &Call<'_>) -> RpcResult {
+    let (node, spec) = (call.node, call.context.spec());
+    let time = SystemTime::now().duration_since(UNIX_EPOCH);
+    Ok(json!({
+        "name": node.name,
+        "peerid": network(call)?.local_peer_id(),
+        "chain": spec.name,
+        "chainid": spec.chain_id().to_string(),
+        "p2p": node.p2p,
+        "explorer": node.explorer,
+        "time": time.unwrap_or_default().as_secs_f64(),
+        "uptime": call.context.started.elapsed().as_secs_f64(),
+        "configured": {
+            "allowedpeers": allowed_list(node.controls.allowed.as_deref()),
+            "links": node.controls.links.iter().map(describe).collect::<Value>(),
+            "hashrate": node.hash_rate.map(HashRate::get),
+        },
+    }))
+}

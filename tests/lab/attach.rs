@@ -1,0 +1,292 @@
+//! `quarry network attach`, on plain `quarry up` nodes.
+
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+use std::{fs, io, thread};
+
+use serde_json::{Value, json};
+
+use super::cli::{DataDir, Node, wait_until};
+use super::support::Lab;
+
+/// A chain with a fixed difficulty, named `lab`.
+const CHAIN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/lab.toml");
+const TOKEN: &str = "a-token-of-this-installation";
+
+/// A place for a node. Like a DNS name, `address` leads to the node's RPC, whose port changes with
+/// each start, as its other ports do.
+struct Host {
+    node: Option<Node>,
+    datadir: DataDir,
+    address: SocketAddr,
+    rpc: Arc<Mutex<Option<SocketAddr>>>,
+}
+
+impl Host {
+    fn new(name: &str, rpc_auth: &str) -> Self {
+        let mut datadir = DataDir::new();
+        datadir.set("QUARRY_CHAIN", CHAIN);
+        datadir.set("QUARRY_NODE_NAME", name);
+        datadir.set("QUARRY_RPC_AUTH", rpc_auth);
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let host = Self {
+            node: None,
+            datadir,
+            address: listener.local_addr().unwrap(),
+            rpc: Arc::default(),
+        };
+        let rpc = Arc::clone(&host.rpc);
+        thread::spawn(move || {
+            for client in listener.incoming().flatten() {
+                let rpc = *rpc.lock().unwrap();
+                if let Some(server) = rpc.and_then(|rpc| TcpStream::connect(rpc).ok()) {
+                    forward(client.try_clone().unwrap(), server.try_clone().unwrap());
+                    forward(server, client);
+                }
+            }
+        });
+        host
+    }
+
+    fn start(&mut self, flags: &[&str]) {
+        let flags = [&["--threads", "1", "--hash-rate", "0"], flags].concat();
+        self.node = Some(self.datadir.up(&flags));
+        let file = fs::read(self.datadir.file("lab/node.json")).unwrap();
+        let file: Value = serde_json::from_slice(&file).unwrap();
+        *self.rpc.lock().unwrap() = Some(file["rpc"].as_str().unwrap().parse().unwrap());
+    }
+
+    fn kill(&mut self) {
+        *self.rpc.lock().unwrap() = None;
+        self.node = None;
+    }
+
+    #[track_caller]
+    fn rpc(&self, method: &str) -> Value {
+        let text = self.datadir.run(&["rpc", method]).ok();
+        match text.as_str() {
+            "" => Value::Null,
+            text => serde_json::from_str(text).unwrap_or_else(|_| json!(text)),
+        }
+    }
+
+    fn hash_rate(&self) -> f64 {
+        self.rpc("getminingstatus")["target_hashrate"]
+            .as_f64()
+            .unwrap()
+    }
+}
+
+fn forward(mut from: TcpStream, mut to: TcpStream) {
+    thread::spawn(move || {
+        let _ = to.set_nodelay(true);
+        let _ = io::copy(&mut from, &mut to);
+        let _ = to.shutdown(Shutdown::Both);
+    });
+}
+
+/// Returns hosts whose nodes are not running, and the data directory of a lab that can reach them.
+fn hosts<const N: usize>() -> ([Host; N], DataDir) {
+    let mut datadir = DataDir::new();
+    let credentials = datadir.json(&["rpc-auth", "lab"]);
+    let rpc_auth = credentials["rpc-auth"].as_str().unwrap();
+    let hosts: [Host; N] =
+        std::array::from_fn(|index| Host::new(&format!("pod-{index}"), rpc_auth));
+    let addresses = Vec::from_iter(hosts.iter().map(|host| host.address.to_string()));
+    datadir.set("QUARRY_ATTACH", addresses.join(","));
+    datadir.set("QUARRY_CHAIN", CHAIN);
+    datadir.set("QUARRY_RPC_USER", "lab");
+    datadir.set(
+        "QUARRY_RPC_PASSWORD",
+        credentials["password"].as_str().unwrap(),
+    );
+    datadir.set("QUARRY_DASHBOARD_LISTEN", "127.0.0.1:0");
+    datadir.set("QUARRY_DASHBOARD_TOKEN", TOKEN);
+    (hosts, datadir)
+}
+
+fn running<const N: usize>() -> ([Host; N], DataDir) {
+    let (mut hosts, datadir) = hosts();
+    hosts.iter_mut().for_each(|host| host.start(&[]));
+    (hosts, datadir)
+}
+
+fn attach(datadir: DataDir, flags: &str) -> Lab {
+    Lab::start_in(datadir, &format!("attach {flags}"))
+}
+
+#[track_caller]
+fn wait_for(lab: &Lab, key: &str, expected: Value) {
+    wait_until(&format!("{key} is {expected}"), || {
+        lab.column(key) == expected
+    });
+}
+
+#[test]
+fn cut_forks_attached_nodes_and_heal_reorganises_them() {
+    let (hosts, datadir) = running::<3>();
+    let lab = attach(datadir, "--no-mine");
+    assert_eq!(lab.column("name"), json!(["pod-0", "pod-1", "pod-2"]));
+    assert_eq!(lab.column("peers"), json!([[2, 3], [1, 3], [1, 2]]));
+    assert_eq!(lab.column("clock_offset"), json!([0.0, 0.0, 0.0]));
+    assert_eq!(lab.ok("cut 1,pod-1"), "cut: nodes 1-2 | 3");
+    lab.ok("mine 1");
+    lab.ok("mine 3 2");
+    wait_for(&lab, "height", json!([1, 1, 2]));
+    let winner = hosts[2].rpc("getbestblockhash");
+    lab.ok("heal");
+    wait_for(&lab, "tip", json!([winner, winner, winner]));
+    let mut reorgs = Vec::from_iter(
+        lab.events("reorg")
+            .iter()
+            .map(|event| event["node"].as_u64()),
+    );
+    reorgs.sort_unstable();
+    assert_eq!(reorgs, [Some(1), Some(2)]);
+
+    for action in [
+        "add",
+        "a",
+        "stop 1",
+        "kill 1",
+        "start 1",
+        "exec 1 -- status",
+    ] {
+        lab.run(action)
+            .fails(1, &["is unavailable", "did not start"]);
+    }
+    assert_eq!(lab.token, TOKEN);
+    assert_eq!(
+        lab.request("healthy", &[("Host", "localhost:9")], None).0,
+        200
+    );
+    assert_eq!(
+        lab.request("healthy", &[("Host", "lab.example")], None).0,
+        403
+    );
+}
+
+#[test]
+fn nodes_join_late_and_return_to_their_places_and_get_their_settings_back() {
+    let (mut hosts, datadir) = hosts::<3>();
+    hosts[0].start(&["--link", "*,latency=5ms"]);
+    hosts[1].start(&[]);
+    let own_links = hosts[0].rpc("getlinks");
+    let lab = attach(
+        datadir,
+        "--nodes 2 --block-time 1h --allow-host lab.example",
+    );
+    assert_eq!(
+        lab.request("healthy", &[("Host", "lab.example")], None).0,
+        200
+    );
+    hosts[2].start(&[]);
+    wait_for(&lab, "peers", json!([[2, 3], [1, 3], [1, 2]]));
+
+    lab.ok("shares 20,30,50");
+    lab.ok("link 2 3 --latency 20ms");
+    lab.ok("cut 1");
+    let (rate, links) = (hosts[2].hash_rate(), hosts[2].rpc("getlinks"));
+    assert!(rate > 0.0 && links[0]["latency"] == 20, "{rate} {links}");
+    for keeps_its_key in [true, false] {
+        hosts[2].kill();
+        wait_for(&lab, "up", json!([true, true, false]));
+        if !keeps_its_key {
+            fs::remove_file(hosts[2].datadir.file("lab/node.key")).unwrap();
+        }
+        hosts[2].start(&[]);
+        wait_for(&lab, "peers", json!([[], [3], [2]]));
+        wait_until("node 3 has its share", || hosts[2].hash_rate() == rate);
+        assert_eq!(hosts[2].rpc("getlinks"), links);
+    }
+
+    lab.down();
+    for host in &hosts {
+        assert_eq!(host.rpc("getallowedpeers"), Value::Null);
+        assert_eq!(host.hash_rate(), 0.0);
+    }
+    assert_eq!(hosts[0].rpc("getlinks"), own_links);
+    assert_eq!(hosts[2].rpc("getlinks"), json!([]));
+}
+
+#[test]
+fn lab_starts_before_its_nodes_and_keeps_a_given_token_out_of_its_output() {
+    let ([mut host], datadir) = hosts();
+    let mut lab = datadir.spawn(&["network", "attach", "--no-mine"]);
+    let mut lines = lab.lines();
+    let log = || fs::read_to_string(datadir.file("test.log")).unwrap();
+    wait_until("the lab waits", || {
+        log().contains("waiting for nodes: found 0 of 1")
+    });
+    datadir
+        .run(&["network", "cut"])
+        .fails(1, &["still waiting"]);
+    host.start(&[]);
+    let banner = lines.find(|line| line.starts_with("Dashboard: ")).unwrap();
+    assert!(!banner.contains(TOKEN) && !log().contains(TOKEN));
+    assert_eq!(host.rpc("getallowedpeers"), json!([]));
+    lab.signal("-TERM");
+    assert_eq!(lab.wait(), Some(0));
+    assert_eq!(host.rpc("getallowedpeers"), Value::Null);
+}
+
+#[test]
+fn wrong_settings_are_reported_before_any_node_changes() {
+    let ([host], mut datadir) = running();
+    let attach = ["network", "attach"];
+    datadir
+        .run(&["--chain", "dev", "network", "attach"])
+        .fails(1, &["is on the chain 'lab'", "the lab is on 'dev'"]);
+    datadir.set("QUARRY_RPC_PASSWORD", "guessed");
+    let refused = datadir.run(&attach);
+    assert!(!refused.stderr.contains("guessed"), "{refused:?}");
+    refused.fails(1, &["rejected the user name or password"]);
+    assert_eq!(host.rpc("getallowedpeers"), Value::Null);
+
+    for (variable, value, cause) in [
+        ("QUARRY_RPC_USER", "", "--user"),
+        ("QUARRY_DASHBOARD_TOKEN", "short", "16 to 128"),
+        ("QUARRY_ATTACH", "http://node", "HOST:PORT"),
+        ("QUARRY_ATTACH", "", "no nodes are given"),
+    ] {
+        datadir.set(variable, value);
+        datadir.run(&attach).fails(2, &[cause]);
+    }
+}
+
+#[test]
+fn scenario_borrows_the_nodes_of_the_running_lab() {
+    const SCENARIO: &str = r#"
+        network = { nodes = 2, mining = false }
+        step = [
+            { action = "cut" },
+            { action = "mine", node = 1 },
+            { action = "mine", node = 2, count = 2 },
+            { action = "heal" },
+        ]
+        assert = [{ metric = "deepest_reorg", equals = 1 }, { metric = "height", equals = 2 }]
+    "#;
+    let (hosts, datadir) = running::<3>();
+    let lab = attach(datadir, "--no-mine --topology line");
+    lab.ok("mine 1 3");
+    wait_for(&lab, "height", json!([3, 3, 3]));
+    let (file, out) = (lab.datadir.file("fork.toml"), lab.datadir.file("out"));
+    let run = |text: &str| {
+        fs::write(&file, text).unwrap();
+        let (file, out) = (file.to_str().unwrap(), out.to_str().unwrap());
+        lab.datadir.run(&["network", "run", file, "--out", out])
+    };
+    run(&SCENARIO.replace(r#""heal""#, r#""kill", node = 1"#)).fails(2, &["step 4 is 'kill'"]);
+    run(&format!("{SCENARIO}\nchain = {{ maturity = 5 }}"))
+        .fails(2, &["new chain with maturity = 5"]);
+    assert!(!out.exists());
+
+    run(SCENARIO).ok();
+    let report = fs::read_to_string(out.join("report.html")).unwrap();
+    assert!(report.contains("clock offset"));
+    wait_until("the lab has its nodes again", || {
+        hosts[0].rpc("getallowedpeers").as_array().map(Vec::len) == Some(1)
+    });
+    wait_for(&lab, "peers", json!([[2], [1, 3], [2]]));
+    wait_for(&lab, "height", json!([5, 5, 5]));
+}
