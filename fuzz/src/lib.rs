@@ -18,6 +18,7 @@
 //! | `header_chain` | the block index matches an independent implementation of the header rules |
 //! | `block_acceptance` | a block's validation result matches an independent implementation |
 //! | `chain_operations` | submissions, invalidations and restarts match a reference model |
+//! | `signatures` | the fast paths of signature verification and their arithmetic agree with k256 |
 
 #![forbid(unsafe_code)]
 
@@ -31,6 +32,7 @@ pub mod mempool_file;
 mod model;
 mod node;
 mod rules;
+pub mod signatures;
 pub mod spec_file;
 pub mod stratum_line;
 pub mod stratum_session;
@@ -71,4 +73,5 @@ targets!(
     header_chain,
     block_acceptance,
     chain_operations,
+    signatures,
 );

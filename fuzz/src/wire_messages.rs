@@ -8,8 +8,9 @@ use quarry::wire::limits::{
     MAX_COMPACT_BLOCK, MAX_GOSSIP_BLOCK, MAX_HEADERS, MAX_LOCATOR, MAX_MEMPOOL_PAGE_TRANSACTIONS,
 };
 use quarry::wire::{
-    BlockGossip, BlockTransactionsRequest, CompactBlock, HeadersRequest, MempoolPage, PeerAddress,
-    Protocol, Request, Response, Status, decode_transaction_batch, encode_transaction_batch,
+    BlockGossip, BlockTransactionsRequest, CompactBlock, HeadersRequest, HintedBlock, HintedBlocks,
+    MempoolPage, PeerAddress, Protocol, Request, Response, Status, decode_transaction_batch,
+    encode_transaction_batch,
 };
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ pub fn run(data: &[u8]) {
     let Some((choice, bytes)) = data.split_first() else {
         return;
     };
-    match choice % 14 {
+    match choice % 15 {
         0 => request(Protocol::Status, bytes),
         1 => request(Protocol::Headers, bytes),
         2 => request(Protocol::Blocks, bytes),
@@ -41,7 +42,8 @@ pub fn run(data: &[u8]) {
         10 => request(Protocol::Addresses, bytes),
         11 => response(Protocol::Addresses, bytes),
         12 => request(Protocol::Mempool, bytes),
-        _ => response(Protocol::Mempool, bytes),
+        13 => response(Protocol::Mempool, bytes),
+        _ => hinted_blocks(bytes),
     }
 }
 
@@ -100,6 +102,20 @@ fn response(protocol: Protocol, bytes: &[u8]) {
         let raw = Response::RawBlocks(blocks.iter().map(|block| block.to_bytes()).collect());
         assert_eq!(raw.encode(protocol), ours, "raw blocks encode differently");
     }
+}
+
+fn hinted_blocks(bytes: &[u8]) {
+    // A block and its hints can take two bytes each on the wire, and four vectors in memory.
+    let fixed = FIXED + (4 * MAX_BLOCKS * size_of::<Vec<u8>>()) as u64;
+    let decode = || HintedBlocks::decode(bytes);
+    let Ok(Some(response)) = bounded("message", bytes.len(), FACTOR, fixed, decode) else {
+        return;
+    };
+    assert!(bytes.len() <= Protocol::Blocks.max_response());
+    assert!(response.blocks.len() <= MAX_BLOCKS);
+    let ours = response.clone().into_pieces().concat();
+    let again = HintedBlocks::decode(&ours).expect("an encoded value decodes");
+    assert_eq!(again, Some(response));
 }
 
 /// The user agent appears in logs and web pages, so it must be short, printable ASCII.
@@ -179,7 +195,15 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     let asked = BlockTransactionsRequest::new(hashes[0], vec![0, 1, 5, 300])
         .map(Request::BlockTransactions)
         .expect("the indexes are ascending");
+    let hinted = HintedBlocks {
+        blocks: vec![HintedBlock {
+            block: vec![7; 4],
+            hints: vec![9; 32],
+        }],
+        is_unmetered: true,
+    };
     let mut seeds = vec![
+        ("answer-hinted-blocks", 14, hinted.into_pieces().concat()),
         (
             "request-status",
             0,
