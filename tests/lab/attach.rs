@@ -237,6 +237,9 @@ fn wrong_settings_are_reported_before_any_node_changes() {
     datadir
         .run(&["--chain", "dev", "network", "attach"])
         .fails(1, &["is on the chain 'lab'", "the lab is on 'dev'"]);
+    datadir
+        .run(&["network", "--no-mine", "attach"])
+        .fails(2, &["after the word"]);
     datadir.set("QUARRY_RPC_PASSWORD", "guessed");
     let refused = datadir.run(&attach);
     assert!(!refused.stderr.contains("guessed"), "{refused:?}");

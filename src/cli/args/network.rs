@@ -32,7 +32,7 @@ pub(crate) struct NetworkArgs {
 }
 
 /// The flags that `network` and `network attach` share.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, PartialEq, clap::Args)]
 pub(crate) struct LabArgs {
     /// Number of nodes, at most 256 [default: 3, or one per hash share]
     #[arg(long, help_heading = NETWORK, visible_alias = "num-nodes", value_name = "N",

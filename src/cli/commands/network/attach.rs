@@ -4,6 +4,7 @@ use std::env;
 use std::time::Duration;
 
 use super::start::{self, Nodes};
+use crate::cli::args::NetworkArgs;
 use crate::cli::args::network::{AttachArgs, Credentials, LabArgs};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
@@ -18,7 +19,20 @@ const TOKEN_VARIABLE: &str = "QUARRY_DASHBOARD_TOKEN";
 /// How long `--detach` looks for the nodes. In the foreground there is no limit.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) fn run(context: &Context, args: &AttachArgs) -> CliResult {
+pub(super) fn run(context: &Context, network: &NetworkArgs, args: &AttachArgs) -> CliResult {
+    // A variable sets the dashboard's address on both sides of the word.
+    let unused = LabArgs {
+        dashboard_listen: network
+            .lab
+            .dashboard_listen
+            .filter(|_| args.lab.dashboard_listen.is_some()),
+        ..LabArgs::default()
+    };
+    if network.fresh || network.lab != unused {
+        return Err(CliError::usage(
+            "the flags of `network attach` go after the word 'attach'",
+        ));
+    }
     if args.targets.is_empty() {
         return Err(CliError::usage(
             "no nodes are given; name them as HOST[:PORT], or in QUARRY_ATTACH",

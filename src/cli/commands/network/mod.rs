@@ -17,7 +17,7 @@ use crate::lab::LabError;
 pub(super) fn run(context: Context, args: &NetworkArgs) -> CliResult {
     match &args.command {
         None => start::run(&context, args),
-        Some(NetworkCommand::Attach(args)) => attach::run(&context, args),
+        Some(NetworkCommand::Attach(own)) => attach::run(&context, args, own),
         Some(NetworkCommand::Node(_)) => up::run_as_child(context),
         Some(NetworkCommand::Run(args)) => scenario::run(context, args),
         Some(NetworkCommand::Scenarios { name }) => scenario::list(&context, name.as_deref()),
