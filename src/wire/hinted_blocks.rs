@@ -34,7 +34,7 @@ impl HintedBlock {
 pub struct HintedBlocks {
     /// The blocks, in request order.
     pub blocks: Vec<HintedBlock>,
-    /// Whether the server applies no quota to the requester.
+    /// Whether the server left this response's size out of the requester's quota.
     pub is_unmetered: bool,
 }
 

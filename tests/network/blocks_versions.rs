@@ -5,6 +5,8 @@ use libp2p::identity::Keypair;
 use quarry::primitives::{Block, Encode};
 use quarry::wire::{HintedBlocks, Protocol, Request, Response};
 
+use crate::fixture::Fixture;
+use crate::isolated::isolated;
 use crate::mock_peer::{MockPeer, honest, negotiate, read_frame, write_frame};
 use crate::node::{LIMIT, Node, agree, pay, until};
 
@@ -50,11 +52,24 @@ async fn only_version_2_responses_carry_hints() {
     );
     let response = HintedBlocks::decode(&request(&peer, &node, 2, &blocks).await);
     let response = response.expect("well formed").expect("not rate-limited");
-    assert!(!response.is_unmetered);
+    assert!(response.is_unmetered, "the peer is on loopback");
     let sent = response.blocks.iter();
     let sent: Vec<_> = sent.map(|one| (&one.block, one.hints.len())).collect();
     assert_eq!(sent, [(&raw[0], 3 * 32), (&raw[1], 0)]);
     node.stop().await;
+}
+
+#[test]
+fn responses_to_public_peers_are_metered() {
+    isolated(|test_env| async {
+        let fixture = Fixture::new(test_env).await;
+        let peer = fixture.join(&Keypair::generate_ed25519()).await;
+        let genesis = [fixture.victim.spec.genesis_block()];
+        let response = HintedBlocks::decode(&request(&peer, &fixture.victim, 2, &genesis).await);
+        let response = response.expect("well formed").expect("not rate-limited");
+        assert_eq!(response.is_unmetered, !fixture.test_env.is_public());
+        fixture.end(None).await;
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -203,7 +203,7 @@ impl Context {
         self.outgoing.remove(&(protocol, version, id))
     }
 
-    /// Sends a response and charges its size to the peer's quota.
+    /// Sends a response and charges its size to the peer's quota, unless it is unmetered.
     pub(super) fn send_response(
         &mut self,
         peer: PeerId,
@@ -212,13 +212,18 @@ impl Context {
         response: impl Into<Reply>,
     ) {
         let mut response: Reply = response.into();
-        if let Reply::HintedBlocks(blocks) = &mut response {
-            blocks.is_unmetered = self.is_allowed(&peer);
-        }
+        let is_allowed = self.is_allowed(&peer);
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.sent += 1;
-            if matches!(protocol, Protocol::Headers | Protocol::Blocks) {
-                peer.quotas.chain.charge(response_bytes(&response) as u64);
+            match &mut response {
+                // A LAN is much faster than the quota, which would set the pace of a long sync.
+                Reply::HintedBlocks(blocks) if is_allowed || peer.local => {
+                    blocks.is_unmetered = true;
+                }
+                reply if matches!(protocol, Protocol::Headers | Protocol::Blocks) => {
+                    peer.quotas.chain.charge(response_bytes(reply) as u64);
+                }
+                _ => {}
             }
             if let Reply::Message(Response::Status(status)) = &response {
                 peer.last_sent_tip = status.best_hash;

@@ -56,7 +56,7 @@ impl Download {
 #[derive(Debug)]
 pub(crate) struct BlocksResponse {
     pub(crate) blocks: Vec<Download>,
-    /// Whether the peer applies no quota to us, so that we need not stay within one.
+    /// Whether the peer left this response's size out of its quota for us.
     pub(crate) is_unmetered: bool,
 }
 
