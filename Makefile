@@ -72,8 +72,8 @@ test-all: ## Run `make test`, the container and package tests, and 5 s of fuzzin
 	$(MAKE) test-containers
 	$(MAKE) fuzz SECONDS=5
 
-test-containers: dist ## Test the image under Compose, and the Debian package; needs Docker
-	@deploy/setup tests
+test-containers: dist ## Test the image and the lab under Compose, the Helm chart and the Debian package; needs Docker
+	@deploy/setup tests kubernetes
 	$(NEXTEST) --ignore-default-filter --no-capture -E 'binary(containers)' $(ARGS)
 
 compat: ## Check the interface, stored data and Rust API of the last release (docs/compatibility.md)
@@ -118,7 +118,7 @@ bench: ## Measure startup: time to RPC and to the first mined block, and memory
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench first_minute
 
-bench-import: ## Time block file imports against Bitcoin Core's kernel; QUARRY_BENCH="payments empty" selects parts
+bench-import: ## Time block file imports against Bitcoin Core's kernel and QUARRY_BITCOIND; QUARRY_BENCH="payments empty" selects parts
 	@deploy/setup tests
 	$(CARGO) build --release --locked -p quarry-oracle --bin kernel_import
 	QUARRY_KERNEL_IMPORT="$(CARGO_TARGET_DIR)/release/kernel_import" $(CARGO) bench --profile release --locked --bench import
@@ -131,9 +131,9 @@ bench-payments: ## Relay transactions through five nodes; QUARRY_BENCH_RATE (200
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench payments
 
-bench-sync: ## Time initial block download against an import of the same blocks; QUARRY_BEFORE adds an older binary
+bench-sync: ## Time initial block download from one peer; QUARRY_BITCOIND adds Bitcoin Core, QUARRY_BEFORE an older binary
 	@deploy/setup
-	QUARRY_BENCH="sync long-sync" $(CARGO) bench --profile release --locked --bench import
+	QUARRY_BENCH="$(or $(QUARRY_BENCH),sync long-sync)" $(CARGO) bench --profile release --locked --bench import
 
 bench-miner: ## Measure the hash rate of each supported SHA-256d kernel; ARGS="--rounds 21" passes arguments
 	@deploy/setup

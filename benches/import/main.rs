@@ -7,12 +7,14 @@
 //!
 //! Environment variables:
 //!
-//! - `QUARRY_BENCH`: the parts to run, from `payments empty reorg deep coins height disk sync
-//!   long-sync`.
+//! - `QUARRY_BENCH`: the parts to run, from `payments large empty reorg deep coins height disk
+//!   sync long-sync`.
 //! - `QUARRY_BENCH_RUNS`: the number of runs.
 //! - `QUARRY_BEFORE`: an older `quarry` binary to compare with.
 //! - `QUARRY_KERNEL_IMPORT`: the `bitcoinkernel` importer (`tests/oracle`) to compare with.
+//! - `QUARRY_BITCOIND`: Bitcoin Core's `bitcoind`, to compare imports and syncs with.
 
+mod bitcoind;
 mod block;
 mod coins;
 mod disk;
@@ -28,12 +30,15 @@ use std::path::{Path, PathBuf};
 
 use files::Files;
 use run::{Cost, Importer};
+use sync::{Hints, Source};
 use tempfile::TempDir;
 
 /// Default number of runs per importer and file.
 const RUNS: usize = 5;
 /// Total transactions and transactions per block in the `payments` and `sync` parts.
 const TX_COUNT: (usize, usize) = (100_000, 2_000);
+/// The `large` part has this many times the transactions of `payments`.
+const LARGE: usize = 10;
 /// Number of blocks in the `empty` part.
 const EMPTY: u32 = 300;
 /// Number of empty blocks in the `long-sync` part: one month of the `dev` network.
@@ -55,15 +60,21 @@ fn main() {
     let importers = importers();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     println!("{cores} cores, {runs} alternating runs each; median (min to max)");
-    if wants("payments") {
-        let (count, txs_per_block) = TX_COUNT;
-        let file = files.transactions(count, txs_per_block);
-        compare(
-            &format!("{count} transactions, {txs_per_block} per block"),
-            &file,
-            &importers,
-            runs,
-        );
+    if bitcoind().is_none() {
+        println!("skipping bitcoind: QUARRY_BITCOIND is not set");
+    }
+    let mut times = Vec::new();
+    for (part, factor) in [("payments", 1), ("large", LARGE)] {
+        if wants(part) {
+            let (count, txs_per_block) = (factor * TX_COUNT.0, TX_COUNT.1);
+            let file = files.transactions(count, txs_per_block);
+            let what = format!("{count} transactions, {txs_per_block} per block");
+            times.push(compare(&what, &file, &importers, runs));
+        }
+    }
+    if let [small, large] = times[..] {
+        let ratio = large / small;
+        println!("  {LARGE} times the transactions take quarry {ratio:.2} times the time");
     }
     if wants("empty") {
         compare(
@@ -98,33 +109,40 @@ fn main() {
         let (count, txs_per_block) = TX_COUNT;
         let file = files.transactions(count, txs_per_block);
         let what = format!("{count} transactions, {txs_per_block} per block");
-        compare_syncs(&what, &file, &importers, runs);
+        let variants = [("no hints", Hints::Missing), ("wrong", Hints::Wrong)];
+        if let [_, missing, wrong, ..] = compare_syncs(&what, &file, &variants, runs)[..] {
+            let ratio = wrong / missing;
+            println!("  wrong hints take {ratio:.2} times the time without hints");
+        }
     }
     if wants("long-sync") {
         let what = format!("{LONG} empty blocks");
-        compare_syncs(&what, &files.empty(LONG), &importers, runs);
+        compare_syncs(&what, &files.empty(LONG), &[], runs);
     }
 }
 
-/// Compares initial block download with importing the same file, for each Quarry binary.
-fn compare_syncs(what: &str, file: &Path, importers: &[(&'static str, Importer)], runs: usize) {
-    println!("\nsync of {what}, from two local peers");
-    let (names, programs): (Vec<&str>, Vec<&Path>) = importers
-        .iter()
-        .filter_map(|(name, importer)| match importer {
-            Importer::Quarry(program) => Some((*name, program.as_path())),
-            Importer::Kernel(_) => None,
-        })
-        .unzip();
-    for (name, costs) in names.iter().zip(sync::measure(&programs, file, runs)) {
-        println!(" {name}");
-        let wall = |costs| summary(costs, |cost| cost.wall).0;
-        print_cost("import", &costs.imports, "");
-        let ratio = wall(&costs.syncs) / wall(&costs.imports);
-        print_cost("sync", &costs.syncs, &format!("sync/import {ratio:.2}"));
-        let (cpu, range) = median(costs.serving);
-        println!("  the two peers use {cpu:.2} s CPU {range} per sync");
+/// Compares syncs from Quarry, its `variants`, and the optional programs. Returns the median times
+/// in that order.
+fn compare_syncs(what: &str, file: &Path, variants: &[(&str, Hints)], runs: usize) -> Vec<f64> {
+    println!("\nsync of {what}, from one local peer; CPU time of both nodes");
+    let quarry = Path::new(node::PROGRAM);
+    let mut sources = vec![("quarry", Source::quarry(quarry, file, Hints::Stored))];
+    for (name, hints) in variants {
+        sources.push((name, Source::quarry(quarry, file, *hints)));
     }
+    if let Some(program) = env::var_os("QUARRY_BEFORE") {
+        let source = Source::quarry(program.as_ref(), file, Hints::Stored);
+        sources.push(("before", source));
+    }
+    if let Some(program) = bitcoind() {
+        sources.push(("bitcoind", Source::core(&program, file)));
+    }
+    let names: Vec<&str> = sources.iter().map(|(name, _)| *name).collect();
+    alternate(&names, runs, |index| sources[index].1.sync())
+}
+
+fn bitcoind() -> Option<PathBuf> {
+    env::var_os("QUARRY_BITCOIND").map(PathBuf::from)
 }
 
 /// Returns the importers to compare. The first, the current Quarry, is the numerator of the printed
@@ -142,20 +160,38 @@ fn importers() -> Vec<(&'static str, Importer)> {
     importers
 }
 
-fn compare(what: &str, file: &Path, importers: &[(&'static str, Importer)], runs: usize) {
+/// Compares imports of one file, and returns Quarry's median time.
+fn compare(what: &str, file: &Path, importers: &[(&'static str, Importer)], runs: usize) -> f64 {
     println!("\n{what}");
-    let mut costs: Vec<Vec<Cost>> = vec![Vec::new(); importers.len()];
-    for _ in 0..runs {
-        for ((_, importer), costs) in importers.iter().zip(&mut costs) {
+    let bitcoind = bitcoind();
+    let mut names: Vec<&str> = importers.iter().map(|(name, _)| *name).collect();
+    names.extend(bitcoind.as_ref().map(|_| "bitcoind"));
+    let times = alternate(&names, runs, |index| match importers.get(index) {
+        Some((_, importer)) => {
             let datadir = TempDir::new().expect("a temporary directory");
-            costs.push(importer.run(datadir.path(), file));
+            importer.run(datadir.path(), file)
+        }
+        None => bitcoind::import(bitcoind.as_ref().expect("the last name"), file),
+    });
+    times[0]
+}
+
+/// Runs each of `names` in turn, `runs` times, by its index. Prints the costs, and returns the
+/// median times.
+fn alternate(names: &[&str], runs: usize, run: impl Fn(usize) -> Cost) -> Vec<f64> {
+    let mut costs: Vec<Vec<Cost>> = vec![Vec::new(); names.len()];
+    for _ in 0..runs {
+        for (index, costs) in costs.iter_mut().enumerate() {
+            costs.push(run(index));
         }
     }
-    let (ours, _) = summary(&costs[0], |cost| cost.wall);
-    for ((name, _), costs) in importers.iter().zip(&costs) {
-        let theirs = summary(costs, |cost| cost.wall).0;
-        print_cost(name, costs, &format!("quarry/{name} {:.2}", ours / theirs));
+    let median_time = |costs: &Vec<Cost>| summary(costs, |cost| cost.wall).0;
+    let times: Vec<f64> = costs.iter().map(median_time).collect();
+    for ((name, costs), time) in names.iter().zip(&costs).zip(&times) {
+        let speed = time / times[0];
+        print_cost(name, costs, &format!("quarry's speed {speed:.3}x"));
     }
+    times
 }
 
 fn print_cost(name: &str, costs: &[Cost], ratio: &str) {

@@ -1,41 +1,60 @@
-//! Measures network overhead by comparing initial block download from two local peers with
-//! importing the same blocks.
+//! Times initial block download from one local peer.
 //!
-//! Both peers have imported the file. A sync run starts a third node with a new data directory and
-//! times it until its RPC reports the height of the file's last block. All nodes share the
-//! machine's cores.
+//! The peer has imported the block file. A run starts a second node of the same program with a new
+//! data directory, and ends when that node's chain and indexes have reached the file's last block.
+//! Both nodes share the machine's cores.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use quarry::consensus::ChainSpec;
+use quarry::storage::Store;
 use tempfile::TempDir;
 
+use crate::bitcoind::Bitcoind;
 use crate::node::{self, Running};
 use crate::run::{Cost, Importer, children_cpu, peak_mib, process_cpu};
 
-/// The measurements of one Quarry binary.
-#[derive(Default)]
-pub struct Costs {
-    pub imports: Vec<Cost>,
-    pub syncs: Vec<Cost>,
-    /// CPU seconds that the two peers spent serving each sync.
-    pub serving: Vec<f64>,
-}
-
 const CHAIN: &str = "regtest";
 
+/// The signature hints that a Quarry peer serves.
+#[derive(Clone, Copy)]
+pub enum Hints {
+    /// What its import stored.
+    Stored,
+    Missing,
+    /// Each with one bit flipped.
+    Wrong,
+}
+
 /// A peer with the full chain. Dropping it kills its process.
-struct Source {
-    node: Running,
-    _dir: TempDir,
-    address: String,
+pub struct Source {
+    program: PathBuf,
+    peer: Peer,
     height: u64,
 }
 
+enum Peer {
+    Quarry {
+        node: Running,
+        address: String,
+        _dir: TempDir,
+    },
+    Core(Bitcoind),
+}
+
 impl Source {
-    fn new(program: &Path, file: &Path) -> Self {
+    pub fn quarry(program: &Path, file: &Path, hints: Hints) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
         Importer::Quarry(program.to_owned()).run(dir.path(), file);
+        match hints {
+            Hints::Stored => {}
+            Hints::Missing => rewrite_hints(dir.path(), |_| Vec::new()),
+            Hints::Wrong => rewrite_hints(dir.path(), |mut hints| {
+                hints.chunks_mut(32).for_each(|hint| hint[31] ^= 1);
+                hints
+            }),
+        }
         let node = node::start_program(program, dir.path(), CHAIN, &["--no-mine"]);
         let height = node::wait(|| node::height(dir.path(), CHAIN));
         let address = node::wait(|| {
@@ -43,56 +62,61 @@ impl Source {
             info["p2p"][0].as_str().map(str::to_owned)
         });
         Self {
-            node,
-            _dir: dir,
-            address,
+            program: program.to_owned(),
+            peer: Peer::Quarry {
+                node,
+                address,
+                _dir: dir,
+            },
             height,
         }
     }
-}
 
-/// Alternates imports and syncs for each binary. Each binary syncs from peers that run the same
-/// binary.
-pub fn measure(programs: &[&Path], file: &Path, runs: usize) -> Vec<Costs> {
-    let sources: Vec<_> = programs
-        .iter()
-        .map(|program| [(); 2].map(|()| Source::new(program, file)))
-        .collect();
-    let mut all: Vec<Costs> = programs.iter().map(|_| Costs::default()).collect();
-    for _ in 0..runs {
-        for ((program, sources), costs) in programs.iter().zip(&sources).zip(&mut all) {
-            let served = || -> f64 {
-                let sources = sources.iter();
-                sources.map(|source| process_cpu(source.node.0.id())).sum()
-            };
-            let dir = TempDir::new().expect("a temporary directory");
-            let importer = Importer::Quarry(program.to_path_buf());
-            costs.imports.push(importer.run(dir.path(), file));
-            let before = served();
-            costs.syncs.push(sync_once(program, sources));
-            costs.serving.push(served() - before);
+    pub fn core(program: &Path, file: &Path) -> Self {
+        let core = Bitcoind::with_blocks(program, file);
+        Self {
+            program: program.to_owned(),
+            height: core.height(),
+            peer: Peer::Core(core),
         }
     }
-    all
+
+    /// Syncs a new node from this peer. The CPU time is that of both nodes.
+    pub fn sync(&self) -> Cost {
+        let serving = match &self.peer {
+            Peer::Quarry { node, .. } => node.0.id(),
+            Peer::Core(core) => core.process.0.id(),
+        };
+        let cpu = || children_cpu() + process_cpu(serving);
+        let (cpu_before, start) = (cpu(), Instant::now());
+        let finish = |node: &Running| (start.elapsed(), peak_mib(&node.0));
+        let (wall, peak) = match &self.peer {
+            Peer::Quarry { address, .. } => {
+                let dir = TempDir::new().expect("a temporary directory");
+                let flags = ["--peer", address, "--no-mine"];
+                let node = node::start_program(&self.program, dir.path(), CHAIN, &flags);
+                // The indexes are written in the same batch as the tip.
+                node::wait(|| node::height(dir.path(), CHAIN).filter(|at| *at == self.height));
+                finish(&node)
+            }
+            Peer::Core(peer) => {
+                let core = Bitcoind::start(&self.program, &format!("-connect={}", peer.address));
+                core.wait_for_index(self.height);
+                finish(&core.process)
+            }
+        };
+        Cost {
+            wall: wall.as_secs_f64(),
+            cpu: cpu() - cpu_before,
+            peak: peak.unwrap_or_default(),
+        }
+    }
 }
 
-fn sync_once(program: &Path, sources: &[Source; 2]) -> Cost {
-    let dir = TempDir::new().expect("a temporary directory");
-    let flags: Vec<&str> = sources
-        .iter()
-        .flat_map(|source| ["--peer", source.address.as_str()])
-        .chain(["--no-mine"])
-        .collect();
-    let cpu_before = children_cpu();
-    let start = Instant::now();
-    let node = node::start_program(program, dir.path(), CHAIN, &flags);
-    node::wait(|| node::height(dir.path(), CHAIN).filter(|height| *height == sources[0].height));
-    let wall = start.elapsed().as_secs_f64();
-    let peak = peak_mib(&node.0).unwrap_or_default();
-    drop(node);
-    Cost {
-        wall,
-        cpu: children_cpu() - cpu_before,
-        peak,
-    }
+fn rewrite_hints(datadir: &Path, change: fn(Vec<u8>) -> Vec<u8>) {
+    let spec = ChainSpec::regtest();
+    let path = datadir.join(CHAIN).join("db");
+    let store = Store::open(&path, &spec.chain_id(), &spec.to_toml()).expect("the database opens");
+    let changed = store.rewrite_hints(change).expect("the write succeeds");
+    assert!(changed > 0, "the import stored no hints");
 }
