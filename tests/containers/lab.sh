@@ -19,14 +19,18 @@ skip() {
 
 say() { echo "lab: $* ($SECONDS s)"; }
 
+# `finish` prints the reason after the containers' logs, where a reader looks first.
+fail() {
+    failure=$1
+    exit 1
+}
+trap 'failure="line $LINENO: $BASH_COMMAND"' ERR
+
 # check WHAT COMMAND…
 check() {
     local what=$1
     shift
-    "$@" || {
-        say "FAILED: $what"
-        exit 1
-    }
+    "$@" || fail "$what"
     say "$what"
 }
 
@@ -51,10 +55,8 @@ rpc() { docker exec "$(container node "$1")" quarry rpc "${@:2}"; }
 up() {
     local output
     output=$("$root/deploy/network" --no-build --num-nodes "$1")
-    [[ ${output##*$'\n'} =~ (http://127\.0\.0\.1:[0-9]+)/#token=([0-9a-f]{32})$ ]] || {
-        say "FAILED: the output does not end with the dashboard's URL: $output"
-        exit 1
-    }
+    [[ ${output##*$'\n'} =~ (http://127\.0\.0\.1:[0-9]+)/#token=([0-9a-f]{32})$ ]] ||
+        fail "the output does not end with the dashboard's URL: $output"
     dashboard=${BASH_REMATCH[1]} token=${BASH_REMATCH[2]}
 }
 
@@ -91,9 +93,10 @@ has_block() { rpc "$1" getblockheader "$2" > /dev/null 2>&1; }
 lacks_block() { [[ $(rpc "$1" getblockheader "$2" 2>&1) == *"Block not found"* ]]; }
 is_stale() { [[ $(rpc "$1" getblockheader "$2") == *'"confirmations": -1'* ]]; }
 
-# The stream begins with the whole log, and never ends.
+# log_has_reorg NODE OLD_TIP: the stream begins with the whole log, and never ends.
 log_has_reorg() {
-    [[ $(http --max-time 2 "$dashboard/api/events") == *'"reorg"'* ]]
+    local pattern="\"reorg\",\"node\":$1,[^}]*\"old_tip\":\"$2\""
+    [[ $(http --max-time 2 "$dashboard/api/events") =~ $pattern ]]
 }
 
 published_ports() {
@@ -111,11 +114,12 @@ finish() {
     if ((status != 0)); then
         for id in $(docker ps --all --quiet --filter "$project"); do
             docker inspect --format '--- {{.Name}}: {{.State.Status}}' "$id"
-            docker logs --tail 25 "$id" 2>&1
+            docker logs --tail 15 "$id" 2>&1
         done
     fi
     "$root/deploy/network" --down --volumes > /dev/null 2>&1 || true
     docker image rm "$QUARRY_IMAGE" > /dev/null || true
+    ((status == 0)) || say "FAILED: ${failure:-see above}"
     exit "$status"
 }
 
@@ -128,18 +132,19 @@ docker compose version > /dev/null 2>&1 || command -v docker-compose > /dev/null
 trap finish EXIT
 "$root/deploy/network" --down --volumes > /dev/null 2>&1 # after an interrupted run
 
+pause='{"action":"mining","on":false}'
 up 5
 check "the lab links five nodes" eventually is_mesh_of 5
 check "only the dashboard and the explorers are published, on loopback" \
     test "$(published_ports)" = "7660/tcp -> 127.0.0.1,7669/tcp -> 127.0.0.1"
 check "the dashboard is served" http --fail --output /dev/null "$dashboard/"
-check "a wrong token controls nothing" test "$(act "${token//?/0}" '{"action":"pause"}')" = 401
+check "a wrong token controls nothing" test "$(act "${token//?/0}" "$pause")" = 403
 check "adding a node is left to Compose" add_is_unavailable
 check "the nodes mine" eventually status_is "all(n['height'] > 0 for n in nodes)"
 
 # With the miners paused, the test decides which side has more work. Three blocks outweigh any that
 # were found during the pause.
-check "the printed token controls the lab" test "$(act "$token" '{"action":"pause"}')" = 200
+check "the printed token controls the lab" test "$(act "$token" "$pause")" = 200
 lab mine 1 3
 check "all have one tip" eventually have_tip "$(rpc 1 getbestblockhash)" 1 2 3 4 5
 
@@ -158,7 +163,7 @@ check "the lab shows the fork" eventually \
 lab heal
 check "after healing, all follow the long branch" eventually have_tip "$long" 1 2 3 4 5
 check "node 2 has disconnected the short branch" is_stale 2 "$short"
-check "the lab has recorded the reorg" eventually log_has_reorg
+check "the lab has recorded the reorg" eventually log_has_reorg 2 "$short"
 
 first_token=$token
 up 6
