@@ -28,7 +28,7 @@ const CACHED_BLOCK_BYTES: usize = if cfg!(test) { 4 << 10 } else { 8 << 20 };
 /// tests, to cover multi-batch changes.
 const MAX_UPDATE_BYTES: usize = if cfg!(test) { 16 << 10 } else { 64 << 20 };
 /// Approximate memory used per coin in a UTXO diff.
-pub(super) const COIN_BYTES: usize = 150;
+const COIN_BYTES: usize = 150;
 
 /// The reason why a block could not be connected.
 pub(super) enum ConnectError {

@@ -1,10 +1,9 @@
 //! Batched block connection for initial block download (IBD) and imports.
 //!
-//! Old blocks that extend the tip are staged in a [`Segment`]: their database entries go into a
-//! write batch, their coins into a UTXO diff, and their scripts to the script pool. A segment is
-//! committed when it is full or no more blocks arrive. A second segment fills meanwhile, so that
-//! script verification overlaps with disk writes. A coin that is created and spent within one
-//! segment is never written.
+//! Old blocks that extend the tip are staged in a [`Segment`]: their coins go into a UTXO diff,
+//! and their scripts to the script pool. A segment is committed in one write batch when it is full
+//! or no more blocks arrive. A second segment fills meanwhile, so that script verification overlaps
+//! with disk writes. A coin that is created and spent within one segment is never written.
 //!
 //! # Invariants
 //! - A segment is a run of blocks on top of the active tip, so a crash leaves a prefix of the
@@ -18,7 +17,7 @@ use std::sync::Arc;
 
 use super::block_index::BlockIndex;
 use super::connect::{
-    COIN_BYTES, CoinsView, ConnectEffects, ConnectError, missing, put_connected, put_hints,
+    CoinsView, ConnectEffects, ConnectError, missing, put_connected, put_hints,
     validate_for_connect,
 };
 use super::engine::{BlockAccepted, Engine};
@@ -29,12 +28,17 @@ use super::script_pool::{PendingScripts, Urgency};
 use super::state::SharedState;
 use crate::consensus::CheckedBlock;
 use crate::events::ChainEvent;
-use crate::primitives::{BlockHash, UtxoDiff};
+use crate::primitives::{BlockHash, BlockUndo, UtxoDiff};
 use crate::storage::{Batch, BodyState, Durability, HeaderRecord, StorageError};
 
-/// Size (write batch plus UTXO diff) at which a segment is committed. Larger segments avoid writing
-/// more short-lived coins, but need two to three times their size in memory.
-const SEGMENT_BYTES: usize = 8 << 20;
+/// Serialized size of the blocks at which a segment is committed. Larger segments avoid writing
+/// more short-lived coins, but need about ten times their size in memory.
+const SEGMENT_BYTES: usize = 2 << 20;
+/// Number of coins spent or created at which a segment is committed. Each has three database
+/// entries, and blocks of many outputs would otherwise need much more memory than their size says.
+const SEGMENT_COINS: usize = 30_000;
+/// Upper estimate of the size of a write batch per coin, with its index entries.
+const BATCH_BYTES_PER_COIN: usize = 300;
 /// Block count at which a segment is committed. Small in tests, so that they span several segments.
 const SEGMENT_BLOCKS: usize = if cfg!(test) { 3 } else { 500 };
 
@@ -43,14 +47,16 @@ struct Staged {
     block: PreparedBlock,
     checked: CheckedBlock,
     record: HeaderRecord,
+    undo: BlockUndo,
     scripts: Option<PendingScripts>,
     reply: Reply<BlockAccepted>,
 }
 
 /// Consecutive blocks that are committed in one write batch.
-struct Segment<'s> {
-    batch: Batch<'s>,
+#[derive(Default)]
+struct Segment {
     diff: UtxoDiff,
+    bytes: usize,
     coins: usize,
     blocks: Vec<Staged>,
 }
@@ -59,26 +65,45 @@ struct Segment<'s> {
 pub(super) struct IbdPipeline<'s> {
     shared: &'s SharedState,
     /// A full segment that is waiting for script verification.
-    full: Option<Segment<'s>>,
-    open: Segment<'s>,
+    full: Option<Segment>,
+    open: Segment,
 }
 
 /// A block handed back for the single-block path, with its response channel.
 pub(super) type NotStaged = (PreparedBlock, Reply<BlockAccepted>);
 
-impl<'s> Segment<'s> {
-    fn new(shared: &'s SharedState) -> Self {
+impl Segment {
+    /// An empty segment with room for the coins of this one, so that its diff rarely has to grow.
+    fn successor(&self) -> Self {
+        let (spent, created) = (self.diff.spent(), self.diff.created());
         Self {
-            batch: shared.store.batch(),
-            diff: UtxoDiff::default(),
-            coins: 0,
-            blocks: Vec::new(),
+            diff: UtxoDiff::with_capacity(spent.size_hint().0, created.size_hint().0),
+            ..Self::default()
         }
     }
 
     fn is_full(&self) -> bool {
         self.blocks.len() >= SEGMENT_BLOCKS
-            || self.batch.size() + self.coins * COIN_BYTES >= SEGMENT_BYTES
+            || self.bytes >= SEGMENT_BYTES
+            || self.coins >= SEGMENT_COINS
+    }
+
+    /// A batch with the entries of all blocks, except their UTXO changes. The scripts must be
+    /// verified.
+    fn batch<'s>(&mut self, shared: &'s SharedState) -> Batch<'s> {
+        // Hints and undo data are smaller than their block.
+        let capacity = 2 * self.bytes + self.coins * BATCH_BYTES_PER_COIN;
+        let mut batch = shared.store.batch_with_capacity(capacity);
+        for staged in &mut self.blocks {
+            let (hash, height) = (staged.checked.hash(), staged.record.height);
+            batch.put_body(&hash, height, staged.block.raw());
+            put_connected(&mut batch, &staged.checked, &staged.undo, &staged.record);
+            // The transactions stay out of the signature cache: old blocks are rarely disconnected.
+            if let Some(scripts) = &staged.scripts {
+                put_hints(&mut batch, shared, &hash, height, scripts);
+            }
+        }
+        batch
     }
 }
 
@@ -87,7 +112,7 @@ impl<'s> IbdPipeline<'s> {
         Self {
             shared,
             full: None,
-            open: Segment::new(shared),
+            open: Segment::default(),
         }
     }
 
@@ -163,21 +188,21 @@ impl<'s> IbdPipeline<'s> {
             ..record
         };
         let segment = &mut self.open;
-        let (hash, height) = (checked.hash(), record.height);
-        segment.batch.put_body(&hash, height, block.raw());
-        put_connected(&mut segment.batch, &checked, &undo, &record);
+        segment.bytes += checked.encoded_len();
         segment.coins += diff.created().size_hint().0 + diff.spent().size_hint().0;
         segment.diff.merge(&diff);
         segment.blocks.push(Staged {
             block,
             checked,
             record,
+            undo,
             scripts,
             reply,
         });
         if segment.is_full() {
             self.commit_full(engine, now)?;
-            let full = std::mem::replace(&mut self.open, Segment::new(shared));
+            let next = self.open.successor();
+            let full = std::mem::replace(&mut self.open, next);
             if !full.blocks.is_empty() {
                 self.full = Some(full);
             }
@@ -244,7 +269,7 @@ impl<'s> IbdPipeline<'s> {
     /// Commits all staged blocks.
     pub fn commit_all(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
         self.commit_full(engine, now)?;
-        let open = std::mem::replace(&mut self.open, Segment::new(self.shared));
+        let open = std::mem::take(&mut self.open);
         if !open.blocks.is_empty() {
             self.full = Some(open);
         }
@@ -254,7 +279,7 @@ impl<'s> IbdPipeline<'s> {
     /// Waits for the full segment's scripts, commits it and responds to the submitters. If a script
     /// fails, all staged blocks are resubmitted one at a time.
     fn commit_full(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
-        let Some(segment) = self.full.take() else {
+        let Some(mut segment) = self.full.take() else {
             return Ok(());
         };
         let scripts = segment
@@ -265,17 +290,13 @@ impl<'s> IbdPipeline<'s> {
             .map(PendingScripts::wait)
             .any(|outcome| outcome.is_err())
         {
-            let open = std::mem::replace(&mut self.open, Segment::new(self.shared));
+            let open = std::mem::take(&mut self.open);
             let mut blocks = segment.blocks;
             blocks.extend(open.blocks);
             return resubmit_individually(engine, blocks, now);
         }
-        let Segment {
-            batch,
-            diff,
-            blocks,
-            ..
-        } = segment;
+        let batch = segment.batch(self.shared);
+        let Segment { diff, blocks, .. } = segment;
         let written = write(engine, batch, &diff, &blocks, now).map_err(SubmitError::from);
         for staged in blocks {
             let height = staged.record.height;
@@ -302,13 +323,6 @@ fn write(
     let stats = engine.stats.after(diff, tip, record.height);
     let stats = stats.ok_or_else(|| missing("a consistent UTXO statistics record", &tip))?;
     batch.apply(diff, &stats);
-    // The transactions stay out of the signature cache: old blocks are rarely disconnected.
-    for staged in blocks {
-        if let Some(scripts) = &staged.scripts {
-            let (hash, height) = (staged.checked.hash(), staged.record.height);
-            put_hints(&mut batch, &shared, &hash, height, scripts);
-        }
-    }
     let time = u64::from(record.header.time);
     let count = u32::try_from(blocks.len()).unwrap_or(u32::MAX);
     let durability = engine.durability(count, true);

@@ -1,6 +1,7 @@
 //! Transactions in Bitcoin's legacy serialization (no witness).
 
 use std::fmt;
+use std::hash::{Hash, Hasher};
 
 use super::amount::UncheckedAmount;
 use super::codec::{Decode, DecodeError, Encode, Reader, list_len, write_list};
@@ -11,7 +12,7 @@ use super::script::Script;
 pub const SEQUENCE_FINAL: u32 = u32::MAX;
 
 /// A reference to a transaction output.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OutPoint {
     /// The transaction that created the output.
     pub txid: Txid,
@@ -25,6 +26,17 @@ impl OutPoint {
         txid: Txid::ZERO,
         vout: u32::MAX,
     };
+}
+
+/// One write instead of the three of a derived implementation. It covers the whole txid, because a
+/// peer can choose the outpoints of an invalid transaction freely.
+impl Hash for OutPoint {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let mut bytes = [0; OUTPOINT_LEN];
+        bytes[..32].copy_from_slice(self.txid.as_bytes());
+        bytes[32..].copy_from_slice(&self.vout.to_le_bytes());
+        state.write(&bytes);
+    }
 }
 
 impl fmt::Display for OutPoint {

@@ -8,7 +8,9 @@ use rocksdb::{ColumnFamily, WriteBatch};
 use super::checksum;
 use super::codec;
 use super::keys::{self, ADDRESS_HISTORY_LEN, column, meta};
-use super::records::{HeaderRecord, StoredHeader, TransactionRecord, encode_stats};
+use super::records::{
+    HeaderRecord, StoredHeader, TransactionRecord, encode_coin, encode_stats, encode_undo,
+};
 use super::store::Store;
 use crate::primitives::{
     BlockHash, BlockUndo, Coin, CoinStats, OutPoint, PubkeyHash, Txid, UtxoDiff,
@@ -31,10 +33,10 @@ pub struct Batch<'s> {
 }
 
 impl<'s> Batch<'s> {
-    pub(super) fn new(store: &'s Store) -> Self {
+    pub(super) fn new(store: &'s Store, inner: WriteBatch) -> Self {
         Self {
             store,
-            inner: WriteBatch::default(),
+            inner,
             history: Vec::new(),
             transactions: Vec::new(),
             value: Vec::new(),
@@ -136,7 +138,7 @@ impl<'s> Batch<'s> {
     pub fn put_active(&mut self, hash: &BlockHash, height: u32, undo: &BlockUndo, txids: &[Txid]) {
         self.put(column::HEIGHTS, &height.to_be_bytes(), hash.as_bytes());
         let key = keys::block(height, hash);
-        self.put(column::UNDO, &key, &codec::encode(undo));
+        self.put(column::UNDO, &key, &encode_undo(undo));
         for (index, txid) in (0_u32..).zip(txids) {
             let block = *hash;
             let record = TransactionRecord { block, index };
@@ -169,11 +171,15 @@ impl<'s> Batch<'s> {
     /// statistics.
     pub fn apply(&mut self, diff: &UtxoDiff, stats: &CoinStats) {
         let by_outpoint = coin_changes(diff, |outpoint, _| keys::outpoint(outpoint));
-        self.write_sorted(column::COINS, by_outpoint, codec::encode_into);
+        self.write_sorted(column::COINS, by_outpoint, |coin, out| {
+            encode_coin(coin, out)
+        });
         let by_address = coin_changes(diff, |outpoint, coin| {
             keys::address_coin(&coin.pubkey_hash, outpoint)
         });
-        self.write_sorted(column::ADDRESS_COINS, by_address, codec::encode_into);
+        self.write_sorted(column::ADDRESS_COINS, by_address, |coin, out| {
+            encode_coin(coin, out)
+        });
         self.put(column::META, meta::COIN_STATS, &encode_stats(stats));
     }
 }

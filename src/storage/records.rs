@@ -5,7 +5,9 @@ use serde::{Deserialize, Serialize};
 use super::codec;
 use super::error::StorageError;
 use super::keys::{column, meta};
-use crate::primitives::{BlockHash, BlockHeader, CoinStats, CompactTarget, Decode, Work};
+use crate::primitives::{
+    BlockHash, BlockHeader, BlockUndo, Coin, CoinStats, CompactTarget, Decode, Work,
+};
 
 /// The validation status of a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,6 +100,22 @@ pub(super) fn decode_header(key: &[u8], value: &[u8]) -> Result<HeaderRecord, St
         received: stored.received,
         tx_count: stored.tx_count,
     })
+}
+
+/// Appends the same bytes as `codec::encode_into`, which writes the key hash one byte at a time.
+pub(super) fn encode_coin(coin: &Coin, out: &mut Vec<u8>) {
+    codec::encode_into(&coin.value, out);
+    out.extend_from_slice(coin.pubkey_hash.as_bytes());
+    codec::encode_into(&(coin.height, coin.is_coinbase), out);
+}
+
+/// Returns the same bytes as `codec::encode`, using [`encode_coin`].
+pub(super) fn encode_undo(undo: &BlockUndo) -> Vec<u8> {
+    let mut bytes = codec::encode(&undo.spent.len());
+    for coin in &undo.spent {
+        encode_coin(coin, &mut bytes);
+    }
+    bytes
 }
 
 /// Serializes the UTXO set statistics.

@@ -207,6 +207,24 @@ fn rewriting_hints_changes_nothing_else() {
     assert_eq!(store.dump(), others);
 }
 
+#[test]
+fn coins_are_encoded_as_serde_encodes_them() {
+    // The numbers cover every length of a variable-length integer.
+    let spent = (0..300_u32).map(|number| Coin {
+        value: Amount::from_units(1 << (number % 50)).unwrap(),
+        pubkey_hash: crate::primitives::hash160(&number.to_le_bytes()),
+        height: 1 << (number % 32),
+        is_coinbase: number % 3 == 0,
+    });
+    let spent = spent.collect();
+    for undo in [BlockUndo::default(), BlockUndo { spent }] {
+        assert_eq!(
+            super::records::encode_undo(&undo),
+            super::codec::encode(&undo)
+        );
+    }
+}
+
 /// A reorg deletes and rewrites the same index entries in one batch, which sorts them by key.
 #[test]
 fn last_change_to_a_key_in_a_batch_takes_effect() {

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     BottommostLevelCompaction, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
-    FlushOptions, IterateBounds, IteratorMode, PrefixRange, ReadOptions, WriteOptions, properties,
+    FlushOptions, IterateBounds, IteratorMode, PrefixRange, ReadOptions, WriteBatch, WriteOptions,
+    properties,
 };
 
 use super::batch::Batch;
@@ -175,7 +176,12 @@ impl Store {
 
     /// An empty batch.
     pub fn batch(&self) -> Batch<'_> {
-        Batch::new(self)
+        Batch::new(self, WriteBatch::default())
+    }
+
+    /// An empty batch that can hold `bytes` without growing.
+    pub(crate) fn batch_with_capacity(&self, bytes: usize) -> Batch<'_> {
+        Batch::new(self, WriteBatch::with_capacity_bytes(bytes))
     }
 
     /// Writes a batch atomically.
