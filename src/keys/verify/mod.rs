@@ -36,7 +36,7 @@ pub(crate) const HINTED_BATCH: usize = 4096;
 /// Number of unhinted signatures from which a larger batch gains little.
 pub(crate) const UNHINTED_BATCH: usize = 128;
 
-/// Number of hinted signatures below which a batch is slower than ignoring the hints.
+/// Smallest batch. For fewer signatures, ignoring the hints is faster than its inversions.
 const MIN_HINTED_BATCH: usize = 4;
 
 /// Untrusted data that speeds up the verification of one signature: y(R) + y(Q) modulo p, in
