@@ -653,7 +653,20 @@ impl Controller {
         }
     }
 
+    /// Returns true if attached nodes are up, and none has a miner that the lab paces.
+    pub(super) fn lacks_miners(&self) -> bool {
+        let sessions = self.sessions();
+        self.is_attached()
+            && !sessions.is_empty()
+            && sessions.iter().all(|node| node.payout.is_none())
+    }
+
     fn require_miners(&self) -> Result<(), LabError> {
+        if self.lacks_miners() && self.plan.interval().is_some() {
+            return Err(LabError::invalid(
+                "no node has a miner; start the nodes with --hash-rate instead of --no-mine",
+            ));
+        }
         self.plan.interval().map(drop).ok_or_else(|| {
             LabError::invalid("these nodes mine only on request; start the network with --block-time to give them miners")
         })

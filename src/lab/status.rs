@@ -94,6 +94,7 @@ impl Status {
             block_time: controller
                 .plan()
                 .interval()
+                .filter(|_| !controller.lacks_miners())
                 .map(|interval| interval.as_secs_f64()),
             mining: model.mining,
             traffic: model.traffic,

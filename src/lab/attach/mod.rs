@@ -37,6 +37,8 @@ pub(crate) use target::Target;
 const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the lab waits for the expected number of nodes once it has found one.
 const GATHER_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a new node waits for those before it, so that `node-7` does not become node 6.
+const TURN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Where the nodes are, and how the lab treats them.
 #[derive(Clone)]
@@ -77,6 +79,16 @@ struct Found {
 fn name_order(name: &str) -> (String, Option<u64>) {
     let stem = name.trim_end_matches(|c: char| c.is_ascii_digit());
     (stem.to_owned(), name[stem.len()..].parse().ok())
+}
+
+/// Returns true if `name` continues a series in `names`, but not with the next number.
+fn skips_a_number<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> bool {
+    let (stem, number) = name_order(name);
+    let series = names.map(name_order).filter(|(other, _)| *other == stem);
+    let last = series.filter_map(|(_, number)| number).max();
+    number
+        .zip(last)
+        .is_some_and(|(number, last)| number.saturating_sub(last) > 1)
 }
 
 impl Finder {
@@ -218,6 +230,7 @@ impl Finder {
 
     /// Admits the nodes that appear or return, until the lab stops.
     pub(super) fn watch(&self, controller: &Controller) {
+        let mut waiting_since = None;
         while controller.wait_until(SEARCH_INTERVAL, |_| false).is_ok() {
             let mut in_use = Vec::from_iter(
                 controller
@@ -230,17 +243,28 @@ impl Finder {
                 controller,
                 &in_use.iter().map(|known| known.rpc()).collect(),
             );
+            let mut is_waiting = false;
             for contact in found.contacts {
                 if in_use.iter().any(|known| known.peer_id == contact.peer_id) {
                     continue;
                 }
-                if let Err(error) = self.admit(controller, &contact) {
+                let members = controller.members();
+                let names = members.iter().map(|member| member.name.as_str());
+                if contact
+                    .name
+                    .as_ref()
+                    .is_some_and(|name| skips_a_number(name, names))
+                    && waiting_since.get_or_insert_with(Instant::now).elapsed() < TURN_TIMEOUT
+                {
+                    is_waiting = true;
+                } else if let Err(error) = self.admit(controller, &contact) {
                     found.unusable.push(format!(
                         "cannot attach the node at {}: {error}",
                         contact.rpc()
                     ));
                 }
             }
+            waiting_since = waiting_since.filter(|_| is_waiting);
             if controller.stop_token().is_cancelled() {
                 return;
             }
@@ -289,5 +313,16 @@ mod tests {
         let mut names = ["node-10", "node-2", "alice", "node-1"];
         names.sort_by_key(|name| name_order(name));
         assert_eq!(names, ["alice", "node-1", "node-2", "node-10"]);
+    }
+
+    #[test]
+    fn only_a_gap_in_a_series_of_names_delays_a_node() {
+        let skips = |name| skips_a_number(name, ["node-1", "node-3", "pod-9"].into_iter());
+        assert!(skips("node-5"));
+        assert!(
+            !["node-2", "node-4", "pod-10", "other-7", "node-"]
+                .into_iter()
+                .any(skips)
+        );
     }
 }

@@ -95,6 +95,18 @@ impl<'a> Player<'a> {
         }
         if self.controller.is_attached() {
             self.controller.log().note(Level::Info, ATTACHED);
+            // Without a miner the run would wait for its blocks for ever.
+            let shares = (1..).zip(&scenario.plan.nodes);
+            for (number, node) in
+                shares.filter(|(_, node)| scenario.plan.block_time.is_some() && node.share > 0.0)
+            {
+                if self.controller.rpc(number, "getminingstatus", json!([]))?["address"].is_null() {
+                    let name = &node.name;
+                    return Err(LabError::invalid(format!(
+                        "node {number} ({name}) has no miner; start it with --hash-rate instead of --no-mine"
+                    )));
+                }
+            }
         }
         for step in &scenario.steps {
             let number = self.done + 1;

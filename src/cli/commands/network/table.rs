@@ -13,8 +13,13 @@ pub(super) fn nodes(nodes: &[NodeStatus]) -> String {
         .iter()
         .map(|node| node.name.chars().count())
         .fold("NAME".len(), usize::max);
+    // Nodes in containers have no explorer that a browser could reach.
+    let has_explorers = nodes
+        .iter()
+        .any(|node| node.datadir.is_some() || node.explorer.is_some());
+    let explorer = if has_explorers { "  EXPLORER" } else { "" };
     let mut lines = vec![format!(
-        "{:>4}  {:<width$}  {:>6}  {:<12}  {:>5}  {:>6}  {:>5}  EXPLORER",
+        "{:>4}  {:<width$}  {:>6}  {:<12}  {:>5}  {:>6}  {:>5}{explorer}",
         "NODE", "NAME", "HEIGHT", "TIP", "PEERS", "SHARE", "FOUND"
     )];
     for node in nodes {
@@ -35,6 +40,7 @@ pub(super) fn nodes(nodes: &[NodeStatus]) -> String {
             ),
             None => node.state.to_string(),
         };
+        let state = state.trim_end();
         lines.push(format!("{:>4}  {:<width$}  {state}", node.node, node.name));
     }
     lines.join("\n")
