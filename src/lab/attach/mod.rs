@@ -120,7 +120,7 @@ impl Finder {
     }
 
     /// Contacts the targets' addresses, except those in `known`. The nodes are in the order of
-    /// their targets, and then of their names.
+    /// their names, and then of their targets.
     fn search(&self, controller: &Controller, known: &HashSet<SocketAddr>) -> Found {
         let mut found = Found::default();
         let mut addresses = Vec::new();
@@ -148,8 +148,8 @@ impl Finder {
         }
         contacts.sort_by_cached_key(|(index, contact)| {
             (
-                *index,
                 contact.name.as_deref().map(name_order),
+                *index,
                 contact.rpc(),
             )
         });
