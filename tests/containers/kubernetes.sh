@@ -106,9 +106,6 @@ pod_field() { kubectl get pod "$1" --output "jsonpath={$2}"; }
 secret() { kubectl get secret "$1" --output json | jq -er ".data[\"$2\"] | @base64d"; }
 secrets() { kubectl get secret quarry-credentials quarry-network-key --output 'jsonpath={..data}'; }
 pod_ids() { kubectl get pod quarry-{1..5} --output 'jsonpath={..metadata.uid}'; }
-dashboard_id() {
-    kubectl get pod --selector app.kubernetes.io/component=dashboard --output 'jsonpath={..metadata.uid}'
-}
 
 # rolled_out NAME COUNT: the StatefulSet has exactly COUNT pods, all ready and up to date.
 rolled_out() {
@@ -138,11 +135,11 @@ keep_mining() {
     wait_for "$1 pods mine on, and agree on one tip" agree "$1" $((height + 3))
 }
 
-# dashboard_shows COUNT: exactly nodes 1 to COUNT are up, under their pods' numbers, in a mesh.
+# dashboard_shows COUNT: the lab has exactly node-1 to node-COUNT, all up and in a mesh.
 dashboard_shows() {
-    curl --silent --show-error --fail "$DASHBOARD/api/status" | jq -e --argjson count "$1" '
-        ., (.ready and ([.nodes[] | select(.up) | [.node, .name, (.peers | length)]]
-            == [range(1; $count + 1) | [., "node-\(.)", $count - 1]]))'
+    lab status --json | jq -ce --argjson count "$1" '
+        [select(.ready) | .nodes[] | [.name, .up, (.peers | length)]] | sort
+        | ., . == [range(1; $count + 1) | ["node-\(.)", true, $count - 1]]'
 }
 
 # Prints the HTTP status of a request.
@@ -163,7 +160,6 @@ END
         quietly helm install quarry "$chart" --values "$scratch/values.yaml"
     wait_for "five pods are ready, under the restricted Pod Security Standard" rolled_out quarry 5
     wait_for "the dashboard is ready" kubectl rollout status deployment/quarry-dashboard --timeout 10s
-    kubectl port-forward service/quarry-dashboard 7660 > "$scratch/port-forward" 2>&1 &
     wait_for "it shows five nodes" dashboard_shows 5
     keep_mining 5
 
@@ -179,6 +175,8 @@ END
         | "http://\(.status.podIP):\($a["prometheus.io/port"])\($a["prometheus.io/path"])"')
     check "the Prometheus annotations lead to the metrics" prints quarry_ curl --silent --fail "$url"
 
+    kubectl port-forward service/quarry-dashboard 7660 > "$scratch/port-forward" 2>&1 &
+    wait_for "a forwarded port serves the dashboard" prints '<title' curl --silent --fail "$DASHBOARD/"
     url=$(bash -c "$(helm get notes quarry | grep 'get secret')")
     token=${url#"$DASHBOARD/#token="}
     check "the URL in the notes controls the dashboard" test "$(http_status --data "$action" \
@@ -190,7 +188,7 @@ END
 # The pod is cut off first, so that it has a block that only its volume can give back.
 test_deleted_pod() {
     local block addresses id
-    check "the lab cuts off pod 5" quietly lab cut 5
+    check "the lab cuts off pod 5" quietly lab cut node-5
     block=$(node 5 rpc generatetoaddress 1 "$(node 5 rpc getnewaddress)" | jq -er '.[0]')
     addresses=$(node 5 list-addresses)
     id=$(pod_field quarry-5 .metadata.uid)
@@ -206,14 +204,14 @@ test_deleted_pod() {
 
 test_scaling() {
     local before addresses
-    before=$(secrets && pod_ids && dashboard_id)
+    before=$(secrets && pod_ids)
     addresses=$(node 5 list-addresses)
     check "scales to eight" upgrade --set nodes=8
     wait_for "eight pods are ready" rolled_out quarry 8
     wait_for "the dashboard shows eight nodes" dashboard_shows 8
     keep_mining 8
     check "the credentials, the key and the earlier pods are unchanged" \
-        test "$(secrets && pod_ids && dashboard_id)" = "$before"
+        test "$(secrets && pod_ids)" = "$before"
 
     check "scales to three" upgrade --set nodes=3
     wait_for "three pods are left" rolled_out quarry 3

@@ -6,6 +6,5 @@ metadata:
   labels: {{- include "quarry.labels" (list . "node") | nindent 4 }}
 data:
   chain.toml: {{ include "quarry.chainSpec" . | toYaml | indent 2 | trim }}
-  # These depend on the number of nodes. In a pod template, they would make scaling restart the pod.
-  nodes: {{ int .Values.nodes | quote }}
+  # This depends on the number of nodes. In the pod template, it would make scaling restart them all.
   hash-rate: {{ include "quarry.hashRate" . | quote }}

@@ -37,9 +37,11 @@ spec:
           args:
             - network
             - attach
-            - --nodes=$(NODES)
-            {{- /* Always given, so that a mesh does not outgrow the lab's limit on links. */}}
-            - --topology={{ .Values.dashboard.topology | default (ternary "random:8" "mesh" (gt (int .Values.nodes) 16)) }}
+            {{- /* Scaling thus restarts the lab, which would take a removed node for a failed one. */}}
+            - --nodes={{ int .Values.nodes }}
+            {{- with .Values.dashboard.topology }}
+            - --topology={{ . }}
+            {{- end }}
             {{- with .Values.blockTime }}
             - --block-time={{ . }}
             {{- end }}
@@ -47,11 +49,6 @@ spec:
             - {{ quote . }}
             {{- end }}
           env:
-            - name: NODES
-              valueFrom:
-                configMapKeyRef:
-                  name: {{ .Release.Name | quote }}
-                  key: nodes
             - name: QUARRY_ALLOW_HOST
               value: {{ printf "%[1]s,%[1]s.%[2]s,%[1]s.%[2]s.svc" $name .Release.Namespace }}
             - {name: QUARRY_ATTACH, value: {{ include "quarry.host" . | quote }}}
