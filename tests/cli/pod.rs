@@ -153,7 +153,7 @@ fn only_a_pod_is_ready_while_its_service_name_does_not_resolve() {
         node
     };
     let mut datadir = pod();
-    assert_eq!(up(&datadir).page("/ready"), "ready\n");
+    assert_eq!(up(&datadir).page("ready"), "ready\n");
     datadir.set(POD, "");
-    assert!(up(&datadir).page("/metrics").contains("\nquarry_ready 0\n"));
+    assert!(up(&datadir).page("metrics").contains("\nquarry_ready 0\n"));
 }
