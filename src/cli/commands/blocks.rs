@@ -28,7 +28,7 @@ const MAX_MISSING_PARENTS: usize = 2048;
 const MAX_IN_FLIGHT: usize = 2048;
 /// Maximum serialized size of the blocks in flight. Decoded, they use about four times as much
 /// memory. The chain writer needs enough to fill one write batch while it verifies another.
-const MAX_BYTES_IN_FLIGHT: usize = 6 << 20;
+const MAX_BYTES_IN_FLIGHT: usize = 4 << 20;
 
 /// Size in bytes of the read and write buffers for block files.
 const BUFFER: usize = 1 << 20;
