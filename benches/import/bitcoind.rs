@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use crate::node::{self, Running};
 use crate::run::{Cost, children_cpu, peak_mib};
 
-/// Regtest checks the whole block index and the mempool after every block, unless told not to.
+/// Regtest checks the whole block index and the mempool after every block by default.
 const FLAGS: [&str; 8] = [
     "-regtest",
     "-txindex",

@@ -229,11 +229,16 @@ impl Case {
             6 => hint_for(times_g(input.scalar()), point),
             _ => hint_for(nonce, point),
         };
-        Self::judge(key, digest, &signature, hint)
+        Self::with_k256_verdict(key, digest, &signature, hint)
     }
 
     /// Uses only the encoded values, not the way in which they were built.
-    fn judge(key: [u8; 33], digest: [u8; 32], signature: &EcdsaSignature, hint: Hint) -> Self {
+    fn with_k256_verdict(
+        key: [u8; 33],
+        digest: [u8; 32],
+        signature: &EcdsaSignature,
+        hint: Hint,
+    ) -> Self {
         let valid_key = VerifyingKey::from_sec1_bytes(&key).ok().filter(|point| {
             matches!(key[0], 2 | 3) && point.verify_prehash(&digest, signature).is_ok()
         });

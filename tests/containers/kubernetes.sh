@@ -239,10 +239,10 @@ test_new_key_without_dashboard() {
 }
 
 test_node_without_key() {
-    local stranger=("$quarry" --datadir "$scratch/stranger" --chain "$chart/files/lab.toml")
-    quietly "${stranger[@]}" up --detach --no-mine --no-mdns --peer "$(pod_field quarry-1 .status.podIP)"
-    wait_for "a node without the key cannot connect" prints 'the handshake failed' "${stranger[@]}" rpc getnetworkinfo
-    quietly "${stranger[@]}" stop
+    local keyless=("$quarry" --datadir "$scratch/keyless" --chain "$chart/files/lab.toml")
+    quietly "${keyless[@]}" up --detach --no-mine --no-mdns --peer "$(pod_field quarry-1 .status.podIP)"
+    wait_for "a node without the key cannot connect" prints 'the handshake failed' "${keyless[@]}" rpc getnetworkinfo
+    quietly "${keyless[@]}" stop
 }
 
 test_second_installation() {

@@ -69,7 +69,7 @@ impl<'a> Equation<'a> {
 /// Returns whether all equations hold. A false one goes unnoticed with a probability of at most
 /// 2^-128. The result is also `false` if the operating system provides no randomness.
 pub(super) fn all_hold(equations: &[Equation]) -> bool {
-    // Whoever can predict the randomisers can make two invalid signatures cancel.
+    // An attacker who predicts the randomisers can make two invalid signatures cancel.
     let mut random = vec![[0; 16]; equations.len()];
     if getrandom::fill(random.as_flattened_mut()).is_err() {
         return false;

@@ -51,7 +51,7 @@ impl Hint {
     /// The absence of a hint, encoded as zeros.
     pub const NONE: Self = Self([0; Self::LEN]);
 
-    /// Wraps any bytes. Only verification can tell whether they are correct.
+    /// Wraps any bytes. Only verification shows whether they are correct.
     pub const fn from_bytes(bytes: [u8; Self::LEN]) -> Self {
         Self(bytes)
     }

@@ -43,7 +43,7 @@ impl Lease {
                 Err(TryLockError::Error(error)) => return Err(failed()(error)),
             }
         }
-        // A new value tells the lab of a lease that began and ended between two of its checks.
+        // A new value lets the lab detect a lease that began and ended between two of its checks.
         let mark = getrandom::u64().map_err(|error| io::Error::other(error.to_string()));
         let written = mark.and_then(|mark| {
             file.set_len(0)?;

@@ -512,7 +512,7 @@ impl Controller {
             if !self.wait_until(START_TIMEOUT, |model| model.started)? {
                 return Err(LabError::Timeout("the network to start".to_owned()));
             }
-            // The action must not count on a node that was told to stop just before it.
+            // The action must not rely on a node that received `stop` just before it.
             links::for_each(&self.members(), Member::is_running);
         }
         self.perform(action)
