@@ -91,6 +91,12 @@ sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (
 	QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
 	  $(CARGO) test $(TEST_BUILD) --test sim -- --nocapture p17_
 
+chaos: ## Random walks on node processes: SEEDS (20) of STEPS (250) from seed FIRST (1), JOBS (5) at once; LOG is the nodes' log filter
+	@deploy/setup tests
+	QUARRY_CHAOS_SEEDS=$(or $(SEEDS),20) QUARRY_CHAOS_STEPS=$(or $(STEPS),250) QUARRY_CHAOS_FIRST=$(or $(FIRST),1) \
+	  QUARRY_CHAOS_JOBS=$(or $(JOBS),5) QUARRY_CHAOS_LOG='$(LOG)' \
+	  $(CARGO) test $(TEST_BUILD) --test chaos -- --nocapture --test-threads 1 _walk_
+
 fuzz: ## Fuzz each target for SECONDS (60); TARGET="wire_messages" selects one
 	@deploy/setup
 	deploy/rocksdb --run fuzz/run $(or $(SECONDS),60) $(TARGET)

@@ -1,0 +1,128 @@
+//! A seeded random walk on real node processes: bursts of blocks, payments, large blocks, cuts,
+//! link shapes, invalidations, reorgs, mock times and restarts, on 3 to 8 nodes.
+//!
+//! The seed determines the topology and the steps, but not the timing. After each step, or each
+//! group of racing steps, these invariants must hold:
+//!
+//! - Exactly the open links are connected (`convergence`).
+//! - Each node is on the valid chain with the most work that it can reach (`tips`).
+//! - Connected nodes with the same tip agree on the mempool (`mempools`).
+//! - No node needed the periodic poll, penalized a peer, logged an error or exited (`health`).
+//!
+//! `make chaos` runs more seeds and steps; see `docs/dev/testing.md`.
+
+#![cfg(unix)]
+
+mod client;
+mod convergence;
+mod health;
+mod layout;
+mod mempools;
+mod observer;
+mod plan;
+mod rng;
+mod script;
+mod shell;
+mod step;
+mod tips;
+mod topology;
+mod walk;
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
+use std::time::Instant;
+
+use walk::{Counts, Options, Outcome};
+
+/// Environment variables, with the defaults of the short run.
+const SEEDS: (&str, u64) = ("QUARRY_CHAOS_SEEDS", 4);
+const FIRST: (&str, u64) = ("QUARRY_CHAOS_FIRST", 1);
+const STEPS: (&str, u64) = ("QUARRY_CHAOS_STEPS", 30);
+/// Seeds that run at once. A walk mostly waits, so there are more of them than cores.
+const JOBS: (&str, u64) = ("QUARRY_CHAOS_JOBS", 5);
+/// The nodes' log filter, such as `info,quarry::network=debug`.
+const LOG: &str = "QUARRY_CHAOS_LOG";
+/// Another binary to test, such as an older release.
+const BINARY: &str = "QUARRY_TEST_BINARY";
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|text| !text.is_empty())
+}
+
+fn setting((name, default): (&str, u64)) -> u64 {
+    variable(name).map_or(default, |text| {
+        let number = text.parse();
+        number.unwrap_or_else(|_| panic!("{name} is not a number: {text}"))
+    })
+}
+
+#[test]
+fn network_walk_converges_without_polls_or_penalties() {
+    let binary = variable(BINARY);
+    let options = Options {
+        steps: setting(STEPS) as usize,
+        are_counters_optional: binary.is_some(),
+        binary: binary
+            .as_deref()
+            .unwrap_or(env!("CARGO_BIN_EXE_quarry"))
+            .into(),
+        log_filter: variable(LOG),
+    };
+    let seeds = setting(FIRST)..setting(FIRST) + setting(SEEDS);
+    let next = AtomicU64::new(seeds.start);
+    let job = || {
+        let claimed = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        let claimed = claimed.take_while(|seed| seeds.contains(seed));
+        let outcomes = claimed.map(|seed| (seed, run_and_print(seed, &options)));
+        outcomes.collect::<Vec<_>>()
+    };
+    let started = Instant::now();
+    let mut outcomes = Vec::new();
+    thread::scope(|scope| {
+        let jobs: Vec<_> = (0..setting(JOBS).max(1))
+            .map(|_| scope.spawn(job))
+            .collect();
+        for job in jobs {
+            outcomes.extend(job.join().expect("the walk itself does not panic"));
+        }
+    });
+
+    let ran = total(outcomes.iter().map(|(_, outcome)| &outcome.ran));
+    let rejected = total(outcomes.iter().map(|(_, outcome)| &outcome.rejected));
+    println!("steps that ran: {ran:?}\nsteps that a node rejected: {rejected:?}");
+    let (steps, seconds) = (ran.values().sum::<usize>(), started.elapsed().as_secs());
+    println!(
+        "total: {steps} steps, {} seeds, {seconds} s",
+        outcomes.len()
+    );
+    outcomes.retain(|(_, outcome)| outcome.failure.is_some());
+    let mut failed: Vec<_> = outcomes.iter().map(|(seed, _)| seed).collect();
+    failed.sort_unstable();
+    assert!(failed.is_empty(), "seeds that failed: {failed:?}");
+}
+
+fn run_and_print(seed: u64, options: &Options) -> Outcome {
+    let started = Instant::now();
+    let outcome = walk::run(seed, options);
+    let (steps, seconds) = (
+        outcome.ran.values().sum::<usize>(),
+        started.elapsed().as_secs(),
+    );
+    let line = format!(
+        "seed {seed} ({}): {steps} steps, {seconds} s",
+        outcome.topology
+    );
+    match &outcome.failure {
+        Some(report) => println!("{report}\n{line}, FAILED"),
+        None => println!("{line}, ok"),
+    }
+    outcome
+}
+
+fn total<'a>(all: impl Iterator<Item = &'a Counts>) -> Counts {
+    let mut total = Counts::new();
+    for (kind, count) in all.flatten() {
+        *total.entry(kind).or_default() += count;
+    }
+    total
+}
