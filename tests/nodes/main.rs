@@ -18,9 +18,12 @@ mod lossy_link;
 #[cfg(target_os = "linux")]
 mod namespaces;
 mod reorg;
+#[path = "../shared/shaped_network.rs"]
+mod shaped_network;
 #[cfg(target_os = "linux")]
 #[path = "../shared/skipped.rs"]
 mod skipped;
+mod slow_link;
 mod stratum;
 mod stratum_client;
 mod support;
