@@ -16,7 +16,7 @@ use super::hints::{OfferedHints, hint_count};
 use super::script_queue::{ScriptQueue, Unit};
 use super::signature_cache::SignatureCache;
 use crate::consensus::{
-    CheckedBlock, InputRange, RuleError, ScriptChecks, SharedScriptChecks, verify_input_ranges,
+    CheckedBlock, InputRange, RuleError, ScriptChecks, SharedScriptChecks, verify_range_groups,
 };
 use crate::keys::Hint;
 use crate::os::threads::{BACKGROUND_NICENESS, lower_priority};
@@ -200,16 +200,21 @@ fn run(unit: &Unit<Job>) {
     }
 }
 
+/// Verifies each block of a unit up to its first failure.
 fn verify_unit(unit: &Unit<Job>) {
     let is_hinted = unit.is_hinted();
-    let (mut ranges, mut origins) = (Vec::new(), Vec::new());
+    let (mut ranges, mut origins, mut block_ends) = (Vec::new(), Vec::new(), Vec::new());
     for (job, inputs) in &unit.parts {
+        if job.lock().has_failed_before(inputs.start) {
+            continue;
+        }
         for (first, range) in job.input_ranges(inputs.clone(), is_hinted) {
             ranges.push(range);
             origins.push((job, first));
         }
+        block_ends.resize(ranges.len(), ranges.len());
     }
-    let outcome = verify_input_ranges(&ranges);
+    let outcome = verify_range_groups(&ranges, |number| block_ends[number]);
     if outcome.has_wrong_hints
         && let Some(source) = &unit.source
     {
@@ -297,19 +302,18 @@ impl Check {
 }
 
 impl Progress {
+    /// Whether an input before `input` has failed, so that later ones cannot change the result.
+    fn has_failed_before(&self, input: usize) -> bool {
+        let failure = self.first_failure.as_ref();
+        failure.is_some_and(|(at, _)| *at < input)
+    }
+
     /// Records the result for the inputs from `first` on.
     fn record(&mut self, first: usize, result: Result<Vec<Hint>, RuleError>) {
         match result {
             Ok(hints) => self.hints[first..][..hints.len()].copy_from_slice(&hints),
-            Err(error) => {
-                if self
-                    .first_failure
-                    .as_ref()
-                    .is_none_or(|(at, _)| first < *at)
-                {
-                    self.first_failure = Some((first, error));
-                }
-            }
+            Err(_) if self.has_failed_before(first) => {}
+            Err(error) => self.first_failure = Some((first, error)),
         }
     }
 }
@@ -416,12 +420,9 @@ mod tests {
         script_at(tx.inputs.len() - 1) + (0..tx.inputs.len()).map(each).sum::<usize>()
     }
 
-    /// B23: threads that verify parts of one transaction share its sighash midstates
-    /// (CVE-2013-2292). The test counts hashed bytes, so it does not depend on timing.
-    #[test]
-    fn b23_parts_of_a_transaction_share_the_sighash_cache() {
+    /// Queues the scripts of a block with `spends`.
+    fn verify(pool: &ScriptPool, spends: &[Transaction], urgency: Urgency) -> PendingScripts {
         let chain = TestChain::new();
-        let spends = [3, 80, 1, 37].map(spend);
         let block = Arc::new(chain.block_on(chain.reader().tip().hash, spends.to_vec(), 0));
         let coin = Coin {
             value: Amount::ZERO,
@@ -434,11 +435,56 @@ mod tests {
             (at + 1, ScriptChecks::new(tx, &spent))
         });
         let block = CheckedBlock::trusted(Arc::clone(&block), block.hash());
+        pool.verify(&block, checks.collect(), None, urgency)
+            .unwrap()
+    }
+
+    /// A transaction whose signatures are all invalid.
+    fn forged(inputs: usize) -> Transaction {
+        let mut tx = spend(inputs);
+        tx.lock_time += 1;
+        tx
+    }
+
+    /// The number of inputs that were found valid, which gives them a hint.
+    fn verified(pending: &PendingScripts) -> usize {
+        let hints = &pending.job.lock().hints;
+        hints.iter().filter(|hint| !hint.is_none()).count()
+    }
+
+    #[test]
+    fn block_is_not_verified_beyond_its_first_invalid_signature() {
+        let mut spends = vec![spend(5), forged(2)];
+        spends.extend(vec![spend(20); 30]);
+        let pool = ScriptPool::with_threads(1).unwrap();
+        let pending = verify(&pool, &spends, Urgency::Now);
+        assert_eq!(pending.wait(), Err(RuleError::BadSignature { index: 0 }));
+        assert_eq!(verified(&pending), 5);
+    }
+
+    #[test]
+    fn invalid_block_does_not_affect_other_blocks_of_its_batch() {
+        let pool = ScriptPool::with_threads(1).unwrap();
+        let blocks = [
+            [forged(1), spend(3)],
+            [spend(2), spend(3)],
+            [spend(2), forged(3)],
+        ];
+        let pending = blocks.map(|spends| verify(&pool, &spends, Urgency::Batched));
+        let results = pending
+            .each_ref()
+            .map(|block| (block.wait().is_ok(), verified(block)));
+        assert_eq!(results, [(false, 0), (true, 5), (false, 2)]);
+    }
+
+    /// B23: threads that verify parts of one transaction share its sighash midstates
+    /// (CVE-2013-2292). The test counts hashed bytes, so it does not depend on timing.
+    #[test]
+    fn b23_parts_of_a_transaction_share_the_sighash_cache() {
+        let spends = [3, 80, 1, 37].map(spend);
         // Eight threads get 16 inputs each.
         let pool = ScriptPool::with_threads(8).unwrap();
-        let pending = pool
-            .verify(&block, checks.collect(), None, Urgency::Now)
-            .unwrap();
+        let pending = verify(&pool, &spends, Urgency::Now);
         assert_eq!(pending.wait(), Ok(()));
         let hashed = pending
             .job

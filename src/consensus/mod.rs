@@ -53,7 +53,7 @@ pub use network_name::{NetworkNameError, check_network_name};
 pub use parent_context::{MEDIAN_TIME_SPAN, ParentContext, median_time};
 pub use retarget::{RequiredBits, exponential_target, required_bits, times_with_equal_bits};
 pub(crate) use script_batch::{
-    InputRange, full_batch_size, shared_batch_size, verify_input_ranges,
+    InputRange, full_batch_size, shared_batch_size, verify_input_ranges, verify_range_groups,
 };
 pub use spec::{BLOCK_VERSION, ChainSpec, GenesisPayout, GenesisSpec, Retarget};
 pub use spec_file::SpecError;

@@ -1,4 +1,4 @@
-//! Script verification of many inputs at once, on top of [`verify_many`].
+//! Script verification of many inputs at once, on top of [`verify_groups`].
 //!
 //! The batch only accepts. An input that it does not accept goes to
 //! [`SharedScriptChecks::verify_inputs`], which decides and names the violated rule.
@@ -8,7 +8,8 @@ use std::ops::Range;
 use super::error::RuleError;
 use super::transaction::SharedScriptChecks;
 use crate::keys::{
-    HINTED_BATCH, Hint, SighashCache, SignatureCheck, UNHINTED_BATCH, split_script_sig, verify_many,
+    HINTED_BATCH, Hint, SighashCache, SignatureCheck, UNHINTED_BATCH, split_script_sig,
+    verify_groups,
 };
 use crate::primitives::{Script, Transaction, hash160};
 
@@ -48,7 +49,7 @@ pub(crate) struct BatchOutcome {
     pub has_wrong_hints: bool,
 }
 
-/// The signatures collected for one call of [`verify_many`].
+/// The signatures collected for one call of [`verify_groups`].
 struct Collected {
     signatures: Vec<SignatureCheck>,
     /// For each signature, the index of its range and its input's index in the transaction.
@@ -69,8 +70,8 @@ impl InputRange<'_> {
         })
     }
 
-    fn verify_alone(&self, input: usize) -> Result<(), RuleError> {
-        self.checks.verify_inputs(self.tx, input..input + 1)
+    fn verify_alone(&self, inputs: Range<usize>) -> Result<(), RuleError> {
+        self.checks.verify_inputs(self.tx, inputs)
     }
 }
 
@@ -86,7 +87,7 @@ impl Collected {
                             self.signatures.push(signature);
                             self.origins.push((number, input));
                         }
-                        None => inputs.verify_alone(input)?,
+                        None => inputs.verify_alone(input..input + 1)?,
                     }
                 }
                 Ok(())
@@ -97,32 +98,54 @@ impl Collected {
 /// Verifies the scripts of all `ranges` together. Whatever the hints, each range gets the verdict
 /// of [`SharedScriptChecks::verify_inputs`].
 pub(crate) fn verify_input_ranges(ranges: &[InputRange<'_>]) -> BatchOutcome {
+    verify_range_groups(ranges, |number| number + 1)
+}
+
+/// Like [`verify_input_ranges`], for groups of consecutive ranges that fail together, such as a
+/// block's. `end_of_group` returns the index after the group of a range. A group is verified up to
+/// its first failure, which its later ranges get as their result too.
+pub(crate) fn verify_range_groups(
+    ranges: &[InputRange<'_>],
+    end_of_group: impl Fn(usize) -> usize,
+) -> BatchOutcome {
     let count = ranges.iter().map(|inputs| inputs.range.len()).sum();
     let mut collected = Collected {
         signatures: Vec::with_capacity(count),
         origins: Vec::with_capacity(count),
     };
     let mut results = Vec::with_capacity(ranges.len());
-    for (number, inputs) in ranges.iter().enumerate() {
-        let added = collected.add(number, inputs);
-        results.push(added.map(|()| vec![Hint::NONE; inputs.range.len()]));
+    while let Some(inputs) = ranges.get(results.len()) {
+        let number = results.len();
+        match collected.add(number, inputs) {
+            Ok(()) => results.push(Ok(vec![Hint::NONE; inputs.range.len()])),
+            Err(error) => results.resize(end_of_group(number), Err(error)),
+        }
     }
-    let verdicts = verify_many(&mut collected.signatures);
-    for (signature, &(number, input)) in collected.signatures.iter().zip(&collected.origins) {
+    let Collected {
+        mut signatures,
+        origins,
+    } = collected;
+    let verdicts = verify_groups(&mut signatures, |position| {
+        let end = end_of_group(origins[position].0);
+        origins.partition_point(|(number, _)| *number < end)
+    });
+    for (signature, &(number, input)) in signatures.iter().zip(&origins) {
         if let Ok(hints) = &mut results[number] {
             hints[input - ranges[number].range.start] = signature.hint;
         }
     }
-    // A range's first invalid signature precedes any failure found while collecting, and replaces
-    // it.
-    let mut last_failed = None;
-    for at in verdicts.invalid {
-        let (number, input) = collected.origins[at];
-        if last_failed != Some(number)
-            && let Err(error) = ranges[number].verify_alone(input)
-        {
-            results[number] = Err(error);
-            last_failed = Some(number);
+    // A group's first invalid signature precedes any failure found while collecting, and replaces
+    // it. The batch has left the rest of the group undecided.
+    for position in verdicts.invalid {
+        let (first, input) = origins[position];
+        let end = end_of_group(first);
+        let failure = (first..end).find_map(|number| {
+            let Range { start, end } = ranges[number].range;
+            let start = if number == first { input } else { start };
+            Some((number, ranges[number].verify_alone(start..end).err()?))
+        });
+        if let Some((number, error)) = failure {
+            results[number..end].fill(Err(error));
         }
     }
     BatchOutcome {

@@ -16,5 +16,5 @@ pub(crate) use signing::split_script_sig;
 pub use signing::{ScriptSigError, parse_script_sig, sign_input, signed_script};
 #[doc(hidden)]
 pub use verify::fuzzing;
-pub(crate) use verify::{HINTED_BATCH, Hint, SignatureCheck, UNHINTED_BATCH, verify_many};
+pub(crate) use verify::{HINTED_BATCH, Hint, SignatureCheck, UNHINTED_BATCH, verify_groups};
 pub use wif::WifError;

@@ -69,13 +69,16 @@ impl<'a> Equation<'a> {
 /// Returns whether all equations hold. A false one goes unnoticed with a probability of at most
 /// 2^-128. The result is also `false` if the operating system provides no randomness.
 pub(super) fn all_hold(equations: &[Equation]) -> bool {
-    // An attacker who predicts the randomisers can make two invalid signatures cancel.
-    let mut random = vec![[0; 16]; equations.len()];
-    if getrandom::fill(random.as_flattened_mut()).is_err() {
-        return false;
-    }
-    let randomisers: Vec<_> = random.into_iter().map(u128::from_le_bytes).collect();
-    combination_is_infinity(equations, &randomisers) == Some(true)
+    draw_randomisers(equations.len())
+        .is_some_and(|randomisers| combination_is_infinity(equations, &randomisers) == Some(true))
+}
+
+/// Draws randomisers from the operating system. An attacker who predicts them can make two invalid
+/// signatures cancel.
+pub(super) fn draw_randomisers(count: usize) -> Option<Vec<u128>> {
+    let mut random = vec![[0; 16]; count];
+    getrandom::fill(random.as_flattened_mut()).ok()?;
+    Some(random.into_iter().map(u128::from_le_bytes).collect())
 }
 
 /// Returns whether Σ aᵢ·(u₁·G + u₂·Q − R) is infinity for the randomisers aᵢ.

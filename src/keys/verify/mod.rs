@@ -93,48 +93,82 @@ pub struct Verdicts {
 
 /// Verifies any number of checks. Afterwards each hint is either correct or [`Hint::NONE`].
 pub fn verify_many(checks: &mut [SignatureCheck]) -> Verdicts {
+    verify_groups(checks, |position| position + 1)
+}
+
+/// Like [`verify_many`], for groups of consecutive checks that fail together, such as a block's.
+/// `end_of_group` returns the position after the group of a check. Only the first invalid check of
+/// a group is reported, and the group's later checks stay undecided.
+pub(crate) fn verify_groups(
+    checks: &mut [SignatureCheck],
+    end_of_group: impl Fn(usize) -> usize,
+) -> Verdicts {
     let mut verdicts = Verdicts::default();
+    let mut skip_until = 0;
     // Parts of equal size bound the memory and leave no small remainder.
     let parts = (checks.len() / HINTED_BATCH).max(1);
     let size = checks.len().div_ceil(parts).max(1);
     for (number, part) in checks.chunks_mut(size).enumerate() {
-        let proofs = try_fast_paths(part, !verdicts.has_wrong_hints);
-        for (index, (check, proof)) in (number * size..).zip(part.iter_mut().zip(proofs)) {
-            if let Some(hint) = proof {
-                verdicts.has_wrong_hints |= !check.hint.is_none() && check.hint != hint;
-            } else {
-                verdicts.fallbacks += 1;
-                if !k256_accepts(check) {
-                    verdicts.invalid.push(index);
-                }
+        let claims = Claim::parse_all(part);
+        let (mut proofs, rest) = try_batch(&claims, part, !verdicts.has_wrong_hints);
+        let mut rest = rest.as_slice();
+        for (index, check) in part.iter_mut().enumerate() {
+            let position = number * size + index;
+            let offered = std::mem::replace(&mut check.hint, Hint::NONE);
+            if position < skip_until {
+                continue;
             }
-            check.hint = proof.unwrap_or(Hint::NONE);
+            rest = prove_next(rest, index, &mut proofs);
+            if let Some(hint) = proofs[index] {
+                verdicts.has_wrong_hints |= !offered.is_none() && offered != hint;
+                check.hint = hint;
+                continue;
+            }
+            verdicts.fallbacks += 1;
+            if !k256_accepts(check) {
+                verdicts.invalid.push(position);
+                skip_until = end_of_group(position);
+            }
         }
     }
     verdicts
 }
 
-/// Returns the correct hint of each check that a fast path accepts.
-fn try_fast_paths(checks: &[SignatureCheck], use_hints: bool) -> Vec<Option<Hint>> {
+/// Returns the correct hint of each check that the batch accepts, and the other claims in order.
+fn try_batch<'a>(
+    claims: &'a [Claim],
+    checks: &[SignatureCheck],
+    use_hints: bool,
+) -> (Vec<Option<Hint>>, Vec<&'a Claim>) {
     let mut proofs = vec![None; checks.len()];
-    let claims = Claim::parse_all(checks);
-    let (equations, mut rest) = batch::decode(&claims, checks);
-    let hinted = equations.iter().map(batch::Equation::claim);
-    if use_hints && equations.len() >= MIN_HINTED_BATCH && batch::all_hold(&equations) {
-        for claim in hinted {
-            proofs[claim.index] = Some(checks[claim.index].hint);
-        }
-    } else {
+    let (equations, rest) = batch::decode(claims, checks);
+    if !(use_hints && equations.len() >= MIN_HINTED_BATCH && batch::all_hold(&equations)) {
         // A failed batch does not say whether a hint or a signature is at fault. Bisecting it would
         // let a peer multiply the work.
-        rest.extend(hinted);
+        return (proofs, claims.iter().collect());
     }
-    for claims in rest.chunks(UNHINTED_BATCH) {
-        for (claim, proof) in claims.iter().zip(lockstep::prove(claims)) {
-            proofs[claim.index] = proof;
-        }
+    for claim in equations.iter().map(batch::Equation::claim) {
+        proofs[claim.index] = Some(checks[claim.index].hint);
     }
-    proofs
+    (proofs, rest)
+}
+
+/// If the check at `index` is among the `untried` claims, runs the lock-step path on it and on the
+/// claims that follow. Returns the later claims that are still untried.
+fn prove_next<'a, 'c>(
+    untried: &'a [&'c Claim],
+    index: usize,
+    proofs: &mut [Option<Hint>],
+) -> &'a [&'c Claim] {
+    let untried = &untried[untried.partition_point(|claim| claim.index < index)..];
+    if untried.first().is_none_or(|claim| claim.index > index) {
+        return untried;
+    }
+    let (claims, later) = untried.split_at(untried.len().min(UNHINTED_BATCH));
+    for (claim, proof) in claims.iter().zip(lockstep::prove(claims)) {
+        proofs[claim.index] = proof;
+    }
+    later
 }
 
 fn k256_accepts(check: &SignatureCheck) -> bool {

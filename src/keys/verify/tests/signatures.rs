@@ -1,5 +1,7 @@
 //! Ordinary signatures, wrong hints, and signatures built to reach the exceptional cases.
 
+use std::collections::HashSet;
+
 use k256::Scalar;
 use k256::elliptic_curve::ops::Reduce;
 use k256::elliptic_curve::point::AffineCoordinates;
@@ -8,11 +10,11 @@ use super::super::claim::Claim;
 use super::super::fuzzing::batch_accepts;
 use super::super::{
     HINTED_BATCH, Hint, MIN_HINTED_BATCH, SignatureCheck, UNHINTED_BATCH, Verdicts, batch,
-    k256_accepts, verify_many,
+    k256_accepts, verify_groups, verify_many,
 };
 use super::{
-    arbitrary, forged_with, hint_for, hint_with_signs, key_point, lambda, neighbours, nonce_point,
-    ordinary, signed_with, times_g, without_hints,
+    K256Element, arbitrary, forged_with, hint_for, hint_with_signs, key_point, lambda, neighbours,
+    nonce_point, ordinary, signed_with, times_g, without_hints,
 };
 
 /// Asserts that both fast paths accept all checks, and that the hints are the correct ones.
@@ -39,6 +41,19 @@ fn assert_rejected(check: SignatureCheck) {
         assert!(!verdicts.has_wrong_hints);
         assert_eq!(checks, expected);
     }
+}
+
+/// Returns valid checks, of which only 50 differ.
+fn repeated(count: usize) -> Vec<SignatureCheck> {
+    ordinary(50).into_iter().cycle().take(count).collect()
+}
+
+/// Invalidates a check by moving u₁·G + u₂·Q by `multiple`·G.
+fn shift(check: &mut SignatureCheck, multiple: Scalar) {
+    let digest = Scalar::reduce(&k256::FieldBytes::from(check.digest));
+    let shifted = digest + multiple * check.signature.scalars().1;
+    check.digest = shifted.to_bytes().into();
+    assert!(!k256_accepts(check));
 }
 
 #[test]
@@ -70,11 +85,7 @@ fn missing_hints_are_filled_in_beside_a_batch() {
 
 #[test]
 fn positions_are_reported_across_batches() {
-    let mut checks: Vec<_> = ordinary(50)
-        .into_iter()
-        .cycle()
-        .take(2 * HINTED_BATCH + 1)
-        .collect();
+    let mut checks = repeated(2 * HINTED_BATCH + 1);
     let invalid = [0, HINTED_BATCH, HINTED_BATCH + 1, 2 * HINTED_BATCH];
     for index in invalid {
         checks[index].digest[0] ^= 1;
@@ -151,14 +162,8 @@ fn hint_for_points_on_another_curve_does_not_decode() {
 #[test]
 fn errors_that_cancel_under_equal_randomisers_are_rejected() {
     let mut checks = neighbours();
-    // Adding ±s to the digest moves u₁·G + u₂·Q by ±G.
-    for (check, sign) in checks.iter_mut().zip([Scalar::ONE, -Scalar::ONE]) {
-        let digest = Scalar::reduce(&k256::FieldBytes::from(check.digest));
-        check.digest = (digest + sign * check.signature.scalars().1)
-            .to_bytes()
-            .into();
-        assert!(!k256_accepts(check));
-    }
+    shift(&mut checks[0], Scalar::ONE);
+    shift(&mut checks[1], -Scalar::ONE);
     let claims = Claim::parse_all(&checks);
     let (equations, _) = batch::decode(&claims, &checks);
     let mut randomisers = vec![0x1234_5678_9abc_def0_0fed_cba9_8765_4321; checks.len()];
@@ -176,6 +181,76 @@ fn errors_that_cancel_under_equal_randomisers_are_rejected() {
     }
     assert!(!batch::all_hold(&equations));
     assert_eq!(verify_many(&mut checks).invalid, [0, 1]);
+}
+
+/// The bound of 2^-128 needs every bit of every randomiser to be unpredictable.
+#[test]
+fn randomisers_have_128_random_bits_and_are_never_reused() {
+    let draws = [(); 2].map(|()| batch::draw_randomisers(HINTED_BATCH).unwrap());
+    let distinct: HashSet<_> = draws.iter().flatten().collect();
+    assert_eq!(distinct.len(), 2 * HINTED_BATCH);
+    for bit in 0..128 {
+        let ones = draws[0].iter().filter(|value| *value >> bit & 1 == 1);
+        // The standard deviation is 32, so a fair bit is never this far off.
+        assert!(ones.count().abs_diff(HINTED_BATCH / 2) < 400, "bit {bit}");
+    }
+}
+
+/// Under the randomisers a and b, the errors b·G and −a·G cancel.
+#[test]
+fn errors_that_cancel_under_small_randomisers_are_rejected() {
+    for (a, b) in (1..=4_u64).flat_map(|a| (1..=4_u64).map(move |b| (a, b))) {
+        let mut checks = neighbours();
+        shift(&mut checks[0], Scalar::from(b));
+        shift(&mut checks[1], -Scalar::from(a));
+        let claims = Claim::parse_all(&checks);
+        let (equations, _) = batch::decode(&claims, &checks);
+        let known = [a.into(), b.into(), 1, 1];
+        assert_eq!(
+            batch::combination_is_infinity(&equations, &known),
+            Some(true)
+        );
+        assert_eq!(verify_many(&mut checks).invalid, [0, 1], "{a} and {b}");
+    }
+}
+
+#[test]
+fn full_batch_notices_a_false_equation_at_any_position() {
+    let valid = repeated(HINTED_BATCH);
+    assert!(batch_accepts(&valid));
+    for index in [0, 1_024, HINTED_BATCH / 2 + 1, HINTED_BATCH - 1] {
+        let mut checks = valid.clone();
+        // The hint still decodes, so only the batch equation can reject the signature.
+        shift(&mut checks[index], Scalar::ONE);
+        assert!(!batch_accepts(&checks), "position {index}");
+    }
+}
+
+/// If u₁·G equals u₂·Q, the chord through both is undefined. A slope of zero in its place would
+/// give x(R) = −2·x(u₁·G).
+#[test]
+fn equal_points_are_not_added_along_a_chord() {
+    let (secret, u2) = (arbitrary(100), arbitrary(101));
+    let u1 = u2 * secret;
+    let x = K256Element::from_bytes(&times_g(u1).x()).unwrap();
+    let r = Scalar::reduce(&(-(x + x)).to_bytes());
+    assert_rejected(forged_with(secret, u1, u2, r));
+}
+
+#[test]
+fn group_is_not_verified_beyond_its_first_invalid_signature() {
+    let (group, valid) = (HINTED_BATCH + 300, repeated(2 * HINTED_BATCH + 600));
+    for mut checks in [without_hints(&valid), valid.clone()] {
+        for check in &mut checks[200..group] {
+            check.digest[0] ^= 1;
+        }
+        checks[2 * group - 1].digest[0] ^= 1;
+        let verdicts = verify_groups(&mut checks, |position| (position / group + 1) * group);
+        assert_eq!(verdicts.invalid, [200, 2 * group - 1]);
+        assert_eq!(verdicts.fallbacks, 2);
+        assert!(checks[200..group].iter().all(|check| check.hint.is_none()));
+        assert_eq!(checks[group..2 * group - 1], valid[group..2 * group - 1]);
+    }
 }
 
 #[test]
