@@ -488,9 +488,7 @@ impl Engine {
             return Err(SubmitError::UnknownBlock(*hash));
         }
         self.shared.block_index_mut().mark_invalid(hash);
-        let pending = PendingWrite::of_records(vec![*hash]);
-        self.activate(Some(&pending), now)?;
-        Ok(())
+        self.activate_after_manual_change(vec![*hash], now)
     }
 
     /// Clears the invalid flag of a block, its ancestors and its descendants (`reconsiderblock`).
@@ -512,8 +510,18 @@ impl Engine {
         if let Some(error) = failure {
             return Err(error.into());
         }
-        let pending = PendingWrite::of_records(changed);
-        self.activate(Some(&pending), now)?;
+        self.activate_after_manual_change(changed, now)
+    }
+
+    /// Counts a manual change of the invalid flags of `changed`, stores it and moves the tip.
+    fn activate_after_manual_change(
+        &mut self,
+        changed: Vec<BlockHash>,
+        now: u64,
+    ) -> Result<(), SubmitError> {
+        let changes = &self.shared.manual_validity_changes;
+        changes.fetch_add(1, Ordering::Release);
+        self.activate(Some(&PendingWrite::of_records(changed)), now)?;
         Ok(())
     }
 

@@ -1,7 +1,7 @@
 //! The chain engine: validates and stores headers and blocks. It is synchronous and takes the
 //! current time as an argument.
 
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, RwLock};
 
 use super::block_index::BlockIndex;
@@ -109,6 +109,7 @@ impl Engine {
             signatures: Arc::default(),
             scripts: ScriptPool::start().map_err(ChainError::Thread)?,
             is_shutting_down: AtomicBool::new(false),
+            manual_validity_changes: AtomicU64::new(0),
             spec,
             store,
             events,

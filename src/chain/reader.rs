@@ -5,6 +5,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use super::block_index::ChainTip;
 use super::error::SubmitError;
@@ -127,6 +128,12 @@ impl ChainReader {
         let hash = self.shared.block_index().best_header().0;
         self.header_info(&hash)
             .expect("headers are never removed from the block index")
+    }
+
+    /// How often `invalidateblock` and `reconsiderblock` have run since startup. They publish no
+    /// event unless the tip changes.
+    pub(crate) fn manual_validity_changes(&self) -> u64 {
+        self.shared.manual_validity_changes.load(Ordering::Acquire)
     }
 
     /// Looks up a header in the block index.

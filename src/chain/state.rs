@@ -1,7 +1,7 @@
 //! State shared by the engine and its readers, and the header and body checks that depend on the
 //! block index.
 
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::block_index::BlockIndex;
@@ -27,6 +27,8 @@ pub(super) struct SharedState {
     pub scripts: ScriptPool,
     /// Set at shutdown: multi-block tip changes are then neither started nor continued.
     pub is_shutting_down: AtomicBool,
+    /// See [`ChainReader::manual_validity_changes`](super::ChainReader::manual_validity_changes).
+    pub manual_validity_changes: AtomicU64,
 }
 
 impl SharedState {

@@ -93,6 +93,18 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
         );
         network_metrics(&mut page, &network);
     }
+    if let Some(network) = &site.options.network {
+        page.counter(
+            "quarry_network_poll_discoveries_total",
+            "Times since startup that only the periodic status poll revealed a peer's better chain.",
+            count(&network.counters().poll_discoveries),
+        );
+        page.counter(
+            "quarry_network_penalties_total",
+            "Times since startup that a peer's misbehavior score was raised.",
+            count(&network.counters().penalties),
+        );
+    }
     if let Some(miner) = &site.context.miner {
         let status = miner.status();
         page.gauge(

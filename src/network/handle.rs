@@ -1,11 +1,15 @@
 //! The handle through which the rest of the node controls the network task.
 
+use std::sync::Arc;
+
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::controls::{AllowedPeer, ControlError, Controls, LinkRule, check_length};
 use super::discovery::Route;
 use super::error::AddressError;
-use super::info::{AddedPeer, BanInfo, Diagnosis, KnownPeer, NetworkStatus, PeerDetails, PeerInfo};
+use super::info::{
+    AddedPeer, BanInfo, Counters, Diagnosis, KnownPeer, NetworkStatus, PeerDetails, PeerInfo,
+};
 use super::peers::BanTarget;
 use super::transport::{Bandwidth, ByteCounts, Shaper};
 
@@ -72,6 +76,7 @@ pub struct NetworkHandle {
     pub(super) bandwidth: Bandwidth,
     pub(super) allowed: watch::Receiver<Option<Vec<AllowedPeer>>>,
     pub(super) shaper: Shaper,
+    pub(super) counters: Arc<Counters>,
 }
 
 impl NetworkHandle {
@@ -96,6 +101,10 @@ impl NetworkHandle {
     /// Returns why the node has no peers or is behind them. It is updated twice per second.
     pub(crate) fn diagnosis(&self) -> Diagnosis {
         self.diagnosis.borrow().clone()
+    }
+
+    pub(crate) fn counters(&self) -> &Counters {
+        &self.counters
     }
 
     /// Adds a manual peer, like `--peer`. Returns false if it was already added.

@@ -1,5 +1,7 @@
 //! Status types that the network layer reports to the rest of the node.
 
+use std::sync::atomic::AtomicU64;
+
 use serde::Serialize;
 
 use super::sync::SyncState;
@@ -108,6 +110,15 @@ pub struct NetworkMetrics {
     pub addresses: usize,
     /// Bytes transferred over all connections since startup.
     pub bytes: ByteCounts,
+}
+
+/// Counts, since startup, of events that do not occur in a healthy network.
+#[derive(Debug, Default)]
+pub(crate) struct Counters {
+    /// Better chains that only the periodic status poll revealed.
+    pub(crate) poll_discoveries: AtomicU64,
+    /// Additions to a peer's misbehavior score.
+    pub(crate) penalties: AtomicU64,
 }
 
 /// A peer in the address book.

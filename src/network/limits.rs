@@ -160,15 +160,31 @@ pub(super) fn side_blocks_quota() -> TokenBucket {
 /// Period of [`addresses_quota`].
 pub(super) const ADDRESSES_PERIOD: Duration = Duration::from_secs(300);
 
-/// Request timeout of `protocol`, for both the client and the server.
+/// Time without a response after which a request counts as stalled, and other peers are tried too.
+/// A longer one lets a peer that withholds a block delay it for longer.
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum time for which a request waits for our own reconstruction of a compact block. It is below
+/// [`STALL_TIMEOUT`], so that the response cannot arrive on top of a download from another peer.
+pub(super) const MAX_DEFERRAL: Duration = Duration::from_millis(1_500);
+
+/// Time for a message of `protocol` to start arriving. Its bytes extend it (`req_resp::deadline`).
 pub(super) fn request_timeout(protocol: Protocol) -> Duration {
     Duration::from_secs(match protocol {
-        Protocol::Status => 5,
+        Protocol::Status | Protocol::Addresses => 10,
         Protocol::Headers => 15,
-        Protocol::Blocks => 30,
-        Protocol::BlockTransactions | Protocol::Mempool => 10,
-        Protocol::Addresses => 5,
+        Protocol::Blocks | Protocol::BlockTransactions | Protocol::Mempool => 30,
     })
+}
+
+/// Time after which a request of `protocol` ends, whatever its progress. The longer one carries
+/// 1 MB over the slowest shaped link.
+pub(super) fn max_request_time(protocol: Protocol) -> Duration {
+    match protocol {
+        Protocol::Status | Protocol::Addresses => request_timeout(protocol),
+        Protocol::Headers | Protocol::Blocks | Protocol::BlockTransactions | Protocol::Mempool => {
+            Duration::from_secs(1_200)
+        }
+    }
 }
 
 /// Maximum concurrent streams of `protocol` per connection. Both directions share the limit, and

@@ -11,6 +11,7 @@
 //! | `peers` | connected peers, dial schedule, slots, eviction, misbehavior, bans |
 //! | `gossip` | gossipsub settings, transaction batching, validation quotas |
 //! | `req_resp` | request-response framing and the response memory budget |
+//! | `progress` | whether a response is still arriving |
 //! | [`sync`] | headers-first chain sync and mempool sync, as pure state machines |
 //! | `compact` | compact block reconstruction, as a pure state machine |
 //! | `service` | the event loop and the components that it drives |
@@ -34,6 +35,7 @@ mod handle;
 mod info;
 mod limits;
 mod peers;
+mod progress;
 mod req_resp;
 mod service;
 #[cfg(test)]
@@ -47,7 +49,7 @@ pub(crate) use controls::{AllowedPeer, ControlError, Controls, LinkRule, Shape};
 pub use error::{AddressError, NetworkError};
 pub use handle::NetworkHandle;
 pub use info::{AddedPeer, BanInfo, KnownPeer, NetworkMetrics, NetworkStatus, PeerInfo};
-pub(crate) use info::{Diagnosis, PeerDetails};
+pub(crate) use info::{Counters, Diagnosis, PeerDetails};
 
 pub use discovery::check_peers_file;
 pub use peers::{BanAction, BanTarget, Misbehavior, Scores, check_identity};

@@ -14,7 +14,7 @@ use super::discovery::{DuplicateIdDetector, Kademlia};
 use super::gossip::{self, MeshSize, NoIpTracking, Topics};
 use super::limits::{
     DIAL_TIMEOUT, EVENT_BUFFER, IDLE_TIMEOUT, MDNS_QUERY, MDNS_TTL, PING, YAMUX_STREAMS,
-    max_streams, request_timeout,
+    max_request_time, max_streams,
 };
 use super::peers::ConnectionGate;
 use super::req_resp::{Codec, Version};
@@ -94,7 +94,7 @@ fn versioned_requests(
     versions: impl IntoIterator<Item = (Version, ProtocolSupport)>,
 ) -> request_response::Behaviour<Codec> {
     let config = request_response::Config::default()
-        .with_request_timeout(request_timeout(protocol))
+        .with_request_timeout(max_request_time(protocol))
         .with_max_concurrent_streams(max_streams(protocol));
     let ids = versions
         .into_iter()

@@ -13,7 +13,7 @@ use super::{Behaviour, BehaviourEvent, build};
 use crate::network::NetworkConfig;
 use crate::network::gossip::MeshSize;
 use crate::network::limits::max_streams;
-use crate::network::req_resp::Version;
+use crate::network::req_resp::{Envelope, Version};
 use crate::network::testing::listen;
 use crate::network::transport::{Bandwidth, Shaper};
 use crate::primitives::{BlockHash, ChainId};
@@ -125,7 +125,8 @@ async fn trap13_concurrent_requests_in_both_directions_are_served() {
         for protocol in Protocol::ALL {
             for _ in 0..at_once(protocol) {
                 let behaviour = swarm.behaviour_mut().requests(protocol);
-                behaviour.send_request(&peer, Ok((request(protocol), Version::V1)));
+                let request = Envelope::new(request(protocol), Version::V1);
+                behaviour.send_request(&peer, Ok(request));
             }
         }
     };

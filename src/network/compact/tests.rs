@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use super::machine::MAX_REQUESTS_PER_PEER;
 use super::{Action, CompactBlocks, ReconstructionId, assemble, pick};
+use crate::network::progress::Progress;
 use crate::network::sync::PeerKey;
 use crate::network::testing::ms;
 use crate::primitives::{
@@ -87,7 +88,7 @@ fn begin(
             let others = block.transactions.iter().skip(1);
             let expected: Vec<_> = others.map(|tx| key.short_id(&tx.txid())).collect();
             assert_eq!(ids, expected);
-            compact.matched(ms(now), at, matches(block, knows))
+            compact.matched(ms(now), at, matches(block, knows), false)
         }
         other => other,
     }
@@ -110,6 +111,17 @@ fn run_assembly(compact: &mut CompactBlocks, action: Option<Action>) -> Option<A
 
 fn is_full_download(action: Option<Action>, block: &Block) -> bool {
     matches!(action, Some(Action::FetchFull { peer: PEER, header }) if header == block.header)
+}
+
+fn holds_up_sync(compact: &CompactBlocks) -> bool {
+    compact.reconstructions().iter().any(|it| it.is_exclusive)
+}
+
+fn arriving_until(until: u64) -> Progress {
+    Progress {
+        until: ms(until),
+        is_receiving: true,
+    }
 }
 
 proptest! {
@@ -161,11 +173,7 @@ fn failed_transaction_request_falls_back_to_full_download() {
     begin(&mut compact, 20_000, &block, |_| false);
     assert!(compact.tick(ms(21_999)).is_empty());
     assert!(is_full_download(compact.tick(ms(22_000)).pop(), &block));
-    assert!(
-        compact
-            .on_response(ms(22_000), at, block.transactions[1..].to_vec())
-            .is_none()
-    );
+    compact.forget(&block.hash());
 
     begin(&mut compact, 40_000, &block, |_| false);
     assert!(compact.remove_peer(ms(40_000), PeerKey(2)).is_empty());
@@ -185,7 +193,7 @@ fn empty_mempool_result_requests_all_transactions() {
             .announced(ms(0), PEER, announce(&block), true)
             .is_some()
     );
-    let action = compact.matched(ms(0), fill(&block), Vec::new());
+    let action = compact.matched(ms(0), fill(&block), Vec::new(), false);
     assert!(
         matches!(action, Some(Action::Request { request, .. }) if request.indexes() == [1, 2, 3])
     );
@@ -210,7 +218,7 @@ fn short_id_collision_falls_back_to_full_download() {
             .announced(ms(0), PEER, announce(&block), true)
             .is_some()
     );
-    let action = compact.matched(ms(0), fill(&block), found);
+    let action = compact.matched(ms(0), fill(&block), found, false);
     assert!(is_full_download(run_assembly(&mut compact, action), &block));
 
     let action = begin(&mut compact, 0, &block, |_| true);
@@ -231,12 +239,12 @@ fn p05_forged_compact_block_does_not_block_the_real_one() {
     else {
         panic!("a forged compact block is indistinguishable at this stage");
     };
-    let requested = compact.matched(ms(0), at, Vec::new());
+    let requested = compact.matched(ms(0), at, Vec::new(), false);
     assert!(matches!(requested, Some(Action::Request { fill, .. }) if fill == at));
     // The unresponsive attacker causes no delay, and we announce the real block ourselves.
     let action = compact.announced(ms(1), PEER, announce(&block), false);
     assert!(matches!(action, Some(Action::Match { fill: right, .. }) if right == fill(&block)));
-    let action = compact.matched(ms(1), fill(&block), matches(&block, |_| true));
+    let action = compact.matched(ms(1), fill(&block), matches(&block, |_| true), false);
     match run_assembly(&mut compact, action) {
         Some(Action::Submit { announce, .. }) => assert!(announce),
         other => panic!("unexpected {other:?}"),
@@ -258,11 +266,121 @@ fn p05_forged_compact_block_does_not_block_the_real_one() {
             block,
             peer: *forger,
         };
-        compact.matched(ms(20_000), at, Vec::new());
+        compact.matched(ms(20_000), at, Vec::new(), false);
     }
     let given_up = compact.tick(ms(30_000));
     assert!(matches!(given_up[..], [Action::FetchFull { .. }, ..]));
-    assert!(!compact.is_reconstructing(&block.hash()));
+    assert!(!holds_up_sync(&compact));
+}
+
+#[test]
+fn response_that_is_arriving_is_awaited_and_not_requested_again() {
+    let block = block(0, 5);
+    let mut compact = CompactBlocks::default();
+    begin(&mut compact, 0, &block, |_| false);
+    compact.on_progress(fill(&block), arriving_until(20_000));
+    assert!(compact.tick(ms(19_000)).is_empty());
+    assert!(holds_up_sync(&compact));
+
+    let (block_hash, peer) = (block.hash(), PeerKey(2));
+    compact.announced(ms(19_000), peer, announce(&block), false);
+    let second = ReconstructionId {
+        block: block_hash,
+        peer,
+    };
+    let action = compact.matched(ms(19_000), second, Vec::new(), false);
+    assert!(action.is_none(), "{action:?}");
+
+    let action = compact.on_response(ms(19_000), fill(&block), block.transactions[1..].to_vec());
+    let action = run_assembly(&mut compact, action);
+    assert!(matches!(action, Some(Action::Submit { .. })));
+}
+
+#[test]
+fn late_response_completes_the_block() {
+    let block = block(0, 5);
+    let mut compact = CompactBlocks::default();
+    begin(&mut compact, 0, &block, |_| false);
+    assert!(is_full_download(compact.tick(ms(2_000)).pop(), &block));
+    assert!(!holds_up_sync(&compact));
+    assert_eq!(compact.reconstructions()[0].peer, PEER);
+    let action = compact.on_response(ms(9_000), fill(&block), block.transactions[1..].to_vec());
+    let action = run_assembly(&mut compact, action);
+    assert!(matches!(action, Some(Action::Submit { .. })));
+    assert!(holds_up_sync(&compact));
+}
+
+#[test]
+fn transactions_of_a_block_that_sync_is_downloading_are_not_requested() {
+    let block = block(0, 5);
+    let mut compact = CompactBlocks::default();
+    compact.announced(ms(0), PEER, announce(&block), true);
+    let action = compact.matched(ms(0), fill(&block), Vec::new(), true);
+    assert!(is_full_download(action, &block));
+}
+
+#[test]
+fn peer_that_still_lacks_the_block_is_asked_again_for_a_minute() {
+    let block = block(0, 5);
+    let mut compact = CompactBlocks::default();
+    begin(&mut compact, 0, &block, |index| index < 3);
+    for now in (1_500..60_000).step_by(1_500) {
+        let action = compact.on_not_ready(ms(now), fill(&block), true);
+        assert!(
+            matches!(action, Some(Action::Request { request, .. }) if request.indexes() == [3, 4])
+        );
+        assert!(compact.tick(ms(now + 1_499)).is_empty());
+    }
+    let action = compact.on_not_ready(ms(60_000), fill(&block), true);
+    assert!(is_full_download(action, &block));
+
+    begin(&mut compact, 70_000, &block, |_| false);
+    let action = compact.on_not_ready(ms(71_500), fill(&block), false);
+    assert!(is_full_download(action, &block));
+}
+
+/// P5: a slow response with false transactions delays a node once.
+#[test]
+fn p05_peer_whose_slow_response_was_forged_gets_no_more_time() {
+    let (first, second) = (block(0, 2), block(10, 2));
+    let mut compact = CompactBlocks::default();
+    begin(&mut compact, 0, &first, |_| false);
+    compact.on_progress(fill(&first), arriving_until(20_000));
+    let action = compact.on_response(ms(19_000), fill(&first), vec![transaction(99)]);
+    assert!(is_full_download(run_assembly(&mut compact, action), &first));
+
+    begin(&mut compact, 30_000, &second, |_| false);
+    compact.on_progress(fill(&second), arriving_until(50_000));
+    assert!(is_full_download(compact.tick(ms(32_000)).pop(), &second));
+}
+
+/// P5: after a failure, an attacker that repeats its announcement must not hold up sync again.
+#[test]
+fn p05_repeated_announcements_do_not_hold_up_the_full_download() {
+    let block = block(0, 5);
+    let mut compact = CompactBlocks::default();
+    begin(&mut compact, 0, &block, |_| false);
+    assert!(holds_up_sync(&compact));
+    compact.on_response(ms(1_000), fill(&block), Vec::new());
+    let action = begin(&mut compact, 1_000, &block, |_| false);
+    assert!(matches!(action, Some(Action::Request { .. })));
+    assert!(!holds_up_sync(&compact));
+}
+
+/// P5: requests that stay open after they have stalled must not use up the reconstructions.
+#[test]
+fn p05_stalled_requests_give_way_to_new_blocks() {
+    let mut compact = CompactBlocks::default();
+    for number in 0..8 {
+        let (block, peer) = (block(number * 100, 3), PeerKey(10 + u64::from(number)));
+        compact.announced(ms(0), peer, announce(&block), true);
+        let block = block.hash();
+        compact.matched(ms(0), ReconstructionId { block, peer }, Vec::new(), false);
+    }
+    assert_eq!(compact.tick(ms(2_000)).len(), 8);
+    let action = begin(&mut compact, 2_000, &block(900, 3), |_| true);
+    assert!(matches!(action, Some(Action::Assemble { .. })));
+    assert_eq!(compact.reconstructions().len(), 8);
 }
 
 /// P5: two attackers whose reconstructions always overlap must not postpone the download forever.
@@ -279,7 +397,7 @@ fn p05_alternating_attackers_cannot_delay_a_block() {
         // The attacker fails its previous request with an empty response and announces again.
         let given_up = compact.on_response(ms(*now), at, Vec::new());
         compact.announced(ms(*now), peer, announce(&block), false);
-        let requested = compact.matched(ms(*now), at, Vec::new());
+        let requested = compact.matched(ms(*now), at, Vec::new(), false);
         assert!(matches!(requested, Some(Action::Request { .. })));
         matches!(given_up, Some(Action::FetchFull { .. }))
     });
@@ -310,7 +428,7 @@ fn p05_reconstructions_are_rate_limited_per_peer() {
     let mut compact = CompactBlocks::default();
     let entry = (0..60).filter(|now| {
         let action = compact.announced(ms(*now), PEER, announce(&block), false);
-        compact.matched(ms(*now), fill(&block), Vec::new());
+        compact.matched(ms(*now), fill(&block), Vec::new(), false);
         compact.on_response(ms(*now), fill(&block), Vec::new());
         let is_started = matches!(action, Some(Action::Match { .. }));
         assert!(is_started || is_full_download(action, &block));

@@ -1,12 +1,20 @@
 //! Blocks recently received or published by gossip.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use crate::primitives::BlockHash;
 use crate::wire::BlockGossip;
 
 /// Cache size: far more than the blocks found during gossipsub's two-minute duplicate cache.
 const MAX_RECENT: usize = 512;
+/// Time allowed for an announcement to be encoded and handed to the connections.
+const MIN_SENDING_TIME: Duration = Duration::from_millis(50);
+/// Sending time of one byte at 200 kbit/s.
+const BYTE_TIME: Duration = Duration::from_micros(40);
+/// Longest time allowed for sending an announcement. A peer that gossip has missed learns of the
+/// block this much later.
+const MAX_SENDING_TIME: Duration = Duration::from_secs(3);
 
 /// The form of a block announcement. Each form is relayed once per block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,24 +40,40 @@ impl Form {
 
 /// A bounded FIFO cache of block announcements.
 #[derive(Debug, Default)]
-pub(crate) struct RecentBlocks(VecDeque<(BlockHash, Form)>);
+pub(crate) struct RecentBlocks {
+    announced: VecDeque<(BlockHash, Form)>,
+    sent_at: Duration,
+}
 
 impl RecentBlocks {
     /// Records an announcement. Returns true if this form of the block is new.
     pub(crate) fn note(&mut self, hash: BlockHash, form: Form) -> bool {
-        if self.0.contains(&(hash, form)) {
+        if self.announced.contains(&(hash, form)) {
             return false;
         }
-        if self.0.len() >= MAX_RECENT {
-            self.0.pop_front();
+        if self.announced.len() >= MAX_RECENT {
+            self.announced.pop_front();
         }
-        self.0.push_back((hash, form));
+        self.announced.push_back((hash, form));
         true
+    }
+
+    /// Records that we start to send an announcement of `bytes`.
+    pub(crate) fn note_sending(&mut self, now: Duration, bytes: usize) {
+        let sending = BYTE_TIME.saturating_mul(u32::try_from(bytes).unwrap_or(u32::MAX));
+        let sent_at = now + (MIN_SENDING_TIME + sending).min(MAX_SENDING_TIME);
+        self.sent_at = self.sent_at.max(sent_at);
+    }
+
+    /// When the announcements have probably been sent. A status that overtook one would make the
+    /// peer download a block that is already on its way.
+    pub(crate) const fn sent_at(&self) -> Duration {
+        self.sent_at
     }
 
     /// Whether the block was announced in any form.
     pub(crate) fn contains(&self, hash: &BlockHash) -> bool {
-        self.0.iter().any(|(known, _)| known == hash)
+        self.announced.iter().any(|(known, _)| known == hash)
     }
 }
 
@@ -72,6 +96,6 @@ mod tests {
             bytes[..4].copy_from_slice(&i.to_le_bytes());
             recent.note(BlockHash::from_bytes(bytes), Form::Whole);
         }
-        assert_eq!(recent.0.len(), MAX_RECENT);
+        assert_eq!(recent.announced.len(), MAX_RECENT);
     }
 }

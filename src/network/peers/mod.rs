@@ -27,4 +27,4 @@ pub use identity::check_identity;
 pub(super) use identity::load_or_create as load_or_create_identity;
 pub use score::{BanAction, Misbehavior, Scores};
 pub(super) use slots::{Slots, select_surplus};
-pub(super) use table::{Connection, Peer, PeerTable};
+pub(super) use table::{Connection, Peer, PeerTable, StatusRequest};

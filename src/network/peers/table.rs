@@ -74,12 +74,13 @@ pub(crate) struct Peer {
     pub(crate) next_poll: Duration,
     /// When to request addresses next.
     pub(crate) next_addresses: Duration,
-    /// Whether a status request is in flight.
-    pub(crate) polling: bool,
-    /// The tip in our latest status to the peer.
-    pub(crate) last_sent_tip: BlockHash,
-    /// Whether the peer may lack our tip, and should get our status as soon as possible.
-    pub(crate) needs_tip: bool,
+    /// Our status request in flight.
+    pub(crate) status_request: Option<StatusRequest>,
+    /// When to send our status, if our tip has changed since the last one that the peer accepted.
+    pub(crate) tip_due: Option<Duration>,
+    /// A better tip that our periodic poll has revealed and the peer has not announced, with the
+    /// time by which the announcement is due.
+    pub(crate) polled_tip: Option<(Duration, BlockHash)>,
     /// Keeps our status requests within the peer's quota.
     pub(crate) status_requests: TokenBucket,
     /// User agent from the latest status.
@@ -123,6 +124,15 @@ pub(crate) struct Peer {
     pub(crate) missed: u32,
 }
 
+/// A status request that we have sent.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct StatusRequest {
+    /// Whether it is the periodic poll, rather than the handshake or the report of a new tip.
+    pub(crate) is_poll: bool,
+    /// Whether a request from the peer has arrived meanwhile, which the response may predate.
+    pub(crate) is_crossed: bool,
+}
+
 /// The rate limits that we enforce on one peer.
 #[derive(Debug)]
 pub(crate) struct Quotas {
@@ -151,9 +161,9 @@ impl Peer {
             handshake_until: now + HANDSHAKE_TIMEOUT,
             next_poll: now,
             next_addresses: now,
-            polling: false,
-            last_sent_tip: BlockHash::default(),
-            needs_tip: false,
+            status_request: None,
+            tip_due: None,
+            polled_tip: None,
             status_requests: status_quota().with_margin(),
             agent: String::new(),
             latency: None,

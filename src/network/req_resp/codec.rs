@@ -5,24 +5,36 @@
 
 use std::io;
 
-use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, TryFutureExt};
 use libp2p::{StreamProtocol, request_response};
 
-use super::message::{Received, Reply, Version};
+use super::deadline::Deadline;
+use super::message::{Envelope, Received, Reply, Version};
+use crate::network::limits::request_timeout;
+use crate::network::progress::ReceivedBytes;
 use crate::wire::{Protocol, Request, Response, WireError};
 
 /// Growth increment of the read buffer, in bytes.
 const STEP: usize = 64 << 10;
 
-/// The codec of one protocol.
+/// The codec of one protocol. libp2p clones it for each stream.
 #[derive(Debug, Clone)]
 pub(crate) struct Codec {
     protocol: Protocol,
+    /// The counter of the request that this stream has sent.
+    response_bytes: ReceivedBytes,
 }
 
 impl Codec {
     pub(crate) fn new(protocol: Protocol) -> Self {
-        Self { protocol }
+        Self {
+            protocol,
+            response_bytes: ReceivedBytes::default(),
+        }
+    }
+
+    fn deadline(&self) -> Deadline {
+        Deadline::after(request_timeout(self.protocol))
     }
 }
 
@@ -34,12 +46,38 @@ fn version_of(id: &StreamProtocol) -> Version {
     }
 }
 
-async fn read_frame<T>(io: &mut T, limit: usize) -> io::Result<Vec<u8>>
+/// Fills `buffer`, and counts the bytes as they arrive.
+async fn read_exact<T>(
+    io: &mut T,
+    mut buffer: &mut [u8],
+    deadline: &mut Deadline,
+    received: &ReceivedBytes,
+) -> io::Result<()>
+where
+    T: AsyncRead + Unpin + Send,
+{
+    while !buffer.is_empty() {
+        let count = deadline.transfer(io.read(buffer)).await?;
+        if count == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        received.add(count);
+        buffer = &mut buffer[count..];
+    }
+    Ok(())
+}
+
+async fn read_frame<T>(
+    io: &mut T,
+    limit: usize,
+    mut deadline: Deadline,
+    received: &ReceivedBytes,
+) -> io::Result<Vec<u8>>
 where
     T: AsyncRead + Unpin + Send,
 {
     let mut prefix = [0; 4];
-    io.read_exact(&mut prefix).await?;
+    read_exact(io, &mut prefix, &mut deadline, received).await?;
     let length = u32::from_be_bytes(prefix) as usize;
     if length > limit {
         return Err(invalid(format!(
@@ -50,13 +88,18 @@ where
     while frame.len() < length {
         let start = frame.len();
         frame.resize(length.min(start + STEP), 0);
-        io.read_exact(&mut frame[start..]).await?;
+        read_exact(io, &mut frame[start..], &mut deadline, received).await?;
     }
     Ok(frame)
 }
 
 /// Writes a message given in chunks, freeing each once written, because the peer may read slowly.
-async fn write_frame<T>(io: &mut T, chunks: Vec<Vec<u8>>, limit: usize) -> io::Result<()>
+async fn write_frame<T>(
+    io: &mut T,
+    chunks: Vec<Vec<u8>>,
+    limit: usize,
+    mut deadline: Deadline,
+) -> io::Result<()>
 where
     T: AsyncWrite + Unpin + Send,
 {
@@ -67,11 +110,17 @@ where
         )));
     }
     let length = u32::try_from(bytes).map_err(|error| invalid(error.to_string()))?;
-    io.write_all(&length.to_be_bytes()).await?;
-    for chunk in chunks {
-        io.write_all(&chunk).await?;
+    for chunk in std::iter::once(length.to_be_bytes().to_vec()).chain(chunks) {
+        let mut rest = chunk.as_slice();
+        while !rest.is_empty() {
+            match deadline.transfer(io.write(rest)).await? {
+                0 => return Err(io::ErrorKind::WriteZero.into()),
+                count => rest = &rest[count..],
+            }
+        }
     }
-    io.flush().await
+    deadline.transfer(io.flush().map_ok(|()| 0)).await?;
+    Ok(())
 }
 
 /// The error for a malformed message. Its kind distinguishes it from a connection failure.
@@ -94,11 +143,12 @@ impl request_response::Codec for Codec {
     where
         T: AsyncRead + Unpin + Send,
     {
-        match read_frame(io, self.protocol.max_request()).await {
+        let (limit, uncounted) = (self.protocol.max_request(), ReceivedBytes::default());
+        match read_frame(io, limit, self.deadline(), &uncounted).await {
             Ok(frame) => {
                 let request = Request::decode(self.protocol, &frame);
                 let request = request.map_err(|error| error.to_string());
-                Ok(request.map(|request| (request, version_of(id))))
+                Ok(request.map(|request| Envelope::new(request, version_of(id))))
             }
             Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(Err(error.to_string())),
             Err(broken) => Err(broken),
@@ -109,7 +159,8 @@ impl request_response::Codec for Codec {
     where
         T: AsyncRead + Unpin + Send,
     {
-        let frame = read_frame(io, self.protocol.max_response()).await?;
+        let limit = self.protocol.max_response();
+        let frame = read_frame(io, limit, self.deadline(), &self.response_bytes).await?;
         if self.protocol == Protocol::Blocks {
             return Ok(Reply::EncodedBlocks(version_of(id), frame));
         }
@@ -125,9 +176,10 @@ impl request_response::Codec for Codec {
     where
         T: AsyncWrite + Unpin + Send,
     {
-        let (request, _) = request.map_err(invalid)?;
-        let chunks = vec![request.encode()];
-        write_frame(io, chunks, self.protocol.max_request()).await
+        let envelope = request.map_err(invalid)?;
+        self.response_bytes = envelope.response_bytes;
+        let chunks = vec![envelope.request.encode()];
+        write_frame(io, chunks, self.protocol.max_request(), self.deadline()).await
     }
 
     async fn write_response<T>(
@@ -140,7 +192,7 @@ impl request_response::Codec for Codec {
         T: AsyncWrite + Unpin + Send,
     {
         let chunks = response.into_pieces(self.protocol);
-        write_frame(io, chunks, self.protocol.max_response()).await
+        write_frame(io, chunks, self.protocol.max_response(), self.deadline()).await
     }
 }
 
@@ -149,15 +201,25 @@ mod tests {
     use super::*;
     use futures::io::Cursor;
 
+    fn deadline() -> Deadline {
+        Codec::new(Protocol::Blocks).deadline()
+    }
+
+    async fn read(stream: &mut Cursor<Vec<u8>>, limit: usize) -> io::Result<Vec<u8>> {
+        read_frame(stream, limit, deadline(), &ReceivedBytes::default()).await
+    }
+
     #[tokio::test]
     async fn frames_round_trip() {
         for length in [0, 1, STEP - 1, STEP, STEP + 1, 5 * STEP] {
             let frame: Vec<u8> = (0..length).map(|i| i as u8).collect();
             let mut stream = Cursor::new(Vec::new());
             let chunks = frame.chunks(STEP + 7).map(<[u8]>::to_vec).collect();
-            write_frame(&mut stream, chunks, 5 * STEP).await.unwrap();
+            write_frame(&mut stream, chunks, 5 * STEP, deadline())
+                .await
+                .unwrap();
             stream.set_position(0);
-            assert_eq!(read_frame(&mut stream, 5 * STEP).await.unwrap(), frame);
+            assert_eq!(read(&mut stream, 5 * STEP).await.unwrap(), frame);
         }
     }
 
@@ -165,7 +227,7 @@ mod tests {
     #[tokio::test]
     async fn p02_oversized_frame_is_rejected_by_its_length_prefix() {
         let mut stream = Cursor::new(vec![0xff; 100]);
-        let error = read_frame(&mut stream, 1_000).await.unwrap_err();
+        let error = read(&mut stream, 1_000).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);
         assert_eq!(stream.position(), 4, "only the length prefix was read");
     }
@@ -174,7 +236,7 @@ mod tests {
     #[tokio::test]
     async fn p01_false_length_prefix_ends_in_unexpected_eof() {
         let mut stream = Cursor::new((8u32 << 20).to_be_bytes().to_vec());
-        let error = read_frame(&mut stream, 8 << 20).await.unwrap_err();
+        let error = read(&mut stream, 8 << 20).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
     }
 }

@@ -97,6 +97,8 @@ pub(crate) struct DeferredRequest {
     pub(crate) id: InboundRequestId,
     pub(crate) request: BlockTransactionsRequest,
     pub(crate) channel: ResponseChannel<Reply>,
+    /// When the peer is told to request the transactions again.
+    pub(crate) until: Duration,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -136,10 +138,12 @@ impl InboundRequests {
         self.deferred.push(deferred);
     }
 
-    /// Takes the deferred requests for a block.
-    pub(crate) fn take_deferred(&mut self, hash: &BlockHash) -> Vec<DeferredRequest> {
-        let is_for_block = |deferred: &mut DeferredRequest| deferred.request.block() == *hash;
-        self.deferred.extract_if(.., is_for_block).collect()
+    /// Takes the deferred requests that match `which`.
+    pub(crate) fn take_deferred(
+        &mut self,
+        which: impl Fn(&DeferredRequest) -> bool,
+    ) -> Vec<DeferredRequest> {
+        self.deferred.extract_if(.., |one| which(one)).collect()
     }
 
     /// Drops a peer's deferred requests.

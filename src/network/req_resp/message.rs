@@ -1,5 +1,6 @@
 //! The messages that pass between the codec and the service.
 
+use crate::network::progress::ReceivedBytes;
 use crate::wire::{HintedBlocks, Protocol, Request, Response};
 
 /// The version of a request-response protocol. Only `blocks` has a second one, which adds signature
@@ -20,10 +21,28 @@ impl Version {
     }
 }
 
-/// A decoded request and its protocol version, or the reason that it is malformed. libp2p emits no
-/// event for a request that the codec fails, so errors travel as values to let the service penalize
-/// the sender.
-pub(crate) type Received = Result<(Request, Version), String>;
+/// A request to or from a peer.
+#[derive(Debug)]
+pub(crate) struct Envelope {
+    pub(crate) request: Request,
+    pub(crate) version: Version,
+    /// For our own requests, the codec counts the bytes of the response here.
+    pub(crate) response_bytes: ReceivedBytes,
+}
+
+impl Envelope {
+    pub(crate) fn new(request: Request, version: Version) -> Self {
+        Self {
+            request,
+            version,
+            response_bytes: ReceivedBytes::default(),
+        }
+    }
+}
+
+/// A decoded request, or the reason that it is malformed. libp2p emits no event for a request that
+/// the codec fails, so errors travel as values to let the service penalize the sender.
+pub(crate) type Received = Result<Envelope, String>;
 
 /// A response to or from a peer.
 #[derive(Debug)]

@@ -1,16 +1,18 @@
 //! Request-response support that is independent of the event loop.
 //!
 //! - `codec`: message framing.
+//! - `deadline`: the timeout of a message in transit.
 //! - `message`: what the codec exchanges with the service.
 //! - `inbound`: the requests that are being served.
 //! - `budget`: the memory budget for responses, as a pure state machine.
 
 mod budget;
 mod codec;
+mod deadline;
 mod inbound;
 mod message;
 
 pub(super) use budget::{BudgetAction, Ticket};
 pub(super) use codec::Codec;
 pub(super) use inbound::{DeferredRequest, HEADER_BYTES, InboundRequests, Query, QueuedRequest};
-pub(super) use message::{Received, Reply, Version};
+pub(super) use message::{Envelope, Received, Reply, Version};

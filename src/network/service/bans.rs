@@ -1,5 +1,6 @@
 //! Misbehavior scoring and bans, applied consistently to the gate, the dialer and the peers file.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use libp2p::PeerId;
@@ -50,6 +51,7 @@ impl BanManager {
             return;
         }
         let now = ctx.now();
+        ctx.counters.penalties.fetch_add(1, Ordering::Relaxed);
         let result = self.scores.punish(millis(now), id, misbehavior);
         tracing::debug!(peer = %id, fault = ?misbehavior, score = self.score(now, &id), "peer misbehaved");
         if result == BanAction::Tolerate {

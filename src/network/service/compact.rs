@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::context::{Context, Effect, Outgoing};
+use libp2p::PeerId;
+
+use super::context::{Context, Outgoing};
 use super::gossip::GossipRelay;
 use super::task_result::TaskResult;
 use crate::network::compact::{Action, CompactBlocks, assemble};
@@ -76,14 +78,20 @@ impl CompactDriver {
             Action::FetchFull { peer, header } => {
                 let hash = header.hash();
                 tracing::debug!(block = %hash, "compact block not reconstructed; downloading the full block");
-                ctx.emit(Effect::ReconstructionEnded(hash));
                 if let Some(source) = ctx.peers.by_key(peer) {
                     gossip.submit_header(ctx, source, header);
                 }
-                // Exchange statuses to learn which peers have the block, possibly before the
-                // announcer.
-                ctx.emit(Effect::BroadcastStatusTwice);
             }
         }
     }
+}
+
+/// Whether a peer other than `announcer` reports more work than our tip has, and so probably has the
+/// block that we are reconstructing.
+pub(super) fn is_other_peer_ahead(ctx: &Context, announcer: &PeerId) -> bool {
+    let work = ctx.chain.reader().tip().chainwork;
+    let others = ctx.peers.iter().filter(|(id, _)| *id != announcer);
+    others
+        .filter_map(|(_, peer)| peer.status.as_ref())
+        .any(|status| status.total_work > work)
 }

@@ -9,9 +9,11 @@ use libp2p::{Multiaddr, PeerId, ping};
 
 use super::clock::Timer;
 use super::context::Context;
+use super::status_exchange;
 use crate::events::{Event as NodeEvent, PeerEvent};
 use crate::network::discovery::{socket_text, strip_peer_id};
 use crate::network::handle::PeerChoice;
+use crate::network::limits::PING;
 use crate::network::peers::{Connection, Peer, Slots, evict};
 use crate::util::millis;
 
@@ -93,7 +95,7 @@ impl ConnectionManager {
             ctx.evict(gone);
         }
         if first {
-            ctx.send_status(id);
+            status_exchange::start_handshake(ctx, id);
         } else if is_old && !inbound {
             // We dialed an address without knowing that it belongs to a connected peer.
             ctx.swarm.close_connection(connection);
@@ -224,11 +226,19 @@ pub(super) fn on_ping(ctx: &mut Context, event: ping::Event) {
                 peer.min_latency = Some(peer.min_latency.map_or(time, |t| t.min(time)));
             }
         }
+        // On a slow link, a ping waits behind a large response, which has a timeout of its own.
+        Err(ping::Failure::Timeout) if is_transferring(ctx, &event.peer) => {}
         Err(error) => {
             tracing::debug!(peer = %event.peer, %error, "ping failed; closing the connection");
             ctx.swarm.close_connection(event.connection);
         }
     }
+}
+
+/// Whether a response to or from a peer is in transit.
+fn is_transferring(ctx: &Context, id: &PeerId) -> bool {
+    ctx.peers.get(id).is_some_and(|peer| peer.serving > 0)
+        || ctx.has_received_since(id, ctx.now().saturating_sub(2 * PING))
 }
 
 /// Disconnects the peers that match an operator's selector. Returns whether there were any.

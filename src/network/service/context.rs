@@ -1,6 +1,7 @@
 //! The resources that all components share, and the effects by which they notify each other.
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::request_response::{OutboundRequestId, ResponseChannel};
@@ -11,13 +12,14 @@ use super::clock::Clock;
 use super::task_result::TaskResult;
 use crate::chain::ChainHandle;
 use crate::mempool::MempoolHandle;
-use crate::network::NetworkConfig;
 use crate::network::behaviour::Behaviour;
 use crate::network::compact::ReconstructionId;
 use crate::network::limits::UNTRUSTED_LOG_LINES;
-use crate::network::peers::{Misbehavior, PeerTable};
-use crate::network::req_resp::{HEADER_BYTES, Reply, Version};
+use crate::network::peers::{Misbehavior, Peer, PeerTable};
+use crate::network::progress::{Progress, ResponseMeter};
+use crate::network::req_resp::{Envelope, HEADER_BYTES, Reply, Version};
 use crate::network::sync::{Event as SyncEvent, PeerKey, RequestId};
+use crate::network::{Counters, NetworkConfig};
 use crate::primitives::{BlockHash, ChainId, Encode};
 use crate::util::{LogLimiter, millis};
 use crate::wire::{CompactBlock, HintedBlock, Protocol, Request, Response, Status};
@@ -31,6 +33,13 @@ pub(super) enum Outgoing {
     BlockTransactions(ReconstructionId),
     Mempool,
     Addresses,
+}
+
+/// An outbound request in flight.
+struct OpenRequest {
+    peer: PeerId,
+    purpose: Outgoing,
+    meter: ResponseMeter,
 }
 
 /// A notification for another component. The event loop delivers effects in order, before it
@@ -53,18 +62,8 @@ pub(super) enum Effect {
     },
     /// A reconstructed block will not be submitted to the chain.
     BlockDropped(BlockHash),
-    /// Reconstruction of a block has succeeded or failed, so deferred requests can be served.
-    ReconstructionEnded(BlockHash),
     /// We dropped transactions from this peer and should download its mempool.
     TransactionsDropped(PeerId),
-    /// Poll this peer's status soon.
-    PollSoon(PeerId),
-    /// Send our status to this peer now, because gossip may not have carried our tip to it.
-    SendTip(PeerId),
-    /// Send our status to all peers, because gossip may not have carried our tip.
-    BroadcastStatus,
-    /// Exchange statuses with all peers now and again shortly, to find a block that we lack.
-    BroadcastStatusTwice,
     /// Rebroadcast our own unconfirmed transactions soon.
     RebroadcastSoon,
     /// Update the status that handles see.
@@ -93,13 +92,14 @@ pub(super) struct Context {
     pub(super) chain: ChainHandle,
     pub(super) mempool: MempoolHandle,
     pub(super) tasks: JoinSet<TaskResult>,
+    pub(super) counters: Arc<Counters>,
     /// Why a configured peer last failed to connect. Cleared by any successful handshake.
     pub(super) last_failure: Option<String>,
     /// Limits the log lines that any remote peer can trigger.
     log_limiter: LogLimiter,
     clock: Clock,
     /// Outbound requests in flight. Each behaviour numbers its own.
-    outgoing: HashMap<(Protocol, Version, OutboundRequestId), Outgoing>,
+    outgoing: HashMap<(Protocol, Version, OutboundRequestId), OpenRequest>,
     effects: VecDeque<Effect>,
 }
 
@@ -109,6 +109,7 @@ impl Context {
         swarm: Swarm<Behaviour>,
         chain: ChainHandle,
         mempool: MempoolHandle,
+        counters: Arc<Counters>,
     ) -> Self {
         let spec = chain.reader().spec();
         let network = NetworkId {
@@ -123,6 +124,7 @@ impl Context {
             chain,
             mempool,
             tasks: JoinSet::new(),
+            counters,
             last_failure: None,
             log_limiter: LogLimiter::new("misbehaving and incompatible peers", UNTRUSTED_LOG_LINES),
             clock: Clock::start(),
@@ -144,6 +146,13 @@ impl Context {
     /// Whether `peer` is on the list of allowed peers, which exempts it from quotas and bans.
     pub(super) fn is_allowed(&self, peer: &PeerId) -> bool {
         self.swarm.behaviour().gate.is_allowed(peer)
+    }
+
+    /// Whether we or the operator chose this peer, or it is on the LAN. Anyone can become one of the
+    /// other peers, any number of times.
+    pub(super) fn is_trusted(&self, id: &PeerId) -> bool {
+        let is_chosen = |peer: &Peer| peer.manual || peer.is_outbound_or_local();
+        self.peers.get(id).is_some_and(is_chosen) || self.is_allowed(id)
     }
 
     /// Whether the rate limit allows another log line that a remote peer has triggered.
@@ -184,13 +193,41 @@ impl Context {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.sent += 1;
         }
+        let envelope = Envelope::new(request, version);
+        let open = OpenRequest {
+            peer,
+            purpose,
+            meter: ResponseMeter::new(self.now(), envelope.response_bytes.clone()),
+        };
         let behaviour = self.swarm.behaviour_mut();
         let behaviour = match version {
             Version::V1 => behaviour.requests(protocol),
             Version::V2 => &mut behaviour.hinted_blocks,
         };
-        let id = behaviour.send_request(&peer, Ok((request, version)));
-        self.outgoing.insert((protocol, version, id), purpose);
+        let id = behaviour.send_request(&peer, Ok(envelope));
+        self.outgoing.insert((protocol, version, id), open);
+    }
+
+    /// Returns the requests whose responses are arriving in time. Only those of trusted peers count,
+    /// because a slow response keeps other peers from being tried.
+    pub(super) fn measure_responses(&mut self) -> Vec<(Outgoing, Progress)> {
+        let now = self.now();
+        let mut arriving = Vec::new();
+        for open in self.outgoing.values_mut() {
+            let round_trip = self.peers.get(&open.peer).and_then(|peer| peer.latency);
+            let progress = open.meter.update(now, round_trip.unwrap_or_default());
+            arriving.extend(progress.map(|progress| (open.peer, open.purpose, progress)));
+        }
+        let trusted = arriving.into_iter().filter(|(id, ..)| self.is_trusted(id));
+        trusted
+            .map(|(_, purpose, progress)| (purpose, progress))
+            .collect()
+    }
+
+    /// Whether part of an unfinished response from `peer` has arrived since `time`.
+    pub(super) fn has_received_since(&self, peer: &PeerId, time: Duration) -> bool {
+        let mut open = self.outgoing.values();
+        open.any(|open| open.peer == *peer && open.meter.received_at() >= Some(time))
     }
 
     /// Removes a finished outbound request and returns its purpose.
@@ -200,7 +237,7 @@ impl Context {
         version: Version,
         id: OutboundRequestId,
     ) -> Option<Outgoing> {
-        self.outgoing.remove(&(protocol, version, id))
+        Some(self.outgoing.remove(&(protocol, version, id))?.purpose)
     }
 
     /// Sends a response and charges its size to the peer's quota, unless it is unmetered.
@@ -225,27 +262,11 @@ impl Context {
                 }
                 _ => {}
             }
-            if let Reply::Message(Response::Status(status)) = &response {
-                peer.last_sent_tip = status.best_hash;
-            }
         }
         let behaviour = self.swarm.behaviour_mut().requests(protocol);
         if behaviour.send_response(channel, response).is_err() {
             tracing::debug!(%peer, "request ended before its response was sent");
         }
-    }
-
-    /// Sends our status to a peer, which responds with its own.
-    pub(super) fn send_status(&mut self, peer: PeerId) {
-        let (now, status) = (self.now(), self.own_status());
-        if let Some(peer) = self.peers.get_mut(&peer) {
-            peer.polling = true;
-            peer.last_sent_tip = status.best_hash;
-            peer.needs_tip = false;
-            // Only optional requests wait for this quota, but all of them use it.
-            peer.status_requests.try_acquire(now, 1);
-        }
-        self.send_request(peer, Request::Status(status), Outgoing::Status);
     }
 
     pub(super) fn own_status(&self) -> Status {

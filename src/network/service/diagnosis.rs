@@ -58,8 +58,7 @@ impl Diagnoser {
             let (obstacles, is_stuck) = obstacles(ctx, sync);
             warnings.extend(obstacles.into_iter().map(describe));
             diagnosis.stuck = warnings.first().copied().filter(|_| is_stuck);
-            let is_shared =
-                |(id, peer): (&PeerId, &Peer)| peer.has_twin && is_trusted(ctx, id, peer);
+            let is_shared = |(id, peer): (&PeerId, &Peer)| peer.has_twin && ctx.is_trusted(id);
             warnings.extend(ctx.peers.iter().any(is_shared).then_some(SHARED_IDENTITY));
         }
         for warning in warnings.iter().filter(|new| !self.logged.contains(new)) {
@@ -75,18 +74,13 @@ impl Diagnoser {
     }
 }
 
-/// Whether we or the operator chose this peer. Others must not be able to raise a warning alone.
-fn is_trusted(ctx: &Context, id: &PeerId, peer: &Peer) -> bool {
-    peer.manual || peer.is_outbound_or_local() || ctx.is_allowed(id)
-}
-
 /// Returns what keeps the node from following the peers that have more work, and whether that
-/// applies to every peer.
+/// applies to every peer. Untrusted peers must not be able to raise a warning alone.
 fn obstacles(ctx: &Context, sync: &SyncDriver) -> (Vec<Obstacle>, bool) {
     let work = ctx.chain.reader().tip().chainwork;
     let peers = ctx.peers.iter().filter(|(_, peer)| peer.status.is_some());
     let found: Vec<_> = peers
-        .map(|(id, peer)| (obstacle(ctx, sync, peer, work), is_trusted(ctx, id, peer)))
+        .map(|(id, peer)| (obstacle(ctx, sync, peer, work), ctx.is_trusted(id)))
         .collect();
     let is_stuck = found.iter().all(|(obstacle, _)| obstacle.is_some());
     let mut obstacles: Vec<_> = found

@@ -19,7 +19,7 @@ use crate::network::limits::{
     MAX_BLOCK_VALIDATIONS, MAX_TRANSACTION_BYTES, MIN_BATCH_COST, ignored_quota, side_blocks_quota,
 };
 use crate::network::sync::{BlockValidationResult, ChainSnapshot, Event as SyncEvent, PeerStatus};
-use crate::primitives::{Block, BlockHash, BlockHeader, ChainId, Encode, Transaction};
+use crate::primitives::{Block, BlockHash, BlockHeader, ChainId, Encode, ShortId, Transaction};
 use crate::util::TokenBucket;
 use crate::wire::BlockGossip;
 use crate::wire::limits::MAX_GOSSIP_BLOCK;
@@ -90,6 +90,11 @@ impl GossipRelay {
         self.recent_blocks.contains(hash)
     }
 
+    /// When our latest block announcements have probably left, even on a slow link.
+    pub(super) const fn announcements_sent_at(&self) -> Duration {
+        self.recent_blocks.sent_at()
+    }
+
     pub(super) fn on_event(&mut self, ctx: &mut Context, event: gossipsub::Event) {
         match event {
             gossipsub::Event::Message {
@@ -99,8 +104,6 @@ impl GossipRelay {
             } => self.on_message(ctx, propagation_source, message_id, message),
             gossipsub::Event::Subscribed { peer_id, topic } => {
                 tracing::debug!(peer = %peer_id, %topic, "subscribed");
-                // A block found since the handshake was not gossiped to this peer.
-                ctx.emit(Effect::SendTip(peer_id));
                 if let Some(block) = self.outbox.take_held_block() {
                     self.publish(ctx, block);
                 }
@@ -115,8 +118,6 @@ impl GossipRelay {
             }
             gossipsub::Event::SlowPeer { peer_id, .. } => {
                 tracing::debug!(peer = %peer_id, "peer is too slow for gossip");
-                // The peer may have missed a block announcement.
-                ctx.emit(Effect::PollSoon(peer_id));
             }
         }
     }
@@ -243,12 +244,12 @@ impl GossipRelay {
             count_ignored(ctx, source);
         }
         report(ctx, id, source, relay);
-        if let AnnouncementResult::NewBlock(_) = &outcome {
+        if let AnnouncementResult::NewBlock(message) = &outcome {
             let now = ctx.now();
-            match ctx.peers.get_mut(&source) {
-                Some(peer) => peer.block_at = Some(now),
-                // The sender has disconnected, and other peers' copies are dropped as duplicates.
-                None => ctx.emit(Effect::BroadcastStatusTwice),
+            self.recent_blocks
+                .note_sending(now, announced_bytes(message));
+            if let Some(peer) = ctx.peers.get_mut(&source) {
+                peer.block_at = Some(now);
             }
         }
         match outcome {
@@ -396,10 +397,6 @@ impl GossipRelay {
             return;
         }
         let ancestors = self.unannounced.replace(Vec::new());
-        if ancestors.is_none() && !is_new {
-            // Peers got the tip while we could not serve its ancestors yet.
-            ctx.emit(Effect::BroadcastStatus);
-        }
         for (hash, block) in ancestors.unwrap_or_default() {
             if !self.recent_blocks.contains(&hash) {
                 self.publish_block(ctx, hash, block);
@@ -431,10 +428,14 @@ impl GossipRelay {
 
     /// Announces a block. For a large block, a background task computes the short IDs.
     pub(super) fn publish_block(&mut self, ctx: &mut Context, hash: BlockHash, block: Arc<Block>) {
-        if block.encoded_len() <= MAX_GOSSIP_BLOCK {
+        let (now, bytes) = (ctx.now(), block.encoded_len());
+        if bytes <= MAX_GOSSIP_BLOCK {
+            self.recent_blocks.note_sending(now, bytes);
             self.publish(ctx, Publication::block(hash, &block, None));
             return;
         }
+        let bytes = block.transactions.len() * size_of::<ShortId>();
+        self.recent_blocks.note_sending(now, bytes);
         // Without a nonce, only the header is announced.
         let nonce = getrandom::u64().ok().filter(|_| ctx.config.compact_blocks);
         ctx.tasks.spawn_blocking(move || {
@@ -468,7 +469,8 @@ impl GossipRelay {
             Err(PublishError::NoPeersSubscribedToTopic) => self.outbox.hold(publication),
             // Gossipsub has marked these bytes as seen and will never send them.
             Err(PublishError::Duplicate | PublishError::AllQueuesFull(_)) => match &publication {
-                Publication::Block { .. } => ctx.emit(Effect::BroadcastStatus),
+                // Peers learn of the block from our status.
+                Publication::Block { .. } => {}
                 Publication::Transactions { .. } => {
                     self.outbox.hold(publication);
                     ctx.emit(Effect::RebroadcastSoon);
@@ -597,6 +599,15 @@ pub(super) fn on_block_validated(
             tracing::debug!(peer = %source, "gossiped block is invalid");
         }
         BlockValidationResult::UnknownParent => request_headers(ctx, source),
+    }
+}
+
+/// The approximate size of a block announcement.
+fn announced_bytes(message: &BlockGossip) -> usize {
+    match message {
+        BlockGossip::Whole(block) => block.encoded_len(),
+        BlockGossip::Compact(compact) => size_of_val(compact.short_ids.as_slice()),
+        BlockGossip::Header(_) => 0,
     }
 }
 

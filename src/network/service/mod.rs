@@ -11,7 +11,7 @@
 //! | [`ConnectionManager`] | new connections, inbound eviction |
 //! | [`AllowList`] | the list of allowed peers |
 //! | [`BanManager`] | misbehavior scores and bans |
-//! | [`StatusExchange`] | handshake, status polls and broadcasts |
+//! | [`StatusExchange`] | handshake, reports of our tip, status polls |
 //! | [`SyncDriver`] | headers and block download |
 //! | [`MempoolSyncDriver`] | download of peers' mempools |
 //! | [`GossipRelay`] | relay of blocks and transactions |
@@ -65,15 +65,14 @@ use crate::network::compact::{Action as CompactAction, CompactBlocks};
 use crate::network::gossip::{Delivery, drain_deliveries};
 use crate::network::handle::Command;
 use crate::network::peers::{Misbehavior, Peer, Source};
-use crate::network::req_resp::{Query, Received, Reply, Version};
+use crate::network::req_resp::{Envelope, Query, Received, Reply, Version};
 use crate::network::sync::{Event as SyncEvent, RequestFailure};
 use crate::network::{AllowedPeer, NetworkError};
-use crate::primitives::BlockHash;
 use crate::wire::{Protocol, Request, Response};
 use allowed::AllowList;
 use bans::BanManager;
 use clock::Timer;
-use compact::CompactDriver;
+use compact::{CompactDriver, is_other_peer_ahead};
 use connections::ConnectionManager;
 use context::{Context, Effect, Outgoing};
 use diagnosis::Diagnoser;
@@ -165,8 +164,20 @@ impl Service {
         Ok(())
     }
 
-    /// Delivers all pending effects, including those that they cause.
+    /// Delivers all pending effects, then passes the state of compact block reconstruction to the
+    /// components that wait for it.
     fn apply_effects(&mut self) {
+        self.deliver_effects();
+        // Only now, so that sync has learned of a reconstructed block before it could request it.
+        let compact = &self.compact.machine;
+        self.sync
+            .set_reconstructions(&mut self.ctx, compact.reconstructions());
+        self.server.serve_deferred(&mut self.ctx, compact);
+        self.deliver_effects();
+    }
+
+    /// Delivers all pending effects, including those that they cause.
+    fn deliver_effects(&mut self) {
         while let Some(effect) = self.ctx.next_effect() {
             let ctx = &mut self.ctx;
             let (store, dialer) = (&mut self.discovery.store, &mut self.dialing.dialer);
@@ -178,11 +189,7 @@ impl Service {
                     self.bans.drop_incompatible(ctx, dialer, peer, reason)
                 }
                 Effect::Sync(event) => self.sync.handle(ctx, *event),
-                Effect::IbdFinished => {
-                    self.mempool_sync.reset();
-                    // Blocks connected during IBD were not announced.
-                    ctx.emit(Effect::BroadcastStatus);
-                }
+                Effect::IbdFinished => self.mempool_sync.reset(),
                 Effect::CompactBlock {
                     peer,
                     compact,
@@ -195,18 +202,10 @@ impl Service {
                         machine.announced(now, peer, *compact, relayed)
                     })
                 }
-                Effect::BlockDropped(hash) => self.end_reconstruction(&hash),
-                Effect::ReconstructionEnded(hash) => {
-                    self.server
-                        .serve_deferred(ctx, &self.compact.machine, &hash)
-                }
+                Effect::BlockDropped(hash) => self.compact.machine.forget(&hash),
                 Effect::TransactionsDropped(peer) => {
                     self.mempool_sync.on_transactions_dropped(ctx, peer)
                 }
-                Effect::PollSoon(peer) => status_exchange::poll_soon(ctx, peer),
-                Effect::SendTip(peer) => status_exchange::send_tip(ctx, peer),
-                Effect::BroadcastStatus => status_exchange::send_tip_to_all(ctx),
-                Effect::BroadcastStatusTwice => self.status.broadcast_twice(),
                 Effect::RebroadcastSoon => self.gossip.rebroadcast_soon(ctx.now()),
                 Effect::PublishStatus => self.publish_status(),
             }
@@ -385,7 +384,9 @@ impl Service {
         &mut self,
         id: PeerId,
         request_id: InboundRequestId,
-        (request, version): (Request, Version),
+        Envelope {
+            request, version, ..
+        }: Envelope,
         channel: ResponseChannel<Reply>,
     ) {
         let ctx = &mut self.ctx;
@@ -403,7 +404,7 @@ impl Service {
             Request::Status(status) => {
                 let response = Response::Status(ctx.own_status());
                 ctx.send_response(id, protocol, channel, response);
-                status_exchange::on_status(ctx, &self.sync, &self.gossip, id, status);
+                status_exchange::on_request(ctx, &self.sync, &self.gossip, id, status);
                 return;
             }
             Request::Addresses(max) => {
@@ -426,22 +427,19 @@ impl Service {
             peer.received += 1;
         }
         match (purpose, response) {
-            (Outgoing::Status, response) => {
-                status_exchange::end_poll(ctx, &peer);
-                if let Reply::Message(Response::Status(status)) = response {
-                    status_exchange::on_status(ctx, &self.sync, &self.gossip, peer, status);
-                    status_exchange::send_tip_if_needed(ctx, peer);
-                } else {
-                    status_exchange::on_rate_limited(ctx, &peer);
-                }
+            (Outgoing::Status, Reply::Message(Response::Status(status))) => {
+                status_exchange::on_response(ctx, &self.sync, &self.gossip, peer, status)
             }
+            (Outgoing::Status, _) => status_exchange::on_failed(ctx, &peer),
             (Outgoing::Sync(request), reply) => self.sync.on_response(ctx, peer, request, reply),
             (
                 Outgoing::BlockTransactions(fill),
                 Reply::Message(Response::BlockTransactions(txs)),
             ) => self.drive_compact(|machine, now| machine.on_response(now, fill, txs)),
+            // Rate-limited: the peer is still waiting for the transactions itself.
             (Outgoing::BlockTransactions(fill), _) => {
-                self.drive_compact(|machine, now| machine.on_request_failed(now, fill))
+                let may_wait = ctx.is_trusted(&peer) && !is_other_peer_ahead(ctx, &peer);
+                self.drive_compact(|machine, now| machine.on_not_ready(now, fill, may_wait))
             }
             (Outgoing::Mempool, Reply::Message(Response::Mempool(page))) => {
                 mempool_sync::validate_page(ctx, peer, page)
@@ -462,24 +460,28 @@ impl Service {
         // Our codec reports a malformed response with this error kind.
         let is_malformed =
             matches!(error, OutboundFailure::Io(e) if e.kind() == ErrorKind::InvalidData);
+        let is_timeout = match error {
+            OutboundFailure::Io(error) => error.kind() == ErrorKind::TimedOut,
+            other => matches!(other, OutboundFailure::Timeout),
+        };
         match purpose {
             Outgoing::Status => {
-                if !status_exchange::end_poll(ctx, &peer) {
+                if ctx.peers.get(&peer).is_none() {
                     return;
                 }
+                status_exchange::on_failed(ctx, &peer);
                 if matches!(error, OutboundFailure::UnsupportedProtocols) {
                     let reason = "the peer does not support this network's protocol";
                     ctx.emit(Effect::Incompatible(peer, reason));
                 }
             }
             Outgoing::Sync(request) => {
-                let failure = match error {
-                    OutboundFailure::Timeout => RequestFailure::Timeout,
-                    OutboundFailure::Io(_) if is_malformed => RequestFailure::Malformed,
-                    OutboundFailure::DialFailure
-                    | OutboundFailure::ConnectionClosed
-                    | OutboundFailure::UnsupportedProtocols
-                    | OutboundFailure::Io(_) => RequestFailure::Broken,
+                let failure = if is_timeout {
+                    RequestFailure::Timeout
+                } else if is_malformed {
+                    RequestFailure::Malformed
+                } else {
+                    RequestFailure::Broken
                 };
                 // Sync assigns its own penalties.
                 self.sync.on_request_failed(ctx, request, failure);
@@ -487,10 +489,7 @@ impl Service {
             }
             Outgoing::Mempool => {
                 // After `ConnectionClosed`, the peer may still have another connection.
-                if matches!(
-                    error,
-                    OutboundFailure::Timeout | OutboundFailure::ConnectionClosed
-                ) {
+                if is_timeout || matches!(error, OutboundFailure::ConnectionClosed) {
                     self.mempool_sync.on_timeout(ctx, &peer);
                 }
             }
@@ -565,7 +564,7 @@ impl Service {
             } => {
                 gossip::on_block_validated(ctx, source, result);
                 self.gossip.on_submitted(ctx, source, has, snapshot);
-                self.end_reconstruction(&hash);
+                self.compact.machine.forget(&hash);
             }
             TaskResult::GossipHeaderSubmitted {
                 source,
@@ -573,11 +572,13 @@ impl Service {
                 snapshot,
             } => self.gossip.on_submitted(ctx, Some(source), has, snapshot),
             TaskResult::CompactMatched { fill, matches } => {
-                self.drive_compact(|machine, now| machine.matched(now, fill, matches))
+                let is_downloading = self.sync.machine.is_downloading_block(&fill.block);
+                self.drive_compact(|machine, now| {
+                    machine.matched(now, fill, matches, is_downloading)
+                })
             }
             TaskResult::CompactAssembled { fill, block } => {
-                self.drive_compact(|machine, now| machine.assembled(now, fill, block));
-                self.ctx.emit(Effect::ReconstructionEnded(fill.block));
+                self.drive_compact(|machine, now| machine.assembled(now, fill, block))
             }
             TaskResult::Announcement(publication) => self.gossip.publish(ctx, publication),
             TaskResult::BatchValidated {
@@ -629,8 +630,7 @@ impl Service {
             // Events are only hints: rereading the chain and the mempool recovers everything.
             Err(Lagged { missed }) => {
                 tracing::debug!(missed, "event subscription lagged");
-                self.sync.refresh_snapshot(&mut self.ctx);
-                self.ctx.emit(Effect::BroadcastStatus);
+                self.on_tip_changed();
                 self.gossip.rebroadcast_soon(self.ctx.now());
             }
         }
@@ -639,17 +639,24 @@ impl Service {
     fn on_chain_event(&mut self, event: &ChainEvent) {
         match event {
             ChainEvent::Connected { hash, block, .. } => {
-                self.end_reconstruction(hash);
+                self.compact.machine.on_connected(hash);
                 self.gossip
                     .announce_tip(&mut self.ctx, &self.sync, *hash, block);
             }
-            ChainEvent::TipChanged { .. }
-            | ChainEvent::HeadersAdvanced { .. }
-            | ChainEvent::Rejected { .. } => self.sync.refresh_snapshot(&mut self.ctx),
+            ChainEvent::TipChanged { .. } => self.on_tip_changed(),
+            ChainEvent::HeadersAdvanced { .. } | ChainEvent::Rejected { .. } => {
+                self.sync.refresh_snapshot(&mut self.ctx)
+            }
             ChainEvent::Disconnected { hash, .. } => self.gossip.on_block_disconnected(hash),
             // A `TipChanged` event follows.
             ChainEvent::Reorg { .. } => {}
         }
+    }
+
+    fn on_tip_changed(&mut self) {
+        self.sync.refresh_snapshot(&mut self.ctx);
+        let due = self.gossip.announcements_sent_at().max(self.ctx.now());
+        status_exchange::on_tip_changed(&mut self.ctx, due);
     }
 
     /// Executes a command. A failed reply is ignored: it means that the handle stopped waiting.
@@ -719,11 +726,13 @@ impl Service {
         let now = self.ctx.now();
         self.gossip.flush(&mut self.ctx, now);
         self.gossip.release_orphans(&mut self.ctx);
+        self.report_progress(now);
         self.sync.tick(&mut self.ctx);
         self.drive_compact(CompactBlocks::tick);
         self.apply_effects();
         self.server.serve_next(&mut self.ctx, &self.compact.machine);
-        self.status.tick(&mut self.ctx, now);
+        self.status
+            .send_due(&mut self.ctx, &self.sync, &self.gossip);
         if self.maintenance_timer.fire(now) {
             self.maintain_peers(now);
         } else if self.ctx.is_restricted() {
@@ -740,6 +749,19 @@ impl Service {
         }
     }
 
+    /// Extends the stall timeouts of the requests whose responses are arriving.
+    fn report_progress(&mut self, now: Duration) {
+        for (purpose, progress) in self.ctx.measure_responses() {
+            match purpose {
+                Outgoing::Sync(request) => self.sync.machine.on_progress(now, request, progress),
+                Outgoing::BlockTransactions(fill) => {
+                    self.compact.machine.on_progress(fill, progress)
+                }
+                Outgoing::Status | Outgoing::Mempool | Outgoing::Addresses => {}
+            }
+        }
+    }
+
     fn maintain_peers(&mut self, now: Duration) {
         let ctx = &mut self.ctx;
         dialing::check_mdns_flood(ctx);
@@ -749,10 +771,9 @@ impl Service {
         connections::check_restarted(ctx, now);
         connections::close_duplicates(ctx, now);
         if !self.sync.is_behind() {
-            self.status.share_new_tip(ctx, now);
             self.mempool_sync.request_pages(ctx, now);
         }
-        status_exchange::poll_peers(ctx, now);
+        status_exchange::count_poll_discoveries(ctx, &self.gossip, now);
         if !ctx.is_restricted() {
             discovery::request_addresses(ctx, now);
             self.discovery.kademlia_tick(ctx, now);
@@ -767,14 +788,6 @@ impl Service {
         input: impl FnOnce(&mut CompactBlocks, Duration) -> A,
     ) {
         self.compact.drive(&mut self.ctx, &mut self.gossip, input);
-    }
-
-    /// Drops the reconstructions of a block that the chain has processed or will not get, and
-    /// serves the requests that were deferred for it.
-    fn end_reconstruction(&mut self, hash: &BlockHash) {
-        self.compact.machine.forget(hash);
-        self.server
-            .serve_deferred(&mut self.ctx, &self.compact.machine, hash);
     }
 
     fn publish_status(&self) {

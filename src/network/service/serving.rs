@@ -14,13 +14,15 @@ use crate::chain::ChainReader;
 use crate::network::NetworkError;
 use crate::network::compact::{CompactBlocks, pick};
 use crate::network::discovery::NetGroup;
-use crate::network::limits::{MAX_SERVING_PER_PEER, REQUEST_COST, blocks_request_cost};
+use crate::network::limits::{
+    MAX_DEFERRAL, MAX_SERVING_PER_PEER, REQUEST_COST, blocks_request_cost,
+};
 use crate::network::peers::{Misbehavior, Peer};
 use crate::network::req_resp::{
     BudgetAction, DeferredRequest, InboundRequests, Query, QueuedRequest, Reply, Ticket,
 };
 use crate::network::sync::PeerKey;
-use crate::primitives::{Block, BlockHash};
+use crate::primitives::Block;
 use crate::wire::limits::MAX_BLOCK_BYTES;
 use crate::wire::{BlockTransactionsRequest, Protocol, Request, Response};
 
@@ -51,60 +53,35 @@ impl RequestServer {
             self.requests.begin(query.protocol(), request, id, peer.key);
         }
         match query {
-            Query::BlockTransactions(wanted) => {
-                self.serve_block_transactions(ctx, compact, id, request, wanted, channel)
-            }
-            Query::Headers(_) | Query::Blocks(..) | Query::Mempool(_) => {
-                self.enqueue(ctx, compact, id, request, query, channel)
-            }
-        }
-    }
-
-    /// Queues a request for a block's transactions, or defers it while the block is reconstructed.
-    fn serve_block_transactions(
-        &mut self,
-        ctx: &mut Context,
-        compact: &CompactBlocks,
-        peer: PeerId,
-        id: InboundRequestId,
-        request: BlockTransactionsRequest,
-        channel: ResponseChannel<Reply>,
-    ) {
-        if compact.is_reconstructing(&request.block()) {
             // Bounded by `MAX_SERVING_PER_PEER`, or for allowed peers by the stream limit.
-            self.requests.defer(DeferredRequest {
-                peer,
-                id,
-                request,
-                channel,
-            });
-            return;
+            Query::BlockTransactions(wanted) if compact.is_reconstructing(&wanted.block()) => {
+                self.requests.defer(DeferredRequest {
+                    peer: id,
+                    id: request,
+                    request: wanted,
+                    channel,
+                    until: ctx.now() + MAX_DEFERRAL,
+                });
+            }
+            query => self.enqueue(ctx, compact, id, request, query, channel),
         }
-        self.enqueue(
-            ctx,
-            compact,
-            peer,
-            id,
-            Query::BlockTransactions(request),
-            channel,
-        );
     }
 
-    /// Resumes the deferred requests for a block whose reconstruction has succeeded or failed.
-    pub(super) fn serve_deferred(
-        &mut self,
-        ctx: &mut Context,
-        compact: &CompactBlocks,
-        hash: &BlockHash,
-    ) {
-        for deferred in self.requests.take_deferred(hash) {
-            let DeferredRequest {
-                peer,
-                id,
-                request,
-                channel,
-            } = deferred;
-            self.serve_block_transactions(ctx, compact, peer, id, request, channel);
+    /// Resumes the deferred requests whose block's reconstruction has succeeded or failed. Responds
+    /// to those that have waited too long as rate-limited, so that the peer can choose between
+    /// requesting again and another source.
+    pub(super) fn serve_deferred(&mut self, ctx: &mut Context, compact: &CompactBlocks) {
+        let now = ctx.now();
+        let is_ready = |one: &DeferredRequest| !compact.is_reconstructing(&one.request.block());
+        let is_due = |one: &DeferredRequest| is_ready(one) || one.until <= now;
+        for one in self.requests.take_deferred(is_due) {
+            if is_ready(&one) {
+                let query = Query::BlockTransactions(one.request);
+                self.enqueue(ctx, compact, one.peer, one.id, query, one.channel);
+            } else {
+                let protocol = Protocol::BlockTransactions;
+                ctx.send_response(one.peer, protocol, one.channel, Response::RateLimited);
+            }
         }
     }
 

@@ -172,7 +172,9 @@ pub(crate) fn spawn_with_controls(
         local_peer_id: local_peer_id.to_string(),
         bandwidth: bandwidth.clone(),
         shaper,
+        counters: Arc::default(),
     };
+    let counters = Arc::clone(&handle.counters);
     let reader = chain.reader().clone();
     let task = async move {
         let source = Arc::new(SnapshotSource::new(config.minimum_work, salt));
@@ -181,7 +183,7 @@ pub(crate) fn spawn_with_controls(
             .await
             .map_err(|error| NetworkError::Task(error.to_string()))?;
         let mut service = Service {
-            ctx: Context::new(config, swarm, chain, mempool),
+            ctx: Context::new(config, swarm, chain, mempool, counters),
             discovery: Discovery::new(book, external, address_salt),
             dialing: DialManager::new(dialer),
             connections: ConnectionManager::new(),

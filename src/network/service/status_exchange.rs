@@ -1,86 +1,185 @@
-//! The status protocol: the handshake, periodic polls, and broadcasts of our tip.
+//! The status protocol: the handshake, reports of our tip, and the periodic poll.
+//!
+//! Gossip can drop a block, never repeats one, and cannot carry a tip that has moved back. Each tip
+//! change therefore makes a status due to every peer, and it stays due until the peer has accepted
+//! one. A peer gets one request at a time, so the last that it receives has our current tip. The
+//! periodic poll is only a safeguard.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use libp2p::{PeerId, identify};
 
 use super::chain_snapshot::chain_up_to;
-use super::clock::Timer;
-use super::context::{Context, Effect};
+use super::context::{Context, Effect, Outgoing};
 use super::gossip::GossipRelay;
 use super::sync::SyncDriver;
 use crate::events::{Event as NodeEvent, PeerEvent};
 use crate::network::behaviour::protocol_id;
-use crate::network::peers::Peer;
+use crate::network::peers::{Peer, StatusRequest};
 use crate::network::req_resp::Version;
 use crate::network::sync::{Event as SyncEvent, PeerStatus};
-use crate::primitives::BlockHash;
 use crate::util::TokenBucket;
-use crate::wire::{Protocol, Status};
+use crate::wire::{Protocol, Request, Status};
 
 /// Bounds on the interval between status polls of one peer.
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(30);
-/// Minimum interval between status broadcasts. Some peers allow 5 status requests per 15 s.
-const BROADCAST_INTERVAL: Duration = Duration::from_secs(5);
-/// Polls per [`MIN_POLL_INTERVAL`], over all peers, that only report a new tip. This bounds their
-/// cost in a dense network with short block intervals.
-const TIP_POLLS: u64 = 32;
+/// Statuses per [`MIN_POLL_INTERVAL`], over all peers, that report a tip which gossip has carried
+/// too. This bounds their cost in a dense network with short block intervals.
+const GOSSIPED_TIP_REPORTS: u64 = 32;
+/// Delay before a status is sent again that failed or exceeded the peer's quota.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How long after a poll has revealed a tip the peer may still announce it, excluding the round
+/// trip. A peer holds its status back for up to 3 s, while it gossips the block.
+const ANNOUNCEMENT_GRACE: Duration = Duration::from_secs(5);
 
-/// Schedules the status broadcasts that cover for gossip, within the peers' quotas.
+/// Sends the statuses that are due, within the quotas.
 pub(super) struct StatusExchange {
-    /// Broadcasts that have been requested and not sent yet.
-    pending: u8,
-    timer: Timer,
-    tip_polls: TokenBucket,
+    gossiped_tip_reports: TokenBucket,
 }
 
 impl StatusExchange {
     pub(super) fn new() -> Self {
         Self {
-            pending: 0,
-            timer: Timer::new(BROADCAST_INTERVAL),
-            tip_polls: TokenBucket::new(TIP_POLLS, MIN_POLL_INTERVAL),
+            gossiped_tip_reports: TokenBucket::new(GOSSIPED_TIP_REPORTS, MIN_POLL_INTERVAL),
         }
     }
 
-    /// Schedules two broadcasts, because peers may still be validating the block that we lack
-    /// when they respond to the first.
-    pub(super) fn broadcast_twice(&mut self) {
-        self.pending = 2;
-    }
-
-    /// Sends a scheduled broadcast if one is due.
-    pub(super) fn tick(&mut self, ctx: &mut Context, now: Duration) {
-        if self.take_due(now) {
-            poll_all(ctx, now);
-        }
-    }
-
-    /// Makes a poll due for the peers that have not been sent our tip, as far as the quotas allow.
-    /// Gossip does not confirm a block, so this is how peers learn each other's heights.
-    pub(super) fn share_new_tip(&mut self, ctx: &mut Context, now: Duration) {
-        let tip = ctx.chain.reader().tip().hash;
-        for (_, peer) in ctx.peers.iter_mut() {
-            if peer.last_sent_tip != tip
-                && !peer.polling
-                && peer.status_requests.available(now) > 0
-                && (peer.needs_tip || self.tip_polls.try_acquire(now, 1))
+    /// Reports our tip to the peers that have not been sent it, and polls the others in turn.
+    pub(super) fn send_due(&mut self, ctx: &mut Context, sync: &SyncDriver, gossip: &GossipRelay) {
+        let (now, tip) = (ctx.now(), ctx.chain.reader().tip());
+        let mut due: Vec<_> = ctx
+            .peers
+            .iter()
+            .filter(|(_, peer)| peer.status_request.is_none())
+            .filter_map(|(id, peer)| {
+                let has_our_work = peer.status.as_ref()?.total_work >= tip.chainwork;
+                // Our progress in IBD is of no use to a peer that is ahead.
+                let tip_due = peer.tip_due.filter(|_| !(has_our_work && sync.is_behind()));
+                let is_poll_due = peer.next_poll <= now;
+                (is_poll_due || tip_due.is_some_and(|due| due <= now)).then_some((
+                    has_our_work,
+                    tip_due,
+                    is_poll_due,
+                    *id,
+                ))
+            })
+            .collect();
+        // Peers that lack our tip go first, then those that have waited longest.
+        due.sort_unstable();
+        for (_, tip_due, is_poll_due, id) in due {
+            let is_allowed = ctx.is_allowed(&id);
+            let has_quota = |peer: &mut Peer| is_allowed || peer.status_requests.available(now) > 0;
+            if ctx.peers.get_mut(&id).is_some_and(has_quota)
+                && (is_poll_due
+                    || !gossip.is_recent(&tip.hash)
+                    || self.gossiped_tip_reports.try_acquire(now, 1))
             {
-                peer.next_poll = now;
+                send_status(ctx, id, tip_due.is_none());
             }
         }
     }
+}
 
-    fn take_due(&mut self, now: Duration) -> bool {
-        let is_due = self.pending > 0 && self.timer.fire(now);
-        self.pending -= u8::from(is_due);
-        is_due
+/// Makes a status due to every peer at `due`, because our tip has changed.
+pub(super) fn on_tip_changed(ctx: &mut Context, due: Duration) {
+    for (_, peer) in ctx.peers.iter_mut() {
+        peer.tip_due = Some(peer.tip_due.map_or(due, |earlier| earlier.min(due)));
     }
 }
 
-/// Handles a peer's status, from the handshake or from a poll by either side.
-pub(super) fn on_status(
+/// Sends our status to a peer that has just connected.
+pub(super) fn start_handshake(ctx: &mut Context, id: PeerId) {
+    send_status(ctx, id, false);
+}
+
+/// Sends our status to a peer, which responds with its own.
+fn send_status(ctx: &mut Context, id: PeerId, is_poll: bool) {
+    let (now, interval) = (ctx.now(), poll_interval(ctx));
+    if let Some(peer) = ctx.peers.get_mut(&id) {
+        peer.status_request = Some(StatusRequest {
+            is_poll,
+            is_crossed: false,
+        });
+        peer.tip_due = None;
+        peer.next_poll = now + interval;
+        peer.status_requests.try_acquire(now, 1);
+    }
+    let request = Request::Status(ctx.own_status());
+    ctx.send_request(id, request, Outgoing::Status);
+}
+
+/// Handles a status that a peer has sent by itself.
+pub(super) fn on_request(
+    ctx: &mut Context,
+    sync: &SyncDriver,
+    gossip: &GossipRelay,
+    id: PeerId,
+    status: Status,
+) {
+    if let Some(peer) = ctx.peers.get_mut(&id) {
+        peer.polled_tip = None;
+        if let Some(request) = &mut peer.status_request {
+            request.is_crossed = true;
+        }
+    }
+    on_status(ctx, sync, gossip, id, status);
+}
+
+/// Handles the status with which a peer has responded to ours.
+pub(super) fn on_response(
+    ctx: &mut Context,
+    sync: &SyncDriver,
+    gossip: &GossipRelay,
+    id: PeerId,
+    status: Status,
+) {
+    let (now, reader) = (ctx.now(), ctx.chain.reader());
+    let is_better = status.total_work > reader.tip().chainwork
+        && reader.header_info(&status.best_hash).is_none();
+    let Some(peer) = ctx.peers.get_mut(&id) else {
+        return;
+    };
+    let Some(request) = peer.status_request.take() else {
+        return;
+    };
+    let known = peer.status.as_ref();
+    // Streams are not ordered. If this response is the newer of the two, another request follows.
+    if request.is_crossed && known.is_some_and(|known| known.total_work >= status.total_work) {
+        return;
+    }
+    if request.is_poll && is_better && known.is_some_and(|it| it.best_hash != status.best_hash) {
+        let due = now + ANNOUNCEMENT_GRACE + peer.latency.unwrap_or_default();
+        peer.polled_tip.get_or_insert((due, status.best_hash));
+    }
+    on_status(ctx, sync, gossip, id, status);
+}
+
+/// Records that a peer has not accepted our status, which is then sent again.
+pub(super) fn on_failed(ctx: &mut Context, id: &PeerId) {
+    let now = ctx.now();
+    if let Some(peer) = ctx.peers.get_mut(id) {
+        peer.status_request = None;
+        peer.tip_due = Some(now + RETRY_DELAY);
+    }
+}
+
+/// Counts the better tips that a poll has revealed and that no announcement has followed.
+pub(super) fn count_poll_discoveries(ctx: &mut Context, gossip: &GossipRelay, now: Duration) {
+    for (id, peer) in ctx.peers.iter_mut() {
+        if let Some((_, tip)) = peer.polled_tip.take_if(|(due, _)| *due <= now)
+            && !gossip.is_recent(&tip)
+        {
+            tracing::debug!(peer = %id, %tip, "only the status poll revealed a better chain");
+            let counter = &ctx.counters.poll_discoveries;
+            counter.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
+/// Records a peer's status and passes it to sync.
+fn on_status(
     ctx: &mut Context,
     sync: &SyncDriver,
     gossip: &GossipRelay,
@@ -165,58 +264,10 @@ pub(super) fn incompatibility(ctx: &Context, info: &identify::Info) -> Option<St
     })
 }
 
-/// Records that a status request has ended. Returns whether the peer is still connected.
-pub(super) fn end_poll(ctx: &mut Context, id: &PeerId) -> bool {
-    let Some(peer) = ctx.peers.get_mut(id) else {
-        return false;
-    };
-    peer.polling = false;
-    true
-}
-
 /// Interval between status polls of a peer: the target spacing, clamped.
 fn poll_interval(ctx: &Context) -> Duration {
     let spacing = u64::from(ctx.chain.reader().spec().target_spacing);
     Duration::from_secs(spacing).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)
-}
-
-/// Brings a peer's next status poll forward, within the minimum interval, so that it learns our
-/// tip.
-pub(super) fn poll_soon(ctx: &mut Context, id: PeerId) {
-    let soon = ctx.now() + MIN_POLL_INTERVAL;
-    if let Some(peer) = ctx.peers.get_mut(&id) {
-        peer.next_poll = peer.next_poll.min(soon);
-    }
-}
-
-/// Sends our status to a peer that may lack our tip: now if possible, or else when the request in
-/// flight has ended and the peer's quota allows.
-pub(super) fn send_tip(ctx: &mut Context, id: PeerId) {
-    if let Some(peer) = ctx.peers.get_mut(&id) {
-        peer.needs_tip = true;
-    }
-    send_tip_if_needed(ctx, id);
-}
-
-/// Calls [`send_tip`] for every peer.
-pub(super) fn send_tip_to_all(ctx: &mut Context) {
-    let all: Vec<_> = ctx.peers.iter().map(|(id, _)| *id).collect();
-    for id in all {
-        send_tip(ctx, id);
-    }
-}
-
-/// Completes a [`send_tip`] that had to wait.
-pub(super) fn send_tip_if_needed(ctx: &mut Context, id: PeerId) {
-    let (now, tip) = (ctx.now(), ctx.chain.reader().tip().hash);
-    let is_allowed = ctx.is_allowed(&id);
-    let Some(peer) = ctx.peers.get_mut(&id) else {
-        return;
-    };
-    peer.needs_tip &= peer.last_sent_tip != tip;
-    if peer.needs_tip && !peer.polling && (is_allowed || peer.status_requests.available(now) > 0) {
-        ctx.send_status(id);
-    }
 }
 
 /// Disconnects peers that have not completed the status handshake in time.
@@ -231,60 +282,5 @@ pub(super) fn check_handshakes(ctx: &mut Context, now: Duration) {
     for id in late {
         tracing::debug!(peer = %id, "status handshake timed out");
         ctx.disconnect(id);
-    }
-}
-
-/// Polls all peers now, which also sends them our status.
-fn poll_all(ctx: &mut Context, now: Duration) {
-    for (_, peer) in ctx.peers.iter_mut() {
-        peer.next_poll = now;
-        // A poll already in flight may carry an older tip.
-        peer.polling = false;
-    }
-    poll_peers(ctx, now);
-}
-
-/// Records that a peer rejected our status for its quota, and so has not learned our tip.
-pub(super) fn on_rate_limited(ctx: &mut Context, id: &PeerId) {
-    if let Some(peer) = ctx.peers.get_mut(id) {
-        peer.last_sent_tip = BlockHash::default();
-    }
-}
-
-/// Polls the peers whose next poll is due.
-pub(super) fn poll_peers(ctx: &mut Context, now: Duration) {
-    let due: Vec<_> = ctx
-        .peers
-        .iter()
-        .filter(|(_, peer)| peer.status.is_some() && !peer.polling && now >= peer.next_poll)
-        .map(|(id, _)| *id)
-        .collect();
-    let interval = poll_interval(ctx);
-    for id in due {
-        if let Some(peer) = ctx.peers.get_mut(&id) {
-            peer.next_poll = now + interval;
-        }
-        ctx.send_status(id);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::network::testing::ms;
-
-    #[test]
-    fn status_broadcasts_stay_within_the_peers_quota() {
-        let mut exchange = StatusExchange::new();
-        assert!(!exchange.take_due(ms(0)), "no broadcast was requested");
-        exchange.broadcast_twice();
-        assert!(exchange.take_due(ms(1_000)));
-        assert!(!exchange.take_due(ms(5_999)));
-        assert!(exchange.take_due(ms(9_000)));
-        exchange.broadcast_twice();
-        assert!(!exchange.take_due(ms(13_999)));
-        assert!(exchange.take_due(ms(14_000)));
-        assert!(exchange.take_due(ms(19_000)));
-        assert!(!exchange.take_due(ms(24_000)));
     }
 }

@@ -16,8 +16,8 @@ use crate::network::behaviour::protocol_id;
 use crate::network::peers::Misbehavior;
 use crate::network::req_resp::{Reply, Version};
 use crate::network::sync::{
-    Action, BlocksResponse, ChainSnapshot, Event as SyncEvent, PeerKey, RequestFailure, RequestId,
-    Sync,
+    Action, BlocksResponse, ChainSnapshot, Event as SyncEvent, PeerKey, Reconstructing,
+    RequestFailure, RequestId, Sync,
 };
 use crate::primitives::{Block, BlockHash};
 use crate::util::millis;
@@ -42,6 +42,8 @@ pub(super) struct SyncDriver {
     /// Our tip when we fell more than one block behind; `None` once we are synced.
     behind_since: Option<BlockHash>,
     hint_sources: HintSources,
+    /// The chain's count of manual validity changes that the state machine knows of.
+    validity_changes: u64,
 }
 
 impl SyncDriver {
@@ -55,6 +57,7 @@ impl SyncDriver {
             blocks_sent: None,
             behind_since: None,
             hint_sources: HintSources::default(),
+            validity_changes: 0,
         }
     }
 
@@ -65,12 +68,32 @@ impl SyncDriver {
 
     /// Feeds an event to the state machine and performs its actions.
     pub(super) fn handle(&mut self, ctx: &mut Context, event: SyncEvent) {
+        self.check_validity_changes(ctx);
         let actions = self.machine.handle(millis(ctx.now()), event);
         self.apply(ctx, actions);
     }
 
+    /// Notifies the state machine of `invalidateblock` and `reconsiderblock`, before any validation
+    /// result that they have caused.
+    fn check_validity_changes(&mut self, ctx: &mut Context) {
+        let reader = ctx.chain.reader();
+        let changes = reader.manual_validity_changes();
+        if std::mem::replace(&mut self.validity_changes, changes) != changes {
+            let is_invalid = |hash: &_| reader.header_info(hash).is_some_and(|it| it.is_invalid);
+            self.machine.on_validity_changed(is_invalid);
+            self.refresh_snapshot(ctx);
+        }
+    }
+
+    /// Passes on the blocks that are being reconstructed from compact blocks.
+    pub(super) fn set_reconstructions(&mut self, ctx: &mut Context, list: Vec<Reconstructing>) {
+        let actions = self.machine.set_reconstructions(ctx.now(), list);
+        self.perform(ctx, actions);
+    }
+
     /// Runs the state machine's timers, and logs the peers whose hints have turned out wrong.
     pub(super) fn tick(&mut self, ctx: &mut Context) {
+        self.check_validity_changes(ctx);
         let actions = self.machine.tick(millis(ctx.now()));
         self.apply(ctx, actions);
         for peer in self.hint_sources.take_failed() {

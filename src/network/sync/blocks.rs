@@ -3,18 +3,17 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use super::constants::{STALL_TIMEOUT, retry_after};
 use super::downloads::{BlockSource, BlocksResponse};
 use super::machine::Sync;
 use super::peer::{NextHeaders, Peer};
 use super::types::{Action, BlockValidationResult, PeerKey, SyncMisbehavior};
-use crate::network::limits::blocks_request_cost;
+use crate::network::limits::{STALL_TIMEOUT, blocks_request_cost};
 use crate::primitives::BlockHash;
 use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_BLOCKS};
 
 /// Maximum block requests in flight per peer: one being served and one in transit.
 const MAX_REQUESTS_PER_PEER: usize = 2;
-/// Throughput of the slowest link that does not count as stalled, in bytes per ms (4 Mbit/s).
+/// Throughput that is expected of a peer whose progress does not count, in bytes per ms (4 Mbit/s).
 const MIN_THROUGHPUT: usize = 500;
 /// A response faster than this doubles the peer's request size.
 const FAST_RESPONSE: Duration = Duration::from_secs(1);
@@ -35,7 +34,7 @@ impl Peer {
         } else {
             MAX_REQUESTS_PER_PEER
         };
-        self.paused_until <= now && self.block_requests < max
+        self.paused_until.max(self.retry_at) <= now && self.block_requests < max
     }
 
     /// Adapts the request size to the peer's throughput, so that responses arrive before they count
@@ -160,15 +159,10 @@ impl Sync {
             peer.quota.charge(cost as u64);
         }
         if sent.is_empty() {
-            // Not misbehavior: peers relay announcements before they have the block.
-            peer.paused_until = peer.paused_until.max(now + retry_after(peer.empty));
-            peer.empty = peer.empty.saturating_add(1);
-            peer.failed_to_send(now, &self.snapshot.goal);
+            peer.has_sent_nothing(now, &self.snapshot.goal);
         } else {
             peer.has_delivered(now);
             peer.adapt_request_size(elapsed);
-            peer.empty = 0;
-            peer.stalls = 0;
         }
         if unsolicited {
             peer.back_off(now);
@@ -229,6 +223,9 @@ impl Sync {
             | BlockValidationResult::OurFault => return,
         };
         self.downloads.end(hash, peer, true);
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            peer.is_unreliable = true;
+        }
         out.push(Action::Misbehaved {
             peer,
             fault: misbehavior,

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// Base time after which a request counts as stalled and is reassigned.
-pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(2);
+use crate::network::limits::STALL_TIMEOUT;
+
 /// Each stall doubles the timeout, up to 2 s × 2^5 = 64 s.
 const MAX_DOUBLINGS: u32 = 5;
 /// Base delay before requesting a block again that no peer had. It is short because a peer that

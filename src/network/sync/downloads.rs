@@ -102,11 +102,25 @@ pub(super) struct BlockSource {
     pub(super) is_responsive: bool,
 }
 
+/// A block that is being reconstructed from a peer's compact block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Reconstructing {
+    pub(crate) block: BlockHash,
+    /// The block is not requested from this peer, whose link may still carry its transactions.
+    pub(crate) peer: PeerKey,
+    /// Whether the block is not requested from other peers either.
+    pub(crate) is_exclusive: bool,
+}
+
 /// The missing blocks by height. They belong to one chain, so heights are unique.
 #[derive(Debug)]
 pub(super) struct Downloads {
     wanted: BTreeMap<u32, Wanted>,
     heights: HashMap<BlockHash, u32>,
+    /// Blocks that left the window while they were requested, because the sync target changed. If it
+    /// changes back, they are not downloaded again. Holds the blocks of one response at most.
+    detached: HashMap<BlockHash, Wanted>,
+    reconstructions: Vec<Reconstructing>,
     /// Moving average of block sizes in bytes.
     average: usize,
 }
@@ -116,6 +130,8 @@ impl Default for Downloads {
         Self {
             wanted: BTreeMap::new(),
             heights: HashMap::new(),
+            detached: HashMap::new(),
+            reconstructions: Vec::new(),
             average: INITIAL_BLOCK_SIZE,
         }
     }
@@ -164,32 +180,48 @@ impl Downloads {
             .iter()
             .map(|(height, hash)| (*hash, *height))
             .collect();
-        self.wanted
-            .retain(|height, wanted| keep.get(&wanted.hash) == Some(height));
+        let has_left = |height: &u32, wanted: &mut Wanted| keep.get(&wanted.hash) != Some(height);
+        for (_, wanted) in self.wanted.extract_if(.., has_left) {
+            if wanted.is_absent() && !wanted.requested.is_empty() {
+                self.detached.insert(wanted.hash, wanted);
+            }
+        }
         for (height, hash) in missing {
-            self.wanted.entry(*height).or_insert_with(|| Wanted {
-                hash: *hash,
-                stage: Stage::Open {
-                    not_before: Duration::ZERO,
-                },
-                requested: Vec::new(),
-                failed: Vec::new(),
-                tried: Vec::new(),
-                from: None,
-                prepared: None,
-                attempts: 0,
-            });
+            let new = || {
+                self.detached
+                    .remove(hash)
+                    .unwrap_or_else(|| Wanted::new(*hash))
+            };
+            self.wanted.entry(*height).or_insert_with(new);
         }
         self.heights = keep;
     }
 
+    /// Removes the blocks that match `which` from the window.
+    pub(super) fn remove(&mut self, which: impl Fn(&BlockHash) -> bool) {
+        self.wanted.retain(|_, wanted| !which(&wanted.hash));
+        self.heights.retain(|hash, _| !which(hash));
+    }
+
+    /// Replaces the list of reconstructions. Returns whether it has changed.
+    pub(super) fn set_reconstructions(&mut self, list: Vec<Reconstructing>) -> bool {
+        std::mem::replace(&mut self.reconstructions, list) != self.reconstructions
+    }
+
+    /// Whether a block has arrived, or is requested from a peer that has not stalled.
+    pub(super) fn is_assigned(&self, hash: &BlockHash) -> bool {
+        let wanted = self.heights.get(hash).and_then(|at| self.wanted.get(at));
+        wanted.is_some_and(|wanted| !matches!(wanted.stage, Stage::Open { .. }))
+    }
+
     pub(super) fn forget_peer(&mut self, peer: PeerKey) {
-        for wanted in self.wanted.values_mut() {
+        for wanted in self.wanted.values_mut().chain(self.detached.values_mut()) {
             wanted.give_up_on(peer);
             for list in [&mut wanted.requested, &mut wanted.failed, &mut wanted.tried] {
                 list.retain(|key| *key != peer);
             }
         }
+        self.detached.retain(|_, it| !it.requested.is_empty());
     }
 
     /// Records that `hash` was requested from `peer`.
@@ -221,11 +253,17 @@ impl Downloads {
         if failed && !wanted.tried.contains(&peer) {
             wanted.tried.push(peer);
         }
+        if wanted.is_absent() && wanted.requested.is_empty() {
+            self.detached.remove(hash);
+        }
     }
 
     /// Buffers the blocks from `peer` that are still needed and fit the window. The check is needed
     /// because unvalidated blocks can be far larger than estimated.
     pub(super) fn arrived(&mut self, peer: PeerKey, downloads: Vec<Download>) {
+        if !downloads.is_empty() {
+            self.detached.retain(|_, wanted| wanted.is_absent());
+        }
         let mut held = self.held_bytes();
         for download in downloads {
             let Download {
@@ -299,8 +337,10 @@ impl Downloads {
     }
 
     fn get_mut(&mut self, hash: &BlockHash) -> Option<&mut Wanted> {
-        let height = self.heights.get(hash)?;
-        self.wanted.get_mut(height)
+        match self.heights.get(hash) {
+            Some(height) => self.wanted.get_mut(height),
+            None => self.detached.get_mut(hash),
+        }
     }
 
     /// Bytes buffered or expected from requests in flight.
@@ -332,6 +372,12 @@ impl Downloads {
             }
             let open = matches!(wanted.stage, Stage::Open { not_before } if not_before <= now);
             if !open || wanted.requested.contains(&peer) || wanted.failed.contains(&peer) {
+                continue;
+            }
+            let mut reconstructions = self.reconstructions.iter();
+            if reconstructions
+                .any(|it| it.block == wanted.hash && (it.is_exclusive || it.peer == peer))
+            {
                 continue;
             }
             if load + self.average > WINDOW_BYTES && Some(*height) != first {
@@ -397,6 +443,21 @@ impl Downloads {
 }
 
 impl Wanted {
+    const fn new(hash: BlockHash) -> Self {
+        Self {
+            hash,
+            stage: Stage::Open {
+                not_before: Duration::ZERO,
+            },
+            requested: Vec::new(),
+            failed: Vec::new(),
+            tried: Vec::new(),
+            from: None,
+            prepared: None,
+            attempts: 0,
+        }
+    }
+
     fn is_absent(&self) -> bool {
         matches!(self.stage, Stage::Open { .. } | Stage::Requested(_))
     }

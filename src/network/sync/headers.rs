@@ -1,15 +1,16 @@
 //! Header download: selects peers to request headers from, and handles their responses.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::constants::stall_timeout;
 use super::machine::Sync;
-use super::peer::{HeaderState, NextHeaders, Obstacle, Peer};
+use super::peer::{HeaderState, NextHeaders, Obstacle, Peer, RequestedClaim};
 use super::presync::HeadersPresync;
 use super::types::{Action, HeadersValidationResult, PeerKey, SyncMisbehavior};
 use crate::network::limits::REQUEST_COST;
 use crate::primitives::{BlockHeader, Decode};
-use crate::wire::limits::MAX_HEADERS;
+use crate::wire::limits::{MAX_HEADERS, MAX_LOCATOR};
 
 /// Maximum concurrent header requests to peers that claim more work. Two, so that one lying or slow
 /// peer cannot delay sync; more would mostly return duplicates.
@@ -48,18 +49,20 @@ impl Sync {
             .peers
             .iter()
             .filter(|(_, peer)| {
-                matches!(peer.header_state, HeaderState::Idle)
-                    && peer.paused_until <= now
+                peer.may_request_headers(now)
                     && (peer.next != NextHeaders::IfBetter || self.claims_more(peer))
             })
-            .map(|(key, peer)| (*key, peer.next, peer.stalls, peer.claimed.work))
             .collect();
-        // Prefer downloads in progress, then peers with few stalls, then the most claimed work.
-        candidates.sort_by(|a, b| {
-            let forced = |next| next == NextHeaders::IfBetter;
-            (forced(a.1), a.2, b.3).cmp(&(forced(b.1), b.2, a.3))
+        // Prefer downloads in progress, then peers without setbacks, then the most claimed work.
+        candidates.sort_by_key(|(_, peer)| {
+            let is_forced = peer.next != NextHeaders::IfBetter;
+            let is_doubtful = peer.is_contradicted || peer.invalid_chain.is_some();
+            let work = Reverse(peer.claimed.work);
+            (!is_forced, peer.stalls, is_doubtful, work)
         });
-        for (key, next, ..) in candidates {
+        let next = |(key, peer): (&PeerKey, &Peer)| (*key, peer.next);
+        let candidates: Vec<_> = candidates.into_iter().map(next).collect();
+        for (key, next) in candidates {
             self.request_headers(now, key, next, out);
         }
     }
@@ -95,14 +98,17 @@ impl Sync {
         if count >= limit || redundant || !self.may_request() {
             return;
         }
-        let locator = match next {
-            NextHeaders::After(hash) => {
-                let mut locator = vec![hash];
-                locator.extend(self.snapshot.locator.iter().copied());
-                locator.truncate(crate::wire::limits::MAX_LOCATOR);
-                locator
-            }
-            NextHeaders::IfBetter | NextHeaders::Restart => self.snapshot.locator.clone(),
+        let after = match next {
+            NextHeaders::After(hash) => Some(hash),
+            NextHeaders::IfBetter | NextHeaders::Restart => peer.invalid_chain.map(|it| it.last),
+        };
+        let locator = after
+            .into_iter()
+            .chain(self.snapshot.locator.iter().copied());
+        let locator = locator.take(MAX_LOCATOR).collect();
+        let claim = RequestedClaim {
+            status: peer.claimed,
+            is_better: self.claims_more(peer),
         };
         let request = self.request_id();
         let Some(peer) = self.peers.get_mut(&key) else {
@@ -112,6 +118,7 @@ impl Sync {
             return;
         }
         peer.next = NextHeaders::IfBetter;
+        peer.requested_claim = Some(claim);
         peer.header_state = HeaderState::Requested {
             stall_at: now + stall_timeout(peer.stalls),
             stalled: false,
@@ -149,17 +156,23 @@ impl Sync {
         };
         peer.header_state = HeaderState::Idle;
         peer.quota.charge((headers.len() * HEADER_BYTES) as u64);
-        let Some(last) = headers.last().map(BlockHeader::hash) else {
+        let last = headers.last().map(BlockHeader::hash);
+        if let Some(chain) = peer.invalid_chain
+            && headers.first().is_none_or(|it| it.prev_block == chain.last)
+        {
+            peer.found_on_invalid(now, last.unwrap_or(chain.last));
+            return;
+        }
+        let Some(last) = last else {
             let presync = peer.presync.take();
-            self.settle_claim(now, key, presync.as_deref(), out);
+            self.settle_claim(now, key, presync.as_deref(), presync.is_some(), out);
             return;
         };
         let continuous = headers
             .windows(2)
             .all(|pair| pair[1].prev_block == pair[0].hash());
         if !continuous {
-            peer.presync = None;
-            peer.refute(now, false);
+            peer.refute(now);
             peer.back_off(now);
             out.push(Action::Misbehaved {
                 peer: key,
@@ -196,14 +209,18 @@ impl Sync {
         let Some(peer) = self.peers.get_mut(&key) else {
             return;
         };
-        let HeaderState::Validating { last, full, .. } =
-            std::mem::replace(&mut peer.header_state, HeaderState::Idle)
+        let HeaderState::Validating {
+            last,
+            full,
+            in_presync,
+        } = std::mem::replace(&mut peer.header_state, HeaderState::Idle)
         else {
             return;
         };
         let misbehavior = match result {
             HeadersValidationResult::Accepted => {
                 peer.stalls = 0;
+                peer.invalid_chain = None;
                 if presync.is_none() {
                     peer.unconnected = 0;
                     peer.obstacle = None;
@@ -217,7 +234,7 @@ impl Sync {
                     peer.presync_height = presync.as_ref().map_or(0, |presync| presync.height());
                     peer.presync = presync;
                 } else {
-                    self.settle_claim(now, key, presync.as_deref(), out);
+                    self.settle_claim(now, key, presync.as_deref(), in_presync, out);
                 }
                 return;
             }
@@ -236,7 +253,7 @@ impl Sync {
             }
             HeadersValidationResult::OtherChain => SyncMisbehavior::FalseClaim,
             HeadersValidationResult::OnInvalid => {
-                peer.found_on_invalid(now);
+                peer.found_on_invalid(now, last);
                 return;
             }
             HeadersValidationResult::Future => {
@@ -248,7 +265,7 @@ impl Sync {
                 return;
             }
         };
-        peer.refute(now, false);
+        peer.refute(now);
         peer.back_off(now);
         out.push(Action::Misbehaved {
             peer: key,
@@ -262,33 +279,36 @@ impl Sync {
         self.claims_more(peer) && presync.height() < peer.claimed.best_height
     }
 
-    /// Checks the peer's claim after it has sent all its headers. A presynced chain may match the
-    /// claim and still have too little work for us, which is normal for a peer in IBD.
+    /// Checks the claim that a peer had made at the time of the request, now that it has sent all its
+    /// headers. `was_long` is whether that took a presync of several responses.
     fn settle_claim(
         &mut self,
         now: Duration,
         key: PeerKey,
         presync: Option<&HeadersPresync>,
+        was_long: bool,
         out: &mut Vec<Action>,
     ) {
-        let Some(peer) = self.peers.get(&key) else {
+        let is_open = self.peers.get(&key).is_some_and(|it| self.claims_more(it));
+        let Some(peer) = self.peers.get_mut(&key).filter(|_| is_open) else {
             return;
         };
-        if !self.claims_more(peer) {
+        let Some(claim) = peer.requested_claim.filter(|claim| claim.is_better) else {
             return;
-        }
-        let is_light = presync.is_some_and(|presync| !peer.claims_above(presync.work()));
-        // An empty response is honest if we already have all the peer's headers.
-        let is_false = !is_light && peer.claims_above(self.snapshot.best_header_work);
-        if let Some(peer) = self.peers.get_mut(&key) {
-            peer.refute(now, false);
-            if is_light {
-                peer.wait_for_more(now);
-            } else if is_false {
-                peer.obstacle = Some(Obstacle::Undelivered);
-            }
-        }
-        if is_false {
+        };
+        let claim = claim.status;
+        // A chain may match the claim and still have too little work, as for a peer in IBD.
+        if let Some(presync) = presync.filter(|presync| presync.work() >= claim.work) {
+            peer.wait_for_more(now, presync.min_work());
+        } else if claim.work <= self.snapshot.best_header_work {
+            // An empty response is honest if we already have all the peer's headers.
+            peer.refute_requested(now, false);
+        } else if !std::mem::replace(&mut peer.is_contradicted, true) && !was_long {
+            // The peer may have invalidated a block just before it responded.
+            peer.refute_requested(now, true);
+        } else {
+            peer.refute_requested(now, false);
+            peer.obstacle = Some(Obstacle::Undelivered);
             out.push(Action::Misbehaved {
                 peer: key,
                 fault: SyncMisbehavior::FalseClaim,

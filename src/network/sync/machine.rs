@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::downloads::{BlocksResponse, Download, Downloads};
+use super::downloads::{BlocksResponse, Download, Downloads, Reconstructing};
 use super::peer::{HeaderState, NextHeaders, Obstacle, Peer};
 use super::types::{
     Action, CandidateTips, ChainSnapshot, Event, PeerKey, PeerStatus, RequestFailure, RequestId,
@@ -12,12 +12,16 @@ use super::types::{
 };
 use super::unavailable_blocks::UnavailableBlocks;
 use crate::chain::PreparedBlock;
+use crate::network::progress::Progress;
 use crate::primitives::{Block, BlockHash, Work};
 
 /// Safety bound on requests in flight, far above what the download windows allow.
 const MAX_REQUESTS: usize = 512;
 /// Block download counts as inactive after this long without progress.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
+/// A slow response gets no more time once this many bytes from other peers are waiting for it, or
+/// one slow link would set the pace of IBD.
+const MAX_WAITING_BYTES: usize = 4 << 20;
 
 /// A request in flight.
 #[derive(Debug)]
@@ -29,6 +33,8 @@ enum Pending {
         requested_at: Duration,
         stall_at: Duration,
         stalled: bool,
+        /// Whether the request was granted more time because its response was arriving.
+        has_received: bool,
     },
 }
 
@@ -154,6 +160,62 @@ impl Sync {
     pub(crate) fn take_prepared(&mut self, block: Arc<Block>) -> PreparedBlock {
         let prepared = self.downloads.take_prepared(&block.hash());
         prepared.unwrap_or_else(|| PreparedBlock::received(block))
+    }
+
+    /// Extends the stall timeout of a request whose response is arriving.
+    pub(crate) fn on_progress(&mut self, now: Duration, request: RequestId, progress: Progress) {
+        match self.pending.get_mut(&request) {
+            Some(Pending::Headers(peer)) => {
+                let state = self.peers.get_mut(peer).map(|peer| &mut peer.header_state);
+                if let Some(HeaderState::Requested { stall_at, .. }) = state {
+                    *stall_at = progress.until.max(*stall_at);
+                }
+            }
+            Some(Pending::Blocks {
+                peer,
+                stall_at,
+                stalled: false,
+                has_received,
+                ..
+            }) if self.peers.get(peer).is_some_and(|peer| !peer.is_unreliable)
+                && self.downloads.held_bytes() < MAX_WAITING_BYTES =>
+            {
+                *stall_at = progress.until.max(*stall_at);
+                if progress.is_receiving {
+                    *has_received = true;
+                    self.progress_at = Some(now);
+                }
+            }
+            Some(Pending::Blocks { .. }) | None => {}
+        }
+    }
+
+    /// Replaces the list of blocks that are being reconstructed from compact blocks.
+    pub(crate) fn set_reconstructions(
+        &mut self,
+        now: Duration,
+        list: Vec<Reconstructing>,
+    ) -> Vec<Action> {
+        let mut out = Vec::new();
+        if self.downloads.set_reconstructions(list) {
+            self.now = now;
+            self.drive(now, &mut out);
+        }
+        out
+    }
+
+    /// Whether a block has arrived, or is requested from a peer that has not stalled.
+    pub(crate) fn is_downloading_block(&self, hash: &BlockHash) -> bool {
+        self.downloads.is_assigned(hash)
+    }
+
+    /// Handles `invalidateblock` or `reconsiderblock`. Peers are not to blame for the blocks that
+    /// have become invalid, and their chains may have become valid.
+    pub(crate) fn on_validity_changed(&mut self, is_invalid: impl Fn(&BlockHash) -> bool) {
+        self.downloads.remove(&is_invalid);
+        for peer in self.peers.values_mut() {
+            peer.on_validity_changed(&is_invalid);
+        }
     }
 
     /// Handles stalls and expired backoffs at time `now`, in milliseconds.
@@ -311,6 +373,7 @@ impl Sync {
                 requested_at: now,
                 stall_at: now + timeout,
                 stalled: false,
+                has_received: false,
             },
         );
     }
@@ -339,12 +402,6 @@ impl Sync {
             return;
         }
         self.downloads.set_missing(&snapshot.missing);
-        if snapshot.best_header_work > self.snapshot.best_header_work {
-            // The cause may be `reconsiderblock`.
-            for peer in self.peers.values_mut() {
-                peer.reconsider(self.now);
-            }
-        }
         if snapshot.best_header_work < self.snapshot.best_header_work {
             // A block was invalidated. Headers that peers sent on top of it must not set the work
             // threshold for their next chain.
@@ -383,18 +440,21 @@ impl Sync {
             hashes,
             requested_at,
             stalled,
+            has_received,
             ..
         }) = self.pending.remove(&request)
         else {
             return;
         };
         self.end_block_request(peer);
-        if let Some(peer) = self.peers.get_mut(&peer)
-            && stalled
-            && !response.blocks.is_empty()
-        {
-            // The peer was only slow, so lift its backoff.
-            peer.paused_until = now;
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            let is_requested = |block: &Download| hashes.contains(&block.hash);
+            if !response.blocks.iter().any(is_requested) {
+                peer.is_unreliable |= has_received;
+            } else if stalled {
+                // The peer was only slow, so lift its backoff.
+                peer.paused_until = now;
+            }
         }
         let elapsed = now.saturating_sub(requested_at);
         self.on_blocks(now, peer, &hashes, elapsed, response, out);
@@ -424,6 +484,7 @@ impl Sync {
                 peer,
                 hashes,
                 requested_at,
+                has_received,
                 ..
             } => {
                 self.end_block_request(peer);
@@ -435,6 +496,7 @@ impl Sync {
                 if let Some(peer) = self.peers.get_mut(&peer)
                     && failed
                 {
+                    peer.is_unreliable |= has_received;
                     if failure == RequestFailure::Timeout {
                         peer.adapt_request_size(now.saturating_sub(requested_at));
                     }

@@ -13,6 +13,7 @@
 //! - `blocks` and `downloads` fetch missing blocks from all suitable peers in a moving window, and
 //!   submit them in order.
 //! - A stalled request is reassigned after a timeout that starts at 2 s and doubles (`constants`).
+//!   The timeout moves while the response is arriving.
 //! - `unavailable_blocks` excludes chains with a withheld block from being the sync target.
 //! - `mempool` is a separate state machine for mempool sync.
 //!
@@ -41,7 +42,7 @@ mod tests;
 #[allow(deprecated)]
 pub use compat::*;
 pub use constants::min_relay_height;
-pub(super) use downloads::{BlocksResponse, Download};
+pub(super) use downloads::{BlocksResponse, Download, Reconstructing};
 pub use machine::{Sizes, Sync};
 pub(super) use mempool::MempoolSync;
 pub(super) use peer::Obstacle;

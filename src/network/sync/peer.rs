@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::constants::{WITHHOLD_TIMEOUT, stall_timeout};
+use super::constants::{WITHHOLD_TIMEOUT, retry_after, stall_timeout};
 use super::presync::HeadersPresync;
 use super::types::PeerStatus;
 use crate::network::limits;
@@ -14,8 +14,12 @@ const CLAIM_GRACE: Duration = Duration::from_secs(15);
 /// How long a refuted claim is ignored. Afterwards the peer may have the headers, or we may have
 /// reconsidered an invalid block.
 const REFUTED_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a chain that continues in the future is not requested again.
-const FUTURE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a claim is ignored that may be honest: its chain continues in the future, or the peer
+/// may have left it just before it responded. This exceeds a round trip, for the new status.
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Consecutive empty responses after which a peer is assumed to have only what its status reports.
+/// The retries before that take 0.75 s, for peers that do not report each new tip.
+const MAX_EMPTY: u32 = 5;
 /// Consecutive stalls and failures after which a peer counts as not delivering.
 const MAX_STALLS: u32 = 3;
 /// Maximum doublings of [`REFUTED_TIMEOUT`] before a withholding peer is retried.
@@ -56,8 +60,24 @@ pub(super) enum NextHeaders {
 pub(super) struct Refuted {
     pub(super) claim: BlockHash,
     pub(super) until: Duration,
-    /// Whether the claimed chain contains a block marked invalid, which the operator can undo.
-    pub(super) on_invalid: bool,
+}
+
+/// What a peer claimed when we sent our latest headers request. The response says nothing about a
+/// claim that arrived later, because the peer may have built it before it had those blocks.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct RequestedClaim {
+    pub(super) status: PeerStatus,
+    /// Whether the claim was unproven and had more work than the sync target.
+    pub(super) is_better: bool,
+}
+
+/// The last header that a peer has sent of a chain with a block marked invalid. Later requests
+/// continue after it, so that each new block of that chain costs only its own header.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct InvalidChain {
+    pub(super) last: BlockHash,
+    /// When the chain is downloaded and validated again.
+    until: Duration,
 }
 
 /// Why we do not follow a peer's chain although it has more work.
@@ -96,19 +116,26 @@ pub(super) struct Peer {
     pub(super) next: NextHeaders,
     /// Presync state, while the peer's chain has not shown enough work to be stored.
     pub(super) presync: Option<Box<HeadersPresync>>,
-    pub(super) refuted: Option<Refuted>,
+    /// `None` if a manual change of the invalid flags has outdated the request.
+    pub(super) requested_claim: Option<RequestedClaim>,
+    refuted: Option<Refuted>,
+    /// Whether the peer's headers have contradicted a claim since it last proved a better chain.
+    pub(super) is_contradicted: bool,
+    /// Until when, and up to which work, claims are ignored because the chain would not be stored.
+    low_work: Option<(Duration, Work)>,
+    pub(super) invalid_chain: Option<InvalidChain>,
     /// Consecutive responses with unconnecting headers.
     pub(super) unconnected: u32,
     /// Consecutive stalls and failures.
     pub(super) stalls: u32,
     /// No request is sent before this time.
     pub(super) paused_until: Duration,
-    /// Whether the latest backoff was caused by a block marked invalid.
-    on_invalid: bool,
-    /// When that backoff was last shortened because the block may have been reconsidered.
-    reconsidered_at: Option<Duration>,
     /// Consecutive responses with none of the requested blocks.
-    pub(super) empty: u32,
+    empty: u32,
+    /// After such a response, no blocks are requested before this time or the peer's next tip.
+    pub(super) retry_at: Duration,
+    /// Whether a slow response has come to nothing. The peer is then not granted more time again.
+    pub(super) is_unreliable: bool,
     /// Since when the peer has delivered none of the requested blocks of its own chain.
     undelivered_since: Option<Duration>,
     /// How many times in a row the peer was found to be withholding blocks.
@@ -136,13 +163,17 @@ impl Peer {
             header_state: HeaderState::Idle,
             next: NextHeaders::IfBetter,
             presync: None,
+            requested_claim: None,
             refuted: None,
+            is_contradicted: false,
+            low_work: None,
+            invalid_chain: None,
             unconnected: 0,
             stalls: 0,
             paused_until: Duration::ZERO,
-            on_invalid: false,
-            reconsidered_at: None,
             empty: 0,
+            retry_at: Duration::ZERO,
+            is_unreliable: false,
             undelivered_since: None,
             delivered_at: None,
             withheld: 0,
@@ -169,40 +200,64 @@ impl Peer {
         self.refuted.is_none() && !shown && claimed.work > work
     }
 
-    /// Records that the peer's headers do not support its claim.
-    pub(super) fn refute(&mut self, now: Duration, on_invalid: bool) {
+    /// Ignores the peer's claim after an invalid response.
+    pub(super) fn refute(&mut self, now: Duration) {
         self.presync = None;
         self.refuted = Some(Refuted {
             claim: self.claimed.best_hash,
             until: now + REFUTED_TIMEOUT,
-            on_invalid,
         });
     }
 
-    /// Pauses requests to a peer whose chain has too little work. Otherwise each new tip would
-    /// trigger a presync of the whole chain.
-    pub(super) fn wait_for_more(&mut self, now: Duration) {
-        self.obstacle = Some(Obstacle::LowWork);
-        self.paused_until = self.paused_until.max(now + REFUTED_TIMEOUT);
+    /// Ignores the claim that the latest headers request was to prove, unless the peer has made
+    /// another since. `may_be_honest` selects the short timeout.
+    pub(super) fn refute_requested(&mut self, now: Duration, may_be_honest: bool) {
+        self.presync = None;
+        let claim = self.claimed.best_hash;
+        let requested = self.requested_claim.map(|it| it.status.best_hash);
+        if requested == Some(claim) {
+            let timeout = if may_be_honest {
+                RECHECK_TIMEOUT
+            } else {
+                REFUTED_TIMEOUT
+            };
+            let until = now + timeout;
+            self.refuted = Some(Refuted { claim, until });
+        }
     }
 
-    /// Backs off from a peer whose chain contains a block marked invalid.
-    pub(super) fn found_on_invalid(&mut self, now: Duration) {
-        self.refute(now, true);
-        self.back_off(now);
-        self.on_invalid = true;
+    /// Ignores claims of at most `min_work`, for a peer whose chain has too little. Otherwise each
+    /// new tip would trigger a presync of the whole chain.
+    pub(super) fn wait_for_more(&mut self, now: Duration, min_work: Work) {
+        self.obstacle = Some(Obstacle::LowWork);
+        self.low_work = Some((now + REFUTED_TIMEOUT, min_work));
+    }
+
+    /// Whether a headers request can be sent now.
+    pub(super) fn may_request_headers(&self, now: Duration) -> bool {
+        let is_low = |(until, min_work)| now < until && self.claimed.work <= min_work;
+        matches!(self.header_state, HeaderState::Idle)
+            && self.paused_until <= now
+            && !self.low_work.is_some_and(is_low)
+    }
+
+    /// Records that the peer's chain up to `last` contains a block marked invalid. There is no
+    /// backoff, so that the peer is followed as soon as it leaves that chain.
+    pub(super) fn found_on_invalid(&mut self, now: Duration, last: BlockHash) {
+        if self.requested_claim.is_none() {
+            return;
+        }
+        self.refute_requested(now, false);
+        let until = self.invalid_chain.map(|chain| chain.until);
+        let until = until.unwrap_or(now + REFUTED_TIMEOUT);
+        self.invalid_chain = Some(InvalidChain { last, until });
         self.obstacle = Some(Obstacle::InvalidBlock);
     }
 
     /// Ignores for a while the claim of a peer whose chain continues in the future. There is no
     /// backoff, so that the blocks before that point are downloaded.
     pub(super) fn found_in_future(&mut self, now: Duration) {
-        self.presync = None;
-        self.refuted = Some(Refuted {
-            claim: self.claimed.best_hash,
-            until: now + FUTURE_TIMEOUT,
-            on_invalid: false,
-        });
+        self.refute_requested(now, true);
         self.obstacle = Some(Obstacle::FutureBlock);
     }
 
@@ -212,24 +267,24 @@ impl Peer {
         self.obstacle.or(is_silent.then_some(Obstacle::Undelivered))
     }
 
-    /// Shortens the backoff of a peer on an invalid chain, because the block may have been
-    /// reconsidered. This happens at most once a minute, since our chain may simply have grown and
-    /// each retry downloads up to 2,000 headers.
-    pub(super) fn reconsider(&mut self, now: Duration) {
-        self.refuted = self.refuted.filter(|refuted| !refuted.on_invalid);
-        let is_time = self
-            .reconsidered_at
-            .is_none_or(|at| now >= at + REFUTED_TIMEOUT);
-        if self.on_invalid && is_time {
-            self.reconsidered_at = Some(now);
-            self.paused_until = self.paused_until.min(now + stall_timeout(0));
-        }
+    /// Discards what was concluded from the invalid flags, which the operator has changed.
+    pub(super) fn on_validity_changed(&mut self, is_invalid: impl Fn(&BlockHash) -> bool) {
+        let is_valid = |status: &PeerStatus| !is_invalid(&status.best_hash);
+        self.proven = self.proven.filter(is_valid);
+        self.sent = self.sent.filter(is_valid);
+        self.requested_claim = None;
+        self.refuted = None;
+        self.low_work = None;
+        self.invalid_chain = None;
     }
 
     /// Starts the grace period for a claim of more work than `target`, and expires an old
     /// refutation.
     pub(super) fn check_claim(&mut self, now: Duration, target: Work) {
         self.refuted = self.refuted.filter(|refuted| now < refuted.until);
+        if matches!(self.header_state, HeaderState::Idle) {
+            self.invalid_chain = self.invalid_chain.filter(|chain| now < chain.until);
+        }
         if self.claims_above(target) {
             self.credit_until.get_or_insert(now + CLAIM_GRACE);
         }
@@ -243,10 +298,11 @@ impl Peer {
     /// Records the peer's latest status.
     pub(super) fn claim(&mut self, status: PeerStatus) {
         // A tip loses work only when the peer invalidates a block, perhaps the same one as we did.
-        if self.on_invalid && status.work < self.claimed.work {
-            self.on_invalid = false;
+        if self.invalid_chain.is_some() && status.work < self.claimed.work {
             self.obstacle = None;
-            (self.stalls, self.paused_until) = (0, Duration::ZERO);
+        }
+        if status.best_hash != self.claimed.best_hash {
+            (self.empty, self.retry_at) = (0, Duration::ZERO);
         }
         self.claimed = status;
         self.refuted = self.refuted.filter(|old| old.claim == status.best_hash);
@@ -261,6 +317,7 @@ impl Peer {
         if self.proven.is_none_or(|proven| status.work > proven.work) {
             self.proven = Some(status);
             self.credit_until = None;
+            self.is_contradicted = false;
         }
     }
 
@@ -287,8 +344,23 @@ impl Peer {
         }
     }
 
+    /// Records a response with none of the requested blocks. This is not misbehavior: a peer relays
+    /// an announcement before it has the block, and may leave a chain after sending its headers.
+    pub(super) fn has_sent_nothing(&mut self, now: Duration, target: &BlockHash) {
+        self.retry_at = now + retry_after(self.empty);
+        self.empty = self.empty.saturating_add(1);
+        let is_unclaimed = |proven: PeerStatus| proven.work > self.claimed.work;
+        if self.empty >= MAX_EMPTY && self.proven.is_some_and(is_unclaimed) {
+            // The peer's next status will say when it has more.
+            (self.proven, self.sent, self.latest) = (None, None, None);
+            self.undelivered_since = None;
+        }
+        self.failed_to_send(now, target);
+    }
+
     /// Records that the peer delivered a block.
     pub(super) fn has_delivered(&mut self, now: Duration) {
+        (self.empty, self.stalls) = (0, 0);
         self.delivered_at = Some(now);
         self.undelivered_since = None;
         self.withheld = 0;
@@ -321,6 +393,5 @@ impl Peer {
     pub(super) fn back_off(&mut self, now: Duration) {
         self.paused_until = self.paused_until.max(now + stall_timeout(self.stalls));
         self.stalls = self.stalls.saturating_add(1);
-        self.on_invalid = false;
     }
 }

@@ -195,6 +195,11 @@ impl HeadersPresync {
         }
     }
 
+    /// The chain work that the headers must exceed.
+    pub(super) const fn min_work(&self) -> Work {
+        self.min_work
+    }
+
     /// Whether the work is proven and all headers are released. Later headers can be stored
     /// directly.
     pub const fn is_done(&self) -> bool {

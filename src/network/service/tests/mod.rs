@@ -2,6 +2,7 @@
 
 mod controls;
 mod stalls;
+mod tip_reports;
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -14,6 +15,7 @@ use crate::chain::testing::TestChain;
 use crate::mempool::testing::Running;
 use crate::network::testing::ms;
 use crate::network::{BanTarget, Controls, NetworkConfig, NetworkHandle, PeerInfo};
+use crate::primitives::BlockHash;
 
 /// Upper bound on every wait, to turn a hang into a failure.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -40,7 +42,14 @@ impl Node {
     }
 
     fn start(allowed: Option<Vec<AllowedPeer>>, change: impl FnOnce(&mut NetworkConfig)) -> Self {
-        let chain = TestChain::new();
+        Self::over(TestChain::new(), allowed, change)
+    }
+
+    fn over(
+        chain: TestChain,
+        allowed: Option<Vec<AllowedPeer>>,
+        change: impl FnOnce(&mut NetworkConfig),
+    ) -> Self {
         let handle = chain.handle().clone();
         let mempool = Running::over(&chain);
         let dir = TempDir::new().unwrap();

@@ -5,8 +5,8 @@ use super::peer::Behavior;
 use super::simulation::Simulation;
 use crate::network::sync::Event;
 
-/// Each new tip on an invalid chain doubles the peer's backoff, up to a minute. After
-/// `reconsiderblock`, the node must not wait out that backoff.
+/// A claim on an invalid chain is ignored for a minute. After `reconsiderblock`, the node must not
+/// wait that out.
 ///
 /// ```text
 /// genesis ── a1 ── a2 ── a3 (invalid) ── a4 ── a5 ── … a12   (one more every 70 s)
@@ -87,4 +87,45 @@ fn peer_that_leaves_the_invalid_chain_is_followed_promptly() {
     sim.event(Event::PeerStatus { peer, status });
     sim.run(sim.now + 6_000);
     assert_eq!(sim.tip(), (59, new[58].hash()));
+}
+
+/// However long the peer has been on an invalid chain, its move to a valid one is followed at once.
+///
+/// ```text
+/// genesis ── a1 (invalid) … a20    (the peer's, one more every second)
+///        └── b1 … b30              (then this)
+/// ```
+#[test]
+fn peer_that_moves_to_a_longer_valid_chain_is_followed_at_once() {
+    let mut sim = Simulation::new();
+    let (old, new) = (branch(&[], 1, 20), branch(&[], 2, 30));
+    sim.own(&old[..1]);
+    sim.invalidate(old[0].hash());
+    let peer = sim.connect(1, old[..1].to_vec(), Behavior::Honest);
+    for length in 2..=20 {
+        sim.run(sim.now + 1_000);
+        sim.set_chain(peer, &old[..length]);
+    }
+    sim.run(sim.now + 1_000);
+    assert_eq!(
+        sim.peers[&peer].headers_sent, 20,
+        "each header is sent once"
+    );
+    sim.set_chain(peer, &new);
+    sim.run(sim.now + 1_000);
+    assert_eq!(sim.tip(), (30, new[29].hash()));
+}
+
+#[test]
+fn peer_is_not_penalized_for_blocks_that_are_invalidated_in_transit() {
+    let mut sim = Simulation::new();
+    let chain = branch(&[], 1, 3);
+    let peer = sim.connect(1, chain.clone(), Behavior::Honest);
+    sim.peers.get_mut(&peer).unwrap().delay = 1_000;
+    sim.run(500);
+    assert_eq!(sim.requested[&peer], 3);
+    sim.make_invalid(chain[0].hash());
+    sim.invalidate(chain[0].hash());
+    sim.run(5_000);
+    assert_eq!((sim.tip().0, sim.misbehaviors), (0, Vec::new()));
 }

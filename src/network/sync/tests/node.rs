@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::consensus::{BLOCK_VERSION, ChainSpec, HeaderChain, Retarget, required_bits};
 use crate::network::limits::MISSING_WINDOW;
-use crate::network::sync::{CandidateTips, ChainSnapshot};
+use crate::network::sync::{CandidateTips, ChainSnapshot, PeerStatus};
 use crate::primitives::{BlockHash, BlockHeader, MerkleRoot, Work};
 
 /// The Unix time on all nodes, later than every header's timestamp.
@@ -124,6 +124,15 @@ impl Node {
         self.chain_of(hash).map(HeaderChain::work)
     }
 
+    /// The chain that ends at a known header.
+    pub(super) fn status_at(&self, hash: BlockHash) -> PeerStatus {
+        PeerStatus {
+            best_hash: hash,
+            best_height: self.height(&hash).unwrap(),
+            work: self.work(&hash).unwrap(),
+        }
+    }
+
     /// Stores a valid header. Returns false if its parent is unknown.
     pub(super) fn add(&mut self, header: &BlockHeader) -> bool {
         let Some(mut chain) = self.chain_of(&header.prev_block).cloned() else {
@@ -151,6 +160,12 @@ impl Node {
         let best = best_of(&|_| true);
         let tip = best_of(&|end| *end == self.genesis || self.bodies.contains(end));
         (self.best, self.tip) = (best, tip);
+    }
+
+    /// Whether a block or one of its ancestors is marked invalid.
+    pub(super) fn is_invalid(&self, hash: &BlockHash) -> bool {
+        let chain = self.chain(*hash);
+        chain.iter().any(|hash| self.invalid.contains(hash))
     }
 
     /// Clears all invalid marks.
@@ -183,10 +198,7 @@ impl Node {
     pub(super) fn goal(&self, tips: &CandidateTips) -> BlockHash {
         let had = tips.had.iter();
         had.filter(|end| self.work(end) > self.work(&self.tip))
-            .filter(|end| {
-                let chain = self.chain(**end);
-                !chain.iter().any(|hash| self.invalid.contains(hash))
-            })
+            .filter(|end| !self.is_invalid(end))
             .filter(|end| {
                 let absent = |hash: &BlockHash| !self.bodies.contains(hash);
                 !tips.is_unavailable(|| self.chain(**end).into_iter().find(absent))

@@ -8,9 +8,10 @@ use super::peer::{Behavior, SimPeer};
 use crate::consensus::ChainSpec;
 use crate::network::sync::{
     Action, BlockValidationResult, CandidateTips, Event, HeadersPresync, HeadersValidationResult,
-    PeerKey, PeerStatus, PresyncError, PresyncOutcome, RequestFailure, RequestId, Sync,
-    SyncMisbehavior, check_headers_work,
+    PeerKey, PeerStatus, PresyncError, PresyncOutcome, Reconstructing, RequestFailure, RequestId,
+    Sync, SyncMisbehavior, check_headers_work,
 };
+use crate::network::testing::ms;
 use crate::primitives::{Block, BlockHash, BlockHeader, Work};
 
 /// The node under test, its peers and the event queue.
@@ -103,6 +104,8 @@ impl Simulation {
     /// Simulates `invalidateblock`.
     pub(super) fn invalidate(&mut self, hash: BlockHash) {
         self.node.invalidate(hash);
+        self.sync
+            .on_validity_changed(|hash| self.node.is_invalid(hash));
         let snapshot = self.node.snapshot(&self.tips);
         self.event(Event::Facts(snapshot));
     }
@@ -111,6 +114,7 @@ impl Simulation {
     pub(super) fn reconsider(&mut self) {
         self.invalid_bodies.clear();
         self.node.reconsider();
+        self.sync.on_validity_changed(|_| false);
         let snapshot = self.node.snapshot(&self.tips);
         self.event(Event::Facts(snapshot));
     }
@@ -135,6 +139,27 @@ impl Simulation {
         self.peers.insert(key, peer);
         self.event(Event::PeerStatus { peer: key, status });
         key
+    }
+
+    /// Replaces a peer's chain, and delivers its new status.
+    pub(super) fn set_chain(&mut self, peer: PeerKey, chain: &[BlockHeader]) {
+        let sender = self.peers.get_mut(&peer).unwrap();
+        sender.chain = chain.to_vec();
+        sender.heights.clear();
+        let status = sender.status(&self.node.spec);
+        self.event(Event::PeerStatus { peer, status });
+    }
+
+    /// Stores a header that a peer has gossiped.
+    pub(super) fn relay_header(&mut self, peer: PeerKey, header: &BlockHeader) {
+        assert!(self.node.add(header));
+        let status = self.node.status_at(header.hash());
+        self.event(Event::PeerHas { peer, status });
+    }
+
+    pub(super) fn set_reconstructions(&mut self, list: Vec<Reconstructing>) {
+        let actions = self.sync.set_reconstructions(ms(self.now), list);
+        self.act(actions);
     }
 
     pub(super) fn disconnect(&mut self, key: PeerKey) {
@@ -276,14 +301,7 @@ impl Simulation {
                 for header in &store {
                     assert!(self.node.add(header));
                 }
-                let has = store.last().map(|last| {
-                    let hash = last.hash();
-                    PeerStatus {
-                        best_hash: hash,
-                        best_height: self.node.height(&hash).unwrap(),
-                        work: self.node.work(&hash).unwrap(),
-                    }
-                });
+                let has = store.last().map(|last| self.node.status_at(last.hash()));
                 (HeadersValidationResult::Accepted, presync, has)
             }
             Err(result) => (result, None, None),

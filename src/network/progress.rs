@@ -1,0 +1,132 @@
+//! Decides whether a response is still arriving, from the bytes received so far.
+//!
+//! Each byte extends a deadline by the time that it takes at a minimum rate. A slow link therefore
+//! keeps its download, while a peer that sends a few bytes now and then does not.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use super::limits::STALL_TIMEOUT;
+
+/// Sending time of one byte on the slowest link whose download is not given to another peer as well
+/// (64 kbit/s). With a lower rate, a peer could delay a block for less effort.
+const SLOWEST_BYTE: Duration = Duration::from_micros(125);
+/// How far received bytes can extend a deadline. A download that stops is noticed after this long.
+const MAX_CREDIT: Duration = Duration::from_secs(4);
+/// Longest round trip that is added to a deadline, since a peer can delay its pings at will. This is
+/// also the longest that link shaping allows.
+const MAX_ROUND_TRIP: Duration = Duration::from_secs(4);
+/// Longest time for which a download keeps other peers from being tried: 1 MB at 133 kbit/s.
+const MAX_EXCLUSIVE: Duration = Duration::from_secs(60);
+/// Bytes from which a response is more than an empty one.
+const MIN_PAYLOAD: usize = 4 << 10;
+
+/// The bytes of one response that have been received, shared between the codec and the event loop.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ReceivedBytes(Arc<AtomicUsize>);
+
+impl ReceivedBytes {
+    pub(crate) fn add(&self, bytes: usize) {
+        self.0.fetch_add(bytes, Ordering::Relaxed);
+    }
+}
+
+/// A response that is arriving in time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Progress {
+    /// When the request counts as stalled, unless more of the response arrives.
+    pub(crate) until: Duration,
+    /// Whether a payload has begun to arrive. Otherwise the request is only within its round trip.
+    pub(crate) is_receiving: bool,
+}
+
+/// Follows the response to one request.
+#[derive(Debug)]
+pub(crate) struct ResponseMeter {
+    counter: ReceivedBytes,
+    received: usize,
+    requested_at: Duration,
+    received_at: Option<Duration>,
+    /// The deadline that the received bytes have earned, without the round trip.
+    due: Duration,
+}
+
+impl ResponseMeter {
+    pub(crate) fn new(now: Duration, counter: ReceivedBytes) -> Self {
+        Self {
+            counter,
+            received: 0,
+            requested_at: now,
+            received_at: None,
+            due: now + STALL_TIMEOUT,
+        }
+    }
+
+    /// Accounts for the bytes that have arrived since the last call. Returns `None` if the response
+    /// is behind. Flow control pauses a response for a `round_trip` at a time.
+    pub(crate) fn update(&mut self, now: Duration, round_trip: Duration) -> Option<Progress> {
+        let total = self.counter.0.load(Ordering::Relaxed);
+        let new = total - std::mem::replace(&mut self.received, total);
+        if new > 0 {
+            // The length prefix arrives long before the first full frame does on a slow link.
+            let is_first = self.received_at.replace(now).is_none();
+            let base = if is_first { now + STALL_TIMEOUT } else { now };
+            let earned = SLOWEST_BYTE.saturating_mul(u32::try_from(new).unwrap_or(u32::MAX));
+            self.due = (self.due.max(base) + earned).min(now + MAX_CREDIT);
+        }
+        let until = self.due + round_trip.min(MAX_ROUND_TRIP);
+        let until = until.min(self.requested_at + MAX_EXCLUSIVE);
+        (now < until).then_some(Progress {
+            until,
+            is_receiving: total >= MIN_PAYLOAD,
+        })
+    }
+
+    /// When bytes last arrived, as of the latest [`Self::update`].
+    pub(crate) const fn received_at(&self) -> Option<Duration> {
+        self.received_at
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::network::testing::ms;
+
+    /// The time in ms at which a response is first behind, if `arrives` gives the bytes of each tick.
+    fn behind_at(round_trip: u64, arrives: impl Fn(u64) -> usize) -> Option<u64> {
+        let counter = ReceivedBytes::default();
+        let mut meter = ResponseMeter::new(ms(0), counter.clone());
+        (0..1_000).map(|tick| tick * 100).find(|now| {
+            counter.add(arrives(*now));
+            meter.update(ms(*now), ms(round_trip)).is_none()
+        })
+    }
+
+    #[test]
+    fn silent_peer_is_behind_after_two_seconds_and_a_bounded_round_trip() {
+        assert_eq!(behind_at(0, |_| 0), Some(2_000));
+        assert_eq!(behind_at(4_000, |_| 0), Some(6_000));
+        assert_eq!(behind_at(9_000, |_| 0), Some(6_000));
+    }
+
+    #[test]
+    fn slow_link_is_in_time_for_a_minute() {
+        // A Yamux frame every 1.3 s is 100 kbit/s.
+        let frames = |now: u64| usize::from(now % 1_300 == 1_200) * (16 << 10);
+        assert_eq!(behind_at(0, frames), Some(60_000));
+    }
+
+    #[test]
+    fn p05_few_bytes_at_a_time_earn_nothing() {
+        let trickle = |now: u64| usize::from(now % 500 == 0) * 100;
+        assert_eq!(behind_at(0, trickle), Some(2_100));
+    }
+
+    #[test]
+    fn p05_response_that_stops_is_behind_within_four_seconds() {
+        let burst = |now: u64| usize::from(now == 100) * (1 << 20);
+        assert_eq!(behind_at(0, burst), Some(4_100));
+    }
+}

@@ -1,0 +1,64 @@
+//! The timeout of a message in transit, which moves as its bytes are transferred.
+
+use std::io;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout_at};
+
+/// Sending time of one byte at the lowest rate at which a transfer goes on: 4 kbit/s, so that two
+/// transfers can share the slowest shaped link. A lower rate would let a peer hold memory longer.
+const SLOWEST_BYTE: Duration = Duration::from_millis(2);
+/// How far transferred bytes can extend a deadline.
+const MAX_CREDIT: Duration = Duration::from_secs(30);
+
+/// When a transfer times out, unless more of it is done by then.
+#[derive(Debug)]
+pub(super) struct Deadline(Instant);
+
+impl Deadline {
+    pub(super) fn after(timeout: Duration) -> Self {
+        Self(Instant::now() + timeout)
+    }
+
+    /// Awaits one read or write, which returns its number of bytes, and extends the deadline.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::TimedOut`] at the deadline, or the error of `step`.
+    pub(super) async fn transfer(
+        &mut self,
+        step: impl Future<Output = io::Result<usize>>,
+    ) -> io::Result<usize> {
+        let bytes = timeout_at(self.0, step).await??;
+        let earned = SLOWEST_BYTE.saturating_mul(u32::try_from(bytes).unwrap_or(u32::MAX));
+        self.0 = (self.0 + earned).min(Instant::now() + MAX_CREDIT);
+        Ok(bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::network::testing::ms;
+
+    /// Runs up to 30 steps of 20 ms and `bytes` each, with an initial timeout of 200 ms.
+    async fn transfer(bytes: usize) -> io::Result<()> {
+        let mut deadline = Deadline::after(ms(200));
+        for _ in 0..30 {
+            let step = async {
+                sleep(ms(20)).await;
+                Ok(bytes)
+            };
+            deadline.transfer(step).await?;
+        }
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn transfer_outlasts_its_timeout_only_while_it_makes_progress() {
+        assert!(transfer(16 << 10).await.is_ok());
+        let error = transfer(1).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+    }
+}

@@ -1,0 +1,108 @@
+//! Sync tests in which an honest peer's tip changes while a request is in flight.
+
+use super::node::{branch, flat, work};
+use super::peer::Behavior;
+use super::simulation::Simulation;
+use crate::network::sync::{Event, PeerStatus, SyncMisbehavior};
+
+/// The response was built before the peer had the blocks of its next status, and arrives after it.
+#[test]
+fn status_that_overtakes_a_headers_response_is_followed_at_once() {
+    let mut sim = Simulation::new();
+    let chain = branch(&[], 1, 101);
+    let peer = sim.connect(1, chain[..75].to_vec(), Behavior::Honest);
+    sim.set_chain(peer, &chain);
+    sim.run(500);
+    assert_eq!(sim.tip().0, 101);
+    assert_eq!(sim.misbehaviors, []);
+}
+
+/// The same race, when an orphan announcement has caused the request and the response is empty.
+#[test]
+fn status_that_overtakes_an_empty_response_is_followed_at_once() {
+    let mut sim = Simulation::new();
+    let peer = sim.connect(1, Vec::new(), Behavior::Honest);
+    sim.event(Event::UnknownParent { peer });
+    sim.set_chain(peer, &branch(&[], 1, 26));
+    sim.run(500);
+    assert_eq!(sim.tip().0, 26);
+    assert_eq!(sim.misbehaviors, []);
+}
+
+/// The peer reports a tip, invalidates it before our request arrives, and then reconsiders it, so
+/// that its status never changes.
+#[test]
+fn claim_that_is_contradicted_once_is_checked_again_without_a_penalty() {
+    let mut sim = Simulation::new();
+    let peer = sim.connect(1, Vec::new(), Behavior::Honest);
+    let chain = branch(&[], 1, 20);
+    let status = PeerStatus {
+        best_hash: chain[19].hash(),
+        best_height: 20,
+        work: work(20),
+    };
+    sim.event(Event::PeerStatus { peer, status });
+    sim.peers.get_mut(&peer).unwrap().chain = chain;
+    sim.run(6_000);
+    assert_eq!(sim.tip().0, 20);
+    assert_eq!(sim.misbehaviors, []);
+}
+
+/// P16: changing the claim while each request is in flight must not avoid the penalty.
+#[test]
+fn p16_false_claims_that_keep_changing_are_penalized() {
+    let mut sim = Simulation::new();
+    let liar = sim.connect(1, Vec::new(), Behavior::Claims(1_000));
+    let mut status = sim.peers[&liar].status(&flat());
+    for header in branch(&[], 9, 20) {
+        status.best_hash = header.hash();
+        sim.event(Event::PeerStatus { peer: liar, status });
+        sim.run(sim.now + 30);
+    }
+    let penalty = (liar, SyncMisbehavior::FalseClaim);
+    assert!(sim.misbehaviors.len() >= 10, "{:?}", sim.misbehaviors);
+    assert!(sim.misbehaviors.iter().all(|found| *found == penalty));
+}
+
+/// The peer sends headers, and invalidates their blocks before we request them.
+///
+/// ```text
+/// genesis ── a1 … a50    (headers only)
+///        └── b1 … b30    (the peer's new chain)
+/// ```
+#[test]
+fn peer_that_leaves_its_chain_during_the_download_is_followed_promptly() {
+    let mut sim = Simulation::new();
+    let peer = sim.connect(1, branch(&[], 1, 50), Behavior::Honest);
+    let shorter = branch(&[], 2, 30);
+    sim.set_chain(peer, &shorter);
+    sim.run(5_000);
+    assert_eq!(sim.tip(), (30, shorter[29].hash()));
+    assert_eq!(sim.misbehaviors, []);
+}
+
+/// A peer at the end of a slow link relays a header minutes before it has the block.
+#[test]
+fn block_is_fetched_as_soon_as_the_peer_that_relayed_it_reports_it() {
+    let mut sim = Simulation::new();
+    let chain = branch(&[], 1, 1);
+    let peer = sim.connect(1, Vec::new(), Behavior::Honest);
+    sim.relay_header(peer, &chain[0]);
+    sim.run(50_000);
+    assert!(sim.requested[&peer] <= 5, "{:?}", sim.requested);
+    sim.set_chain(peer, &chain);
+    sim.run(sim.now + 200);
+    assert_eq!(sim.tip().0, 1);
+}
+
+#[test]
+fn peer_is_followed_as_soon_as_it_reaches_the_minimum_work() {
+    let mut sim = Simulation::new();
+    sim.minimum = work(50);
+    let chain = branch(&[], 1, 60);
+    let peer = sim.connect(1, chain[..20].to_vec(), Behavior::Honest);
+    sim.run(1_000);
+    sim.set_chain(peer, &chain);
+    sim.run(2_000);
+    assert_eq!(sim.tip().0, 60);
+}

@@ -1,0 +1,98 @@
+//! Sync tests with responses that take long to arrive.
+
+use super::node::branch;
+use super::peer::Behavior;
+use super::simulation::Simulation;
+use crate::network::progress::Progress;
+use crate::network::sync::{PeerKey, Reconstructing};
+use crate::network::testing::ms;
+
+/// Connects a peer with `length` blocks, and lets its block responses take `delay` ms.
+fn connect_slow(sim: &mut Simulation, behavior: Behavior, length: usize, delay: u64) -> PeerKey {
+    let peer = sim.connect(1, branch(&[], 1, length), behavior);
+    sim.peers.get_mut(&peer).unwrap().delay = delay;
+    sim.run(sim.now + 200);
+    peer
+}
+
+/// Runs until `until`, and reports that the responses of `peer` are arriving.
+fn run_arriving(sim: &mut Simulation, peer: PeerKey, until: u64) {
+    while sim.now < until {
+        let progress = Progress {
+            until: ms(sim.now + 2_000),
+            is_receiving: true,
+        };
+        for (request, _) in sim.in_flight.iter().filter(|(_, to)| **to == peer) {
+            sim.sync.on_progress(ms(sim.now), *request, progress);
+        }
+        sim.run(sim.now + 100);
+    }
+}
+
+#[test]
+fn arriving_block_is_not_requested_from_another_peer() {
+    let mut sim = Simulation::new();
+    let slow = connect_slow(&mut sim, Behavior::Honest, 1, 19_000);
+    let other = sim.connect(2, branch(&[], 1, 1), Behavior::Honest);
+    run_arriving(&mut sim, slow, 20_000);
+    assert_eq!(sim.tip().0, 1);
+    assert_eq!(sim.requested[&slow], 1);
+    assert!(!sim.requested.contains_key(&other));
+}
+
+/// P5.
+#[test]
+fn p05_block_that_stops_arriving_is_requested_from_another_peer() {
+    let mut sim = Simulation::new();
+    let slow = connect_slow(&mut sim, Behavior::WithholdsBlocks, 1, 0);
+    sim.connect(2, branch(&[], 1, 1), Behavior::Honest);
+    run_arriving(&mut sim, slow, 10_000);
+    assert_eq!(sim.tip().0, 0);
+    sim.run(12_200);
+    assert_eq!(sim.tip().0, 1);
+}
+
+/// P5: a slow response without the block delays a node once.
+#[test]
+fn p05_peer_whose_slow_response_was_useless_gets_no_more_time() {
+    let mut sim = Simulation::new();
+    let slow = connect_slow(&mut sim, Behavior::SendsNoBlocks, 1, 10_000);
+    run_arriving(&mut sim, slow, 11_000);
+    assert_eq!(sim.requested[&slow], 2);
+    sim.connect(2, branch(&[], 1, 1), Behavior::Honest);
+    run_arriving(&mut sim, slow, 13_500);
+    assert_eq!(sim.tip().0, 1);
+}
+
+/// The block counts as withheld after 40 s, and its chain is a sync target again a minute later.
+#[test]
+fn block_that_arrives_after_it_counted_as_withheld_is_kept() {
+    for delay in [70_000, 130_000] {
+        let mut sim = Simulation::new();
+        let slow = connect_slow(&mut sim, Behavior::Honest, 1, delay);
+        sim.run(delay + 1_000);
+        assert_eq!((sim.tip().0, sim.requested[&slow]), (1, 1), "{delay} ms");
+    }
+}
+
+#[test]
+fn block_under_reconstruction_is_requested_only_from_others_and_after_a_stall() {
+    let mut sim = Simulation::new();
+    let (chain, announcer) = (branch(&[], 1, 1), PeerKey(1));
+    let reconstructing = |is_exclusive| {
+        vec![Reconstructing {
+            block: chain[0].hash(),
+            peer: announcer,
+            is_exclusive,
+        }]
+    };
+    sim.set_reconstructions(reconstructing(true));
+    sim.connect(1, chain.clone(), Behavior::Honest);
+    let other = sim.connect(2, chain.clone(), Behavior::Honest);
+    sim.run(20_000);
+    assert!(sim.requested.is_empty());
+    sim.set_reconstructions(reconstructing(false));
+    sim.run(20_100);
+    assert_eq!(sim.tip().0, 1);
+    assert_eq!(Vec::from_iter(sim.requested), [(other, 1)]);
+}
