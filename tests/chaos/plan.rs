@@ -167,13 +167,15 @@ impl Plan {
 
     fn burst(&mut self) -> Option<Step> {
         let node = self.miner()?;
-        // About 100 blocks take as long to mine as to relay, so announcements and sync overlap.
+        // In a burst of about 100 blocks, announcements and sync overlap. Such bursts take most of
+        // a walk's CPU time, so they are common only on lines, where a lost tip stalls nodes.
+        let is_line = self.layout.topology.graph == Graph::Line;
         let sizes = [
-            (25, 1..=1),
-            (27, 2..=12),
-            (10, 13..=79),
-            (34, 80..=130),
-            (4, 131..=500),
+            (30, 1..=1),
+            (40, 2..=12),
+            (8, 13..=79),
+            (if is_line { 22 } else { 8 }, 80..=130),
+            (2, 131..=500),
         ];
         let size = self.rng.weighted(&sizes);
         let blocks = self.rng.within(size);

@@ -7,12 +7,13 @@ START=$(date +%s)
 # Block rewards go to private key 1, which no wallet has, so a reorg never takes a wallet's funds.
 KEY=cMahea7zqjxrtgAbB7LSGbcQUr1uX1ojuat9jZodMN87JcbXMTcA
 MINER=mrCDrCybB6J1vRfbwM5hemdJz73FwDBC8r
+MINER_SCRIPT=76a914751e76e8199196d454941c45d1b3a323f1433bd688ac
 
 # q NODE ARGUMENT...
 q() { "$Q" --datadir "$D/node$1" "${@:2}"; }
 
-# field NAME: prints the first string with that key in the JSON on standard input.
-field() { grep -o "\"$1\": *\"[^\"]*" | head -n 1 | cut -d '"' -f 4; }
+# field NAME: prints the first string with that key in the indented JSON on standard input.
+field() { awk -F '"' -v name="$1" '$2 == name && !found++ { print $4 }'; }
 
 # up NODE FLAG...: starts a node, and sets its PID, its peer ID and its multiaddress.
 up() {
@@ -57,13 +58,13 @@ reverse() {
   for ((at = ${#1} - 2; at >= 0; at -= 2)); do printf %s "${1:at:2}"; done
 }
 
-# split NODE TXID VOUT COUNT SATOSHIS ADDRESS: prints a transaction that splits a coin of KEY into
+# split NODE TXID VOUT COUNT SATOSHIS SCRIPT: prints a transaction that splits a coin of KEY into
 # COUNT equal outputs. It is built by hand, because the RPC methods reject a repeated address.
 split() {
   local count output
   count=$(printf %02x "$4")
   (($4 < 253)) || count=fd$(reverse "$(printf %04x "$4")")
-  output=$(reverse "$(printf %016x "$5")")19$(q "$1" rpc validateaddress "$6" | field scriptPubKey)
+  output=$(reverse "$(printf %016x "$5")")19$6
   {
     printf '0200000001%s%s00ffffffff%s' "$(reverse "$2")" "$(reverse "$(printf %08x "$3")")" "$count"
     yes "$output" | head -n "$4" | tr -d '\n'
@@ -86,21 +87,22 @@ broadcast() {
 # large NODE FIRST COUNT: prints transactions of 24 KB each, which spend outputs of STOCK.
 large() {
   local vout
-  for ((vout = $2; vout < $2 + $3; vout++)); do split "$1" "$STOCK" "$vout" 700 100 "$MINER"; done
+  for ((vout = $2; vout < $2 + $3; vout++)); do split "$1" "$STOCK" "$vout" 700 100 "$MINER_SCRIPT"; done
 }
 
 # fund NODES COINS: gives each wallet 40 coins, and makes STOCK, a transaction with COINS outputs.
 # It must happen early, because the subsidy halves every 150 blocks.
 fund() {
-  local node stock
+  local node script stock
   q 1 mine $((101 + $1)) --address "$MINER" >/dev/null || return
-  stock=$(split 1 "$(reward 1 $(($1 + 1)))" 0 "$2" 100000 "$MINER")
+  stock=$(split 1 "$(reward 1 $(($1 + 1)))" 0 "$2" 100000 "$MINER_SCRIPT")
   STOCK=$(q 1 rpc --stdin decoderawtransaction <<<"$stock" | field txid)
   for ((node = 1; node <= $1; node++)); do WALLET[node]=$(q "$node" rpc getnewaddress); done
   {
     echo "$stock"
     for ((node = 1; node <= $1; node++)); do
-      split 1 "$(reward 1 "$node")" 0 40 100000000 "${WALLET[node]}"
+      script=$(q 1 rpc validateaddress "${WALLET[node]}" | field scriptPubKey)
+      split 1 "$(reward 1 "$node")" 0 40 100000000 "$script"
     done
   } | confirm 1 && FUNDED=$(q 1 rpc getblockcount)
 }
