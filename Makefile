@@ -133,6 +133,10 @@ bench-propagation: ## Measure block propagation through ten nodes; QUARRY_BENCH_
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench propagation
 
+bench-slow-link: ## Time a 480 KB block over slow links, and count its bytes; QUARRY_BENCH="200kbit line" selects cases
+	@deploy/setup
+	$(CARGO) bench --profile release --locked --bench slow_link
+
 bench-payments: ## Relay transactions through five nodes; QUARRY_BENCH_RATE (2000, or "most"), QUARRY_BENCH_SECONDS (60)
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench payments

@@ -12,10 +12,13 @@ use crate::client::{list, text};
 /// The counters that must stay 0, and what an increase means.
 const COUNTERS: [(&str, &str); 2] = [
     (
-        "quarry_poll_discoveries_total",
+        "quarry_network_poll_discoveries_total",
         "only the periodic poll revealed a better chain",
     ),
-    ("quarry_peer_penalties_total", "it penalized an honest peer"),
+    (
+        "quarry_network_penalties_total",
+        "it penalized an honest peer",
+    ),
 ];
 
 /// How long after the event a node may count a discovery by the poll.

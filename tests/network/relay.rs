@@ -255,6 +255,49 @@ async fn mempools_sync_across_a_healed_partition() {
     }
 }
 
+/// The origin stops, so that its rebroadcast cannot return the transaction.
+#[tokio::test(flavor = "multi_thread")]
+async fn transaction_evicted_by_invalidateblock_returns_after_reconsiderblock() {
+    let keeper = Node::new(&[]).await;
+    let coins = keeper.mine_coins(0, 1).await;
+    let origin = Node::new(&[&keeper]).await;
+    let node = Node::new(&[&keeper]).await;
+    agree("the common chain", &[&keeper, &origin, &node]).await;
+    let accepted = origin.mempool.submit(pay(coins[0], 1_000), TxSource::Local);
+    accepted.await.expect("the transaction is valid");
+    all_hold("the transaction propagates", 1, &[&keeper, &node]).await;
+    origin.stop().await;
+    let funding = node.chain.reader().hash_at(1).expect("the block is active");
+    node.chain.invalidate_block(funding).await.expect("known");
+    all_hold("the transaction is evicted", 0, &[&node]).await;
+    node.chain.reconsider_block(funding).await.expect("known");
+    all_hold("the transaction returns", 1, &[&node]).await;
+    for node in [keeper, node] {
+        node.stop().await;
+    }
+}
+
+/// ```text
+/// common ── x1 ── x2    (both; `miner` invalidates x1 for a while)
+///       └── y1          (the transaction; `other` never connects it)
+/// ```
+#[tokio::test(flavor = "multi_thread")]
+async fn transaction_of_a_disconnected_block_reaches_peers_that_never_had_it() {
+    let other = Node::new(&[]).await;
+    let miner = Node::new(&[&other]).await;
+    let coins = other.mine_coins(0, 1).await;
+    let x1 = other.mine(1, 0).await.hash();
+    other.mine(1, 0).await;
+    agree("the common chain", &[&other, &miner]).await;
+    miner.chain.invalidate_block(x1).await.expect("known");
+    miner.mine_payments(2, vec![pay(coins[0], 1_000)]).await;
+    miner.chain.reconsider_block(x1).await.expect("known");
+    all_hold("both nodes have the transaction", 1, &[&miner, &other]).await;
+    for node in [other, miner] {
+        node.stop().await;
+    }
+}
+
 /// If gossipsub's maximum transmit size has too little headroom, a burst of messages near the limit
 /// permanently breaks gossip on the connection.
 #[tokio::test(flavor = "multi_thread")]

@@ -430,6 +430,7 @@ impl Task {
             ChainEvent::Disconnected { block, .. } => {
                 self.pool
                     .block_disconnected(block.header.prev_block, Arc::clone(block));
+                self.orphans.after_disconnect(block);
             }
             ChainEvent::TipChanged { hash, .. } => {
                 // Revalidate only at the latest tip. Otherwise the chain may be midway through

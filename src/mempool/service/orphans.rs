@@ -75,6 +75,17 @@ impl OrphanProcessor {
         }
     }
 
+    /// Queues the orphans that may spend the coins which a disconnected block had spent.
+    pub(super) fn after_disconnect(&mut self, block: &Block) {
+        if self.orphanage.len() == 0 {
+            return;
+        }
+        for input in block.transactions.iter().flat_map(|tx| &tx.inputs) {
+            self.orphanage
+                .on_accepted(&input.previous_output.txid, true);
+        }
+    }
+
     /// Dequeues the next batch of orphans to revalidate, and marks it as in flight.
     pub(super) fn next_batch(&mut self, now: u64) -> Vec<BatchItem> {
         let to_item = |(txid, tx)| BatchItem {

@@ -279,6 +279,26 @@ fn t11_orphan_chain_is_accepted_when_its_parent_confirms() {
     node.assert_mempool(&[&child, &grandchild]);
 }
 
+/// A peer on the other branch relays a spend of a coin that our branch has spent.
+#[test]
+fn orphan_is_accepted_when_a_reorg_makes_its_coin_unspent() {
+    let node = Node::new();
+    let blocks = node.chain.extend(3);
+    let spend = |value| pay(1, &[coinbase_coin(&blocks[0])], &[(2, value)]);
+    let (ours, theirs) = (spend(COIN), spend(COIN / 2));
+    node.block(&blocks[2], &[&ours], 1);
+    let error = node.mempool().submit_blocking(theirs.clone(), peer("a"));
+    assert!(matches!(error, Err(RejectError::MissingInputs { .. })));
+    let other = node.block(&blocks[2], &[], 2);
+    node.block(&other, &[], 2);
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !node.mempool().contains_blocking(theirs.txid()) {
+        assert!(Instant::now() < deadline, "the orphan is not accepted");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    node.assert_mempool(&[&theirs]);
+}
+
 /// A peer's orphans are dropped when it disconnects or sends an invalid orphan. Other peers'
 /// orphans stay.
 ///

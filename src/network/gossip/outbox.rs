@@ -51,6 +51,18 @@ impl Publication {
             data: message.encode(),
         }
     }
+
+    /// The same transactions in a message with other bytes. `None` for a block.
+    pub(crate) fn with_random_round(&self) -> Option<Self> {
+        let Self::Transactions { transactions, .. } = self else {
+            return None;
+        };
+        let round = getrandom::u32().ok()?;
+        Some(Self::Transactions {
+            data: encode_transaction_batch(transactions.iter().map(Arc::as_ref), round),
+            transactions: transactions.clone(),
+        })
+    }
 }
 
 /// Transaction batches and block announcements that have not been published yet.
@@ -138,6 +150,14 @@ impl Outbox {
     /// Takes the block announcement held by [`Self::hold`].
     pub(crate) fn take_held_block(&mut self) -> Option<Publication> {
         self.held_block.take()
+    }
+
+    /// Keeps only the held transactions that match `keep`.
+    pub(crate) fn retain_held(&mut self, keep: impl Fn(&Transaction) -> bool) {
+        self.held.retain_mut(|batch| {
+            batch.retain(|transaction| keep(transaction));
+            !batch.is_empty()
+        });
     }
 
     /// Whether unpublished transactions are waiting for [`Self::rebroadcast`].
@@ -266,6 +286,19 @@ mod tests {
         outbox.rebroadcast(ms(0), std::iter::empty());
         assert!(!outbox.has_held());
         assert_eq!(sizes(&outbox.take_ready(ms(1_000))), [MAX_HELD]);
+    }
+
+    #[test]
+    fn held_transactions_can_be_withdrawn() {
+        let mut outbox = Outbox::default();
+        let (kept, replaced) = (transaction(1, 10), transaction(2, 10));
+        outbox.hold(Publication::Transactions {
+            transactions: vec![replaced, Arc::clone(&kept)],
+            data: Vec::new(),
+        });
+        outbox.retain_held(|transaction| *transaction == *kept);
+        outbox.rebroadcast(ms(0), std::iter::empty());
+        assert_eq!(sizes(&outbox.take_ready(ms(1_000))), [1]);
     }
 
     /// Gossipsub marks a message as seen even if all send queues were full, and never sends the

@@ -90,6 +90,12 @@ impl SnapshotSource {
             Some(info) => (info.hash, info.height, info.chainwork),
             None => (tip.hash, tip.height, tip.chainwork),
         };
+        let mut missing = reader.missing_blocks_towards(&goal, MISSING_WINDOW);
+        // An invalid block counts as missing, and even our tip is invalid until `invalidateblock`
+        // has disconnected it.
+        if chain_up_to(reader, &goal).is_none() {
+            missing.clear();
+        }
         ChainSnapshot {
             stamp: *stamp,
             tip_height: tip.height,
@@ -100,7 +106,7 @@ impl SnapshotSource {
             goal_height,
             goal_work,
             locator,
-            missing: reader.missing_blocks_towards(&goal, MISSING_WINDOW),
+            missing,
         }
     }
 

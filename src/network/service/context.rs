@@ -52,8 +52,9 @@ pub(super) enum Effect {
     Incompatible(PeerId, &'static str),
     /// Feed an event to chain sync.
     Sync(Box<SyncEvent>),
-    /// Initial block download has ended.
-    IbdFinished,
+    /// Our mempool may lack transactions that our peers have: we were behind them, or the operator
+    /// has moved our tip.
+    MempoolOutdated,
     /// Reconstruct a compact block; `relayed` is whether we forwarded this announcement.
     CompactBlock {
         peer: PeerKey,

@@ -107,6 +107,9 @@ impl GossipRelay {
                 if let Some(block) = self.outbox.take_held_block() {
                     self.publish(ctx, block);
                 }
+                // A peer could prefer a transaction that we have replaced or dropped meanwhile.
+                self.outbox
+                    .retain_held(|tx| ctx.mempool.get_cached(&tx.txid()).is_some());
                 if self.outbox.has_held() {
                     let now = ctx.now();
                     self.outbox.rebroadcast(now, std::iter::empty());
@@ -467,6 +470,11 @@ impl GossipRelay {
             }
             // Normal for a node without peers.
             Err(PublishError::NoPeersSubscribedToTopic) => self.outbox.hold(publication),
+            // Another node has published the same batch, which we have not forwarded if we had all
+            // of its transactions.
+            Err(PublishError::Duplicate) if let Some(other) = publication.with_random_round() => {
+                self.publish(ctx, other)
+            }
             // Gossipsub has marked these bytes as seen and will never send them.
             Err(PublishError::Duplicate | PublishError::AllQueuesFull(_)) => match &publication {
                 // Peers learn of the block from our status.

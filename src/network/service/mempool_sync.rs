@@ -26,7 +26,7 @@ pub(super) struct MempoolSyncDriver {
 }
 
 impl MempoolSyncDriver {
-    /// Starts over after initial block download.
+    /// Starts over, because any peer may have transactions that we lack.
     pub(super) fn reset(&mut self) {
         self.schedule.reset();
     }
@@ -38,8 +38,12 @@ impl MempoolSyncDriver {
         }
     }
 
-    pub(super) fn on_disconnected(&mut self, peer: PeerKey) {
+    pub(super) fn on_disconnected(&mut self, ctx: &Context, peer: PeerKey) {
         self.schedule.remove_peer(peer);
+        // We miss all gossip until a peer connects.
+        if ctx.peers.counts().0 == 0 {
+            self.reset();
+        }
     }
 
     /// Schedules a delayed retry of a request that got no response.

@@ -15,6 +15,7 @@
 //! | [`SyncDriver`] | headers and block download |
 //! | [`MempoolSyncDriver`] | download of peers' mempools |
 //! | [`GossipRelay`] | relay of blocks and transactions |
+//! | [`ReaddedTransactions`] | announcement of the transactions of disconnected blocks |
 //! | [`CompactDriver`] | compact block reconstruction |
 //! | [`RequestServer`] | responses to peers' requests |
 //! | [`Reporter`] | status and peer details for handles |
@@ -37,6 +38,7 @@ mod discovery;
 mod gossip;
 mod hint_sources;
 mod mempool_sync;
+mod readded;
 mod reporter;
 mod serving;
 mod start;
@@ -80,6 +82,7 @@ use dialing::DialManager;
 use discovery::Discovery;
 use gossip::GossipRelay;
 use mempool_sync::MempoolSyncDriver;
+use readded::ReaddedTransactions;
 use reporter::Reporter;
 use serving::RequestServer;
 use status_exchange::StatusExchange;
@@ -112,6 +115,7 @@ struct Service {
     sync: SyncDriver,
     mempool_sync: MempoolSyncDriver,
     gossip: GossipRelay,
+    readded: ReaddedTransactions,
     compact: CompactDriver,
     server: RequestServer,
     reporter: Reporter,
@@ -189,7 +193,7 @@ impl Service {
                     self.bans.drop_incompatible(ctx, dialer, peer, reason)
                 }
                 Effect::Sync(event) => self.sync.handle(ctx, *event),
-                Effect::IbdFinished => self.mempool_sync.reset(),
+                Effect::MempoolOutdated => self.mempool_sync.reset(),
                 Effect::CompactBlock {
                     peer,
                     compact,
@@ -286,7 +290,7 @@ impl Service {
         self.server.drop_deferred(id);
         self.drive_compact(|machine, now| machine.remove_peer(now, key));
         self.apply_effects();
-        self.mempool_sync.on_disconnected(key);
+        self.mempool_sync.on_disconnected(&self.ctx, key);
         self.server.remove_peer(&mut self.ctx, id, key);
         self.server.serve_next(&mut self.ctx, &self.compact.machine);
         self.publish_status();
@@ -600,6 +604,11 @@ impl Service {
                     .on_page_validated(ctx, gossip, source, misbehavior, new, next);
             }
             TaskResult::OwnTransactions(own) => self.gossip.rebroadcast_own(ctx.now(), &own),
+            TaskResult::Readded(transactions) => {
+                for transaction in transactions {
+                    self.gossip.announce_transaction(ctx.now(), transaction);
+                }
+            }
             TaskResult::Resolved { target, addresses } => {
                 self.dialing
                     .on_resolved(ctx, &mut self.discovery, target, addresses)
@@ -647,7 +656,10 @@ impl Service {
             ChainEvent::HeadersAdvanced { .. } | ChainEvent::Rejected { .. } => {
                 self.sync.refresh_snapshot(&mut self.ctx)
             }
-            ChainEvent::Disconnected { hash, .. } => self.gossip.on_block_disconnected(hash),
+            ChainEvent::Disconnected { hash, block, .. } => {
+                self.gossip.on_block_disconnected(hash);
+                self.readded.on_disconnected(self.ctx.now(), block);
+            }
             // A `TipChanged` event follows.
             ChainEvent::Reorg { .. } => {}
         }
@@ -772,6 +784,7 @@ impl Service {
         connections::close_duplicates(ctx, now);
         if !self.sync.is_behind() {
             self.mempool_sync.request_pages(ctx, now);
+            self.readded.look_up(ctx, now);
         }
         status_exchange::count_poll_discoveries(ctx, &self.gossip, now);
         if !ctx.is_restricted() {

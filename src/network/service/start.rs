@@ -23,6 +23,7 @@ use super::dialing::DialManager;
 use super::discovery::Discovery;
 use super::gossip::GossipRelay;
 use super::mempool_sync::MempoolSyncDriver;
+use super::readded::ReaddedTransactions;
 use super::reporter::Reporter;
 use super::serving::RequestServer;
 use super::status_exchange::StatusExchange;
@@ -193,6 +194,7 @@ pub(crate) fn spawn_with_controls(
             sync: SyncDriver::new(snapshot, Arc::clone(&source)),
             mempool_sync: MempoolSyncDriver::default(),
             gossip: GossipRelay::new(&id, source),
+            readded: ReaddedTransactions::default(),
             compact: CompactDriver::default(),
             server: RequestServer::default(),
             reporter: Reporter::new(status, bandwidth),

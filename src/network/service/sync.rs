@@ -81,6 +81,7 @@ impl SyncDriver {
         if std::mem::replace(&mut self.validity_changes, changes) != changes {
             let is_invalid = |hash: &_| reader.header_info(hash).is_some_and(|it| it.is_invalid);
             self.machine.on_validity_changed(is_invalid);
+            ctx.emit(Effect::MempoolOutdated);
             self.refresh_snapshot(ctx);
         }
     }
@@ -188,7 +189,7 @@ impl SyncDriver {
         }
         let reader = ctx.chain.reader();
         if self.has_caught_up(|| reader.tip().hash) {
-            ctx.emit(Effect::IbdFinished);
+            ctx.emit(Effect::MempoolOutdated);
         }
     }
 

@@ -102,6 +102,8 @@ pub(super) enum TaskResult {
     },
     /// Our own unconfirmed transactions, for rebroadcast.
     OwnTransactions(Vec<Arc<Transaction>>),
+    /// The transactions that a reorg has returned to the mempool.
+    Readded(Vec<Arc<Transaction>>),
     /// A DNS lookup finished.
     Resolved {
         target: TargetId,
@@ -171,7 +173,7 @@ impl AnnouncementResult {
 pub(super) struct BatchResult {
     pub(super) relay: Relay,
     pub(super) misbehavior: Option<Misbehavior>,
-    /// Whether a transaction was rejected only until the next block, which it may have overtaken.
+    /// Whether a transaction was rejected only until a later block, which it may have overtaken.
     pub(super) is_early: bool,
     /// The transactions that were added to the mempool.
     pub(super) new: Vec<Arc<Transaction>>,

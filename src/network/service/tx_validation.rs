@@ -6,6 +6,7 @@ use libp2p::PeerId;
 use libp2p::gossipsub::MessageId;
 
 use super::task_result::{BatchResult, Relay, TaskResult};
+use crate::consensus::RuleError;
 use crate::mempool::{Accepted, MempoolHandle, RejectError, TxSource};
 use crate::network::peers::Misbehavior;
 use crate::primitives::Transaction;
@@ -82,6 +83,17 @@ struct MempoolSummary {
     new: Vec<Arc<Transaction>>,
 }
 
+/// Whether later blocks can make a rejected transaction valid. Orphans are retried by the mempool.
+const fn is_premature(error: &RejectError) -> bool {
+    matches!(
+        error,
+        RejectError::NotFinal { .. }
+            | RejectError::Rule(
+                RuleError::SequenceLock { .. } | RuleError::ImmatureCoinbase { .. }
+            )
+    )
+}
+
 fn summarize(
     results: impl Iterator<Item = (Arc<Transaction>, Result<Accepted, RejectError>)>,
 ) -> MempoolSummary {
@@ -93,7 +105,7 @@ fn summarize(
             Ok(_) | Err(RejectError::AlreadyInMempool | RejectError::AlreadyKnown) => {}
             Err(error) => {
                 all_valid = false;
-                is_early |= matches!(error, RejectError::NotFinal { .. });
+                is_early |= is_premature(&error);
                 if error.is_misbehavior() {
                     tracing::debug!(%error, "batch contains an invalid transaction");
                     misbehavior = Some(Misbehavior::InvalidTransaction);

@@ -72,9 +72,13 @@ impl Default for MempoolSync {
 }
 
 impl MempoolSync {
-    /// Starts over after IBD, when any peer may have transactions that we lack.
+    /// Starts over, because any peer may have transactions that we lack. Peers whose transactions we
+    /// dropped are still queried.
     pub(crate) fn reset(&mut self) {
-        *self = Self::default();
+        *self = Self {
+            dropped: std::mem::take(&mut self.dropped),
+            ..Self::default()
+        };
     }
 
     /// Forgets a disconnected peer.
@@ -206,6 +210,15 @@ mod tests {
         sync.on_dropped(ms(1_000), PeerKey(3));
         let due = sync.due(ms(3_000), synced());
         assert_eq!(due, [3, 1].map(|peer| (PeerKey(peer), None)));
+    }
+
+    #[test]
+    fn reset_keeps_the_peers_whose_gossip_was_dropped() {
+        let mut sync = MempoolSync::default();
+        sync.on_dropped(ms(0), PeerKey(1));
+        sync.reset();
+        let due = sync.due(ms(2_000), (1..=6).map(PeerKey));
+        assert_eq!(due, [6, 5, 4, 3, 1].map(|peer| (PeerKey(peer), None)));
     }
 
     #[test]
