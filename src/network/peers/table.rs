@@ -125,7 +125,7 @@ pub(crate) struct Peer {
 }
 
 /// A status request that we have sent.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct StatusRequest {
     /// Whether it is the periodic poll, rather than the handshake or the report of a new tip.
     pub(crate) is_poll: bool,

@@ -141,9 +141,7 @@ pub(super) fn on_response(
     let Some(peer) = ctx.peers.get_mut(&id) else {
         return;
     };
-    let Some(request) = peer.status_request.take() else {
-        return;
-    };
+    let request = peer.status_request.take().unwrap_or_default();
     let known = peer.status.as_ref();
     // Streams are not ordered. If this response is the newer of the two, another request follows.
     if request.is_crossed && known.is_some_and(|known| known.total_work >= status.total_work) {
