@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn p05_few_bytes_at_a_time_earn_nothing() {
-        let trickle = |now: u64| usize::from(now % 500 == 0) * 100;
+        let trickle = |now: u64| usize::from(now.is_multiple_of(500)) * 100;
         assert_eq!(behind_at(0, trickle), Some(2_100));
     }
 
