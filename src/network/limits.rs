@@ -39,7 +39,8 @@ pub(super) const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for idle connections. It is long because ping detects dead connections.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
-/// Ping interval and timeout. Two failures close the connection, after 20 to 40 s.
+/// Ping interval and timeout. Two failures close the connection, after 20 to 40 s, unless other data
+/// is arriving.
 pub(super) const PING: Duration = Duration::from_secs(10);
 /// Time allowed for a graceful close before the connection is dropped. libp2p alone would wait
 /// forever for a non-reading peer, keeping its buffers and its slot.

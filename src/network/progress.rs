@@ -47,7 +47,6 @@ pub(crate) struct ResponseMeter {
     counter: ReceivedBytes,
     received: usize,
     requested_at: Duration,
-    received_at: Option<Duration>,
     /// The deadline that the received bytes have earned, without the round trip.
     due: Duration,
 }
@@ -58,7 +57,6 @@ impl ResponseMeter {
             counter,
             received: 0,
             requested_at: now,
-            received_at: None,
             due: now + STALL_TIMEOUT,
         }
     }
@@ -70,7 +68,7 @@ impl ResponseMeter {
         let new = total - std::mem::replace(&mut self.received, total);
         if new > 0 {
             // The length prefix arrives long before the first full frame does on a slow link.
-            let is_first = self.received_at.replace(now).is_none();
+            let is_first = new == total;
             let base = if is_first { now + STALL_TIMEOUT } else { now };
             let earned = SLOWEST_BYTE.saturating_mul(u32::try_from(new).unwrap_or(u32::MAX));
             self.due = (self.due.max(base) + earned).min(now + MAX_CREDIT);
@@ -81,11 +79,6 @@ impl ResponseMeter {
             until,
             is_receiving: total >= MIN_PAYLOAD,
         })
-    }
-
-    /// When bytes last arrived, as of the latest [`Self::update`].
-    pub(crate) const fn received_at(&self) -> Option<Duration> {
-        self.received_at
     }
 }
 

@@ -12,7 +12,7 @@ const LARGE_BLOCK: u64 = 480_000;
 const SMALL_BLOCK: u64 = 60_000;
 /// Bytes allowed for statuses and pings, which are significant only next to a small block.
 const STATUS_ALLOWANCE: u64 = 4_000;
-/// Timeout for the block to reach every node: over ten times what any test needs.
+/// Timeout for the block to reach every node: three times what the slowest test needs.
 const TIMEOUT: Duration = Duration::from_secs(180);
 
 fn link(kbit_per_second: u64) -> Link {
@@ -67,6 +67,15 @@ fn block_that_takes_over_ten_seconds_is_sent_once_without_penalty() {
         let scores: Vec<_> = peers.iter().map(|peer| peer["score"].as_f64()).collect();
         assert_eq!(scores, [Some(0.0)], "scores of the peers of node {node}");
     }
+}
+
+/// Each Yamux frame takes 13 s, so pings and statuses time out behind the block.
+#[test]
+fn block_crosses_the_slowest_link_once() {
+    let (_nodes, network) = start(2, link(10));
+    network.connect(&[(0, 1)]);
+    let block = network.mine(SMALL_BLOCK + 15_000);
+    assert_arrives_once(&network, &block, STATUS_ALLOWANCE);
 }
 
 /// The last node requests the transactions while the middle node is still receiving them.

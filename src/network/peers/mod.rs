@@ -7,6 +7,7 @@
 //! - `score`, `bans`: misbehavior scores and the ban list.
 //! - `identity`: our libp2p key.
 
+mod activity;
 mod bans;
 mod connection_counts;
 mod connection_gate;

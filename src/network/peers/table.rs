@@ -7,6 +7,7 @@ use std::time::Duration;
 use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId};
 
+use super::activity::LinkActivity;
 use super::dialer::DisconnectReason;
 use super::eviction::EvictionCandidate;
 use crate::network::discovery::{NetGroup, ip_of, is_local};
@@ -85,6 +86,7 @@ pub(crate) struct Peer {
     pub(crate) status_requests: TokenBucket,
     /// User agent from the latest status.
     pub(crate) agent: String,
+    pub(crate) activity: LinkActivity,
     /// Latest ping time.
     pub(crate) latency: Option<Duration>,
     /// Minimum ping time.
@@ -166,6 +168,7 @@ impl Peer {
             polled_tip: None,
             status_requests: status_quota().with_margin(),
             agent: String::new(),
+            activity: LinkActivity::default(),
             latency: None,
             min_latency: None,
             warned: false,

@@ -16,6 +16,9 @@ use crate::wire::{Protocol, Request, Response, WireError};
 
 /// Growth increment of the read buffer, in bytes.
 const STEP: usize = 64 << 10;
+/// Size up to which a message is written at once. Each write becomes a Yamux frame, which waits its
+/// turn behind a full frame of every large message on the link.
+const SMALL_MESSAGE: usize = 4 << 10;
 
 /// The codec of one protocol. libp2p clones it for each stream.
 #[derive(Debug, Clone)]
@@ -96,7 +99,7 @@ where
 /// Writes a message given in chunks, freeing each once written, because the peer may read slowly.
 async fn write_frame<T>(
     io: &mut T,
-    chunks: Vec<Vec<u8>>,
+    mut chunks: Vec<Vec<u8>>,
     limit: usize,
     mut deadline: Deadline,
 ) -> io::Result<()>
@@ -110,7 +113,11 @@ where
         )));
     }
     let length = u32::try_from(bytes).map_err(|error| invalid(error.to_string()))?;
-    for chunk in std::iter::once(length.to_be_bytes().to_vec()).chain(chunks) {
+    chunks.insert(0, length.to_be_bytes().to_vec());
+    if bytes <= SMALL_MESSAGE {
+        chunks = vec![chunks.concat()];
+    }
+    for chunk in chunks {
         let mut rest = chunk.as_slice();
         while !rest.is_empty() {
             match deadline.transfer(io.write(rest)).await? {

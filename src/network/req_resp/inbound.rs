@@ -97,7 +97,7 @@ pub(crate) struct DeferredRequest {
     pub(crate) id: InboundRequestId,
     pub(crate) request: BlockTransactionsRequest,
     pub(crate) channel: ResponseChannel<Reply>,
-    /// When the peer is told to request the transactions again.
+    /// When the request gets a rate-limited response.
     pub(crate) until: Duration,
 }
 

@@ -13,7 +13,6 @@ use super::status_exchange;
 use crate::events::{Event as NodeEvent, PeerEvent};
 use crate::network::discovery::{socket_text, strip_peer_id};
 use crate::network::handle::PeerChoice;
-use crate::network::limits::PING;
 use crate::network::peers::{Connection, Peer, Slots, evict};
 use crate::util::millis;
 
@@ -226,8 +225,9 @@ pub(super) fn on_ping(ctx: &mut Context, event: ping::Event) {
                 peer.min_latency = Some(peer.min_latency.map_or(time, |t| t.min(time)));
             }
         }
-        // On a slow link, a ping waits behind a large response, which has a timeout of its own.
-        Err(ping::Failure::Timeout) if is_transferring(ctx, &event.peer) => {}
+        // On a slow link, a ping waits behind large messages.
+        Err(ping::Failure::Timeout | ping::Failure::Other { .. }) if is_alive(ctx, &event.peer) => {
+        }
         Err(error) => {
             tracing::debug!(peer = %event.peer, %error, "ping failed; closing the connection");
             ctx.swarm.close_connection(event.connection);
@@ -235,10 +235,11 @@ pub(super) fn on_ping(ctx: &mut Context, event: ping::Event) {
     }
 }
 
-/// Whether a response to or from a peer is in transit.
-fn is_transferring(ctx: &Context, id: &PeerId) -> bool {
-    ctx.peers.get(id).is_some_and(|peer| peer.serving > 0)
-        || ctx.has_received_since(id, ctx.now().saturating_sub(2 * PING))
+/// Whether data has recently arrived on a peer's only connection. Bytes are counted per peer, so they
+/// say nothing about one of several connections.
+fn is_alive(ctx: &Context, id: &PeerId) -> bool {
+    let is_alive = |peer: &Peer| peer.connections.len() == 1 && peer.activity.is_alive(ctx.now());
+    ctx.peers.get(id).is_some_and(is_alive)
 }
 
 /// Disconnects the peers that match an operator's selector. Returns whether there were any.

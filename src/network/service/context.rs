@@ -225,12 +225,6 @@ impl Context {
             .collect()
     }
 
-    /// Whether part of an unfinished response from `peer` has arrived since `time`.
-    pub(super) fn has_received_since(&self, peer: &PeerId, time: Duration) -> bool {
-        let mut open = self.outgoing.values();
-        open.any(|open| open.peer == *peer && open.meter.received_at() >= Some(time))
-    }
-
     /// Removes a finished outbound request and returns its purpose.
     pub(super) fn finish_request(
         &mut self,

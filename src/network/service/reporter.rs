@@ -25,6 +25,14 @@ impl Reporter {
         Self { status, bandwidth }
     }
 
+    /// Passes each peer's byte counters to its activity record.
+    pub(super) fn sample_activity(&self, ctx: &mut Context) {
+        let now = ctx.now();
+        for (id, peer) in ctx.peers.iter_mut() {
+            peer.activity.sample(now, self.bandwidth.of(id));
+        }
+    }
+
     /// Publishes the current status, and notifies subscribers if it has changed.
     pub(super) fn publish(
         &self,

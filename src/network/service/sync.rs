@@ -17,7 +17,7 @@ use crate::network::peers::Misbehavior;
 use crate::network::req_resp::{Reply, Version};
 use crate::network::sync::{
     Action, BlocksResponse, ChainSnapshot, Event as SyncEvent, PeerKey, Reconstructing,
-    RequestFailure, RequestId, Sync,
+    RequestFailure, RequestId, Sync, SyncMisbehavior,
 };
 use crate::primitives::{Block, BlockHash};
 use crate::util::millis;
@@ -230,6 +230,10 @@ impl SyncDriver {
                 Action::JudgeBlocks { blocks, more } => self.submit(ctx, blocks, more),
                 Action::Misbehaved {
                     peer,
+                    fault: SyncMisbehavior::Silent,
+                } if is_link_busy(ctx, peer) => {}
+                Action::Misbehaved {
+                    peer,
                     fault: misbehavior,
                 } => {
                     if let Some(peer) = ctx.peers.by_key_or_recent(peer) {
@@ -304,6 +308,12 @@ pub(super) fn on_identify(ctx: &mut Context, id: &PeerId, info: &identify::Info)
     if let Some(peer) = ctx.peers.get_mut(id) {
         peer.serves_hints = info.protocols.contains(&hinted);
     }
+}
+
+/// Whether congestion explains a timeout, which is then not the peer's fault.
+fn is_link_busy(ctx: &Context, key: PeerKey) -> bool {
+    let peer = ctx.peers.by_key(key).and_then(|id| ctx.peers.get(&id));
+    peer.is_some_and(|peer| peer.activity.is_busy(ctx.now()))
 }
 
 fn send_request(
