@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::tree::{BlockId, Tree};
 use crate::lab::event::{Event, NodeState, Record};
+use crate::lab::model::Model;
 use crate::lab::report::statistics::{Histogram, Moments, Sample};
 use crate::primitives::{BlockHash, Txid};
 
@@ -72,6 +73,8 @@ pub(crate) struct Observations {
     /// The blocks found during the run, in the order of their times.
     pub(crate) finds: Vec<Find>,
     nodes: BTreeMap<usize, Node>,
+    /// Which nodes are running and connected now.
+    pub(super) network: Model,
     /// The node that has a strategy. What it withholds says nothing about the network.
     attacker: Option<usize>,
     /// The time at which mining began.
@@ -97,6 +100,7 @@ impl Observations {
     }
 
     pub(crate) fn apply(&mut self, record: &Record) {
+        self.network.apply(&record.event);
         match &record.event {
             Event::Started => self.started = Some(record.t),
             Event::Node {
