@@ -7,8 +7,10 @@ mod bad_input;
 #[path = "../cli/support.rs"]
 mod cli;
 mod commands;
+mod results;
 mod scenarios;
 mod support;
+mod viewers;
 #[allow(dead_code)]
 #[path = "../shared/watchdog.rs"]
 mod watchdog;

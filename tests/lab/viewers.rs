@@ -1,0 +1,1 @@
+//! The dashboard as other devices, slow links and proxies see it.
