@@ -1,7 +1,8 @@
 // A scrollable block tree. Only the blocks in view are in the document, and the view follows the
-// highest block until the user scrolls away. Needs theme.css and block-tree.css.
+// highest block until the user scrolls away. A fork that is too long for the view is folded.
+// Needs theme.css and block-tree.css.
 
-import { layOut } from "./tree-layout.js";
+import { columnOf, fold, heightsIn, layOut } from "./tree-layout.js";
 
 /** @typedef {import("./tree-layout.js").TreeBlock} TreeBlock */
 
@@ -30,17 +31,36 @@ import { layOut } from "./tree-layout.js";
  * @property {string | null} trunk The tip of the chain to draw as the straight top lane.
  * @property {(block: B) => Look} look Called only for the blocks in view.
  * @property {Marker[]} [markers] At most one for each block.
+ * @property {string[]} [keep] The blocks that should stay in view, the most important first.
  * @property {string | null} [selected]
  */
 
-// In pixels. block-tree.css has the same block size.
+/**
+ * What one column shows in one lane: a block, or the number of blocks in a fold.
+ * @template {TreeBlock} B
+ * @typedef {object} Cell
+ * @property {B[]} blocks Oldest first.
+ * @property {B} block The newest.
+ * @property {boolean} isFold
+ */
+
+// In pixels. block-tree.css has the same block sizes.
 const BLOCK_WIDTH = 62;
-const BLOCK_HEIGHT = 48;
 const BADGE_RISE = 5;
 const COLUMN = 82;
-const LANE = 96;
-const TIGHT_LANE = 68;
 const MARGIN = 18;
+const BOTTOM_MARGIN = 9;
+/** The height of the row of markers that have no block to point at. */
+const PINNED_ROW = 24;
+/**
+ * The height of a block, the space above the top lane, and the limits of the distance between
+ * lanes. Flat blocks are used when the lanes of the kept blocks would not fit otherwise.
+ */
+const FULL = { block: 48, top: 30, minPitch: 78, maxPitch: 96 };
+const FLAT = { block: 22, top: 8, minPitch: 26, maxPitch: 48 };
+/** With lanes closer than this, a marker has one row of chips instead of two. */
+const TWO_ROW_PITCH = 86;
+const CHIPS_PER_ROW = 2;
 /** How far the highlight of a competing branch extends around its blocks. */
 const BAND = 7;
 /** The space after the highest block, for its marker. */
@@ -107,6 +127,13 @@ export class BlockTree {
   #scene = null;
   /** @type {import("./tree-layout.js").Layout<B>} */
   #layout = layOut(new Map(), null);
+  /** The blocks of `keep`. @type {B[]} */
+  #kept = [];
+  /** @type {import("./tree-layout.js").Fold[]} */
+  #folds = [];
+  /** True from when the user opens a fold until the view follows the highest block again. */
+  #isUnfolded = false;
+  #size = FULL;
   #following = true;
   /** The block that the Tab key reaches. */
   #cursor = "";
@@ -116,10 +143,12 @@ export class BlockTree {
   #height = 0;
   #scroller = element("div", "tree-scroller");
   #stage = element("div", "tree-stage");
-  #latest = element("button", "button tree-latest", "Latest block →");
+  #latest = element("button", "button tree-latest");
+  #pinned = element("div", "tree-pinned");
   #bands = this.#layer("rect");
   #edges = this.#layer("path");
   #blocks = new Pool(this.#stage, () => element("button", "tree-block"));
+  #foldButtons = new Pool(this.#stage, () => element("button", "tree-fold"));
   #markers = new Pool(this.#stage, () => element("div", "tree-marker"));
 
   /**
@@ -128,17 +157,16 @@ export class BlockTree {
    */
   constructor(container, { onSelect }) {
     container.classList.add("block-tree");
-    container.replaceChildren(this.#scroller, this.#latest);
+    container.replaceChildren(this.#scroller, this.#pinned, this.#latest);
     this.#scroller.append(this.#stage);
     this.#scroller.role = "group";
     this.#scroller.ariaLabel = "Block tree. The arrow keys move between blocks.";
     this.#latest.hidden = true;
     this.#latest.addEventListener("click", () => this.follow());
     this.#stage.addEventListener("click", ({ target }) => {
-      const hash = /** @type {Element} */ (target)
-        .closest("[data-hash]")
-        ?.getAttribute("data-hash");
+      const { hash, fold } = /** @type {Element} */ (target).closest("button")?.dataset ?? {};
       if (hash) onSelect(hash);
+      if (fold) this.#focus(fold);
     });
     this.#stage.addEventListener("keydown", (event) => this.#navigate(event));
     this.#scroller.addEventListener("scroll", () => {
@@ -163,6 +191,8 @@ export class BlockTree {
     const before = this.#layout;
     this.#scene = scene;
     this.#layout = layOut(scene.blocks, scene.trunk);
+    this.#kept = (scene.keep ?? []).flatMap((hash) => scene.blocks.get(hash) ?? []);
+    if (!this.#kept.length) this.#isUnfolded = false;
     const unmoved = this.#ownScroll - (this.#layout.lowest - before.lowest) * COLUMN;
     if (this.#layout.lowest !== before.lowest) this.#stage.classList.add("still");
     this.#scrollTo(this.#following ? Infinity : unmoved);
@@ -173,27 +203,39 @@ export class BlockTree {
         { duration: 240, easing: "ease-out" },
       );
     }
-    if (this.#stage.classList.contains("still")) {
-      // Applies the new positions before transitions are on again.
-      this.#stage.getBoundingClientRect();
-      this.#stage.classList.remove("still");
-    }
   }
 
   /** Scrolls to the highest block, and stays with it. */
   follow() {
+    this.#isUnfolded = false;
     this.#scrollTo(Infinity);
   }
 
   /**
-   * Scrolls a block into view.
+   * Scrolls a block into view, and opens the folds if it is in one.
    * @param {string} hash
    */
   reveal(hash) {
     const block = this.#scene?.blocks.get(hash);
     if (!block) return;
+    const isFolded = !this.#cells(this.#column(block)).some(
+      (cell) => cell.block === block && !cell.isFold,
+    );
+    if (isFolded) {
+      this.#isUnfolded = true;
+      this.#refold();
+    }
     const x = this.#x(block) - this.#ownScroll;
-    if (x < 0 || x + BLOCK_WIDTH > this.#width) this.#scrollTo(this.#x(block) - this.#width / 2);
+    if (isFolded || x < 0 || x + BLOCK_WIDTH > this.#width)
+      this.#scrollTo(this.#x(block) - this.#width / 2);
+  }
+
+  /** @param {string} hash */
+  #focus(hash) {
+    this.#cursor = hash;
+    this.reveal(hash);
+    this.#draw();
+    this.#blocks.items.get(hash)?.focus();
   }
 
   /**
@@ -205,9 +247,14 @@ export class BlockTree {
     return new Pool(svg, () => document.createElementNS(SVG, tag));
   }
 
-  /** @param {B} block */
+  /** @param {{height: number}} block */
+  #column({ height }) {
+    return columnOf(this.#folds, height);
+  }
+
+  /** @param {{height: number}} block */
   #x(block) {
-    return MARGIN + (block.height - this.#layout.lowest) * COLUMN;
+    return MARGIN + (this.#column(block) - this.#layout.lowest) * COLUMN;
   }
 
   /** @param {B} block */
@@ -215,18 +262,54 @@ export class BlockTree {
     return this.#layout.lanes.get(block.hash) ?? 0;
   }
 
+  #chooseSize() {
+    const { columns, highest } = this.#layout;
+    const blocks = [...this.#kept];
+    // Blocks stay flat while recent forks need it, or they would change size with each fork.
+    for (let i = 0; this.#size === FLAT && i < this.#width / COLUMN; i++)
+      blocks.push(...(columns.get(highest - i) ?? []));
+    const lanes = Math.max(0, ...blocks.map((block) => this.#lane(block)));
+    const mayPin = this.#scene?.markers?.some(({ hash }) => {
+      const block = this.#scene?.blocks.get(hash);
+      return block && block.height < highest - 1 && !this.#kept.includes(block);
+    });
+    const needed =
+      (mayPin ? PINNED_ROW : 0) + FULL.top + lanes * FULL.minPitch + FULL.block + BOTTOM_MARGIN;
+    this.#size = this.#width && lanes && needed > this.#height ? FLAT : FULL;
+  }
+
+  /** The space after the highest block. Flat blocks have no space for a marker above them. */
+  get #markerSpace() {
+    if (this.#width >= MIN_WIDE_VIEW) return MARKER_WIDTH;
+    return this.#size === FLAT ? COLUMN + MARGIN : 0;
+  }
+
+  #refold() {
+    const capacity = Math.floor((this.#width - MARGIN - this.#markerSpace) / COLUMN);
+    const heights = this.#isUnfolded ? [] : this.#kept.map((block) => block.height);
+    const folds = fold(heights, this.#layout.highest, Math.max(1, capacity));
+    if (JSON.stringify(folds) !== JSON.stringify(this.#folds)) this.#stage.classList.add("still");
+    this.#folds = folds;
+  }
+
   /** @param {number} left @param {boolean} move False if the view is there already. */
   #scrollTo(left, move = true) {
-    const { lowest, highest } = this.#layout;
-    const width =
-      MARGIN + (highest - lowest + 1) * COLUMN + (this.#width < MIN_WIDE_VIEW ? 0 : MARKER_WIDTH);
+    this.#chooseSize();
+    this.#refold();
+    const width = this.#x({ height: this.#layout.highest }) + COLUMN + this.#markerSpace;
     const end = Math.max(0, width - this.#width);
     this.#stage.style.width = `${width}px`;
     this.#ownScroll = Math.max(0, Math.min(left, end));
     this.#following = this.#ownScroll > end - MARGIN;
-    this.#latest.hidden = this.#following;
+    this.#latest.hidden = this.#following && !this.#isUnfolded;
+    this.#latest.textContent = this.#isUnfolded ? "Fit to view" : "Latest block →";
     this.#draw();
     if (move) this.#scroller.scrollLeft = this.#ownScroll;
+    if (this.#stage.classList.contains("still")) {
+      // Applies the new positions before transitions are on again.
+      this.#stage.getBoundingClientRect();
+      this.#stage.classList.remove("still");
+    }
   }
 
   /**
@@ -264,101 +347,168 @@ export class BlockTree {
     };
     if (!(event.key in targets)) return;
     event.preventDefault();
-    this.#cursor = (targets[event.key] ?? from).hash;
-    this.reveal(this.#cursor);
-    this.#draw();
-    this.#blocks.items.get(this.#cursor)?.focus();
+    this.#focus((targets[event.key] ?? from).hash);
+  }
+
+  /**
+   * A fold shows only the branches that lead to a kept block. Where such a branch ends in the fold,
+   * its last block stands for the rest.
+   * @param {number} column
+   * @returns {Cell<B>[]}
+   */
+  #cells(column) {
+    const { first, last } = heightsIn(this.#folds, column);
+    if (first === last) {
+      const blocks = this.#layout.columns.get(first) ?? [];
+      return blocks.map((block) => ({ blocks: [block], block, isFold: false }));
+    }
+    /** @type {Map<number, Cell<B>>} */
+    const cells = new Map();
+    /** @type {Set<B>} */
+    const seen = new Set();
+    for (const kept of [...this.#kept].sort((a, b) => b.height - a.height)) {
+      /** @type {B | undefined} */
+      let block = kept;
+      for (; block && block.height >= first; block = this.#scene?.blocks.get(block.parent)) {
+        if (seen.has(block)) break;
+        seen.add(block);
+        if (block.height > last) continue;
+        const cell = cells.get(this.#lane(block)) ?? { blocks: [], block, isFold: block !== kept };
+        cells.set(this.#lane(block), cell);
+        cell.blocks.push(block);
+      }
+    }
+    return [...cells.values()].map((cell) => ({
+      ...cell,
+      blocks: cell.blocks.reverse(),
+      isFold: cell.isFold && cell.blocks.length > 1,
+    }));
   }
 
   #draw() {
     const scene = this.#scene;
     if (!scene || !this.#width) return;
-    const { columns, lowest } = this.#layout;
-    const first = lowest + Math.floor(this.#ownScroll / COLUMN) - OVERSCAN;
+    const first = this.#layout.lowest + Math.floor(this.#ownScroll / COLUMN) - OVERSCAN;
     const last = first + Math.ceil(this.#width / COLUMN) + 2 * OVERSCAN;
-    /** @type {B[]} */
-    const visible = [];
-    for (let height = first; height <= last; height++) visible.push(...(columns.get(height) ?? []));
+    /** @type {Cell<B>[]} */
+    const cells = [];
+    for (let column = first; column <= last; column++) cells.push(...this.#cells(column));
+    const visible = cells.filter((cell) => !cell.isFold).map((cell) => cell.block);
     const marked = (scene.markers ?? []).flatMap((marker) => {
       const block = scene.blocks.get(marker.hash);
-      return block && block.height <= last ? [{ marker, block }] : [];
+      if (!block || this.#column(block) > last) return [];
+      return [{ marker, block, place: this.#placeOfMarker(block, cells) }];
     });
+    const pinned = marked.filter(({ place }) => place === "pinned");
+    this.#drawPinned(pinned);
 
     // A second lane is always reserved, so that the trunk does not move when a fork starts.
-    const lanes = Math.max(
-      1,
-      ...[...visible, ...marked.map((m) => m.block)].map((b) => this.#lane(b)),
+    const deepest = Math.max(0, ...cells.map((cell) => this.#lane(cell.block)));
+    const lanes = Math.max(1, deepest);
+    const size = this.#size;
+    const spare = this.#height - size.top - size.block - BOTTOM_MARGIN;
+    const row = pinned.length ? PINNED_ROW : 0;
+    const pitch = Math.max(
+      size.minPitch,
+      Math.min(size.maxPitch, Math.floor((spare - row) / lanes)),
     );
-    const spare = this.#height - BLOCK_HEIGHT - 3 * MARGIN;
-    const pitch = Math.max(TIGHT_LANE, Math.min(LANE, Math.floor(spare / lanes)));
-    const top = 1.5 * MARGIN + Math.max(0, Math.floor((spare - lanes * pitch) / 2));
+    const top = size.top + Math.max(row, Math.floor((spare - lanes * pitch) / 2));
     /** @param {B} block */
     const y = (block) => top + this.#lane(block) * pitch;
-    const deepest = Math.max(0, ...[...visible, ...marked.map((m) => m.block)].map(y));
-    this.#stage.style.height = `${Math.max(this.#height, deepest + BLOCK_HEIGHT + MARGIN / 2)}px`;
+    const bottom = top + deepest * pitch + size.block + BOTTOM_MARGIN;
+    this.#stage.style.height = `${Math.max(this.#height, bottom)}px`;
+    this.#stage.classList.toggle("flat", size === FLAT);
+    this.#stage.style.setProperty("--marker-space", `${this.#markerSpace}px`);
 
     const inView = visible.filter(
       (block) => this.#x(block) + BLOCK_WIDTH <= this.#ownScroll + this.#width,
     );
     const cursor = visible.find((block) => block.hash === this.#cursor) ?? inView.at(-1);
-    for (const block of visible) {
+    const padding = Math.min(BAND, (pitch - size.block - 2) / 2);
+    for (const { blocks, block, isFold } of cells) {
       const look = scene.look(block);
-      const button = this.#drawBlock(block, look, y(block));
-      button.tabIndex = block === cursor ? 0 : -1;
-      button.ariaPressed = String(block.hash === scene.selected);
-      const parent = scene.blocks.get(block.parent);
+      if (isFold) this.#drawFold(blocks, y(block));
+      else {
+        const button = this.#drawBlock(block, look, y(block));
+        button.tabIndex = block === cursor ? 0 : -1;
+        button.ariaPressed = String(block.hash === scene.selected);
+      }
+      const parent = scene.blocks.get(blocks[0].parent);
       if (look.state === "fork") {
         // The bands of a branch's blocks overlap, and look like one.
         const joins = parent && y(parent) === y(block) && scene.look(parent).state === "fork";
         const reach = joins ? COLUMN : 0;
         const band = this.#bands.get(block.hash);
-        band.style.translate = `${this.#x(block) - reach - BAND}px ${y(block) - BAND}px`;
+        band.style.translate = `${this.#x(block) - reach - BAND}px ${y(block) - padding}px`;
         band.setAttribute("width", String(reach + BLOCK_WIDTH + 2 * BAND));
-        band.setAttribute("height", String(BLOCK_HEIGHT + 2 * BAND));
-        band.setAttribute("rx", String(2 * BAND));
+        band.setAttribute("height", String(size.block + 2 * padding));
+        band.setAttribute("rx", String(BAND + padding));
       }
       if (!parent) continue;
       const [x0, x1] = [this.#x(parent) + BLOCK_WIDTH, this.#x(block)];
-      const [y0, y1] = [y(parent) + BLOCK_HEIGHT / 2, y(block) + BLOCK_HEIGHT / 2];
+      const [y0, y1] = [y(parent) + size.block / 2, y(block) + size.block / 2];
       const edge = this.#edges.get(block.hash);
-      edge.setAttribute("d", `M${x0} ${y0}C${x1} ${y0} ${x0} ${y1} ${x1} ${y1}`);
+      let path = `M${x0} ${y0}C${x1} ${y0} ${x0} ${y1} ${x1} ${y1}`;
+      // A branch that starts within a fold leaves from its button, or else from its left edge.
+      if (x0 > x1 && cells.some((cell) => cell.isFold && cell.blocks.includes(parent)))
+        path = `M${x1 + BLOCK_WIDTH / 2} ${y0}V${y1}`;
+      else if (x0 > x1) path = `M${x1} ${y0}C${x1 - MARGIN} ${y0} ${x1 - MARGIN} ${y1} ${x1} ${y1}`;
+      edge.setAttribute("d", path);
       edge.setAttribute("class", look.state);
+      edge.classList.toggle("skips", !isFold && blocks.length > 1);
     }
 
-    /** Markers of blocks left of the view, by lane. @type {Map<number, number>} */
-    const pinned = new Map();
-    for (const { marker, block } of marked.sort((a, b) => b.block.height - a.block.height)) {
+    const rows = size === FLAT ? 0 : pitch < TWO_ROW_PITCH ? 1 : 2;
+    for (const { marker, block, place } of marked) {
       const x = this.#x(block);
-      if (x < this.#ownScroll - BLOCK_WIDTH / 4) {
-        const count = pinned.get(this.#lane(block)) ?? 0;
-        pinned.set(this.#lane(block), count + 1);
-        const left = this.#ownScroll + 8 + count * MARKER_WIDTH;
-        if (count < 3)
-          this.#drawMarker(
-            marker,
-            "pinned",
-            left,
-            y(block),
-            `← ${marker.short} at ${block.height}`,
-          );
-        continue;
-      }
-      const crowded = [1, 2, 3].some((step) =>
-        columns.get(block.height + step)?.some((next) => this.#lane(next) === this.#lane(block)),
-      );
-      const above = y(block) - (scene.look(block).badge ? BADGE_RISE : 0);
-      if (crowded || this.#width < MIN_WIDE_VIEW)
-        this.#drawMarker(marker, "above", x + BLOCK_WIDTH / 2, above, marker.short);
-      else
-        this.#drawMarker(
-          marker,
-          "beside",
-          x + BLOCK_WIDTH,
-          y(block) + BLOCK_HEIGHT / 2,
-          marker.title,
-        );
+      if (place === "above") {
+        const above = y(block) - (scene.look(block).badge ? BADGE_RISE : 0);
+        this.#drawMarker(marker, place, x + BLOCK_WIDTH / 2, above, 0);
+      } else if (place === "beside")
+        this.#drawMarker(marker, place, x + BLOCK_WIDTH, y(block) + size.block / 2, rows);
     }
-    for (const pool of [this.#bands, this.#edges, this.#blocks, this.#markers]) pool.sweep();
+    for (const pool of [this.#bands, this.#edges, this.#blocks, this.#foldButtons, this.#markers])
+      pool.sweep();
+  }
+
+  /** @param {B} block @param {Cell<B>[]} cells */
+  #placeOfMarker(block, cells) {
+    const isDrawn = cells.some((cell) => cell.block === block && !cell.isFold);
+    if (!isDrawn || this.#x(block) < this.#ownScroll + MARGIN / 2) return "pinned";
+    const isCrowded = cells.some((cell) => {
+      const distance = this.#x(cell.block) - this.#x(block);
+      const isNear = distance > 0 && distance < COLUMN + MARKER_WIDTH;
+      return isNear && this.#lane(cell.block) === this.#lane(block);
+    });
+    if (!isCrowded && this.#markerSpace) return "beside";
+    return this.#size === FLAT ? "pinned" : "above";
+  }
+
+  /** @param {{marker: Marker, block: B}[]} marked */
+  #drawPinned(marked) {
+    const texts = marked
+      .sort((a, b) => b.block.height - a.block.height)
+      .map(({ marker, block }) => {
+        const arrow = this.#x(block) < this.#ownScroll + MARGIN / 2 ? "← " : "";
+        return `${arrow}${marker.short} at ${block.height}`;
+      });
+    const limit = Math.max(2, Math.floor(this.#width / MARKER_WIDTH));
+    if (texts.length > limit) texts.push(`+${texts.splice(limit - 1).length} more`);
+    if (this.#pinned.textContent === texts.join("")) return;
+    this.#pinned.replaceChildren(
+      ...texts.map((text) => element("div", "tree-marker tree-marker-title", text)),
+    );
+  }
+
+  /** @param {B[]} blocks @param {number} y */
+  #drawFold(blocks, y) {
+    const [first, last] = [blocks[0], blocks[blocks.length - 1]];
+    const button = this.#foldButtons.get(first.hash);
+    button.style.translate = `${this.#x(first)}px ${y}px`;
+    button.dataset.fold = first.hash;
+    button.ariaLabel = `Show blocks ${first.height} to ${last.height}`;
+    button.setAttribute("title", button.ariaLabel);
+    button.textContent = `+${blocks.length}`;
   }
 
   /** @param {B} block @param {Look} look @param {number} y */
@@ -383,15 +533,18 @@ export class BlockTree {
 
   /**
    * @param {Marker} marker
-   * @param {"beside" | "above" | "pinned"} place
+   * @param {"beside" | "above"} place
    * @param {number} x
    * @param {number} y
-   * @param {string} text
+   * @param {number} rows How many rows of chips fit. With none, the marker has its short text.
    */
-  #drawMarker(marker, place, x, y, text) {
+  #drawMarker(marker, place, x, y, rows) {
     const item = this.#markers.get(`${place} ${marker.hash}`);
     item.style.translate = `${x}px ${y}px`;
-    const chips = place === "beside" ? (marker.chips ?? []) : [];
+    const text = rows ? marker.title : marker.short;
+    const chips = rows ? [...(marker.chips ?? [])] : [];
+    if (chips.length > rows * CHIPS_PER_ROW)
+      chips.push({ text: `+${chips.splice(rows * CHIPS_PER_ROW - 1).length} more` });
     const key = JSON.stringify([text, chips]);
     if (item.dataset.look === key) return;
     Object.assign(item.dataset, { look: key, place });

@@ -1,4 +1,4 @@
-// Assigns each block of a tree to a lane, so that no two branches overlap.
+// Assigns each block of a tree to a lane, so that no two branches overlap, and to a column.
 
 /**
  * @typedef {object} TreeBlock
@@ -73,4 +73,62 @@ export function layOut(blocks, trunk) {
     for (const block of branch) lanes.set(block.hash, lane);
   }
   return { columns, lanes, lowest, highest };
+}
+
+/**
+ * Two or more heights that share one column.
+ * @typedef {{first: number, last: number}} Fold
+ */
+
+/**
+ * Returns the folds with which the lowest of `heights` and `highest` are at most `capacity` columns
+ * apart. The other heights get a column of their own while there is space, in the order given. The
+ * remaining columns go to the height after the lowest, and then to the newest blocks.
+ * @param {number[]} heights
+ * @param {number} highest
+ * @param {number} capacity
+ * @returns {Fold[]} In ascending order.
+ */
+export function fold(heights, highest, capacity) {
+  const lowest = Math.min(highest, ...heights);
+  if (highest - lowest < capacity) return [];
+  /** @param {Set<number>} shown */
+  const gaps = (shown) =>
+    [...shown]
+      .sort((a, b) => a - b)
+      .map((height, i, all) => ({ first: height + 1, last: (all[i + 1] ?? height) - 1 }))
+      .filter(({ first, last }) => first <= last);
+  let shown = new Set([lowest, highest]);
+  const newest = Array.from({ length: capacity }, (_, i) => highest - i);
+  for (const height of [...heights, lowest + 1, ...newest]) {
+    const more = new Set([...shown, height]);
+    if (more.size + gaps(more).length <= capacity) shown = more;
+  }
+  return gaps(shown).filter(({ first, last }) => first < last);
+}
+
+/**
+ * Returns the column of `height`. Below the first fold, that is the height itself.
+ * @param {Fold[]} folds
+ * @param {number} height
+ */
+export function columnOf(folds, height) {
+  return folds.reduce(
+    (column, { first, last }) => column - Math.max(0, Math.min(height, last) - first),
+    height,
+  );
+}
+
+/**
+ * Returns the heights in `column`.
+ * @param {Fold[]} folds
+ * @param {number} column
+ */
+export function heightsIn(folds, column) {
+  let height = column;
+  for (const { first, last } of folds) {
+    if (height === first) return { first, last };
+    if (height > first) height += last - first;
+  }
+  return { first: height, last: height };
 }

@@ -5,7 +5,8 @@ import { count } from "./words.js";
 
 /** @typedef {import("./model.js").Block} Block */
 
-const MAX_CHIPS = 5;
+/** The fork that a reorg ended stays in view until this many further blocks have been found. */
+const REORG_BLOCKS = 2;
 
 export const BLOCK_STATES = {
   active: "in the best chain",
@@ -28,10 +29,7 @@ function markers({ snapshot }) {
         ? snapshot.branches.find((other) => other.tip === tip)
         : undefined;
     const short = nodes.length === 1 ? nodes[0].name : count(nodes.length, "node");
-    const shown = nodes.length > MAX_CHIPS ? nodes.slice(0, MAX_CHIPS - 2) : nodes;
-    /** @type {{text: string, color?: string}[]} */
-    const chips = shown.map(({ name, color }) => ({ text: name, color }));
-    if (shown !== nodes) chips.push({ text: `+${nodes.length - shown.length} more` });
+    const chips = nodes.map(({ name, color }) => ({ text: name, color }));
     let title =
       nodes.length === snapshot.nodes.length && nodes.length > 1
         ? "Tip of all nodes"
@@ -47,6 +45,26 @@ function markers({ snapshot }) {
   });
 }
 
+/**
+ * Returns the blocks that explain the present fork, partition or reorg, the most important first.
+ * @param {import("./view.js").View} view
+ * @returns {(Block | undefined)[]}
+ */
+function landmarks({ snapshot, story }) {
+  const { branches, forkPoint, tip } = snapshot;
+  if (branches.length > 1) {
+    const payments = branches.map(({ blocks }) => blocks.find((block) => block.payments.length));
+    return [forkPoint, ...branches.map((branch) => branch.tip), ...payments];
+  }
+  if (snapshot.groups.length) return [...snapshot.tips.keys()];
+  const reorg = story.events.findLast((event) => event.reorg && event.t <= snapshot.t)?.reorg;
+  if (!reorg || !tip || tip.height - reorg.fork_height - reorg.connected >= REORG_BLOCKS) return [];
+  const abandoned = snapshot.blocks.get(reorg.old_tip);
+  let start = abandoned;
+  while (start && start.height > reorg.fork_height) start = snapshot.blocks.get(start.parent);
+  return [start, tip, abandoned];
+}
+
 /** @param {import("./view.js").View} view @returns {import("./block-tree.js").Scene<Block>} */
 export function treeScene(view) {
   const { snapshot, model, subject } = view;
@@ -55,6 +73,7 @@ export function treeScene(view) {
     trunk: snapshot.trunk?.hash ?? null,
     selected: subject?.kind === "block" ? subject.id : null,
     markers: markers(view),
+    keep: landmarks(view).flatMap((block) => block?.hash ?? []),
     look(block) {
       const state = snapshot.stateOf(block);
       const miner = block.miner ? model.name(block.miner) : undefined;
