@@ -206,7 +206,7 @@ def test_link_is_shaped_and_taken_down_from_its_panel(page, lab):
     page.get_by_label("Bandwidth (kbit/s)").fill("2000")
     button(page, "Apply").click()
     expect(page.get_by_role("tabpanel")).to_contain_text("250 ms, 2 Mbit/s")
-    expect(page.locator("#topology .latency")).to_have_text("250 ms")
+    expect(page.locator("#topology .latency")).to_have_text("250 ms, 2 Mbit/s")
     button(page, "Take down").click()
     wait_for_peers(page, lab, [[3], [3], [1, 2]])
 

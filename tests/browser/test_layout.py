@@ -1,0 +1,395 @@
+"""The bounding boxes of the dashboard: nothing overlaps, and nothing is cut.
+
+The page is served from the source tree and reads a made-up event log, so no lab runs.
+"""
+
+import itertools
+import json
+import re
+from collections.abc import Iterable, Sequence
+from urllib.parse import urlsplit
+
+import pytest
+from harness import PHONE, PROJECTOR, ROOT
+from playwright.sync_api import Locator, Page, Route, expect
+
+ASSETS = [ROOT / "src/lab/dashboard/assets", ROOT / "src/explorer/assets/shared"]
+NAMES = ["Granite", "Marble", "Slate", "Basalt", "Quartz", "Flint", "Jade", "Onyx", "Pumice"]
+COLORS = ["#3b82f6", "#f59e0b", "#10b981", "#ec4899", "#8b5cf6", "#06b6d4", "#ef4444"]
+TOPOLOGIES = ["mesh", "ring", "line", "star", "random"]
+CAPTION = (
+    "The shop has switched to the branch with more work, as every node must. Its block is stale, "
+    "and the friend has the coins. Each further confirmation that the shop waits for costs the "
+    "buyer another block, which is why shops wait for several."
+)
+FAKE_STREAM = """window.EventSource = class {
+    constructor() { window.stream = this; }
+    close() {}
+};
+setInterval(() => window.stream?.onmessage({data: "[]"}), 1000);"""
+
+# Returns a sentence for each pair of things that overlap, and for each thing that is cut. Things
+# are lines of text and the shapes below. What a scrolling element hides does not count as cut.
+FIND_FAULTS = """(allowsEllipsis) => {
+    const SHAPES = `.node .body, .node .branch, .latency, .tree-block, .tree-fold, .tree-badge,
+        .tree-marker, .button, .badge, .meter, .plot, select, input`;
+    const name = (e) => `${e.getAttribute("class") ?? e.tagName} "${e.textContent.slice(0, 30)}"`;
+    const common = (a, b) => new DOMRect(
+        Math.max(a.left, b.left), Math.max(a.top, b.top),
+        Math.min(a.right, b.right) - Math.max(a.left, b.left),
+        Math.min(a.bottom, b.bottom) - Math.max(a.top, b.top));
+    const isWithin = (box, outer) => {
+        const part = common(box, outer);
+        return part.width > box.width - 1 && part.height > box.height - 1;
+    };
+    const found = [...document.querySelectorAll(SHAPES)].map((e) => [e, e.getBoundingClientRect()]);
+    const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+    while (texts.nextNode()) {
+        const range = new Range();
+        range.selectNode(texts.currentNode);
+        const element = texts.currentNode.parentElement;
+        if (element.matches(".number")) continue;
+        // The box of a line is higher than its letters.
+        const size = parseFloat(getComputedStyle(element).fontSize);
+        for (const {x, y, width, height} of range.getClientRects())
+            found.push([element, new DOMRect(x, y + (height - size) / 2, width, size)]);
+    }
+
+    const faults = [];
+    const things = [];
+    for (let [element, box] of found) {
+        const isShown = () => box.width > 0 && box.height > 0;
+        for (let outer = element; outer && isShown(); outer = outer.parentElement) {
+            const style = getComputedStyle(outer);
+            const clips = style.overflow !== "visible" || outer.matches("body, .card, #topology");
+            const limit = outer.getBoundingClientRect();
+            if (!clips || isWithin(box, limit)) continue;
+            const isShortened = allowsEllipsis && style.textOverflow === "ellipsis";
+            if (style.overflow !== "auto" && !isShortened) faults.push(`${name(element)} is cut`);
+            box = common(box, limit);
+        }
+        if (isShown()) things.push({element, box});
+    }
+
+    const isRound = ({element}) => element.matches(".body, .branch");
+    const centre = ({box}) => [box.x + box.width / 2, box.y + box.height / 2];
+    for (const [i, a] of things.entries()) {
+        for (const b of things.slice(0, i)) {
+            const {width, height} = common(a.box, b.box);
+            if (width < 1 || height < 1) continue;
+            if (a.element.contains(b.element) || b.element.contains(a.element)) continue;
+            // A badge sits on the edge of its own node.
+            const [first, second] = [a, b].map(({element}) => element.closest(".body, .branch"));
+            if (first && first.parentNode === second?.parentNode) continue;
+            const [[ax, ay], [bx, by]] = [centre(a), centre(b)];
+            const areApart = Math.hypot(ax - bx, ay - by) >= (a.box.width + b.box.width) / 2;
+            if (isRound(a) && isRound(b) && areApart) continue;
+            faults.push(`${name(a.element)} overlaps ${name(b.element)}`);
+        }
+    }
+
+    const sides = [...document.querySelectorAll(".side rect")]
+        .map((side) => side.getBoundingClientRect());
+    for (const {element, box} of sides.length ? things : []) {
+        if (element.closest(".node, .latency, .side") && !sides.some((side) => isWithin(box, side)))
+            faults.push(`${name(element)} leaves its side`);
+    }
+    if (document.documentElement.scrollWidth > innerWidth) faults.push("the page scrolls sideways");
+    return faults;
+}"""
+
+
+def edges(topology: str, size: int) -> list[tuple[int, int]]:
+    nodes = range(1, size + 1)
+    pairs = list(itertools.combinations(nodes, 2))
+    line = list(itertools.pairwise(nodes))
+    return {
+        "mesh": pairs,
+        "line": line,
+        "ring": [*line, (1, size)],
+        "star": [(1, b) for b in nodes[1:]],
+        "random": [(a, b) for a, b in pairs if b - a == 1 or (7 * a * b + a + b) % size < 3],
+    }[topology]
+
+
+class Log:
+    """The event log of a lab whose nodes have agreed on 12 blocks."""
+
+    serials = itertools.count(1)
+
+    def __init__(self, size: int, topology: str = "mesh", has_long_names: bool = False) -> None:
+        self.records: list[dict[str, object]] = []
+        self.t = 0.0
+        self.nodes = list(range(1, size + 1))
+        self.has_long_names = has_long_names
+        self.heights = {"": 0}
+        self.payments: list[str] = []
+        self.add("lab", chain="lab", block_time=2, topology=topology, started_at=next(self.serials))
+        for node in self.nodes:
+            self.set_state(node, "up")
+        for a, b in edges(topology, size):
+            self.shape(a, b, 100, None)
+            self.add("connection", a=a, b=b, connected=True)
+        self.add("shares", shares=[1 / size] * size, mining=True)
+        self.add("started")
+        self.trunk = self.mine("trunk", "", 12, self.nodes)
+
+    def add(self, kind: str, **fields: object) -> None:
+        self.records.append({"t": self.t, "type": kind, **fields})
+
+    def set_state(self, node: int, state: str) -> None:
+        turn, index = divmod(node - 1, len(NAMES))
+        name = NAMES[index] + (f"-{turn + 1}" if turn else "")
+        if self.has_long_names:
+            name = f"Workstation-of-Mr-Wambamwomba-{node:02}"
+        self.add("node", node=node, name=name, color=COLORS[(node - 1) % len(COLORS)], state=state)
+
+    def shape(self, a: int, b: int, latency_ms: int, bandwidth: int | None) -> None:
+        self.add("link", a=a, b=b, latency_ms=latency_ms, jitter_ms=0, bandwidth=bandwidth, up=True)
+
+    def mine(self, branch: str, parent: str, count: int, nodes: Sequence[int]) -> str:
+        """Lets `nodes` extend `parent`. Returns their tip. A hash is `branch` and the height."""
+        for _ in range(count):
+            self.t += 2
+            height = self.heights[parent] + 1
+            block, miner = f"{branch}{height}", nodes[height % len(nodes)]
+            self.heights[block] = height
+            self.add(
+                "block",
+                hash=block,
+                parent=parent,
+                height=height,
+                transactions=1,
+                size=1,
+                payments=self.payments,
+            )
+            self.add("block_seen", hash=block, node=miner, mined=True)
+            self.t += 0.1
+            for node in nodes:
+                self.add("block_seen", hash=block, node=node, mined=False)
+                self.add("tip", hash=block, node=node, height=height)
+            parent = block
+        return parent
+
+    def fork(self, lengths: Sequence[int], sides: Sequence[Sequence[int]] = ()) -> list[str]:
+        """Partitions the nodes, evenly by default, and lets each side mine. Returns the tips."""
+        n, parts = len(self.nodes), len(lengths)
+        sides = sides or [self.nodes[i * n // parts : (i + 1) * n // parts] for i in range(parts)]
+        self.add("partition", groups=sides)
+        return [
+            self.mine(branch, self.trunk, length, side)
+            for branch, length, side in zip("abcdefgh", lengths, sides, strict=False)
+        ]
+
+    def caption(self, **fields: object) -> None:
+        defaults = {"step": 6, "steps": 7, "waiting": True, "focus": None}
+        self.add("caption", title="The payment is gone", text=CAPTION, **defaults | fields)
+
+
+def serve(route: Route) -> None:
+    name = urlsplit(route.request.url).path.rpartition("/")[2] or "index.html"
+    files = [directory / name for directory in ASSETS if (directory / name).is_file()]
+    if files:
+        route.fulfill(path=files[0])
+    else:
+        route.fulfill(json={}, status=200 if name == "access" else 404)
+
+
+def visit(page: Page, viewport: dict[str, int]) -> Page:
+    page.set_viewport_size(viewport)
+    page.add_init_script(FAKE_STREAM)
+    page.route("**/*", serve)
+    page.goto("http://127.0.0.1/#token=0")
+    return page
+
+
+@pytest.fixture(params=[PROJECTOR, PHONE], ids=["projector", "phone"])
+def dashboard(page: Page, request: pytest.FixtureRequest) -> Page:
+    return visit(page, request.param)
+
+
+def show(page: Page, log: Log) -> None:
+    """Sends `log` as that of a new lab, and waits until the page has drawn it."""
+    marker = f"Log {next(log.serials)} ends."
+    log.add("note", level="info", text=marker)
+    log.add("clock")
+    page.evaluate(
+        "(data) => { stream.onopen(); stream.onmessage({data}); }", json.dumps(log.records)
+    )
+    expect(page.locator("#events")).to_contain_text(marker)
+    expect(page.get_by_role("button", name="Add node")).to_be_visible()
+    settle(page)
+
+
+def settle(page: Page) -> None:
+    """Waits for the frame in which the graph and the tree adapt to their new sizes."""
+    page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))")
+
+
+def faults(page: Page, log: Log) -> list[str]:
+    """Shows `log`. Only long names may be shortened."""
+    show(page, log)
+    return page.evaluate(FIND_FAULTS, log.has_long_names)
+
+
+def block(page: Page, name: str) -> Locator:
+    return page.locator(f'.tree-block[data-hash="{name}"]')
+
+
+def assert_in_view(page: Page, blocks: Iterable[str]) -> None:
+    page.locator("#tree").scroll_into_view_if_needed()
+    for name in blocks:
+        expect(block(page, name)).to_be_in_viewport(ratio=1)
+
+
+def test_check_finds_overlapping_and_cut_things(page: Page) -> None:
+    show(visit(page, PROJECTOR), Log(12))
+    page.add_style_tag(content=".node { translate: 99px 99px !important }")
+    page.add_style_tag(content="#header .button { overflow: clip; width: 9px }")
+    found = page.evaluate(FIND_FAULTS, False)
+    assert 'body "" overlaps body ""' in found
+    assert any(re.match("name .* overlaps name ", fault) for fault in found)
+    assert 'button "Add node" is cut' in found
+
+
+@pytest.mark.parametrize("size", [3, 12, 50])
+def test_topologies_fit_whole_and_partitioned(dashboard: Page, size: int) -> None:
+    for topology in TOPOLOGIES:
+        log = Log(size, topology)
+        assert faults(dashboard, log) == [], topology
+        expect(dashboard.locator(".node .name")).to_have_count(size if size <= 12 else 0)
+        expect(dashboard.locator(".node .number")).to_have_count(size)
+        log.fork([3, 2])
+        assert faults(dashboard, log) == [], topology
+        expect(dashboard.locator(".side text")).to_contain_text(["Branch A", "Branch B"])
+
+
+@pytest.mark.parametrize(
+    ("size", "has_long_names"), [(3, True), (12, False), (12, True), (50, True)]
+)
+def test_stopped_nodes_a_slow_link_and_a_caption_fit(
+    dashboard: Page, size: int, has_long_names: bool
+) -> None:
+    for topology in TOPOLOGIES:
+        log = Log(size, topology, has_long_names)
+        log.shape(1, 2, 2000, 10_000)
+        log.caption()
+        assert faults(dashboard, log) == [], topology
+        assert_drawn(dashboard, "2 s", "10 kbit/s")
+        log.fork([2, 1], [log.nodes[:-1], log.nodes[-1:]])
+        assert faults(dashboard, log) == [], topology
+        log.set_state(2, "stopped")
+        log.set_state(3, "unresponsive")
+        assert faults(dashboard, log) == [], topology
+        assert_drawn(dashboard, "stopped", "not responding")
+        expect(dashboard.locator(".node .cross")).to_have_count(2)
+
+
+def assert_drawn(page: Page, *phrases: str) -> None:
+    """Asserts that the graph has these phrases as text, and not only as tooltips."""
+    drawn = " ".join(page.locator("#topology text").all_text_contents())
+    for phrase in phrases:
+        assert phrase in drawn
+
+
+def test_many_sides_fit(dashboard: Page) -> None:
+    for size, sides in [(3, 3), (12, 3), (12, 5), (12, 12), (50, 4), (50, 50)]:
+        log = Log(size, "random")
+        log.add("partition", groups=[[node] for node in log.nodes[: sides - 1]])
+        assert faults(dashboard, log) == [], (size, sides)
+        expect(dashboard.locator(".side")).to_have_count(sides)
+
+
+@pytest.mark.parametrize("size", [3, 50])
+def test_panels_fit_in_the_dark_theme(dashboard: Page, size: int) -> None:
+    dashboard.emulate_media(color_scheme="dark")
+    log = Log(size, "random", has_long_names=True)
+    log.fork([2, 1])
+    log.add("payment", txid="aa" * 32, to=2, amount="1.00000000", label=None, **{"from": 1})
+    show(dashboard, log)
+    tabs = [dashboard.get_by_role("tab", name=name) for name in ["Nodes", "Payments"]]
+    others = [".rows .opener", '[data-node="1"] .body', '[data-link="1-2"]', '[data-hash="a14"]']
+    for opener in [*tabs, *map(dashboard.locator, others)]:
+        opener.dispatch_event("click")
+        settle(dashboard)
+        assert dashboard.evaluate(FIND_FAULTS, True) == [], opener
+
+
+def test_lesson_bar_fits_and_warns_when_the_lesson_goes_differently(dashboard: Page) -> None:
+    colors = {}
+    for status in [None, "pending", "differs", "stopped"]:
+        log = Log(3)
+        log.caption(step=7, status=status, waiting=status == "differs")
+        assert faults(dashboard, log) == [], status
+        expect(dashboard.get_by_role("button", name="Restart")).to_be_in_viewport(ratio=1)
+        lesson = dashboard.locator("#lesson")
+        colors[status] = lesson.evaluate("(bar) => getComputedStyle(bar).backgroundColor")
+    assert colors[None] == colors["pending"] != colors["differs"] == colors["stopped"]
+
+
+def test_link_label_has_the_delay_and_the_bandwidth(page: Page) -> None:
+    log = Log(3)
+    log.shape(1, 2, 2000, 10_000)
+    log.shape(1, 3, 0, 200_000)
+    assert faults(visit(page, PROJECTOR), log) == []
+    labels = page.locator("#topology .latency").all_text_contents()
+    assert sorted(labels) == ["100 ms", "2 s, 10 kbit/s", "200 kbit/s"]
+
+
+@pytest.mark.parametrize("has_caption", [False, True])
+def test_fork_point_and_all_tips_are_in_view(dashboard: Page, has_caption: bool) -> None:
+    for lengths in [[11, 11], [11, 6], [1, 100], [100, 99], [30, 100, 60], [9, 40, 3, 20, 11]]:
+        log = Log(12)
+        tips = log.fork(lengths)
+        if has_caption:
+            log.caption()
+        assert faults(dashboard, log) == [], lengths
+        assert_in_view(dashboard, [log.trunk, *tips])
+        expect(dashboard.locator(".tree-stage .tree-marker")).to_have_count(len(tips))
+
+
+def test_nested_fork_and_a_stopped_node_fit(dashboard: Page) -> None:
+    log = Log(6)
+    first, second = log.fork([40, 20])
+    log.set_state(1, "stopped")
+    tips = [log.mine("a", first, 40, [2, 3]), log.mine("x", second, 30, [4, 5])]
+    tips.append(log.mine("y", second, 5, [6]))
+    assert faults(dashboard, log) == []
+    assert_in_view(dashboard, [log.trunk, *tips])
+    expect(dashboard.locator(".tree-pinned")).to_have_text("Granite (down) at 52")
+
+
+def test_reorg_keeps_the_abandoned_branch_in_view(dashboard: Page) -> None:
+    log = Log(3)
+    loser, winner = log.fork([11, 20])
+    log.add("partition", groups=[])
+    change = {"old_tip": loser, "new_tip": winner, "disconnected": 11, "connected": 20}
+    log.add("reorg", node=1, fork_height=12, **change)
+    log.add("tip", node=1, hash=winner, height=32)
+    assert faults(dashboard, log) == []
+    assert_in_view(dashboard, [log.trunk, loser, winner])
+
+
+def test_fold_counts_its_blocks_and_opens(dashboard: Page) -> None:
+    log = Log(3)
+    tips = log.fork([100, 100])
+    show(dashboard, log)
+    fold = dashboard.locator(".tree-fold").first
+    shown = dashboard.locator('.tree-block[data-hash^="a"]').count()
+    expect(fold).to_have_text(f"+{100 - shown}")
+    fold.click()
+    assert_in_view(dashboard, ["a14", "b14"])
+    dashboard.get_by_role("button", name="Fit to view").click()
+    assert_in_view(dashboard, [log.trunk, *tips])
+    block(dashboard, "a13").press("ArrowRight")
+    expect(block(dashboard, "a14")).to_be_focused()
+
+
+def test_markers_of_nodes_that_fell_behind_fit(dashboard: Page) -> None:
+    log = Log(12, has_long_names=True)
+    log.payments = ["aa" * 32]
+    for node, blocks in enumerate([1, 1, 1, 1, 1, 20, 1, 1], start=1):
+        log.set_state(node, "stopped")
+        log.trunk = log.mine("trunk", log.trunk, blocks, log.nodes[node:])
+    assert faults(dashboard, log) == []
+    expect(dashboard.locator(".tree-pinned")).to_contain_text("more")
