@@ -12,6 +12,7 @@ use super::links::for_each;
 use super::model::Model;
 use super::plan::format_groups;
 use super::session::Session;
+use super::traffic::Choices;
 use super::{LabError, lock};
 use crate::primitives::BlockHash;
 
@@ -71,11 +72,12 @@ fn send_at_one_rate(controller: &Controller) -> Result<(), LabError> {
     }
     let (mut due, mut tried, mut missed, mut has_warned) = (Instant::now(), 0, 0, false);
     loop {
-        due += lock(&controller.traffic).interval(rate);
+        let choices = lock(&controller.traffic).draw(rate);
+        due += choices.interval;
         if controller.wait_until(due.saturating_duration_since(Instant::now()), has_changed)? {
             return Ok(());
         }
-        let is_sent = due.elapsed() < MAX_LATENESS && send_payment(controller);
+        let is_sent = due.elapsed() < MAX_LATENESS && send_payment(controller, &choices);
         (tried, missed) = (tried + 1, missed + u32::from(!is_sent));
         if tried == WINDOW {
             if missed > WINDOW / 5 && !mem::replace(&mut has_warned, true) {
@@ -90,19 +92,19 @@ fn send_at_one_rate(controller: &Controller) -> Result<(), LabError> {
 }
 
 /// Sends one payment. Returns false if the traffic falls short by it.
-fn send_payment(controller: &Controller) -> bool {
+fn send_payment(controller: &Controller, choices: &Choices) -> bool {
     if controller.is_lent() {
         return true;
     }
     let mut traffic = lock(&controller.traffic);
-    let sender = traffic.sender();
+    let sender = choices.sender;
     let tip = controller
         .log()
         .model(|model| model.node(sender).map_or(BlockHash::ZERO, |node| node.tip));
     let session = controller
         .member(&sender.into())
         .and_then(|member| member.session());
-    let sent = session.and_then(|session| traffic.pay(&session, tip));
+    let sent = session.and_then(|session| traffic.pay(&session, tip, choices));
     sent.inspect_err(|error| tracing::debug!(%error, "a background payment failed"))
         .unwrap_or(false)
 }

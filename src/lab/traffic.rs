@@ -5,6 +5,8 @@
 //! outlast a restart, and anyone can spend them.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -114,12 +116,27 @@ fn confirmed(
     Ok(coins)
 }
 
+/// The random choices of one payment. They are drawn together, so that a payment that is skipped
+/// does not change the later ones.
+#[derive(Debug)]
+pub(super) struct Choices {
+    /// The time since the previous payment.
+    pub(super) interval: Duration,
+    /// The number of the paying node.
+    pub(super) sender: usize,
+    recipient: PubkeyHash,
+    /// The fraction of the inputs that the recipient gets.
+    part: f64,
+    fee_rate: u64,
+}
+
 /// The traffic wallets, and the random choices of the traffic.
 pub(super) struct Traffic {
     spec: ChainSpec,
     /// Node 1's wallet comes first.
     wallets: Vec<Wallet>,
     random: Random,
+    sent: Arc<AtomicU64>,
 }
 
 impl Traffic {
@@ -128,7 +145,14 @@ impl Traffic {
             spec,
             wallets: Vec::new(),
             random: Random::new(seed, "traffic"),
+            sent: Arc::default(),
         }
+    }
+
+    /// Returns the count of the payments that nodes have accepted. Reading it does not wait for a
+    /// payment that is in progress.
+    pub(super) fn sent(&self) -> Arc<AtomicU64> {
+        Arc::clone(&self.sent)
     }
 
     /// Adds the wallet of the next node, and returns its address.
@@ -163,24 +187,35 @@ impl Traffic {
         mine(session, 1, &payout).map(drop)
     }
 
-    /// Returns the time to the next payment of a Poisson process, at most an hour.
-    pub(super) fn interval(&mut self, rate: f64) -> Duration {
-        Duration::from_secs_f64((-(1.0 - self.random.fraction()).ln() / rate).min(3600.0))
+    /// Draws the next payment of a Poisson process. Its interval is at most an hour.
+    pub(super) fn draw(&mut self, rate: f64) -> Choices {
+        let (count, random) = (self.wallets.len(), &mut self.random);
+        let seconds = -(1.0 - random.fraction()).ln() / rate;
+        let sender = random.below(count) + 1;
+        let recipient = &self.wallets[(sender + random.below(count - 1)) % count];
+        Choices {
+            interval: Duration::from_secs_f64(seconds.min(3600.0)),
+            sender,
+            recipient: recipient.address.pubkey_hash(),
+            part: 0.1 + 0.8 * random.fraction(),
+            fee_rate: 1 + random.below(MAX_FEE_RATE) as u64,
+        }
     }
 
-    /// Returns the number of a random node.
-    pub(super) fn sender(&mut self) -> usize {
-        self.random.below(self.wallets.len()) + 1
-    }
-
-    /// Pays a random node from the wallet of `session`, whose tip is `tip`. Returns false if the
-    /// wallet has no coins left until the next block.
-    pub(super) fn pay(&mut self, session: &Session, tip: BlockHash) -> Result<bool, LabError> {
-        let count = self.wallets.len();
-        let recipient =
-            self.wallets[(session.number + self.random.below(count - 1)) % count].address;
-        let part = 0.1 + 0.8 * self.random.fraction();
-        let fee_rate = 1 + self.random.below(MAX_FEE_RATE) as u64;
+    /// Pays from the wallet of `session`, whose tip is `tip`. Returns false if the wallet has no
+    /// coins left until the next block.
+    pub(super) fn pay(
+        &mut self,
+        session: &Session,
+        tip: BlockHash,
+        choices: &Choices,
+    ) -> Result<bool, LabError> {
+        let Choices {
+            recipient,
+            part,
+            fee_rate,
+            ..
+        } = *choices;
         let wallet = &mut self.wallets[session.number - 1];
         if wallet.read_at.replace(tip) != Some(tip) {
             wallet.read_coins(session, self.spec.coinbase_maturity)?;
@@ -205,11 +240,12 @@ impl Traffic {
             (value as f64 * part) as u64
         };
         let outputs = [
-            (recipient.pubkey_hash(), paid),
+            (recipient, paid),
             (wallet.address.pubkey_hash(), value - paid),
         ];
         // If the mempool refuses, as at its ancestor limit, the next block brings the coins back.
         let tx = wallet.send(session, &inputs, &outputs)?;
+        self.sent.fetch_add(1, Ordering::Relaxed);
         if let Some(change) = Amount::from_units(value - paid)
             .ok()
             .filter(|change| *change > Amount::ZERO)

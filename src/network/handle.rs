@@ -206,7 +206,8 @@ impl NetworkHandle {
         Ok(())
     }
 
-    /// Replaces all link rules, also for open connections. `seed` determines the jitter.
+    /// Replaces all link rules, also for open connections. `seed` seeds the jitter's
+    /// generator; the delays also depend on the peer ID and on the timing of the writes.
     pub(crate) fn set_links(
         &self,
         rules: Vec<LinkRule>,

@@ -16,7 +16,7 @@ use super::cli::{DataDir, wait_until};
 use super::support::Lab;
 
 /// A working directory, which also holds the data directory and the temporary files.
-struct Workspace(tempfile::TempDir);
+pub(super) struct Workspace(tempfile::TempDir);
 
 /// A row of `blocks.csv`.
 struct Block {
@@ -29,26 +29,26 @@ struct Block {
 }
 
 impl Workspace {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let workspace = Self(tempfile::tempdir().unwrap());
         fs::create_dir(workspace.path("tmp")).unwrap();
         workspace
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(super) fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
-    fn read(&self, name: &str) -> String {
+    pub(super) fn read(&self, name: &str) -> String {
         fs::read_to_string(self.path(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
     }
 
-    fn json(&self, name: &str) -> Value {
+    pub(super) fn json(&self, name: &str) -> Value {
         serde_json::from_str(&self.read(name)).unwrap()
     }
 
     /// Prepares `quarry network` with the words of `line`.
-    fn command(&self, line: &str) -> Command {
+    pub(super) fn command(&self, line: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quarry"));
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("QUARRY_")) {
             command.env_remove(name);
@@ -64,7 +64,7 @@ impl Workspace {
 
     /// Checks the exit code, and that no lab is left behind. Returns standard output and error.
     #[track_caller]
-    fn check(&self, output: &Output, code: i32) -> String {
+    pub(super) fn check(&self, output: &Output, code: i32) -> String {
         let text = [&output.stdout, &output.stderr]
             .map(|bytes| String::from_utf8_lossy(bytes))
             .concat();
@@ -75,7 +75,7 @@ impl Workspace {
     }
 
     #[track_caller]
-    fn network(&self, line: &str, code: i32) -> String {
+    pub(super) fn network(&self, line: &str, code: i32) -> String {
         self.check(&self.command(line).output().unwrap(), code)
     }
 
@@ -100,7 +100,7 @@ impl Workspace {
         let summary = self.json(&format!("{out}/summary.json"));
         let rows = self.rows(
             &format!("{out}/blocks.csv"),
-            "hash,parent,height,miner,found_at,stale,transactions",
+            "hash,parent,height,miner,found_at,stale,transactions,size,cycle",
         );
         let blocks = Vec::from_iter(rows.into_iter().map(|row| Block {
             hash: row[0].clone(),
@@ -273,8 +273,7 @@ fn stale_rate_sweep_pools_the_repeats_of_each_latency() {
         let x = 0.5 * latency / 0.2;
         assert!((stale_rate["theory"].as_f64().unwrap() - x / (1.0 + x)).abs() < 1e-9);
     }
-    let header =
-        "run,latency,run_seed,status,overloaded,measurement,value,low_95,high_95,samples,theory";
+    let header = "run,latency,run_seed,status,overloaded,measurement,value,low_95,high_95,samples,theory,too_few_samples,warnings";
     assert_eq!(workspace.rows("out/results.csv", header).len(), 4 * 4);
     assert!(
         workspace

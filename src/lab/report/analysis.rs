@@ -1,12 +1,13 @@
 //! A run's measurements beside their theory, and the measured causes of a difference.
 
 use std::collections::HashMap;
-use std::fmt::{self, Display};
 
 use serde_json::{Value, json};
 
+use super::measurement::{Measurement, Unit};
 use super::statistics::{Level, Sample};
 use super::theory;
+use super::traffic::TrafficPeriods;
 use crate::lab::Action;
 use crate::lab::scenario::Scenario;
 use crate::lab::scenario::observations::{Find, Observations};
@@ -16,111 +17,12 @@ use crate::lab::topology::Topology;
 /// Number of points on a curve of the theory.
 const CURVE_POINTS: u32 = 50;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Unit {
-    Fraction,
-    Seconds,
-}
-
-impl Unit {
-    /// The factor from the unit of `summary.json` to the one that is shown, and its symbol.
-    pub(super) const fn shown(self) -> (f64, &'static str) {
-        match self {
-            Self::Fraction => (100.0, "%"),
-            Self::Seconds => (1000.0, "ms"),
-        }
-    }
-
-    pub(super) fn format(self, value: impl Into<Option<f64>>) -> String {
-        let (factor, symbol) = self.shown();
-        (value.into()).map_or_else(
-            || "–".to_owned(),
-            |value| format!("{:.1} {symbol}", value * factor),
-        )
-    }
-}
-
-/// A measured value with its uncertainty.
-#[derive(Debug, Clone)]
-pub(crate) struct Measurement {
-    /// Its key in `summary.json`.
-    pub(super) key: String,
-    pub(super) label: String,
-    pub(super) unit: Unit,
-    pub(super) sample: Sample,
-    /// What the sample counts, in the singular.
-    pub(super) counts: &'static str,
-    /// The value that follows from the scenario's parameters alone.
-    pub(crate) theory: Option<f64>,
-}
-
-impl Measurement {
-    fn fraction(key: impl Into<String>, label: impl Into<String>, sample: Sample) -> Self {
-        Self {
-            key: key.into(),
-            label: label.into(),
-            unit: Unit::Fraction,
-            sample,
-            counts: "block",
-            theory: None,
-        }
-    }
-
-    /// Whether the theory lies in the 99 % interval, if there are both.
-    pub(super) fn agrees(&self) -> Option<bool> {
-        self.sample.contains(self.theory?, Level::P99)
-    }
-
-    pub(super) fn value(&self) -> String {
-        self.unit.format(self.sample.value())
-    }
-
-    pub(super) fn interval(&self, level: Level) -> String {
-        self.sample.interval(level).map_or_else(
-            || "–".to_owned(),
-            |[low, high]| {
-                format!(
-                    "{:.1} to {}",
-                    low * self.unit.shown().0,
-                    self.unit.format(high)
-                )
-            },
-        )
-    }
-
-    pub(super) fn size(&self) -> String {
-        crate::util::format::count(self.sample.size(), self.counts)
-    }
-
-    pub(super) fn to_json(&self) -> Value {
-        let value = self.sample.value();
-        let theory = self.theory.filter(|theory| *theory > 0.0);
-        json!({
-            "value": value,
-            "samples": self.sample.size(),
-            "interval_95": self.sample.interval(Level::P95),
-            "interval_99": self.sample.interval(Level::P99),
-            "theory": self.theory,
-            "theory_in_interval_99": self.agrees(),
-            "relative_error": value.zip(theory).map(|(value, theory)| value / theory - 1.0),
-        })
-    }
-}
-
-impl Display for Measurement {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (value, interval, size) = (self.value(), self.interval(Level::P95), self.size());
-        write!(
-            f,
-            "{}: {value} (95 % interval {interval}, {size})",
-            self.label
-        )?;
-        match self.theory {
-            Some(theory) => write!(f, ", theory {}", self.unit.format(theory)),
-            None => Ok(()),
-        }
-    }
-}
+/// The keys of the measurements that the pages look for.
+pub(super) const GAMMA: &str = "gamma";
+pub(super) const MEAN_INTERVAL: &str = "mean_interval";
+pub(super) const REVENUE: &str = "revenue";
+pub(super) const SHARE_PREFIX: &str = "share.";
+pub(super) const TRAFFIC_RATE: &str = "traffic_rate";
 
 /// A measured quantity that the theory takes as given.
 #[derive(Debug, Clone)]
@@ -164,17 +66,37 @@ pub(super) struct Comparison {
     /// The horizontal axis of the theory's plot, and this run's position on it.
     pub(super) axis: (&'static str, Unit, f64),
     /// Named curves. The first is the theory, and the others are for orientation.
-    pub(super) curves: Vec<(&'static str, Vec<(f64, f64)>)>,
+    curves: Vec<(&'static str, Curve)>,
 }
 
-fn curve(end: f64, formula: impl Fn(f64) -> f64) -> Vec<(f64, f64)> {
+type Curve = Vec<(f64, f64)>;
+
+impl Comparison {
+    /// The named curves to plot, the theory first. `gamma` is the measured γ of a selfish miner.
+    pub(super) fn curves(&self, gamma: Option<f64>) -> Vec<(String, Curve)> {
+        let measured = gamma.filter(|gamma| *gamma > 0.0).map(|gamma| {
+            let alphas = self.curves[0].1.iter().map(|(alpha, _)| *alpha);
+            let points = alphas.map(|alpha| (alpha, theory::selfish_revenue(alpha, gamma)));
+            let name = format!(
+                "Theory at the measured γ = {}",
+                Unit::Fraction.format(gamma)
+            );
+            (name, points.collect())
+        });
+        let assumed =
+            (self.curves.iter()).map(|(name, points)| ((*name).to_owned(), points.clone()));
+        measured.into_iter().chain(assumed).collect()
+    }
+}
+
+fn curve(end: f64, formula: impl Fn(f64) -> f64) -> Curve {
     let xs = (0..=CURVE_POINTS).map(|index| end * f64::from(index) / f64::from(CURVE_POINTS));
     xs.map(|x| (x, formula(x))).collect()
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Analysis {
-    /// The main result comes first. Empty if blocks were mined only on request.
+    /// The main result comes first. A run that mines only on request has none but its traffic.
     pub(super) measurements: Vec<Measurement>,
     pub(super) comparison: Option<Comparison>,
 }
@@ -213,10 +135,13 @@ impl Analysis {
             None => {
                 let is_mesh =
                     plan.topology == Topology::Mesh && plan.links.is_empty() && shares.len() > 1;
+                // The formula has one fixed delay. Jitter changes it, because data stays in order and
+                // the fastest path wins; with a bandwidth, it depends on the block.
+                let has_fixed_delay = plan.link.jitter.is_zero() && plan.link.bandwidth.is_none();
                 let latency = plan.link.latency.as_secs_f64();
                 (
                     vec![stale_rate],
-                    is_mesh.then(|| stale(seen, &shares, latency, block_time)),
+                    (is_mesh && has_fixed_delay).then(|| stale(seen, &shares, latency, block_time)),
                 )
             }
         };
@@ -225,20 +150,44 @@ impl Analysis {
         measurements.push(Measurement {
             unit: Unit::Seconds,
             theory: has_fixed_rates.then_some(block_time),
-            ..Measurement::fraction("mean_interval", "Mean block interval", seen.mean_interval())
+            ..Measurement::fraction(MEAN_INTERVAL, "Mean block interval", seen.mean_interval())
         });
         measurements.extend(seen.numbered().map(|(number, node)| Measurement {
             theory: shares.get(number - 1).copied().filter(|_| has_fixed_rates),
             ..Measurement::fraction(
-                format!("share.{}", node.name),
+                format!("{SHARE_PREFIX}{}", node.name),
                 format!("Blocks found by {}", node.name),
                 seen.share(number),
+            )
+        }));
+        let selfish = scenario
+            .attacker
+            .iter()
+            .filter(|role| role.kind == Kind::Selfish);
+        measurements.extend(selfish.map(|role| Measurement {
+            counts: "tie",
+            ..Measurement::fraction(
+                GAMMA,
+                "Ties won by the selfish block, γ",
+                Contests::count(seen, role.node).gamma(),
             )
         }));
         Self {
             measurements,
             comparison,
         }
+    }
+
+    /// Adds the rate of the background payments, if there were any.
+    pub(crate) fn with_traffic(mut self, traffic: &TrafficPeriods) -> Self {
+        let achieved = traffic.achieved().map(|(sample, set)| Measurement {
+            unit: Unit::PerSecond,
+            counts: "payment",
+            theory: Some(set),
+            ..Measurement::fraction(TRAFFIC_RATE, "Traffic achieved", sample)
+        });
+        self.measurements.extend(achieved);
+        self
     }
 
     pub(crate) fn headline(&self) -> Option<&Measurement> {
@@ -249,20 +198,22 @@ impl Analysis {
     /// accounts for the difference.
     pub(crate) fn explanation(&self) -> Option<String> {
         let (result, comparison) = (self.headline()?, self.comparison.as_ref()?);
-        let (theory, interval) = (
-            result.unit.format(result.theory),
-            result.interval(Level::P99),
-        );
+        let (theory, interval) = (result.unit.format(result.theory), result.interval());
+        if let Some(reason) = result.too_few_samples() {
+            return Some(format!(
+                "There are too few samples to test the theory, {theory}. {reason}"
+            ));
+        }
         if result.agrees()? {
             return Some(format!(
-                "The theory, {theory}, lies inside the 99 % interval, {interval}."
+                "The theory, {theory}, lies inside the 95 % interval, {interval}."
             ));
         }
         let mut sentences = vec![format!(
-            "The theory, {theory}, lies outside the 99 % interval, {interval}."
+            "The theory, {theory}, lies outside the 95 % interval, {interval}."
         )];
         if let Some(adjusted) = comparison.adjusted {
-            let verdict = match result.sample.contains(adjusted, Level::P99) {
+            let verdict = match result.sample.contains(adjusted, Level::P95) {
                 Some(true) => "lies inside the interval",
                 _ => "is outside the interval too",
             };
@@ -290,6 +241,7 @@ impl Analysis {
             "adjusted_theory": adjusted,
             "adjusted_theory_in_interval_99": adjusted.and_then(|value| result.sample.contains(value, Level::P99)),
             "explanation": self.explanation(),
+            "adjusted_theory_in_interval_95": adjusted.and_then(|value| result.sample.contains(value, Level::P95)),
         }))
     }
 }
@@ -379,11 +331,29 @@ fn race(
     (result, (formula(q), comparison))
 }
 
+/// A selfish miner's revenue in a run of `finds` blocks.
+pub(crate) fn selfish_revenue(sample: Sample, alpha: f64, finds: usize) -> Measurement {
+    let too_short = match theory::selfish_min_blocks(alpha) {
+        Some(least) if finds >= least => None,
+        Some(least) => Some(format!(
+            "At this share, each run needs {least} blocks. A shorter run tends to miss the long leads, so its interval is too narrow."
+        )),
+        None => Some(
+            "With half of the hash rate or more, a lead need never end, so no run is long enough."
+                .to_owned(),
+        ),
+    };
+    Measurement {
+        too_short,
+        ..Measurement::fraction(REVENUE, "Selfish miner's revenue", sample)
+    }
+}
+
 fn selfish(seen: &Observations, node: usize, alpha: f64) -> (Measurement, (f64, Comparison)) {
-    let result = Measurement::fraction("revenue", "Selfish miner's revenue", seen.revenue(node));
+    let result = selfish_revenue(seen.revenue(node), alpha, seen.finds.len());
     let contests = Contests::count(seen, node);
     let measured = seen.share(node).value();
-    let gamma = Sample::proportion(contests.ties_won, contests.ties).value();
+    let gamma = contests.gamma().value();
     let finders = seen.finds.iter().map(|find| find.miner == node);
     let replayed = theory::selfish_replay(finders, gamma.unwrap_or(0.0));
     let own = seen.node(node).map_or(0, |node| node.found);
@@ -404,7 +374,7 @@ fn selfish(seen: &Observations, node: usize, alpha: f64) -> (Measurement, (f64, 
                 measured,
                 Some(alpha),
             ),
-            Factor::fraction("gamma", ties, gamma, Some(0.0)),
+            Factor::fraction(GAMMA, ties, gamma, Some(0.0)),
             Factor::fraction(
                 "natural_stale_rate",
                 "Honest blocks found after an honest rival (natural stale rate)",
@@ -461,6 +431,10 @@ struct Contests {
 }
 
 impl Contests {
+    const fn gamma(&self) -> Sample {
+        Sample::proportion(self.ties_won, self.ties)
+    }
+
     fn count(seen: &Observations, attacker: usize) -> Self {
         let mut contests = Self::default();
         // Whether each height has had an honest block and a selfish block so far.

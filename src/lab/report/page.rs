@@ -1,18 +1,18 @@
-//! `report.html`, for one run and for a sweep. The page has no scripts and loads nothing.
+//! `report.html` of one run, and the parts that a sweep's page shares. A page has no scripts and
+//! loads nothing.
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use super::analysis::{Analysis, Comparison, Measurement, Unit};
+use super::analysis::{Analysis, Comparison, GAMMA, MEAN_INTERVAL, SHARE_PREFIX};
 use super::block_tree;
-use super::files::REPORT;
+use super::measurement::{Measurement, TOO_FEW, Unit, find};
 use super::plot::{Mark, Plot, Point};
 use super::run::{Results, Run, Status};
 use super::statistics::Level;
-use super::sweep::Sweep;
 use crate::lab::scenario::Scenario;
 use crate::lab::scenario::observations::Observations;
 use crate::util::format;
-use crate::util::units::{format_duration, parse_duration};
+use crate::util::units::format_duration;
 
 const STYLE: &str = include_str!("report.css");
 
@@ -23,8 +23,28 @@ const BAR_WIDTH: f64 = 0.25;
 const LINE_POINTS: usize = 400;
 /// The fraction of the delays that is plotted. The slowest would squeeze the rest into a corner.
 const PLOTTED_DELAYS: f64 = 0.99;
+/// Maximum number of warnings at the top of a page.
+const MAX_WARNINGS: usize = 12;
 
-fn document(scenario: &Scenario, facts: &[String], status: Status, body: &Markup) -> Markup {
+/// How the page of every version starts, up to its title.
+const START: &str = "<!DOCTYPE html><html lang=\"en\"><head><meta charset=\"utf-8\">\
+    <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
+    <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'\"><title>";
+
+/// Whether `text` starts as a page from [`document`] does.
+pub(super) fn is_report(text: &str) -> bool {
+    let title = text
+        .strip_prefix(START)
+        .and_then(|rest| rest.split_once("</title>"));
+    title.is_some_and(|(title, _)| title.ends_with(" · Quarry"))
+}
+
+pub(super) fn document(
+    scenario: &Scenario,
+    facts: &[String],
+    status: Status,
+    body: &Markup,
+) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -51,8 +71,10 @@ fn document(scenario: &Scenario, facts: &[String], status: Status, body: &Markup
                 (body)
                 details.card { summary { "The scenario file" } pre { (scenario.source.text) } }
                 footer.muted {
-                    "The seed fixes the topology, the jitter and the traffic. It does not fix the race between real processes, so a second run gives other numbers. "
-                    "Proportions have Wilson's interval, widened by batch means where blocks come in streaks; means have Student's."
+                    "The seed fixes a random topology and the random choices of the traffic. It fixes neither the jitter nor the race between real processes, so a second run gives other numbers. "
+                    "Every interval has the 95 % level, so one correct theory in twenty lies outside by chance. "
+                    "Stale rate and revenue take the cycles between moments of agreement as their independent samples. "
+                    "Shaped links have no TCP slow start and lose no packets, so large blocks arrive earlier than on a real link."
                 }
             } }
         }
@@ -63,8 +85,30 @@ fn verdict(is_good: bool, good: &str, bad: &str) -> Markup {
     html! { @if is_good { span.good { "✓ " (good) } } @else { span.bad { "✗ " (bad) } } }
 }
 
+/// Whether the theory lies in the interval, followed by `suffix`, or that the sample cannot say.
+fn agreement(found: &Measurement, suffix: &str) -> Markup {
+    html! {
+        @if let Some(agrees) = found.agrees() {
+            (verdict(agrees, &format!("inside{suffix}"), &format!("outside{suffix}")))
+        } @else if found.too_few_samples().is_some() {
+            span.warn { (TOO_FEW) }
+        } @else { "–" }
+    }
+}
+
+pub(super) fn warnings(texts: &[String]) -> Markup {
+    html! {
+        @if !texts.is_empty() {
+            .banner.warn {
+                @for text in texts.iter().take(MAX_WARNINGS) { p { strong { "Warning: " } (text) } }
+                @if texts.len() > MAX_WARNINGS { p.muted { "summary.json lists all " (texts.len()) " warnings." } }
+            }
+        }
+    }
+}
+
 /// A table of measurements, each with the text of its first column.
-fn measurements<'a>(
+pub(super) fn measurements<'a>(
     heading: &str,
     first: &str,
     rows: impl Iterator<Item = (String, &'a Measurement)>,
@@ -73,21 +117,21 @@ fn measurements<'a>(
         section.card {
             h2 { (heading) }
             .scroll { table {
-                thead { tr { th { (first) } th { "Measured" } th { "95 % interval" } th { "Sample" } th { "Theory" } th { "Theory in the 99 % interval?" } } }
+                thead { tr { th { (first) } th { "Measured" } th { "95 % interval" } th { "Sample" } th { "Theory" } th { "Theory in the interval?" } } }
                 tbody { @for (name, found) in rows { tr {
                     th scope="row" { (name) }
                     td { strong { (found.value()) } }
-                    td { (found.interval(Level::P95)) }
+                    td { (found.interval()) }
                     td { (found.size()) }
                     td { (found.unit.format(found.theory)) }
-                    td { @if let Some(agrees) = found.agrees() { (verdict(agrees, "inside", "outside")) } @else { "–" } }
+                    td { (agreement(found, "")) }
                 } } }
             } }
         }
     }
 }
 
-fn point(x: f64, found: &Measurement) -> Option<Point> {
+pub(super) fn point(x: f64, found: &Measurement) -> Option<Point> {
     let (factor, _) = found.unit.shown();
     Some(Point {
         x,
@@ -99,39 +143,41 @@ fn point(x: f64, found: &Measurement) -> Option<Point> {
     })
 }
 
-fn axis_label(label: &str, unit: Unit) -> String {
+pub(super) fn axis_label(label: &str, unit: Unit) -> String {
     format!("{label} ({})", unit.shown().1)
 }
 
-const MEASURED: &str = "Measured, with 95 % interval";
+pub(super) const MEASURED: &str = "Measured, with 95 % interval";
 
 /// The theory's curves, with the measured points on them.
-fn theory_plot(
+pub(super) fn theory_plot(
     comparison: &Comparison,
     result: &Measurement,
     measured: &[(f64, &Measurement)],
+    gamma: Option<f64>,
 ) -> Plot {
     let (label, unit, _) = comparison.axis;
     let (x_factor, y_factor) = (unit.shown().0, result.unit.shown().0);
-    let curves = comparison
-        .curves
-        .iter()
-        .enumerate()
-        .rev()
-        .map(|(index, (name, points))| {
-            let points = points
-                .iter()
-                .map(|(x, y)| (x * x_factor, y * y_factor))
-                .collect();
-            (
-                (*name).to_owned(),
-                if index == 0 {
-                    Mark::Theory(points)
-                } else {
-                    Mark::Reference(points)
-                },
-            )
-        });
+    let curves =
+        comparison
+            .curves(gamma)
+            .into_iter()
+            .enumerate()
+            .rev()
+            .map(|(index, (name, points))| {
+                let points = points
+                    .iter()
+                    .map(|(x, y)| (x * x_factor, y * y_factor))
+                    .collect();
+                (
+                    name,
+                    if index == 0 {
+                        Mark::Theory(points)
+                    } else {
+                        Mark::Reference(points)
+                    },
+                )
+            });
     let points = measured
         .iter()
         .filter_map(|(x, found)| point(x * x_factor, found));
@@ -148,9 +194,10 @@ fn theory_plot(
 
 fn comparison(analysis: &Analysis) -> Option<Markup> {
     let (result, comparison) = (analysis.headline()?, analysis.comparison.as_ref()?);
+    let gamma = find(&analysis.measurements, GAMMA).and_then(|gamma| gamma.sample.value());
     Some(html! {
         .grid {
-            (theory_plot(comparison, result, &[(comparison.axis.2, result)]).render())
+            (theory_plot(comparison, result, &[(comparison.axis.2, result)], gamma).render())
             section.card {
                 h2 { "What the theory assumes" }
                 p.muted { (comparison.source) }
@@ -231,12 +278,11 @@ fn delay_plot(seen: &Observations) -> Option<Plot> {
 }
 
 fn share_plot(seen: &Observations, analysis: &Analysis) -> Plot {
-    // The shares are the last measurements, in the order of the nodes.
-    let all = &analysis.measurements;
     let shares = || {
+        let all = analysis.measurements.iter();
         (0..)
             .map(f64::from)
-            .zip(&all[all.len() - seen.numbered().count()..])
+            .zip(all.filter(|found| found.key.starts_with(SHARE_PREFIX)))
     };
     let expected: Vec<_> = shares()
         .filter_map(|(x, found)| Some((x, found.theory? * 100.0)))
@@ -295,6 +341,7 @@ fn problems(results: &Results) -> Markup {
                 "Delays and stale rates include the wait for a CPU. Use fewer nodes or a longer block time."
             }
         }
+        (warnings(&results.warnings))
     }
 }
 
@@ -311,27 +358,24 @@ pub(super) fn run(run: &Run<'_>) -> Markup {
         format!("seed {}", results.seed),
         format!("ran {}", format::duration(run.duration() as u64)),
     ]);
-    let (reorgs, deepest) = run.reorgs();
-    let delay = |fraction| Unit::Seconds.format(seen.arrival_delays.quantile(fraction));
-    let interval = analysis
-        .measurements
-        .iter()
-        .find(|found| found.unit == Unit::Seconds);
+    let totals = &results.totals;
+    let interval = find(&analysis.measurements, MEAN_INTERVAL);
     let body = html! {
         (problems(results))
         .tiles {
             @if let Some(result) = analysis.headline() {
-                .card.main { span { (result.label) } strong { (result.value()) } span { "95 % interval " (result.interval(Level::P95)) ", " (result.size()) } }
+                .card.main {
+                    span { (result.label) } strong { (result.value()) } span { "95 % interval " (result.interval()) ", " (result.size()) }
+                    @if result.theory.is_none() && result.too_few_samples().is_some() { (agreement(result, "")) }
+                }
                 @if let Some(theory) = result.theory {
-                    .card { span { "Theory" } strong { (result.unit.format(theory)) }
-                        @if let Some(agrees) = result.agrees() { (verdict(agrees, "inside the 99 % interval", "outside the 99 % interval")) }
-                    }
+                    .card { span { "Theory" } strong { (result.unit.format(theory)) } (agreement(result, " the 95 % interval")) }
                 }
             }
-            .card { span { "Blocks found" } strong { (seen.finds.len()) } span { (seen.stale_blocks()) " stale" } }
-            .card { span { "Reorgs" } strong { (reorgs) } span { "deepest: " (format::count(deepest, "block")) } }
-            @if seen.arrival_delays.quantile(0.5).is_some() {
-                .card { span { "Median delay" } strong { (delay(0.5)) } span { "95 % within " (delay(0.95)) } }
+            .card { span { "Blocks found" } strong { (totals.blocks) } span { (totals.stale_blocks) " stale" } }
+            .card { span { "Reorgs" } strong { (totals.reorgs) } span { "deepest: " (format::count(totals.deepest_reorg, "block")) } }
+            @if totals.median_delay.is_some() {
+                .card { span { "Median delay" } strong { (Unit::Seconds.format(totals.median_delay)) } span { "95th percentile " (Unit::Seconds.format(totals.p95_delay)) } }
             }
         }
         @if let Some(explanation) = analysis.explanation() { p.banner { (explanation) } }
@@ -356,8 +400,10 @@ pub(super) fn run(run: &Run<'_>) -> Markup {
                 } } }
             }
         }
-        @if let Some(interval) = interval.filter(|_| !seen.finds.is_empty()) {
+        @if analysis.measurements.iter().any(|found| found.sample.size() > 0) {
             (measurements("Measurements", "", analysis.measurements.iter().map(|found| (found.label.clone(), found))))
+        }
+        @if let Some(interval) = interval.filter(|_| !seen.finds.is_empty()) {
             .grid {
                 (growth_plot(seen).render())
                 (share_plot(seen, analysis).render())
@@ -366,171 +412,4 @@ pub(super) fn run(run: &Run<'_>) -> Markup {
         }
     };
     document(scenario, &facts, results.status, &body)
-}
-
-/// Reads the values of a swept key as numbers or as durations, and returns their unit's name.
-fn numeric(values: &[&str]) -> Option<(Vec<f64>, &'static str)> {
-    let number = |text: &&str| {
-        text.parse()
-            .ok()
-            .filter(|number: &f64| number.is_finite() && *number >= 0.0)
-    };
-    let millis = |text: &&str| {
-        parse_duration(text)
-            .ok()
-            .map(|time| time.as_secs_f64() * 1e3)
-    };
-    let numbers: Option<_> = values.iter().map(number).collect();
-    (numbers.map(|numbers| (numbers, "")))
-        .or_else(|| Some((values.iter().map(millis).collect::<Option<_>>()?, " (ms)")))
-}
-
-/// One measurement against the first swept key, with a series for each value of the other keys.
-fn sweep_plot(sweep: &Sweep, pooled: &[Vec<Measurement>], wanted: &Measurement) -> Option<Plot> {
-    let key = sweep.keys.first()?;
-    let values: Vec<_> = sweep
-        .points
-        .iter()
-        .map(|point| point.values[0].as_str())
-        .collect();
-    let mut categories = Vec::new();
-    let (xs, unit) = numeric(&values).unwrap_or_else(|| {
-        categories = values.iter().map(|value| (*value).to_owned()).collect();
-        categories.dedup();
-        let position = |value: &&str| {
-            categories
-                .iter()
-                .position(|name| name == value)
-                .unwrap_or(0) as f64
-        };
-        (values.iter().map(position).collect(), "")
-    });
-    let mut series: Vec<(&[String], Vec<_>)> = Vec::new();
-    for ((at, x), all) in sweep.points.iter().zip(xs).zip(pooled) {
-        let found = all
-            .iter()
-            .find(|found| found.key == wanted.key)
-            .map(|found| (x, found));
-        match series
-            .iter_mut()
-            .find(|(others, _)| **others == at.values[1..])
-        {
-            Some((_, points)) => points.extend(found),
-            None => series.push((&at.values[1..], found.into_iter().collect())),
-        }
-    }
-    let (mut theories, mut marks) = (Vec::new(), Vec::new());
-    for (others, mut points) in series {
-        points.sort_by(|a, b| a.0.total_cmp(&b.0));
-        let factor = wanted.unit.shown().0;
-        let theory: Vec<_> = points
-            .iter()
-            .filter_map(|(x, found)| Some((*x, found.theory? * factor)))
-            .collect();
-        if !theory.is_empty() {
-            let label = if theories.is_empty() { "Theory" } else { "" };
-            theories.push((label.to_owned(), Mark::Expected(theory)));
-        }
-        let pairs = sweep.keys[1..]
-            .iter()
-            .zip(others)
-            .map(|(key, value)| format!("{key}={value}"));
-        let label = if others.is_empty() {
-            MEASURED.to_owned()
-        } else {
-            Vec::from_iter(pairs).join(" ")
-        };
-        marks.push((
-            label,
-            Mark::Points(
-                points
-                    .iter()
-                    .filter_map(|(x, found)| point(*x, found))
-                    .collect(),
-            ),
-        ));
-    }
-    Some(Plot {
-        title: format!("{} against {key}", wanted.label),
-        x_label: format!("{key}{unit}"),
-        y_label: axis_label(&wanted.label, wanted.unit),
-        categories,
-        marks: theories.into_iter().chain(marks).collect(),
-    })
-}
-
-/// The main results on the theory's curve, if the sweep moves along that curve and nothing else.
-fn sweep_theory_plot(sweep: &Sweep, pooled: &[Vec<Measurement>]) -> Option<Plot> {
-    let mut points = Vec::new();
-    for (point, all) in sweep
-        .points
-        .iter()
-        .zip(pooled)
-        .filter(|(point, _)| !point.runs.is_empty())
-    {
-        points.push((point.runs[0].1.analysis.comparison.as_ref()?, all.first()?));
-    }
-    points.sort_by(|a, b| a.0.axis.2.total_cmp(&b.0.axis.2));
-    if sweep.keys.len() > 1
-        || points
-            .windows(2)
-            .any(|pair| pair[0].0.axis.2 == pair[1].0.axis.2)
-    {
-        return None;
-    }
-    let (widest, result) = points.last()?;
-    let measured: Vec<_> = points
-        .iter()
-        .map(|(comparison, found)| (comparison.axis.2, *found))
-        .collect();
-    Some(theory_plot(widest, result, &measured))
-}
-
-pub(super) fn sweep(sweep: &Sweep) -> Markup {
-    let scenario = &sweep.points[0].scenario;
-    let pooled: Vec<_> = sweep.points.iter().map(|point| point.pooled()).collect();
-    let fixed = scenario.parameters.keys().zip(scenario.parameter_list());
-    let mut facts: Vec<_> = fixed
-        .filter(|(key, _)| !sweep.keys.contains(key))
-        .map(|(_, pair)| pair)
-        .collect();
-    facts.push(format::count(sweep.runs().count(), "run"));
-    let overloaded = sweep
-        .runs()
-        .filter(|(_, _, run)| run.overload.is_some())
-        .count();
-    let first = pooled[0].first();
-    let main_plot =
-        sweep_theory_plot(sweep, &pooled).or_else(|| sweep_plot(sweep, &pooled, first?));
-    let second_plot = pooled[0]
-        .get(1)
-        .and_then(|second| sweep_plot(sweep, &pooled, second));
-    let labels = sweep.points.iter().map(|point| sweep.label(point));
-    let body = html! {
-        @if overloaded > 0 {
-            p.banner.warn { strong { "The machine was overloaded" } " in " (format::count(overloaded, "run")) ". Their delays and stale rates include the wait for a CPU." }
-        }
-        .grid { @for plot in main_plot.iter().chain(&second_plot) { (plot.render()) } }
-        @if let Some(first) = first {
-            @if sweep.keys.is_empty() {
-                (measurements("All runs together", "", pooled[0].iter().map(|found| (found.label.clone(), found))))
-            } @else {
-                (measurements(&first.label, "Values", labels.zip(&pooled).filter_map(|(label, all)| Some((label, all.first()?)))))
-            }
-        }
-        section.card {
-            h2 { "Runs" }
-            ol.story { @for (point, directory, run) in sweep.runs() { li {
-                a href={ (directory) "/" (REPORT) } { (directory) }
-                div {
-                    strong { (sweep.label(point)) } " " span.muted { "seed " (run.seed) } " "
-                    @if run.status != Status::Passed { span.bad { "✗ " (run.status) " " (run.error.as_deref().unwrap_or_default()) } " " }
-                    @if run.overload.is_some() { span.warn { "overloaded" } }
-                    @if let Some(result) = run.analysis.headline() { br; (result) }
-                    @if let Some(explanation) = run.analysis.explanation() { br; span.muted { (explanation) } }
-                }
-            } } }
-        }
-    };
-    document(scenario, &facts, sweep.status, &body)
 }

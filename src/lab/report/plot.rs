@@ -14,7 +14,14 @@ const BOTTOM: f64 = HEIGHT - 46.0;
 const MAX_LABELS: usize = 8;
 
 /// Number of colours for measured series in the style sheet.
-const COLOURS: usize = 4;
+pub(super) const COLOURS: usize = 4;
+
+/// The distance between the series of a sweep at one position, so that their intervals do not hide
+/// each other.
+const SERIES_GAP: f64 = 11.0;
+
+/// The path of a cross around the current position.
+const CROSS: &str = "m-5.5-5.5l11 11m0-11l-11 11";
 
 /// A measured value and its interval.
 #[derive(Debug, Clone, Copy)]
@@ -28,6 +35,8 @@ pub(super) struct Point {
 pub(super) enum Mark {
     /// Measured values with their intervals.
     Points(Vec<Point>),
+    /// One series of a sweep: measured values, and the predictions for them in the same colour.
+    Series(Vec<Point>, Vec<(f64, f64)>),
     /// A measured curve.
     Line(Vec<(f64, f64)>),
     /// A histogram: the width of the bars, and the centre and height of each.
@@ -43,9 +52,11 @@ pub(super) enum Mark {
 impl Mark {
     /// The coordinates that the axes must cover.
     fn extent(&self) -> Vec<(f64, f64)> {
+        let top = |point: &Point| (point.x, point.interval.map_or(point.y, |[_, high]| high));
         match self {
-            Self::Points(points) => (points.iter())
-                .map(|point| (point.x, point.interval.map_or(point.y, |[_, high]| high)))
+            Self::Points(points) => points.iter().map(top).collect(),
+            Self::Series(points, expected) => (points.iter().map(top))
+                .chain(expected.iter().copied())
                 .collect(),
             Self::Bars(width, bars) => bars.iter().map(|(x, y)| (x + width / 2.0, *y)).collect(),
             Self::Line(points)
@@ -76,14 +87,18 @@ struct Axis {
 }
 
 impl Axis {
-    /// An axis from 0 to at least `most`, with ticks at round values.
-    fn numeric(most: f64, pixels: [f64; 2]) -> Self {
+    /// An axis from 0 that covers `values`, with ticks at round values. Whole numbers, such as
+    /// confirmations, get no ticks between them.
+    fn numeric(values: &[f64], pixels: [f64; 2]) -> Self {
+        let most = values.iter().copied().fold(0.0, f64::max);
         let most = if most > 0.0 { most } else { 1.0 };
+        let is_whole = values.iter().all(|value| value.fract() == 0.0);
         let power = 10_f64.powf((most / 6.0).log10().floor());
         let mut steps = [1.0, 2.0, 5.0].into_iter().map(|factor| factor * power);
         let step = steps
             .find(|step| most / step <= 6.0)
             .unwrap_or(10.0 * power);
+        let step = if is_whole { step.max(1.0) } else { step };
         let count = (most / step - 1e-9).ceil().max(1.0);
         let decimals = (-step.log10() - 1e-9).ceil().max(0.0) as usize;
         let values = (0..=count as u32).map(|tick| f64::from(tick) * step);
@@ -124,14 +139,30 @@ pub(super) fn shorten(text: &str, width: usize) -> String {
 impl Plot {
     pub(super) fn render(&self) -> Markup {
         let extent = self.marks.iter().flat_map(|(_, mark)| mark.extent());
-        let (most_x, most_y) = extent.fold((0.0, 0.0), |most: (f64, f64), (x, y)| {
-            (most.0.max(x), most.1.max(y))
-        });
+        let (xs, ys): (Vec<_>, Vec<_>) = extent.unzip();
+        let is_series = |mark: &Mark| matches!(mark, Mark::Series(..));
+        let series = self
+            .marks
+            .iter()
+            .filter(|(_, mark)| is_series(mark))
+            .count();
+        let spread = SERIES_GAP * series.saturating_sub(1) as f64 / 2.0;
+        let pixels = [LEFT + spread, RIGHT - spread];
         let x = match self.categories.is_empty() {
-            true => Axis::numeric(most_x, [LEFT, RIGHT]),
-            false => Axis::categorical(&self.categories, [LEFT, RIGHT]),
+            true => Axis::numeric(&xs, pixels),
+            false => Axis::categorical(&self.categories, pixels),
         };
-        let y = Axis::numeric(most_y, [BOTTOM, TOP]);
+        let y = Axis::numeric(&ys, [BOTTOM, TOP]);
+        // The top series comes first in the legend, and is drawn furthest to the left.
+        let shifts = self
+            .marks
+            .iter()
+            .scan(spread + SERIES_GAP, |shift, (_, mark)| {
+                Some(is_series(mark).then(|| {
+                    *shift -= SERIES_GAP;
+                    format!("translate({shift})")
+                }))
+            });
         let classes = self.classes();
         html! {
             figure.card {
@@ -150,8 +181,8 @@ impl Plot {
                     text transform={ "translate(13 " ((TOP + BOTTOM) / 2.0) ") rotate(-90)" } text-anchor="middle" {
                         (self.y_label)
                     }
-                    @for ((_, mark), class) in self.marks.iter().zip(&classes) {
-                        g class=(class) { (draw(mark, &x, &y)) }
+                    @for (((_, mark), class), shift) in self.marks.iter().zip(&classes).zip(shifts) {
+                        g class=(class) transform=[shift] { (draw(mark, &x, &y)) }
                     }
                 }
                 ul.legend {
@@ -166,10 +197,18 @@ impl Plot {
     }
 
     fn classes(&self) -> Vec<String> {
-        let mut series = (0..COLOURS).cycle();
+        let (mut series, mut references) = ((0..COLOURS).cycle(), 0..);
+        // The series of a sweep take their colours in the order of the legend.
+        let in_sweep = self
+            .marks
+            .iter()
+            .filter(|(_, mark)| matches!(mark, Mark::Series(..)));
+        let mut from_top = (0..in_sweep.count()).rev();
         let class = |(_, mark): &(String, Mark)| match mark {
+            Mark::Expected(points) if points.is_empty() => "muted".to_owned(),
             Mark::Theory(_) | Mark::Expected(_) => "theory".to_owned(),
-            Mark::Reference(_) => "reference".to_owned(),
+            Mark::Reference(_) => format!("reference-{}", references.next().unwrap_or(0)),
+            Mark::Series(..) => format!("series-{}", from_top.next().unwrap_or_default()),
             Mark::Points(_) | Mark::Line(_) | Mark::Bars(..) => {
                 format!("series-{}", series.next().unwrap_or_default())
             }
@@ -178,23 +217,37 @@ impl Plot {
     }
 }
 
+fn draw_points(points: &[Point], x: &Axis, y: &Axis) -> Markup {
+    html! {
+        @for point in points {
+            @let (left, top) = (x.at(point.x), y.at(point.y));
+            @if let Some([low, high]) = point.interval {
+                path d={ "M" (left) " " (y.at(low)) "m-4 0h8m-4 0V" (y.at(high)) "m-4 0h8" } {}
+            }
+            circle cx=(left) cy=(top) r="4.5" {}
+        }
+    }
+}
+
+/// Predictions are crosses, which cannot be mistaken for the end of an interval.
+fn draw_expected(points: &[(f64, f64)], x: &Axis, y: &Axis) -> Markup {
+    html! {
+        @for (left, top) in points {
+            path.expected d={ "M" (x.at(*left)) " " (y.at(*top)) (CROSS) } {}
+        }
+    }
+}
+
 fn draw(mark: &Mark, x: &Axis, y: &Axis) -> Markup {
     html! {
         @match mark {
-            Mark::Points(points) => @for point in points {
-                @let (left, top) = (x.at(point.x), y.at(point.y));
-                @if let Some([low, high]) = point.interval {
-                    path d={ "M" (left) " " (y.at(low)) "m-4 0h8m-4 0V" (y.at(high)) "m-4 0h8" } {}
-                }
-                circle cx=(left) cy=(top) r="4.5" {}
-            },
+            Mark::Points(points) => (draw_points(points, x, y)),
+            Mark::Series(points, expected) => { (draw_points(points, x, y)) (draw_expected(expected, x, y)) },
             Mark::Bars(width, bars) => @for (centre, height) in bars {
                 @let (left, right) = (x.at(centre - width / 2.0), x.at(centre + width / 2.0));
                 path.bar d={ "M" (left) " " (BOTTOM) "V" (y.at(*height)) "H" (right) "V" (BOTTOM) "z" } {}
             },
-            Mark::Expected(points) => @for (left, top) in points {
-                path d={ "M" (x.at(*left)) " " (y.at(*top)) "m-12 0h24" } {}
-            },
+            Mark::Expected(points) => (draw_expected(points, x, y)),
             Mark::Line(points) | Mark::Theory(points) | Mark::Reference(points) => {
                 polyline points={ @for (left, top) in points { (x.at(*left)) "," (y.at(*top)) " " } } {}
             },
@@ -205,9 +258,9 @@ fn draw(mark: &Mark, x: &Axis, y: &Axis) -> Markup {
 fn symbol(mark: &Mark) -> Markup {
     html! {
         @match mark {
-            Mark::Points(_) => { path d="M2 7h20" {} circle cx="12" cy="7" r="4.5" {} },
+            Mark::Points(_) | Mark::Series(..) => { path d="M2 7h20" {} circle cx="12" cy="7" r="4.5" {} },
             Mark::Bars(..) => { path.bar d="M5 1h14v12H5z" {} },
-            Mark::Expected(_) => { path d="M1 7h22" {} },
+            Mark::Expected(_) => { path.expected d={ "M12 7" (CROSS) } {} },
             Mark::Line(_) | Mark::Theory(_) | Mark::Reference(_) => { polyline points="1,7 23,7" {} },
         }
     }
@@ -218,7 +271,7 @@ mod tests {
     use super::*;
 
     fn labels(most: f64) -> String {
-        let ticks = Axis::numeric(most, [0.0, 1.0]).ticks;
+        let ticks = Axis::numeric(&[most], [0.0, 1.0]).ticks;
         let labels: Vec<_> = ticks.into_iter().map(|(_, label)| label).collect();
         labels.join(" ")
     }
@@ -228,6 +281,12 @@ mod tests {
         assert_eq!(labels(100.0), "0 20 40 60 80 100");
         assert_eq!(labels(0.43), "0.0 0.1 0.2 0.3 0.4 0.5");
         assert_eq!(labels(0.026), "0.000 0.005 0.010 0.015 0.020 0.025 0.030");
-        assert_eq!(labels(0.0), "0.0 0.2 0.4 0.6 0.8 1.0");
+        assert_eq!(labels(0.0), "0 1");
+    }
+
+    #[test]
+    fn whole_numbers_have_no_ticks_between_them() {
+        assert_eq!(labels(3.0), "0 1 2 3");
+        assert_eq!(labels(2.5), "0.0 0.5 1.0 1.5 2.0 2.5");
     }
 }

@@ -1,20 +1,28 @@
 //! The results of one run.
 
+use std::collections::HashSet;
+
+use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::analysis::{Analysis, Unit};
+use super::analysis::Analysis;
 use super::load::Load;
+use super::measurement::Unit;
+use super::traffic::TrafficPeriods;
 use crate::lab::event::{Event, Level, NodeState, Record};
 use crate::lab::plan::format_groups;
 use crate::lab::scenario::Scenario;
 use crate::lab::scenario::condition::Check;
 use crate::lab::scenario::observations::Observations;
+use crate::lab::scenario::strategy::Kind;
 use crate::util::format;
 
 /// Maximum entries of a run's story, with as many more for warnings. `events.jsonl` has them all.
 const MAX_ENTRIES: usize = 200;
 /// Maximum number of warnings on the terminal, the latest first.
 const MAX_PRINTED_WARNINGS: usize = 3;
+/// A block with less room than this is full: the largest background payment would not fit.
+const FULL_MARGIN: usize = 700;
 
 /// How a run or a sweep ended, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
@@ -108,12 +116,91 @@ impl Story {
     }
 }
 
+/// The lines that show the latest of `warnings` on the terminal.
+pub(super) fn warning_lines(warnings: &[impl std::fmt::Display]) -> impl Iterator<Item = String> {
+    let latest = warnings.iter().rev().take(MAX_PRINTED_WARNINGS);
+    latest.map(|text| format!("warning: {text}"))
+}
+
+/// Returns the distinct warnings of a run: those of the lab, then those about settings that did
+/// not have their effect. `varies_block_size` says whether other runs have another limit.
+pub(crate) fn warnings(
+    scenario: &Scenario,
+    seen: &Observations,
+    story: &Story,
+    traffic: &TrafficPeriods,
+    varies_block_size: bool,
+) -> Vec<String> {
+    let mut known = HashSet::new();
+    let noted = (story.0.iter()).filter(|entry| entry.is_warning && known.insert(&entry.text));
+    let mut warnings: Vec<_> = noted.map(|entry| entry.text.clone()).collect();
+    warnings.extend(traffic.shortfall());
+    let blocks = seen.finds.iter().map(|find| &seen.blocks[find.block]);
+    let Some(largest) = blocks.max_by_key(|block| block.size) else {
+        return warnings;
+    };
+    let is_empty = largest.transactions <= 1;
+    let limit = scenario.plan.chain.max_block_size as usize;
+    let is_set = (scenario.parameters.keys()).any(|key| key.ends_with("max_block_size"));
+    if (is_set || varies_block_size) && (is_empty || largest.size + FULL_MARGIN < limit) {
+        warnings.push(format!(
+            "no block was full, so max_block_size had no effect: the limit is {limit} bytes, and the largest block has {}; raise `traffic` to fill the blocks",
+            largest.size
+        ));
+    }
+    if is_empty && scenario.plan.link.bandwidth.is_some() {
+        warnings.push(format!(
+            "every block was empty, so the bandwidth delayed blocks of at most {} bytes; raise `traffic` to fill the blocks",
+            largest.size
+        ));
+    }
+    warnings
+}
+
+/// The figures of a run that have no interval. Reorgs are those of the nodes without a strategy.
+#[derive(Debug, Clone, Serialize)]
+pub(crate) struct Totals {
+    pub(crate) blocks: usize,
+    pub(super) stale_blocks: usize,
+    pub(super) height: Option<u32>,
+    pub(super) reorgs: usize,
+    pub(super) deepest_reorg: u32,
+    pub(super) median_delay: Option<f64>,
+    pub(super) p95_delay: Option<f64>,
+    /// In bytes.
+    pub(super) largest_block: Option<usize>,
+}
+
+impl Totals {
+    pub(crate) fn new(seen: &Observations) -> Self {
+        let public = || {
+            seen.numbered()
+                .filter(|(number, _)| seen.is_public(*number))
+        };
+        let sizes = seen.finds.iter().map(|find| seen.blocks[find.block].size);
+        Self {
+            blocks: seen.finds.len(),
+            stale_blocks: seen.stale_blocks(),
+            height: seen.best_tip().map(|tip| seen.tree.height(tip)),
+            reorgs: public().map(|(_, node)| node.reorgs).sum(),
+            deepest_reorg: public()
+                .map(|(_, node)| node.deepest_reorg)
+                .max()
+                .unwrap_or(0),
+            median_delay: seen.arrival_delays.quantile(0.5),
+            p95_delay: seen.arrival_delays.quantile(0.95),
+            largest_block: sizes.max(),
+        }
+    }
+}
+
 /// Everything that is known at the end of a run.
 pub(crate) struct Run<'a> {
     pub(crate) scenario: &'a Scenario,
     pub(crate) seen: &'a Observations,
     pub(crate) load: &'a Load,
     pub(crate) story: &'a Story,
+    pub(crate) traffic: &'a TrafficPeriods,
     /// Unix time of the lab's start, from which all times count.
     pub(crate) started_at: f64,
     pub(crate) ended: f64,
@@ -130,22 +217,14 @@ pub(crate) struct Results {
     pub(crate) checks: Vec<Check>,
     /// The evidence that the machine was overloaded.
     pub(crate) overload: Option<String>,
+    pub(crate) totals: Totals,
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Run<'_> {
     /// Seconds from the start of mining to the end.
     pub(super) fn duration(&self) -> f64 {
         self.ended - self.seen.started.unwrap_or(self.ended)
-    }
-
-    pub(super) fn reorgs(&self) -> (usize, u32) {
-        let public = self
-            .seen
-            .numbered()
-            .filter(|(number, _)| self.seen.is_public(*number));
-        public.fold((0, 0), |(count, deepest), (_, node)| {
-            (count + node.reorgs, deepest.max(node.deepest_reorg))
-        })
     }
 
     /// The content of `summary.json`.
@@ -156,6 +235,14 @@ impl Run<'_> {
         seen.main_chain()
             .for_each(|find| main_chain[find.miner] += 1);
         let nodes = seen.numbered().map(|(number, node)| {
+            let role = scenario
+                .attacker
+                .as_ref()
+                .filter(|role| role.node == number);
+            let strategy = role.map_or("honest", |role| match role.kind {
+                Kind::Race { .. } => "race",
+                Kind::Selfish => "selfish",
+            });
             json!({
                 "node": number,
                 "name": node.name,
@@ -164,12 +251,11 @@ impl Run<'_> {
                 "main_chain_blocks": main_chain[number],
                 "tip": node.tip.map(|tip| seen.blocks[tip].hash),
                 "height": node.tip.map(|tip| seen.tree.height(tip)),
+                "strategy": strategy,
             })
         });
         let measurements = results.analysis.measurements.iter();
         let measurements = measurements.map(|found| (found.key.clone(), found.to_json()));
-        let warnings = self.story.0.iter().filter(|entry| entry.is_warning);
-        let (reorgs, deepest_reorg) = self.reorgs();
         json!({
             "scenario": scenario.source.name,
             "title": scenario.title,
@@ -183,21 +269,13 @@ impl Run<'_> {
             "mining_started": seen.started,
             "duration": self.duration(),
             "nodes": Vec::from_iter(nodes),
-            "results": {
-                "blocks": seen.finds.len(),
-                "stale_blocks": seen.stale_blocks(),
-                "height": seen.best_tip().map(|tip| seen.tree.height(tip)),
-                "reorgs": reorgs,
-                "deepest_reorg": deepest_reorg,
-                "median_delay": seen.arrival_delays.quantile(0.5),
-                "p95_delay": seen.arrival_delays.quantile(0.95),
-            },
+            "results": results.totals,
             "measurements": serde_json::Map::from_iter(measurements),
             "comparison": results.analysis.comparison_json(),
             "assertions": results.checks,
             "overloaded": results.overload.is_some(),
             "load": self.load.to_json(),
-            "warnings": Vec::from_iter(warnings.map(|entry| &entry.text)),
+            "warnings": results.warnings,
         })
     }
 
@@ -221,13 +299,7 @@ impl Run<'_> {
                 if check.passed { "passed" } else { "FAILED" }
             )
         }));
-        let warnings = self.story.0.iter().filter(|entry| entry.is_warning);
-        lines.extend(
-            warnings
-                .rev()
-                .take(MAX_PRINTED_WARNINGS)
-                .map(|entry| format!("warning: {}", entry.text)),
-        );
+        lines.extend(warning_lines(&results.warnings));
         lines.extend(
             results
                 .overload

@@ -1,10 +1,12 @@
-//! Estimates with confidence intervals: proportions, means, batch means and quantiles.
+//! Estimates with confidence intervals: proportions, means, rates and quantiles.
 
 use std::collections::BTreeMap;
 
-/// Number of batches into which a correlated series is split. More batches are shorter, and so
-/// less independent; fewer widen the interval.
-const BATCHES: usize = 20;
+/// The widest 95 % interval of a proportion that still tests a theory. Between these bounds, the
+/// limit is the proportion itself, which takes about 16 hits.
+const MAX_WIDTH: [f64; 2] = [0.01, 0.2];
+/// The same for a mean or a rate, as a fraction of it. This takes about 100 block intervals.
+const MAX_RELATIVE_WIDTH: f64 = 0.4;
 
 /// Buckets per factor of e in a [`Histogram`], for a resolution of 0.5 %.
 const BUCKETS_PER_E: f64 = 200.0;
@@ -81,43 +83,73 @@ impl Moments {
     }
 }
 
+/// How often a cycle had each number of hits and of outcomes.
+type CycleCounts = BTreeMap<(usize, usize), u64>;
+
+/// The interval of a proportion whose outcomes come in independent cycles: Student's interval of
+/// the ratio estimator. A sample tends to lack the rare long cycles, so the side of the longer tail
+/// is extended by the Cornish-Fisher term for skewness.
+fn cycle_interval(cycles: &CycleCounts, value: f64, total: f64, level: Level) -> [f64; 2] {
+    let count: u64 = cycles.values().sum();
+    if count < 2 {
+        return [0.0, 1.0];
+    }
+    let moment = |power| -> f64 {
+        let term = |((hits, outcomes), times): (&(usize, usize), &u64)| {
+            (*hits as f64 - value * *outcomes as f64).powi(power) * *times as f64
+        };
+        cycles.iter().map(term).sum()
+    };
+    let (squares, n, t) = (moment(2), count as f64, level.t(count - 1));
+    if squares <= 0.0 {
+        return [value; 2];
+    }
+    let error = (squares * n / (n - 1.0)).sqrt() / total;
+    let skew = moment(3) / squares.powf(1.5) * (2.0 * t * t + 1.0) / 6.0;
+    [
+        value - (t - skew.min(0.0)) * error,
+        value + (t + skew.max(0.0)) * error,
+    ]
+}
+
 /// The data behind one measured value. Samples of repeated runs can be merged.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(crate) enum Sample {
-    /// `batches` holds the batch means if successive outcomes are correlated, and is otherwise
-    /// empty.
+    /// `cycles` is empty if the outcomes are independent.
     Proportion {
         hits: u64,
         total: u64,
-        batches: Moments,
+        cycles: CycleCounts,
     },
     /// The mean of independent values, none of which is negative.
     Mean(Moments),
+    /// Events per second, of a Poisson process.
+    Rate { count: u64, seconds: f64 },
 }
 
 impl Sample {
     /// A proportion of independent outcomes.
-    pub(crate) fn proportion(hits: usize, total: usize) -> Self {
+    pub(crate) const fn proportion(hits: usize, total: usize) -> Self {
         Self::Proportion {
             hits: hits as u64,
             total: total as u64,
-            batches: Moments::default(),
+            cycles: BTreeMap::new(),
         }
     }
 
     /// A proportion of outcomes that come in streaks, for which a binomial interval is too narrow.
-    pub(crate) fn correlated(outcomes: &[bool]) -> Self {
-        let hits = |outcomes: &[bool]| outcomes.iter().filter(|hit| **hit).count();
-        let mut batches = Moments::default();
-        let count = BATCHES.min(outcomes.len());
-        for batch in 0..count {
-            let [start, end] = [batch, batch + 1].map(|edge| edge * outcomes.len() / count);
-            batches.add(hits(&outcomes[start..end]) as f64 / (end - start) as f64);
+    /// Each item has the hits and the outcomes of one independent cycle.
+    pub(crate) fn in_cycles(each: impl Iterator<Item = (usize, usize)>) -> Self {
+        let (mut hits, mut total, mut cycles) = (0, 0, CycleCounts::new());
+        for cycle in each.filter(|(_, outcomes)| *outcomes > 0) {
+            hits += cycle.0 as u64;
+            total += cycle.1 as u64;
+            *cycles.entry(cycle).or_default() += 1;
         }
         Self::Proportion {
-            hits: hits(outcomes) as u64,
-            total: outcomes.len() as u64,
-            batches,
+            hits,
+            total,
+            cycles,
         }
     }
 
@@ -131,6 +163,7 @@ impl Sample {
         match self {
             Self::Proportion { total, .. } => *total,
             Self::Mean(moments) => moments.count,
+            Self::Rate { count, .. } => *count,
         }
     }
 
@@ -141,28 +174,37 @@ impl Sample {
                 (*total > 0).then(|| *hits as f64 / *total as f64)
             }
             Self::Mean(moments) => moments.mean(),
+            Self::Rate { count, seconds } => (*seconds > 0.0).then(|| *count as f64 / seconds),
         }
     }
 
-    /// Wilson's score interval for a proportion, widened to the batch means' interval if there are
-    /// any; Student's interval for a mean.
+    /// Wilson's score interval for a proportion, widened to the cycles' interval if there are any;
+    /// Student's interval for a mean; the score interval for a rate.
     pub(crate) fn interval(&self, level: Level) -> Option<[f64; 2]> {
-        let value = self.value()?;
+        let (value, z) = (self.value()?, level.z());
         match self {
-            Self::Proportion { total, batches, .. } => {
-                let (n, z) = (*total as f64, level.z());
+            Self::Proportion { total, cycles, .. } => {
+                let n = *total as f64;
                 let centre = (value + z * z / (2.0 * n)) / (1.0 + z * z / n);
                 let spread = z * (value * (1.0 - value) / n + z * z / (4.0 * n * n)).sqrt()
                     / (1.0 + z * z / n);
-                let margin = batches.margin(level).unwrap_or(0.0);
+                let [low, high] = if cycles.is_empty() {
+                    [value; 2]
+                } else {
+                    cycle_interval(cycles, value, n, level)
+                };
                 Some([
-                    (centre - spread).min(value - margin).max(0.0),
-                    (centre + spread).max(value + margin).min(1.0),
+                    (centre - spread).min(low).max(0.0),
+                    (centre + spread).max(high).min(1.0),
                 ])
             }
             Self::Mean(moments) => {
                 let margin = moments.margin(level)?;
                 Some([(value - margin).max(0.0), value + margin])
+            }
+            Self::Rate { count, seconds } => {
+                let root = (*count as f64 + z * z / 4.0).sqrt();
+                Some([-z, z].map(|z| (root + z / 2.0).powi(2) / seconds))
             }
         }
     }
@@ -173,6 +215,18 @@ impl Sample {
         Some((low..=high).contains(&value))
     }
 
+    /// Whether the 95 % interval is missing, or so wide that very different theories would fit.
+    pub(crate) fn is_imprecise(&self) -> bool {
+        let Some((value, [low, high])) = self.value().zip(self.interval(Level::P95)) else {
+            return true;
+        };
+        let limit = match self {
+            Self::Proportion { .. } => value.clamp(MAX_WIDTH[0], MAX_WIDTH[1]),
+            Self::Mean(_) | Self::Rate { .. } => MAX_RELATIVE_WIDTH * value,
+        };
+        high - low > limit
+    }
+
     /// Adds the sample of another run of the same measurement.
     pub(crate) fn merge(&mut self, other: &Self) {
         match (self, other) {
@@ -180,19 +234,31 @@ impl Sample {
                 Self::Proportion {
                     hits,
                     total,
-                    batches,
+                    cycles,
                 },
                 Self::Proportion {
                     hits: more_hits,
                     total: more_total,
-                    batches: more_batches,
+                    cycles: more_cycles,
                 },
             ) => {
                 *hits += more_hits;
                 *total += more_total;
-                batches.merge(more_batches);
+                for (cycle, times) in more_cycles {
+                    *cycles.entry(*cycle).or_default() += times;
+                }
             }
             (Self::Mean(moments), Self::Mean(more)) => moments.merge(more),
+            (
+                Self::Rate { count, seconds },
+                Self::Rate {
+                    count: more_count,
+                    seconds: more_seconds,
+                },
+            ) => {
+                *count += more_count;
+                *seconds += more_seconds;
+            }
             _ => debug_assert!(false, "samples of different measurements"),
         }
     }
@@ -262,17 +328,47 @@ mod tests {
     #[test]
     fn small_samples_have_no_interval() {
         assert_eq!(Sample::proportion(0, 0).value(), None);
-        assert_eq!(Sample::correlated(&[]).interval(Level::P95), None);
+        assert_eq!(Sample::in_cycles([].into_iter()).interval(Level::P95), None);
         assert_eq!(Sample::mean([2.0]).value(), Some(2.0));
         assert_eq!(Sample::mean([2.0]).contains(2.0, Level::P95), None);
     }
 
     #[test]
     fn streaks_widen_the_interval() {
-        let streaks: Vec<bool> = (0..1000).map(|index| index / 50 % 2 == 0).collect();
-        assert_interval(&Sample::correlated(&streaks), Level::P95, [0.26, 0.74]);
-        let even: Vec<bool> = (0..1000).map(|index| index % 2 == 0).collect();
-        assert_interval(&Sample::correlated(&even), Level::P95, [0.469, 0.531]);
+        let cycles =
+            |each: &[(usize, usize)], times| Sample::in_cycles(each.repeat(times).into_iter());
+        assert_interval(&cycles(&[(50, 50), (0, 50)], 10), Level::P95, [0.26, 0.74]);
+        assert_interval(&cycles(&[(1, 2)], 500), Level::P95, [0.469, 0.531]);
+        assert_interval(&cycles(&[(500, 1000)], 1), Level::P95, [0.0, 1.0]);
+        let mut merged = cycles(&[(50, 50)], 10);
+        merged.merge(&cycles(&[(0, 50)], 10));
+        assert_interval(&merged, Level::P95, [0.26, 0.74]);
+    }
+
+    #[test]
+    fn rate_has_the_poisson_score_interval() {
+        let (count, seconds) = (100, 10.0);
+        assert_interval(
+            &Sample::Rate { count, seconds },
+            Level::P95,
+            [8.223, 12.161],
+        );
+    }
+
+    #[test]
+    fn wide_interval_is_imprecise() {
+        for (hits, total, expected) in [
+            (0, 0, true),
+            (2, 15, true),
+            (49, 81, true),
+            (5, 700, true),
+            (0, 700, false),
+            (33, 700, false),
+            (115, 300, false),
+        ] {
+            let sample = Sample::proportion(hits, total);
+            assert_eq!(sample.is_imprecise(), expected, "{hits} of {total}");
+        }
     }
 
     #[test]

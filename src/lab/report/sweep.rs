@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::analysis::Measurement;
-use super::run::{Results, Status};
+use super::measurement::Measurement;
+use super::run::{Results, Status, warning_lines};
 use crate::lab::scenario::Scenario;
 
 /// One combination of the swept values.
@@ -26,11 +26,19 @@ impl Point {
             .flat_map(|(_, run)| &run.analysis.measurements)
         {
             match pooled.iter_mut().find(|known| known.key == found.key) {
-                Some(known) => known.sample.merge(&found.sample),
+                Some(known) => known.merge(found),
                 None => pooled.push(found.clone()),
             }
         }
         pooled
+    }
+
+    /// The warnings of all repeats, each after the directory of its run.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let of_runs = self.runs.iter().flat_map(|(directory, run)| {
+            (run.warnings.iter()).map(move |text| format!("{directory}: {text}"))
+        });
+        of_runs.collect()
     }
 }
 
@@ -70,6 +78,8 @@ impl Sweep {
                     "error": run.error,
                     "overloaded": run.overload.is_some(),
                     "comparison": run.analysis.comparison_json(),
+                    "results": run.totals,
+                    "warnings": run.warnings,
                 })
             });
             let pooled = point
@@ -91,10 +101,11 @@ impl Sweep {
             "overloaded": self.runs().any(|(_, _, run)| run.overload.is_some()),
             "swept": self.keys,
             "points": Vec::from_iter(points),
+            "warnings": Vec::from_iter(self.points.iter().flat_map(Point::warnings)),
         })
     }
 
-    /// The main result of each point as a line of text.
+    /// The main result of each point and its warnings, as lines of text.
     pub(crate) fn lines(&self) -> Vec<String> {
         let line = |point: &Point| {
             let label = if self.keys.is_empty() {
@@ -104,6 +115,11 @@ impl Sweep {
             };
             Some(format!("{label}  {}", point.pooled().first()?))
         };
-        self.points.iter().filter_map(line).collect()
+        let mut lines = Vec::new();
+        for point in &self.points {
+            lines.extend(line(point));
+            lines.extend(warning_lines(&point.warnings()));
+        }
+        lines
     }
 }

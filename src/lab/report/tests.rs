@@ -8,7 +8,9 @@ use serde_json::{Value, json};
 use super::analysis::Analysis;
 use super::files::{self, RunFiles};
 use super::load::Load;
-use super::run::{Results, Run, Status, Story};
+use super::run::{self, Results, Run, Status, Story, Totals};
+use super::sweep::{Point, Sweep};
+use super::traffic::TrafficPeriods;
 use crate::lab::event::{Event, NodeState, Record};
 use crate::lab::scenario::Scenario;
 use crate::lab::scenario::observations::Observations;
@@ -24,6 +26,7 @@ struct Script {
     scenario: Scenario,
     files: RunFiles,
     seen: Observations,
+    traffic: TrafficPeriods,
     heights: HashMap<usize, u32>,
 }
 
@@ -38,6 +41,7 @@ impl Script {
             seen: Observations::new(scenario.attacker.as_ref().map(|role| role.node)),
             directory,
             scenario,
+            traffic: TrafficPeriods::default(),
             heights: HashMap::new(),
         };
         for (node, plan) in (1..).zip(script.scenario.plan().nodes) {
@@ -62,6 +66,7 @@ impl Script {
     fn push(&mut self, t: f64, event: Event) {
         let record = Record { t, event };
         self.seen.apply(&record);
+        self.traffic.apply(&record, 0);
         self.files.record(&record, &self.seen).unwrap();
     }
 
@@ -107,27 +112,40 @@ impl Script {
         block
     }
 
-    /// Writes the files, and returns a function that reads one.
-    fn finish(self) -> impl Fn(&str) -> String {
-        let results = Results {
+    fn results(&self) -> Results {
+        let (scenario, seen, traffic) = (&self.scenario, &self.seen, &self.traffic);
+        Results {
             seed: 1,
             status: Status::Passed,
             error: None,
-            analysis: Analysis::new(&self.scenario, &self.seen),
+            analysis: Analysis::new(scenario, seen).with_traffic(traffic),
             checks: Vec::new(),
             overload: None,
-        };
+            totals: Totals::new(seen),
+            warnings: run::warnings(scenario, seen, &Story::default(), traffic, false),
+        }
+    }
+
+    /// Writes the files, and returns a function that reads one.
+    fn finish(self) -> impl Fn(&str) -> String {
+        let results = self.results();
         let run = Run {
             scenario: &self.scenario,
             seen: &self.seen,
             load: &Load::default(),
             story: &Story::default(),
+            traffic: &self.traffic,
             started_at: 0.0,
             ended: 10.0,
             results,
         };
         self.files.finish(&run).unwrap();
         let directory = self.directory;
+        assert_eq!(
+            files::results_in(directory.path()).len() + 1,
+            files::RUN_FILES.len(),
+            "all but the events, which lack the lab's record, are recognised"
+        );
         move |name| fs::read_to_string(directory.path().join(name)).unwrap()
     }
 
@@ -146,10 +164,10 @@ fn files_list_each_block_and_arrival() {
     let [genesis, one, two, three] = [0, 1, 2, 3].map(hash);
     let formula = r#""'=cmd|""x""""#;
     let expected = format!(
-        "hash,parent,height,miner,found_at,stale,transactions\n\
-         {one},{genesis},1,{formula},1.000000,false,1\n\
-         {two},{genesis},1,<b>,2.000000,true,1\n\
-         {three},{one},2,<b>,3.000000,false,1\n"
+        "hash,parent,height,miner,found_at,stale,transactions,size,cycle\n\
+         {one},{genesis},1,{formula},1.000000,false,1,200,1\n\
+         {two},{genesis},1,<b>,2.000000,true,1,200,1\n\
+         {three},{one},2,<b>,3.000000,false,1,200,1\n"
     );
     assert_eq!(read("blocks.csv"), expected);
     let arrivals = read("arrivals.csv");
@@ -219,7 +237,10 @@ fn gamma_counts_the_ties_that_honest_miners_decide() {
         let (own, honest) = (script.find(3, tip), script.find(1, tip));
         tip = script.find(miner, if on_selfish { own } else { honest });
     }
-    let summary = script.summary();
+    let read = script.finish();
+    assert!(read("report.html").contains("Theory at the measured γ = 25.0 %"));
+    let summary: Value = serde_json::from_str(&read("summary.json")).unwrap();
+    assert_eq!(summary["measurements"]["gamma"]["samples"], 4);
     assert_eq!(
         summary["comparison"]["factors"]["gamma"],
         json!({ "measured": 0.25, "assumed": 0.0 })
@@ -255,15 +276,153 @@ fn cells_that_look_like_formulas_stay_text() {
 }
 
 #[test]
-fn earlier_results_are_replaced_only_on_request() {
+fn cycles_end_when_all_miners_agree() {
+    let mut script = Script::new("[[node]]\n[[node]]\nstrategy = 'selfish'");
+    let mut tip = script.find(1, 0);
+    // A tie that the honest miner decides.
+    script.find(2, tip);
+    tip = script.find(1, tip);
+    tip = script.find(1, tip);
+    // A lead of three, which lasts until the second honest block.
+    let fork = tip;
+    for _ in 0..3 {
+        tip = script.find(2, tip);
+    }
+    let rival = script.find(1, fork);
+    script.find(1, rival);
+    // An honest block, and a lead that the end of the run cuts short.
+    for miner in [1, 1, 2, 2] {
+        tip = script.find(miner, tip);
+    }
+    let cycles = script.seen.cycles();
+    let numbers = Vec::from_iter(cycles.numbered().map(|(number, ..)| number));
+    assert_eq!(numbers, [1, 2, 2, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5]);
+}
+
+#[test]
+fn small_sample_gets_no_verdict() {
+    let mut script = Script::new("[network]\nnodes = 2\nlatency = '66ms'");
+    let mut tip = 0;
+    for block in 0..13 {
+        let parent = tip;
+        tip = script.find(1, parent);
+        if block == 3 || block == 8 {
+            script.find(2, parent);
+        }
+    }
+    let read = script.finish();
+    let report = read("report.html");
+    assert!(
+        report.contains("13.3 %") && report.contains("too few samples to test the theory, 3.2 %")
+    );
+    assert!(!report.contains('✓') && !report.contains("99 %"));
+    let summary: Value = serde_json::from_str(&read("summary.json")).unwrap();
+    let stale_rate = &summary["measurements"]["stale_rate"];
+    assert_eq!(stale_rate["too_few_samples"], true);
+    assert_eq!(stale_rate["theory_in_interval_99"], true);
+}
+
+#[test]
+fn stale_rate_has_a_theory_only_with_a_fixed_delay() {
+    for (link, has_theory) in [
+        ("", true),
+        ("jitter = '40ms'", false),
+        ("bandwidth = '1mbit'", false),
+    ] {
+        let summary = Script::new(&format!("[network]\nlatency = '50ms'\n{link}")).summary();
+        let theory = &summary["measurements"]["stale_rate"]["theory"];
+        assert_eq!(theory.is_number(), has_theory, "{link}");
+    }
+}
+
+#[test]
+fn link_and_size_settings_that_empty_blocks_do_not_test_get_a_warning() {
+    for (text, expected) in [
+        ("", None),
+        (
+            "[network]\nbandwidth = '1mbit'",
+            Some("every block was empty"),
+        ),
+        (
+            "[parameters]\nmax_block_size = 1000\n[chain]\nmax_block_size = '$max_block_size'",
+            Some("max_block_size had no effect"),
+        ),
+    ] {
+        let mut script = Script::new(text);
+        script.find(1, 0);
+        let warnings = script.results().warnings;
+        assert_eq!(warnings.len(), usize::from(expected.is_some()), "{text}");
+        assert!(expected.is_none_or(|part| warnings[0].contains(part)));
+    }
+}
+
+/// Writes the files of a sweep with one run for each point, and returns a function that reads one.
+fn write_sweep(keys: &[&str], runs: Vec<(Vec<String>, Script)>) -> impl Fn(&str) -> String + use<> {
+    let points = (1..).zip(runs).map(|(number, (values, script))| Point {
+        values,
+        runs: vec![(format!("run-{number}"), script.results())],
+        scenario: script.scenario,
+    });
+    let sweep = Sweep {
+        keys: keys.iter().map(|key| (*key).to_owned()).collect(),
+        points: points.collect(),
+        status: Status::Passed,
+    };
     let out = tempfile::tempdir().unwrap();
-    let path = |name: &str| out.path().join(name);
-    fs::write(path("notes.txt"), "mine").unwrap();
-    files::prepare(out.path(), false).unwrap();
-    fs::create_dir(path("run-01")).unwrap();
-    fs::write(path("run-01/blocks.csv"), "old").unwrap();
-    let error = files::prepare(out.path(), false).unwrap_err();
-    assert!(error.to_string().contains("--overwrite") && path("run-01/blocks.csv").exists());
-    files::prepare(out.path(), true).unwrap();
-    assert!(!path("run-01").exists() && path("notes.txt").exists());
+    files::write_sweep(out.path(), &sweep).unwrap();
+    assert_eq!(
+        files::results_in(out.path()).len(),
+        files::SWEEP_FILES.len()
+    );
+    move |name| fs::read_to_string(out.path().join(name)).unwrap()
+}
+
+#[test]
+fn sweep_shows_the_traffic_that_was_reached_and_warns_in_every_file() {
+    let runs = [(50.0, 500), (1000.0, 1_080)].map(|(rate, sent)| {
+        let mut script = Script::new(&format!("[network]\ntraffic = {rate}"));
+        script.push(0.0, Event::Traffic { rate });
+        script.find(1, 0);
+        script.traffic.end_period(10.0, sent);
+        (vec![rate.to_string()], script)
+    });
+    let read = write_sweep(&["traffic"], runs.into());
+    for name in files::SWEEP_FILES {
+        let text = read(name);
+        assert!(text.contains("reached 108.0 payments per second"), "{name}");
+        assert!(!text.contains("reached 50.0"), "{name}");
+    }
+    assert!(read("results.csv").contains("run-2,1000,1,passed,false,traffic_rate,108.000000,"));
+    let report = read("report.html");
+    let (_, plot) = report.split_once("Stale rate against traffic").unwrap();
+    let (plot, _) = plot.split_once("</figure>").unwrap();
+    assert!(plot.contains("Traffic achieved (per second)") && !plot.contains(">1000<"));
+}
+
+#[test]
+fn series_of_a_two_key_sweep_have_their_own_colours_and_theory() {
+    let values = (1..=3).flat_map(|n| (1..=5).map(move |q| (n, q)));
+    let runs = values.map(|(n, q)| {
+        let text =
+            format!("[[node]]\n[[node]]\nstrategy = 'race'\nshare = 0.0{q}\nconfirmations = {n}");
+        let mut script = Script::new(&text);
+        (script.seen.trials, script.seen.trials_won) = (100, q);
+        (vec![n.to_string(), format!("0.0{q}")], script)
+    });
+    let report = write_sweep(&["n", "q"], runs.collect())("report.html");
+    let plots = report
+        .split("<figcaption>Successful attacks against n")
+        .skip(1);
+    let series = plots.map(|plot| {
+        let (plot, _) = plot.split_once("</svg>").unwrap();
+        let ticks = plot.split(r#"text-anchor="middle">"#).skip(1);
+        let ticks = ticks.filter_map(|text| text.split_once('<')?.0.parse::<f64>().ok());
+        assert_eq!(Vec::from_iter(ticks), [0.0, 1.0, 2.0, 3.0]);
+        let groups = plot.split(r#"<g class="series-"#).skip(1);
+        String::from_iter(groups.map(|group| {
+            assert_eq!(group.matches(r#"class="expected""#).count(), 3);
+            &group[..1]
+        }))
+    });
+    assert_eq!(Vec::from_iter(series), ["3210", "0"]);
 }

@@ -48,6 +48,13 @@ pub(crate) fn selfish_revenue(alpha: f64, gamma: f64) -> f64 {
     (gain - alpha.powi(3)) / (1.0 - alpha * (1.0 + (2.0 - alpha) * alpha))
 }
 
+/// The number of finds from which the interval of a selfish miner's revenue keeps its level, or
+/// `None` if no run is long enough. The longest leads last for about 1/(1 − 2α)² finds, and a run
+/// must have room for many of them. The factor comes from the coverage test of the strategies.
+pub(crate) fn selfish_min_blocks(alpha: f64) -> Option<usize> {
+    (alpha < 0.5).then(|| (25.0 / (1.0 - 2.0 * alpha).powi(2)).round() as usize)
+}
+
 /// The revenue that Eyal and Sirer's model gives for one sequence of blocks (true: the attacker
 /// found it). It has the run's luck but none of its delays.
 pub(crate) fn selfish_replay(finders: impl Iterator<Item = bool>, gamma: f64) -> Option<f64> {

@@ -2,6 +2,8 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
@@ -13,10 +15,12 @@ use crate::consensus::ChainSpec;
 use crate::lab::attach::Attachment;
 use crate::lab::event::Record;
 use crate::lab::report::analysis::Analysis;
+use crate::lab::report::directory::{OutputDirectory, run_directory};
 use crate::lab::report::files::{self, RunFiles};
-use crate::lab::report::run::{Results, Run, Status, Story};
+use crate::lab::report::run::{self, Results, Run, Status, Story, Totals};
 use crate::lab::report::sweep::{Point, Sweep};
-use crate::lab::{Controller, Lab, LabError, Options};
+use crate::lab::report::traffic::TrafficPeriods;
+use crate::lab::{Controller, Lab, LabError, Options, lock};
 use crate::node::DataDir;
 use crate::os::files::create_private_dir;
 
@@ -55,6 +59,7 @@ pub(crate) struct Conclusion {
     /// For several runs, the main result of each combination of values.
     pub(crate) lines: Vec<String>,
     pub(crate) report: PathBuf,
+    has_results: bool,
 }
 
 /// Validated runs that have not started.
@@ -117,29 +122,57 @@ impl Experiment {
         points.try_for_each(|point| point.scenario.attach(chain))
     }
 
-    /// A failed assertion does not keep the later runs from starting; anything else does.
+    /// Runs the experiment and writes its results. Earlier results are kept if it ends early
+    /// without any of its own.
     pub(crate) fn run(
         self,
         settings: &Settings,
         progress: &mut dyn Progress,
     ) -> Result<Conclusion, LabError> {
+        let runs = self.sweep.points.len() * self.repeat;
+        let directory = OutputDirectory::prepare(&settings.out, runs, settings.overwrite)?;
+        let ended = self.run_in(directory.path(), settings, progress);
+        let has_results = ended.as_ref().is_ok_and(|ended| ended.has_results);
+        if !has_results && directory.discard() {
+            let error = ended.map_or_else(|error| Some(error.to_string()), |ended| ended.error);
+            return Err(LabError::invalid(format!(
+                "{}; the earlier results in {} are unchanged",
+                error.as_deref().unwrap_or("interrupted"),
+                settings.out.display()
+            )));
+        }
+        directory.commit()?;
+        ended
+    }
+
+    /// A failed assertion does not keep the later runs from starting; anything else does.
+    fn run_in(
+        self,
+        out: &Path,
+        settings: &Settings,
+        progress: &mut dyn Progress,
+    ) -> Result<Conclusion, LabError> {
         let Self { mut sweep, repeat } = self;
-        let out = &settings.out;
-        files::prepare(out, settings.overwrite)?;
         let runs = sweep.points.len() * repeat;
-        let report = out.join(files::REPORT);
+        let report = settings.out.join(files::REPORT);
+        let limit = |point: &Point| point.scenario.plan.chain.max_block_size;
+        let varies_block_size =
+            (sweep.points.iter()).any(|point| limit(point) != limit(&sweep.points[0]));
         if runs == 1 {
             progress.start(1, 1, "");
-            let (results, summary) = run_once(&sweep.points[0].scenario, out, settings, progress)?;
-            let Results { status, error, .. } = results;
+            let scenario = &sweep.points[0].scenario;
+            let (results, summary) =
+                run_once(scenario, varies_block_size, out, settings, progress)?;
             return Ok(Conclusion {
-                status,
-                error,
+                has_results: is_worth_keeping(&results),
+                status: results.status,
+                error: results.error,
                 summary,
                 lines: Vec::new(),
                 report,
             });
         }
+        let mut has_results = false;
         let mut error = None;
         for index in 0..runs {
             if settings.stop.is_cancelled() {
@@ -149,10 +182,17 @@ impl Experiment {
                 let point = &mut sweep.points[index / repeat];
                 let mut scenario = point.scenario.clone();
                 scenario.plan.seed += (index % repeat) as u64;
-                let directory = files::run_directory(index + 1, runs);
-                match run_once(&scenario, &out.join(&directory), settings, progress) {
+                let directory = run_directory(index + 1, runs);
+                match run_once(
+                    &scenario,
+                    varies_block_size,
+                    &out.join(&directory),
+                    settings,
+                    progress,
+                ) {
                     Ok((results, _)) => {
                         sweep.status = sweep.status.max(results.status);
+                        has_results |= is_worth_keeping(&results);
                         error.clone_from(&results.error);
                         point.runs.push((directory, results));
                     }
@@ -174,8 +214,14 @@ impl Experiment {
             summary: sweep.summary(),
             lines: sweep.lines(),
             report,
+            has_results,
         })
     }
+}
+
+/// Whether a run reached its end, or has at least found a block.
+fn is_worth_keeping(results: &Results) -> bool {
+    results.status <= Status::Failed || results.totals.blocks > 0
 }
 
 /// The data directory of one run's lab, which is deleted when this is dropped.
@@ -208,12 +254,17 @@ impl Drop for Scratch {
 struct Recording<'a> {
     files: RunFiles,
     story: Story,
+    traffic: TrafficPeriods,
+    /// The lab's count of background payments.
+    sent: Arc<AtomicU64>,
     progress: &'a mut dyn Progress,
 }
 
 impl Recorder for Recording<'_> {
     fn record(&mut self, record: &Record, seen: &Observations) -> Result<(), LabError> {
         self.story.add(record, seen);
+        self.traffic
+            .apply(record, self.sent.load(Ordering::Relaxed));
         self.files.record(record, seen)
     }
 
@@ -226,15 +277,12 @@ impl Recorder for Recording<'_> {
 /// Runs a scenario on a lab of its own, and writes what was measured even if it ends early.
 fn run_once(
     scenario: &Scenario,
+    varies_block_size: bool,
     directory: &Path,
     settings: &Settings,
     progress: &mut dyn Progress,
 ) -> Result<(Results, Value), LabError> {
-    let mut recording = Recording {
-        files: RunFiles::create(directory)?,
-        story: Story::default(),
-        progress,
-    };
+    let files = RunFiles::create(directory)?;
     // The controller cancels its token when it shuts down, which must not end a sweep.
     let (plan, stop) = (scenario.plan(), settings.stop.child_token());
     let scratch;
@@ -250,12 +298,21 @@ fn run_once(
         };
         Controller::start(&lab, plan, &options, stop)?
     };
+    let mut recording = Recording {
+        files,
+        story: Story::default(),
+        traffic: TrafficPeriods::default(),
+        sent: lock(&controller.traffic).sent(),
+        progress,
+    };
     let mut player = Player::new(scenario, &controller, Some(&mut recording));
     let played = controller.bring_up().and_then(|()| player.play());
     let Player {
         seen, load, checks, ..
     } = player;
     let (started_at, ended) = (controller.log().started_at(), controller.log().now());
+    let (story, traffic) = (&recording.story, &mut recording.traffic);
+    traffic.end_period(ended, recording.sent.load(Ordering::Relaxed));
     // Nodes that had to be killed have no bearing on the results, and their data is deleted.
     let _ = controller.shutdown();
     let (status, error) = match played {
@@ -273,15 +330,18 @@ fn run_once(
         seed: scenario.plan.seed,
         status,
         error,
-        analysis: Analysis::new(scenario, &seen),
+        analysis: Analysis::new(scenario, &seen).with_traffic(traffic),
         checks,
         overload: load.overload(scenario.plan.block_time),
+        totals: Totals::new(&seen),
+        warnings: run::warnings(scenario, &seen, story, traffic, varies_block_size),
     };
     let run = Run {
         scenario,
         seen: &seen,
         load: &load,
-        story: &recording.story,
+        story,
+        traffic,
         started_at,
         ended,
         results,

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use super::tree::{BlockId, Tree};
 use crate::lab::event::{Event, NodeState, Record};
 use crate::lab::model::Model;
+use crate::lab::report::cycles::Cycles;
 use crate::lab::report::statistics::{Histogram, Moments, Sample};
 use crate::primitives::{BlockHash, Txid};
 
@@ -34,6 +35,8 @@ pub(crate) struct Block {
     pub(crate) hash: BlockHash,
     pub(crate) parent: BlockHash,
     pub(crate) transactions: usize,
+    /// In bytes.
+    pub(crate) size: usize,
     /// Whether it is older than the run, as the genesis block and the funding blocks are.
     pub(crate) is_setup: bool,
     pub(crate) find: Option<Find>,
@@ -88,7 +91,7 @@ pub(crate) struct Observations {
     /// From a block's find until each other node had validated it and mined on it.
     pub(crate) switch_delays: Moments,
     pub(crate) trials: usize,
-    pub(super) trials_won: usize,
+    pub(crate) trials_won: usize,
 }
 
 impl Observations {
@@ -120,6 +123,7 @@ impl Observations {
                 parent,
                 height,
                 transactions,
+                size,
                 payments,
                 ..
             } => {
@@ -127,6 +131,7 @@ impl Observations {
                     hash: *hash,
                     parent: *parent,
                     transactions: *transactions,
+                    size: *size,
                     is_setup: self.started.is_none(),
                     find: None,
                     early: Vec::new(),
@@ -299,16 +304,12 @@ impl Observations {
         self.finds.len() - self.main_chain().count()
     }
 
+    pub(crate) fn cycles(&self) -> Cycles<'_> {
+        Cycles::new(&self.tree, &self.finds, self.stale_flags(), self.attacker)
+    }
+
     pub(crate) fn stale_rate(&self) -> Sample {
-        match self.attacker {
-            None => Sample::proportion(self.stale_blocks(), self.finds.len()),
-            Some(_) => {
-                let is_stale = self.stale_flags();
-                Sample::correlated(&Vec::from_iter(
-                    self.finds.iter().map(|find| is_stale[find.block]),
-                ))
-            }
-        }
+        self.cycles().stale_rate()
     }
 
     /// The time before each find, from the previous find or the start.
@@ -334,9 +335,7 @@ impl Observations {
 
     /// A node's fraction of the best chain.
     pub(crate) fn revenue(&self, node: usize) -> Sample {
-        Sample::correlated(&Vec::from_iter(
-            self.main_chain().map(|find| find.miner == node),
-        ))
+        self.cycles().revenue(node)
     }
 
     pub(crate) fn success_rate(&self) -> Sample {

@@ -1,7 +1,8 @@
 //! Link shaping: delays what this node sends to a peer, by latency, jitter and bandwidth.
 //!
 //! The delay is added between Noise and Yamux. The peer ID is known there, and all streams share
-//! one ordered queue, as on a real link. The TCP and Noise handshakes are not delayed.
+//! one ordered queue, as on a real link. The TCP and Noise handshakes are not delayed, and
+//! neither slow start nor loss is modelled.
 
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -63,8 +64,9 @@ impl Shaper {
         }
     }
 
-    /// Replaces all rules. Data that is already queued keeps its delay. `seed` determines the
-    /// jitter, and is random if `None`.
+    /// Replaces all rules. Data that is already queued keeps its delay. `seed` seeds the jitter,
+    /// and is random if `None`. It does not make delays repeatable: a sample also depends on the
+    /// peer ID and on the number of earlier writes.
     pub(crate) fn set(&self, list: Vec<LinkRule>, seed: Option<u64>) -> Result<(), ControlError> {
         check_length(&list)?;
         if self.with_quic && !list.is_empty() {
@@ -316,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn jitter_is_centered_on_the_latency_and_fixed_by_the_seed() {
+    fn jitter_is_centered_on_the_latency_and_repeats_for_one_seed_and_peer() {
         let peer = PeerId::random();
         let delays = || {
             let mut link = link(&shaper(&["*,latency=100ms,jitter=20ms"]), peer);

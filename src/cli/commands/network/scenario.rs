@@ -70,6 +70,7 @@ fn conclude(out: Output, conclusion: Conclusion) -> CliResult {
         summary,
         mut lines,
         report,
+        ..
     } = conclusion;
     lines.push(format!("report: {}", report.display()));
     match out.show(|| summary, || escape_controls(&lines.join("\n"))) {

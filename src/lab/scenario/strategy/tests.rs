@@ -6,9 +6,15 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
 use super::{Kind, Move, Strategy, Trial};
+use crate::lab::report::analysis::selfish_revenue;
+use crate::lab::report::cycles::Cycles;
 use crate::lab::report::statistics::{Level, Sample};
 use crate::lab::report::theory;
+use crate::lab::scenario::observations::Find;
 use crate::lab::scenario::tree::{BlockId, Tree};
+
+/// The attacker's node number; the honest miner has 0.
+const ATTACKER: usize = 1;
 
 struct Simulation {
     random: ChaCha8Rng,
@@ -97,8 +103,16 @@ impl Simulation {
     }
 
     fn revenue(&self) -> Sample {
-        let mined = self.tree.chain(self.honest).filter(|block| *block > 0);
-        Sample::correlated(&mined.map(|block| self.own[block]).collect::<Vec<_>>())
+        let mut is_stale = vec![true; self.own.len()];
+        for block in self.tree.chain(self.honest) {
+            is_stale[block] = false;
+        }
+        let finds = Vec::from_iter((1..self.own.len()).map(|block| Find {
+            block,
+            miner: usize::from(self.own[block]),
+            time: block as f64,
+        }));
+        Cycles::new(&self.tree, &finds, is_stale, Some(ATTACKER)).revenue(ATTACKER)
     }
 
     fn success(&self) -> Sample {
@@ -115,7 +129,7 @@ const fn race(confirmations: u32, give_up: u32) -> Kind {
 }
 
 #[track_caller]
-fn assert_agrees(sample: Sample, theory: f64) {
+fn assert_agrees(sample: &Sample, theory: f64) {
     let agrees = sample.contains(theory, Level::P99);
     assert_eq!(agrees, Some(true), "{:?} != {theory}", sample.value());
 }
@@ -125,7 +139,7 @@ fn race_succeeds_as_often_as_rosenfeld_predicts() {
     for (q, n) in [(0.1, 1), (0.3, 2), (0.3, 6)] {
         let run = Simulation::new(race(n, 15), 1).run(q, 300_000);
         assert!(run.trials.len() > 5_000);
-        assert_agrees(run.success(), theory::race_success(q, n, None));
+        assert_agrees(&run.success(), theory::race_success(q, n, None));
     }
 }
 
@@ -133,7 +147,7 @@ fn race_succeeds_as_often_as_rosenfeld_predicts() {
 fn race_that_gives_up_early_follows_the_gamblers_ruin() {
     for (q, n, give_up) in [(0.3, 2, 2), (0.5, 4, 1), (0.6, 3, 3)] {
         let run = Simulation::new(race(n, give_up), 2).run(q, 200_000);
-        assert_agrees(run.success(), theory::race_success(q, n, Some(give_up)));
+        assert_agrees(&run.success(), theory::race_success(q, n, Some(give_up)));
     }
 }
 
@@ -143,7 +157,7 @@ fn selfish_revenue_is_as_eyal_and_sirer_predict() {
         let mut simulation = Simulation::new(Kind::Selfish, 3);
         simulation.gamma = gamma;
         let run = simulation.run(alpha, 200_000);
-        assert_agrees(run.revenue(), theory::selfish_revenue(alpha, gamma));
+        assert_agrees(&run.revenue(), theory::selfish_revenue(alpha, gamma));
     }
 }
 
@@ -154,16 +168,52 @@ fn replay_equals_a_run_without_delays() {
     assert!((replayed - run.revenue().value().unwrap()).abs() < 1e-3);
 }
 
-/// A selfish miner's blocks come in streaks. The binomial interval would miss far more often.
+/// Simulates 1,000 runs, and prints how often the 95 % interval covers the true revenue. Unless all
+/// are reported as too small, 92 % must do so: of all runs, and of those that get a verdict.
+/// Returns the number of runs that are reported as too small.
+fn check_coverage(alpha: f64, blocks: usize) -> usize {
+    const RUNS: usize = 1_000;
+    let truth = theory::selfish_revenue(alpha, 0.0);
+    let (mut covered, mut too_small, mut wrong_verdicts) = (0, 0, 0);
+    for seed in 0..RUNS {
+        let run = Simulation::new(Kind::Selfish, seed as u64).run(alpha, blocks);
+        let revenue = selfish_revenue(run.revenue(), alpha, blocks);
+        let covers = revenue.sample.contains(truth, Level::P95) == Some(true);
+        let is_small = revenue.too_few_samples().is_some();
+        covered += usize::from(covers);
+        too_small += usize::from(is_small);
+        wrong_verdicts += usize::from(!covers && !is_small);
+    }
+    let verdicts = RUNS - too_small;
+    println!(
+        "alpha {alpha}, {blocks} blocks: {covered} of {RUNS} intervals cover the revenue; {too_small} runs have too few samples; {wrong_verdicts} of the other {verdicts} miss it"
+    );
+    // An interval that always covers would be too wide.
+    assert!(verdicts == 0 || (920..=980).contains(&covered));
+    assert!(100 * wrong_verdicts <= 8 * verdicts);
+    too_small
+}
+
 #[test]
-fn revenue_interval_covers_the_theory_at_about_its_level() {
-    let theory = theory::selfish_revenue(0.4, 0.0);
-    let covered = (0..200).filter(|seed| {
-        let run = Simulation::new(Kind::Selfish, *seed).run(0.4, 3_000);
-        run.revenue().contains(theory, Level::P95) == Some(true)
-    });
-    let covered = covered.count();
-    assert!((180..=198).contains(&covered), "{covered} of 200");
+fn revenue_interval_keeps_its_level_at_the_default_length() {
+    assert!(check_coverage(0.4, 3_000) < 50);
+    assert!(check_coverage(0.45, 3_000) < 500);
+    assert_eq!(check_coverage(0.48, 3_000), 1_000);
+}
+
+#[test]
+fn revenue_interval_keeps_its_level_in_long_runs() {
+    for alpha in [0.4, 0.45] {
+        assert!(check_coverage(alpha, 10_000) < 50);
+    }
+    assert_eq!(check_coverage(0.48, 10_000), 1_000);
+}
+
+#[test]
+fn revenue_interval_of_short_runs_is_reported_as_too_small() {
+    for alpha in [0.4, 0.45, 0.48] {
+        assert_eq!(check_coverage(alpha, 300), 1_000);
+    }
 }
 
 #[test]

@@ -1,0 +1,152 @@
+//! A measured value with its uncertainty, and whether it can test a theory.
+
+use std::fmt::{self, Display};
+
+use serde_json::{Value, json};
+
+use super::statistics::{Level, Sample};
+
+/// What a report says in place of a comparison with the theory.
+pub(super) const TOO_FEW: &str = "too few samples";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Unit {
+    Fraction,
+    Seconds,
+    PerSecond,
+}
+
+impl Unit {
+    /// The factor from the unit of `summary.json` to the one that is shown, and its symbol.
+    pub(super) const fn shown(self) -> (f64, &'static str) {
+        match self {
+            Self::Fraction => (100.0, "%"),
+            Self::Seconds => (1000.0, "ms"),
+            Self::PerSecond => (1.0, "per second"),
+        }
+    }
+
+    pub(super) fn format(self, value: impl Into<Option<f64>>) -> String {
+        let (factor, symbol) = self.shown();
+        (value.into()).map_or_else(
+            || "–".to_owned(),
+            |value| format!("{:.1} {symbol}", value * factor),
+        )
+    }
+}
+
+/// A measured value with its uncertainty. Pages and the terminal show only the 95 % level.
+#[derive(Debug, Clone)]
+pub(crate) struct Measurement {
+    /// Its key in `summary.json`.
+    pub(super) key: String,
+    pub(super) label: String,
+    pub(super) unit: Unit,
+    pub(crate) sample: Sample,
+    /// What the sample counts, in the singular.
+    pub(super) counts: &'static str,
+    /// The value that follows from the scenario's parameters alone.
+    pub(crate) theory: Option<f64>,
+    /// Why the run was too short for the interval to keep its level. Repeats do not make up for it.
+    pub(super) too_short: Option<String>,
+}
+
+/// Returns the measurement with this key.
+pub(super) fn find<'a>(all: &'a [Measurement], key: &str) -> Option<&'a Measurement> {
+    all.iter().find(|found| found.key == key)
+}
+
+impl Measurement {
+    pub(super) fn fraction(
+        key: impl Into<String>,
+        label: impl Into<String>,
+        sample: Sample,
+    ) -> Self {
+        Self {
+            key: key.into(),
+            label: label.into(),
+            unit: Unit::Fraction,
+            sample,
+            counts: "block",
+            theory: None,
+            too_short: None,
+        }
+    }
+
+    /// Adds the same measurement of another run.
+    pub(super) fn merge(&mut self, other: &Self) {
+        self.sample.merge(&other.sample);
+        if self.too_short.is_none() {
+            self.too_short.clone_from(&other.too_short);
+        }
+    }
+
+    /// Why the sample cannot test a theory, if it cannot.
+    pub(crate) fn too_few_samples(&self) -> Option<&str> {
+        const WIDE: &str =
+            "Very different values would fit this result. Run for longer, or add --repeat.";
+        (self.too_short.as_deref()).or_else(|| self.sample.is_imprecise().then_some(WIDE))
+    }
+
+    /// Whether the theory lies in the interval, if there is a theory and enough data to test it.
+    pub(super) fn agrees(&self) -> Option<bool> {
+        let theory = self.theory.filter(|_| self.too_few_samples().is_none())?;
+        self.sample.contains(theory, Level::P95)
+    }
+
+    pub(super) fn value(&self) -> String {
+        self.unit.format(self.sample.value())
+    }
+
+    pub(super) fn interval(&self) -> String {
+        self.sample.interval(Level::P95).map_or_else(
+            || "–".to_owned(),
+            |[low, high]| {
+                format!(
+                    "{:.1} to {}",
+                    low * self.unit.shown().0,
+                    self.unit.format(high)
+                )
+            },
+        )
+    }
+
+    pub(super) fn size(&self) -> String {
+        crate::util::format::count(self.sample.size(), self.counts)
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        let value = self.sample.value();
+        let theory = self.theory.filter(|theory| *theory > 0.0);
+        let is_inside = |level| self.sample.contains(self.theory?, level);
+        json!({
+            "value": value,
+            "samples": self.sample.size(),
+            "interval_95": self.sample.interval(Level::P95),
+            "interval_99": self.sample.interval(Level::P99),
+            "theory": self.theory,
+            "theory_in_interval_99": is_inside(Level::P99),
+            "relative_error": value.zip(theory).map(|(value, theory)| value / theory - 1.0),
+            "theory_in_interval_95": is_inside(Level::P95),
+            "too_few_samples": self.too_few_samples().is_some(),
+        })
+    }
+}
+
+impl Display for Measurement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (value, interval, size) = (self.value(), self.interval(), self.size());
+        write!(
+            f,
+            "{}: {value} (95 % interval {interval}, {size}",
+            self.label
+        )?;
+        if self.too_few_samples().is_some() {
+            write!(f, ", {TOO_FEW}")?;
+        }
+        match self.theory {
+            Some(theory) => write!(f, "), theory {}", self.unit.format(theory)),
+            None => write!(f, ")"),
+        }
+    }
+}
