@@ -214,7 +214,7 @@ pub(crate) fn serve_with(
     };
     tokio::spawn(async move {
         let app = router(Arc::clone(&site));
-        let serving = http::serve("explorer", listener, app, limits, cancel.clone());
+        let serving = http::serve_browsers("explorer", listener, app, limits, cancel.clone());
         let indexing = Arc::clone(&site.index).run(events);
         tokio::join!(counting, indexing, site.mempool_log.follow(cancel));
         if let Err(error) = serving.await {

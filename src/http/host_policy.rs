@@ -25,7 +25,7 @@ pub enum HostRejection {
     BadHost,
     /// The `Host` header names a host that is not allowed.
     #[error(
-        "host name '{0}' is not allowed; connect by IP address, or allow the name in the server's configuration"
+        "host name '{0}' is not allowed; connect by IP address, or start the server with --allow-host {0}"
     )]
     ForeignHost(String),
     /// The `Origin` header names another site.
@@ -152,6 +152,12 @@ mod tests {
         ] {
             assert_eq!(check(hosts, None), Err(HostRejection::BadHost), "{hosts:?}");
         }
+    }
+
+    #[test]
+    fn rejection_names_the_flag_that_allows_the_host() {
+        let message = check(&["lab.example:80"], None).unwrap_err().to_string();
+        assert!(message.ends_with("--allow-host lab.example"), "{message}");
     }
 
     #[test]

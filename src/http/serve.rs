@@ -13,7 +13,8 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::{ConnectInfo, Request};
 use axum::http::HeaderValue;
-use axum::http::header::CONNECTION;
+use axum::http::header::{CONNECTION, CONTENT_TYPE};
+use axum::middleware::from_fn;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
@@ -25,12 +26,16 @@ use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::compress::compress;
 use super::idle::{BusyBody, Connection, IdleList};
 use super::write_timeout::WriteTimeoutStream;
 
 /// Maximum size of the request line and headers, in bytes (Bitcoin Core's `MAX_HEADERS_SIZE`).
 /// Larger requests get status 431.
 pub const HEADER_BYTES: usize = 8192;
+/// The same limit for servers that browsers use. Cookies ignore ports, so a browser also sends those
+/// of every other application on the same host.
+const BROWSER_HEADER_BYTES: usize = 64 << 10;
 /// Maximum number of request headers. Requests with more get status 431.
 const HEADER_COUNT: usize = 64;
 /// Timeout for reading request headers, which is also the keep-alive timeout. Clients that reuse
@@ -65,7 +70,26 @@ pub fn serve(
     limits: Limits,
     cancel: CancellationToken,
 ) -> JoinHandle<()> {
-    tokio::spawn(accept(name, listener, app, limits, cancel))
+    tokio::spawn(accept(name, listener, app, limits, HEADER_BYTES, cancel))
+}
+
+/// Like [`serve`], but compresses responses and accepts larger headers.
+pub(crate) fn serve_browsers(
+    name: &'static str,
+    listener: TcpListener,
+    app: Router,
+    limits: Limits,
+    cancel: CancellationToken,
+) -> JoinHandle<()> {
+    let app = app.layer(from_fn(compress));
+    tokio::spawn(accept(
+        name,
+        listener,
+        app,
+        limits,
+        BROWSER_HEADER_BYTES,
+        cancel,
+    ))
 }
 
 async fn accept(
@@ -73,6 +97,7 @@ async fn accept(
     listener: TcpListener,
     app: Router,
     limits: Limits,
+    header_bytes: usize,
     cancel: CancellationToken,
 ) {
     let slots = Arc::new(Semaphore::new(limits.connections));
@@ -106,7 +131,7 @@ async fn accept(
             break;
         };
         let idle = Arc::clone(&idle);
-        let connection = connection(stream, app.clone(), idle, cancel.clone());
+        let connection = connection(stream, app.clone(), idle, header_bytes, cancel.clone());
         connections.spawn(async move {
             connection.await;
             drop(slot);
@@ -140,6 +165,7 @@ async fn connection(
     stream: TcpStream,
     app: Router,
     idle: Arc<IdleList>,
+    header_bytes: usize,
     cancel: CancellationToken,
 ) {
     // Disable Nagle's algorithm. A failure only adds latency to small responses.
@@ -153,7 +179,7 @@ async fn connection(
         .title_case_headers(true)
         .header_read_timeout(HEADER_TIMEOUT)
         .max_headers(HEADER_COUNT)
-        .max_buf_size(HEADER_BYTES);
+        .max_buf_size(header_bytes);
     let close = CancellationToken::new();
     let state = Connection::new(idle, close.clone());
     let app = TowerToHyperService::new(app);
@@ -167,6 +193,12 @@ async fn connection(
         let stopping = stopping.clone();
         async move {
             let mut response = response.await?;
+            // Without this, nginx holds events back until its buffer is full.
+            let kind = response.headers().get(CONTENT_TYPE);
+            if kind.is_some_and(|kind| kind == "text/event-stream") {
+                let no = HeaderValue::from_static("no");
+                response.headers_mut().insert("x-accel-buffering", no);
+            }
             // The client's next request must reach a restarted server, not this one.
             if stopping.is_cancelled() {
                 let close = HeaderValue::from_static("close");

@@ -12,6 +12,14 @@ import { BlockTree } from "./shared/block-tree.js";
  */
 
 const REFRESH_DELAY_MS = 500;
+const RETRY_MS = 3000;
+const PAGE_TIMEOUT_MS = 60_000;
+/** A frozen node or a vanished network leaves the event stream open, so the page also checks. */
+const CHECK_MS = 15_000;
+const LOST = "The node has stopped, is busy or cannot be reached. This page may be out of date, and reconnects by itself.";
+const BUSY = "The node cannot update this page at the moment. It may be out of date, and tries again by itself.";
+/** The URL of the home page. A lab's dashboard serves the explorer under a prefix. */
+const ROOT = new URL(".", import.meta.url);
 const ACTIVE_COLOR = "#3566d6";
 // "open" fires on connecting and on each reconnect, when events may have been missed.
 const EVENT_NAMES = ["open", "gap", "tip", "block_seen", "tx_added", "tx_removed", "peer_connected", "peer_disconnected"];
@@ -22,12 +30,22 @@ let drawn = null;
 let events = null;
 let isOutdated = false;
 let isUpdating = false;
+/** The next check while the event stream is open, and otherwise the next attempt to open it. */
+let timer = 0;
+
+const notice = Object.assign(document.createElement("p"), { id: "connection", className: "notice", role: "status" });
+document.querySelector("main")?.before(notice);
+
+/** @param {string} text Why the page may be out of date, or nothing. */
+function warn(text) {
+  if (notice.textContent !== text) notice.textContent = text;
+}
 
 function drawTree() {
   const container = document.getElementById("tree");
   if (!container) return;
   if (drawn?.container !== container) {
-    drawn = { container, tree: new BlockTree(container, { onSelect: (hash) => location.assign(`/block/${hash}`) }) };
+    drawn = { container, tree: new BlockTree(container, { onSelect: (hash) => location.assign(`${ROOT}block/${hash}`) }) };
   }
   /** @type {Block[]} */
   const blocks = JSON.parse(container.dataset.blocks ?? "[]");
@@ -80,10 +98,9 @@ function patch(old, fresh) {
 }
 
 async function update() {
-  const response = await fetch(location.href);
+  const response = await fetch(location.href, { signal: AbortSignal.timeout(PAGE_TIMEOUT_MS) });
   // An error page is replaced once its subject exists, but a busy node does not blank a good page.
-  isOutdated ||= response.status === 503;
-  if (response.status >= 500) return;
+  if (response.status >= 500) throw new Error(`status ${response.status}`);
   // DOMParser does not execute scripts.
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
   const [old, fresh] = [document, page].map((root) => root.querySelector("main"));
@@ -103,18 +120,47 @@ async function scheduleUpdate() {
   while (isOutdated && !document.hidden) {
     await new Promise((resolve) => setTimeout(resolve, REFRESH_DELAY_MS));
     isOutdated = false;
-    // While the node is down, the event stream keeps reconnecting, and then fires "open".
-    await update().catch(() => {});
+    const isDone = await update().then(() => true, () => false);
+    // Without a stream, `reconnect` has given the reason, and the next "open" updates the page.
+    if (!events) break;
+    warn(isDone ? "" : BUSY);
+    if (isDone) continue;
+    isOutdated = true;
+    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
   }
   isUpdating = false;
+}
+
+function unsubscribe() {
+  clearTimeout(timer);
+  events?.close();
+  events = null;
+}
+
+// The browser would give up for good after a response such as 503.
+function reconnect() {
+  unsubscribe();
+  warn(LOST);
+  timer = setTimeout(subscribe, RETRY_MS);
+}
+
+/** @param {EventSource} source */
+async function check(source) {
+  const response = await fetch(`${ROOT}healthy`, { signal: AbortSignal.timeout(CHECK_MS) }).catch(() => null);
+  if (source !== events) return;
+  if (response?.ok) timer = setTimeout(check, CHECK_MS, source);
+  else reconnect();
 }
 
 // Browsers allow six connections per server, so hidden tabs close their event stream to leave
 // connections for other pages.
 function subscribe() {
-  events?.close();
-  events = document.hidden ? null : new EventSource("/events");
-  for (const name of EVENT_NAMES) events?.addEventListener(name, scheduleUpdate);
+  unsubscribe();
+  if (document.hidden) return;
+  events = new EventSource(`${ROOT}events`);
+  events.onerror = reconnect;
+  for (const name of EVENT_NAMES) events.addEventListener(name, scheduleUpdate);
+  timer = setTimeout(check, CHECK_MS, events);
 }
 
 drawTree();

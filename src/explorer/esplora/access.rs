@@ -1,9 +1,8 @@
 //! Access rules of the API: cross-origin requests (CORS) and broadcasting.
 
-use std::net::SocketAddr;
 use std::str::FromStr;
 
-use axum::extract::{ConnectInfo, Request};
+use axum::extract::Request;
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
     ORIGIN, VARY,
@@ -12,9 +11,7 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 
 use crate::explorer::error::RequestError;
-
-/// Headers with which a reverse proxy names the real client.
-const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];
+use crate::http;
 
 /// A web origin whose pages may use the API.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -111,10 +108,7 @@ impl FromStr for BroadcastPolicy {
 impl BroadcastPolicy {
     /// Fails with 403 unless the sender of `request` may broadcast.
     pub(super) fn check(self, request: &Request) -> Result<(), RequestError> {
-        let client = request.extensions().get::<ConnectInfo<SocketAddr>>();
-        let is_proxied = PROXY_HEADERS.map(|name| request.headers().contains_key(name));
-        let is_local = client.is_some_and(|client| client.ip().to_canonical().is_loopback())
-            && !is_proxied.contains(&true);
+        let is_local = http::is_local(request);
         let grant = request.extensions().get::<Grant>();
         let message = match self {
             Self::None => "Broadcasting is disabled by --esplora-broadcast none.",
@@ -132,6 +126,10 @@ impl BroadcastPolicy {
 
 #[cfg(test)]
 mod tests {
+    use std::net::SocketAddr;
+
+    use axum::extract::ConnectInfo;
+
     use super::*;
 
     #[test]

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::http::header::CONTENT_TYPE;
+use axum::http::HeaderMap;
 use axum::routing::get;
 
 use crate::explorer::server::Site;
+use crate::http;
 
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
@@ -33,7 +34,7 @@ pub(super) fn routes() -> Router<Arc<Site>> {
     assets.fold(Router::new(), |router, (path, kind, text)| {
         router.route(
             path,
-            get(move || async move { ([(CONTENT_TYPE, kind)], text) }),
+            get(move |headers: HeaderMap| async move { http::asset(&headers, kind, text) }),
         )
     })
 }

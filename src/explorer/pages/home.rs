@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::response::Html;
 use maud::{Markup, html};
 
@@ -15,6 +15,7 @@ use crate::explorer::error::RequestError;
 use crate::explorer::format::{difficulty, utc};
 use crate::explorer::health::why_not_ready;
 use crate::explorer::server::Site;
+use crate::http;
 use crate::primitives::unix_now;
 use crate::util::format::{age, bytes, count, hash_rate};
 
@@ -23,8 +24,12 @@ const RECENT: u32 = 15;
 /// Number of unconfirmed transactions, and of removed ones, listed.
 const LISTED: usize = 10;
 
-pub(super) async fn home(State(site): State<Arc<Site>>) -> Result<Html<String>, RequestError> {
-    site.blocking(|site| {
+pub(super) async fn home(
+    State(site): State<Arc<Site>>,
+    request: Request,
+) -> Result<Html<String>, RequestError> {
+    let is_local = http::is_local(&request);
+    site.blocking(move |site| {
         let reader = site.reader();
         let tip = reader.tip();
         let latest = html! {
@@ -33,7 +38,10 @@ pub(super) async fn home(State(site): State<Arc<Site>>) -> Result<Html<String>, 
         };
         let body = html! {
             h1.visually-hidden { "Overview" }
-            @if let Some(reason) = why_not_ready(site) {
+            // The failure can quote paths, which are not for other machines.
+            @if !is_local && site.context.chain.failure().borrow().is_some() {
+                p.notice #not-ready { "Not ready: the chain has failed; see the node's log" }
+            } @else if let Some(reason) = why_not_ready(site) {
                 p.notice #not-ready { "Not ready: " (reason) }
             }
             (tiles(site, &tip))
