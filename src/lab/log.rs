@@ -14,16 +14,23 @@ use tokio::sync::watch;
 use super::event::{Event, Level, Record};
 use super::lock;
 use super::model::Model;
+use crate::primitives::BlockHash;
 
 /// Maximum number of records: about 40 MB, or 10,000 blocks on eight nodes. The dashboard loads
-/// them all when it opens.
+/// them all when it shows the whole history.
 const MAX_RECORDS: usize = 200_000;
 /// Maximum number of records that a reader takes at once.
 const BATCH: usize = 4_096;
+/// Maximum number of older blocks that a reader of the recent records gets, so that it can see where
+/// the branches of a long fork meet.
+const MAX_ANCESTORS: usize = 2_000;
+
+/// A record with its sequence number.
+type Numbered = (u64, Arc<Record>);
 
 struct Inner {
     /// The records, sorted by their sequence numbers. Compaction leaves gaps.
-    records: Vec<(u64, Arc<Record>)>,
+    records: Vec<Numbered>,
     next: u64,
     model: Model,
 }
@@ -102,7 +109,8 @@ impl Log {
         inner.next += 1;
         inner.records.push((number, Arc::new(Record { t, event })));
         if inner.records.len() > self.0.capacity {
-            compact(&mut inner.records);
+            let half = inner.records.len() / 2;
+            compact(&mut inner.records, half, HashSet::new());
         }
         drop(inner);
         self.0.changed.notify_all();
@@ -134,8 +142,42 @@ impl Log {
             log: self.clone(),
             next: 0,
             taken: VecDeque::new(),
+            whole_from: 0,
             notified: self.0.notify.subscribe(),
         }
+    }
+
+    /// Returns a reader for which all but the latest `count` records are compacted.
+    pub(super) fn subscribe_recent(&self, count: usize) -> Reader {
+        let inner = lock(&self.0.inner);
+        let (mut records, next) = (inner.records.clone(), inner.next);
+        drop(inner);
+        let older = records.len().saturating_sub(count);
+        let whole_from = records.get(older).map_or(next, |(number, _)| *number);
+        let blocks = ancestors(&records, older);
+        compact(&mut records, older, blocks);
+        Reader {
+            next,
+            taken: records.into(),
+            whole_from,
+            ..self.subscribe()
+        }
+    }
+
+    /// Returns a reader that continues at another reader's [`Reader::position`], unless records
+    /// have been dropped since then or more than `max_behind` have been added.
+    pub(super) fn resume(&self, position: u64, max_behind: usize) -> Option<Reader> {
+        let inner = lock(&self.0.inner);
+        let behind = usize::try_from(inner.next.checked_sub(position)?).ok()?;
+        let first = inner.records.len().checked_sub(behind)?;
+        let is_whole = inner
+            .records
+            .get(first)
+            .is_none_or(|(number, _)| *number == position);
+        (is_whole && behind <= max_behind).then(|| Reader {
+            next: position,
+            ..self.subscribe()
+        })
     }
 }
 
@@ -145,7 +187,9 @@ pub(crate) struct Reader {
     /// Sequence number of the next record to take from the log.
     next: u64,
     /// Records taken from the log but not yet returned.
-    taken: VecDeque<Arc<Record>>,
+    taken: VecDeque<Numbered>,
+    /// The records before this sequence number were compacted for this reader alone.
+    whole_from: u64,
     notified: watch::Receiver<()>,
 }
 
@@ -164,7 +208,7 @@ impl Reader {
             .records
             .partition_point(|(number, _)| *number < self.next);
         for (number, record) in inner.records[first..].iter().take(BATCH) {
-            self.taken.push_back(Arc::clone(record));
+            self.taken.push_back((*number, Arc::clone(record)));
             self.next = number + 1;
         }
     }
@@ -172,11 +216,16 @@ impl Reader {
     /// Returns the next record, or `None` if none arrives within `timeout`.
     pub(crate) fn recv_timeout(&mut self, timeout: Duration) -> Option<Arc<Record>> {
         self.take(timeout);
-        self.taken.pop_front()
+        self.taken.pop_front().map(|(_, record)| record)
     }
 
     /// Returns the next records, or none if none arrives within `timeout`.
     pub(crate) async fn batch(&mut self, timeout: Duration) -> Vec<Arc<Record>> {
+        self.batch_of(BATCH, timeout).await
+    }
+
+    /// Like [`Self::batch`], with at most `limit` records.
+    pub(super) async fn batch_of(&mut self, limit: usize, timeout: Duration) -> Vec<Arc<Record>> {
         self.notified.mark_unchanged();
         self.take(Duration::ZERO);
         if self.taken.is_empty() {
@@ -184,7 +233,14 @@ impl Reader {
             let _ = tokio::time::timeout(timeout, self.notified.changed()).await;
             self.take(Duration::ZERO);
         }
-        self.taken.drain(..).collect()
+        let batch = self.taken.drain(..limit.min(self.taken.len()));
+        batch.map(|(_, record)| record).collect()
+    }
+
+    /// Returns the sequence number of the next record, if another reader could continue there.
+    pub(super) fn position(&self) -> Option<u64> {
+        let position = self.taken.front().map_or(self.next, |(number, _)| *number);
+        (position >= self.whole_from).then_some(position)
     }
 
     /// Returns true if every record has been read.
@@ -209,21 +265,51 @@ fn state_key(event: &Event) -> Option<(Discriminant<Event>, usize, usize)> {
     Some((discriminant(event), a, b))
 }
 
-/// Reduces the older half of the records to the state at its end.
-fn compact(records: &mut Vec<(u64, Arc<Record>)>) {
-    let newer = records.split_off(records.len() / 2);
+/// Returns the blocks among the first `older` records that connect the nodes' tips, at the end of
+/// those records and later, to their last common ancestor.
+fn ancestors(records: &[Numbered], older: usize) -> HashSet<BlockHash> {
+    let events = records.iter().map(|(_, record)| &record.event);
+    let events = events.enumerate().rev();
+    let mut nodes = HashSet::new();
+    let mut wanted = HashSet::new();
+    for (index, event) in events.clone() {
+        if let Event::Tip { node, hash, .. } = event
+            && (index >= older || nodes.insert(*node))
+        {
+            wanted.insert(*hash);
+        }
+    }
+    let mut found = HashSet::new();
+    for (index, event) in events {
+        if let Event::Block { hash, parent, .. } = event
+            && wanted.remove(hash)
+        {
+            if index < older {
+                found.insert(*hash);
+                if wanted.is_empty() || found.len() == MAX_ANCESTORS {
+                    break;
+                }
+            }
+            wanted.insert(*parent);
+        }
+    }
+    found
+}
+
+/// Reduces the first `older` records to the state at their end, and to the given `blocks`.
+fn compact(records: &mut Vec<Numbered>, older: usize, mut blocks: HashSet<BlockHash>) {
+    let newer = records.split_off(older);
     let mut keys = HashSet::new();
-    let mut tips = HashSet::new();
     let mut kept = Vec::new();
     let mut free = None;
     for (number, record) in records.drain(..).rev() {
         let is_kept = match &record.event {
-            Event::Block { hash, .. } => tips.contains(hash),
+            Event::Block { hash, .. } => blocks.contains(hash),
             event => state_key(event).is_some_and(|key| keys.insert(key)),
         };
         if is_kept {
             if let Event::Tip { hash, .. } = record.event {
-                tips.insert(hash);
+                blocks.insert(hash);
             }
             kept.push((number, record));
         } else if free.is_none() {
@@ -245,21 +331,68 @@ mod tests {
 
     use super::*;
     use crate::lab::event::NodeState;
-    use crate::primitives::BlockHash;
+
+    fn hash_of(node: usize, height: u32) -> BlockHash {
+        let mut bytes = [u8::try_from(node).unwrap(); 32];
+        bytes[..4].copy_from_slice(&height.to_le_bytes());
+        BlockHash::from_bytes(bytes)
+    }
 
     fn mine(log: &Log, node: usize, height: u32) {
-        let mut bytes = [0; 32];
-        bytes[..4].copy_from_slice(&height.to_le_bytes());
-        let hash = BlockHash::from_bytes(bytes);
+        mine_on(log, node, height, hash_of(node, height - 1));
+    }
+
+    fn mine_on(log: &Log, node: usize, height: u32, parent: BlockHash) {
+        let hash = hash_of(node, height);
         log.push(Event::Block {
             hash,
-            parent: BlockHash::ZERO,
+            parent,
             height,
             transactions: 1,
             size: 200,
             payments: Vec::new(),
         });
         log.push(Event::Tip { node, hash, height });
+    }
+
+    fn block_heights(mut reader: Reader) -> Vec<u32> {
+        let records = iter::from_fn(|| reader.recv_timeout(Duration::ZERO));
+        let heights = records.filter_map(|record| match record.event {
+            Event::Block { height, .. } => Some(height),
+            _ => None,
+        });
+        heights.collect()
+    }
+
+    #[test]
+    fn recent_reader_gets_the_latest_blocks_and_both_branches_of_an_older_fork() {
+        let log = Log::new();
+        (1..=50).for_each(|height| mine(&log, 1, height));
+        assert_eq!(block_heights(log.subscribe_recent(4)), [48, 49, 50]);
+        assert_eq!(block_heights(log.subscribe_recent(100)).len(), 50);
+        mine_on(&log, 2, 50, hash_of(1, 49));
+        (51..=55).for_each(|height| mine(&log, 1, height));
+        assert_eq!(
+            block_heights(log.subscribe_recent(4)),
+            [49, 50, 50, 51, 52, 53, 54, 55]
+        );
+    }
+
+    #[test]
+    fn reader_resumes_only_where_nothing_is_missing() {
+        let log = Log::with_capacity(100);
+        (1..=10).for_each(|height| mine(&log, 1, height));
+        let mut reader = log.subscribe_recent(4);
+        assert_eq!(reader.position(), None);
+        while reader.recv_timeout(Duration::ZERO).is_some() {}
+        let position = reader.position().unwrap();
+        assert!(log.resume(position, 0).unwrap().is_caught_up());
+        assert!(log.resume(position + 1, usize::MAX).is_none());
+        (11..=12).for_each(|height| mine(&log, 1, height));
+        assert_eq!(block_heights(log.resume(position, 4).unwrap()), [11, 12]);
+        assert!(log.resume(position, 3).is_none());
+        (13..=51).for_each(|height| mine(&log, 1, height));
+        assert!(log.resume(position, usize::MAX).is_none());
     }
 
     #[test]

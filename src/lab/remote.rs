@@ -1,6 +1,6 @@
 //! Controls a running lab from another process, through the dashboard's HTTP API.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, io};
@@ -26,6 +26,9 @@ pub(crate) struct Remote {
     /// The dashboard's URL, with a trailing slash.
     pub(crate) url: String,
     pub(super) token: String,
+    /// The address on which the dashboard listens.
+    #[serde(default)]
+    pub(super) listen: Option<SocketAddr>,
     /// Whether the token outlasts this lab, and must therefore stay out of its output.
     #[serde(skip)]
     pub(super) is_token_given: bool,
@@ -53,6 +56,21 @@ pub(super) fn reachable(mut address: SocketAddr) -> SocketAddr {
     address
 }
 
+/// Returns this machine's address on its default route.
+fn own_address(listen: IpAddr) -> Option<IpAddr> {
+    // Connecting a UDP socket selects a route and sends nothing. Both addresses are reserved for
+    // documentation, so only a default route leads to them.
+    let source = |any: &str, outside: &str| {
+        let socket = UdpSocket::bind(any).ok()?;
+        socket.connect(outside).ok()?;
+        Some(socket.local_addr().ok()?.ip()).filter(|ip| !ip.is_unspecified() && !ip.is_loopback())
+    };
+    match source("0.0.0.0:0", "203.0.113.1:9") {
+        None if listen.is_ipv6() => source("[::]:0", "[2001:db8::1]:9"),
+        found => found,
+    }
+}
+
 impl Lab {
     pub(super) fn remote_file(&self) -> PathBuf {
         self.path().join("lab.json")
@@ -76,10 +94,20 @@ impl Lab {
         let access = agent()
             .get(format!("{}api/access", remote.url))
             .header("Authorization", remote.bearer());
+        let silent = |why: &str| {
+            LabError::Remote(format!(
+                "the network at {} (process {}) is running, but does not respond: {why}",
+                remote.url, remote.pid
+            ))
+        };
         match access.config().timeout_global(Some(TIMEOUT)).build().call() {
             Ok(response) if response.status() == StatusCode::NO_CONTENT => {}
-            Err(ureq::Error::Timeout(_)) => {
-                return Err(LabError::Timeout(format!("the network at {}", remote.url)));
+            Ok(response) if response.status() == StatusCode::SERVICE_UNAVAILABLE => {
+                return Err(silent("it has too many connections; try again"));
+            }
+            Err(ureq::Error::Timeout(_)) => return Err(silent("the request timed out")),
+            Err(ureq::Error::Io(error)) if error.kind() != io::ErrorKind::ConnectionRefused => {
+                return Err(silent(&error.to_string()));
             }
             Ok(_) | Err(_) => return Err(not_running()),
         }
@@ -116,6 +144,20 @@ impl Remote {
         }
     }
 
+    /// Returns the URL at which other machines can watch, unless the dashboard listens on loopback.
+    /// If this machine has no default route, the URL has a placeholder for the address.
+    pub(crate) fn share_url(&self) -> Option<String> {
+        let listen = self.listen.filter(|listen| !listen.ip().is_loopback())?;
+        let (ip, port) = (listen.ip(), listen.port());
+        if !ip.is_unspecified() {
+            return Some(self.url.clone());
+        }
+        Some(match own_address(ip) {
+            Some(ip) => format!("http://{}/", SocketAddr::new(ip, port)),
+            None => format!("http://YOUR-IP:{port}/"),
+        })
+    }
+
     pub(super) fn bearer(&self) -> String {
         format!("Bearer {}", self.token)
     }
@@ -124,6 +166,7 @@ impl Remote {
         let request = agent().get(format!("{}api/status", self.url));
         self.read(
             request
+                .header("Authorization", self.bearer())
                 .config()
                 .timeout_global(Some(TIMEOUT))
                 .build()
@@ -164,5 +207,34 @@ impl Remote {
             StatusCode::BAD_REQUEST => LabError::Invalid(message),
             _ => LabError::Remote(message),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_dashboard_that_others_can_reach_has_a_url_to_share() {
+        let share_url = |listen: &str| {
+            let listen = listen.parse().unwrap();
+            let remote = Remote {
+                pid: 1,
+                chain: String::new(),
+                url: format!("http://{}/", reachable(listen)),
+                token: "secret".to_owned(),
+                listen: Some(listen),
+                is_token_given: false,
+            };
+            remote.share_url()
+        };
+        assert_eq!(share_url("127.0.0.1:7660"), None);
+        assert_eq!(
+            share_url("192.0.2.7:7660").unwrap(),
+            "http://192.0.2.7:7660/"
+        );
+        let url = share_url("0.0.0.0:7660").unwrap();
+        assert!(url.ends_with(":7660/"), "{url}");
+        assert!(!url.contains("//127.") && !url.contains("//0."), "{url}");
     }
 }

@@ -42,7 +42,8 @@ pub(super) struct Session {
     pub(super) is_streaming: AtomicBool,
     /// Set if the lab has not started the node.
     pub(super) contact: Option<Arc<Contact>>,
-    explorer: SocketAddr,
+    /// Where the lab reaches its explorer.
+    pub(super) explorer: SocketAddr,
     stream: Mutex<Stream>,
 }
 
@@ -171,7 +172,8 @@ impl Session {
         })
     }
 
-    /// Returns the URL of the node's explorer. A browser cannot reach the address of a container.
+    /// Returns the URL of the node's explorer, if it is on this machine. The dashboard relays the
+    /// explorers of all nodes.
     pub(super) fn explorer(&self) -> Option<String> {
         let is_local = self.contact.is_none() || self.explorer.ip().is_loopback();
         is_local.then(|| format!("http://{}/", self.explorer))

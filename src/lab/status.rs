@@ -50,9 +50,15 @@ pub(crate) struct NodeStatus {
     pub(crate) datadir: Option<PathBuf>,
     pub(crate) pid: Option<u32>,
     pub(crate) rpc: Option<SocketAddr>,
+    /// The node's own URL if it is on this machine, and otherwise the dashboard's relay.
     pub(crate) explorer: Option<String>,
     /// Seconds by which the node's clock is ahead of the lab's. Its events are corrected by this.
     pub(crate) clock_offset: Option<f64>,
+}
+
+/// Returns the URL at which the dashboard at `dashboard` relays a node's explorer.
+pub(super) fn explorer_url(dashboard: &str, node: usize) -> String {
+    format!("{dashboard}explorer/{node}/")
 }
 
 impl Status {
@@ -83,9 +89,12 @@ impl Status {
                     .session()
                     .ok()
                     .map(|session| session.client.node().rpc),
-                explorer: node.explorer,
+                explorer: node.explorer.or_else(|| {
+                    (node.state == NodeState::Up).then(|| explorer_url(&dashboard, member.number))
+                }),
                 clock_offset: member.session().ok().map(|session| session.clock_offset()),
             });
+        let nodes = nodes.collect();
         Self {
             dashboard,
             ready: model.started,
@@ -98,7 +107,7 @@ impl Status {
                 .map(|interval| interval.as_secs_f64()),
             mining: model.mining,
             traffic: model.traffic,
-            nodes: nodes.collect(),
+            nodes,
             partition: model.groups,
         }
     }

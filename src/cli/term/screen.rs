@@ -93,7 +93,7 @@ fn size() -> (usize, usize) {
 /// Truncates `text` to the terminal size, because a line that wraps or scrolls away cannot be
 /// erased. If there are too many lines, an ellipsis replaces those just before the last one.
 fn truncate(text: &str, (columns, lines): (usize, usize)) -> Vec<String> {
-    let cut = |line: &str| line.chars().take(columns.saturating_sub(1)).collect();
+    let cut = |line: &str| shorten(line, columns.saturating_sub(1));
     let mut shown: Vec<String> = text.lines().map(cut).collect();
     if shown.len() > lines {
         let first = lines.saturating_sub(2);
@@ -101,6 +101,17 @@ fn truncate(text: &str, (columns, lines): (usize, usize)) -> Vec<String> {
         shown.splice(first..last, ["…".to_owned()]);
     }
     shown
+}
+
+/// Shortens a line to `width` characters. It drops whole words if it can, because a part of a URL
+/// or of a number looks like another one.
+fn shorten(line: &str, width: usize) -> String {
+    if line.chars().count() <= width {
+        return line.to_owned();
+    }
+    let kept: String = line.chars().take(width.saturating_sub(1)).collect();
+    let end = kept.rfind(' ').map_or(kept.len(), |space| space + 1);
+    format!("{}…", &kept[..end])
 }
 
 /// Buffers one log event and prints it above the status when dropped.
@@ -144,7 +155,8 @@ mod tests {
 
     #[test]
     fn a_status_never_wraps_or_scrolls() {
-        assert_eq!(truncate("abcdef\ngh", (5, 9)), ["abcd", "gh"]);
+        assert_eq!(truncate("abcdef\ngh", (5, 9)), ["abc…", "gh"]);
+        assert_eq!(truncate("at http://[::1]:7679/", (20, 9)), ["at …"]);
         assert_eq!(truncate("1\n2\n3\n4", (9, 4)), ["1", "2", "3", "4"]);
         assert_eq!(truncate("1\n2\n3\n4\n5", (9, 4)), ["1", "2", "…", "5"]);
     }

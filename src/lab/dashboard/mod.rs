@@ -1,39 +1,38 @@
-//! The dashboard's HTTP server: the page, the event log and the control API.
+//! The dashboard's HTTP server: the page, the event log, the control API and the explorers.
 //!
 //! Anyone who can reach the port can watch. An action needs the token, and every request must pass
 //! the `Host` and `Origin` checks, so that no other site can use the viewer's browser.
 
 mod assets;
+mod audience;
+mod events;
+mod explorers;
 mod queries;
 
-use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io, process};
 
 use axum::body::Bytes;
-use axum::extract::{DefaultBodyLimit, Path, Request, State};
+use axum::extract::{DefaultBodyLimit, FromRequest, Path, Request, State};
 use axum::http::header::{
-    AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY,
-    X_CONTENT_TYPE_OPTIONS,
+    AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
-use axum::response::sse::{Event as Message, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use axum::{Json, Router};
-use futures::stream;
+use axum::{Extension, Json, Router};
 use serde::Serialize;
 use serde_json::json;
 use subtle::ConstantTimeEq;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::timeout;
 
-use super::event::{Event, Record};
+use self::audience::Audience;
 use super::remote::{Remote, reachable};
 use super::status::Status;
 use super::{Action, Controller, Lab, LabError};
@@ -44,20 +43,21 @@ use crate::node::ListenAt;
 const DEFAULT_PORT: u16 = 7660;
 /// Maximum open connections.
 const MAX_CONNECTIONS: usize = 512;
-/// Maximum pages that follow the event log. The other connections stay free for actions.
-const MAX_VIEWERS: usize = 256;
+/// Maximum event streams, of the lab and of the explorers.
+const MAX_STREAMS: usize = 256;
+/// Maximum queries and explorer requests that wait for a node. Together with the streams they leave
+/// connections free for the owner.
+const MAX_WAITING: usize = 192;
 /// Maximum concurrent actions, and maximum concurrent queries that call the nodes.
 const MAX_RUNNING: u16 = 8;
 /// How long a request waits for its turn.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of an action in bytes.
 const MAX_BODY: usize = 64 << 10;
-/// Maximum time between two batches of events, by which a page notices that the lab is gone.
-const HEARTBEAT: Duration = Duration::from_secs(1);
-/// Minimum time between two live batches, so that the events of one block travel together.
-const BATCH_DELAY: Duration = Duration::from_millis(20);
+/// Time that a client has to send an action.
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Headers added to every response.
+/// Headers added to every response that lacks them. An explorer's page has a policy of its own.
 const HEADERS: [(HeaderName, &str); 4] = [
     (
         CONTENT_SECURITY_POLICY,
@@ -82,7 +82,9 @@ struct Site {
     hosts: HostPolicy,
     controller: Arc<Controller>,
     remote: Remote,
-    viewers: Arc<Semaphore>,
+    lab: Lab,
+    streams: Arc<Semaphore>,
+    waiting: Semaphore,
     /// Separate pools, so that viewers without the token cannot delay an action.
     actions: PermitPool,
     queries: PermitPool,
@@ -129,6 +131,7 @@ impl Dashboard {
             pid: process::id(),
             chain: controller.plan().chain.name.clone(),
             url: format!("http://{}/", reachable(address)),
+            listen: Some(address),
             is_token_given: access.token.is_some(),
             token: access.token.unwrap_or_else(|| hex::encode(token)),
         };
@@ -137,14 +140,16 @@ impl Dashboard {
             hosts: HostPolicy::new(access.hosts),
             controller: Arc::clone(controller),
             remote: remote.clone(),
-            viewers: Arc::new(Semaphore::new(MAX_VIEWERS)),
+            lab: lab.clone(),
+            streams: Arc::new(Semaphore::new(MAX_STREAMS)),
+            waiting: Semaphore::new(MAX_WAITING),
             actions: PermitPool::new(MAX_RUNNING, QUEUE_TIMEOUT),
             queries: PermitPool::new(MAX_RUNNING, QUEUE_TIMEOUT),
         });
         let limits = Limits {
             connections: MAX_CONNECTIONS,
         };
-        let task = http::serve(
+        let task = http::serve_browsers(
             "dashboard",
             listener,
             router(site),
@@ -170,24 +175,34 @@ impl Dashboard {
 
 fn router(site: Arc<Site>) -> Router {
     Router::new()
-        .route("/", get(async || asset("index.html")))
+        .route(
+            "/",
+            get(async |headers: HeaderMap| asset(&headers, "index.html")),
+        )
         .route(
             "/assets/{*name}",
-            get(async |Path(name): Path<String>| asset(&name)),
+            get(async |Path(name): Path<String>, headers: HeaderMap| asset(&headers, &name)),
         )
         .route("/healthy", get(async || "ok\n"))
-        .route("/api/events", get(events))
+        .route("/api/events", get(events::events))
         .route("/api/status", get(status))
         .route("/api/access", get(access))
         .route("/api/action", post(action))
         .route("/api/{kind}/{id}", get(query))
+        .route("/explorer/{*rest}", get(explorers::explorer))
         .fallback(async || error(StatusCode::NOT_FOUND, "no such page"))
         .layer(DefaultBodyLimit::max(MAX_BODY))
         .layer(from_fn_with_state(Arc::clone(&site), guard))
         .with_state(site)
 }
 
-async fn guard(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
+async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {
+    let audience = if site.has_token(request.headers()) {
+        Audience::Owner
+    } else {
+        Audience::of(&request, &site.remote.url, &site.lab.path())
+    };
+    request.extensions_mut().insert(audience);
     let mut response = match site.hosts.check(request.headers()) {
         Ok(()) => next.run(request).await,
         Err(rejection) => error(StatusCode::FORBIDDEN, rejection),
@@ -195,7 +210,8 @@ async fn guard(State(site): State<Arc<Site>>, request: Request, next: Next) -> R
     for (name, value) in HEADERS {
         response
             .headers_mut()
-            .insert(name, HeaderValue::from_static(value));
+            .entry(name)
+            .or_insert(HeaderValue::from_static(value));
     }
     response
 }
@@ -204,48 +220,65 @@ fn error(status: StatusCode, message: impl ToString) -> Response {
     (status, Json(json!({ "error": message.to_string() }))).into_response()
 }
 
-fn asset(name: &str) -> Response {
+fn busy() -> Response {
+    error(
+        StatusCode::SERVICE_UNAVAILABLE,
+        "the lab is busy; try again",
+    )
+}
+
+fn asset(headers: &HeaderMap, name: &str) -> Response {
     match assets::find(name) {
-        Some((kind, body)) => ([(CONTENT_TYPE, kind)], body).into_response(),
+        Some((kind, body)) => http::asset(headers, kind, body),
         None => error(StatusCode::NOT_FOUND, "no such file"),
     }
 }
 
 impl Site {
-    /// Returns the response for a request without the right token.
-    fn reject(&self, headers: &HeaderMap) -> Option<Response> {
+    fn has_token(&self, headers: &HeaderMap) -> bool {
         let given = headers
             .get(AUTHORIZATION)
             .map_or(&[][..], HeaderValue::as_bytes);
-        let is_right = bool::from(given.ct_eq(self.remote.bearer().as_bytes()));
+        given.ct_eq(self.remote.bearer().as_bytes()).into()
+    }
+
+    /// Returns the response for a request without the right token.
+    fn reject(&self, headers: &HeaderMap) -> Option<Response> {
         let message = "controls need the token: open the URL that `quarry network status` prints";
-        (!is_right).then(|| error(StatusCode::FORBIDDEN, message))
+        (!self.has_token(headers)).then(|| error(StatusCode::FORBIDDEN, message))
     }
 
     /// Runs `work` on a blocking thread, and responds with its result.
     async fn respond<T: Serialize + Send + 'static>(
         &self,
         permits: &PermitPool,
+        audience: &Audience,
         work: impl FnOnce(&Controller) -> Result<T, LabError> + Send + 'static,
     ) -> Response {
         let Some(permit) = permits.acquire().await else {
-            return error(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "the lab is busy; try again",
-            );
+            return busy();
         };
         let controller = Arc::clone(&self.controller);
         match permit.run(move || work(&controller)).await {
             Ok(Ok(result)) => Json(result).into_response(),
-            Ok(Err(invalid @ LabError::Invalid(_))) => error(StatusCode::BAD_REQUEST, invalid),
-            Ok(Err(failure)) => error(StatusCode::CONFLICT, failure),
+            Ok(Err(failure)) => {
+                let status = match failure {
+                    LabError::Invalid(_) => StatusCode::BAD_REQUEST,
+                    _ => StatusCode::CONFLICT,
+                };
+                error(status, audience.text(&failure.to_string()))
+            }
             Err(panic) => error(StatusCode::INTERNAL_SERVER_ERROR, panic),
         }
     }
 }
 
-async fn status(State(site): State<Arc<Site>>) -> Response {
-    Json(Status::of(&site.controller, site.remote.url.clone())).into_response()
+async fn status(
+    State(site): State<Arc<Site>>,
+    Extension(audience): Extension<Audience>,
+) -> Response {
+    let status = Status::of(&site.controller, site.remote.url.clone());
+    Json(audience.status(status)).into_response()
 }
 
 async fn access(State(site): State<Arc<Site>>, headers: HeaderMap) -> Response {
@@ -253,18 +286,31 @@ async fn access(State(site): State<Arc<Site>>, headers: HeaderMap) -> Response {
         .unwrap_or_else(|| StatusCode::NO_CONTENT.into_response())
 }
 
-async fn action(State(site): State<Arc<Site>>, headers: HeaderMap, body: Bytes) -> Response {
-    if let Some(rejection) = site.reject(&headers) {
+async fn action(State(site): State<Arc<Site>>, request: Request) -> Response {
+    // The token comes first, so that nobody else can hold a connection with an unfinished body.
+    if let Some(rejection) = site.reject(request.headers()) {
         return rejection;
     }
+    let body = match timeout(BODY_TIMEOUT, Bytes::from_request(request, &())).await {
+        Ok(Ok(body)) => body,
+        Ok(Err(rejection)) => return rejection.into_response(),
+        Err(_) => {
+            return error(
+                StatusCode::REQUEST_TIMEOUT,
+                "the action did not arrive in time",
+            );
+        }
+    };
     match serde_json::from_slice::<Action>(&body) {
         // This one ends the slow actions, so it must not wait behind them.
         Ok(down @ Action::Down {}) => {
             Json(site.controller.apply(&down).unwrap_or_default()).into_response()
         }
         Ok(action) => {
-            site.respond(&site.actions, move |controller| controller.apply(&action))
-                .await
+            site.respond(&site.actions, &Audience::Owner, move |controller| {
+                controller.apply(&action)
+            })
+            .await
         }
         Err(invalid) => error(StatusCode::BAD_REQUEST, invalid),
     }
@@ -272,6 +318,7 @@ async fn action(State(site): State<Arc<Site>>, headers: HeaderMap, body: Bytes) 
 
 async fn query(
     State(site): State<Arc<Site>>,
+    Extension(audience): Extension<Audience>,
     Path((kind, id)): Path<(String, String)>,
 ) -> Response {
     let query = match kind.as_str() {
@@ -280,44 +327,11 @@ async fn query(
         "tx" => queries::transaction,
         _ => return error(StatusCode::NOT_FOUND, "no such page"),
     };
-    site.respond(&site.queries, move |controller| query(controller, &id))
-        .await
-}
-
-/// Streams the whole log and then each new event, as JSON arrays of records.
-async fn events(State(site): State<Arc<Site>>) -> Response {
-    let Ok(permit) = Arc::clone(&site.viewers).try_acquire_owned() else {
-        return error(StatusCode::SERVICE_UNAVAILABLE, "too many viewers");
+    let Ok(_waiting) = site.waiting.try_acquire() else {
+        return busy();
     };
-    let reader = site.controller.log().subscribe();
-    let batches = stream::unfold(
-        (site, reader, permit, false),
-        async |(site, mut reader, permit, is_live)| {
-            let next = async {
-                if is_live {
-                    sleep(BATCH_DELAY).await;
-                }
-                reader.batch(HEARTBEAT).await
-            };
-            let mut batch = site
-                .controller
-                .stop_token()
-                .run_until_cancelled(next)
-                .await?;
-            let is_live = is_live || reader.is_caught_up();
-            if is_live {
-                batch.push(Arc::new(Record {
-                    t: site.controller.log().now(),
-                    event: Event::Clock,
-                }));
-            }
-            let data =
-                serde_json::to_string(&Vec::from_iter(batch.iter().map(Arc::as_ref))).ok()?;
-            Some((
-                Ok::<_, Infallible>(Message::default().data(data)),
-                (site, reader, permit, is_live),
-            ))
-        },
-    );
-    Sse::new(batches).into_response()
+    site.respond(&site.queries, &audience, move |controller| {
+        query(controller, &id)
+    })
+    .await
 }

@@ -100,11 +100,14 @@ pub(super) fn print_status(context: &Context, remote: &Remote, status: &Status) 
     let json = || {
         let mut json = json!(status);
         json["control_url"] = remote.control_url().into();
+        json["share_url"] = remote.share_url().into();
         json
     };
     let text = || {
         let (nodes, summary) = (table::nodes(&status.nodes), table::summary(status));
-        format!("{nodes}\n{summary}\nDashboard: {}", remote.control_url())
+        let share = table::share_line(remote).map(|line| format!("\n{line}"));
+        let (url, share) = (remote.control_url(), share.unwrap_or_default());
+        format!("{nodes}\n{summary}\nDashboard: {url}{share}")
     };
     context.out.show(json, text)
 }

@@ -3,35 +3,56 @@
 use std::collections::HashSet;
 
 use crate::lab::plan::format_groups;
+use crate::lab::remote::Remote;
 use crate::lab::status::{NodeStatus, Status};
 use crate::util::format;
 use crate::util::input::escape_controls;
 
 /// Formats one row per node, below a header.
 pub(super) fn nodes(nodes: &[NodeStatus]) -> String {
+    rows(nodes, "  ", true)
+}
+
+/// Like [`nodes`], for a terminal with room for `width` characters. If necessary, the columns move
+/// closer together, and then the explorers are left out.
+pub(super) fn nodes_within(nodes: &[NodeStatus], width: usize) -> String {
+    // The reason why a node is down may be cut.
+    let fits = |table: &String| {
+        let mut rows = table.lines().skip(1).zip(nodes);
+        rows.all(|(row, node)| !node.up || row.chars().count() <= width)
+    };
+    let tables = [("  ", true), (" ", true), ("  ", false)].into_iter();
+    let mut tables = tables.map(|(gap, has_explorers)| rows(nodes, gap, has_explorers));
+    tables.find(fits).unwrap_or_else(|| rows(nodes, " ", false))
+}
+
+fn rows(nodes: &[NodeStatus], gap: &str, has_explorers: bool) -> String {
     let width = nodes
         .iter()
         .map(|node| node.name.chars().count())
         .fold("NAME".len(), usize::max);
-    // Nodes in containers have no explorer that a browser could reach.
-    let has_explorers = nodes
-        .iter()
-        .any(|node| node.datadir.is_some() || node.explorer.is_some());
-    let explorer = if has_explorers { "  EXPLORER" } else { "" };
+    let explorer = if has_explorers {
+        format!("{gap}EXPLORER")
+    } else {
+        String::new()
+    };
     let mut lines = vec![format!(
-        "{:>4}  {:<width$}  {:>6}  {:<12}  {:>5}  {:>6}  {:>5}{explorer}",
+        "{:>4}{gap}{:<width$}{gap}{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>6}{gap}{:>5}{explorer}",
         "NODE", "NAME", "HEIGHT", "TIP", "PEERS", "SHARE", "FOUND"
     )];
     for node in nodes {
         let state = match &node.reason {
             _ if node.up => format!(
-                "{:>6}  {:<12}  {:>5}  {:>5.1}%  {:>5}  {}",
+                "{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>5.1}%{gap}{:>5}{gap}{}",
                 node.height,
                 format::tail(&node.tip.to_string()),
                 node.peers.len(),
                 node.hash_share * 100.0,
                 node.blocks_found,
-                node.explorer.as_deref().unwrap_or_default()
+                node.explorer
+                    .as_deref()
+                    .filter(|_| has_explorers)
+                    .unwrap_or_default()
             ),
             Some(reason) => format!(
                 "{}: {}",
@@ -41,9 +62,17 @@ pub(super) fn nodes(nodes: &[NodeStatus]) -> String {
             None => node.state.to_string(),
         };
         let state = state.trim_end();
-        lines.push(format!("{:>4}  {:<width$}  {state}", node.node, node.name));
+        lines.push(format!(
+            "{:>4}{gap}{:<width$}{gap}{state}",
+            node.node, node.name
+        ));
     }
     lines.join("\n")
+}
+
+/// Returns the line with the URL at which other machines can watch, if they can.
+pub(super) fn share_line(remote: &Remote) -> Option<String> {
+    Some(format!("Share (read-only): {}", remote.share_url()?))
 }
 
 /// Describes the network in one line.
@@ -75,6 +104,27 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn explorer_url_is_shown_whole_or_not_at_all() {
+        let url = "http://127.0.0.1:47679/";
+        let node: NodeStatus = serde_json::from_value(json!({
+            "node": 1, "name": "sandstone", "up": true, "state": "up", "height": 1, "tip": "a".repeat(64),
+            "peers": [], "hash_share": 1, "blocks_found": 0, "color": "", "explorer": url,
+        }))
+        .unwrap();
+        for (width, has_url) in [(120, true), (79, true), (70, false), (55, false)] {
+            let table = nodes_within(std::slice::from_ref(&node), width);
+            assert!(
+                table.lines().all(|row| row.chars().count() <= width),
+                "{table}"
+            );
+            assert_eq!(
+                (table.contains(url), table.contains("http")),
+                (has_url, has_url)
+            );
+        }
+    }
 
     #[test]
     fn summary_counts_the_tips_of_running_nodes_and_names_the_partition() {

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::table;
 use crate::cli::context::Context;
 use crate::cli::error::CliResult;
-use crate::cli::term::screen::Screen;
+use crate::cli::term::screen::{self, Screen};
 use crate::lab::Controller;
 use crate::lab::event::{Event, Level, NodeState, Record};
 use crate::lab::model::Model;
@@ -63,7 +63,7 @@ impl<'a> View<'a> {
                 self.is_healing = false;
                 screen.line("healed: all nodes are connected and have the same tip");
             }
-            let status = Status::of(self.controller, String::new());
+            let status = Status::of(self.controller, self.remote.url.clone());
             let keys = if status.partition.is_empty() {
                 "c cuts the network in two"
             } else {
@@ -76,7 +76,7 @@ impl<'a> View<'a> {
             };
             screen.set_status(format!(
                 "{}\n{} | {keys}, {quit}",
-                table::nodes(&status.nodes),
+                table::nodes_within(&status.nodes, screen::width()),
                 table::summary(&status)
             ));
         }
@@ -163,14 +163,19 @@ impl<'a> View<'a> {
 
     fn print_banner(&self) -> CliResult {
         let dashboard = format!("Dashboard: {}", self.remote.printed_url());
+        let share = table::share_line(self.remote);
         let Some(screen) = self.screen else {
-            // With --json, every line of standard output describes a node.
-            if self.context.out.is_json() {
-                self.message(&dashboard);
-                return Ok(());
+            for line in [dashboard].into_iter().chain(share) {
+                // With --json, every line of standard output describes a node.
+                if self.context.out.is_json() {
+                    self.message(&line);
+                } else {
+                    self.context.out.line(line)?;
+                }
             }
-            return self.context.out.line(dashboard);
+            return Ok(());
         };
+        let share = share.map(|line| format!("\n{line}")).unwrap_or_default();
         let (place, example) = if self.controller.is_attached() {
             ("attached".to_owned(), "network status")
         } else {
@@ -187,7 +192,7 @@ impl<'a> View<'a> {
                 self.controller.plan().chain.name,
             ),
             String::new(),
-            dashboard.bold().to_string(),
+            format!("{}{share}", dashboard.bold()),
             String::new(),
             "Or in another terminal:".to_owned(),
             format!("  {}", self.context.command("network cut")),
@@ -213,9 +218,14 @@ impl<'a> View<'a> {
         };
         let out = self.context.out;
         if node.state != NodeState::Up {
+            let state = if node.state.is_down() {
+                NodeState::Stopped
+            } else {
+                node.state
+            };
             return out.show_line(
                 || json!({ "node": number, "up": false }),
-                || format!("node {number}: stopped"),
+                || format!("node {number}: {state}"),
             );
         }
         let (tip, explorer) = (

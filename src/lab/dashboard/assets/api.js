@@ -1,8 +1,5 @@
-// The lab's HTTP API: the event stream, queries and actions.
+// The lab's HTTP API: queries and actions.
 
-/** The lab sends something every second. After this much silence it counts as gone. */
-const SILENCE_MS = 10_000;
-const RETRY_MS = 2000;
 const MAX_CACHED_QUERIES = 32;
 
 let token = "";
@@ -47,34 +44,6 @@ async function request(path, options) {
 export function send(action) {
   const headers = { ...authorization(), "Content-Type": "application/json" };
   return request("api/action", { method: "POST", headers, body: JSON.stringify(action) });
-}
-
-/**
- * Follows the event log, and reconnects for as long as the page is open. Each connection replays
- * the log from its start.
- * @param {{onOpen: () => void, onRecords: (records: import("./records.js").LogRecord[]) => void,
- *   onLost: () => void}} listener
- */
-export function subscribe(listener) {
-  const source = new EventSource("api/events");
-  let watchdog = 0;
-  const lose = () => {
-    clearTimeout(watchdog);
-    source.close();
-    listener.onLost();
-    setTimeout(() => subscribe(listener), RETRY_MS);
-  };
-  const feed = () => {
-    clearTimeout(watchdog);
-    watchdog = setTimeout(lose, SILENCE_MS);
-  };
-  source.onopen = listener.onOpen;
-  source.onerror = lose;
-  source.onmessage = ({ data }) => {
-    feed();
-    listener.onRecords(JSON.parse(data));
-  };
-  feed();
 }
 
 /** Remembers responses, so that views can read them while they render. */

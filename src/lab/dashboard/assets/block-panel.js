@@ -14,6 +14,8 @@ const TONES = { active: ".good", fork: ".warn", pending: "", stale: ".bad" };
 
 /** @param {View} view @param {Block} block */
 function arrivals(view, block) {
+  if (block.t <= view.model.horizon && view.model.horizon > 0)
+    return empty("This block is older than the history that the page has.");
   if (!block.seen.length) return empty("The nodes had this block before the lab began to watch.");
   const delays = view.snapshot.nodes.map(({ node }) => {
     const seen = block.seen[node];

@@ -1,16 +1,15 @@
 // Connects the event stream to the model, and redraws the page when either changes.
 
-import { adoptToken, hasAccess, subscribe } from "./api.js";
+import { adoptToken, hasAccess } from "./api.js";
 import { BlockTree } from "./block-tree.js";
 import { details } from "./details.js";
 import { byId, render } from "./dom.js";
+import { Feed } from "./feed.js";
 import { header } from "./header.js";
 import { headline } from "./headline.js";
 import { drawLesson } from "./lesson.js";
-import { Model } from "./model.js";
 import { networkControls, networkTitle } from "./network-controls.js";
 import { Snapshot } from "./snapshot.js";
-import { Story } from "./story.js";
 import { drawScrubber, eventList } from "./timeline.js";
 import { Topology } from "./topology.js";
 import { treeScene } from "./tree-scene.js";
@@ -25,11 +24,13 @@ const view = new View({ redraw: () => schedule(true), reveal: (hash) => tree.rev
 /** @type {BlockTree<import("./model.js").Block>} */
 const tree = new BlockTree(byId("tree"), { onSelect: (id) => view.show({ kind: "block", id }) });
 const topology = new Topology(byId("topology"), view);
+const feed = new Feed(update);
 
 let frame = 0;
 let drawsEverything = false;
 let slowTimer = 0;
 let slowDue = 0;
+let lastChange = -Infinity;
 
 /**
  * Requests one frame. Nothing is drawn while nothing changes.
@@ -64,7 +65,7 @@ function draw() {
   render(byId("network-title"), networkTitle(view));
   render(byId("network-controls"), networkControls(view));
   render(byId("details"), details(view));
-  render(byId("events"), eventList(view));
+  render(byId("events"), eventList(view, feed));
   drawScrubber(byId("scrubber"), view);
   topology.draw();
   // On a slow device or with a large network, these parts get at most a fifth of the time.
@@ -75,47 +76,42 @@ function draw() {
 async function checkAccess() {
   adoptToken();
   view.hasAccess = await hasAccess();
+  // A class on a shared link would congest it, so viewers without the token ask for the history.
+  if (view.hasAccess) feed.loadHistory();
   schedule(true);
 }
 
-// A replay fills a model of its own, so that the page keeps its content until the replay is over.
-let story = view.story;
-let lastChange = -Infinity;
-
-subscribe({
-  onOpen() {
-    story = new Story(new Model());
-    checkAccess();
-  },
-  onRecords(records) {
-    for (const record of records) {
-      story.model.apply(record);
-      story.apply(record);
-    }
-    if (story === view.story) {
-      if (records.some((record) => record.type !== "clock")) lastChange = view.model.now;
-      if (view.model.now < lastChange + SETTLE_SECONDS) schedule(false);
-      else if (!document.hidden) drawScrubber(byId("scrubber"), view);
-    } else if (records.some((record) => record.type === "clock")) {
-      if (story.model.lab?.started_at !== view.model.lab?.started_at) {
-        view.t = Infinity;
-        view.dismiss();
-        tree.follow();
-      }
-      lastChange = -Infinity;
-      Object.assign(view, { story, model: story.model, connection: "live" });
-      schedule(true);
-    }
-  },
-  onLost() {
-    if (view.connection === "gone") return;
-    view.connection = "gone";
+/**
+ * Takes over the state of the feed.
+ * @param {import("./records.js").LogRecord[]} records The records that it has just applied.
+ */
+function update(records) {
+  const { state, story } = feed.live;
+  if (state !== view.connection) {
+    view.connection = state;
+    // Another lab may have started, with another token.
+    if (state === "live") checkAccess();
     schedule(true);
-  },
-});
+  }
+  if (story === view.story) {
+    if (records.some((record) => record.type !== "clock")) lastChange = view.model.now;
+    if (view.model.now < lastChange + SETTLE_SECONDS) schedule(false);
+    else if (!document.hidden) drawScrubber(byId("scrubber"), view);
+  } else if (state === "live") {
+    if (story.model.lab?.started_at !== view.model.lab?.started_at) {
+      view.t = Infinity;
+      view.dismiss();
+      tree.follow();
+    }
+    lastChange = -Infinity;
+    Object.assign(view, { story, model: story.model });
+    schedule(true);
+  }
+}
 
 addEventListener("hashchange", checkAccess);
 addEventListener("keydown", (event) => {
   if (event.key === "Escape") view.dismiss();
 });
+checkAccess();
 schedule(true);

@@ -36,6 +36,9 @@ const MAX_TRANSACTIONS = 500;
 /** @param {number} a @param {number} b */
 export const linkKey = (a, b) => `${Math.min(a, b)}-${Math.max(a, b)}`;
 
+/** @param {number} node */
+const explorerUrl = (node) => new URL(`explorer/${node}/`, location.href).href;
+
 /**
  * Returns the value of `key`, which is created if necessary.
  * @template K, V
@@ -74,6 +77,7 @@ export class Model {
   /** @type {History<import("./records.js").CaptionRecord>} */
   caption = new History();
   #transactionCount = 0;
+  #isTruncated = false;
 
   get isInLesson() {
     const caption = this.caption.latest;
@@ -117,12 +121,18 @@ export class Model {
       case "truncated":
         this.horizon = t;
         this.started = Math.min(this.started, t);
+        this.#isTruncated = true;
+        for (const tx of this.transactions.values()) tx.name = this.#nameOf(tx.txid);
         break;
       case "started":
         this.started = t;
         break;
       case "node":
-        this.#node(record.node).record.set(t, record);
+        // The node's own URL works only on the lab's machine. The dashboard's relay works anywhere.
+        this.#node(record.node).record.set(t, {
+          ...record,
+          explorer: record.state === "up" ? explorerUrl(record.node) : null,
+        });
         break;
       case "link":
         this.#link(record).record.set(t, record);
@@ -212,11 +222,20 @@ export class Model {
     return block;
   }
 
+  /**
+   * Without the whole history, a count would give a name that another viewer sees on another
+   * transaction.
+   * @param {string} txid
+   */
+  #nameOf(txid) {
+    return `Tx ${this.#isTruncated ? txid.slice(-4) : ++this.#transactionCount}`;
+  }
+
   /** @param {string} txid @param {number} t */
   #transaction(txid, t) {
     const tx = entry(this.transactions, txid, () => ({
       txid,
-      name: `Tx ${++this.#transactionCount}`,
+      name: this.#nameOf(txid),
       t,
       inputs: [],
       outputs: [],

@@ -14,8 +14,26 @@ const SETTLE_SECONDS = 0.02;
 const SLIDER_STEPS = 1000;
 const MAX_MARKS = 30;
 
-/** @param {View} view */
-export function eventList(view) {
+/** @param {View} view @param {import("./feed.js").Feed} feed */
+function historyButton(view, feed) {
+  if (!feed.live.isPartial) return null;
+  const onclick = () => {
+    feed.loadHistory();
+    view.page.redraw();
+  };
+  return h(
+    "button.button",
+    {
+      title: "The tree, the charts and the events show only the latest part of the run.",
+      "aria-disabled": String(feed.isLoadingHistory),
+      onclick,
+    },
+    feed.isLoadingHistory ? "Loading history…" : "Load history",
+  );
+}
+
+/** @param {View} view @param {import("./feed.js").Feed} feed */
+export function eventList(view, feed) {
   const events = view.story.events.filter(
     (event) => event.t >= view.model.horizon && (view.showsBlockEvents || event.kind !== "block"),
   );
@@ -49,7 +67,7 @@ export function eventList(view) {
     "Blocks",
   );
   return [
-    h("div.card-title", null, h("h2", null, "Events"), filter),
+    h("div.card-title", null, h("h2", null, "Events"), historyButton(view, feed), filter),
     rows.length
       ? h("ol", { tabindex: 0, "aria-label": "Events, newest first", onkeydown: moveFocus }, rows)
       : empty("Nothing has happened yet."),

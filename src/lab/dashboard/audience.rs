@@ -1,0 +1,197 @@
+//! What a client may learn about the machines that run the lab.
+//!
+//! Directories, process IDs and the nodes' addresses are for the owner: a client that has the token,
+//! or that runs on this machine.
+
+use std::net::IpAddr;
+use std::path::Path;
+
+use axum::extract::Request;
+use axum::http::Version;
+use axum::http::header::HOST;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::http;
+use crate::lab::event::{Event, NodeState, Record};
+use crate::lab::status::{Status, explorer_url};
+
+const HIDDEN: &str = "[hidden]";
+
+/// The reader of a response.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Audience {
+    Owner,
+    Guest {
+        /// The dashboard's URL as the guest has requested it.
+        url: String,
+        /// The lab's directory. It is hidden by name, because it may be relative or contain spaces.
+        directory: String,
+    },
+}
+
+/// A record as an audience sees it.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum Shown<'a> {
+    Whole(&'a Record),
+    Redacted(Value),
+}
+
+impl Audience {
+    /// Classifies a request without the token to the dashboard at `own_url`.
+    pub(super) fn of(request: &Request, own_url: &str, directory: &Path) -> Self {
+        let host = request.headers().get(HOST);
+        let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();
+        let url = format!("http://{host}/");
+        let (_, port) = own_url.rsplit_once(':').unwrap_or_default();
+        let is_own_url = url == own_url
+            || ["localhost", "127.0.0.1"]
+                .iter()
+                .any(|name| url == format!("http://{name}:{port}"));
+        // A proxy on this machine that adds no header usually passes on the `Host` that its client
+        // sent or, as nginx does by default, uses HTTP/1.0.
+        if http::is_local(request) && is_own_url && request.version() != Version::HTTP_10 {
+            return Self::Owner;
+        }
+        let directory = directory.display().to_string();
+        Self::Guest { url, directory }
+    }
+
+    pub(super) fn status(&self, mut status: Status) -> Status {
+        let Self::Guest { url, .. } = self else {
+            return status;
+        };
+        status.dashboard.clone_from(url);
+        for node in &mut status.nodes {
+            (node.datadir, node.pid, node.rpc) = (None, None, None);
+            node.explorer = node.up.then(|| explorer_url(url, node.node));
+            node.reason = node.reason.as_deref().map(|reason| self.text(reason));
+        }
+        status
+    }
+
+    pub(super) fn record<'a>(&self, record: &'a Record) -> Shown<'a> {
+        let Self::Guest { url, .. } = self else {
+            return Shown::Whole(record);
+        };
+        // These fields can quote an error.
+        let key = match record.event {
+            Event::Node { .. } => "reason",
+            Event::Note { .. } => "text",
+            Event::Caption { .. } => "status",
+            _ => return Shown::Whole(record),
+        };
+        let mut value = json!(record);
+        if let Some(field) = value.get_mut(key) {
+            self.redact(field);
+        }
+        if let Event::Node { node, state, .. } = record.event {
+            value["explorer"] = json!((state == NodeState::Up).then(|| explorer_url(url, node)));
+        }
+        Shown::Redacted(value)
+    }
+
+    fn redact(&self, value: &mut Value) {
+        match value {
+            Value::String(text) => *text = self.text(text),
+            Value::Object(fields) => fields.values_mut().for_each(|field| self.redact(field)),
+            _ => {}
+        }
+    }
+
+    /// Returns an error message or a note, for a guest without paths, addresses and process IDs.
+    pub(super) fn text(&self, text: &str) -> String {
+        let Self::Guest { directory, .. } = self else {
+            return text.to_owned();
+        };
+        let text = text.replace(directory, "/lab");
+        let mut previous = "";
+        let parts = text.split_inclusive(char::is_whitespace).map(|part| {
+            let word = part.trim_matches(|c: char| c.is_whitespace() || "'\"`(),.:;".contains(c));
+            let is_pid = matches!(previous, "process" | "pid") && word.parse::<u32>().is_ok();
+            previous = word;
+            if is_pid || is_location(word) {
+                part.replacen(word, HIDDEN, 1)
+            } else {
+                part.to_owned()
+            }
+        });
+        parts.collect()
+    }
+}
+
+/// Returns true for a path, a multiaddr, a URL, an IP address or `HOST:PORT`.
+fn is_location(word: &str) -> bool {
+    let has_port = word.rsplit_once(':').is_some_and(|(host, port)| {
+        port.parse::<u16>().is_ok_and(|port| port >= 80) && host.parse::<u32>().is_err()
+    });
+    (word.len() > 1 && word.starts_with('/'))
+        || word.contains("://")
+        || word.parse::<IpAddr>().is_ok()
+        || has_port
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use axum::extract::ConnectInfo;
+
+    use super::*;
+
+    fn audience(client: &str, headers: &[(&str, &str)], version: Version) -> Audience {
+        let client: SocketAddr = client.parse().unwrap();
+        let mut request = Request::builder().extension(ConnectInfo(client));
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        let request = request.version(version).body(Default::default()).unwrap();
+        Audience::of(
+            &request,
+            "http://127.0.0.1:7660/",
+            Path::new("my lab/network"),
+        )
+    }
+
+    #[test]
+    fn only_a_direct_request_from_this_machine_is_the_owners() {
+        let (local, own) = ("127.0.0.1:9", ("Host", "127.0.0.1:7660"));
+        for host in [own, ("Host", "localhost:7660")] {
+            assert_eq!(audience(local, &[host], Version::HTTP_11), Audience::Owner);
+        }
+        for guest in [
+            audience("192.0.2.1:9", &[own], Version::HTTP_11),
+            audience(local, &[own], Version::HTTP_10),
+            audience(local, &[own, ("Via", "1.1 proxy")], Version::HTTP_11),
+            audience(local, &[("Host", "lab.example")], Version::HTTP_11),
+            audience(local, &[("Host", "localhost:8000")], Version::HTTP_11),
+        ] {
+            assert_ne!(guest, Audience::Owner);
+        }
+    }
+
+    #[test]
+    fn guest_reads_messages_without_paths_addresses_and_process_ids() {
+        let guest = audience("192.0.2.1:9", &[], Version::HTTP_11);
+        for (text, shown) in [
+            (
+                "cannot read my lab/network/node-1/quarry.toml: denied",
+                "cannot read [hidden]: denied",
+            ),
+            (
+                "'/srv/data' is locked (process 4242)",
+                "'[hidden]' is locked (process [hidden])",
+            ),
+            (
+                "node 2: 127.0.0.1:7668, [::1]:7668, 10.0.0.7 and miner:7668 timed out.",
+                "node 2: [hidden], [hidden], [hidden] and [hidden] timed out.",
+            ),
+        ] {
+            assert_eq!(guest.text(text), shown);
+            assert_eq!(Audience::Owner.text(text), text);
+        }
+        let harmless = "At 1:30 node 2 had 3.5 % / 4 blocks/s, a ratio of 1:100.";
+        assert_eq!(guest.text(harmless), harmless);
+    }
+}

@@ -1,0 +1,148 @@
+//! `/explorer/N/`: the explorer of node N, for viewers who can reach only the dashboard.
+//!
+//! Only `GET` requests are relayed, without the viewer's headers, and only to the address that the
+//! lab itself uses for that node. A viewer therefore cannot broadcast or reach another server.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, to_bytes};
+use axum::extract::State;
+use axum::http::header::{
+    CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH, LOCATION, REFRESH, RETRY_AFTER,
+};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
+use axum::response::{IntoResponse, Redirect, Response};
+use futures::StreamExt;
+use tokio::time::timeout;
+
+use super::{Site, error};
+use crate::http;
+
+/// Time that a node has for a response. It exceeds the explorer's own timeouts.
+const TIMEOUT: Duration = Duration::from_secs(25);
+/// Maximum size of a response, other than an event stream.
+const MAX_BYTES: usize = 32 << 20;
+const REQUEST_HEADERS: [HeaderName; 2] = [IF_NONE_MATCH, HeaderName::from_static("last-event-id")];
+const RESPONSE_HEADERS: [HeaderName; 4] =
+    [CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, RETRY_AFTER];
+
+pub(super) async fn explorer(
+    State(site): State<Arc<Site>>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
+    let rest = uri.path().strip_prefix("/explorer/").unwrap_or_default();
+    let (number, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    let member = number.parse::<usize>().ok();
+    let member = member.and_then(|n| site.controller.member(&n.into()).ok());
+    let Some(member) = member else {
+        return error(StatusCode::NOT_FOUND, "no such node");
+    };
+    let number = member.number;
+    if path.is_empty() {
+        return Redirect::to(&format!("{number}/")).into_response();
+    }
+    // This response can quote the node's errors, with paths and addresses.
+    if path == "/ready" {
+        return error(StatusCode::NOT_FOUND, "no such page");
+    }
+    let Ok(session) = member.session() else {
+        return unavailable(&format!("Node {number} is not running"));
+    };
+    let Ok(_waiting) = site.waiting.try_acquire() else {
+        return unavailable("The lab is busy");
+    };
+    let response = relay(&site, session.explorer, path, uri.query(), &headers);
+    match timeout(TIMEOUT, response).await {
+        Ok(Ok(response)) => response,
+        Ok(Err(_)) | Err(_) => unavailable(&format!("Node {number} does not respond")),
+    }
+}
+
+/// Returns a 503, after which a browser loads the page again by itself.
+fn unavailable(reason: &str) -> Response {
+    let headers = [(RETRY_AFTER, "3"), (REFRESH, "3")];
+    let text = format!("{reason}; try again in a moment.\n");
+    (StatusCode::SERVICE_UNAVAILABLE, headers, text).into_response()
+}
+
+fn select(headers: &HeaderMap, names: &[HeaderName]) -> HeaderMap {
+    let pair = |name: &HeaderName| Some((name.clone(), headers.get(name)?.clone()));
+    names.iter().filter_map(pair).collect()
+}
+
+async fn relay(
+    site: &Site,
+    address: SocketAddr,
+    path: &str,
+    query: Option<&str>,
+    headers: &HeaderMap,
+) -> io::Result<Response> {
+    let mut headers = select(headers, &REQUEST_HEADERS);
+    // The node must not take the viewer for a client on its own machine.
+    headers.insert("forwarded", HeaderValue::from_static("for=unknown"));
+    let target = query.map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
+    let (head, body) = http::get(address, &target, headers).await?.into_parts();
+    let text = |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
+    let mut headers = select(&head.headers, &RESPONSE_HEADERS);
+    let root = root_of(path);
+    if let Some(location) = text(LOCATION).and_then(|location| location.strip_prefix('/')) {
+        let location = format!("{root}{location}").try_into();
+        headers.insert(LOCATION, location.map_err(io::Error::other)?);
+    }
+    let kind = text(CONTENT_TYPE).unwrap_or_default();
+    let body = if kind.starts_with("text/event-stream") {
+        let Ok(permit) = Arc::clone(&site.streams).try_acquire_owned() else {
+            return Ok(unavailable("The lab has too many viewers"));
+        };
+        let stopped = site.controller.stop_token().clone().cancelled_owned();
+        let chunks = body.into_data_stream().take_until(stopped);
+        Body::from_stream(chunks.inspect(move |_| {
+            let _held = &permit;
+        }))
+    } else {
+        let bytes = to_bytes(body, MAX_BYTES).await.map_err(io::Error::other)?;
+        if kind.starts_with("text/html") {
+            relink(&String::from_utf8_lossy(&bytes), &root).into()
+        } else {
+            bytes.into()
+        }
+    };
+    Ok((head.status, headers, body).into_response())
+}
+
+/// Returns the relative URL of the explorer's home page, as seen from the page at `path`. Relative
+/// links also work if a proxy serves the dashboard under a prefix.
+fn root_of(path: &str) -> String {
+    match path.matches('/').count() {
+        0 | 1 => "./".to_owned(),
+        slashes => "../".repeat(slashes - 1),
+    }
+}
+
+/// Makes the links of a page start at `root`. Text cannot match, because its quotes are escaped.
+fn relink(page: &str, root: &str) -> String {
+    let attributes = ["href", "src", "action"].into_iter();
+    attributes.fold(page.to_owned(), |page, name| {
+        page.replace(&format!(" {name}=\"/"), &format!(" {name}=\"{root}"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn links_become_relative_to_the_page() {
+        let page = r#"<a href="/"><img src="/icon.svg"></a> href=&quot;/ <form action="/search">"#;
+        for (path, root) in [("/", "./"), ("/forks", "./"), ("/block/1", "../")] {
+            let expected = format!(
+                r#"<a href="{root}"><img src="{root}icon.svg"></a> href=&quot;/ <form action="{root}search">"#
+            );
+            assert_eq!(relink(page, &root_of(path)), expected);
+        }
+    }
+}
