@@ -1,9 +1,17 @@
 # Number of mining nodes. Each is a pod with a volume of its own, which outlives the pod.
+# 0 stops the nodes and the dashboard.
 nodes: 3
+
+# The name of the StatefulSet and its Service, and the prefix of the other objects' names. The default
+# is the release's name, or RELEASE-quarry (RELEASE-ALIAS) in a dependency. Another name gets new volumes.
+fullnameOverride: ""
+# The cluster's DNS domain, under which the explorers and the dashboard accept their full names.
+clusterDomain: cluster.local
 
 # The image that `make docker` builds. Push it to a registry, or load it into the cluster.
 image:
   repository: quarry
+  # Quote a tag such as "1.0" or "007", which YAML would change by reading it as a number.
   tag: latest
   pullPolicy: IfNotPresent
 # Secrets with the registry's credentials, such as [{name: registry}].
@@ -18,9 +26,10 @@ blockTime: ""
 
 # Makes the network private: nodes without its pre-shared key cannot connect.
 networkKey:
-  # Generates a key at the first installation.
+  # Generates a key at the first installation. `helm template` generates another one each time.
   enabled: false
   # Uses the entry `network.key` of this Secret instead, whether or not `enabled` is set.
+  # `quarry network-key new --out network.key` writes one.
   existingSecret: ""
 
 # The RPC password of the user `lab` and the dashboard's token are generated at the first
@@ -36,7 +45,8 @@ storage:
   # The default is the cluster's default StorageClass.
   className: ""
 
-# Variables for the nodes, such as QUARRY_LOG_LEVEL: debug. They override the chart's own.
+# Variables for the nodes, such as QUARRY_LOG_LEVEL: debug. They override the chart's own, except that
+# QUARRY_RPC_AUTH adds users and QUARRY_ALLOW_HOST adds host names.
 env: {}
 
 # There is no memory limit, because a node's memory grows with its chain.
@@ -48,6 +58,13 @@ resources:
 # Lets Prometheus discover each node's /metrics.
 prometheus:
   annotations: true
+
+# Each field replaces the chart's, and null removes it. The pods run with runAsNonRoot, the
+# RuntimeDefault seccompProfile, and 10001 as runAsUser, runAsGroup and fsGroup.
+podSecurityContext: {}
+# The same for the containers, which have readOnlyRootFilesystem, no allowPrivilegeEscalation and no
+# capabilities.
+securityContext: {}
 
 podAnnotations: {}
 nodeSelector: {}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Tests the Helm chart: first its values, then installations on a real cluster with this build's
-# binary (kubernetes-cluster.sh). tests/containers.rs runs this:
+# Installs the Helm chart on a real cluster (kubernetes-cluster.sh), with this build's binary.
+# tests/containers.rs runs this:
 #
 #     kubernetes.sh RELEASE_DIR      the directory with this build's `quarry`
 #
@@ -15,18 +15,8 @@ IMAGE=quarry:kubernetes-test
 LIMIT=300
 DASHBOARD=http://127.0.0.1:7660
 
-say() { echo "kubernetes: $*"; }
-
-fail() {
-    say "FAILED after $SECONDS s: $1" | tee "$scratch/failed"
-    exit 1
-}
-
-# check WHAT COMMAND…
-check() {
-    "${@:2}" || fail "$1"
-    say "$1"
-}
+# shellcheck source=tests/containers/checks.sh
+. "$root/tests/containers/checks.sh"
 
 # wait_for WHAT COMMAND…
 wait_for() {
@@ -37,66 +27,6 @@ wait_for() {
     done
     say "$1 ($((SECONDS - start)) s)"
 }
-
-# quietly COMMAND…: shows the output only if the command fails.
-quietly() { "$@" > "$scratch/output" 2>&1 || { cat "$scratch/output" && false; }; }
-
-# prints TEXT COMMAND…
-prints() { quietly "${@:2}" && grep -qF -- "$1" "$scratch/output"; }
-
-# fails_with TEXT COMMAND…
-fails_with() {
-    ! "${@:2}" > "$scratch/output" 2>&1 && grep -qF -- "$1" "$scratch/output" && return
-    head -n 5 "$scratch/output"
-    false
-}
-
-# Copies standard input with a byte order mark and CRLF.
-as_on_windows() { printf '\xef\xbb\xbf' && sed 's/$/\r/'; }
-
-# --- Without a cluster.
-
-render() { helm template quarry "$chart" "$@"; }
-
-# rejects TEXT ARGUMENT…
-rejects() { check "rejects ${*:2}" fails_with "$1" render "${@:2}"; }
-
-test_values() {
-    check "the chart passes helm lint" quietly helm lint --strict "$chart"
-    check "its default chain is the image's" cmp "$root/deploy/lab.toml" "$chart/files/lab.toml"
-    check "its appVersion is Quarry's" \
-        grep -qxF "appVersion: \"$("$quarry" --version | cut -d ' ' -f 2)\"" "$chart/Chart.yaml"
-
-    cd "$scratch"
-    "$quarry" --datadir data --chain dev chain show > dev.toml
-    as_on_windows < dev.toml > windows.toml
-    iconv -f UTF-8 -t UTF-16 dev.toml > utf-16.toml
-    check "a chain spec saved on Windows is the same spec" cmp \
-        <(render --set-file chainSpec=dev.toml --show-only templates/configmap.yaml) \
-        <(render --set-file chainSpec=windows.toml --show-only templates/configmap.yaml)
-    # 2^256 / (0x07ffff × 256^27) = 2,097,156 hashes per block.
-    check "four nodes share the work of a dev block in 10 s" \
-        prints 'hash-rate: "52428.9"' render --set-file chainSpec=dev.toml --set nodes=4
-    check "1,000 nodes render without the dashboard" \
-        prints 'replicas: 1000' render --set nodes=1000,dashboard.enabled=false
-
-    rejects nodes --set nodes=0
-    rejects nodes --set nodes=five
-    rejects node --set node=5
-    rejects size --set storage.size=10GB
-    rejects topology --set dashboard.topology=tree
-    rejects blockTime --set blockTime=2
-    rejects '20ms to 60m' --set blockTime=5ms
-    rejects dashboard.enabled=false --set nodes=257
-    rejects --set-file --set chainSpec=dev.toml
-    rejects UTF-8 --set-file chainSpec=utf-16.toml
-    rejects 'fixed difficulty' --set-file chainSpec=dev.toml --set blockTime=2s
-    check "rejects a release name that no Service can have" \
-        fails_with 'release name' helm template 1.net "$chart"
-    cd "$OLDPWD"
-}
-
-# --- In the cluster.
 
 # node N ARGUMENT…: runs quarry in pod N.
 node() { kubectl exec "quarry-$1" -- quarry "${@:2}"; }
@@ -257,6 +187,35 @@ test_second_installation() {
         test "$(secret other-credentials rpc-password)" != "$(secret quarry-credentials rpc-password)"
 }
 
+# The override stands for an installation in which the dependency has the release's name.
+test_dependency() {
+    local addresses generated address
+    local shop=(shop "$scratch/shop" --set "quarry.nodes=1,quarry.image.tag=${IMAGE#*:}"
+        --set "quarry.dashboard.enabled=false,second.nodes=0")
+    write_parent "$scratch/shop" "$chart"
+    rm "$scratch/shop/templates/service.yaml"
+    check "installs as a dependency" \
+        quietly helm install "${shop[@]}" --set quarry.fullnameOverride=shop,second.enabled=false
+    wait_for "its node is ready" rolled_out shop 1
+    addresses=$(kubectl exec shop-1 -- quarry list-addresses)
+
+    generated=$("$quarry" rpc-auth app)
+    check "upgrades with an RPC user, another user ID and a second alias" quietly helm upgrade "${shop[@]}" \
+        --set "quarry.env.QUARRY_RPC_AUTH=$(sed -n 's/^rpc-auth: //p' <<< "$generated")" \
+        --set quarry.podSecurityContext.runAsUser=1000680000
+    wait_for "the node keeps its name" rolled_out shop 1
+    wait_for "the alias has its own" kubectl get statefulset shop-second
+    check "the node runs as that user" test "$(kubectl exec shop-1 -- id -u)" = 1000680000
+    check "and keeps its wallet" test "$(kubectl exec shop-1 -- quarry list-addresses)" = "$addresses"
+    address=$(pod_field shop-1 .status.podIP)
+    check "RPC accepts the added user" test "$(http_status --data '{"method":"uptime"}' \
+        --user "app:$(sed -n 's/^password: //p' <<< "$generated")" "http://$address:7668")" = 200
+    check "and still the lab" test "$(http_status --data '{"method":"uptime"}' \
+        --user "lab:$(secret shop-credentials rpc-password)" "http://$address:7668")" = 200
+    check "the explorer accepts the pod's name" \
+        test "$(http_status --header 'Host: shop-1.shop.default.svc:7669' "http://$address:7669/")" = 200
+}
+
 no_restarts() {
     kubectl get pods --output json |
         jq -e '[.items[].status.containerStatuses[]?.restartCount] | add == 0' > /dev/null
@@ -288,18 +247,16 @@ finish() {
 release_dir=$(cd "$1" && pwd)
 quarry=$release_dir/quarry
 place=${2:-}
-scratch=$(mktemp -d)
 trap finish EXIT
 
 if [ "$place" = --in-cluster ]; then
     for step in test_install test_deleted_pod test_scaling test_new_key_without_dashboard \
-        test_node_without_key test_second_installation; do
+        test_node_without_key test_second_installation test_dependency; do
         $step
         check "no container has crashed" no_restarts
     done
     say passed
 elif command -v helm > /dev/null; then
-    test_values
     "$root/tests/containers/image.sh" "$release_dir" "$IMAGE"
     "$root/tests/containers/kubernetes-cluster.sh" "$IMAGE" bash "$0" "$release_dir" --in-cluster
 else

@@ -29,5 +29,5 @@ compact target is mantissa × 256^(exponent − 3), and a block takes 256^32 / t
 {{- $hashes = mulf $hashes 256 -}}
 {{- end -}}
 {{- $mantissa := print "0x" (trunc -6 $bits) | int -}}
-{{- divf $hashes $mantissa (include "quarry.blockSeconds" .) .Values.nodes | printf "%.6g" -}}
+{{- divf $hashes $mantissa (include "quarry.blockSeconds" .) (max 1 .Values.nodes) | printf "%.6g" -}}
 {{- end }}

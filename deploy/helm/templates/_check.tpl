@@ -1,7 +1,8 @@
 {{/* Rejects what values.schema.json cannot express, or could not explain. */}}
 {{- define "quarry.check" }}
-{{- if not (regexMatch "^[a-z][-a-z0-9]{0,51}$" .Release.Name) }}
-{{- fail "the release name becomes a Service's: start it with a letter, and use at most 52 letters, digits and hyphens" }}
+{{- $name := include "quarry.name" . }}
+{{- if not (regexMatch "^[a-z]([-a-z0-9]{0,50}[a-z0-9])?$" $name) }}
+{{- fail (printf "%q cannot name a Service: change the release name or set fullnameOverride, to at most 52 lowercase letters, digits and hyphens that start with a letter" $name) }}
 {{- end }}
 
 {{- if contains "\x00" .Values.chainSpec }}

@@ -1,7 +1,25 @@
+{{/* A string, number or boolean as text. toJson writes a large number without an exponent. */}}
+{{- define "quarry.text" -}}
+{{ ternary . (toJson .) (kindIs "string" .) }}
+{{- end }}
+
+{{/*
+Fields with the user's in their place, where null removes one. Takes (list DEFAULTS OVERRIDES). The
+defaults are not in values.yaml, which `helm upgrade --reuse-values` ignores.
+*/}}
+{{- define "quarry.overridden" -}}
+{{- $fields := first . -}}
+{{- range $key, $value := last . -}}
+{{- $_ := set $fields $key $value -}}
+{{- if kindIs "invalid" $value }}{{ $_ := unset $fields $key }}{{ end -}}
+{{- end -}}
+{{ toYaml $fields }}
+{{- end }}
+
 {{/* Labels that select one component. Takes (list ROOT COMPONENT). */}}
 {{- define "quarry.selector" -}}
 app.kubernetes.io/name: quarry
-app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+app.kubernetes.io/instance: {{ include "quarry.name" (first .) | quote }}
 app.kubernetes.io/component: {{ last . }}
 {{- end }}
 
@@ -11,22 +29,6 @@ app.kubernetes.io/component: {{ last . }}
 {{ include "quarry.selector" . }}
 app.kubernetes.io/managed-by: {{ $root.Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" $root.Chart.Name $root.Chart.Version | replace "+" "_" }}
-{{- end }}
-
-{{/* The name that resolves to every node. */}}
-{{- define "quarry.host" -}}
-{{ .Release.Name }}.{{ .Release.Namespace }}.svc
-{{- end }}
-
-{{- define "quarry.credentialsSecret" -}}
-{{ .Values.credentials.existingSecret | default (printf "%s-credentials" .Release.Name) }}
-{{- end }}
-
-{{/* Empty if the network has no key. */}}
-{{- define "quarry.networkKeySecret" -}}
-{{- with .Values.networkKey -}}
-{{ .existingSecret | default (ternary (printf "%s-network-key" $.Release.Name) "" .enabled) }}
-{{- end }}
 {{- end }}
 
 {{/*
@@ -44,13 +46,13 @@ quarry/network: {{ toJson $network | sha256sum | trunc 16 | quote }}
 automountServiceAccountToken: false
 # A Service named quarry would add QUARRY_* variables.
 enableServiceLinks: false
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 10001
-  runAsGroup: 10001
-  fsGroup: 10001
-  seccompProfile:
-    type: RuntimeDefault
+{{- $security := dict
+  "runAsNonRoot" true
+  "runAsUser" 10001
+  "runAsGroup" 10001
+  "fsGroup" 10001
+  "seccompProfile" (dict "type" "RuntimeDefault") }}
+securityContext: {{- include "quarry.overridden" (list $security .Values.podSecurityContext) | nindent 2 }}
 {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "affinity" }}
 {{- with get $.Values $key }}
 {{ $key }}: {{- toYaml . | nindent 2 }}
@@ -60,12 +62,12 @@ securityContext:
 
 {{/* The same for their containers. */}}
 {{- define "quarry.container" -}}
-image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+image: {{ printf "%s:%s" .Values.image.repository (include "quarry.text" .Values.image.tag) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities:
-    drop: [ALL]
+{{- $security := dict
+  "allowPrivilegeEscalation" false
+  "readOnlyRootFilesystem" true
+  "capabilities" (dict "drop" (list "ALL")) }}
+securityContext: {{- include "quarry.overridden" (list $security .Values.securityContext) | nindent 2 }}
 {{- end }}

@@ -2,7 +2,8 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ include "quarry.name" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "quarry.labels" (list . "node") | nindent 4 }}
 data:
   chain.toml: {{ include "quarry.chainSpec" . | toYaml | indent 2 | trim }}

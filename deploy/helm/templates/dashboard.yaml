@@ -1,11 +1,12 @@
 {{- if .Values.dashboard.enabled }}
 {{- $component := list . "dashboard" }}
-{{- $name := printf "%s-dashboard" .Release.Name }}
+{{- $name := printf "%s-dashboard" (include "quarry.name" .) }}
 {{- $credentials := include "quarry.credentialsSecret" . }}
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "quarry.labels" $component | nindent 4 }}
 spec:
   selector: {{- include "quarry.selector" $component | nindent 4 }}
@@ -16,9 +17,10 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "quarry.labels" $component | nindent 4 }}
 spec:
-  replicas: 1
+  replicas: {{ min 1 .Values.nodes }}
   # Two labs would overwrite each other's links.
   strategy:
     type: Recreate
@@ -39,6 +41,8 @@ spec:
             - attach
             {{- /* Scaling thus restarts the lab, which would take a removed node for a failed one. */}}
             - --nodes={{ int .Values.nodes }}
+            {{- /* A flag, because the same flag in dashboard.args would replace a variable. */}}
+            - --allow-host={{ include "quarry.dnsNames" (list . $name) }}
             {{- with .Values.dashboard.topology }}
             - --topology={{ . }}
             {{- end }}
@@ -49,8 +53,6 @@ spec:
             - {{ quote . }}
             {{- end }}
           env:
-            - name: QUARRY_ALLOW_HOST
-              value: {{ printf "%[1]s,%[1]s.%[2]s,%[1]s.%[2]s.svc" $name .Release.Namespace }}
             - {name: QUARRY_ATTACH, value: {{ include "quarry.host" . | quote }}}
             - {name: QUARRY_CHAIN, value: /config/chain.toml}
             - {name: QUARRY_DASHBOARD_LISTEN, value: "0.0.0.0:7660"}
@@ -82,7 +84,7 @@ spec:
           emptyDir: {}
         - name: config
           configMap:
-            name: {{ .Release.Name | quote }}
+            name: {{ include "quarry.name" . | quote }}
             items: [{key: chain.toml, path: chain.toml}]
         - name: credentials
           secret:

@@ -1,11 +1,13 @@
 {{- include "quarry.check" . }}
+{{- $name := include "quarry.name" . }}
 {{- $component := list . "node" }}
 {{- $networkKey := include "quarry.networkKeySecret" . }}
 # Headless: its name resolves to the pods' addresses, and nothing outside the cluster leads to them.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ quote $name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "quarry.labels" $component | nindent 4 }}
 spec:
   clusterIP: None
@@ -22,7 +24,8 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ quote $name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "quarry.labels" $component | nindent 4 }}
 spec:
   replicas: {{ int .Values.nodes }}
@@ -30,7 +33,7 @@ spec:
   ordinals:
     start: 1
   podManagementPolicy: Parallel
-  serviceName: {{ .Release.Name | quote }}
+  serviceName: {{ quote $name }}
   selector:
     matchLabels: {{- include "quarry.selector" $component | nindent 6 }}
   template:
@@ -56,44 +59,7 @@ spec:
           {{- include "quarry.container" . | nindent 10 }}
           args: [up]
           # Variables rather than flags, so that `kubectl exec … -- quarry` finds the same chain.
-          env:
-            - name: ORDINAL
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            - name: QUARRY_RPC_AUTH
-              valueFrom:
-                secretKeyRef:
-                  name: {{ include "quarry.credentialsSecret" . | quote }}
-                  key: rpc-auth
-            {{- $overrides := .Values.env | default dict }}
-            {{- if not (hasKey $overrides "QUARRY_HASH_RATE") }}
-            - name: QUARRY_HASH_RATE
-              valueFrom:
-                configMapKeyRef:
-                  name: {{ .Release.Name | quote }}
-                  key: hash-rate
-            {{- end }}
-            {{- $env := dict
-              "QUARRY_CHAIN" "/config/chain.toml"
-              "QUARRY_DATADIR" "/data"
-              "QUARRY_EXPLORER_LISTEN" "0.0.0.0:7669"
-              "QUARRY_LISTEN" "0.0.0.0:7667"
-              "QUARRY_NO_MDNS" "true"
-              "QUARRY_NODE_NAME" "node-$(ORDINAL)"
-              "QUARRY_RPC_LISTEN" "0.0.0.0:7668"
-              "QUARRY_THREADS" "1" }}
-            {{- /* --peer connects to every address of a name, which only a small network can afford. */}}
-            {{- $discovery := ternary "QUARRY_BOOTNODE" "QUARRY_PEER" (gt (int .Values.nodes) 16) }}
-            {{- $_ := set $env $discovery (include "quarry.host" .) }}
-            {{- if $networkKey }}
-            {{- $_ := set $env "QUARRY_NETWORK_KEY_FILE" "/secrets/network.key" }}
-            {{- end }}
-            {{- range $name, $value := mergeOverwrite $env $overrides }}
-            - name: {{ $name | quote }}
-              {{- /* toJson writes a large number without an exponent. */}}
-              value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}
-            {{- end }}
+          env: {{- include "quarry.nodeEnv" . | trim | nindent 12 }}
           ports:
             - {name: p2p, containerPort: 7667}
             - {name: rpc, containerPort: 7668}
@@ -122,7 +88,7 @@ spec:
       volumes:
         - name: config
           configMap:
-            name: {{ .Release.Name | quote }}
+            name: {{ quote $name }}
             items: [{key: chain.toml, path: chain.toml}]
         {{- if $networkKey }}
         - name: network-key

@@ -11,6 +11,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "quarry.labels" (list . "node") | nindent 4 }}
 data:
   rpc-password: {{ b64enc $password | quote }}
@@ -25,6 +26,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "quarry.labels" (list . "node") | nindent 4 }}
 data:
   network.key: {{ include "quarry.installed" (list . $name "network.key") | default $new | b64enc | quote }}
