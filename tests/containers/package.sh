@@ -18,7 +18,9 @@ skip() {
 docker info > /dev/null 2>&1 || skip "Docker is not available"
 command -v dpkg-deb > /dev/null || skip "dpkg-deb is not installed"
 (cd "$dist" && sha256sum --check SHA256SUMS)
-package=$(grep -o 'quarry_.*\.deb' "$dist/SHA256SUMS")
+package=$(grep -o 'quarry-node_.*\.deb' "$dist/SHA256SUMS")
+tarball=$(grep -o 'quarry-.*\.tar\.gz' "$dist/SHA256SUMS")
+tar -xzOf "$dist/$tarball" "${tarball%.tar.gz}/share/doc/quarry/THIRD-PARTY-NOTICES" | grep 'Contains RocksDB'
 
 if [ -n "${RUNTIME_IMAGE:-}" ]; then
     image=$RUNTIME_IMAGE
@@ -32,9 +34,29 @@ fi
 
 docker run --rm --interactive --network none --volume "$dist/$package:/quarry.deb:ro" "$image" \
     timeout 300 bash -euxo pipefail << 'END'
+# other_quarry VERSION FILE…: builds /other.deb, a package named `quarry` with those files.
+other_quarry() {
+    local tree file
+    tree=$(mktemp -d)
+    install -d -m 755 "$tree" "$tree/DEBIAN"
+    for file in "${@:2}"; do install -D /dev/null "$tree$file"; done
+    printf '%s\n' 'Package: quarry' "Version: $1" 'Architecture: all' 'Maintainer: none' \
+        'Description: none' > "$tree/DEBIAN/control"
+    dpkg-deb --build "$tree" /other.deb
+}
+
+# The package replaces Quarry's own `quarry`, and is installed beside Debian's board game.
+other_quarry 0.1.0 /usr/bin/quarry /usr/share/doc/quarry/copyright
+dpkg --install /other.deb
 dpkg --install /quarry.deb
+test "$(dpkg-query --show --showformat '${db:Status-Status}' quarry)" != installed
+other_quarry 0.2.0.dfsg.1-4.1 /usr/games/quarry /usr/share/doc/quarry/copyright /usr/share/man/man6/quarry.6.gz
+dpkg --install /other.deb
+test "$(dpkg --search /usr/bin/quarry)" = "quarry-node: /usr/bin/quarry"
+
+grep 'Contains RocksDB' /usr/share/doc/quarry-node/copyright
 test -s /usr/share/bash-completion/completions/quarry
-dpkg --listfiles quarry | grep -x /usr/share/man/man1/quarry.1.gz
+dpkg --listfiles quarry-node | grep -x /usr/share/man/man1/quarry.1.gz
 
 a=$(quarry c | cut -d ' ' -f 3)
 b=$(quarry c | cut -d ' ' -f 3)
@@ -51,7 +73,8 @@ quarry rpc stop
 wait $!
 quarry verify-chain --full
 
-dpkg --remove quarry
+dpkg --remove quarry-node
 test ! -e /usr/bin/quarry
+test -e /usr/games/quarry
 END
 echo "package: passed"

@@ -57,6 +57,7 @@ make_builder() {
     # shellcheck disable=SC2064 # the value of now
     trap "docker rm $container > /dev/null" RETURN
     tar -C "$(rustc --print sysroot)" --exclude=./share -c . | docker cp - "$container:/usr/local"
+    tar -C "$(rustc --print sysroot)" -c share/doc/rust/COPYRIGHT-library.html | docker cp - "$container:/usr/local"
     # In the same place as here: where its source lies is part of what makes a crate fresh to Cargo. Only what the lock
     # file names and Linux needs: with some of Docker's storage drivers each layer of a build walks through all files.
     (cd / && {
