@@ -32,7 +32,9 @@ RUN mkdir src benches && echo '//! Empty.' > src/lib.rs \
 COPY . .
 RUN find build.rs proto src -exec touch {} + \
     && deploy/rocksdb --run cargo build --release --locked \
-    && install -D -s "${CARGO_TARGET_DIR:-target}/release/quarry" /out/quarry
+    && install -D -s "${CARGO_TARGET_DIR:-target}/release/quarry" /out/quarry \
+    && deploy/notices /out/doc \
+    && cp LICENSE-MIT LICENSE-APACHE /out/doc/
 
 FROM ${RUNTIME_IMAGE}
 RUN if ls /usr/lib/*/libstdc++.so.6; \
@@ -43,14 +45,17 @@ RUN if ls /usr/lib/*/libstdc++.so.6; \
     && install -d -o quarry -g quarry -m 0700 /data
 COPY deploy/replica /usr/local/bin/quarry-replica
 COPY deploy/dashboard /usr/local/bin/quarry-dashboard
+COPY deploy/host-names /usr/local/bin/quarry-host-names
 COPY deploy/lab.toml /etc/quarry/lab.toml
+COPY --from=builder /out/doc /usr/share/doc/quarry
 COPY --from=builder /out/quarry /usr/local/bin/quarry
 
 # P2P, RPC and explorer. By default the last two listen only on the container's loopback.
 EXPOSE 7667/tcp 7667/udp 7668/tcp 7669/tcp
 ENV QUARRY_DATADIR=/data
 VOLUME /data
-USER quarry
+# A number, because Kubernetes cannot check runAsNonRoot against a name.
+USER 10001
 WORKDIR /home/quarry
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 CMD ["quarry", "health"]
 ENTRYPOINT ["quarry"]

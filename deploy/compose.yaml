@@ -28,6 +28,8 @@ services:
       - QUARRY_NO_MINE
       # Hashes per second while no lab is attached, when set.
       - QUARRY_HASH_RATE
+      # Host names to accept besides those of the compose network, when set.
+      - QUARRY_ALLOW_HOST
     volumes:
       # One volume for the service, with one directory per replica (see deploy/replica).
       - data:/data
@@ -45,6 +47,7 @@ services:
     pull_policy: never
     entrypoint: [quarry-dashboard]
     environment:
+      - QUARRY_ALLOW_HOST
       - QUARRY_ATTACH=node
       - QUARRY_CHAIN
       - QUARRY_DATADIR=/home/quarry/lab

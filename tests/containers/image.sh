@@ -31,9 +31,10 @@ context=$(mktemp -d)
 trap 'rm -rf "$context"' EXIT
 cp -R "$root/deploy" "$context/"
 install -s "$binary" "$context/quarry"
+"$root/deploy/notices" "$context/doc"
 {
     printf '%s\n' 'ARG RUNTIME_IMAGE' 'FROM scratch AS builder' 'COPY quarry /out/quarry' \
-        'LABEL quarry.stage=binary'
+        'COPY doc /out/doc' 'LABEL quarry.stage=binary'
     sed -n '/^FROM .{RUNTIME_IMAGE}/,$p' "$root/Dockerfile"
 } > "$context/Dockerfile"
 docker build --quiet --build-arg "RUNTIME_IMAGE=$base" --tag "$tag" "$context" > /dev/null

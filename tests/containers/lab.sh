@@ -9,7 +9,7 @@ set -euo pipefail
 
 root=$(cd "$(dirname "$0")/../.." && pwd)
 export COMPOSE_PROJECT_NAME=quarry-test-lab QUARRY_IMAGE=quarry:test-lab
-unset COMPOSE_FILE QUARRY_CHAIN QUARRY_NO_MINE QUARRY_HASH_RATE QUARRY_DASHBOARD_PORT
+unset COMPOSE_FILE QUARRY_CHAIN QUARRY_NO_MINE QUARRY_HASH_RATE QUARRY_DASHBOARD_PORT QUARRY_ALLOW_HOST
 project=label=com.docker.compose.project=$COMPOSE_PROJECT_NAME
 
 skip() {
@@ -104,6 +104,19 @@ published_ports() {
         sed 's/:[0-9]*$//' | sort -u | paste -s -d ,
 }
 
+# accepts_its_names SERVICE PORT: the first replica serves every name that Docker resolves to it, and
+# the one in QUARRY_ALLOW_HOST, but no other.
+accepts_its_names() {
+    local id address name host network=${COMPOSE_PROJECT_NAME}_default
+    id=$(container "$1" 1)
+    address=$(docker port "$id" "$2")
+    name=$(docker inspect --format '{{slice .Name 1}}' "$id")
+    for host in {"$1","$name","$id"}{,".$network"} own.example; do
+        http --fail --output /dev/null --header "Host: $host:$2" "http://$address/" || return 1
+    done
+    [ "$(http --output /dev/null --write-out '%{http_code}' --header 'Host: other.example' "http://$address/")" = 403 ]
+}
+
 add_is_unavailable() {
     local output
     ! output=$(lab add 2>&1) && [[ $output == *unavailable* ]]
@@ -133,11 +146,14 @@ trap finish EXIT
 "$root/deploy/network" --down --volumes > /dev/null 2>&1 # after an interrupted run
 
 pause='{"action":"mining","on":false}'
+export QUARRY_ALLOW_HOST=own.example
 up 5
 check "the lab links five nodes" eventually is_mesh_of 5
 check "only the dashboard and the explorers are published, on loopback" \
     test "$(published_ports)" = "7660/tcp -> 127.0.0.1,7669/tcp -> 127.0.0.1"
 check "the dashboard is served" http --fail --output /dev/null "$dashboard/"
+check "the dashboard accepts its host names" accepts_its_names lab 7660
+check "and so does an explorer" accepts_its_names node 7669
 check "a wrong token controls nothing" test "$(act "${token//?/0}" "$pause")" = 403
 check "adding a node is left to Compose" add_is_unavailable
 check "the nodes mine" eventually status_is "all(n['height'] > 0 for n in nodes)"
@@ -171,6 +187,7 @@ check "a sixth replica joins the lab" eventually is_mesh_of 6
 check "and gets the chain" eventually has_block 6 "$long"
 
 "$root/deploy/network" --down > /dev/null
+unset QUARRY_ALLOW_HOST
 up 2
 check "the credentials outlive the containers" test "$token" = "$first_token"
 check "and so does the chain" has_block 2 "$long"
