@@ -2,13 +2,16 @@
 
 `make bench-dashboard` runs this. The start is the miner's own timestamp, and the end is the end of
 the first frame that contains the block. Both are read from this machine's clock.
+
+With `--kbits`, it measures instead how long a first visit takes to go live over a slow link.
 """
 
 import argparse
 import statistics
+import time
 
-from harness import PROJECTOR, Quarry, chromium
-from playwright.sync_api import expect
+from harness import PROJECTOR, Lab, Quarry, chromium
+from playwright.sync_api import Browser, expect
 
 PROBE = """
 window.found = new Map();
@@ -38,13 +41,71 @@ DELAYS = """(since) => [...found].filter(([hash, time]) => time > since && shown
 BATCH = 100
 
 
+def start_lab(quarry: Quarry, nodes: int, history: int) -> Lab:
+    """Starts a lab, and leaves it paused once every node has `history` blocks."""
+    topology = "mesh" if nodes < 6 else "random:4"
+    lab = quarry.start_lab("--nodes", nodes, "--topology", topology, "--block-time", "1s")
+    lab.act(action="mining", on=False)
+    while (missing := history - lab.nodes()[0]["height"]) > 0:
+        lab.act(action="mine", node=1, count=min(missing, BATCH))
+    while min(node["height"] for node in lab.nodes()) < history:
+        time.sleep(0.2)
+    return lab
+
+
+def visit_slowly(browser: Browser, url: str, kbits: int, latency_ms: int) -> tuple[float, int]:
+    """Returns the seconds and the bytes that a page with an empty cache needs to go live."""
+    page = browser.new_page(viewport=PROJECTOR)
+    session = page.context.new_cdp_session(page)
+    received: dict[str, int] = {}
+
+    def add(event: dict) -> None:
+        request = event["requestId"]
+        received[request] = received.get(request, 0) + event["encodedDataLength"]
+
+    # The last event of a request has its total, with the headers. An event stream has no last event.
+    session.on("Network.dataReceived", add)
+    session.on(
+        "Network.loadingFinished",
+        lambda event: received.update({event["requestId"]: event["encodedDataLength"]}),
+    )
+    session.send("Network.enable")
+    rate = kbits * 1000 / 8
+    session.send(
+        "Network.emulateNetworkConditions",
+        {
+            "offline": False,
+            "latency": latency_ms,
+            "downloadThroughput": rate,
+            "uploadThroughput": rate,
+        },
+    )
+    start = time.monotonic()
+    page.goto(url, wait_until="commit")
+    page.locator('body[data-connection="live"] .tree-marker').first.wait_for()
+    seconds = time.monotonic() - start
+    size = sum(received.values())
+    page.close()
+    return seconds, size
+
+
+def measure_slow_link(browser: Browser, options: argparse.Namespace) -> None:
+    with Quarry() as quarry:
+        lab = start_lab(quarry, options.nodes, options.history)
+        lab.act(action="mining", on=True)
+        visits = [visit_slowly(browser, lab.url, options.kbits, options.latency) for _ in range(5)]
+    seconds, sizes = zip(*visits, strict=True)
+    print(
+        f"{options.nodes} nodes, {options.history} earlier blocks, {options.kbits} kbit/s, "
+        f"{options.latency} ms per request: live after a median of "
+        f"{statistics.median(seconds):.1f} s and {statistics.median(sizes) / 1000:.0f} KB, "
+        f"maximum {max(seconds):.1f} s over {len(visits)} visits"
+    )
+
+
 def measure(browser, nodes, history, blocks):
     with Quarry() as quarry:
-        topology = "mesh" if nodes < 6 else "random:4"
-        lab = quarry.start_lab("--nodes", nodes, "--topology", topology, "--block-time", "1s")
-        lab.act(action="mining", on=False)
-        while (missing := history - lab.nodes()[0]["height"]) > 0:
-            lab.act(action="mine", node=1, count=min(missing, BATCH))
+        lab = start_lab(quarry, nodes, history)
         page = browser.new_page(viewport=PROJECTOR)
         page.add_init_script(PROBE)
         page.goto(lab.url)
@@ -65,9 +126,14 @@ def main():
     parser.add_argument("--nodes", type=int, default=8)
     parser.add_argument("--history", type=int, default=0, help="blocks to mine first")
     parser.add_argument("--blocks", type=int, default=60, help="blocks to measure")
+    parser.add_argument("--kbits", type=int, help="time a first visit at this many kbit/s")
+    parser.add_argument("--latency", type=int, default=400, help="its delay per request, in ms")
     options = parser.parse_args()
     with chromium() as browser:
-        measure(browser, options.nodes, options.history, options.blocks)
+        if options.kbits:
+            measure_slow_link(browser, options)
+        else:
+            measure(browser, options.nodes, options.history, options.blocks)
 
 
 if __name__ == "__main__":
