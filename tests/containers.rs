@@ -1,5 +1,5 @@
-//! Deployment tests, which need Docker and take minutes. `make test` skips them, and `make
-//! test-all` runs them. The scripts in `tests/containers` do the work.
+//! Deployment tests. Most need Docker and take minutes, so `make test` runs only those in
+//! `without_docker`, and `make test-all` runs all. The scripts in `tests/containers` do the work.
 
 #[allow(dead_code, reason = "the scripts' output is not captured")]
 #[path = "shared/watchdog.rs"]
@@ -64,4 +64,18 @@ fn helm_chart_runs_a_mining_network() {
 #[test]
 fn debian_package_installs_and_mines_in_a_bare_container() {
     run_script("tests/containers/package.sh");
+}
+
+mod without_docker {
+    use super::run_script;
+
+    #[test]
+    fn helm_chart_renders_its_values_alone_and_as_a_dependency() {
+        run_script("tests/containers/chart.sh");
+    }
+
+    #[test]
+    fn notices_cover_the_linked_libraries() {
+        run_script("tests/containers/notices.sh");
+    }
 }
