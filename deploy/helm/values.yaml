@@ -60,7 +60,8 @@ prometheus:
   annotations: true
 
 # Each field replaces the chart's, and null removes it. The pods run with runAsNonRoot, the
-# RuntimeDefault seccompProfile, and 10001 as runAsUser, runAsGroup and fsGroup.
+# RuntimeDefault seccompProfile, and 10001 as runAsUser, runAsGroup and fsGroup. Choose the user at
+# the first installation: a node does not start on a volume that another user wrote.
 podSecurityContext: {}
 # The same for the containers, which have readOnlyRootFilesystem, no allowPrivilegeEscalation and no
 # capabilities.

@@ -191,22 +191,22 @@ test_second_installation() {
 test_dependency() {
     local addresses generated address
     local shop=(shop "$scratch/shop" --set "quarry.nodes=1,quarry.image.tag=${IMAGE#*:}"
-        --set "quarry.dashboard.enabled=false,second.nodes=0")
+        --set "quarry.dashboard.enabled=false,second.nodes=0,quarry.podSecurityContext.runAsUser=1000680000")
     write_parent "$scratch/shop" "$chart"
     rm "$scratch/shop/templates/service.yaml"
     check "installs as a dependency" \
         quietly helm install "${shop[@]}" --set quarry.fullnameOverride=shop,second.enabled=false
     wait_for "its node is ready" rolled_out shop 1
+    check "it runs as the given user" test "$(kubectl exec shop-1 -- id -u)" = 1000680000
     addresses=$(kubectl exec shop-1 -- quarry list-addresses)
+    check "and has a wallet" test -n "$addresses"
 
     generated=$("$quarry" rpc-auth app)
-    check "upgrades with an RPC user, another user ID and a second alias" quietly helm upgrade "${shop[@]}" \
-        --set "quarry.env.QUARRY_RPC_AUTH=$(sed -n 's/^rpc-auth: //p' <<< "$generated")" \
-        --set quarry.podSecurityContext.runAsUser=1000680000
+    check "upgrades with an RPC user and a second alias" quietly helm upgrade "${shop[@]}" \
+        --set "quarry.env.QUARRY_RPC_AUTH=$(sed -n 's/^rpc-auth: //p' <<< "$generated")"
     wait_for "the node keeps its name" rolled_out shop 1
     wait_for "the alias has its own" kubectl get statefulset shop-second
-    check "the node runs as that user" test "$(kubectl exec shop-1 -- id -u)" = 1000680000
-    check "and keeps its wallet" test "$(kubectl exec shop-1 -- quarry list-addresses)" = "$addresses"
+    check "the node keeps its wallet" test "$(kubectl exec shop-1 -- quarry list-addresses)" = "$addresses"
     address=$(pod_field shop-1 .status.podIP)
     check "RPC accepts the added user" test "$(http_status --data '{"method":"uptime"}' \
         --user "app:$(sed -n 's/^password: //p' <<< "$generated")" "http://$address:7668")" = 200
