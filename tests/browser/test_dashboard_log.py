@@ -110,9 +110,19 @@ def test_charts_show_the_values_of_a_known_run(page, log):
     log.mine("lost", "b2", 2, [])
     log.extend(3, 4)
     log.send()
-    # The intervals are 2, 4 and 2 seconds.
-    expect(page.locator("figure strong")).to_have_text(["2.67 s", "20%", "100 ms", "5"])
+    # A block is found every 2 s. The best chain alone would have intervals of 2, 4 and 2 s.
+    expect(page.locator("figure strong")).to_have_text(["2 s", "20%", "100 ms", "5"])
     expect(page.locator("figure li")).to_have_text(["Alice80%", "Bob20%"])
+
+
+def test_first_block_interval_counts_from_the_start_as_in_a_report(page, log):
+    log.start(["Alice", "Bob"])
+    log.add("block", t=-1, hash="b0", parent="", height=0, transactions=1, size=1, payments=[])
+    log.t += 3.1
+    log.extend(1, 3)
+    log.send()
+    # The intervals are 5, 2 and 2 seconds.
+    expect(page.locator("figcaption").first).to_contain_text("3 s mean of 3 finds, target 2 s")
 
 
 def test_tree_follows_the_tip_until_the_user_scrolls(page, log):

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 const MAX_WIDTH: [f64; 2] = [0.01, 0.2];
 /// The same for a mean or a rate, as a fraction of it. This takes about 100 block intervals.
 const MAX_RELATIVE_WIDTH: f64 = 0.4;
+/// Fewer values than this may lie close together by chance, which makes a mean look precise.
+const MIN_VALUES: u64 = 30;
 
 /// Buckets per factor of e in a [`Histogram`], for a resolution of 0.5 %.
 const BUCKETS_PER_E: f64 = 200.0;
@@ -222,6 +224,7 @@ impl Sample {
         };
         let limit = match self {
             Self::Proportion { .. } => value.clamp(MAX_WIDTH[0], MAX_WIDTH[1]),
+            Self::Mean(moments) if moments.count < MIN_VALUES => return true,
             Self::Mean(_) | Self::Rate { .. } => MAX_RELATIVE_WIDTH * value,
         };
         high - low > limit

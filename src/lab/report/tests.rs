@@ -221,7 +221,7 @@ fn measured_delay_is_named_as_the_cause_only_if_it_accounts_for_the_difference()
         explained.contains("gives 11.1 %, which lies inside"),
         "{explained}"
     );
-    let unexplained = stale_rate_explanation(2);
+    let unexplained = stale_rate_explanation(3);
     assert!(
         unexplained.contains("outside the interval too"),
         "{unexplained}"

@@ -129,7 +129,7 @@ function intervalChart(snapshot, mined) {
   return figure(
     "Block interval",
     duration(mean),
-    target ? `mean, target ${duration(target)}` : `mean of ${seconds.length}`,
+    `mean of ${count(seconds.length, "find")}${target ? `, target ${duration(target)}` : ""}`,
     plot(
       { left: "0", middle: target ? "╌ theory" : "", right: `${duration(range)}+` },
       bins.map((number, i) => bar(i, BINS, number / top)),

@@ -17,17 +17,17 @@ export function minedBlocks({ blocks, model }) {
 }
 
 /**
- * Returns the seconds from each block of the best chain to its successor.
+ * Returns the seconds before each find, stale blocks included, as the report of a run does. The
+ * first find counts from the start of mining, unless the blocks before it have been dropped.
  * @param {Snapshot} snapshot
  * @param {Block[]} mined
  */
-export function intervals(snapshot, mined) {
-  return mined.flatMap((block) => {
-    const parent = snapshot.blocks.get(block.parent);
-    return parent?.miner && parent.t >= snapshot.model.started && snapshot.best.has(block)
-      ? [block.t - parent.t]
-      : [];
-  });
+export function intervals({ blocks, model }, mined) {
+  const finds = [...mined].sort((a, b) => a.t - b.t);
+  const base = finds.length ? blocks.get(finds[0].parent) : undefined;
+  const times = finds.map((block) => block.t);
+  if (base && base.t < model.started) times.unshift(model.started);
+  return times.slice(1).map((time, i) => time - times[i]);
 }
 
 /**
