@@ -75,29 +75,21 @@ impl Audience {
         let Self::Guest { url, .. } = self else {
             return Shown::Whole(record);
         };
-        // These fields can quote an error.
         let key = match record.event {
             Event::Node { .. } => "reason",
-            Event::Note { .. } => "text",
-            Event::Caption { .. } => "status",
+            Event::Note { .. } | Event::Caption { .. } => "text",
             _ => return Shown::Whole(record),
         };
         let mut value = json!(record);
-        if let Some(field) = value.get_mut(key) {
-            self.redact(field);
+        // A caption without a status is the scenario's own text. The others can quote an error.
+        let is_authored = value["type"] == "caption" && value["status"].is_null();
+        if let Some(text) = value[key].as_str().filter(|_| !is_authored) {
+            value[key] = self.text(text).into();
         }
         if let Event::Node { node, state, .. } = record.event {
             value["explorer"] = json!((state == NodeState::Up).then(|| explorer_url(url, node)));
         }
         Shown::Redacted(value)
-    }
-
-    fn redact(&self, value: &mut Value) {
-        match value {
-            Value::String(text) => *text = self.text(text),
-            Value::Object(fields) => fields.values_mut().for_each(|field| self.redact(field)),
-            _ => {}
-        }
     }
 
     /// Returns an error message or a note, for a guest without paths, addresses and process IDs.
