@@ -336,6 +336,14 @@ def test_link_label_has_the_delay_and_the_bandwidth(page: Page) -> None:
     assert sorted(labels) == ["100 ms", "2 s, 10 kbit/s", "200 kbit/s"]
 
 
+def test_title_with_a_long_usual_shape_fits(dashboard: Page) -> None:
+    log = Log(12, "random")
+    for a, b in edges("random", 12)[1:]:
+        log.add("link", a=a, b=b, latency_ms=250, jitter_ms=120, bandwidth=200_000, up=True)
+    assert faults(dashboard, log) == []
+    expect(dashboard.locator("#network-title")).to_contain_text("250 ms ± 120 ms, 200 kbit/s")
+
+
 @pytest.mark.parametrize("has_caption", [False, True])
 def test_fork_point_and_all_tips_are_in_view(dashboard: Page, has_caption: bool) -> None:
     for lengths in [[11, 11], [11, 6], [1, 100], [100, 99], [30, 100, 60], [9, 40, 3, 20, 11]]:
