@@ -48,6 +48,9 @@ pub(super) fn database_options() -> Options {
     // single column families.
     options.set_atomic_flush(true);
     options.set_max_open_files(max_open_files());
+    // If one of several threads cannot start, as under a memory limit, RocksDB aborts the process
+    // without a reason.
+    options.set_max_file_opening_threads(1);
     options.set_keep_log_file_num(KEEP_LOG_FILES);
     // By default, RocksDB appends statistics to its info log every ten minutes, without bound.
     options.set_stats_dump_period_sec(0);
