@@ -17,6 +17,10 @@ pub(crate) enum Action {
     Cut {
         #[serde(default)]
         groups: Vec<Vec<NodeRef>>,
+        /// Whether nodes without coins first get a block reward, which every side then knows. The
+        /// default is true while a lab without a scenario is mining.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        fund: Option<bool>,
     },
     /// Ends the partition, and brings up the topology's links that are down.
     Heal {},
@@ -48,6 +52,8 @@ pub(crate) enum Action {
     Start { node: NodeRef },
     /// Continues a lesson that waits at a caption.
     Next {},
+    /// Plays the lab's scenario again from its start.
+    Restart {},
     /// Shuts the lab down.
     Down {},
 }

@@ -42,7 +42,7 @@ pub(crate) enum Event {
         color: &'static str,
         state: NodeState,
         explorer: Option<String>,
-        /// Why the node has failed.
+        /// Why the node has failed or is unresponsive.
         reason: Option<String>,
     },
     /// A link was configured.
@@ -128,6 +128,9 @@ pub(crate) enum Event {
         waiting: bool,
         /// The transaction to show.
         focus: Option<Txid>,
+        /// Set if the lesson reports on itself, instead of showing the scenario's text.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        status: Option<LessonStatus>,
     },
     /// A message for the user.
     Note { level: Level, text: String },
@@ -144,6 +147,8 @@ pub(crate) enum NodeState {
     Stopped,
     /// It has exited with an error, or an attached lab cannot read its events.
     Failed,
+    /// Its process exists, but does not respond. The lab goes on without it until it does.
+    Unresponsive,
 }
 
 impl NodeState {
@@ -151,6 +156,20 @@ impl NodeState {
     pub(crate) const fn is_down(self) -> bool {
         matches!(self, Self::Stopped | Self::Failed)
     }
+}
+
+/// Why a lesson does not show the scenario's text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum LessonStatus {
+    /// It waits for a condition, a time or an action.
+    Pending,
+    /// What the step says is not true of the network.
+    Differs,
+    /// An action has failed, and only a restart helps.
+    Stopped,
+    /// The lab is about to end, and the lesson to start again.
+    Restarting,
 }
 
 /// The severity of a note.

@@ -21,9 +21,9 @@ use crate::rpc::ClientError;
 
 /// Interval at which an attached node is asked whether it is still there.
 const HEARTBEAT: Duration = Duration::from_secs(2);
-/// Timeout of the call that checks whether a node is running. A frozen node delays each action by
-/// this much.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// A node that takes longer than this for a trivial call counts as frozen. With less, a loaded
+/// machine would lose nodes; with more, the first action after a freeze would wait longer.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a node may take from its first failed call to its exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval at which a node that is starting or exiting is polled.
@@ -35,7 +35,9 @@ struct Process {
     child: Option<Child>,
     /// Whether the lab has stopped or killed it.
     is_dismissed: bool,
-    /// Set while the node is up.
+    /// Whether the process has not responded to the last probe.
+    is_unresponsive: bool,
+    /// Set while the node is up or unresponsive.
     session: Option<Arc<Session>>,
     /// An attached node's connection, from the first contact until it has been reported as down.
     attached: Option<Arc<Session>>,
@@ -63,33 +65,63 @@ impl Member {
 
     /// Returns the connection to the node, if it is up.
     pub(super) fn session(&self) -> Result<Arc<Session>, LabError> {
-        lock(&self.process)
-            .session
-            .clone()
-            .ok_or(LabError::NodeDown(self.number))
+        let process = lock(&self.process);
+        match &process.session {
+            Some(_) if process.is_unresponsive => Err(LabError::NodeUnresponsive(self.number)),
+            Some(session) => Ok(Arc::clone(session)),
+            None => Err(LabError::NodeDown(self.number)),
+        }
     }
 
-    /// Returns true if the node is up and is not shutting down. For a node that is stopping or has
-    /// just exited, first waits until the log shows it as down.
+    /// Returns true if the node is up and is not shutting down. For a node that is stopping, has
+    /// just exited or is frozen, first waits until the log shows that.
     pub(super) fn is_running(&self) -> bool {
         let begin = Instant::now();
         while let Ok(session) = self.session() {
             // A stopping node may return an error, reset or refuse the connection, or leave it in
             // the backlog.
-            let is_alive = match session
-                .client
-                .call_within("uptime", json!([]), PROBE_TIMEOUT)
-            {
-                Ok(_) => true,
-                Err(ClientError::Timeout(_)) => session.is_streaming.load(Ordering::SeqCst),
-                Err(_) => false,
-            };
-            if is_alive || begin.elapsed() > EXIT_TIMEOUT {
+            if self.probe(&session) || begin.elapsed() > EXIT_TIMEOUT {
                 return true;
             }
             sleep(POLL_INTERVAL);
         }
         false
+    }
+
+    /// Finds out whether the node has frozen, or responds again.
+    pub(super) fn check_responsiveness(&self) {
+        let session = lock(&self.process).session.clone();
+        if let Some(session) = session {
+            self.probe(&session);
+        }
+    }
+
+    /// Returns true if the node responds, and logs a change of that. An attached node has a
+    /// heartbeat of its own.
+    fn probe(&self, session: &Arc<Session>) -> bool {
+        let result = (session.client).call_within("uptime", json!([]), PROBE_TIMEOUT);
+        let is_frozen = match result {
+            Ok(_) => false,
+            Err(ClientError::Timeout(_)) if session.is_streaming.load(Ordering::SeqCst) => true,
+            Err(_) => return false,
+        };
+        let mut process = lock(&self.process);
+        let is_current = (process.session.as_ref()).is_some_and(|own| Arc::ptr_eq(own, session));
+        if is_current && process.child.is_some() && process.is_unresponsive != is_frozen {
+            process.is_unresponsive = is_frozen;
+            if is_frozen {
+                let reason = format!("no response for {} s", PROBE_TIMEOUT.as_secs());
+                self.report(NodeState::Unresponsive, None, Some(reason));
+                let (number, name) = (self.number, &self.name);
+                let text = format!(
+                    "node {number} ({name}) is not responding; the lab goes on without it until it does"
+                );
+                self.log.note(Level::Warning, text);
+            } else {
+                self.report(NodeState::Up, session.explorer(), None);
+            }
+        }
+        !is_frozen
     }
 
     /// Returns the process ID, if there is a process.
@@ -110,10 +142,12 @@ impl Member {
     ) -> Result<(), LabError> {
         let mut process = lock(&self.process);
         if process.child.is_some() {
-            return Err(LabError::invalid(format!(
-                "node {} is already running",
-                self.number
-            )));
+            let state = if process.is_unresponsive {
+                "is not responding; kill it first"
+            } else {
+                "is already running"
+            };
+            return Err(LabError::invalid(format!("node {} {state}", self.number)));
         }
         let datadir = launcher.datadir(self.number);
         let dirs = (datadir.clone(), launcher.network_dir(self.number));
@@ -146,9 +180,11 @@ impl Member {
         Ok(())
     }
 
-    /// Starts a graceful shutdown of the node, or kills it. Does not wait.
-    pub(super) fn dismiss(&self, kill: bool) -> Result<(), LabError> {
+    /// Starts a graceful shutdown of the node, or kills it. Does not wait. Returns true if it
+    /// has killed the node, which it also does if that is unresponsive.
+    pub(super) fn dismiss(&self, kill: bool) -> Result<bool, LabError> {
         let mut process = lock(&self.process);
+        let kill = kill || process.is_unresponsive;
         let child = process
             .child
             .as_mut()
@@ -160,7 +196,7 @@ impl Member {
         }
         drop(child.stdin.take());
         process.is_dismissed = true;
-        Ok(())
+        Ok(kill)
     }
 
     fn report(&self, state: NodeState, explorer: Option<String>, reason: Option<String>) {

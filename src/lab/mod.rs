@@ -11,10 +11,12 @@
 //! | `controller`, `links` | applies actions, and makes the nodes follow the layout |
 //! | `background` | the threads that pace the traffic and check the nodes |
 //! | `member`, `process`, `session` | a node, its process, and the lab's connection to it |
+//! | `directory` | the lab's files, and which of them it may replace |
 //! | `attach` | finds the nodes that the lab has not started |
 //! | `observer` | turns the nodes' event streams into the lab's events |
 //! | `event`, `log`, `model`, `status` | the event log, and the state derived from it |
-//! | `payments`, `traffic` | payments on request, and in the background |
+//! | `wallets`, `payments`, `rejection` | mining and payments on request |
+//! | `traffic` | payments in the background |
 //! | `dashboard`, `remote` | the HTTP server with the page, and the CLI's client for it |
 //! | `scenario`, `report` | experiments from a file, and their results |
 
@@ -23,6 +25,7 @@ pub(crate) mod attach;
 mod background;
 pub(crate) mod controller;
 pub(crate) mod dashboard;
+mod directory;
 pub(crate) mod event;
 pub(crate) mod layout;
 pub(crate) mod links;
@@ -34,6 +37,7 @@ mod payments;
 pub(crate) mod plan;
 mod process;
 pub(crate) mod random;
+mod rejection;
 pub(crate) mod remote;
 pub(crate) mod report;
 pub(crate) mod scenario;
@@ -42,6 +46,7 @@ pub(crate) mod status;
 pub(crate) mod topology;
 mod traffic;
 pub(crate) mod values;
+mod wallets;
 
 use std::fmt::Display;
 use std::io;
@@ -107,6 +112,9 @@ pub(crate) enum LabError {
         number: usize,
         pid: u32,
     },
+    /// The lab would have to replace a file that it cannot show to be its own.
+    #[error("{} was not written by Quarry, and the lab would replace it; check --datadir, or move the file", .0.display())]
+    Foreign(PathBuf),
     /// The lab is not running.
     #[error("no network is running in {}", .0.display())]
     NotRunning(PathBuf),
@@ -123,6 +131,9 @@ pub(crate) enum LabError {
     /// An action needs a node that is not running.
     #[error("node {0} is not running")]
     NodeDown(usize),
+    /// An action needs a node whose process is frozen.
+    #[error("node {0} is not responding")]
+    NodeUnresponsive(usize),
     /// An action needs a process or a data directory, which an attached lab does not have.
     #[error(
         "'{0}' is unavailable, because the lab is attached to nodes that it did not start; use Docker, Kubernetes or whatever runs them"
@@ -143,6 +154,9 @@ pub(crate) enum LabError {
     /// A file or process operation failed.
     #[error("cannot {action}: {source}")]
     Io { action: String, source: io::Error },
+    /// A node has rejected a payment, for the reason that this explains.
+    #[error("{0}")]
+    Rejected(String),
     /// An RPC call to a node failed.
     #[error("node {node}: {source}")]
     Rpc { node: usize, source: ClientError },

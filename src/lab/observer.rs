@@ -26,6 +26,11 @@ const REMEMBERED: usize = 50_000;
 /// Maximum number of a node's stored blocks that are logged when the lab connects to it.
 const HISTORY: usize = 200;
 
+/// The mempool state of a transaction that a node has.
+const ADDED: &str = "added";
+/// The mempool state of a transaction that left while the lab was not following the node.
+const LOST: &str = "lost";
+
 /// A slot that holds a value once one thread has computed it.
 type Slot<V> = Arc<Mutex<Option<V>>>;
 
@@ -50,6 +55,14 @@ impl<K: Copy + Eq + Hash, V: Copy> Recent<K, V> {
 
     fn get(&self, key: K) -> Option<V> {
         *lock(&self.slot(key))
+    }
+
+    /// Like [`Self::get`], but does not start to remember an unknown key.
+    fn peek(&self, key: K) -> Option<V> {
+        let slot = lock(&self.0)
+            .iter()
+            .find_map(|map| map.get(&key).cloned())?;
+        *lock(&slot)
     }
 
     /// Returns the key's value. One caller computes it while the others wait.
@@ -95,6 +108,8 @@ pub(super) struct Observer {
     /// The IDs of the peers that each node reports, by its own ID. An attached lab may find a peer
     /// long after it has connected.
     peers: Mutex<HashMap<String, HashSet<String>>>,
+    /// The logged transactions that each node has in its mempool, according to the log.
+    mempools: Mutex<HashMap<usize, HashSet<Txid>>>,
     /// Held while stored blocks are logged, so that only the first node with a chain is asked.
     history: Mutex<()>,
 }
@@ -108,6 +123,7 @@ impl Observer {
             owners: Mutex::default(),
             numbers: Mutex::default(),
             peers: Mutex::default(),
+            mempools: Mutex::default(),
             history: Mutex::default(),
         }
     }
@@ -180,16 +196,15 @@ impl Observer {
                 disconnected: number("disconnected")?,
                 connected: number("connected")?,
             },
-            "tx_added" if self.describe_transaction(session, txid()?, None, t)? => Event::Mempool {
-                txid: txid()?,
-                node,
-                state: "added".to_owned(),
-            },
-            "tx_removed" if self.transactions.get(txid()?) == Some(true) => Event::Mempool {
-                txid: txid()?,
-                node,
-                state: session.parse(name, data["reason"].clone())?,
-            },
+            "tx_added" if self.describe_transaction(session, txid()?, None, t)? => {
+                self.log_mempool(t, node, txid()?, ADDED);
+                return Ok(());
+            }
+            "tx_removed" if self.transactions.get(txid()?) == Some(true) => {
+                let reason: String = session.parse(name, data["reason"].clone())?;
+                self.log_mempool(t, node, txid()?, &reason);
+                return Ok(());
+            }
             "peer_connected" | "peer_disconnected" => {
                 if let Some(peer) = data["peer"].as_str() {
                     self.set_peer(session, peer, name == "peer_connected");
@@ -207,7 +222,34 @@ impl Observer {
         Ok(())
     }
 
-    /// Logs a node's tip, the blocks that lead to it, and its peers.
+    fn log_mempool(&self, t: f64, node: usize, txid: Txid, state: &str) {
+        let mut mempools = lock(&self.mempools);
+        let mempool = mempools.entry(node).or_default();
+        if state == ADDED {
+            mempool.insert(txid);
+        } else {
+            mempool.remove(&txid);
+        }
+        let state = state.to_owned();
+        self.log.push_at(t, Event::Mempool { txid, node, state });
+    }
+
+    /// Logs how a node's mempool has changed while the lab was not following it, as after a crash.
+    fn log_mempool_changes(&self, session: &Session) -> Result<(), LabError> {
+        let (node, t) = (session.number, self.log.now());
+        let mut actual: HashSet<Txid> = session.get("getrawmempool", json!([]))?;
+        actual.retain(|txid| self.transactions.peek(*txid) == Some(true));
+        let logged = lock(&self.mempools).get(&node).cloned().unwrap_or_default();
+        for txid in logged.difference(&actual) {
+            self.log_mempool(t, node, *txid, LOST);
+        }
+        for txid in actual.difference(&logged) {
+            self.log_mempool(t, node, *txid, ADDED);
+        }
+        Ok(())
+    }
+
+    /// Logs a node's tip, the blocks that lead to it, its mempool and its peers.
     fn log_state(&self, session: &Session) -> Result<(), LabError> {
         let node = session.number;
         let chain = session.call("getblockchaininfo", json!([]))?;
@@ -215,6 +257,7 @@ impl Observer {
         let height = session.parse("getblockchaininfo", chain["blocks"].clone())?;
         self.log_history(session, hash)?;
         self.log.push(Event::Tip { node, hash, height });
+        self.log_mempool_changes(session)?;
         let peers: Vec<Value> = session.get("getpeerinfo", json!([]))?;
         let peers = peers.iter().filter_map(|peer| peer["peerid"].as_str());
         self.set_peers(session, &peers.collect());
@@ -234,7 +277,9 @@ impl Observer {
         }
         for (hash, block) in unknown.into_iter().rev() {
             self.blocks.get_or_try(hash, || {
-                self.log.push(block_event(hash, &block, Vec::new()));
+                let is_logged = |txid: &Txid| self.transactions.peek(*txid) == Some(true);
+                let payments = block.tx.iter().copied().filter(is_logged).collect();
+                self.log.push(block_event(hash, &block, payments));
                 Ok(())
             })?;
         }

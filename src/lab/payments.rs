@@ -1,13 +1,12 @@
-//! Mining and payments on request, with the default wallets of the nodes.
+//! Selects coins for a payment from a node's default wallet, and builds and signs it.
 
 use std::collections::VecDeque;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::LabError;
 use super::session::Session;
-use super::{LabError, lock};
 use crate::consensus::ChainSpec;
 use crate::keys::Address;
 use crate::primitives::{
@@ -15,6 +14,7 @@ use crate::primitives::{
     TxOut, Txid, UncheckedAmount,
 };
 use crate::rpc::code;
+use crate::util::input;
 
 /// Fee rate of a payment in satoshis per byte. A double spend pays twice its rival's fee, which
 /// lets it replace the rival in a mempool.
@@ -25,6 +25,23 @@ const MAX_BLOCKS: u32 = 10_000;
 const MINING_TIMEOUT: Duration = Duration::from_secs(600);
 /// Number of payments that can be double-spent later.
 const REMEMBERED: usize = 1_000;
+/// Maximum length of a payment's label, in characters.
+const MAX_LABEL_LENGTH: usize = 80;
+
+/// Rejects a label that cannot be shown beside other text.
+pub(super) fn check_label(label: &str) -> Result<(), LabError> {
+    if label.chars().count() > MAX_LABEL_LENGTH {
+        return Err(LabError::invalid(format!(
+            "a label has at most {MAX_LABEL_LENGTH} characters"
+        )));
+    }
+    if label.chars().any(input::is_direction_mark) {
+        return Err(LabError::invalid(
+            "a label must have no character that changes the direction of text",
+        ));
+    }
+    Ok(())
+}
 
 /// Reads an amount from an RPC result.
 pub(super) fn coins(value: &Value) -> Option<Amount> {
@@ -126,22 +143,24 @@ pub(super) fn mine(
     session.parse("generatetoaddress", hashes)
 }
 
+/// Returns the coins that a node's default wallet can spend, the oldest first.
+pub(super) fn spendable(session: &Session) -> Result<Vec<Utxo>, LabError> {
+    let mut unspent: Vec<Value> = session.get("listunspent", json!([0]))?;
+    unspent.retain(|entry| entry["spendable"] != false);
+    unspent.sort_by_key(|entry| std::cmp::Reverse(entry["confirmations"].as_u64()));
+    Ok(unspent.iter().filter_map(Utxo::from_rpc).collect())
+}
+
 /// The coins and the fee of a payment.
 #[derive(Debug, Clone)]
 pub(super) struct Funding {
-    inputs: Vec<Utxo>,
+    pub(super) inputs: Vec<Utxo>,
     fee: u64,
 }
 
 impl Funding {
-    /// Selects the sender's largest coins. If they do not suffice, returns their total instead.
-    pub(super) fn select(
-        sender: &Session,
-        amount: Amount,
-    ) -> Result<Result<Self, Amount>, LabError> {
-        let unspent: Vec<Value> = sender.get("listunspent", json!([0]))?;
-        let spendable = unspent.iter().filter(|entry| entry["spendable"] != false);
-        let mut utxos: Vec<_> = spendable.filter_map(Utxo::from_rpc).collect();
+    /// Selects the largest of `utxos`. If they do not suffice, returns their total instead.
+    pub(super) fn select(mut utxos: Vec<Utxo>, amount: Amount) -> Result<Self, Amount> {
         utxos.sort_by_key(|utxo| utxo.amount);
         let mut inputs = Vec::new();
         while let Some(utxo) = utxos.pop() {
@@ -149,12 +168,10 @@ impl Funding {
             // The network's minimum fee is zero, so a node can pay all that it has.
             if let Some(left) = total(&inputs).checked_sub(amount.units()) {
                 let fee = left.min(FEE_RATE * size(inputs.len(), 2));
-                return Ok(Ok(Self { inputs, fee }));
+                return Ok(Self { inputs, fee });
             }
         }
-        Ok(Err(
-            Amount::from_units(total(&inputs)).unwrap_or(Amount::MAX)
-        ))
+        Err(Amount::from_units(total(&inputs)).unwrap_or(Amount::MAX))
     }
 
     /// Returns the signed transaction in hex. The change returns to `from`.
@@ -203,13 +220,18 @@ struct Made {
 
 /// The recent payments, whose coins can be spent again.
 #[derive(Default)]
-pub(super) struct History(Mutex<VecDeque<Made>>);
+pub(super) struct History(VecDeque<Made>);
 
 impl History {
-    pub(super) fn add(&self, txid: Txid, label: Option<String>, sender: usize, funding: Funding) {
-        let mut made = lock(&self.0);
-        made.truncate(REMEMBERED - 1);
-        made.push_front(Made {
+    pub(super) fn add(
+        &mut self,
+        txid: Txid,
+        label: Option<String>,
+        sender: usize,
+        funding: Funding,
+    ) {
+        self.0.truncate(REMEMBERED - 1);
+        self.0.push_front(Made {
             txid,
             label,
             sender,
@@ -224,9 +246,9 @@ impl History {
         sender: usize,
         amount: Amount,
     ) -> Result<Funding, LabError> {
-        let made = lock(&self.0);
         let txid = payment.trim().parse().ok();
-        let Some(earlier) = made
+        let Some(earlier) = self
+            .0
             .iter()
             .find(|made| Some(made.txid) == txid || made.label.as_deref() == Some(payment))
         else {

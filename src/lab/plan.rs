@@ -11,6 +11,7 @@ use super::{LabError, NODES};
 use crate::consensus::{ChainSpec, Retarget};
 use crate::primitives::{Amount, CompactTarget};
 use crate::util::format;
+use crate::util::input::is_direction_mark;
 use crate::util::units::format_duration;
 
 /// The name of the chain on which scenarios run. Its data is deleted at each start.
@@ -86,7 +87,7 @@ pub(crate) struct Plan {
     pub(crate) mining: bool,
     /// Background payments per second.
     pub(crate) traffic: f64,
-    /// Fixes a random topology, the jitter and the traffic.
+    /// Fixes a random topology and the random choices of the traffic.
     pub(crate) seed: u64,
     /// Whether some nodes may be unable to reach others, as a strategy's private node is.
     pub(crate) allow_disconnected: bool,
@@ -201,6 +202,8 @@ pub(super) fn check_name(name: &str, earlier: &[NodePlan]) -> Result<(), LabErro
         format!("must have 1 to {MAX_NAME_LENGTH} characters")
     } else if name.chars().any(|c| c.is_control() || c == ',') || name.trim() != name {
         "must have no comma, control character or surrounding space".to_owned()
+    } else if name.chars().any(is_direction_mark) {
+        "must have no character that changes the direction of text".to_owned()
     } else if name.chars().all(|c| c.is_ascii_digit() || c == '-') {
         "would be read as node numbers".to_owned()
     } else if earlier
@@ -215,7 +218,8 @@ pub(super) fn check_name(name: &str, earlier: &[NodePlan]) -> Result<(), LabErro
     Err(LabError::invalid(format!("node name {name:?} {fault}")))
 }
 
-/// Converts one percentage per node to fractions that add up to 1.
+/// Converts one share per node to fractions that add up to 1. The shares are percentages, or
+/// fractions already.
 pub(crate) fn fractions(shares: &[Percent], nodes: usize) -> Result<Vec<f64>, LabError> {
     if shares.len() != nodes {
         return Err(LabError::invalid(format!(
@@ -225,7 +229,8 @@ pub(crate) fn fractions(shares: &[Percent], nodes: usize) -> Result<Vec<f64>, La
         )));
     }
     let sum: f64 = shares.iter().map(|share| share.0).sum();
-    if (sum - 100.0).abs() <= SHARES_TOLERANCE && shares.iter().all(|share| share.0 >= 0.0) {
+    let is_whole = |percent: f64| (percent - 100.0).abs() <= SHARES_TOLERANCE;
+    if (is_whole(sum) || is_whole(100.0 * sum)) && shares.iter().all(|share| share.0 >= 0.0) {
         return Ok(shares.iter().map(|share| share.0 / sum).collect());
     }
     let sum = (sum * 100.0).round() / 100.0;

@@ -1,20 +1,21 @@
-//! The node processes and their directories.
+//! The node processes.
 //!
 //! Each node's standard input is a pipe from the lab, and the node shuts down when that pipe
 //! closes. So no node outlives the lab, even if the lab is killed.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use std::{env, io};
 
+use super::directory::{self, LOG, node_dirs};
 use super::plan::{Plan, SCENARIO_CHAIN};
 use super::{Lab, LabError};
 use crate::consensus::ChainSpec;
 use crate::node::{DataDir, NetworkDir, read_small_file};
-use crate::os::files::create_private_dir_all;
 
 /// The prefix of the fatal error that a `quarry` process prints to standard error. The CLI writes
 /// it, and the lab uses it to find that error in a log.
@@ -22,15 +23,11 @@ pub(crate) const ERROR_PREFIX: &str = "error: ";
 
 /// Difference between the port offsets of consecutive nodes.
 const PORT_STRIDE: usize = 10;
-/// How long to wait for the lab's lock, which a lab that has just shut down may still hold.
-const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to wait for the nodes' databases to be unlocked. The nodes of a lab that was just
 /// killed need a moment to exit.
 const UNLOCK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Polling interval while waiting for a lock.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The file in a node's data directory that receives its standard error.
-const LOG: &str = "node.log";
 /// Settings that the lab must control, and that a node's own `quarry.toml` therefore cannot set.
 const CONTROLLED: [&str; 5] = ["allow-peer", "link", "hash-rate", "peer", "bootnode"];
 
@@ -46,6 +43,7 @@ pub(crate) struct Options {
 }
 
 /// Starts the nodes of one lab, whose lock it holds.
+#[derive(Clone)]
 pub(super) struct Launcher {
     lab: Lab,
     /// The directory that contains the nodes' data directories.
@@ -53,7 +51,7 @@ pub(super) struct Launcher {
     spec: ChainSpec,
     has_miners: bool,
     options: Options,
-    _lock: File,
+    _lock: Arc<File>,
 }
 
 impl Launcher {
@@ -62,10 +60,10 @@ impl Launcher {
         let is_scenario = plan.chain.name == SCENARIO_CHAIN;
         let scenario_dir = lab.path().join(SCENARIO_CHAIN);
         let launcher = Self {
-            _lock: lock(lab)?,
+            _lock: Arc::new(lab.lock()?),
             lab: lab.clone(),
             root: if is_scenario {
-                scenario_dir.clone()
+                scenario_dir
             } else {
                 lab.path()
             },
@@ -73,18 +71,25 @@ impl Launcher {
             has_miners: plan.interval().is_some(),
             options: options.clone(),
         };
-        let (own, of_scenario) = (node_dirs(&lab.path()), node_dirs(&scenario_dir));
-        let begin = Instant::now();
-        for (number, dir) in own.iter().chain(&of_scenario) {
-            launcher.wait_until_unlocked(*number, dir, begin)?;
-        }
-        let own = own.iter().filter(|_| options.fresh);
-        let of_scenario = of_scenario.iter().filter(|_| options.fresh || is_scenario);
-        for (_, dir) in own.chain(of_scenario) {
-            let action = format!("delete {}", dir.path().display());
-            fs::remove_dir_all(dir.path()).map_err(LabError::io(action))?;
+        launcher.prepare(options.fresh)?;
+        for number in 1..=plan.nodes.len() {
+            directory::check_node(&launcher.datadir(number))?;
         }
         Ok(launcher)
+    }
+
+    /// Deletes the chains and wallets of the last scenario if this is one, and with `fresh` all.
+    pub(super) fn prepare(&self, fresh: bool) -> Result<(), LabError> {
+        let scenario_dir = self.lab.path().join(SCENARIO_CHAIN);
+        let (own, of_scenario) = (node_dirs(&self.lab.path()), node_dirs(&scenario_dir));
+        let begin = Instant::now();
+        for (number, dir) in own.iter().chain(&of_scenario) {
+            self.wait_until_unlocked(*number, dir, begin)?;
+        }
+        let own = own.iter().filter(|_| fresh);
+        let of_scenario = (of_scenario.iter()).filter(|_| fresh || self.root == scenario_dir);
+        let erased = Vec::from_iter(own.chain(of_scenario).map(|(_, dir)| dir));
+        self.lab.erase_nodes(&erased)
     }
 
     /// Returns a node's data directory.
@@ -132,6 +137,7 @@ impl Launcher {
         name: &str,
     ) -> Result<(Child, Vec<&'static str>), LabError> {
         let datadir = self.datadir(number);
+        directory::check_node(&datadir)?;
         let action = format!("create directory {}", datadir.path().display());
         datadir
             .network(&self.spec)
@@ -144,8 +150,7 @@ impl Launcher {
             .map_err(LabError::io(action))?;
         let path = datadir.path().join(LOG);
         let log = File::create(&path).map_err(LabError::io(format!("write {}", path.display())))?;
-        let mut command =
-            Command::new(env::current_exe().map_err(LabError::io("find the quarry executable"))?);
+        let mut command = own_program().map_err(LabError::io("find the quarry executable"))?;
         for (name, _) in env::vars_os() {
             if name.as_encoded_bytes().starts_with(b"QUARRY_") {
                 command.env_remove(name);
@@ -210,50 +215,12 @@ pub(crate) fn fatal_error(log: &Path) -> Option<String> {
     Some(error.trim().to_owned())
 }
 
-/// Returns the `node-N` directories in `root`, with their numbers.
-fn node_dirs(root: &Path) -> Vec<(usize, DataDir)> {
-    let entries = fs::read_dir(root).into_iter().flatten().flatten();
-    let dirs = entries.filter_map(|entry| {
-        let number = entry
-            .file_name()
-            .to_str()?
-            .strip_prefix("node-")?
-            .parse()
-            .ok()?;
-        Some((number, DataDir::new(entry.path())))
-    });
-    dirs.collect()
-}
-
-/// Locks the lab against a second process. The OS releases the lock when this process exits.
-pub(super) fn lock(lab: &Lab) -> Result<File, LabError> {
-    let dir = lab.path();
-    create_private_dir_all(&dir)
-        .map_err(LabError::io(format!("create directory {}", dir.display())))?;
-    let path = dir.join("lock");
-    let file = File::create(&path).map_err(LabError::io(format!("write {}", path.display())))?;
-    let begin = Instant::now();
-    loop {
-        match file.try_lock() {
-            Ok(()) => return Ok(file),
-            Err(TryLockError::WouldBlock) if begin.elapsed() < LOCK_TIMEOUT => sleep(POLL_INTERVAL),
-            Err(TryLockError::WouldBlock) => {
-                return Err(LabError::AlreadyRunning(lab.datadir.path().to_owned()));
-            }
-            Err(TryLockError::Error(source)) => {
-                return Err(LabError::io(format!("lock {}", path.display()))(source));
-            }
-        }
-    }
-}
-
-impl Lab {
-    /// Returns true while a lab process holds the lock, which it does until its nodes have exited.
-    pub(crate) fn is_locked(&self) -> io::Result<bool> {
-        match File::open(self.path().join("lock"))?.try_lock_shared() {
-            Ok(()) => Ok(false),
-            Err(TryLockError::WouldBlock) => Ok(true),
-            Err(TryLockError::Error(error)) => Err(error),
-        }
-    }
+/// Returns a command that runs this very program, even if its file has been replaced since it
+/// started.
+fn own_program() -> io::Result<Command> {
+    let path = env::current_exe()?;
+    // A process that is started through this link is named `exe`, so it is the second choice.
+    let image = Path::new("/proc/self/exe");
+    let is_replaced = !path.exists() && image.exists();
+    Ok(Command::new(if is_replaced { image } else { &path }))
 }

@@ -25,7 +25,7 @@ pub(crate) struct Remote {
     pub(super) chain: String,
     /// The dashboard's URL, with a trailing slash.
     pub(crate) url: String,
-    pub(super) token: String,
+    pub(crate) token: String,
     /// The address on which the dashboard listens.
     #[serde(default)]
     pub(super) listen: Option<SocketAddr>,

@@ -31,7 +31,7 @@ const MAX_MESSAGE_CHARS: usize = 400;
 const MAX_LINE_CHARS: usize = 60;
 
 /// Returns true for the characters that reorder the text around them.
-const fn is_direction_mark(c: char) -> bool {
+pub(crate) const fn is_direction_mark(c: char) -> bool {
     matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 

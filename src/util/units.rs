@@ -18,6 +18,17 @@ const TIME_UNITS: [(&str, f64); 8] = [
 const BANDWIDTH_UNITS: [(&str, f64); 4] =
     [("gbit", 1e9), ("mbit", 1e6), ("kbit", 1e3), ("bit", 1.0)];
 
+/// Size units in bytes.
+const SIZE_UNITS: [(&str, f64); 7] = [
+    ("b", 1.0),
+    ("kb", 1e3),
+    ("mb", 1e6),
+    ("gb", 1e9),
+    ("kib", 1_024.0),
+    ("mib", 1_048_576.0),
+    ("gib", 1_073_741_824.0),
+];
+
 /// Parses a number and a unit, with optional space between them. Only zero needs no unit.
 fn quantity(text: &str, units: &[(&str, f64)]) -> Option<f64> {
     let text = text.trim().to_lowercase();
@@ -44,13 +55,26 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     })
 }
 
-/// Parses a bandwidth such as `1mbit` or `56kbit/s`, and returns bits per second.
+/// Parses a size such as `1MB` or `500 KiB`, and returns bytes.
+pub(crate) fn parse_size(text: &str) -> Option<u64> {
+    let bytes = quantity(text, &SIZE_UNITS).filter(|bytes| *bytes < 1e15);
+    bytes.map(|bytes| bytes.round() as u64)
+}
+
+/// Parses a bandwidth such as `1mbit`, `56kbit/s`, `10 Mbps` or `1MB/s`, and returns bits per
+/// second. In the last two forms, `b` is a bit and `B` a byte.
 pub(crate) fn parse_bandwidth(text: &str) -> Result<u64, String> {
-    let bits = quantity(text.trim().trim_end_matches("/s"), &BANDWIDTH_UNITS);
+    let trimmed = text.trim();
+    let per_second = trimmed.strip_suffix("/s").or(trimmed.strip_suffix("ps"));
+    let bits = match per_second {
+        Some(bits) if bits.ends_with('b') => quantity(bits, &SIZE_UNITS),
+        Some(bytes) if bytes.ends_with('B') => quantity(bytes, &SIZE_UNITS).map(|size| 8.0 * size),
+        _ => quantity(trimmed.trim_end_matches("/s"), &BANDWIDTH_UNITS),
+    };
     let bits = bits.filter(|bits| (1.0..1e15).contains(bits));
     bits.map(|bits| bits.round() as u64).ok_or_else(|| {
         format!(
-            "invalid bandwidth '{}': expected a positive number and a unit, such as 56kbit or 1mbit",
+            "invalid bandwidth '{}': expected a positive number and a unit, such as 56kbit, 10Mbps or 1MB/s",
             shortened(text)
         )
     })
@@ -110,11 +134,15 @@ mod tests {
             ("56 kbit/s", 56_000),
             ("1.5Gbit", 1_500_000_000),
             ("300bit", 300),
+            ("10 Mbps", 10_000_000),
+            ("56kb/s", 56_000),
+            ("1MB/s", 8_000_000),
+            ("2 KiB/s", 16_384),
         ] {
             assert_eq!(parse_bandwidth(text), Ok(bits), "{text}");
             assert_eq!(parse_bandwidth(&format_bandwidth(bits)), Ok(bits));
         }
-        for text in ["0", "0mbit", "100", "1MB", "fast"] {
+        for text in ["0", "0mbit", "100", "1MB", "1MBPS", "ps", "fast"] {
             assert!(parse_bandwidth(text).is_err(), "{text}");
         }
     }

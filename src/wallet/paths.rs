@@ -3,12 +3,16 @@
 
 use std::path::{Path, PathBuf};
 
+use super::persist::format::has_wallet_format;
+
 /// File name of the default wallet.
 const DEFAULT: &str = "wallet.json";
 /// Directory of the named wallets.
 const WALLETS_DIR: &str = "wallets";
 /// File extension of named wallets.
 const EXTENSION: &str = "json";
+/// The extensions that a wallet's journal, history and lock file add to its name.
+const COMPANIONS: [&str; 3] = ["sent", "history", "lock"];
 /// Maximum length of a wallet name, in bytes.
 const MAX_NAME: usize = 64;
 
@@ -56,6 +60,18 @@ fn is_valid_name(name: &str) -> bool {
     first.is_some_and(|byte| byte.is_ascii_alphanumeric())
         && name.len() <= MAX_NAME
         && name.bytes().all(is_allowed)
+}
+
+/// Returns the wallet file at `path` and the files that belong to it, whether these exist or not.
+/// Returns nothing if `path` is a link, or is not a wallet file.
+pub(crate) fn files_of_wallet(path: &Path) -> Vec<PathBuf> {
+    let is_file = path.symlink_metadata().is_ok_and(|found| found.is_file());
+    if !is_file || !has_wallet_format(path) {
+        return Vec::new();
+    }
+    let companions = COMPANIONS.map(|extension| path.with_added_extension(extension));
+    // The wallet comes last, so that an interrupted deletion can be repeated.
+    companions.into_iter().chain([path.to_owned()]).collect()
 }
 
 #[cfg(test)]

@@ -94,7 +94,8 @@ class Lab:
         self.control_url = status["control_url"]
         self._token = self.control_url.partition("#token=")[2]
 
-    def _request(self, path, body=None):
+    def request(self, path, body=None):
+        """Returns the JSON response of the lab's API."""
         headers = {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
         request = urllib.request.Request(self.url + path, body, headers)
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -106,8 +107,20 @@ class Lab:
 
     def act(self, **action):
         """Applies an action, such as `act(action="mine", node=1)`."""
-        return self._request("api/action", json.dumps(action).encode())
+        return self.request("api/action", json.dumps(action).encode())
 
     def nodes(self):
         """Returns the present status of each node."""
-        return self._request("api/status")["nodes"]
+        return self.request("api/status")["nodes"]
+
+    def events(self, kind):
+        """Returns the records of one type that the event log holds now."""
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        records = []
+        with direct.open(self.url + "api/events", timeout=TIMEOUT_SECONDS) as response:
+            for line in response:
+                if line.startswith(b"data:"):
+                    records += json.loads(line[len("data:") :])
+                if records and records[-1]["type"] == "clock":
+                    break
+        return [record for record in records if record["type"] == kind]

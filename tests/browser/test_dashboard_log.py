@@ -145,7 +145,7 @@ def test_tree_follows_the_tip_until_the_user_scrolls(page, log):
     expect(block(page, "b140")).to_be_in_viewport()
 
 
-def test_branch_that_fell_out_of_view_keeps_a_marker(page, log):
+def test_short_branch_of_a_long_fork_stays_in_view(page, log):
     log.start(["Alice", "Bob"])
     log.extend(1, 3)
     log.mine("short", "b3", 2, [])
@@ -155,7 +155,7 @@ def test_branch_that_fell_out_of_view_keeps_a_marker(page, log):
     expect(page.locator("h1")).to_have_text(
         "The chain has forked after block 3: branch B leads by 55 blocks."
     )
-    expect(page.get_by_text("← A: Bob at 4")).to_be_in_viewport()
+    expect(block(page, "short")).to_be_in_viewport(ratio=1)
 
 
 def test_node_that_syncs_from_before_the_known_history_is_no_fork(page, log):

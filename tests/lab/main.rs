@@ -7,6 +7,8 @@ mod bad_input;
 #[path = "../cli/support.rs"]
 mod cli;
 mod commands;
+mod files;
+mod off_script;
 mod results;
 mod scenarios;
 mod support;

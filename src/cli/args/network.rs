@@ -55,7 +55,7 @@ pub(crate) struct LabArgs {
     /// Random payments per second between the nodes [default: 1 while mining]
     #[arg(long, help_heading = NETWORK, value_name = "RATE")]
     pub(crate) traffic: Option<TrafficRate>,
-    /// Seed of a random topology, the jitter and the traffic [default: 1]
+    /// Seed of a random topology and of the traffic's random choices [default: 1]
     #[arg(long, help_heading = NETWORK, value_name = "N")]
     pub(crate) seed: Option<u64>,
     /// Do not mine continuously; use `network mine` instead [default on regtest]
@@ -75,6 +75,14 @@ pub(crate) struct LabArgs {
     /// of the nodes too [default: 127.0.0.1:7660]
     #[arg(long, env = "QUARRY_DASHBOARD_LISTEN", value_name = "IP:PORT")]
     pub(crate) dashboard_listen: Option<ListenAt>,
+    /// Host name that the dashboard accepts besides localhost and IP addresses; may be repeated
+    #[arg(
+        long,
+        env = "QUARRY_ALLOW_HOST",
+        value_name = "NAME",
+        value_delimiter = ','
+    )]
+    pub(crate) allow_host: Vec<String>,
 }
 
 /// Arguments of `network attach`.
@@ -96,14 +104,6 @@ pub(crate) struct AttachArgs {
     pub(crate) targets: Vec<Target>,
     #[command(flatten)]
     pub(crate) credentials: Credentials,
-    /// Host name that the dashboard accepts besides localhost and IP addresses; may be repeated
-    #[arg(
-        long,
-        env = "QUARRY_ALLOW_HOST",
-        value_name = "NAME",
-        value_delimiter = ','
-    )]
-    pub(crate) allow_host: Vec<String>,
     #[command(flatten)]
     pub(crate) lab: LabArgs,
 }
@@ -131,6 +131,9 @@ pub(crate) enum NetworkCommand {
         /// Groups of nodes, such as 1,2 or 3-5; the remaining nodes form one more [default: halves]
         #[arg(value_name = "GROUP", value_parser = group)]
         groups: Vec<Group>,
+        /// First mine a block for each node without coins, for a double spend [default: while mining]
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        fund: Option<bool>,
     },
     /// Restore the topology, and wait until the nodes agree
     Heal,
@@ -147,6 +150,8 @@ pub(crate) enum NetworkCommand {
     /// Pause continuous mining
     Pause,
     /// Resume continuous mining
+    // Without the aliases, these would also be prefixes of `restart`.
+    #[command(aliases = ["re", "res"])]
     Resume,
     /// Set the number of random payments per second
     Traffic {
@@ -201,6 +206,8 @@ pub(crate) enum NetworkCommand {
     },
     /// Continue a lesson with its next step
     Next,
+    /// Start the running lesson or scenario again, on a new chain
+    Restart,
     /// Stop the network and keep its chains and wallets; attached nodes keep running
     Down,
     /// Run the lab and its dashboard on nodes that are already running, such as containers

@@ -12,7 +12,6 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use crate::lab::{Lab, LabError, lock};
-use crate::os::files::create_private_dir_all;
 
 /// How long a scenario waits for the lab to finish sending controls.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -31,7 +30,14 @@ impl Lease {
     pub(crate) fn take(lab: &Lab) -> Result<Self, LabError> {
         let path = path(lab);
         let failed = || LabError::io(format!("lock {}", path.display()));
-        create_private_dir_all(&lab.path()).map_err(failed())?;
+        lab.claim()?;
+        let is_mark = |bytes: Vec<u8>| {
+            let digits = bytes.trim_ascii_end();
+            [0, 16].contains(&digits.len()) && digits.iter().all(u8::is_ascii_hexdigit)
+        };
+        if path.is_symlink() || !fs::read(&path).map_or(true, is_mark) {
+            return Err(LabError::Foreign(path));
+        }
         let file = File::options().create(true).append(true).open(&path);
         let mut file = file.map_err(failed())?;
         let begin = Instant::now();

@@ -24,7 +24,7 @@ use zeroize::Zeroizing;
 
 use super::event::Level;
 use super::links::for_each;
-use super::{Controller, Lab, LabError, lock, process};
+use super::{Controller, Lab, LabError, lock};
 use crate::util::format;
 use contact::Fault;
 use lease::Lender;
@@ -60,7 +60,7 @@ pub(crate) struct Attachment {
 pub(super) struct Finder {
     pub(super) attachment: Attachment,
     /// The lab's locks. A scenario that runs under a [`Lease`] has none.
-    locks: Option<(File, Lender)>,
+    locks: Option<Arc<(File, Lender)>>,
     /// The nodes for which a scenario has no role. Their miners are paused.
     spares: Mutex<Vec<Arc<Contact>>>,
     /// The messages of the last search, which the next one does not repeat.
@@ -94,7 +94,7 @@ fn skips_a_number<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> bool 
 impl Finder {
     /// Locks `lab`, if there is one.
     pub(super) fn new(attachment: Attachment, lab: Option<&Lab>) -> Result<Self, LabError> {
-        let locks = lab.map(|lab| Ok::<_, LabError>((process::lock(lab)?, Lender::new(lab)?)));
+        let locks = lab.map(|lab| Ok::<_, LabError>(Arc::new((lab.lock()?, Lender::new(lab)?))));
         Ok(Self {
             attachment,
             locks: locks.transpose()?,
@@ -103,11 +103,21 @@ impl Finder {
         })
     }
 
+    /// Returns a finder for the next lab of this process, which shares the locks.
+    pub(super) fn successor(&self) -> Self {
+        Self {
+            attachment: self.attachment.clone(),
+            locks: self.locks.clone(),
+            spares: Mutex::default(),
+            reported: Mutex::default(),
+        }
+    }
+
     /// Keeps scenarios of other processes out until the result is dropped. Fails with
     /// [`LabError::Lent`] if one has the nodes.
     pub(super) fn hold(&self) -> Result<Option<File>, LabError> {
         self.locks
-            .as_ref()
+            .as_deref()
             .map(|(_, lender)| lender.hold())
             .transpose()
     }
@@ -115,7 +125,7 @@ impl Finder {
     /// Returns true if a scenario has changed the nodes' controls since the last call.
     pub(super) fn has_lent(&self) -> bool {
         self.locks
-            .as_ref()
+            .as_deref()
             .is_some_and(|(_, lender)| lender.has_lent())
     }
 

@@ -13,26 +13,25 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::action::{Action, LinkChange, Outcome, Payment};
+use super::action::{Action, LinkChange, Outcome};
 use super::attach::{Attachment, Finder};
-use super::background;
-use super::event::{Event, Level, NodeState};
+use super::event::{Event, LessonStatus, Level, NodeState};
 use super::layout::{self, Layout};
 use super::links::{self, Convergence};
 use super::log::Log;
 use super::member::Member;
 use super::model::Model;
 use super::observer::Observer;
-use super::payments::{self, Funding, History};
-use super::plan::{self, Plan, format_groups};
+use super::payments::History;
+use super::plan::{self, Plan, SCENARIO_CHAIN, format_groups};
 use super::process::{Launcher, Options};
 use super::session::Session;
 use super::topology::Topology;
 use super::traffic::Traffic;
 use super::values::{Bandwidth, Delay, NodeRef};
-use super::{Lab, LabError, lock};
+use super::wallets::Wallets;
+use super::{Lab, LabError, background, directory, lock};
 use crate::node::{DataDir, raise_fd_limit};
-use crate::primitives::{Amount, BlockHash};
 use crate::util::format;
 
 /// How long the nodes may take to start and to connect, on a loaded machine.
@@ -41,7 +40,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(180);
 /// shutdown timeout.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long an action waits for its effect on connections and tips.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the start waits for the stored chains of the nodes to converge.
 const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval at which a wait checks the nodes, or whether the lab is stopping.
@@ -52,8 +51,10 @@ const FILE_DESCRIPTORS: u64 = 4_096;
 const HASHES_PER_DIFFICULTY: f64 = 4_295_032_833.0;
 /// Maximum total hash rate, about that of one core, whatever the chain's difficulty asks for.
 const MAX_HASH_RATE: f64 = 50e6;
-/// Maximum length of a payment's label, in characters.
-pub(super) const MAX_LABEL_LENGTH: usize = 80;
+/// Interval between two checks of whether the nodes respond.
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+/// How long the pages get to receive the caption that announces a restart.
+const RESTART_NOTICE: Duration = Duration::from_millis(300);
 
 /// Where a lab's nodes come from.
 enum Source {
@@ -75,9 +76,12 @@ pub(crate) struct Controller {
     /// The total hash rate that gives the planned block time.
     hash_rate: OnceLock<f64>,
     pub(super) traffic: Mutex<Traffic>,
-    payments: History,
+    /// Held during a payment, so that two payments do not select the same coin.
+    pub(super) payments: Mutex<History>,
     /// Whether a lesson waits for [`Action::Next`].
     is_waiting: AtomicBool,
+    /// Whether the lab stops because of [`Action::Restart`].
+    is_restarting: AtomicBool,
 }
 
 impl Controller {
@@ -89,8 +93,11 @@ impl Controller {
         options: &Options,
         stop: CancellationToken,
     ) -> Result<Arc<Self>, LabError> {
-        let layout = plan.layout()?;
-        let source = Source::Processes(Box::new(Launcher::new(lab, &plan, options)?));
+        let mut layout = plan.layout()?;
+        let launcher = Launcher::new(lab, &plan, options)?;
+        let is_added = |number| directory::is_added(&launcher.network_dir(number));
+        while is_added(layout.names.len() + 1) && layout.add_node(None).is_ok() {}
+        let source = Source::Processes(Box::new(launcher));
         Ok(Self::new(plan, layout, source, stop))
     }
 
@@ -105,6 +112,23 @@ impl Controller {
         let layout = plan.layout_for(&[None], Topology::Mesh)?;
         let source = Source::Attached(Box::new(Finder::new(attachment, lab)?));
         Ok(Self::new(plan, layout, source, stop))
+    }
+
+    /// If this lab has been shut down for [`Action::Restart`], returns the one that replaces it.
+    /// The lab's directory stays locked in between.
+    pub(crate) fn successor(&self, stop: CancellationToken) -> Result<Option<Arc<Self>>, LabError> {
+        if !self.is_restarting.load(Ordering::SeqCst) || stop.is_cancelled() {
+            return Ok(None);
+        }
+        let source = match &self.source {
+            Source::Processes(launcher) => {
+                launcher.prepare(false)?;
+                Source::Processes(launcher.clone())
+            }
+            Source::Attached(finder) => Source::Attached(Box::new(finder.successor())),
+        };
+        let layout = self.plan.layout()?;
+        Ok(Some(Self::new(self.plan.clone(), layout, source, stop)))
     }
 
     fn new(plan: Plan, layout: Layout, source: Source, stop: CancellationToken) -> Arc<Self> {
@@ -128,8 +152,9 @@ impl Controller {
             layout: Mutex::new(layout),
             hash_rate: OnceLock::new(),
             traffic: Mutex::new(Traffic::new(plan.chain.clone(), plan.seed)),
-            payments: History::default(),
+            payments: Mutex::default(),
             is_waiting: AtomicBool::new(false),
+            is_restarting: AtomicBool::new(false),
             plan,
         })
     }
@@ -140,6 +165,7 @@ impl Controller {
             Some(finder) => self.attach_first_nodes(finder)?,
             None => {
                 let names = lock(&self.layout).names.clone();
+                self.report_earlier_nodes(names.len());
                 for name in &names {
                     self.start_member(&self.add_member(name))?;
                 }
@@ -179,6 +205,7 @@ impl Controller {
             ("maintenance", background::maintain as fn(&Self)),
             ("traffic", background::send_traffic),
             ("search", background::find_nodes),
+            ("probes", Self::watch_responsiveness),
         ] {
             let controller = Arc::clone(self);
             let spawned = thread::Builder::new()
@@ -187,6 +214,34 @@ impl Controller {
             spawned.map_err(LabError::io("start a thread"))?;
         }
         Ok(())
+    }
+
+    /// Says which nodes that an earlier lab added are among the `count` that start, and which not.
+    fn report_earlier_nodes(&self, count: usize) {
+        let Source::Processes(launcher) = &self.source else {
+            return;
+        };
+        let beyond_plan = self.plan.nodes.len() + 1..=*super::NODES.end() as usize;
+        let (returned, absent): (Vec<_>, Vec<_>) = beyond_plan
+            .filter(|number| directory::is_added(&launcher.network_dir(*number)))
+            .partition(|number| *number <= count);
+        if !returned.is_empty() {
+            let nodes = format_groups(&[returned]);
+            let text = format!("nodes that were added earlier start too: {nodes}");
+            self.log.note(Level::Info, text);
+        }
+        if let Some(&last) = absent.last() {
+            let nodes = format_groups(&[absent]);
+            let text =
+                format!("nodes that were added earlier start only with --nodes {last}: {nodes}");
+            self.log.note(Level::Info, text);
+        }
+    }
+
+    fn watch_responsiveness(&self) {
+        while !self.is_attached() && self.wait_until(PROBE_INTERVAL, |_| false).is_ok() {
+            links::for_each(&self.members(), Member::check_responsiveness);
+        }
     }
 
     /// Shuts down all nodes gracefully, and kills those that miss the timeout. Attached nodes get
@@ -259,6 +314,20 @@ impl Controller {
     /// Returns true if the nodes run without the lab.
     pub(crate) fn is_attached(&self) -> bool {
         self.finder().is_some()
+    }
+
+    /// Returns true if the lab plays a scenario, which must get exactly the blocks that it asks for.
+    pub(super) fn has_scenario(&self) -> bool {
+        self.finder()
+            .map_or(self.plan.chain.name == SCENARIO_CHAIN, |finder| {
+                finder.attachment.is_scenario
+            })
+    }
+
+    /// Returns the sets of running nodes that the links let reach each other.
+    pub(super) fn sides(&self) -> Vec<Vec<usize>> {
+        let running = self.sessions();
+        lock(&self.layout).components(running.iter().map(|session| session.number))
     }
 
     /// Returns true while a scenario in another process controls the nodes.
@@ -404,17 +473,36 @@ impl Controller {
         Ok(found.unwrap_or(Convergence::Pending))
     }
 
-    /// Logs a caption and waits for [`Action::Next`].
-    pub(crate) fn wait_for_next(&self, caption: Event) -> Result<(), LabError> {
+    /// Enables [`Action::Next`], once.
+    pub(super) fn expect_next(&self) {
         self.is_waiting.store(true, Ordering::SeqCst);
-        self.log.push(caption);
-        while self.is_waiting.load(Ordering::SeqCst) {
-            if self.stop.is_cancelled() {
-                return Err(LabError::Stopping);
-            }
-            sleep(POLL_INTERVAL);
+    }
+
+    /// Returns true from [`Self::expect_next`] until that action arrives.
+    pub(super) fn is_waiting_for_next(&self) -> bool {
+        self.is_waiting.load(Ordering::SeqCst)
+    }
+
+    fn restart(&self) -> Result<Outcome, LabError> {
+        if !self.has_scenario() {
+            return Err(LabError::invalid(
+                "there is no lesson to restart: the network was started without --scenario",
+            ));
         }
-        Ok(())
+        if !self.is_restarting.swap(true, Ordering::SeqCst) {
+            self.log.push(Event::Caption {
+                title: "The lesson starts again".to_owned(),
+                text: "The lab is setting its nodes up for the first step.".to_owned(),
+                step: 0,
+                steps: 0,
+                waiting: false,
+                focus: None,
+                status: Some(LessonStatus::Restarting),
+            });
+            sleep(RESTART_NOTICE);
+            self.stop.cancel();
+        }
+        Ok(Outcome::done("the lesson starts again"))
     }
 
     /// Changes the layout, logs the difference, and makes the running nodes follow.
@@ -446,20 +534,20 @@ impl Controller {
         errors
             .into_iter()
             .map(|error| self.notice_exit(error))
-            .find(|error| !matches!(error, LabError::NodeDown(_)))
+            .find(|error| !matches!(error, LabError::NodeDown(_) | LabError::NodeUnresponsive(_)))
             .map_or(Ok(result), Err)
     }
 
-    /// Replaces the RPC error of a node that is stopping or has exited by [`LabError::NodeDown`].
+    /// Replaces the RPC error of a node that is stopping, has exited or is frozen by one that says
+    /// so.
     fn notice_exit(&self, error: LabError) -> LabError {
-        let has_gone = |node: usize| {
-            self.member(&node.into())
-                .is_ok_and(|member| !member.is_running())
+        let LabError::Rpc { node, .. } = error else {
+            return error;
         };
-        match error {
-            LabError::Rpc { node, .. } if has_gone(node) => LabError::NodeDown(node),
-            other => other,
-        }
+        let member = self.member(&node.into()).ok();
+        let gone = member.filter(|member| !member.is_running());
+        gone.and_then(|member| member.session().err())
+            .unwrap_or(error)
     }
 
     /// Sends the running nodes the controls that they lack.
@@ -502,7 +590,7 @@ impl Controller {
         if let Some(verb) = action.process_verb().filter(|_| self.is_attached()) {
             return Err(LabError::Unavailable(verb));
         }
-        if *action != (Action::Down {}) {
+        if !matches!(action, Action::Down {} | Action::Restart {}) {
             if self.is_lent() {
                 return Err(LabError::Lent);
             }
@@ -520,17 +608,19 @@ impl Controller {
     }
 
     fn perform(&self, action: &Action) -> Result<Outcome, LabError> {
+        let wallets = Wallets::new(self);
         match action {
-            Action::Cut { groups } => self.cut(groups),
+            Action::Cut { groups, fund } => self.cut(groups, *fund),
             Action::Heal {} => self.heal(),
             Action::Link(change) => self.link(change),
             Action::Shares { shares } => {
                 self.require_miners()?;
-                self.change(|layout| {
+                let fractions = self.change(|layout| {
                     layout.shares = plan::fractions(shares, layout.names.len())?;
-                    Ok(())
+                    Ok(layout.shares.clone())
                 })?;
-                let shares: Vec<_> = shares.iter().map(|share| format!("{share} %")).collect();
+                let percent = |fraction: &f64| format!("{} %", (fraction * 1e4).round() / 100.0);
+                let shares: Vec<_> = fractions.iter().map(percent).collect();
                 Ok(Outcome::done(format!("hash shares: {}", shares.join(", "))))
             }
             Action::Mining { on } => {
@@ -551,15 +641,22 @@ impl Controller {
                     format::count(rate, "transaction")
                 )))
             }
-            Action::Mine { node, count } => self.mine(&*self.member(node)?.session()?, count.get()),
-            Action::Fund { node } => self.fund(&*self.member(node)?.session()?),
-            Action::Pay(payment) => self.pay(payment),
+            Action::Mine { node, count } => {
+                wallets.mine(&*self.member(node)?.session()?, count.get())
+            }
+            Action::Fund { node } => wallets.fund(&*self.member(node)?.session()?),
+            Action::Pay(payment) => wallets.pay(payment),
             Action::Add {} => {
                 let member = self.change(|layout| {
                     let number = layout.add_node(None)?;
                     let member = self.add_member(&layout.names[number - 1]);
                     self.start_member(&member).map(|()| member)
                 })?;
+                if let Source::Processes(launcher) = &self.source
+                    && !self.has_scenario()
+                {
+                    directory::mark_added(&launcher.network_dir(member.number))?;
+                }
                 self.join(&member, "added")
             }
             Action::Start { node } => {
@@ -573,7 +670,9 @@ impl Controller {
                 Ok(Outcome::done("next step"))
             }
             Action::Next {} => Err(LabError::invalid("no lesson is waiting for its next step")),
+            Action::Restart {} => self.restart(),
             Action::Down {} => {
+                self.is_restarting.store(false, Ordering::SeqCst);
                 self.stop.cancel();
                 Ok(Outcome::done(if self.is_attached() {
                     "the lab has stopped; the nodes keep running"
@@ -603,13 +702,13 @@ impl Controller {
         })
     }
 
-    fn cut(&self, groups: &[Vec<NodeRef>]) -> Result<Outcome, LabError> {
+    fn cut(&self, groups: &[Vec<NodeRef>], fund: Option<bool>) -> Result<Outcome, LabError> {
         let running: Vec<_> = self
             .sessions()
             .iter()
             .map(|session| session.number)
             .collect();
-        let mut groups = self.change(|layout| {
+        let partition = |layout: &mut Layout| {
             if !groups.is_empty() {
                 layout.cut(groups)?;
             } else if running.len() > 1 {
@@ -629,13 +728,29 @@ impl Controller {
                 )));
             }
             Ok(layout.groups.clone())
-        })?;
+        };
+        // A partition that is impossible must not mine anything.
+        let mut trial = lock(&self.layout).clone();
+        partition(&mut trial)?;
+        let funded = if fund.unwrap_or(trial.mining && !self.has_scenario()) {
+            Wallets::new(self).fund_before_split()?
+        } else {
+            Vec::new()
+        };
+        let mut groups = self.change(partition)?;
         self.wait_for_links(SETTLE_TIMEOUT)?;
         for group in groups
             .iter_mut()
             .filter(|group| group.iter().any(|node| running.contains(node)))
         {
             group.retain(|node| running.contains(node));
+        }
+        if !funded.is_empty() {
+            let nodes = format_groups(&[funded]);
+            let text = format!(
+                "before the split, the lab mined a block for each node without coins, so that every side knows them: {nodes}"
+            );
+            self.log.note(Level::Info, text);
         }
         Ok(Outcome::done(format!(
             "cut: nodes {}",
@@ -689,7 +804,7 @@ impl Controller {
 
     fn end(&self, node: &NodeRef, kill: bool) -> Result<Outcome, LabError> {
         let member = self.member(node)?;
-        member.dismiss(kill)?;
+        let is_killed = member.dismiss(kill)?;
         let is_down = |model: &Model| {
             model
                 .node(member.number)
@@ -698,126 +813,11 @@ impl Controller {
         if !self.wait_until(STOP_TIMEOUT, is_down)? {
             return Err(LabError::Timeout(format!("node {} to exit", member.number)));
         }
-        let verb = if kill { "killed" } else { "stopped" };
+        let verb = if is_killed { "killed" } else { "stopped" };
         Ok(Outcome::done(format!(
             "{verb} node {} ({})",
             member.number, member.name
         )))
-    }
-
-    fn wallet_address(&self, session: &Session) -> Result<String, LabError> {
-        let address = payments::wallet_address(session)?;
-        self.observer
-            .add_address(address.clone(), session.number, false);
-        Ok(address)
-    }
-
-    fn mine(&self, session: &Session, count: u32) -> Result<Outcome, LabError> {
-        let node = session.number;
-        let found = |model: &Model| model.node(node).map_or(0, |node| node.blocks_found);
-        let before = self.log.model(found);
-        let blocks = payments::mine(session, count, &self.wallet_address(session)?)?;
-        // The user's next status shows these blocks, unless the lab has missed their events.
-        let logged = before + blocks.len() as u64;
-        let is_at_tip =
-            |model: &Model| model.mining || model.node(node).map(|node| &node.tip) == blocks.last();
-        self.wait_until(Duration::from_secs(2), |model| {
-            found(model) >= logged && is_at_tip(model)
-        })?;
-        let tip = blocks.last().map(BlockHash::to_string).unwrap_or_default();
-        let done = format!(
-            "node {node} mined {}, tip {}",
-            format::count(blocks.len(), "block"),
-            format::tail(&tip)
-        );
-        Ok(Outcome {
-            blocks,
-            ..Outcome::done(done)
-        })
-    }
-
-    fn fund(&self, session: &Session) -> Result<Outcome, LabError> {
-        let outcome = self.mine(session, self.plan.chain.coinbase_maturity)?;
-        self.wait_for_convergence(SETTLE_TIMEOUT)?;
-        Ok(outcome)
-    }
-
-    /// Selects coins for a payment. A sender that one block reward would help mines it first.
-    fn funding(&self, sender: &Session, amount: Amount) -> Result<Funding, LabError> {
-        let too_poor = |balance: Amount| {
-            LabError::invalid(format!(
-                "node {} has {balance} coins and cannot pay {amount}; let it mine more blocks first",
-                sender.number
-            ))
-        };
-        let balance = match Funding::select(sender, amount)? {
-            Ok(funding) => return Ok(funding),
-            Err(balance) => balance,
-        };
-        let height: u32 = sender.get("getblockcount", json!([]))?;
-        if balance
-            .checked_add(self.plan.chain.subsidy_at(height + 1))
-            .is_some_and(|sum| sum < amount)
-        {
-            return Err(too_poor(balance));
-        }
-        let mined = self.fund(sender)?;
-        let text = format!(
-            "node {} had too few coins for a payment, and mined {}",
-            sender.number,
-            format::count(mined.blocks.len(), "block")
-        );
-        self.log.note(Level::Info, text);
-        Funding::select(sender, amount)?.map_err(too_poor)
-    }
-
-    fn pay(&self, payment: &Payment) -> Result<Outcome, LabError> {
-        let session = |node| self.member(node)?.session();
-        let (sender, recipient) = (session(&payment.from)?, session(&payment.to)?);
-        let relay = session(payment.via.as_ref().unwrap_or(&payment.from))?;
-        let (from, to, amount, label) = (
-            sender.number,
-            recipient.number,
-            payment.amount.0,
-            &payment.label,
-        );
-        if label
-            .as_ref()
-            .is_some_and(|label| label.chars().count() > MAX_LABEL_LENGTH)
-        {
-            return Err(LabError::invalid(format!(
-                "a label has at most {MAX_LABEL_LENGTH} characters"
-            )));
-        }
-        let rival = payment
-            .double_spend
-            .as_ref()
-            .map(|earlier| self.payments.funding_of_rival(earlier, from, amount));
-        let rival = rival.transpose()?;
-        let addresses = [
-            self.wallet_address(&sender)?,
-            self.wallet_address(&recipient)?,
-        ];
-        let funding = rival.map_or_else(|| self.funding(&sender, amount), Ok)?;
-        let hex = funding.sign(
-            &sender,
-            &self.plan.chain,
-            [&addresses[0], &addresses[1]],
-            amount,
-        )?;
-        let txid = relay.get("sendrawtransaction", json!([hex]))?;
-        self.payments.add(txid, label.clone(), from, funding);
-        self.log.push(Event::Payment {
-            txid,
-            from,
-            to,
-            amount: amount.to_decimal_string8(),
-            label: label.clone(),
-        });
-        Ok(Outcome {
-            txid: Some(txid),
-            ..Outcome::done(format!("node {from} paid {amount} to node {to}"))
-        })
     }
 
     fn set_traffic(&self, rate: f64) -> Result<(), LabError> {

@@ -42,6 +42,7 @@ const OWN: &[(&str, &str)] = embed!("assets/":
     "story.js",
     "stream.js",
     "timeline.js",
+    "topology-labels.js",
     "topology.css",
     "topology.js",
     "transaction-panel.js",

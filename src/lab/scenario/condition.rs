@@ -34,6 +34,8 @@ pub(super) enum Metric {
     Seen,
     Trials,
     SuccessRate,
+    Peers,
+    Reachable,
 }
 
 /// Whether a metric takes an argument.
@@ -47,10 +49,19 @@ pub(super) enum Need {
 impl Metric {
     pub(super) const fn node(self) -> Need {
         match self {
-            Self::Share | Self::Revenue | Self::Confirmations => Need::Always,
+            Self::Share | Self::Revenue | Self::Confirmations | Self::Peers | Self::Reachable => {
+                Need::Always
+            }
             Self::Height | Self::Blocks | Self::Reorgs | Self::DeepestReorg | Self::Seen => {
                 Need::Optional
             }
+            _ => Need::Never,
+        }
+    }
+
+    pub(super) const fn peer(self) -> Need {
+        match self {
+            Self::Reachable => Need::Optional,
             _ => Need::Never,
         }
     }
@@ -98,9 +109,17 @@ impl Metric {
                     .count()
             }
             Self::Trials => seen.trials,
+            Self::Peers => seen.network.node(node?)?.peers.len(),
+            Self::Reachable => reachable(seen, node?).len(),
         };
         Some(count as f64)
     }
+}
+
+/// The running nodes that `node` can reach, with itself. A node that is down reaches none.
+fn reachable(seen: &Observations, node: usize) -> Vec<usize> {
+    let mut parts = seen.network.components().into_iter();
+    parts.find(|part| part.contains(&node)).unwrap_or_default()
 }
 
 /// Bounds on a metric, both inclusive.
@@ -109,6 +128,8 @@ pub(super) struct Condition {
     pub(super) metric: Metric,
     /// A node's number and name.
     pub(super) node: Option<(usize, String)>,
+    /// The only node that [`Metric::Reachable`] counts, with its name.
+    pub(super) peer: Option<(usize, String)>,
     /// A payment's label.
     pub(super) payment: Option<String>,
     pub(super) min: Option<f64>,
@@ -120,14 +141,18 @@ impl Condition {
         Self {
             metric,
             node: None,
+            peer: None,
             payment: None,
             min: Some(min.into()),
             max: None,
         }
     }
 
-    fn measure(&self, seen: &Observations) -> Option<f64> {
+    pub(super) fn measure(&self, seen: &Observations) -> Option<f64> {
         let node = self.node.as_ref().map(|(number, _)| *number);
+        if let Some((peer, _)) = &self.peer {
+            return Some(reachable(seen, node?).contains(peer).into());
+        }
         self.metric.measure(seen, node, self.payment.as_deref())
     }
 
@@ -157,6 +182,9 @@ impl Display for Condition {
             (Some(payment), None) => write!(f, " of '{payment}'")?,
             (None, Some((_, node))) => write!(f, " of {node}")?,
             (None, None) => {}
+        }
+        if let Some((_, peer)) = &self.peer {
+            write!(f, " to {peer}")?;
         }
         match (self.min, self.max) {
             (Some(min), Some(max)) if min == max => write!(f, " = {min}"),

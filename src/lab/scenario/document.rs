@@ -8,7 +8,16 @@ use std::time::Duration;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::util::{input, units};
+use super::syntax;
+use crate::util::{format, units};
+
+/// Maximum nesting of lists and tables. A valid scenario needs five levels, and thousands would
+/// overflow the stack.
+const MAX_DEPTH: usize = 16;
+/// Maximum length of a key, of which each element of a list has a copy.
+const MAX_KEY_BYTES: usize = 200;
+/// Maximum total length of the strings that replace parameters, which bounds a scenario's memory.
+const MAX_SUBSTITUTED_BYTES: usize = 1 << 20;
 
 /// Where a value was written.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,18 +69,27 @@ impl Value {
     /// Parses a whole file.
     pub(super) fn parse(source: &str) -> Parsed<Self> {
         let table = DeTable::parse(source).map_err(|error| {
-            let offset = error.span().map_or(0, |span| span.start);
-            let start = source[..source.floor_char_boundary(offset)].rfind('\n').map_or(0, |at| at + 1);
-let line = source[start..].lines().next().unwrap_or_default();
-let hint = line.chars().find(|c| is_pasted(*c)).map(|c| format!("; the line has the character U+{:04X}, so retype its spaces and quotation marks", u32::from(c)));
-Origin::File(offset).problem(format!("{}{}", error.message(), hint.unwrap_or_default()))
+            let offset = source.floor_char_boundary(error.span().map_or(0, |span| span.start));
+            Origin::File(offset).problem(syntax::explain(source, offset, error.message()))
         })?;
         let root = Spanned::new(0..0, DeValue::Table(table.into_inner()));
-        Self::convert("", 0, &root)
+        Self::convert("", 0, &root, 0)
     }
 
-    fn convert(key: &str, key_offset: usize, value: &Spanned<DeValue<'_>>) -> Parsed<Self> {
+    fn convert(
+        key: &str,
+        key_offset: usize,
+        value: &Spanned<DeValue<'_>>,
+        depth: usize,
+    ) -> Parsed<Self> {
         let origin = Origin::File(value.span().start);
+        if key.len() > MAX_KEY_BYTES {
+            let message = format!("a key has at most {MAX_KEY_BYTES} bytes");
+            return Err(Origin::File(key_offset).problem(message));
+        }
+        if depth > MAX_DEPTH {
+            return Err(origin.problem(format!("`{key}` is nested too deeply")));
+        }
         let too_large = || origin.problem(format!("`{key}` is too large"));
         let data = match value.get_ref() {
             DeValue::String(text) => Data::Text(text.to_string()),
@@ -90,14 +108,14 @@ Origin::File(offset).problem(format!("{}{}", error.message(), hint.unwrap_or_def
             DeValue::Array(items) => {
                 let items = items
                     .iter()
-                    .map(|item| Self::convert(key, key_offset, item));
+                    .map(|item| Self::convert(key, key_offset, item, depth + 1));
                 Data::List(items.collect::<Parsed<_>>()?)
             }
             DeValue::Table(table) => {
                 let mut entries: Vec<_> = table.iter().collect();
                 entries.sort_by_key(|(key, _)| key.span().start);
                 let convert = |(key, value): (&Spanned<toml::de::DeString<'_>>, _)| {
-                    Self::convert(key.get_ref(), key.span().start, value)
+                    Self::convert(key.get_ref(), key.span().start, value, depth + 1)
                 };
                 Data::Table(entries.into_iter().map(convert).collect::<Parsed<_>>()?)
             }
@@ -146,12 +164,21 @@ Origin::File(offset).problem(format!("{}{}", error.message(), hint.unwrap_or_def
     }
 
     /// Replaces every string of the form `"$name"` with that parameter, and removes the names that
-    /// it meets from `unused`.
+    /// it meets from `unused`. Each parameter must be a single value.
     pub(super) fn substitute(&mut self, parameters: &[Self], unused: &mut Vec<Self>) -> Parsed<()> {
+        self.substitute_counting(parameters, unused, &mut 0)
+    }
+
+    fn substitute_counting(
+        &mut self,
+        parameters: &[Self],
+        unused: &mut Vec<Self>,
+        bytes: &mut usize,
+    ) -> Parsed<()> {
         match &mut self.data {
             Data::List(items) | Data::Table(items) => items
                 .iter_mut()
-                .try_for_each(|item| item.substitute(parameters, unused)),
+                .try_for_each(|item| item.substitute_counting(parameters, unused, bytes)),
             Data::Text(text) => {
                 let Some(name) = text.strip_prefix('$').filter(|name| is_identifier(name)) else {
                     return Ok(());
@@ -160,6 +187,16 @@ Origin::File(offset).problem(format!("{}{}", error.message(), hint.unwrap_or_def
                     let message = format!("there is no `{name}` in [parameters]");
                     return Err(self.origin.problem(message));
                 };
+                if let Data::Text(text) = &parameter.data {
+                    *bytes += text.len();
+                }
+                if *bytes > MAX_SUBSTITUTED_BYTES {
+                    let limit = format::count(MAX_SUBSTITUTED_BYTES, "byte");
+                    let message = format!(
+                        "`{name}` is too long to be used so often: the parameters may add {limit} to a file"
+                    );
+                    return Err(self.origin.problem(message));
+                }
                 unused.retain(|other| other.key != parameter.key);
                 self.data = parameter.data.clone();
                 self.origin = parameter.origin.clone();
@@ -193,6 +230,19 @@ Origin::File(offset).problem(format!("{}{}", error.message(), hint.unwrap_or_def
             Data::Text(text) => Ok(text),
             _ => Err(self.expected("a string in quotation marks")),
         }
+    }
+
+    /// A name from a fixed set, in lower case.
+    pub(super) fn keyword(&self) -> Parsed<String> {
+        Ok(self.text()?.trim().to_lowercase())
+    }
+
+    /// A number of bytes, with or without a unit.
+    pub(super) fn size(&self) -> Parsed<u32> {
+        let with_unit = self.text().ok().and_then(units::parse_size);
+        let bytes = with_unit.and_then(|bytes| bytes.try_into().ok());
+        (bytes.or_else(|| self.integer(0..=u32::MAX).ok()))
+            .ok_or_else(|| self.expected("a number of bytes, such as 1000000 or \"1MB\""))
     }
 
     /// A string or a number, read as the same value is on the command line.
@@ -287,11 +337,6 @@ Origin::File(offset).problem(format!("{}{}", error.message(), hint.unwrap_or_def
             ))),
         }
     }
-}
-
-/// Whether a character looks like TOML syntax, or like nothing, but comes from a formatted text.
-fn is_pasted(c: char) -> bool {
-    !c.is_ascii() && (c.is_whitespace() || input::is_invisible(c) || "“”„‘’".contains(c))
 }
 
 fn is_identifier(name: &str) -> bool {

@@ -2,8 +2,9 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `document`, `network`, `timeline` | read and validate the file |
+//! | `document`, `syntax`, `network`, `timeline` | read and validate the file |
 //! | `player` | plays the timeline on a running lab |
+//! | `lesson` | what an audience sees: the captions, and why one is missing |
 //! | `observations`, `tree`, `condition` | what has happened so far, and conditions on it |
 //! | `strategy`, `attacker` | mining strategies, and the transfer of their blocks |
 //! | `experiment` | headless runs, sweeps and repeats |
@@ -12,10 +13,12 @@ mod attacker;
 pub(super) mod condition;
 mod document;
 pub(crate) mod experiment;
+mod lesson;
 mod network;
 pub(super) mod observations;
 mod player;
 pub(super) mod strategy;
+mod syntax;
 #[cfg(test)]
 mod tests;
 pub(super) mod timeline;
@@ -261,10 +264,7 @@ impl Scenario {
         }
         if let Err(error) = player.play() {
             if !controller.stop_token().is_cancelled() {
-                log.note(
-                    Level::Warning,
-                    format!("the scenario cannot go on: {error}"),
-                );
+                player.report_failure(&error);
             }
             return;
         }
@@ -287,6 +287,10 @@ fn resolve_parameters(
     overrides: &[(String, String)],
 ) -> Parsed<serde_json::Map<String, serde_json::Value>> {
     let declared = document.entry("parameters")?.entries()?.to_vec();
+    let mut reported = serde_json::Map::new();
+    for parameter in &declared {
+        reported.insert(parameter.key.clone(), scalar(parameter)?);
+    }
     // A parameter that nothing uses would make a sweep silently measure the same thing again.
     let mut unused = declared.clone();
     document.clone().substitute(&declared, &mut unused)?;
@@ -296,10 +300,6 @@ fn resolve_parameters(
     {
         let remedy = format!("write \"${key}\" where its value belongs");
         return Err(key_origin.problem(format!("parameter `{key}` is not used; {remedy}")));
-    }
-    let mut reported = serde_json::Map::new();
-    for parameter in &declared {
-        reported.insert(parameter.key.clone(), scalar(parameter)?);
     }
     for (flag_key, text) in overrides {
         let (section, key) = locate(flag_key, &declared).ok_or_else(|| {

@@ -231,13 +231,13 @@ fn strategy(node: Table<'_>) -> Parsed<Option<(Kind, &Value)>> {
         None => Ok(()),
     };
     let value = node.get("strategy");
-    let name = value.map(Value::text).transpose()?;
-    let (Some(value), Some(name)) = (value, name.filter(|name| *name != "honest")) else {
+    let name = value.map(Value::keyword).transpose()?;
+    let (Some(value), Some(name)) = (value, name.filter(|name| name != "honest")) else {
         reject(&["peers", "confirmations", "give_up"], "a `strategy`")?;
         return Ok(None);
     };
     let depth = |value: &Value| value.integer(1..=MAX_DEPTH);
-    let kind = match name {
+    let kind = match name.as_str() {
         "race" => Kind::Race {
             confirmations: depth(node.required("confirmations")?)?,
             give_up: node.read("give_up", depth)?.unwrap_or(DEFAULT_GIVE_UP),
@@ -288,7 +288,7 @@ fn chain(root: Table<'_>, block_time: Duration) -> Parsed<crate::consensus::Chai
             "subsidy" => parameters.subsidy = value.parsed::<Coins>()?.0,
             "halving_interval" => parameters.halving_interval = value.integer(1..=u32::MAX)?,
             "maturity" => parameters.maturity = value.integer(0..=u32::MAX)?,
-            _ => parameters.max_block_size = value.integer(0..=u32::MAX)?,
+            _ => parameters.max_block_size = value.size()?,
         }
         // The limits depend on each other, so a later value can make an earlier one valid.
         if was_valid {

@@ -12,6 +12,7 @@ use serde_json::json;
 use super::Scenario;
 use super::attacker::Attacker;
 use super::condition::{Check, Condition, Metric};
+use super::lesson::{Activity, Lesson};
 use super::observations::{MAX_BLOCKS, Observations};
 use super::strategy::Trial;
 use super::timeline::{Caption, Step};
@@ -50,6 +51,10 @@ pub(super) struct Player<'a> {
     reader: Reader,
     /// `None` if the scenario is played for an audience.
     recorder: Option<&'a mut dyn Recorder>,
+    /// Set if there is an audience, and the scenario has captions.
+    lesson: Option<Lesson<'a>>,
+    /// What the player waits for between two captions.
+    activity: Option<Activity<'a>>,
     attacker: Option<Attacker<'a>>,
     pub(super) seen: Observations,
     pub(super) load: Load,
@@ -63,6 +68,10 @@ pub(super) struct Player<'a> {
     probes: usize,
 }
 
+fn count_captions(steps: &[Step]) -> usize {
+    steps.iter().filter(|step| step.caption.is_some()).count()
+}
+
 impl<'a> Player<'a> {
     pub(super) fn new(
         scenario: &'a Scenario,
@@ -70,11 +79,15 @@ impl<'a> Player<'a> {
         recorder: Option<&'a mut dyn Recorder>,
     ) -> Self {
         let role = scenario.attacker.as_ref();
+        let captions = count_captions(&scenario.steps);
+        let has_lesson = recorder.is_none() && captions > 0;
         Self {
             scenario,
             controller,
             reader: controller.log().subscribe(),
             recorder,
+            lesson: has_lesson.then(|| Lesson::new(controller.log(), captions)),
+            activity: None,
             attacker: role.map(|role| Attacker::new(role, controller)),
             seen: Observations::new(role.map(|role| role.node)),
             load: Load::default(),
@@ -114,6 +127,8 @@ impl<'a> Player<'a> {
                 Ok(true) => self.done = number,
                 Ok(false) => break,
                 Err(LabError::Stopping) => return Err(LabError::Stopping),
+                // An audience counts the captions, not the steps of the file.
+                Err(error) if self.lesson.is_some() => return Err(error),
                 Err(error) => return Err(LabError::invalid(format!("step {number}: {error}"))),
             }
         }
@@ -121,6 +136,9 @@ impl<'a> Player<'a> {
             self.wait(0.0, &[], true)?;
         }
         let skipped = &scenario.steps[self.done..];
+        if let Some(lesson) = self.lesson.as_mut().filter(|_| !skipped.is_empty()) {
+            lesson.stop(&LabError::invalid("the scenario has reached its [end]"));
+        }
         if !skipped.is_empty() {
             let text = format!(
                 "the run ended before its last {}",
@@ -139,17 +157,36 @@ impl<'a> Player<'a> {
                 }),
         );
         self.finish()?;
-        self.checks.extend(
-            scenario
-                .assertions
-                .iter()
-                .map(|assert| assert.check(&self.seen)),
-        );
+        if !self.ends_with_caption() {
+            let assertions = scenario.assertions.iter();
+            (self.checks).extend(assertions.map(|assert| assert.check(&self.seen)));
+        }
         Ok(())
     }
 
+    /// Returns true if an audience sees a caption last, which then says how the scenario has ended.
+    fn ends_with_caption(&self) -> bool {
+        let last = self.scenario.steps.last();
+        self.lesson.is_some()
+            && !self.scenario.end.is_set()
+            && self.attacker.is_none()
+            && last.is_some_and(|step| step.caption.is_some())
+    }
+
+    /// Informs the audience of the error that has ended the scenario.
+    pub(super) fn report_failure(&mut self, error: &LabError) {
+        if !self
+            .lesson
+            .as_mut()
+            .is_some_and(|lesson| lesson.stop(error))
+        {
+            let text = format!("the scenario cannot go on: {error}");
+            self.controller.log().note(Level::Warning, text);
+        }
+    }
+
     /// Returns false if the run ended first.
-    fn step(&mut self, step: &Step) -> Result<bool, LabError> {
+    fn step(&mut self, step: &'a Step) -> Result<bool, LabError> {
         let time = step
             .at
             .as_secs_f64()
@@ -158,12 +195,19 @@ impl<'a> Player<'a> {
             return Ok(false);
         }
         if let Some(action) = &step.action {
+            self.activity = Some(Activity::Action(action));
             self.apply(action)?;
         }
-        self.checks
-            .extend(step.assert.as_ref().map(|assert| assert.check(&self.seen)));
-        if let Some(caption) = &step.caption {
-            self.show(caption)?;
+        self.activity = None;
+        match &step.caption {
+            Some(caption) if self.lesson.is_some() => self.teach(caption)?,
+            caption => {
+                let checks = step.assert.iter().map(|assert| assert.check(&self.seen));
+                self.checks.extend(checks);
+                if let Some(caption) = caption {
+                    self.log_caption(caption);
+                }
+            }
         }
         Ok(true)
     }
@@ -178,32 +222,55 @@ impl<'a> Player<'a> {
         self.catch_up()
     }
 
-    fn show(&mut self, caption: &Caption) -> Result<(), LabError> {
-        let count = |steps: &[Step]| steps.iter().filter(|step| step.caption.is_some()).count();
-        let (step, steps) = (
-            count(&self.scenario.steps[..=self.done]),
-            count(&self.scenario.steps),
-        );
-        let focus = caption
-            .focus
-            .as_ref()
-            .and_then(|label| self.seen.labels.get(label).copied());
-        let event = |waiting| Event::Caption {
+    /// Logs the caption of a run without an audience.
+    fn log_caption(&self, caption: &Caption) {
+        if let Some(claim) = caption.claims.iter().find(|claim| !claim.holds(&self.seen)) {
+            let (title, check) = (&caption.title, claim.check(&self.seen));
+            let text = format!("the caption '{title}' is not true of this run: {check}");
+            self.controller.log().note(Level::Warning, text);
+        }
+        let label = caption.focus.as_ref();
+        self.controller.log().push(Event::Caption {
             title: caption.title.clone(),
             text: caption.text.clone(),
-            step,
-            steps,
-            waiting,
-            focus,
+            step: count_captions(&self.scenario.steps[..=self.done]),
+            steps: count_captions(&self.scenario.steps),
+            waiting: false,
+            focus: label.and_then(|label| self.seen.labels.get(label).copied()),
+            status: None,
+        });
+    }
+
+    /// Shows a caption to the audience, while its claims hold, and waits for Next.
+    fn teach(&mut self, caption: &'a Caption) -> Result<(), LabError> {
+        let (controller, scenario) = (self.controller, self.scenario);
+        let is_last = self.done + 1 == scenario.steps.len();
+        let is_ending = is_last && self.ends_with_caption();
+        let claims = if is_ending && caption.claims.is_empty() {
+            &scenario.assertions
+        } else {
+            &caption.claims
         };
-        let controller = self.controller;
-        let is_last = self.done + 1 == self.scenario.steps.len();
-        if self.recorder.is_none() && !is_last {
-            let before = controller.log().now();
-            self.meanwhile(|| controller.wait_for_next(event(true)))?;
-            self.paused += controller.log().now() - before;
+        let before = controller.log().now();
+        if !is_last {
+            controller.expect_next();
         }
-        controller.log().push(event(false));
+        if let Some(lesson) = &mut self.lesson {
+            lesson.advance(caption, claims);
+        }
+        while let Some(lesson) = &mut self.lesson {
+            if !is_last && !controller.is_waiting_for_next() {
+                lesson.leave();
+                break;
+            }
+            // The audience can still bring the ending about by hand, unless the run has to go on.
+            let holds = lesson.present(&self.seen, !is_last);
+            if is_last && (holds || !is_ending && lesson.has_reported()) {
+                break;
+            }
+            self.pump(TICK)?;
+        }
+        self.paused += controller.log().now() - before;
         Ok(())
     }
 
@@ -279,11 +346,12 @@ impl<'a> Player<'a> {
     fn wait(
         &mut self,
         time: f64,
-        conditions: &[Condition],
+        conditions: &'a [Condition],
         for_end: bool,
     ) -> Result<bool, LabError> {
         let end = &self.scenario.end;
         self.last_change = Instant::now();
+        let pause = Activity::Pause((time - self.time()).ceil() as u64);
         loop {
             let is_due = self.time() >= time;
             let unmet = conditions
@@ -295,8 +363,9 @@ impl<'a> Player<'a> {
             if end.is_set() && self.fraction() >= 1.0 {
                 return Ok(false);
             }
+            self.activity = unmet.map(Activity::Until);
             if !is_due {
-                self.last_change = Instant::now();
+                (self.last_change, self.activity) = (Instant::now(), Some(pause));
             }
             let is_stalled = self.last_change.elapsed() > STALL_TIMEOUT
                 && !self.controller.log().model(|model| {
@@ -346,6 +415,9 @@ impl<'a> Player<'a> {
             };
             self.handle(&record)?;
             (count, timeout) = (count + 1, Duration::ZERO);
+        }
+        if let (Some(lesson), Some(activity)) = (&mut self.lesson, self.activity) {
+            lesson.explain(activity, &self.seen);
         }
         if self.last_probe.elapsed() >= PROBE_INTERVAL {
             self.last_probe = Instant::now();

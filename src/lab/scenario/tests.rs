@@ -308,3 +308,77 @@ fn two_spellings_of_one_setting_are_rejected() {
             .starts_with("--set latency=20ms: another")
     );
 }
+
+#[test]
+fn usual_ways_to_write_a_value_are_accepted() {
+    let text = "[network]\nnodes = 3\nbandwidth = '10 Mbps'\n[chain]\nmax_block_size = '1MB'\n\
+        [[node]]\n[[node]]\nstrategy = 'Selfish'\n[[step]]\naction = 'Mine'\nnode = 1\n\
+        until = { metric = 'Tips', min = 1 }\n[[step]]\naction = 'shares'\nshares = [0.6, 0.3, 0.1]";
+    let scenario = load(text, &[]).unwrap();
+    assert_eq!(scenario.plan.link.bandwidth, Some(10_000_000));
+    assert_eq!(scenario.plan.chain.max_block_size, 1_000_000);
+    assert_eq!(scenario.attacker.unwrap().kind, Kind::Selfish);
+}
+
+#[test]
+fn syntax_error_shows_the_corrected_line() {
+    for (typed, corrected) in [
+        ("share = 0,3", "share = 0.3"),
+        ("share = .3  # a third", "share = 0.3  # a third"),
+        ("share = 30 %", "share = \"30 %\""),
+        ("latency = 100ms", "latency = \"100ms\""),
+        ("block_time = 0,5s", "block_time = \"0.5s\""),
+        ("blocks = 1,000", "blocks = 1000"),
+        ("mining = False", "mining = false"),
+        ("shares = 60, 40", "shares = [60, 40]"),
+        ("name = Zoë", "name = \"Zoë\""),
+        (
+            "until = { metric = tips, min = 1 }",
+            "until = { metric = \"tips\", min = 1 }",
+        ),
+    ] {
+        let error = load(&format!("[[node]]\r\n{typed}\r\n"), &[]).unwrap_err();
+        assert!(error.ends_with(&format!("write: {corrected}")), "{error}");
+    }
+}
+
+#[test]
+fn file_that_would_exhaust_memory_or_the_stack_is_rejected() {
+    let uses = |count| format!("title = [{}]\n[parameters]\n", "'$a',".repeat(count));
+    let nested = format!("{{{}a=", "a.".repeat(78)).repeat(79);
+    for (text, expected) in [
+        (
+            format!("{}a = [{}]", uses(5_000), "1,".repeat(12_000)),
+            "a single value",
+        ),
+        (
+            format!("{}a = '{}'", uses(25_000), "x".repeat(125_000)),
+            "too long to be used so often",
+        ),
+        (
+            format!("{} = [{}]", "k".repeat(120_000), "1,".repeat(60_000)),
+            "a key has at most",
+        ),
+        (
+            format!("title={nested}1{}", "}".repeat(79)),
+            "nested too deeply",
+        ),
+    ] {
+        // As large as the stack of the main thread, on which files are read.
+        let reader = std::thread::Builder::new().stack_size(8 << 20);
+        let loaded = reader.spawn(move || load(&text, &[])).unwrap().join();
+        let error = loaded.unwrap().unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn text_that_reverses_its_surroundings_is_rejected() {
+    for text in [
+        "[[node]]\nname = \"a\\u202Eb\"",
+        "[[step]]\naction = 'pay'\nfrom = 1\nto = 2\namount = 1\nlabel = \"a\\u2067b\"",
+    ] {
+        let error = load(&format!("{text}{END}"), &[]).unwrap_err();
+        assert!(error.contains("changes the direction of text"), "{error}");
+    }
+}

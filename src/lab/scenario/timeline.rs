@@ -9,22 +9,22 @@ use std::time::Duration;
 
 use super::attacker::Role;
 use super::condition::{Condition, Metric, Need};
-use super::document::{Parsed, Table, Value};
+use super::document::{Data, Parsed, Table, Value};
 use super::network::{DEFAULT_BLOCK_TIME, LINK_KEYS, Names};
 use super::observations::MAX_BLOCKS;
 use super::strategy::Kind;
 use crate::lab::action::Payment;
-use crate::lab::controller::MAX_LABEL_LENGTH;
 use crate::lab::layout::Layout;
+use crate::lab::payments::check_label;
 use crate::lab::plan::{self, Plan};
 use crate::lab::values::NodeRef;
 use crate::lab::{Action, LabError};
 
 pub(super) const END_KEYS: [&str; 4] = ["time", "height", "blocks", "trials"];
-const STEP_KEYS: [&str; 9] = [
-    "at", "after", "height", "until", "action", "assert", "title", "text", "focus",
+const STEP_KEYS: [&str; 10] = [
+    "at", "after", "height", "until", "action", "assert", "title", "text", "focus", "holds",
 ];
-const CONDITION_KEYS: [&str; 6] = ["metric", "node", "payment", "min", "max", "equals"];
+const CONDITION_KEYS: [&str; 7] = ["metric", "node", "peer", "payment", "min", "max", "equals"];
 
 /// Each action and its keys.
 const ACTIONS: [(&str, &[&str]); 13] = [
@@ -68,6 +68,8 @@ pub(super) struct Caption {
     pub(super) text: String,
     /// The label of the payment to show.
     pub(super) focus: Option<String>,
+    /// What must be true while an audience sees it: its `holds`, and its step's `assert`.
+    pub(super) claims: Vec<Condition>,
 }
 
 /// A run ends at the first of these limits or, without any, after its last step.
@@ -172,7 +174,7 @@ impl DryRun<'_> {
         let own_keys = name.map(|name| {
             let found = ACTIONS
                 .iter()
-                .find(|(known, _)| name.text().ok() == Some(known));
+                .find(|(known, _)| name.keyword().is_ok_and(|name| name == *known));
             let all = || format!("one of {}", ACTIONS.map(|(known, _)| known).join(", "));
             found
                 .map(|(_, keys)| *keys)
@@ -206,13 +208,16 @@ impl DryRun<'_> {
     }
 
     fn caption(&self, step: Table<'_>) -> Parsed<Option<Caption>> {
-        if ["title", "text", "focus"]
+        if ["title", "text", "focus", "holds"]
             .iter()
             .all(|key| step.get(key).is_none())
         {
             return Ok(None);
         }
+        let holds = step.read("holds", |holds| self.conditions(holds))?;
+        let assert = step.read("assert", |assert| self.condition(assert))?;
         Ok(Some(Caption {
+            claims: holds.into_iter().flatten().chain(assert).collect(),
             title: step.required("title")?.text()?.to_owned(),
             text: step
                 .read("text", Value::text)?
@@ -243,7 +248,7 @@ impl DryRun<'_> {
 
     fn action(&mut self, name: &Value, step: Table<'_>) -> Parsed<Action> {
         let failed = |key| move |error: LabError| step.get(key).unwrap_or(name).invalid(error);
-        Ok(match name.text()? {
+        Ok(match name.keyword()?.as_str() {
             "cut" => {
                 let group = |group: &Value| -> Parsed<Vec<_>> {
                     let nodes = group
@@ -263,7 +268,7 @@ impl DryRun<'_> {
                     &groups
                 };
                 self.layout.cut(checked).map_err(failed("groups"))?;
-                Action::Cut { groups }
+                Action::Cut { groups, fund: None }
             }
             "heal" => Action::Heal {},
             "link" => {
@@ -337,12 +342,15 @@ impl DryRun<'_> {
                 }
             }
         })?;
-        let label = step.read("label", |value| match value.text()? {
-            label if label.chars().count() > MAX_LABEL_LENGTH => {
-                Err(value.expected(format!("at most {MAX_LABEL_LENGTH} characters long")))
+        let label = step.read("label", |value| {
+            let label = value.text()?;
+            check_label(label).map_err(|error| value.invalid(error))?;
+            match self.labels.insert(label.to_owned(), from) {
+                None => Ok(label.to_owned()),
+                Some(_) => {
+                    Err(value.invalid(format!("an earlier payment has the label {label:?}")))
+                }
             }
-            label if self.labels.insert(label.to_owned(), from).is_none() => Ok(label.to_owned()),
-            label => Err(value.invalid(format!("an earlier payment has the label {label:?}"))),
         })?;
         Ok(Payment {
             from: from.into(),
@@ -366,6 +374,14 @@ impl DryRun<'_> {
         }
     }
 
+    /// One condition, or a list of them.
+    fn conditions(&self, value: &Value) -> Parsed<Vec<Condition>> {
+        match &value.data {
+            Data::List(items) => items.iter().map(|item| self.condition(item)).collect(),
+            _ => Ok(vec![self.condition(value)?]),
+        }
+    }
+
     fn condition(&self, value: &Value) -> Parsed<Condition> {
         let table = value.table(&CONDITION_KEYS)?;
         let name = table.required("metric")?;
@@ -375,14 +391,19 @@ impl DryRun<'_> {
                 <Metric as strum::VariantNames>::VARIANTS.join(", ")
             )
         };
-        let metric: Metric = name.text()?.parse().map_err(|_| name.expected(all()))?;
+        let metric: Metric = name.keyword()?.parse().map_err(|_| name.expected(all()))?;
         self.check_strategy(metric, name)?;
         let argument = |key, need| match (need, table.get(key)) {
             (Need::Always, _) => table.required(key).map(Some),
             (Need::Never, Some(value)) => Err(value.invalid(format!("{metric} takes no {key}"))),
             (_, value) => Ok(value),
         };
-        let node = argument("node", metric.node())?.map(|node| self.names().node(node));
+        let named = |value: &Value| -> Parsed<_> {
+            let node = self.names().node(value)?;
+            Ok((node, self.layout.names[node - 1].clone()))
+        };
+        let node = argument("node", metric.node())?.map(named);
+        let peer = argument("peer", metric.peer())?.map(named);
         let payment = argument("payment", metric.payment())?.map(|label| self.label(label));
         let bound = |value: &Value| match metric {
             Metric::MeanInterval | Metric::MedianDelay => Ok(value.duration()?.as_secs_f64()),
@@ -406,7 +427,8 @@ impl DryRun<'_> {
         };
         Ok(Condition {
             metric,
-            node: (node.transpose()?).map(|node| (node, self.layout.names[node - 1].clone())),
+            node: node.transpose()?,
+            peer: peer.transpose()?,
             payment: payment.transpose()?,
             min,
             max,

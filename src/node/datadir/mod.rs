@@ -19,6 +19,7 @@
 //! ```
 
 pub(super) mod ephemeral;
+mod erase;
 pub(super) mod lock;
 pub(super) mod offline;
 pub(super) mod open;

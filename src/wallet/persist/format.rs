@@ -132,6 +132,16 @@ pub(crate) struct Header {
     id: PubkeyHash,
 }
 
+/// Returns true if the file says that it is a wallet, of any version. The secrets are not kept.
+pub(crate) fn has_wallet_format(path: &std::path::Path) -> bool {
+    #[derive(Deserialize)]
+    struct Named {
+        format: String,
+    }
+    let bytes = zeroize::Zeroizing::new(std::fs::read(path).unwrap_or_default());
+    serde_json::from_slice(&bytes).is_ok_and(|named: Named| named.format == FORMAT)
+}
+
 impl WalletFile {
     /// Creates a file with no secret or addresses. The caller sets `phrase`, `encryption` or
     /// `watch_only`.

@@ -11,7 +11,6 @@ use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::passphrase::rpc_password;
 use crate::consensus::{ChainSpec, Retarget};
 use crate::lab::attach::{Attachment, Target};
-use crate::lab::dashboard::Access;
 use crate::lab::plan::{self, Plan};
 use crate::util::input::clean;
 
@@ -20,12 +19,17 @@ const TOKEN_VARIABLE: &str = "QUARRY_DASHBOARD_TOKEN";
 const DETACH_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn run(context: &Context, network: &NetworkArgs, args: &AttachArgs) -> CliResult {
-    // A variable sets the dashboard's address on both sides of the word.
+    // A variable sets the dashboard's address or host names on both sides of the word.
     let unused = LabArgs {
         dashboard_listen: network
             .lab
             .dashboard_listen
             .filter(|_| args.lab.dashboard_listen.is_some()),
+        allow_host: if args.lab.allow_host.is_empty() {
+            Vec::new()
+        } else {
+            network.lab.allow_host.clone()
+        },
         ..LabArgs::default()
     };
     if network.fresh || network.lab != unused {
@@ -47,14 +51,7 @@ pub(super) fn run(context: &Context, network: &NetworkArgs, args: &AttachArgs) -
         }
         None => plan(context, flags, args.targets.len())?,
     };
-    let access = Access {
-        token: token()?,
-        hosts: args
-            .allow_host
-            .iter()
-            .map(|name| clean(name).to_owned())
-            .collect(),
-    };
+    let token = token()?;
     let attachment = Attachment {
         timeout: flags.detach.then_some(DETACH_TIMEOUT),
         is_scenario: scenario.is_some(),
@@ -68,7 +65,7 @@ pub(super) fn run(context: &Context, network: &NetworkArgs, args: &AttachArgs) -
         flags,
         plan,
         scenario,
-        Nodes::Attached(attachment, access),
+        Nodes::Attached(attachment, token),
     )
 }
 

@@ -55,7 +55,8 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
 /// Returns the action that a subcommand sends, if it sends one.
 fn action(command: &NetworkCommand) -> Option<Action> {
     Some(match command {
-        NetworkCommand::Cut { groups } => Action::Cut {
+        NetworkCommand::Cut { groups, fund } => Action::Cut {
+            fund: *fund,
             groups: groups.iter().map(|group| group.0.clone()).collect(),
         },
         NetworkCommand::Heal => Action::Heal {},
@@ -90,6 +91,7 @@ fn action(command: &NetworkCommand) -> Option<Action> {
         NetworkCommand::Kill { node } => Action::Kill { node: node.clone() },
         NetworkCommand::Start { node } => Action::Start { node: node.clone() },
         NetworkCommand::Next => Action::Next {},
+        NetworkCommand::Restart => Action::Restart {},
         NetworkCommand::Down => Action::Down {},
         _ => return None,
     })

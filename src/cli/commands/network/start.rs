@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::thread::{self, sleep};
 use std::time::Duration;
 
+use tokio::net::TcpListener;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
@@ -30,7 +31,8 @@ use crate::lab::remote::Remote;
 use crate::lab::scenario::Scenario;
 use crate::lab::topology::Topology;
 use crate::lab::{Action, Controller, LabError, Options, fatal_error};
-use crate::os::files::{Readers, create_private_dir_all, write_atomic};
+use crate::os::files::{Readers, write_atomic};
+use crate::util::input::clean;
 use crate::util::units::format_duration;
 
 const DEFAULT_NODES: usize = 3;
@@ -47,10 +49,9 @@ const DETACHED: &str = "QUARRY_NETWORK_DETACHED";
 /// Where the nodes of a network come from.
 pub(super) enum Nodes {
     /// The lab starts them. With `fresh`, it first deletes those of earlier labs.
-    Started {
-        fresh: bool,
-    },
-    Attached(Attachment, Access),
+    Started { fresh: bool },
+    /// They run already. The dashboard may have a fixed token.
+    Attached(Attachment, Option<String>),
 }
 
 pub(super) fn run(context: &Context, args: &NetworkArgs) -> CliResult {
@@ -180,8 +181,12 @@ async fn run_in_foreground(
     let listener = Dashboard::bind(args.dashboard_listen.unwrap_or_default())
         .await
         .map_err(explain)?;
+    // The port stays bound while a lesson restarts, so that pages and commands wait for it.
+    let listener = listener
+        .into_std()
+        .or_fail_to("keep the dashboard's port")?;
     let lab = context.lab();
-    let (controller, access) = match nodes {
+    let (controller, token) = match nodes {
         Nodes::Started { fresh } => {
             let options = Options {
                 free_ports: args.dashboard_listen.is_some_and(|at| at.port == Some(0)),
@@ -189,39 +194,62 @@ async fn run_in_foreground(
                 log_level: context.settings.log_level.clone(),
             };
             (
-                Controller::start(&lab, plan, &options, stop),
-                Access::default(),
+                Controller::start(&lab, plan, &options, stop.child_token()),
+                None,
             )
         }
-        Nodes::Attached(attachment, access) => (
-            Controller::attach(Some(&lab), plan, attachment, stop),
-            access,
+        Nodes::Attached(attachment, token) => (
+            Controller::attach(Some(&lab), plan, attachment, stop.child_token()),
+            token,
         ),
     };
-    let controller = controller.map_err(explain)?;
-    let dashboard = Dashboard::serve(&lab, &controller, listener, access).map_err(explain)?;
+    let mut controller = controller.map_err(explain)?;
+    let serve = |controller: &Arc<Controller>, token| {
+        let hosts = args.allow_host.iter().map(|name| clean(name).to_owned());
+        let access = Access {
+            token,
+            hosts: hosts.collect(),
+        };
+        let listener = listener.try_clone().and_then(TcpListener::from_std);
+        let listener = listener.or_fail_to("keep the dashboard's port")?;
+        Dashboard::serve(&lab, controller, listener, access).map_err(explain)
+    };
+    let mut dashboard = serve(&controller, token)?;
+    let remote = dashboard.remote.clone();
     if args.open && !args.detach {
-        open_browser(context, &dashboard.remote);
+        open_browser(context, &remote);
     }
-    let result = supervise(
-        context,
-        &controller,
-        scenario,
-        &dashboard.remote,
-        screen.as_deref(),
-    )
-    .await;
-    if let Some(screen) = &screen {
-        screen.set_status("Stopping…".to_owned());
+    let screen = screen.as_deref();
+    loop {
+        let result = supervise(context, &controller, scenario.clone(), &remote, screen).await;
+        if let Some(screen) = screen {
+            screen.set_status("Stopping…".to_owned());
+        }
+        // The lab stays locked until `controller` is dropped, after the dashboard has closed.
+        let (nodes, stop) = (Arc::clone(&controller), stop.child_token());
+        let ended = spawn_blocking(move || {
+            let stopped = nodes.shutdown();
+            // The nodes of a lesson that restarts are deleted, however they have ended.
+            match nodes.successor(stop)? {
+                None => stopped.map(|()| None),
+                successor => Ok(successor),
+            }
+        });
+        match (result, ended.await.or_fail_to("wait for the nodes")?) {
+            (Ok(()), Ok(Some(successor))) => {
+                controller = successor;
+                dashboard = serve(&controller, Some(remote.token.clone()))?;
+            }
+            (result, ended) => {
+                drop(listener);
+                dashboard.close().await;
+                if let Some(screen) = screen {
+                    screen.clear_status();
+                }
+                return result.and(ended.map(drop).or_fail());
+            }
+        }
     }
-    // The lab stays locked until `controller` is dropped, after the dashboard has closed.
-    let nodes = Arc::clone(&controller);
-    let stopped = spawn_blocking(move || nodes.shutdown()).await;
-    dashboard.close().await;
-    if let Some(screen) = &screen {
-        screen.clear_status();
-    }
-    result.and(stopped.or_fail_to("wait for the nodes")?.or_fail())
 }
 
 /// Brings the lab up and displays it, until it is stopped or all of its nodes have exited.
@@ -268,9 +296,13 @@ async fn supervise(
 /// Applies the action of a key on its own thread, so that `q` still works while it runs.
 fn press(controller: &Arc<Controller>, key: char) {
     let action = match key {
-        'c' => Action::Cut { groups: Vec::new() },
+        'c' => Action::Cut {
+            groups: Vec::new(),
+            fund: None,
+        },
         'h' => Action::Heal {},
         'n' => Action::Next {},
+        'r' => Action::Restart {},
         _ => return,
     };
     let controller = Arc::clone(controller);
@@ -286,16 +318,19 @@ fn press(controller: &Arc<Controller>, key: char) {
 fn detach(context: &Context, args: &LabArgs, nodes: &Nodes) -> CliResult {
     let lab = context.lab();
     // Check first, because the running network is writing to the log.
-    if lab.find(None).is_ok() {
+    if matches!(
+        lab.find(None),
+        Ok(_) | Err(LabError::Remote(_) | LabError::Timeout(_))
+    ) {
         return Err(explain(
             context,
             LabError::AlreadyRunning(context.datadir.path().to_owned()),
         ));
     }
-    let path = lab.path().join("lab.log");
+    lab.claim().map_err(|error| explain(context, error))?;
+    let path = lab.log_file();
     // Only the user may read the log, because it can hold the token.
-    let log = create_private_dir_all(&lab.path())
-        .and_then(|()| write_atomic(&path, b"", Readers::Owner))
+    let log = write_atomic(&path, b"", Readers::Owner)
         .and_then(|()| File::options().append(true).open(&path))
         .or_fail_to(format_args!("write {}", path.display()))?;
     let mut command = Command::new(env::current_exe().or_fail_to("find the quarry executable")?);

@@ -11,7 +11,7 @@ use crate::cli::context::Context;
 use crate::cli::error::CliResult;
 use crate::cli::term::screen::{self, Screen};
 use crate::lab::Controller;
-use crate::lab::event::{Event, Level, NodeState, Record};
+use crate::lab::event::{Event, LessonStatus, Level, NodeState, Record};
 use crate::lab::model::Model;
 use crate::lab::plan::format_groups;
 use crate::lab::remote::Remote;
@@ -92,7 +92,7 @@ impl<'a> View<'a> {
                 reason,
                 ..
             } if *state != NodeState::Starting => {
-                if let Some(reason) = reason {
+                if let Some(reason) = reason.as_ref().filter(|_| *state == NodeState::Failed) {
                     self.message(&format!("node {node} has failed: {reason}"));
                 }
                 self.print_node(*node, 0)?;
@@ -129,14 +129,20 @@ impl<'a> View<'a> {
                 step,
                 steps,
                 waiting,
+                status,
                 ..
-            } if *waiting || step == steps => {
-                let next = if *waiting && self.screen.is_some() {
-                    " (n continues)"
-                } else {
-                    ""
+            } if *waiting || step == steps || status.is_some() => {
+                let next = match (self.screen, waiting, status) {
+                    (None, ..) | (_, _, Some(LessonStatus::Restarting)) | (_, false, None) => "",
+                    (_, true, None) => " (n continues)",
+                    (_, true, Some(_)) => " (n continues, r restarts)",
+                    (_, false, Some(_)) => " (r restarts)",
                 };
-                self.message(&format!("{step}/{steps} {title}: {text}{next}"));
+                let progress = match step {
+                    0 => String::new(),
+                    _ => format!("{step}/{steps} "),
+                };
+                self.message(&format!("{progress}{title}: {text}{next}"));
             }
             Event::Note {
                 level: Level::Info,

@@ -6,6 +6,8 @@ import { clock, count, list, names } from "./words.js";
 
 /**
  * @typedef {import("./view.js").View} View
+ * @typedef {import("./snapshot.js").Snapshot} Snapshot
+ * @typedef {import("./model.js").Block} Block
  * @typedef {{state: keyof typeof LOOKS, title: string, reason: string}} Summary
  */
 
@@ -22,23 +24,87 @@ const LOOKS = /** @type {const} */ ({
 const REORG_SECONDS = 3;
 /** It also stays until this many further blocks have been found. */
 const REORG_BLOCKS = 2;
+/** A block that some nodes still lack after this many seconds becomes the headline. */
+const LATE_SECONDS = 1.5;
+
+/** @param {unknown[]} subjects */
+const be = (subjects) => (subjects.length === 1 ? "is" : "are");
+
+/**
+ * Returns a sentence for each reason why nodes are missing, after a space.
+ * @param {Snapshot} snapshot
+ */
+function absences({ nodes }) {
+  const reasons = {
+    down: nodes.filter(({ state }) => state === "stopped" || state === "failed"),
+    "not responding": nodes.filter(({ state }) => state === "unresponsive"),
+    starting: nodes.filter(({ state }) => state === "starting"),
+  };
+  return Object.entries(reasons)
+    .map(([reason, absent]) => (absent.length ? ` ${names(absent)} ${be(absent)} ${reason}.` : ""))
+    .join("");
+}
 
 /** @param {View} view @returns {Summary} */
 function fork({ snapshot }) {
-  const [first, second] = [...snapshot.branches].sort((a, b) => b.tip.height - a.tip.height);
+  const { branches, parts } = snapshot;
+  const [first, second] = [...branches].sort((a, b) => b.tip.height - a.tip.height);
   const lead = first.tip.height - second.tip.height;
   const where = snapshot.forkPoint ? ` after block ${snapshot.forkPoint.height}` : "";
   const race = lead
     ? `branch ${first.letter} leads by ${count(lead, "block")}`
     : `branches ${first.letter} and ${second.letter} are tied`;
-  let reason = "Each node keeps the branch that it saw first, until another has more work.";
-  if (snapshot.groups.length) {
-    reason = "The sides cannot hear each other. Once they can, the branch with the most work wins.";
-  } else if (lead) {
-    reason = `${names(second.nodes)} will switch on receiving the branch with more work.`;
+
+  // Two branches compete now only where nodes that follow them can reach each other.
+  const contests = parts.map((part) =>
+    branches
+      .map(({ letter, nodes }) => ({
+        letter,
+        nodes: nodes.filter((node) => part.includes(node)),
+      }))
+      .filter(({ nodes }) => nodes.length)
+      .map((side) => ({
+        ...side,
+        height: Math.max(...side.nodes.map(heightOf)),
+      }))
+      .sort((a, b) => b.height - a.height),
+  );
+  const [ahead, behind] = contests.find((contest) => contest.length > 1) ?? [];
+  let reason =
+    "The sides cannot hear each other. Once they can, the branch with the most work wins.";
+  if (behind) {
+    reason =
+      ahead.height > behind.height
+        ? `${names(behind.nodes)} will switch on receiving the branch with more work.`
+        : "Each node keeps the branch that it saw first, until another has more work.";
+    if (parts.length > 1) {
+      const letters = list([ahead.letter, behind.letter].sort());
+      reason = `The network is split, and branches ${letters} compete on one side. ${reason}`;
+    }
   }
-  return { state: "forked", title: `The chain has forked${where}: ${race}.`, reason };
+  const title = `The chain has forked${where}: ${race}.`;
+  return { state: "forked", title, reason: reason + absences(snapshot) };
 }
+
+/** @param {View} view @param {Block} tip @returns {Summary} */
+function split({ snapshot }, tip) {
+  const [, ...smaller] = snapshot.parts;
+  const behind = snapshot.parts.filter((part) => part.every((node) => node.tip !== tip)).flat();
+  const cutOff = smaller.flat();
+  const reason = behind.length
+    ? `${names(behind)} cannot receive block ${tip.height}. A block found on that side will start a fork.`
+    : "It will fork as soon as two sides have each found a block.";
+  return {
+    state: "split",
+    title: snapshot.groups.length
+      ? "The network is split, but the chain has not forked yet."
+      : `${names(cutOff)} ${be(cutOff)} cut off, but the chain has not forked yet.`,
+    reason: reason + absences(snapshot),
+  };
+}
+
+/** @param {import("./snapshot.js").LabNode} node */
+const heightOf = (node) => node.tip?.height ?? 0;
 
 /** @param {View} view @returns {Summary | undefined} */
 function recentReorg({ snapshot, story, model }) {
@@ -56,8 +122,8 @@ function recentReorg({ snapshot, story, model }) {
   const who = list([...new Set(last.nodes)].sort((a, b) => a - b).map((node) => model.name(node)));
   return {
     state: "reorg",
-    title: `Reorg: ${who} abandoned ${count(disconnected, "block")}.`,
-    reason: `A branch with more work replaced everything after block ${fork_height}. All nodes follow one chain again.`,
+    title: `Reorg: ${who} abandoned ${count(disconnected, "block")}.${absences(snapshot)}`,
+    reason: `A branch with more work replaced everything after block ${fork_height}. All running nodes follow one chain again.`,
   };
 }
 
@@ -65,6 +131,8 @@ function recentReorg({ snapshot, story, model }) {
 function summarize(view) {
   const { snapshot, model } = view;
   const { nodes, running, tip } = snapshot;
+  if (model.caption.at(view.t)?.status === "restarting")
+    return { state: "waiting", title: "The lab is restarting…", reason: "" };
   if (view.connection === "gone" && view.t === Infinity) {
     const kept = nodes.length ? "This is its last known state. " : "";
     return {
@@ -91,38 +159,29 @@ function summarize(view) {
     return { state: "gone", title: "No node is running.", reason };
   }
   if (snapshot.branches.length > 1) return fork(view);
+  if (snapshot.parts.length > 1) return split(view, tip);
 
-  const atTip = snapshot.tips.get(tip) ?? [];
-  if (snapshot.groups.length) {
-    const sides = new Set(atTip.map((node) => node.side));
-    const behind = running.filter((node) => !sides.has(node.side));
+  const behind = running.filter((node) => node.tip !== tip);
+  const reach = `has reached ${running.length - behind.length} of ${running.length} nodes`;
+  if (behind.length && Math.min(snapshot.t, model.now) - tip.t > LATE_SECONDS) {
     return {
-      state: "split",
-      title: "The network is split, but the chain has not forked yet.",
-      reason: behind.length
-        ? `${names(behind)} cannot receive block ${tip.height}. A block found on that side will start a fork.`
-        : "It will fork as soon as two sides have each found a block.",
+      state: "waiting",
+      title: `Block ${tip.height} ${reach}.${absences(snapshot)}`,
+      reason: `${names(behind)} ${be(behind)} connected, and still waiting for it.`,
     };
   }
-
-  const down = nodes.filter((node) => node.state === "stopped" || node.state === "failed");
   const all =
     running.length === 1
       ? `${running[0].name} is`
-      : `All ${running.length}${down.length ? " running" : ""} nodes are`;
+      : `All ${running.length}${running.length < nodes.length ? " running" : ""} nodes are`;
   const found = tip.miner
     ? `${model.name(tip.miner)} found block ${tip.height}`
     : `The latest block is ${tip.height}`;
-  const reach =
-    atTip.length === running.length
-      ? "every node has it"
-      : `it has reached ${atTip.length} of ${running.length} nodes`;
-  const missing = down.length ? ` ${names(down)} ${down.length === 1 ? "is" : "are"} down.` : "";
   return (
     recentReorg(view) ?? {
       state: "agreed",
-      title: `${all} on one chain.${missing}`,
-      reason: `${found}, and ${reach}.`,
+      title: `${all} on one chain.${absences(snapshot)}`,
+      reason: `${found}, and ${behind.length ? `it ${reach}` : "every node has it"}.`,
     }
   );
 }

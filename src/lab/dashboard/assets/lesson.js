@@ -1,4 +1,4 @@
-// The caption of a guided lesson, with its Next button.
+// The caption of a guided lesson, with its Next and Restart buttons.
 
 import { h, render } from "./dom.js";
 import { icon } from "./widgets.js";
@@ -13,20 +13,37 @@ export function drawLesson(container, view) {
   const caption = view.model.caption.at(view.t);
   container.hidden = !caption || caption === closed;
   if (!caption) return;
-  const { step, steps, waiting, focus } = caption;
-  if (opened !== `${step} ${focus}`) {
+  const { step, steps, waiting, focus, status } = caption;
+  container.dataset.status = status ?? "";
+  if (status === "restarting") opened = "";
+  else if (!status && opened !== `${step} ${focus}`) {
     opened = `${step} ${focus}`;
     if (focus) view.show({ kind: "transaction", id: focus });
   }
 
-  const isOver = step === steps && !waiting;
+  const isOver = step === steps && !waiting && !status;
   // `disabled` would take the keyboard focus away between two steps.
   const isReady = waiting && view.canControl;
   const next = h(
     "button.button.primary",
-    { "aria-disabled": String(!isReady), onclick: () => isReady && view.act({ action: "next" }) },
+    {
+      key: "next",
+      "aria-disabled": String(!isReady),
+      onclick: () => isReady && view.act({ action: "next" }),
+    },
     waiting ? "Next" : "Working…",
   );
+  const hasNext = waiting || status === "pending" || (!status && !isOver);
+  const restart = h(
+    "button.button",
+    {
+      key: "restart",
+      disabled: !view.canControl,
+      onclick: () => view.act({ action: "restart" }),
+    },
+    "Restart",
+  );
+  const hasRestart = (isOver || status) && status !== "restarting";
   const close = () => {
     closed = caption;
     view.page.redraw();
@@ -36,8 +53,10 @@ export function drawLesson(container, view) {
     h(
       "div.progress",
       null,
-      h("span", null, `Step ${step} of ${steps}`),
-      h("span.meter", { style: { "--fill": `${(100 * step) / steps}%` } }),
+      h("span", null, step ? `Step ${step} of ${steps}` : "Starting"),
+      h("span.meter", {
+        style: { "--fill": `${step && (100 * step) / steps}%` },
+      }),
     ),
     h(
       "div.caption",
@@ -45,7 +64,8 @@ export function drawLesson(container, view) {
       h("h2", null, caption.title),
       h("p", null, caption.text),
     ),
-    isOver ? h("span.badge.good", null, "Lesson complete") : view.hasAccess && next,
+    isOver && h("span.badge.good", null, "Lesson complete"),
+    view.hasAccess && h("div.actions", null, hasRestart && restart, hasNext && next),
     isOver &&
       h("button.close", { "aria-label": "Close the lesson", onclick: close }, icon("close")),
   );

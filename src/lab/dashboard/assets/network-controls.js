@@ -28,11 +28,13 @@ export function networkControls(view) {
   const main = view.model.isInLesson ? "button.button" : "button.button.primary";
   const isSplit = snapshot.groups.length > 0;
   const chosen = snapshot.nodes.filter(({ node }) => selection.has(node));
+  // The split in half leads to a double spend, for which the sides must know the same coins.
+  const halves = { action: "cut", fund: !view.model.isInLesson };
   const cut = () => {
     // Existing sides stay apart, so that a second cut makes a third side.
     const rest = snapshot.groups.map((group) => group.filter((node) => !selection.has(node)));
     const groups = [[...selection], ...rest].filter((group) => group.length);
-    view.act(chosen.length ? { action: "cut", groups } : { action: "cut" });
+    view.act(chosen.length ? { action: "cut", groups } : halves);
     view.dismiss();
   };
   const label = chosen.length

@@ -21,14 +21,25 @@ import { coins, count, percent } from "./words.js";
  * @typedef {import("./snapshot.js").LabNode} LabNode
  */
 
-const TONES = { starting: "", up: ".good", stopped: ".warn", failed: ".bad" };
+const TONES = {
+  starting: "",
+  up: ".good",
+  stopped: ".warn",
+  failed: ".bad",
+  unresponsive: ".bad",
+};
 /** A balance is requested again after any record, but at most this often. */
 const REFRESH_SECONDS = 1;
 const UNAVAILABLE =
   "Stop, Kill and Start are unavailable: the lab did not start this node. A node that returns rejoins by itself.";
 
 /** @param {LabNode} node */
-const stateBadge = (node) => h(`span.badge${TONES[node.state]}`, null, node.state);
+const stateBadge = (node) =>
+  h(
+    `span.badge${TONES[node.state]}`,
+    null,
+    node.state === "unresponsive" ? "not responding" : node.state,
+  );
 
 /** @param {View} view @param {LabNode} node */
 function tipOpener(view, node) {
@@ -66,6 +77,8 @@ function controls(view, self) {
     if (unavailable) return unavailable;
     return h("div.controls", null, actionButton(view, "Start", { action: "start", node }));
   }
+  if (self.state === "unresponsive")
+    return h("div.controls", null, actionButton(view, "Kill", { action: "kill", node }));
   const [partner] = [...view.selection].filter((selected) => selected !== node);
   const canLink =
     view.selection.size === 2 &&

@@ -2,7 +2,7 @@
 
 /**
  * @typedef {{address: string | null, amount: string, node: number | null}} Output
- * @typedef {"starting" | "up" | "stopped" | "failed"} NodeState
+ * @typedef {"starting" | "up" | "stopped" | "failed" | "unresponsive"} NodeState
  *
  * @typedef {{type: "lab", chain: string, block_time: number | null, seed: number, topology: string,
  *   started_at: number, version: string, attached: boolean}} LabRecord
@@ -16,7 +16,8 @@
  * @typedef {{type: "payment", txid: string, from: number, to: number, amount: string,
  *   label: string | null}} PaymentRecord
  * @typedef {{type: "caption", title: string, text: string, step: number, steps: number,
- *   waiting: boolean, focus: string | null}} CaptionRecord
+ *   waiting: boolean, focus: string | null,
+ *   status?: "pending" | "differs" | "stopped" | "restarting"}} CaptionRecord
  *
  * @typedef {{t: number} & (LabRecord | NodeRecord | LinkRecord | SharesRecord | ReorgRecord
  *   | PaymentRecord | CaptionRecord

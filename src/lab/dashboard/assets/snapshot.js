@@ -91,6 +91,20 @@ export class Snapshot {
     return this.#links;
   }
 
+  /** The sets of running nodes that links join, the largest first. */
+  get parts() {
+    const partOf = new Map(this.running.map((node) => [node.node, [node]]));
+    for (const { a, b, state } of this.links) {
+      const [first, second] = [partOf.get(a), partOf.get(b)];
+      if (state === "cut" || state === "down" || !first || !second || first === second) continue;
+      first.push(...second);
+      for (const { node } of second) partOf.set(node, first);
+    }
+    return [...new Set(partOf.values())]
+      .map((part) => part.sort((a, b) => a.node - b.node))
+      .sort((a, b) => b.length - a.length);
+  }
+
   /** The tip of the chain that the tree draws in its top lane. */
   get trunk() {
     const height = this.tip?.height ?? 0;

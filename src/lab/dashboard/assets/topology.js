@@ -4,59 +4,39 @@ import { inkOn } from "./block-tree.js";
 import { h, render } from "./dom.js";
 import {
   centreOf,
-  layOutWithLabels,
   layOutWithoutLabels,
   MIN_NUMBERED_RADIUS,
   MIN_TITLED_HEIGHT,
-  placeOnLink,
 } from "./graph-layout.js";
 import { entry } from "./model.js";
-import { bandwidth, names, percent, shape } from "./words.js";
+import {
+  DOWN_STATES,
+  FONTS,
+  LINE_HEIGHT,
+  MAX_CLICKABLE_LINKS,
+  MAX_LABELLED_NODES,
+  measure,
+  NOTE_HEIGHT,
+  plan,
+  shortName,
+  STATUS_GAP,
+  statusOf,
+} from "./topology-labels.js";
+import { percent, shape } from "./words.js";
 
 /**
  * @typedef {import("./snapshot.js").LabNode} LabNode
  * @typedef {import("./snapshot.js").Link} Link
  * @typedef {import("./graph-layout.js").Box} Box
- * @typedef {import("./graph-layout.js").Size} Size
- * @typedef {(typeof LABEL_STYLES)[number]} LabelStyle
- *
- * Where everything goes, and what the labels say.
- * @typedef {object} Plan
- * @property {import("./graph-layout.js").GraphLayout} layout
- * @property {LabelStyle | undefined} style Undefined if the nodes have no labels.
- * @property {Map<string, {box: Box, lines: string[]}>} linkLabels
- * @property {string[]} notes Lines below the graph, for what has no space for a label.
+ * @typedef {import("./topology-labels.js").LabelStyle} LabelStyle
+ * @typedef {import("./topology-labels.js").Plan} Plan
+ * @typedef {import("./topology-labels.js").Content} Content
  */
 
-/** Up to this many nodes carry their name and height, if there is space. */
-const MAX_LABELLED_NODES = 16;
-/** With more links, only those of the selected nodes are elements that can be clicked. */
-const MAX_CLICKABLE_LINKS = 120;
-/** With more links, only those that differ from the rest have a label. */
-const MAX_LABELLED_LINKS = 8;
 /** More links are drawn thin, and without animation. */
 const MAX_BOLD_LINKS = 45;
-
-/**
- * The ways to label a node. `status` says where its height or state stands, and `width` is the most
- * that its name may take. Of those that fit, the one is used whose `cost` and that of its layout
- * have the least sum.
- */
-const LABEL_STYLES = [
-  { radius: 16, status: "beside", width: 120, cost: 0 },
-  { radius: 16, status: "below", width: 90, cost: 0.2 },
-  { radius: 13, status: "below", width: 66, cost: 0.4 },
-  { radius: 13, status: "none", width: 66, cost: 1 },
-  { radius: 11, status: "none", width: 54, cost: 1.5 },
-];
-/** The weights and sizes of topology.css. */
-const FONTS = { name: "600 12.5px", small: "400 11.5px" };
-const LINE_HEIGHT = 15;
-const STATUS_GAP = 4;
-const NOTE_HEIGHT = 17;
-
-/** The states of a node that is down. @type {Record<string, string | undefined>} */
-const DOWN_STATES = { stopped: "stopped", failed: "failed", unresponsive: "not responding" };
+/** With more links, only those that differ from the rest have a label. */
+const MAX_LABELLED_LINKS = 8;
 
 export const LINK_STATES = {
   connected: "connected",
@@ -75,142 +55,6 @@ export function usualShape(links) {
   for (const link of links)
     entry(alike, `${link.latency_ms} ${link.jitter_ms} ${link.bandwidth}`, () => []).push(link);
   return [...alike.values()].sort((a, b) => b.length - a.length).at(0) ?? [];
-}
-
-const ruler = /** @type {CanvasRenderingContext2D} */ (
-  document.createElement("canvas").getContext("2d")
-);
-/** @type {string | undefined} */
-let fontFamily;
-
-/** @param {string} text @param {string} font */
-function measure(text, font) {
-  fontFamily ??= getComputedStyle(document.body).fontFamily;
-  ruler.font = `${font} ${fontFamily}`;
-  return Math.ceil(ruler.measureText(text).width) + 2;
-}
-
-/**
- * Shortens `text` to `width`.
- * @param {string} text
- * @param {string} font
- * @param {number} width
- * @param {number} tail How many characters of its end are kept.
- */
-function shorten(text, font, width, tail) {
-  const characters = [...text];
-  const end = characters.splice(characters.length - tail).join("");
-  let short = text;
-  while (measure(short, font) > width && characters.pop())
-    short = `${characters.join("").trimEnd()}…${end}`;
-  return short;
-}
-
-/**
- * Long names often differ only in a number at their end, so that is kept.
- * @param {LabNode} node
- * @param {LabelStyle} style
- */
-const shortName = ({ name }, style) =>
-  shorten(name, FONTS.name, style.width, /\d{0,3}$/.exec(name)?.[0].length ?? 0);
-
-/** @param {LabNode} node */
-const statusOf = (node) =>
-  node.state === "up" ? `#${node.tip?.height ?? 0}` : (DOWN_STATES[node.state] ?? node.state);
-
-/**
- * Returns the delay and the bandwidth of a link, without a delay of zero beside a bandwidth.
- * @param {Link} link
- */
-function linkWords(link) {
-  const delay = shape({ ...link, bandwidth: null });
-  if (!link.bandwidth) return [delay];
-  return [...(link.latency_ms || link.jitter_ms ? [delay] : []), bandwidth(link.bandwidth)];
-}
-
-/**
- * Everything that a plan depends on.
- * @typedef {object} Content
- * @property {LabNode[][]} sides
- * @property {Link[]} links
- * @property {Link[]} unusual The links that need a label.
- * @property {Link[]} usual The links that have a label if all of them can.
- * @property {string} height As wide as the height of any node, so that a block moves no label.
- */
-
-/** @param {Content} content @param {Size} size @returns {Pick<Plan, "layout" | "style">} */
-function planNodes({ sides, links, height }, size) {
-  const numbers = sides.map((side) => side.map(({ node }) => node));
-  const nodes = new Map(sides.flat().map((node) => [node.node, node]));
-  const fitting = (nodes.size <= MAX_LABELLED_NODES ? LABEL_STYLES : []).flatMap((style) => {
-    const layout = layOutWithLabels(numbers, links, size, style.radius, (number) => {
-      const node = /** @type {LabNode} */ (nodes.get(number));
-      const name = measure(shortName(node, style), FONTS.name);
-      const status = measure(node.state === "up" ? height : statusOf(node), FONTS.small);
-      if (style.status === "none") return { width: name, height: LINE_HEIGHT };
-      return style.status === "below"
-        ? { width: Math.max(name, status), height: 2 * LINE_HEIGHT }
-        : { width: name + STATUS_GAP + status, height: LINE_HEIGHT };
-    });
-    return layout ? { layout, style, cost: layout.cost + style.cost } : [];
-  });
-  const best = fitting.sort((a, b) => a.cost - b.cost).at(0);
-  return best ?? { layout: layOutWithoutLabels(numbers, links, size), style: undefined };
-}
-
-/** @param {Content} content @param {Plan["layout"]} layout */
-function planLinks({ links, unusual, usual }, layout) {
-  /** @type {Plan["linkLabels"]} */
-  const labels = new Map();
-  const avoided = links.length <= MAX_CLICKABLE_LINKS ? links : [];
-  /** @param {Link} link */
-  const place = (link) => {
-    const words = linkWords(link);
-    const taken = [...labels.values()].map(({ box }) => box);
-    for (const lines of [[words.join(", ")], words]) {
-      const width = Math.max(...lines.map((line) => measure(line, FONTS.small))) + 8;
-      const size = { width, height: lines.length * LINE_HEIGHT + 2 };
-      const box = placeOnLink(layout, link, size, taken, avoided);
-      if (box) return labels.set(link.key, { box, lines });
-    }
-    return undefined;
-  };
-  for (const link of unusual) place(link);
-  // The title of the graph has the usual shape too.
-  if (!usual.every(place)) for (const { key } of usual) labels.delete(key);
-  return labels;
-}
-
-/**
- * @param {Content} content
- * @param {Size} size
- * @param {number} rows How many lines are reserved for notes.
- * @returns {Plan}
- */
-function plan(content, size, rows = 0) {
-  const { layout, style } = planNodes(content, {
-    ...size,
-    height: Math.max(0, size.height - rows * NOTE_HEIGHT),
-  });
-  const linkLabels = planLinks(content, layout);
-  const unexplained = style && style.status !== "none" ? [] : content.sides.flat();
-  const states = Object.entries(DOWN_STATES).flatMap(([state, words]) => {
-    const nodes = unexplained.filter((node) => node.state === state);
-    const who = names(nodes.map((node) => ({ name: shortName(node, LABEL_STYLES[1]) })));
-    return nodes.length ? `${who}: ${words}` : [];
-  });
-  const shapes = content.unusual
-    .filter(({ key }) => !linkLabels.has(key))
-    .map((link) => `Link ${link.a}–${link.b}: ${linkWords(link).join(", ")}`);
-  /** @type {string[]} */
-  const notes = [];
-  for (const note of [...states, ...shapes]) {
-    const joined = `${notes.at(-1)} · ${note}`;
-    if (notes.length && measure(joined, FONTS.small) <= size.width) notes.splice(-1, 1, joined);
-    else notes.push(shorten(note, FONTS.small, size.width, 0));
-  }
-  if (notes.length > rows) return plan(content, size, notes.length);
-  return { layout, style, linkLabels, notes };
 }
 
 export class Topology {

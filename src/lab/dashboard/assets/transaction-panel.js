@@ -105,7 +105,7 @@ function card(view, tx, hasRivals) {
   const all = standings(view, tx);
   return h(
     "article.transaction",
-    { key: tx.txid },
+    { key: tx.txid, "data-txid": tx.txid },
     h(
       "h3",
       null,
@@ -153,8 +153,8 @@ function queried(view, txid) {
 
 /** @param {View} view @param {import("./records.js").PaymentRecord} payment */
 function doubleSpendForm(view, { txid, from, to, amount }) {
-  const { nodes, byNumber } = view.snapshot;
-  const beyond = nodes.find(({ side }) => side !== byNumber.get(from)?.side);
+  const [beyond] =
+    view.snapshot.parts.find((part) => part.every(({ node }) => node !== from)) ?? [];
   return h(
     "section",
     null,
@@ -224,7 +224,7 @@ export function paymentList(view) {
   const rows = latest.map((tx) =>
     h(
       "li",
-      { key: tx.txid },
+      { key: tx.txid, "data-txid": tx.txid },
       h("time.muted", null, clock(tx.t)),
       opener(
         view,

@@ -13,6 +13,21 @@ import { Story } from "./story.js";
 
 const TOAST_MS = 4000;
 const ERROR_TOAST_MS = 10_000;
+/** An action that takes longer than this says what it waits for. */
+const SLOW_ACTION_MS = 1000;
+
+/** @type {Record<string, string>} */
+const WAITS = {
+  add: "the new node to start and to sync",
+  cut: "the nodes to exchange their last blocks and to disconnect",
+  heal: "the nodes to reconnect and to exchange their blocks",
+  link: "the nodes to change their connection",
+  mine: "the node to find a block",
+  pay: "the sender to have the coins, and to sign",
+  start: "the node to start and to sync",
+  stop: "the node to shut down",
+  traffic: "the coins of the background payments to reach every node",
+};
 
 export class View {
   model = new Model();
@@ -81,26 +96,30 @@ export class View {
     if (this.#pending.has(key) && action.action !== "mine") return;
     this.#pending.add(key);
     document.body.classList.add("busy");
+    const wait = `Waiting for ${WAITS[action.action] ?? "the nodes to respond"}…`;
+    const slow = setTimeout(() => this.#toast(wait, false, Infinity), SLOW_ACTION_MS);
     try {
       const { done, txid } = await send(action);
-      if (action.action !== "next") this.#toast(done, false);
+      if (action.action !== "next") this.#toast(done, false, TOAST_MS);
+      else if (byId("toast").textContent === wait) render(byId("toast"));
       if (txid) this.show({ kind: "transaction", id: txid });
     } catch (error) {
-      this.#toast(/** @type {Error} */ (error).message, true);
+      this.#toast(/** @type {Error} */ (error).message, true, ERROR_TOAST_MS);
     } finally {
+      clearTimeout(slow);
       this.#pending.delete(key);
       document.body.classList.toggle("busy", this.#pending.size > 0);
     }
   }
 
-  /** @param {string} text @param {boolean} isError */
-  #toast(text, isError) {
+  /** @param {string} text @param {boolean} isError @param {number} milliseconds */
+  #toast(text, isError, milliseconds) {
     const hide = () => render(byId("toast"));
     render(
       byId("toast"),
       h(isError ? "p.error" : "p", null, isError && h("strong", null, "Not done: "), text),
     );
     clearTimeout(this.#toastTimer);
-    this.#toastTimer = setTimeout(hide, isError ? ERROR_TOAST_MS : TOAST_MS);
+    if (milliseconds < Infinity) this.#toastTimer = setTimeout(hide, milliseconds);
   }
 }

@@ -137,5 +137,4 @@ export const empty = (text) => h("p.empty", null, text);
  * @param {string} path
  */
 export const explorerLink = (base, path) =>
-  !!base?.startsWith("http://") &&
-  h("a", { href: base + path, target: "_blank", rel: "noreferrer" }, "Explorer ↗");
+  !!base && h("a", { href: base + path, target: "_blank", rel: "noreferrer" }, "Explorer ↗");

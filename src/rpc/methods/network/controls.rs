@@ -47,7 +47,7 @@ pub(super) const SET_LINKS: Method = Method {
             "Objects with `peer` (a peer ID, or * for all other peers) and optionally `latency` and `jitter` in milliseconds and `bandwidth` in bits per second",
         )
         .with_example(r#"[{"peer":"*","latency":200}]"#),
-        optional("seed", Kind::Integer, "The seed of the jitter (default: random)"),
+        optional("seed", Kind::Integer, "Seeds the jitter; delays still differ between runs (default: random)"),
     ],
     description: "Quarry: replaces all link shapes, also on open connections. A shape delays what this node sends, so set it on both ends for a symmetric link. Latency plus jitter can be up to 2,000 ms. Not available with `--quic`.",
     result: "null",

@@ -1,0 +1,250 @@
+//! Mining and payments on request, with the default wallets of the nodes.
+//!
+//! A double spend across a partition needs a coin that both sides know. Payments prefer such a
+//! coin, and the lab provides one where it can.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::action::{Outcome, Payment};
+use super::controller::{Controller, SETTLE_TIMEOUT};
+use super::event::{Event, Level};
+use super::links::for_each;
+use super::model::Model;
+use super::payments::{self, Funding, Utxo};
+use super::session::Session;
+use super::{LabError, lock, rejection};
+use crate::primitives::{Amount, BlockHash};
+use crate::util::format;
+
+/// Maximum number of nodes that get a block before a split. More would distort the charts.
+const MAX_FUNDED: usize = 8;
+/// On a chain with a longer coinbase maturity, funding a split would take too many blocks.
+const MAX_MATURITY_FOR_SPLIT: u32 = 10;
+/// How often funding is tried, because a miner can make its block stale.
+const FUNDING_ATTEMPTS: usize = 3;
+/// Maximum number of a sender's coins that are looked up on the other sides of a partition.
+const MAX_LOOKUPS: usize = 200;
+
+/// The actions that use the wallets of a lab's nodes.
+pub(super) struct Wallets<'a> {
+    controller: &'a Controller,
+}
+
+impl<'a> Wallets<'a> {
+    pub(super) const fn new(controller: &'a Controller) -> Self {
+        Self { controller }
+    }
+
+    fn address(&self, session: &Session) -> Result<String, LabError> {
+        let address = payments::wallet_address(session)?;
+        let observer = self.controller.observer();
+        observer.add_address(address.clone(), session.number, false);
+        Ok(address)
+    }
+
+    /// The number of blocks after which the reward of the first can be spent.
+    fn maturity(&self) -> u32 {
+        self.controller.plan().chain.coinbase_maturity.max(1)
+    }
+
+    fn next_subsidy(&self, session: &Session) -> Result<Amount, LabError> {
+        let height: u32 = session.get("getblockcount", json!([]))?;
+        Ok(self.controller.plan().chain.subsidy_at(height + 1))
+    }
+
+    /// Mines blocks at once, to the node's own wallet.
+    pub(super) fn mine(&self, session: &Session, count: u32) -> Result<Outcome, LabError> {
+        let node = session.number;
+        let found = |model: &Model| model.node(node).map_or(0, |node| node.blocks_found);
+        let before = self.controller.log().model(found);
+        let blocks = payments::mine(session, count, &self.address(session)?)?;
+        // The user's next status shows these blocks, unless the lab has missed their events.
+        let logged = before + blocks.len() as u64;
+        let is_at_tip =
+            |model: &Model| model.mining || model.node(node).map(|node| &node.tip) == blocks.last();
+        self.controller
+            .wait_until(Duration::from_secs(2), |model| {
+                found(model) >= logged && is_at_tip(model)
+            })?;
+        let tip = blocks.last().map(BlockHash::to_string).unwrap_or_default();
+        let done = format!(
+            "node {node} mined {}, tip {}",
+            format::count(blocks.len(), "block"),
+            format::tail(&tip)
+        );
+        Ok(Outcome {
+            blocks,
+            ..Outcome::done(done)
+        })
+    }
+
+    /// Mines until the node has a spendable block reward, and waits until the others have it too.
+    pub(super) fn fund(&self, session: &Session) -> Result<Outcome, LabError> {
+        let outcome = self.mine(session, self.maturity())?;
+        self.controller.wait_for_convergence(SETTLE_TIMEOUT)?;
+        Ok(outcome)
+    }
+
+    /// Gives the first nodes that have less than half a block reward a whole one, while the network
+    /// is still connected. Returns their numbers.
+    pub(super) fn fund_before_split(&self) -> Result<Vec<usize>, LabError> {
+        let mut nodes = self.controller.sessions();
+        nodes.truncate(MAX_FUNDED);
+        let mut funded = Vec::new();
+        if self.controller.sides().len() != 1 || self.maturity() > MAX_MATURITY_FOR_SPLIT {
+            return Ok(funded);
+        }
+        for _ in 0..FUNDING_ATTEMPTS {
+            // A coin that is still on its way would be known to one side only.
+            self.controller.wait_for_convergence(SETTLE_TIMEOUT)?;
+            let mut poor = Vec::new();
+            for node in &nodes {
+                let (address, enough) = (self.address(node)?, self.next_subsidy(node)?.units() / 2);
+                if payments::total(&payments::spendable(node)?) < enough {
+                    poor.push((node, address));
+                }
+            }
+            // One node mines all blocks, so that they do not compete.
+            let Some((miner, own_address)) = poor.first() else {
+                break;
+            };
+            for (node, address) in &poor {
+                payments::mine(miner, 1, address)?;
+                funded.push(node.number);
+            }
+            if self.maturity() > 1 {
+                payments::mine(miner, self.maturity() - 1, own_address)?;
+            }
+        }
+        funded.sort_unstable();
+        funded.dedup();
+        Ok(funded)
+    }
+
+    /// Returns one node of each side of a partition that `node` cannot reach.
+    fn other_sides(&self, node: usize) -> Vec<Arc<Session>> {
+        let sides = self.controller.sides();
+        let others = sides.iter().filter(|side| !side.contains(&node));
+        let session = |side: &Vec<usize>| self.controller.member(&side[0].into())?.session();
+        others.filter_map(|side| session(side).ok()).collect()
+    }
+
+    /// Selects coins that the other sides of a partition can spend too, if those suffice.
+    fn select(
+        &self,
+        sender: &Session,
+        amount: Amount,
+    ) -> Result<Result<Funding, Amount>, LabError> {
+        let coins = payments::spendable(sender)?;
+        let others = self.other_sides(sender.number);
+        if !others.is_empty() {
+            let is_spendable_at = |coin: &Utxo, node: &Session| {
+                let params = json!([coin.outpoint.txid, coin.outpoint.vout]);
+                let output = node.call("gettxout", params).unwrap_or_default();
+                let is_mature = output["coinbase"] != true
+                    || output["confirmations"].as_u64() >= Some(self.maturity().into());
+                output.is_object() && is_mature
+            };
+            let shared = coins
+                .iter()
+                .take(MAX_LOOKUPS)
+                .filter(|coin| others.iter().all(|node| is_spendable_at(coin, node)));
+            if let Ok(funding) = Funding::select(shared.cloned().collect(), amount) {
+                return Ok(Ok(funding));
+            }
+        }
+        Ok(Funding::select(coins, amount))
+    }
+
+    /// Returns true if every running node has the same tip.
+    fn has_one_tip(&self) -> bool {
+        let tips = for_each(&self.controller.sessions(), |node| {
+            node.call("getbestblockhash", json!([])).ok()
+        });
+        tips.windows(2).all(|pair| pair[0] == pair[1])
+    }
+
+    /// Mines a reward for `sender` and hands the blocks to `others`, as if that had happened before
+    /// the split. They are empty, so that no transaction crosses the partition with them.
+    fn fund_on_all_sides(&self, sender: &Session, others: &[Arc<Session>]) -> Result<(), LabError> {
+        let address = self.address(sender)?;
+        for _ in 0..self.maturity() {
+            let mined = sender.call("generateblock", json!([address, []]))?;
+            let block: Value = sender.call("getblock", json!([mined["hash"], 0]))?;
+            for node in others {
+                node.call("submitblock", json!([block]))?;
+            }
+        }
+        self.controller.wait_for_convergence(SETTLE_TIMEOUT)?;
+        Ok(())
+    }
+
+    /// Selects coins for a payment. A sender that one block reward would help mines it first.
+    fn funding(&self, sender: &Session, amount: Amount) -> Result<Funding, LabError> {
+        let node = sender.number;
+        let too_poor = |balance: Amount| {
+            LabError::invalid(format!(
+                "node {node} has {balance} coins and cannot pay {amount}; let it mine more blocks first"
+            ))
+        };
+        let balance = match self.select(sender, amount)? {
+            Ok(funding) => return Ok(funding),
+            Err(balance) => balance,
+        };
+        let with_reward = balance.checked_add(self.next_subsidy(sender)?);
+        if with_reward.is_some_and(|sum| sum < amount) {
+            return Err(too_poor(balance));
+        }
+        let others = self.other_sides(node);
+        let is_shared = !others.is_empty() && !self.controller.has_scenario() && self.has_one_tip();
+        let detail = if is_shared {
+            self.fund_on_all_sides(sender, &others)?;
+            "; the lab has passed that on to every side, as if it had been mined before the split"
+        } else {
+            self.fund(sender)?;
+            ""
+        };
+        let blocks = format::count(self.maturity(), "block");
+        let text =
+            format!("node {node} had too few coins for a payment, and mined {blocks}{detail}");
+        self.controller.log().note(Level::Info, text);
+        self.select(sender, amount)?.map_err(too_poor)
+    }
+
+    /// Pays from one node's wallet to another's.
+    pub(super) fn pay(&self, payment: &Payment) -> Result<Outcome, LabError> {
+        let session = |node| self.controller.member(node)?.session();
+        let (sender, recipient) = (session(&payment.from)?, session(&payment.to)?);
+        let relay = session(payment.via.as_ref().unwrap_or(&payment.from))?;
+        let (from, to, amount) = (sender.number, recipient.number, payment.amount.0);
+        let label = &payment.label;
+        label.as_deref().map_or(Ok(()), payments::check_label)?;
+        let mut history = lock(&self.controller.payments);
+        let rival = (payment.double_spend.as_ref())
+            .map(|earlier| history.funding_of_rival(earlier, from, amount))
+            .transpose()?;
+        let is_rival = rival.is_some();
+        let addresses = [self.address(&sender)?, self.address(&recipient)?];
+        let funding = rival.map_or_else(|| self.funding(&sender, amount), Ok)?;
+        let chain = &self.controller.plan().chain;
+        let hex = funding.sign(&sender, chain, [&addresses[0], &addresses[1]], amount)?;
+        let txid = relay
+            .get("sendrawtransaction", json!([hex]))
+            .map_err(|error| rejection::explain(error, &relay, &hex, &funding, is_rival))?;
+        history.add(txid, label.clone(), from, funding);
+        self.controller.log().push(Event::Payment {
+            txid,
+            from,
+            to,
+            amount: amount.to_decimal_string8(),
+            label: label.clone(),
+        });
+        Ok(Outcome {
+            txid: Some(txid),
+            ..Outcome::done(format!("node {from} paid {amount} to node {to}"))
+        })
+    }
+}
