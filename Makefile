@@ -91,7 +91,15 @@ sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (
 	QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
 	  $(CARGO) test $(TEST_BUILD) --test sim -- --nocapture p17_
 
-chaos: ## Random walks on node processes: SEEDS (20) of STEPS (250) from seed FIRST (1), JOBS (5) at once; LOG is the nodes' log filter
+chaos: chaos-network chaos-dashboard ## Run both random walks
+
+chaos-dashboard: ## Random walks through the dashboard in Chromium: SEEDS (10) of STEPS (200) from seed FIRST (1), JOBS (3) at once
+	@deploy/setup tests browser
+	$(NEXTEST) --no-run
+	$(BROWSER_PYTHON) tests/browser/walk.py --seeds $(or $(SEEDS),10) --steps $(or $(STEPS),200) \
+	  --first $(or $(FIRST),1) --jobs $(or $(JOBS),3)
+
+chaos-network: ## Random walks on node processes: SEEDS (20) of STEPS (250) from seed FIRST (1), JOBS (5) at once; LOG is the nodes' log filter
 	@deploy/setup tests
 	QUARRY_CHAOS_SEEDS=$(or $(SEEDS),20) QUARRY_CHAOS_STEPS=$(or $(STEPS),250) QUARRY_CHAOS_FIRST=$(or $(FIRST),1) \
 	  QUARRY_CHAOS_JOBS=$(or $(JOBS),5) QUARRY_CHAOS_LOG='$(LOG)' \
@@ -173,10 +181,11 @@ bench-lab: ## Measure the lab: startup, memory per node and the accuracy of its 
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench lab
 
-bench-dashboard: ## Time blocks from being found to being on the dashboard; NODES (8), HISTORY (0), BLOCKS (60)
+bench-dashboard: ## Time blocks from being found to being on the dashboard; NODES (8), HISTORY (0), BLOCKS (60); KBITS times its loading
 	@deploy/setup browser
 	$(CARGO) build --release --locked
-	$(BROWSER_PYTHON) tests/browser/bench.py --nodes $(or $(NODES),8) --history $(or $(HISTORY),0) --blocks $(or $(BLOCKS),60)
+	$(BROWSER_PYTHON) tests/browser/bench.py --nodes $(or $(NODES),8) --history $(or $(HISTORY),0) --blocks $(or $(BLOCKS),60) \
+	  $(if $(KBITS),--kbits $(KBITS))
 
 screenshot: ## Run a lab until it forks, and write the README's docs/images/dashboard.png
 	@deploy/setup browser

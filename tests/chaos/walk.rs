@@ -209,7 +209,7 @@ impl Walk {
             "# The commands of seed {seed}, for Bash. They leave the nodes running.\n{commands}\n\
              seed {seed} failed at step {step}: {error}\n{}\n\
              The node logs and these commands (steps.sh) are in {}\n\
-             To repeat the walk: make chaos FIRST={seed} SEEDS=1 STEPS={step}",
+             To repeat the walk: make chaos-network FIRST={seed} SEEDS=1 STEPS={step}",
             self.observer.describe(),
             self.dir.display(),
         )

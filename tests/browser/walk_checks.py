@@ -1,0 +1,158 @@
+"""What must be true of the dashboard after every step of the walk."""
+
+import re
+
+from walk_nodes import branch_ends, fork_height
+
+READ_PAGE = """() => {
+    const text = (selector, root = document) => root.querySelector(selector)?.textContent ?? "";
+    const all = (selector, root = document) => [...root.querySelectorAll(selector)];
+    const lesson = document.querySelector("#lesson:not([hidden])");
+    const isUsable = (button) => !button.disabled && button.ariaDisabled !== "true";
+    return {
+        connection: document.body.dataset.connection,
+        is_busy: document.body.classList.contains("busy"),
+        is_replay: text("#headline").includes("Replay at"),
+        title: text("#headline h1"),
+        reason: text("#headline p"),
+        toast: text("#toast"),
+        messages: all("#toast p, #lesson p, #events li, #details .empty, #details .reason")
+            .map((element) => element.textContent),
+        lesson: lesson && {
+            status: lesson.dataset.status,
+            title: text("h2", lesson),
+            text: text(".caption p", lesson),
+            progress: text(".progress", lesson),
+            buttons: all("button", lesson).filter(isUsable).map((button) => button.textContent),
+        },
+        payments: all("#details [data-txid]").map((payment) => ({
+            txid: payment.dataset.txid,
+            badge: text(".badge", payment),
+            rows: all(".standings li", payment).map((row) => ({
+                text: text("span", row),
+                names: all("bdi", row).map((name) => name.textContent),
+            })),
+        })),
+    };
+}"""
+
+# An RPC error as the lab passes it on, a reject reason, or a value that JavaScript has leaked.
+RAW = re.compile(
+    r"node \d+: |\b(bad-txns|txn|too-long|missing)-[a-z]|insufficient fee|error code"
+    r"|\b(undefined|NaN|null)\b|\[object"
+)
+
+
+def check_messages(page):
+    """A reject reason may follow an explanation in parentheses, but must not replace it."""
+    for message in [page["title"], page["reason"], *page["messages"]]:
+        assert not RAW.search(re.sub(r"\([^()]*\)", "", message)), f"raw message: {message}"
+
+
+def check_headline(page, network):
+    title, reason = page["title"], page["reason"]
+    if not network.up:
+        assert title == "No node is running."
+        return
+    ends, parts = branch_ends(network.up), network.parts()
+    if network.down:
+        assert re.search(r"(is|are) down", title + reason), f"{network.down} are down"
+    if len(ends) > 1:
+        lead = ends[0].height - ends[1].height
+        assert title.startswith(f"The chain has forked after block {fork_height(ends)}:")
+        assert re.search(f"leads by {lead} blocks?\\." if lead else "are tied", title), lead
+        is_contested = any(len(branch_ends(part)) > 1 for part in parts)
+        assert ("cannot hear each other" in reason) != is_contested, f"{is_contested=}"
+        return
+    height = ends[0].height
+    if len(parts) > 1:
+        assert re.search("(is split|cut off), but the chain has not forked", title), len(parts)
+        is_behind = any(all(node.height < height for node in part) for part in parts)
+        assert (f"cannot receive block {height}." in reason) == is_behind, f"{is_behind=}"
+        return
+    running, at_tip = len(network.up), sum(node.height == height for node in network.up)
+    if at_tip < running:
+        assert f"has reached {at_tip} of {running} nodes" in title + reason
+    elif not title.startswith("Reorg: "):
+        subject = f"All {running}( running)? nodes are" if running > 1 else r"\S+ is"
+        assert re.match(f"{subject} on one chain", title), running
+        assert re.search(f"block (is )?{height}, and every node has it", reason), height
+
+
+def check_payments(page, network):
+    for payment in page["payments"]:
+        txid = payment["txid"]
+        depths = {node.name: node.confirmations(txid) for node in network.up}
+        confirmed = sum(depth > 0 for depth in depths.values())
+        if not confirmed:
+            assert payment["badge"] in ("Unconfirmed", "✕ Lost"), txid
+        elif confirmed < len(depths):
+            assert payment["badge"] == f"Confirmed on {confirmed} of {len(depths)}", txid
+        else:
+            assert payment["badge"] in ("✓ Confirmed", "✓ Winner"), txid
+        for row in payment["rows"]:
+            for name in row["names"]:
+                if name not in depths:
+                    expected = "Down"
+                elif depths[name]:
+                    node = network.by_name[name]
+                    expected = f"In block {node.height - depths[name] + 1}, {depths[name]} conf"
+                elif network.by_name[name].has_in_mempool(txid):
+                    expected = "In the mempool"
+                else:
+                    expected = "Does not have it|Invalid"
+                assert re.match(expected, row["text"]), f"{txid} at {name}: {expected}"
+
+
+def depth(network, label, name):
+    return network.by_name[name].confirmations(network.payment(label))
+
+
+def height(network, name):
+    return network.by_name[name].height
+
+
+# What each caption of the built-in lessons says, written apart from their own assertions.
+CLAIMS = {
+    "Four nodes agree": lambda n: len(n.reach("shop")) == 4 and len(n.tips()) == 1,
+    "The buyer leaves the network": lambda n: not n.reach("buyer") & {"shop", "miner"},
+    "The buyer pays the shop": lambda n: (
+        not any(node.confirmations(n.payment("purchase")) for node in n.up)
+    ),
+    "One confirmation": lambda n: depth(n, "purchase", "shop") == 1,
+    "The same coins, spent again": lambda n: depth(n, "purchase", "buyer") == 0,
+    "A secret branch with more work": lambda n: (
+        height(n, "buyer") > height(n, "shop") and "shop" not in n.reach("buyer")
+    ),
+    "The payment is gone": lambda n: not depth(n, "purchase", "shop") and depth(n, "rival", "shop"),
+    "The victim has one peer": lambda n: (
+        n.by_name["victim"].peer_ids == {n.by_name["attacker"].peer_id} and len(n.tips()) == 1
+    ),
+    "Three confirmations that only the victim sees": lambda n: (
+        depth(n, "bait", "victim") == 3 and n.reach("victim") == {"victim", "attacker"}
+    ),
+    "The network has never seen the payment": lambda n: (
+        not depth(n, "bait", "alice") and height(n, "carol") > height(n, "victim")
+    ),
+    "One honest peer is enough": lambda n: (
+        not depth(n, "bait", "victim") and depth(n, "rival", "victim")
+    ),
+    "One network, one chain": lambda n: len(n.parts()) == 1,
+    "Two networks, two chains": lambda n: not n.reach("alice") & {"carol", "dave"},
+    "The branch with more work wins": lambda n: any(
+        len(node.call("getchaintips")) > 1 for node in n.up
+    ),
+}
+
+
+def check_lesson(lesson, network, is_new):
+    """The last caption is about the past, so it is checked only while it `is_new`."""
+    if step := re.fullmatch(r"Step (\d+) of (\d+)", lesson["progress"]):
+        assert int(step[1]) <= int(step[2]), lesson["progress"]
+    if lesson["status"]:
+        assert "Restart" in lesson["buttons"], "the lesson offers no way out"
+        assert re.search("waits|assumes that|impossible: ", lesson["text"]), "no reason is given"
+        return
+    assert {"Next", "Restart"} & set(lesson["buttons"]), "the lesson is busy without a word"
+    if "Next" in lesson["buttons"] or is_new:
+        assert CLAIMS[lesson["title"]](network), f"the caption is false: {lesson['title']}"
