@@ -27,6 +27,7 @@ mod event_logger;
 mod fd_limit;
 mod funding;
 mod handover;
+mod memory_limit;
 mod mining;
 mod running;
 mod signals;

@@ -103,6 +103,7 @@ impl Node {
         stop: CancellationToken,
     ) -> Result<RunningNode, StartError> {
         let started = Instant::now();
+        super::memory_limit::warn_if_low();
         let files = FdLimit::raise(config.stratum.is_some())?;
         let (presence, adjustable) = match handover {
             Some(handover) => (Some(handover.presence), handover.adjustable),
