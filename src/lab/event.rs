@@ -82,6 +82,8 @@ pub(crate) enum Event {
         node: usize,
         mined: bool,
     },
+    /// The lab has had these blocks mined to give nodes coins, so they say nothing about the miners.
+    Funding { blocks: Vec<BlockHash> },
     /// A node's tip changed.
     Tip {
         node: usize,

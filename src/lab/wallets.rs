@@ -107,18 +107,28 @@ impl<'a> Wallets<'a> {
                     poor.push((node, address));
                 }
             }
-            // One node mines all blocks, so that they do not compete.
-            let Some((miner, own_address)) = poor.first() else {
+            let Some((last, last_address)) = poor.last() else {
                 break;
             };
+            // Each node gets the blocks of those before it at once, so that they do not compete.
+            let (mut blocks, mut raw) = (Vec::new(), Vec::new());
             for (node, address) in &poor {
-                payments::mine(miner, 1, address)?;
+                for block in &raw {
+                    // This fails if the node lacks a miner's new block. The next attempt sees that.
+                    let _ = node.call("submitblock", json!([block]));
+                }
+                for hash in payments::mine(node, 1, address)? {
+                    raw.push(node.call("getblock", json!([hash, 0]))?);
+                    blocks.push(hash);
+                }
                 funded.push(node.number);
             }
             if self.maturity() > 1 {
-                payments::mine(miner, self.maturity() - 1, own_address)?;
+                blocks.extend(payments::mine(last, self.maturity() - 1, last_address)?);
             }
+            self.controller.log().push(Event::Funding { blocks });
         }
+        self.controller.wait_for_convergence(SETTLE_TIMEOUT)?;
         funded.sort_unstable();
         funded.dedup();
         Ok(funded)

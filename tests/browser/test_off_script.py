@@ -58,6 +58,7 @@ def test_lesson_that_was_healed_says_so_and_restarts(page, start_lab):
     go_to_step(page, 4)
     button(page, "Heal").click()
     expect(page.get_by_role("status")).to_contain_text("healed")
+    expect(caption(page)).to_have_text("This went differently")
     button(page, "Next").click()
     expect(caption(page)).to_have_text("The lesson cannot go on")
     expect(page.locator("#lesson")).to_contain_text("has spent these coins already")
@@ -68,6 +69,28 @@ def test_lesson_that_was_healed_says_so_and_restarts(page, start_lab):
     go_to_step(page, 6)
     button(page, "Next").click()
     expect(caption(page)).to_have_text("The payment is gone")
+
+
+def test_lesson_waits_for_a_node_that_was_killed(page, start_lab):
+    lab = start_lab("--scenario", "double-spend")
+    page.goto(lab.control_url)
+    go_to_step(page, 2)
+    lab.act(action="kill", node="shop")
+    button(page, "Next").click()
+    expect(page.locator("#lesson")).to_contain_text("waits until shop is running again")
+    lab.act(action="start", node="shop")
+    expect(caption(page)).to_have_text("The buyer pays the shop")
+
+
+def test_blocks_that_fund_a_split_do_not_count_as_finds(page, start_lab):
+    lab = start_lab("--no-mine")
+    lab.act(action="cut", fund=True)
+    lab.act(action="mine", node=2)
+    page.goto(lab.control_url)
+    expect(page.get_by_role("button", name="found by")).to_have_count(4)
+    expect(page.get_by_role("button", name="found by Slate")).to_have_count(1)
+    page.get_by_role("tab", name="Nodes").click()
+    expect(page.locator("#details td:nth-child(7)")).to_have_text(["0", "1", "0"])
 
 
 def test_lesson_with_a_tie_says_what_it_waits_for(page, start_lab):

@@ -22,6 +22,7 @@ READ_PAGE = """() => {
             status: lesson.dataset.status,
             title: text("h2", lesson),
             text: text(".caption p", lesson),
+            is_over: text(".badge", lesson) === "Lesson complete",
             progress: text(".progress", lesson),
             buttons: all("button", lesson).filter(isUsable).map((button) => button.textContent),
         },
@@ -153,6 +154,6 @@ def check_lesson(lesson, network, is_new):
         assert "Restart" in lesson["buttons"], "the lesson offers no way out"
         assert re.search("waits|assumes that|impossible: ", lesson["text"]), "no reason is given"
         return
-    assert {"Next", "Restart"} & set(lesson["buttons"]), "the lesson is busy without a word"
+    assert "Next" in lesson["buttons"] or lesson["is_over"], "the lesson is busy without a word"
     if "Next" in lesson["buttons"] or is_new:
         assert CLAIMS[lesson["title"]](network), f"the caption is false: {lesson['title']}"

@@ -123,9 +123,8 @@ fn lesson_does_not_announce_an_ending_that_did_not_happen() {
     assert!(text.contains("'purchase' at shop is 0. It is 3."), "{text}");
 
     lab.ok("restart");
-    wait_until("the lesson is at its first step", || {
-        lab.run("next").stdout.contains("next step")
-    });
+    assert_eq!(lab.events("payment"), Vec::<Value>::new());
+    wait_for_caption(&lab, "the first step", |caption| caption["step"] == 1);
     assert_eq!(lab.column("height"), json!([1, 1, 1, 1]));
     lab.down();
 }

@@ -131,7 +131,7 @@ pub(crate) enum NetworkCommand {
         /// Groups of nodes, such as 1,2 or 3-5; the remaining nodes form one more [default: halves]
         #[arg(value_name = "GROUP", value_parser = group)]
         groups: Vec<Group>,
-        /// First mine a block for each node without coins, for a double spend [default: while mining]
+        /// First let each node without coins mine a block, for a double spend [default: while mining]
         #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         fund: Option<bool>,
     },

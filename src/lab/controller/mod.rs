@@ -53,6 +53,8 @@ const HASHES_PER_DIFFICULTY: f64 = 4_295_032_833.0;
 const MAX_HASH_RATE: f64 = 50e6;
 /// Interval between two checks of whether the nodes respond.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+/// How long `next` waits for the first caption of a lesson that has just started.
+const FIRST_CAPTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the pages get to receive the caption that announces a restart.
 const RESTART_NOTICE: Duration = Duration::from_millis(300);
 
@@ -80,6 +82,8 @@ pub(crate) struct Controller {
     pub(super) payments: Mutex<History>,
     /// Whether a lesson waits for [`Action::Next`].
     is_waiting: AtomicBool,
+    /// Whether a lesson has reached its first caption.
+    has_waited: AtomicBool,
     /// Whether the lab stops because of [`Action::Restart`].
     is_restarting: AtomicBool,
 }
@@ -154,6 +158,7 @@ impl Controller {
             traffic: Mutex::new(Traffic::new(plan.chain.clone(), plan.seed)),
             payments: Mutex::default(),
             is_waiting: AtomicBool::new(false),
+            has_waited: AtomicBool::new(false),
             is_restarting: AtomicBool::new(false),
             plan,
         })
@@ -274,7 +279,8 @@ impl Controller {
                 model.nodes.iter().all(|node| node.state.is_down())
             })
         };
-        if end_all(false) {
+        // The nodes of a lesson that restarts are deleted, so they need no graceful shutdown.
+        if end_all(self.is_restarting.load(Ordering::SeqCst)) {
             return Ok(());
         }
         end_all(true);
@@ -476,11 +482,26 @@ impl Controller {
     /// Enables [`Action::Next`], once.
     pub(super) fn expect_next(&self) {
         self.is_waiting.store(true, Ordering::SeqCst);
+        self.has_waited.store(true, Ordering::SeqCst);
     }
 
     /// Returns true from [`Self::expect_next`] until that action arrives.
     pub(super) fn is_waiting_for_next(&self) -> bool {
         self.is_waiting.load(Ordering::SeqCst)
+    }
+
+    fn next(&self) -> Result<Outcome, LabError> {
+        if self.has_scenario() {
+            // A script can be faster than the steps before the first caption.
+            self.wait_until(FIRST_CAPTION_TIMEOUT, |_| {
+                self.has_waited.load(Ordering::SeqCst)
+            })?;
+        }
+        if self.is_waiting.swap(false, Ordering::SeqCst) {
+            Ok(Outcome::done("next step"))
+        } else {
+            Err(LabError::invalid("no lesson is waiting for its next step"))
+        }
     }
 
     fn restart(&self) -> Result<Outcome, LabError> {
@@ -666,10 +687,7 @@ impl Controller {
             }
             Action::Stop { node } => self.end(node, false),
             Action::Kill { node } => self.end(node, true),
-            Action::Next {} if self.is_waiting.swap(false, Ordering::SeqCst) => {
-                Ok(Outcome::done("next step"))
-            }
-            Action::Next {} => Err(LabError::invalid("no lesson is waiting for its next step")),
+            Action::Next {} => self.next(),
             Action::Restart {} => self.restart(),
             Action::Down {} => {
                 self.is_restarting.store(false, Ordering::SeqCst);
@@ -748,7 +766,7 @@ impl Controller {
         if !funded.is_empty() {
             let nodes = format_groups(&[funded]);
             let text = format!(
-                "before the split, the lab mined a block for each node without coins, so that every side knows them: {nodes}"
+                "before the split, each node without coins mined a block, so that every side knows its reward: {nodes}"
             );
             self.log.note(Level::Info, text);
         }
@@ -769,6 +787,7 @@ impl Controller {
         };
         let convergence = self.wait_for_convergence(SETTLE_TIMEOUT)?;
         let state = match (convergence, &self.log.model(Model::components)[..]) {
+            (_, []) => "no node is running".to_owned(),
             (Convergence::Pending, _) => "the nodes are still connecting or syncing".to_owned(),
             (_, parts @ [_, _, ..]) => format!("no running node or link joins nodes {}", format_groups(parts)),
             (Convergence::Tie, _) => "all nodes are connected, and their branches have equal work: the next block decides".to_owned(),

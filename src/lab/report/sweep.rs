@@ -38,7 +38,11 @@ impl Point {
         let of_runs = self.runs.iter().flat_map(|(directory, run)| {
             (run.warnings.iter()).map(move |text| format!("{directory}: {text}"))
         });
-        of_runs.collect()
+        let missing = self.runs.is_empty().then(|| {
+            let parameters = self.scenario.parameter_list().join(" ");
+            format!("the sweep ended before it reached {parameters}")
+        });
+        of_runs.chain(missing).collect()
     }
 }
 

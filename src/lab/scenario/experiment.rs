@@ -141,6 +141,14 @@ impl Experiment {
                 settings.out.display()
             )));
         }
+        // Ctrl-C is also how a user reacts to a wrong --out.
+        if settings.stop.is_cancelled() && directory.path() != settings.out {
+            return Err(LabError::invalid(format!(
+                "interrupted; the earlier results in {} are unchanged, and the new ones are in {}",
+                settings.out.display(),
+                directory.path().display()
+            )));
+        }
         directory.commit()?;
         ended
     }

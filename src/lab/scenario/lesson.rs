@@ -21,6 +21,8 @@ pub(super) enum Activity<'a> {
     Pause(u64),
     Until(&'a Condition),
     Action(&'a Action),
+    /// An action needs the node with this number, which is not running.
+    Node(usize),
 }
 
 /// A step's caption, with the assertions on which it depends.
@@ -122,10 +124,16 @@ impl<'a> Lesson<'a> {
         let text = match activity {
             Activity::Pause(seconds) => format!("The lesson lets {seconds} s pass."),
             Activity::Until(condition) => format!(
-                "The lesson waits until {}. {}",
+                "The lesson waits until {}. {} If the network cannot get there, restart the lesson.",
                 wanted(condition),
                 actual(condition, seen)
             ),
+            Activity::Node(node) => {
+                format!(
+                    "The lesson waits until {} is running again.",
+                    seen.name(node)
+                )
+            }
             Activity::Action(action) => format!("The lesson is {}.", doing(action)),
         };
         self.report(

@@ -195,8 +195,7 @@ impl<'a> Player<'a> {
             return Ok(false);
         }
         if let Some(action) = &step.action {
-            self.activity = Some(Activity::Action(action));
-            self.apply(action)?;
+            self.perform(action)?;
         }
         self.activity = None;
         match &step.caption {
@@ -210,6 +209,26 @@ impl<'a> Player<'a> {
             }
         }
         Ok(true)
+    }
+
+    /// Applies the action of a step. A lesson waits for a node that its audience has stopped.
+    fn perform(&mut self, action: &'a Action) -> Result<(), LabError> {
+        loop {
+            self.activity = Some(Activity::Action(action));
+            match self.apply(action) {
+                Err(LabError::NodeDown(node) | LabError::NodeUnresponsive(node))
+                    if self.lesson.is_some()
+                        && !matches!(action, Action::Stop { .. } | Action::Kill { .. }) =>
+                {
+                    self.activity = Some(Activity::Node(node));
+                    self.pump(TICK)?;
+                    while self.seen.node(node).is_none_or(|node| !node.is_up) {
+                        self.pump(TICK)?;
+                    }
+                }
+                result => return result,
+            }
+        }
     }
 
     /// Applies an action, and reads the events that it has caused.

@@ -41,6 +41,8 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
     let outcome = remote.apply(&action).map_err(explain)?;
     if action == (Action::Down {}) {
         wait_for_exit(context)?;
+    } else if action == (Action::Restart {}) {
+        wait_until_ready(context, &remote)?;
     }
     context.out.show(
         || json!(outcome),
@@ -112,6 +114,18 @@ pub(super) fn print_status(context: &Context, remote: &Remote, status: &Status) 
         format!("{nodes}\n{summary}\nDashboard: {url}{share}")
     };
     context.out.show(json, text)
+}
+
+/// Waits for the lab that replaces a restarted one. The old one accepts no more requests.
+fn wait_until_ready(context: &Context, remote: &Remote) -> CliResult {
+    // The lab exits if its nodes miss their timeouts, which ends this loop.
+    while !remote.status().is_ok_and(|status| status.ready) {
+        if !context.lab().is_locked().unwrap_or(false) {
+            return Err(CliError::failure(LabError::Stopping));
+        }
+        sleep(Duration::from_millis(50));
+    }
+    Ok(())
 }
 
 fn wait_for_exit(context: &Context) -> CliResult {

@@ -32,6 +32,7 @@ use crate::lab::scenario::Scenario;
 use crate::lab::topology::Topology;
 use crate::lab::{Action, Controller, LabError, Options, fatal_error};
 use crate::os::files::{Readers, write_atomic};
+use crate::util::format;
 use crate::util::input::clean;
 use crate::util::units::format_duration;
 
@@ -85,7 +86,7 @@ pub(super) fn launch(
     nodes: Nodes,
 ) -> CliResult {
     if args.detach && !is_detached() {
-        return detach(context, args, &nodes);
+        return detach(context, args, &plan, &nodes);
     }
     up::run_until_stopped(|stop| run_in_foreground(context, args, plan, scenario, nodes, stop))
 }
@@ -315,7 +316,7 @@ fn press(controller: &Arc<Controller>, key: char) {
 }
 
 /// Runs the same command in the background, and waits until its network is ready.
-fn detach(context: &Context, args: &LabArgs, nodes: &Nodes) -> CliResult {
+fn detach(context: &Context, args: &LabArgs, plan: &Plan, nodes: &Nodes) -> CliResult {
     let lab = context.lab();
     // Check first, because the running network is writing to the log.
     if matches!(
@@ -360,6 +361,13 @@ fn detach(context: &Context, args: &LabArgs, nodes: &Nodes) -> CliResult {
         {
             if args.open {
                 open_browser(context, &remote);
+            }
+            let added = status.nodes.len().saturating_sub(plan.nodes.len());
+            if added > 0 && !status.attached {
+                let added = format::count(added, "node");
+                context.out.note(format_args!(
+                    "note: the network includes {added} that `network add` created earlier; --fresh starts without"
+                ));
             }
             return control::print_status(context, &remote, &status);
         }

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { actionButton, icon } from "./widgets.js";
-import { count, duration } from "./words.js";
+import { count, duration, percent } from "./words.js";
 
 const CONNECTION = {
   connecting: h("span.badge", null, "Connecting"),
@@ -25,6 +25,8 @@ export function header(view) {
   let pace = "blocks on request";
   if (lab?.block_time)
     pace = mining ? `a block every ${duration(lab.block_time)}` : "mining paused";
+  const lost = nodes.reduce((sum, node) => sum + (node.state === "up" ? 0 : node.share), 0);
+  if (lab?.block_time && mining && lost > 0) pace = `${percent(lost)} of the hash rate is down`;
   const parameters = lab ? `${count(nodes.length, "node")} · ${pace}` : "";
   const hint = "To control the lab, open the link that `quarry network status` prints.";
   return [

@@ -29,9 +29,11 @@ export function drawLesson(container, view) {
     {
       key: "next",
       "aria-disabled": String(!isReady),
-      onclick: () => isReady && view.act({ action: "next" }),
+      // The second click of a double click would skip a step.
+      onclick: (/** @type {MouseEvent} */ event) =>
+        isReady && event.detail < 2 && view.act({ action: "next" }),
     },
-    waiting ? "Next" : "Working…",
+    waiting ? "Next" : status ? "Waiting…" : "Working…",
   );
   const hasNext = waiting || status === "pending" || (!status && !isOver);
   const restart = h(
@@ -43,7 +45,7 @@ export function drawLesson(container, view) {
     },
     "Restart",
   );
-  const hasRestart = (isOver || status) && status !== "restarting";
+  const hasRestart = status !== "restarting";
   const close = () => {
     closed = caption;
     view.page.redraw();

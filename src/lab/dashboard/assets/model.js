@@ -68,6 +68,8 @@ export class Model {
   blocks = new Map();
   /** In the order of arrival. @type {Map<string, Transaction>} */
   transactions = new Map();
+  /** The hashes of the blocks that were mined to give nodes coins. @type {Set<string>} */
+  funding = new Set();
   /** @type {History<number[][]>} */
   partition = new History();
   /** @type {History<import("./records.js").SharesRecord>} */
@@ -145,6 +147,9 @@ export class Model {
         break;
       case "shares":
         this.shares.set(t, record);
+        break;
+      case "funding":
+        for (const hash of record.blocks) this.funding.add(hash);
         break;
       case "traffic":
         this.traffic.set(t, record.rate);

@@ -25,6 +25,7 @@
  *   | {type: "connection", a: number, b: number, connected: boolean}
  *   | {type: "partition", groups: number[][]}
  *   | {type: "traffic", rate: number}
+ *   | {type: "funding", blocks: string[]}
  *   | {type: "block", hash: string, parent: string, height: number, transactions: number,
  *       size: number, payments: string[]}
  *   | {type: "block_seen", hash: string, node: number, mined: boolean}

@@ -1,4 +1,4 @@
-// Measures the run up to the moment of a snapshot. Blocks of the setup do not count.
+// Measures the run up to the moment of a snapshot. Blocks of the setup and of funding do not count.
 
 /**
  * @typedef {import("./snapshot.js").Snapshot} Snapshot
@@ -13,7 +13,9 @@ const PROPAGATION_BLOCKS = 100;
  * @param {Snapshot} snapshot
  */
 export function minedBlocks({ blocks, model }) {
-  return [...blocks.values()].filter((block) => block.miner && block.t >= model.started);
+  return [...blocks.values()].filter(
+    (block) => block.miner && block.t >= model.started && !model.funding.has(block.hash),
+  );
 }
 
 /**
