@@ -113,7 +113,7 @@ def test_headline_names_nodes_that_a_link_has_cut_off(page, start_lab):
     expect(headline(page)).to_contain_text("victim and attacker are cut off")
 
 
-def test_headline_tells_a_fork_within_one_side_from_one_between_sides(page, start_lab):
+def test_headline_distinguishes_a_fork_within_one_side_from_one_between_sides(page, start_lab):
     lab = start_lab("--no-mine")
     page.goto(lab.control_url)
     lab.act(action="cut", groups=[[1], [2], [3]])
