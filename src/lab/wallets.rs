@@ -24,7 +24,7 @@ const MAX_FUNDED: usize = 8;
 /// On a chain with a longer coinbase maturity, funding a split would take too many blocks.
 const MAX_MATURITY_FOR_SPLIT: u32 = 10;
 /// How often funding is tried, because a miner can make its block stale.
-const FUNDING_ATTEMPTS: usize = 3;
+const FUNDING_ATTEMPTS: usize = 5;
 /// Maximum number of a sender's coins that are looked up on the other sides of a partition.
 const MAX_LOOKUPS: usize = 200;
 
@@ -91,19 +91,23 @@ impl<'a> Wallets<'a> {
     /// Gives the first nodes that have less than half a block reward a whole one, while the network
     /// is still connected. Returns their numbers.
     pub(super) fn fund_before_split(&self) -> Result<Vec<usize>, LabError> {
-        let mut nodes = self.controller.sessions();
-        nodes.truncate(MAX_FUNDED);
+        let nodes = self.controller.sessions();
         let mut funded = Vec::new();
         if self.controller.sides().len() != 1 || self.maturity() > MAX_MATURITY_FOR_SPLIT {
             return Ok(funded);
         }
         for _ in 0..FUNDING_ATTEMPTS {
-            // A coin that is still on its way would be known to one side only.
             self.controller.wait_for_convergence(SETTLE_TIMEOUT)?;
             let mut poor = Vec::new();
-            for node in &nodes {
+            for node in nodes.iter().take(MAX_FUNDED) {
                 let (address, enough) = (self.address(node)?, self.next_subsidy(node)?.units() / 2);
-                if payments::total(&payments::spendable(node)?) < enough {
+                // While the nodes mine, a reward can be on its way, or on a branch that will lose.
+                let (coins, mut total) = (payments::spendable(node)?, 0);
+                let has_enough = self.shared(&coins, &nodes).any(|coin| {
+                    total += coin.amount.units();
+                    total >= enough
+                });
+                if !has_enough && enough > 0 {
                     poor.push((node, address));
                 }
             }
@@ -142,6 +146,24 @@ impl<'a> Wallets<'a> {
         others.filter_map(|side| session(side).ok()).collect()
     }
 
+    /// Returns those of the oldest `coins` that all of `nodes` would let their owner spend.
+    fn shared<'c>(
+        &self,
+        coins: &'c [Utxo],
+        nodes: &[Arc<Session>],
+    ) -> impl Iterator<Item = &'c Utxo> {
+        let maturity = u64::from(self.maturity());
+        let is_spendable_at = move |coin: &Utxo, node: &Session| {
+            let params = json!([coin.outpoint.txid, coin.outpoint.vout]);
+            let output = node.call("gettxout", params).unwrap_or_default();
+            let is_mature =
+                output["coinbase"] != true || output["confirmations"].as_u64() >= Some(maturity);
+            output.is_object() && is_mature
+        };
+        let oldest = coins.iter().take(MAX_LOOKUPS);
+        oldest.filter(move |coin| nodes.iter().all(|node| is_spendable_at(coin, node)))
+    }
+
     /// Selects coins that the other sides of a partition can spend too, if those suffice.
     fn select(
         &self,
@@ -151,17 +173,7 @@ impl<'a> Wallets<'a> {
         let coins = payments::spendable(sender)?;
         let others = self.other_sides(sender.number);
         if !others.is_empty() {
-            let is_spendable_at = |coin: &Utxo, node: &Session| {
-                let params = json!([coin.outpoint.txid, coin.outpoint.vout]);
-                let output = node.call("gettxout", params).unwrap_or_default();
-                let is_mature = output["coinbase"] != true
-                    || output["confirmations"].as_u64() >= Some(self.maturity().into());
-                output.is_object() && is_mature
-            };
-            let shared = coins
-                .iter()
-                .take(MAX_LOOKUPS)
-                .filter(|coin| others.iter().all(|node| is_spendable_at(coin, node)));
+            let shared = self.shared(&coins, &others);
             if let Ok(funding) = Funding::select(shared.cloned().collect(), amount) {
                 return Ok(Ok(funding));
             }

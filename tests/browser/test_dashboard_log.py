@@ -164,7 +164,7 @@ def test_node_that_syncs_from_before_the_known_history_is_no_fork(page, log):
     log.extend(501, 503)
     log.mine("b1", "genesis", 2, [])
     log.send()
-    expect(page.locator("h1")).to_have_text("All 2 nodes are on one chain.")
+    expect(page.locator("h1")).to_have_text("Block 503 has reached 1 of 2 nodes.")
     expect(page.get_by_text("← Bob at 1")).to_be_in_viewport()
 
 

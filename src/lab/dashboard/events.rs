@@ -37,7 +37,7 @@ const BATCH_DELAY: Duration = Duration::from_millis(20);
 const MESSAGE_RECORDS: usize = 128;
 /// Number of records that count as recent. More delay a page on a slow link, and fewer leave its
 /// charts with a small sample. A block has one record, and two more for each node.
-const RECENT_RECORDS: usize = 6_000;
+const RECENT_RECORDS: usize = 5_000;
 
 /// Where a stream starts.
 #[derive(Deserialize)]
@@ -67,7 +67,7 @@ impl Start {
     }
 }
 
-/// Returns the part of a message ID that tells this log from that of an earlier lab.
+/// Returns the part of a message ID that distinguishes this log from that of an earlier lab.
 fn id_prefix(log: &Log) -> String {
     format!("{:x}-", log.started_at().to_bits())
 }

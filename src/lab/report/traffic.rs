@@ -85,7 +85,7 @@ mod tests {
             let mut traffic = TrafficPeriods::default();
             for (t, event, sent) in [
                 (1.0, Event::Traffic { rate: 100.0 }, 0),
-                // Payments are under way by the time the start is read.
+                // Payments are in flight by the time the start is read.
                 (2.0, Event::Started, 3),
                 (12.0, Event::Traffic { rate: 0.0 }, first),
                 (50.0, Event::Traffic { rate: 300.0 }, first),
