@@ -38,7 +38,7 @@ new MutationObserver((changes) => {
 """
 DELAYS = """(since) => [...found].filter(([hash, time]) => time > since && shown.has(hash))
     .map(([hash, time]) => shown.get(hash) - time)"""
-BATCH = 100
+BATCH = 50
 
 
 def start_lab(quarry: Quarry, nodes: int, history: int) -> Lab:
@@ -48,8 +48,9 @@ def start_lab(quarry: Quarry, nodes: int, history: int) -> Lab:
     lab.act(action="mining", on=False)
     while (missing := history - lab.nodes()[0]["height"]) > 0:
         lab.act(action="mine", node=1, count=min(missing, BATCH))
-    while min(node["height"] for node in lab.nodes()) < history:
-        time.sleep(0.2)
+        # Otherwise the latest records would depend on how far a loaded machine lets a node lag.
+        while len({node["tip"] for node in lab.nodes()}) > 1:
+            time.sleep(0.02)
     return lab
 
 
