@@ -44,7 +44,7 @@ const LAYERS: [(&str, &str); 21] = [
     ),
     (
         "node",
-        "os util primitives events consensus storage chain mempool wallet miner network wallet_service snapshot rpc explorer",
+        "os util primitives http events consensus storage chain mempool wallet miner network wallet_service snapshot rpc explorer",
     ),
     (
         "lab",

@@ -35,5 +35,7 @@ mod spent;
 mod tests;
 
 pub(crate) use esplora::{BroadcastPolicy, CorsOrigin};
+#[cfg(test)]
+use server::serve_with;
 pub use server::{ExplorerConfig, ExplorerContext, serve};
-pub(crate) use server::{ExplorerOptions, serve_with};
+pub(crate) use server::{ExplorerOptions, application, limits};

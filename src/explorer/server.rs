@@ -23,7 +23,7 @@ use crate::http::{self, HostPolicy, Limits, PermitPool};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, StratumHandle};
 use crate::network::{NetworkHandle, NetworkStatus};
-use crate::primitives::unix_now;
+use crate::primitives::{PubkeyHash, unix_now};
 use crate::util::format::tail;
 
 use super::counters::{self, Counters};
@@ -81,6 +81,8 @@ pub(crate) struct ExplorerOptions {
     /// The origins whose pages may use the Esplora API.
     pub(crate) cors_origins: Vec<CorsOrigin>,
     pub(crate) broadcast: BroadcastPolicy,
+    /// The test accounts of `up --fund`, by their number. Empty on other networks than regtest.
+    pub(crate) test_accounts: Vec<PubkeyHash>,
 }
 
 /// Handles to the node's components, from which the explorer reads.
@@ -166,13 +168,8 @@ pub fn serve(
     config: ExplorerConfig,
     cancel: CancellationToken,
 ) -> JoinHandle<()> {
-    serve_with(
-        listener,
-        context,
-        config,
-        ExplorerOptions::default(),
-        cancel,
-    )
+    let options = ExplorerOptions::default();
+    serve_with(listener, context, config, options, cancel)
 }
 
 /// Like [`serve`], with the settings of a whole node.
@@ -183,6 +180,31 @@ pub(crate) fn serve_with(
     options: ExplorerOptions,
     cancel: CancellationToken,
 ) -> JoinHandle<()> {
+    let limits = limits(config.connections);
+    let (app, background) = application(context, config, options, cancel.clone());
+    let serving = http::serve_browsers("explorer", listener, app, limits, cancel);
+    tokio::spawn(async move {
+        background.await;
+        if let Err(error) = serving.await {
+            tracing::error!(%error, "explorer server failed");
+        }
+    })
+}
+
+/// Returns the server's limits, lowered to `connections` if given.
+pub(crate) fn limits(connections: Option<usize>) -> Limits {
+    Limits {
+        connections: connections.map_or(MAX_CONNECTIONS, |most| most.min(MAX_CONNECTIONS)),
+    }
+}
+
+/// Returns the explorer's routes, and its background work, which ends when `cancel` fires.
+pub(crate) fn application(
+    context: ExplorerContext,
+    config: ExplorerConfig,
+    options: ExplorerOptions,
+    cancel: CancellationToken,
+) -> (Router, impl Future<Output = ()> + Send) {
     let events = context.chain.events().clone();
     let reader = context.chain.reader().clone();
     let index = Index::new(reader, options.index_dir.clone(), cancel.clone());
@@ -207,20 +229,12 @@ pub(crate) fn serve_with(
         hosts: HostPolicy::new(config.allowed_hosts),
         permits: PermitPool::new(MAX_RUNNING, QUEUE_TIMEOUT),
     });
-    let limits = Limits {
-        connections: config
-            .connections
-            .map_or(MAX_CONNECTIONS, |most| most.min(MAX_CONNECTIONS)),
-    };
-    tokio::spawn(async move {
-        let app = router(Arc::clone(&site));
-        let serving = http::serve_browsers("explorer", listener, app, limits, cancel.clone());
+    let app = router(Arc::clone(&site));
+    let background = async move {
         let indexing = Arc::clone(&site.index).run(events);
         tokio::join!(counting, indexing, site.mempool_log.follow(cancel));
-        if let Err(error) = serving.await {
-            tracing::error!(%error, "explorer server failed");
-        }
-    })
+    };
+    (app, background)
 }
 
 fn router(site: Arc<Site>) -> Router {

@@ -3,6 +3,7 @@
 //! - [`serve()`] runs a router with limits on connections, headers and idle time. Only this module
 //!   uses `hyper` directly.
 //! - `serve_browsers` adds compression and room for cookies, and `asset` adds revalidation.
+//! - `Server` keeps the connections of either while its router is replaced.
 //! - [`HostPolicy`] rejects DNS rebinding and cross-origin requests.
 //! - [`PermitPool`] limits the number of concurrent blocking handlers.
 //! - [`reject_connection`] responds to a connection over the limit, on any TCP listener.
@@ -16,6 +17,7 @@ mod idle;
 mod locality;
 mod permits;
 mod serve;
+mod server;
 #[cfg(test)]
 pub(crate) mod testing;
 mod write_timeout;
@@ -29,3 +31,4 @@ pub(crate) use locality::is_local;
 pub use permits::{Permit, PermitPool};
 pub(crate) use serve::serve_browsers;
 pub use serve::{HEADER_BYTES, Limits, reject_connection, serve};
+pub(crate) use server::Server;

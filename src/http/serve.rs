@@ -105,7 +105,7 @@ async fn accept(
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
-            // A stopping server must leave new connections in the backlog, for a restart to serve.
+            // A stopping server must not accept a connection that it would then close.
             biased;
             () = cancel.cancelled() => break,
             Some(ended) = connections.join_next(), if !connections.is_empty() => {
@@ -199,7 +199,7 @@ async fn connection(
                 let no = HeaderValue::from_static("no");
                 response.headers_mut().insert("x-accel-buffering", no);
             }
-            // The client's next request must reach a restarted server, not this one.
+            // The client must not send another request to a stopping server.
             if stopping.is_cancelled() {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(CONNECTION, close);

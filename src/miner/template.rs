@@ -36,8 +36,9 @@ pub enum TemplateError {
     /// The median time past is so far ahead of the local clock that the next block would exceed the
     /// future time limit.
     #[error(
-        "the next block's timestamp would be {ahead} s ahead of the system clock (limit {allowed} s); \
-         wait and retry: each second allows six more blocks"
+        "the next block's timestamp would be {ahead} s ahead of the node's clock (limit {allowed} s); \
+         wait and retry: each second allows six more blocks. If a mock time has dated the chain, \
+         call setmocktime with the `time` that getblockchaininfo reports"
     )]
     Early {
         /// Seconds by which the block's timestamp would be ahead of the local clock.

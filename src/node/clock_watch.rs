@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::ChainReader;
+use crate::chain::{ChainReader, SettableClock};
 use crate::primitives::unix_now;
 
 /// Interval between clock checks.
@@ -75,7 +75,11 @@ impl ClockWatch {
 }
 
 /// Checks the clock periodically until `cancel` is cancelled.
-pub(super) async fn watch(chain: ChainReader, cancel: CancellationToken) -> Result<(), Infallible> {
+pub(super) async fn watch(
+    chain: ChainReader,
+    time: SettableClock,
+    cancel: CancellationToken,
+) -> Result<(), Infallible> {
     let mut watch = ClockWatch::new(unix_now(), Instant::now());
     let mut ticks = interval(CHECK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -84,7 +88,13 @@ pub(super) async fn watch(chain: ChainReader, cancel: CancellationToken) -> Resu
             () = cancel.cancelled() => return Ok(()),
             _ = ticks.tick() => {}
         }
-        let (tip, drift) = (chain.tip().header.time, chain.spec().max_future_drift);
+        // Under a mock time, blocks are not validated against the system clock.
+        let tip = if time.is_mocked() {
+            0
+        } else {
+            chain.tip().header.time
+        };
+        let drift = chain.spec().max_future_drift;
         for finding in watch.check(unix_now(), Instant::now(), tip, drift) {
             log_finding(finding);
         }

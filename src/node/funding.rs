@@ -4,12 +4,27 @@
 //! depth can take such a coin away.
 
 use std::io;
+use std::sync::LazyLock;
 use std::sync::atomic::AtomicBool;
 
 use crate::chain::{ChainHandle, ChainReader, Clock};
+use crate::consensus::ChainSpec;
 use crate::miner::{GenerateOptions, faucet_payout, generate_with_options_blocking};
 use crate::primitives::{Amount, Coin, PubkeyHash};
-use crate::wallet::{Branch, test_keys};
+use crate::wallet::{Branch, MAX_TEST_ACCOUNTS, test_keys};
+
+/// Returns all test accounts, in order. Only regtest has any.
+pub(super) fn test_accounts(spec: &ChainSpec) -> Vec<PubkeyHash> {
+    static ACCOUNTS: LazyLock<Vec<PubkeyHash>> = LazyLock::new(|| {
+        let keys = test_keys(Branch::External, MAX_TEST_ACCOUNTS).into_iter();
+        keys.map(|key| key.public_key().pubkey_hash()).collect()
+    });
+    if *spec == ChainSpec::regtest() {
+        ACCOUNTS.clone()
+    } else {
+        Vec::new()
+    }
+}
 
 /// Mines to those of the first `count` test accounts that have no spendable coins. Blocking.
 ///
@@ -18,8 +33,10 @@ use crate::wallet::{Branch, test_keys};
 pub(super) fn fund(chain: &ChainHandle, clock: &Clock, count: u32) -> io::Result<()> {
     let reader = chain.reader();
     let mut payouts = Vec::new();
-    for key in test_keys(Branch::External, count) {
-        let account = key.public_key().pubkey_hash();
+    for account in test_accounts(reader.spec())
+        .into_iter()
+        .take(count as usize)
+    {
         if spendable(reader, &account)? == Amount::ZERO {
             payouts.push((account, 1));
         }

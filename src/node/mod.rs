@@ -7,6 +7,8 @@
 //! | `doctor` | read-only diagnosis of a data directory |
 //! | `start`, `running`, `tasks` | startup order, task supervision and graceful shutdown |
 //! | `handover` | state kept across the restart that restores a snapshot |
+//! | `servers`, `p2p_ports` | the sockets and HTTP connections, which outlive that restart |
+//! | `mock_time` | the clock of a regtest chain that is dated in the future |
 //! | `mining` | pauses mining during sync |
 //! | `funding` | coins for the test accounts on regtest |
 //! | `clock_watch` | warns about a wrong system clock |
@@ -29,7 +31,10 @@ mod funding;
 mod handover;
 mod memory_limit;
 mod mining;
+mod mock_time;
+mod p2p_ports;
 mod running;
+mod servers;
 mod signals;
 mod start;
 mod tasks;

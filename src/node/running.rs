@@ -5,25 +5,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::broadcast;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::config::Endpoints;
 use super::datadir::NetworkDir;
 use super::event_logger::Notice;
 use super::funding;
-use super::handover::{Adjustable, Handover, Presence, Sockets};
+use super::handover::{Adjustable, Handover, Presence};
+use super::servers::Servers;
 use super::tasks::{TaskError, TaskExit, Tasks};
 use crate::chain::{ChainHandle, SettableClock, Tip};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, MinerStatus, StratumHandle, StratumInfo};
 use crate::network::{NetworkHandle, NetworkStatus};
 use crate::primitives::{Amount, PubkeyHash};
-use crate::rpc::{Cookie, NodeFile};
+use crate::rpc::{ClockChange, Cookie, NodeFile, Restart};
 use crate::wallet_service::WalletService;
 
 /// Shutdown timeout. Tasks still running after it are abandoned, which is safe for the database.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(9);
+
+/// How long a restore waits for the requests in flight before it cancels them.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The reported reason when a task returns `Ok` before shutdown was requested.
 const UNEXPECTED_EXIT: &str = "it exited unexpectedly";
@@ -67,11 +71,10 @@ pub(super) struct Parts {
     pub(super) miner: MinerHandle,
     pub(super) stratum: Option<StratumHandle>,
     pub(super) notices: broadcast::Sender<Notice>,
-    pub(super) endpoints: Endpoints,
     pub(super) wallets: WalletService,
     pub(super) time: SettableClock,
-    /// Second handles of the servers' sockets, until shutdown begins.
-    pub(super) sockets: Option<Sockets>,
+    pub(super) servers: Servers,
+    pub(super) restart: Restart,
     /// Removes `node.json` and the RPC cookie when dropped.
     pub(super) published: Published,
 }
@@ -182,7 +185,7 @@ impl RunningNode {
 
     /// Returns the addresses that the node listens on.
     pub const fn endpoints(&self) -> &Endpoints {
-        &self.parts.endpoints
+        &self.parts.servers.endpoints
     }
 
     /// Returns the token that stops the node. It is also cancelled by a task failure and by the
@@ -222,24 +225,33 @@ impl RunningNode {
     /// node stopped to restore a snapshot, returns the state with which to start it again.
     pub(crate) async fn run_with_cause(mut self) -> Result<Option<Handover>, Failure> {
         let cancel = self.cancel.clone();
+        let (restart, servers) = (&self.parts.restart, &self.parts.servers);
+        let ready_to_restart = async {
+            restart.requested().await;
+            if timeout(DRAIN_TIMEOUT, servers.drained()).await.is_err() {
+                tracing::warn!("the restore cancels the requests that are still running");
+            }
+        };
+        let mut is_restarting = false;
         let mut failure = tokio::select! {
             // Check cancellation first, so that a task exiting on request is not mistaken for a
             // failure.
             biased;
             () = cancel.cancelled() => None,
             ended = self.tasks.next() => ended.and_then(|ended| failure_of(ended, cancel.is_cancelled())),
+            () = ready_to_restart => {
+                is_restarting = true;
+                None
+            }
         };
         if let Some(error) = &failure {
             tracing::error!(%error, "stopping");
         }
         cancel.cancel();
-        // Without a restart, the sockets must close now, so that new clients are refused.
-        let is_restoring = self.parts.published.dir.snapshots().is_restoring();
-        let kept = self.parts.sockets.take().filter(|_| is_restoring);
-        let kept = kept.map(|sockets| (sockets, self.adjustable()));
+        let adjustable = is_restarting.then(|| self.adjustable());
         self.parts.chain.begin_shutdown();
         let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
-        let shut_down = self.shut_down(&mut failure);
+        let shut_down = self.shut_down(is_restarting, &mut failure);
         // A task that hangs at any shutdown step must not keep the process alive.
         if timeout_at(deadline, shut_down).await.is_err() {
             let error = NodeError::Stuck {
@@ -251,13 +263,16 @@ impl RunningNode {
         if let Some(error) = failure {
             return Err(error);
         }
-        let Some((sockets, adjustable)) = kept else {
+        let Some(adjustable) = adjustable else {
             tracing::info!("node stopped");
             return Ok(None);
         };
+        // Only now, so that the old state never sees the saved time.
+        if let ClockChange::Set(time) = self.parts.restart.clock() {
+            adjustable.time.set(time);
+        }
         let presence = Presence {
-            sockets,
-            p2p: self.parts.endpoints.p2p,
+            servers: self.parts.servers,
             published: self.parts.published,
         };
         Ok(Some(Handover {
@@ -267,18 +282,27 @@ impl RunningNode {
     }
 
     fn adjustable(&self) -> Adjustable {
+        let wallets = self.parts.wallets.names();
+        let mut unloaded_wallets = self.parts.wallets.names_on_disk().unwrap_or_default();
+        unloaded_wallets.retain(|name| !wallets.contains(name));
         Adjustable {
             time: self.parts.time.clone(),
             controls: self.parts.network.controls(),
             hash_rate: self.parts.miner.target_hash_rate(),
             auto_mining: self.parts.miner.auto_mining(),
-            wallets: self.parts.wallets.names(),
+            wallets,
+            unloaded_wallets,
         }
     }
 
     /// Joins all other tasks before stopping the mempool and the chain, which those tasks still
     /// need.
-    async fn shut_down(&mut self, failure: &mut Option<Failure>) {
+    async fn shut_down(&mut self, is_restarting: bool, failure: &mut Option<Failure>) {
+        if is_restarting {
+            self.parts.servers.drained().await;
+        } else {
+            self.parts.servers.close().await;
+        }
         let is_user = |name: &&str| !matches!(*name, "chain" | "mempool");
         while self.tasks.running().iter().any(is_user) {
             self.join_next(failure).await;

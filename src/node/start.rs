@@ -5,8 +5,8 @@
 //! commands that the node is ready. If a step fails, or shutdown is requested between steps, the
 //! components already started are stopped.
 
+use std::convert::Infallible;
 use std::io;
-use std::iter;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,15 +18,17 @@ use tokio_util::sync::CancellationToken;
 
 use super::clock_watch;
 use super::config::extended::ExtendedSettings;
-use super::config::ports::{self, Bound, ListenAt, PortError, Service};
+use super::config::ports::PortError;
 use super::config::{Endpoints, NodeConfig};
 use super::datadir::open::{self, OpenError};
 use super::event_logger::{self, NOTICE_CAPACITY};
 use super::fd_limit::{FdLimit, TooFewFiles};
 use super::funding;
-use super::handover::{Adjustable, Handover, Presence, Sockets};
+use super::handover::{Adjustable, Handover, Presence};
 use super::mining::{self, ExpectedPeers};
+use super::mock_time;
 use super::running::{Parts, Published, RunningNode};
+use super::servers::Servers;
 use super::tasks::{TaskError, Tasks};
 use super::telemetry;
 use crate::chain::{ChainHandle, ChainOptions, SettableClock};
@@ -168,19 +170,22 @@ impl Starting {
         let dir = config.folder.network(&config.spec);
         self.check_cancelled()?;
         let is_restart = presence.is_some();
-        let (sockets, p2p, published) = match presence {
-            Some(old) => (old.sockets, Some(old.p2p), Some(old.published)),
-            None => (Sockets::bind(config)?, None, None),
+        let (servers, published) = match presence {
+            Some(old) => (old.servers, Some(old.published)),
+            None => (Servers::bind(config, self.files.connections())?, None),
         };
-        let Sockets {
-            rpc: rpc_port,
-            explorer: explorer_port,
-            stratum: stratum_port,
-        } = sockets.try_clone().map_err(system("the servers"))?;
-        let stratum_address = stratum_port.as_ref().map(|port| port.address);
-        let stratum_instead_of = stratum_port.as_ref().and_then(|port| port.instead_of);
+        let endpoints = &servers.endpoints;
+        let mut users = config.rpc_users.clone();
+        users.extend(extended.rpc_user().map_err(system("the RPC"))?);
 
-        // Before the servers start, so that no client sees the accounts without their coins.
+        if !is_restart && let Some(time) = mock_time::resume(&self.time, self.chain.reader()) {
+            tracing::warn!(
+                time,
+                "the chain is dated in the future, so the node starts with the time of its tip as the mock time; setmocktime changes it"
+            );
+        }
+
+        // Before any request is handled, so that no client sees the accounts without their coins.
         if !is_restart && let count @ 1.. = extended.test_accounts() {
             let (chain, clock) = (self.chain.clone(), self.time.clock());
             let funded = blocking(move || funding::fund(&chain, &clock, count)).await;
@@ -208,21 +213,28 @@ impl Starting {
         let reporter =
             event_logger::report(self.chain.subscribe(), notices.clone(), self.cancel.clone());
         self.tasks.spawn("notices", reporter);
-        let clock = clock_watch::watch(self.chain.reader().clone(), self.cancel.clone());
+        let clock = clock_watch::watch(
+            self.chain.reader().clone(),
+            self.time.clone(),
+            self.cancel.clone(),
+        );
         self.tasks.spawn("clock watch", clock);
 
         self.check_cancelled()?;
-        let (p2p_address, p2p_instead_of, network) =
-            self.network(config, p2p, &adjustable.controls, &mempool)?;
+        let listen = servers.p2p.addresses.clone();
+        let network = self.network(config, listen, &adjustable.controls, &mempool)?;
 
         self.check_cancelled()?;
         let miner = self.miner(config, &mempool)?;
         miner.set_hash_rate(adjustable.hash_rate);
         miner.set_auto_mining(adjustable.auto_mining);
         let stop_miner = mining::StopOnDrop(miner.clone());
-        let stratum = match stratum_port {
+        let stratum = match servers
+            .stratum_listener()
+            .map_err(system("the Stratum server"))?
+        {
             None => None,
-            Some(port) => Some(self.stratum(config, port.listener, &mempool)?),
+            Some(listener) => Some(self.stratum(config, listener, &mempool)?),
         };
         let gate = mining::gate(
             stop_miner,
@@ -240,7 +252,7 @@ impl Starting {
         let wallet =
             WalletService::new(config.folder.path()).with_max_tx_fee(extended.max_tx_fee());
         let loading = wallet.clone();
-        let load = move || load_wallets(&loading, &adjustable.wallets);
+        let load = move || load_wallets(&loading, &adjustable);
         blocking(load).await.map_err(system("the wallets"))?;
         self.check_cancelled()?;
         let cookie = match &published {
@@ -267,28 +279,27 @@ impl Starting {
         });
         let follower = rpc::sync_wallets(Arc::clone(&context), self.cancel.clone());
         self.tasks.spawn("wallets", follower);
-        let rpc = rpc::serve_with(
-            listener(rpc_port.listener, "the RPC")?,
+        let restart = servers.restart();
+        let rpc = rpc::router(
             context,
             Arc::clone(&cookie),
             RpcConfig {
                 connections: Some(self.files.connections()),
                 allowed_hosts: config.allowed_hosts.clone(),
-                users: config.rpc_users.clone(),
+                users,
             },
             rpc::NodeInfo {
                 name: extended.node_name.clone(),
-                p2p: Some(p2p_address),
-                explorer: Some(explorer_port.address),
+                p2p: Some(endpoints.p2p),
+                explorer: Some(endpoints.explorer),
                 controls: extended.controls(),
                 hash_rate: extended.hash_rate,
+                restart: restart.clone(),
             },
             self.cancel.clone(),
         );
-        self.tasks.spawn("rpc", rpc);
 
-        let explorer = explorer::serve_with(
-            listener(explorer_port.listener, "the explorer")?,
+        let (explorer, explorer_work) = explorer::application(
             ExplorerContext {
                 chain: self.chain.clone(),
                 mempool: mempool.clone(),
@@ -309,27 +320,20 @@ impl Starting {
                 network: Some(network.clone()),
                 cors_origins: extended.esplora_cors.clone().unwrap_or_default(),
                 broadcast: extended.esplora_broadcast.unwrap_or_default(),
+                test_accounts: funding::test_accounts(&config.spec),
             },
             self.cancel.clone(),
         );
-        self.tasks.spawn("explorer", explorer);
+        self.tasks.spawn("explorer", async move {
+            explorer_work.await;
+            Ok::<(), Infallible>(())
+        });
+        // The explorer comes first: a restore, which the RPC may begin at once, must remove both.
+        servers.explorer.install(explorer, self.cancel.clone());
+        servers.rpc.install(rpc, self.cancel.clone());
+        self.tasks
+            .spawn("http", servers.supervise(self.cancel.clone()));
 
-        let stepped_over = [
-            (Service::P2p, p2p_instead_of),
-            (Service::Rpc, rpc_port.instead_of),
-            (Service::Explorer, explorer_port.instead_of),
-            (Service::Stratum, stratum_instead_of),
-        ];
-        let endpoints = Endpoints {
-            p2p: p2p_address,
-            rpc: rpc_port.address,
-            explorer: explorer_port.address,
-            stratum: stratum_address,
-            stepped_over: stepped_over
-                .into_iter()
-                .filter_map(|(service, port)| Some((service, port?)))
-                .collect(),
-        };
         let node_file = NodeFile {
             pid: std::process::id(),
             rpc: Endpoints::local(endpoints.rpc),
@@ -348,10 +352,10 @@ impl Starting {
             miner,
             stratum,
             notices,
-            endpoints,
             wallets: wallet,
             time: self.time.clone(),
-            sockets: Some(sockets),
+            servers,
+            restart,
             published: published.unwrap_or_else(|| Published::new(dir, node_file, cookie)),
         })
     }
@@ -365,67 +369,39 @@ impl Starting {
         }
     }
 
-    /// Starts the P2P network. libp2p binds the port itself, so another process can take it after
-    /// our probe. Port selection is retried in that case.
+    /// Starts the P2P network on the reserved addresses `listen`.
     fn network(
         &mut self,
         config: &NodeConfig,
-        previous: Option<SocketAddr>,
+        listen: Vec<SocketAddr>,
         controls: &Controls,
         mempool: &MempoolHandle,
-    ) -> Result<(SocketAddr, Option<u16>, NetworkHandle), StartError> {
-        const TRIES: usize = 5;
-        let dir = config.folder.network(&config.spec);
-        let first = match previous {
-            Some(at) => ListenAt {
-                ip: Some(at.ip()),
-                port: Some(at.port()),
-            },
-            None => config.listen.first().copied().unwrap_or_default(),
+    ) -> Result<NetworkHandle, StartError> {
+        let settings = NetworkConfig {
+            quic: config.quic,
+            mdns: config.mdns,
+            kademlia: config.kademlia,
+            external: config.external_addresses.clone(),
+            peers: config.peers.clone(),
+            bootnodes: config.bootnodes.clone(),
+            network_key_file: config.network_key_file.clone(),
+            minimum_work: config.minimum_work,
+            ..NetworkConfig::new(config.folder.network(&config.spec).path(), listen)
         };
-        let is_busy = |address| is_port_busy(&config.listen, config.quic, address);
-        for left in (0..TRIES).rev() {
-            let Bound {
-                listener,
-                address,
-                instead_of,
-            } = ports::bind_unless(Service::P2p, first, config.port_offset, is_busy)?;
-            drop(listener);
-            let others = config.listen.iter().skip(1);
-            let others = others.map(|other| other.resolve_secondary(address));
-            let settings = NetworkConfig {
-                quic: config.quic,
-                mdns: config.mdns,
-                kademlia: config.kademlia,
-                external: config.external_addresses.clone(),
-                peers: config.peers.clone(),
-                bootnodes: config.bootnodes.clone(),
-                network_key_file: config.network_key_file.clone(),
-                minimum_work: config.minimum_work,
-                ..NetworkConfig::new(dir.path(), iter::once(address).chain(others).collect())
-            };
-            let spawned = network::spawn_with_controls(
-                settings,
-                self.chain.clone(),
-                mempool.clone(),
-                self.cancel.clone(),
-                controls.clone(),
-            );
-            match spawned {
-                Err(NetworkError::PortBusy { .. }) if left > 0 => {}
-                Err(error) => return Err(error.into()),
-                Ok((handle, task)) => {
-                    self.tasks.spawn("network", async move {
-                        match task.await {
-                            Ok(result) => result.map_err(TaskError::from),
-                            Err(error) => Err(error.into()),
-                        }
-                    });
-                    return Ok((address, instead_of, handle));
-                }
+        let (handle, task) = network::spawn_with_controls(
+            settings,
+            self.chain.clone(),
+            mempool.clone(),
+            self.cancel.clone(),
+            controls.clone(),
+        )?;
+        self.tasks.spawn("network", async move {
+            match task.await {
+                Ok(result) => result.map_err(TaskError::from),
+                Err(error) => Err(error.into()),
             }
-        }
-        unreachable!("the last attempt always returns")
+        });
+        Ok(handle)
     }
 
     /// Starts the CPU miner, paused.
@@ -458,7 +434,7 @@ impl Starting {
     fn stratum(
         &mut self,
         config: &NodeConfig,
-        socket: std::net::TcpListener,
+        listener: TcpListener,
         mempool: &MempoolHandle,
     ) -> Result<StratumHandle, StartError> {
         let settings = StratumConfig {
@@ -469,7 +445,7 @@ impl Starting {
             connections: self.files.miners(),
         };
         let (stratum, task) = miner::serve_stratum(
-            listener(socket, "the Stratum server")?,
+            listener,
             settings,
             self.chain.clone(),
             mempool.clone(),
@@ -502,27 +478,20 @@ impl Starting {
     }
 }
 
-/// Loads the startup wallets and those in `more`. A node works without them, so failures are only
-/// logged.
-fn load_wallets(service: &WalletService, more: &[String]) {
+/// Loads the startup wallets, or after a restore those that were loaded before it. A node works
+/// without them, so failures are only logged.
+fn load_wallets(service: &WalletService, before: &Adjustable) {
     service.load_startup_wallets();
+    for name in &before.unloaded_wallets {
+        // This fails only for a wallet that is not loaded.
+        let _ = service.unload(name);
+    }
     let loaded = service.names();
-    for name in more.iter().filter(|name| !loaded.contains(name)) {
+    for name in before.wallets.iter().filter(|name| !loaded.contains(name)) {
         if let Err(error) = service.load_from_disk(name) {
             tracing::warn!(wallet = name, %error, "cannot load wallet");
         }
     }
-}
-
-/// Returns true if the port of the primary P2P address `first` is in use: on that address, on any
-/// further `listen` address that shares the port, or on UDP if `quic` is enabled.
-fn is_port_busy(listen: &[ListenAt], quic: bool, first: SocketAddr) -> bool {
-    let sharing = listen.iter().skip(1).filter(|other| other.port.is_none());
-    let sharing = sharing.map(|other| other.resolve_secondary(first));
-    iter::once(first).chain(sharing).any(|address| {
-        let checked = network::check_free(address, quic);
-        matches!(checked, Err(NetworkError::PortBusy { .. }))
-    })
 }
 
 /// Returns true if peers or bootnodes are configured, so that the node is not ready without a peer.
@@ -536,14 +505,7 @@ async fn after_cancel(stop: &CancellationToken, delay: Duration) {
     sleep(delay).await;
 }
 
-fn listener(
-    listener: std::net::TcpListener,
-    what: &'static str,
-) -> Result<TcpListener, StartError> {
-    TcpListener::from_std(listener).map_err(system(what))
-}
-
-fn system(what: &'static str) -> impl Fn(io::Error) -> StartError {
+pub(super) fn system(what: &'static str) -> impl Fn(io::Error) -> StartError {
     move |source| StartError::System { what, source }
 }
 
@@ -551,37 +513,4 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
     tokio::task::spawn_blocking(work)
         .await
         .map_err(io::Error::other)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn at(ip: &str, port: Option<u16>) -> ListenAt {
-        let ip = Some(ip.parse().expect("an IP"));
-        ListenAt { ip, port }
-    }
-
-    /// Such a default port must be skipped instead of failing the startup.
-    #[test]
-    fn port_is_busy_if_taken_on_udp_or_any_listen_address() {
-        // Get the port number from a TCP bind, so that it is known to be free on TCP afterwards.
-        let by_tcp = std::net::TcpListener::bind("127.0.0.1:0").expect("bind a port");
-        let by_udp = by_tcp.local_addr().expect("the socket is bound");
-        let _taken = std::net::UdpSocket::bind(by_udp).expect("the UDP port is free");
-        drop(by_tcp);
-        assert!(is_port_busy(&[], true, by_udp) && !is_port_busy(&[], false, by_udp));
-
-        let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("bind a port");
-        let by_tcp = taken.local_addr().expect("the socket is bound");
-        assert!(is_port_busy(&[], false, by_tcp));
-        // Only Linux routes all of 127.0.0.0/8 to loopback by default.
-        if cfg!(target_os = "linux") {
-            let beside = SocketAddr::from(([127, 0, 0, 2], by_tcp.port()));
-            let listen = |port| [at("127.0.0.2", None), at("127.0.0.1", port)];
-            assert!(is_port_busy(&listen(None), false, beside));
-            assert!(!is_port_busy(&listen(Some(1)), false, beside));
-            assert!(!is_port_busy(&listen(None)[..1], false, beside));
-        }
-    }
 }

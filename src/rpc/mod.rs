@@ -21,6 +21,7 @@ mod context;
 mod error;
 mod json;
 mod methods;
+mod restart;
 mod schema;
 mod server;
 
@@ -42,4 +43,5 @@ pub use server::users::{NewUserError, RpcUser, UserError};
 pub use server::{MAX_BODY, RpcConfig, serve};
 
 pub(crate) use methods::network::node_info::NodeInfo;
-pub(crate) use server::serve_with;
+pub(crate) use restart::{ClockChange, Restart};
+pub(crate) use server::{limits, router};

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! <network>/snapshots/NAME/snapshot.json   the manifest
-//! <network>/snapshots/NAME/db              a RocksDB checkpoint; tables are hard links
+//! <network>/snapshots/NAME/db              a RocksDB checkpoint; tables are hard links if possible
 //! <network>/snapshots/NAME/mempool.dat     and fees.dat
 //! <network>/snapshots/NAME/wallet.json     and wallets/, as in the data directory
 //! <network>/snapshots/.restoring           the name of the snapshot that is being restored
@@ -60,6 +60,10 @@ pub(crate) enum SnapshotError {
     Exists(String),
     #[error("snapshot '{name}' cannot be used: {reason}")]
     Unusable { name: String, reason: String },
+    #[error(
+        "snapshot '{0}' has no clock, because an older version saved it: restore it without the clock and call setmocktime, or save it again"
+    )]
+    NoClock(String),
     #[error("snapshot '{0}' is still being restored")]
     Restoring(String),
     #[error("blocks arrive faster than a snapshot can be taken: pause mining and try again")]
@@ -89,6 +93,36 @@ pub(crate) struct Snapshot {
     pub(crate) hash: BlockHash,
     /// When it was saved, in Unix seconds.
     pub(crate) time: u64,
+    /// The node's mock time then, or 0 for the system clock. Older snapshots lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) mocktime: Option<u64>,
+    /// How the state after a restore differs from the saved one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Snapshot {
+    /// Adds a warning if `mock_time`, which applies after the restore, is not the saved one.
+    pub(crate) fn compare_clock(&mut self, mock_time: u64) {
+        let describe = |time: u64| match time {
+            0 => "the system clock".to_owned(),
+            time => format!("the mock time {time}"),
+        };
+        // A snapshot without a clock was most likely saved under the system clock.
+        let (saved, remedy) = match self.mocktime {
+            Some(saved) => (saved, "restore it with --clock (clock=true over RPC)"),
+            None => (0, "call setmocktime before the restore"),
+        };
+        if saved != mock_time {
+            let saved = self
+                .mocktime
+                .map_or("an unknown clock".to_owned(), describe);
+            self.warnings.push(format!(
+                "the node uses {}, but the snapshot was saved under {saved}, so time locks and the mempool's expiry may differ: {remedy}",
+                describe(mock_time)
+            ));
+        }
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -98,6 +132,9 @@ struct Manifest {
     height: u32,
     hash: BlockHash,
     time: u64,
+    /// As in [`Snapshot`]. Versions that do not know the field ignore it.
+    #[serde(default)]
+    mocktime: Option<u64>,
     /// The size of each database file, to detect a damaged snapshot before it replaces the chain.
     database: BTreeMap<String, u64>,
 }
@@ -109,6 +146,8 @@ impl Manifest {
             height: self.height,
             hash: self.hash,
             time: self.time,
+            mocktime: self.mocktime,
+            warnings: Vec::new(),
         }
     }
 }
@@ -175,6 +214,12 @@ impl Snapshots {
         }
     }
 
+    /// Returns the mock time under which a snapshot was saved, or 0 for the system clock.
+    pub(crate) fn mock_time(&self, name: &str) -> Result<u64> {
+        let saved = self.manifest(name)?.mocktime;
+        saved.ok_or_else(|| SnapshotError::NoClock(name.to_owned()))
+    }
+
     /// Lists the snapshots, oldest first. Unreadable ones are logged and left out.
     pub(crate) fn list(&self) -> Result<Vec<Snapshot>> {
         let mut found = Vec::new();
@@ -189,9 +234,9 @@ impl Snapshots {
         Ok(found)
     }
 
-    /// Saves the open chain, the mempool's files and all wallets. A running node must have saved
-    /// its mempool just before.
-    pub(crate) fn save(&self, name: &str, chain: &ChainReader) -> Result<Snapshot> {
+    /// Saves the open chain, the mempool's files, all wallets and the mock time. A running node
+    /// must have saved its mempool just before.
+    pub(crate) fn save(&self, name: &str, chain: &ChainReader, mock_time: u64) -> Result<Snapshot> {
         let path = self.path(name)?;
         create_private_dir_all(&self.dir).map_err(at(&self.dir))?;
         let _lock = self.lock()?;
@@ -202,14 +247,14 @@ impl Snapshots {
         files::remove(&scratch)?;
         // The next save removes the partial copy if this attempt to do so fails too.
         let manifest = self
-            .write(&scratch, chain)
+            .write(&scratch, chain, mock_time)
             .inspect_err(|_| drop(files::remove(&scratch)))?;
         fs::rename(&scratch, &path).map_err(at(&path))?;
         files::sync(&self.dir)?;
         Ok(manifest.describe(name))
     }
 
-    fn write(&self, to: &Path, chain: &ChainReader) -> Result<Manifest> {
+    fn write(&self, to: &Path, chain: &ChainReader, mock_time: u64) -> Result<Manifest> {
         create_private_dir(to).map_err(at(to))?;
         // The chain comes last: wallets and the mempool catch up with it after a restore.
         wallets::save(self.data_dir(), to)?;
@@ -230,6 +275,7 @@ impl Snapshots {
                 height: tip.height,
                 hash: tip.hash,
                 time: unix_now(),
+                mocktime: Some(mock_time),
                 database: files::sizes(&database)?,
             };
             let path = to.join(MANIFEST);

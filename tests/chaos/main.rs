@@ -9,13 +9,16 @@
 //! - Connected nodes with the same tip agree on the mempool (`mempools`).
 //! - No node needed the periodic poll, penalized a peer, logged an error or exited (`health`).
 //!
-//! `make chaos` runs more seeds and steps; see `docs/dev/testing.md`.
+//! `jobs` tests parallel CI jobs instead. `make chaos` runs more of both; see `docs/dev/testing.md`.
 
 #![cfg(unix)]
 
 mod client;
 mod convergence;
 mod health;
+mod jobs;
+#[path = "../shared/kept_alive.rs"]
+mod kept_alive;
 mod layout;
 mod mempools;
 mod observer;

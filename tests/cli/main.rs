@@ -2,9 +2,14 @@
 //! lifecycle, recovery from corruption, and invalid input.
 
 mod bad_input;
+mod clock;
 mod compat;
 mod development;
 mod doctor;
+#[cfg(target_os = "linux")]
+mod ephemeral;
+#[path = "../shared/kept_alive.rs"]
+mod kept_alive;
 mod network;
 mod ordinary_input;
 #[cfg(target_os = "linux")]
@@ -12,8 +17,11 @@ mod pid_namespace;
 #[cfg(target_os = "linux")]
 mod pod;
 #[cfg(target_os = "linux")]
+mod process;
+#[cfg(target_os = "linux")]
 mod pychain;
 mod recovery;
+mod restore;
 mod running;
 #[cfg(target_os = "linux")]
 mod secrets;

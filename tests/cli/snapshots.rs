@@ -6,17 +6,13 @@ use quarry::rpc::Client;
 use serde_json::{Value, json};
 
 use super::development::{RECIPIENT, Regtest};
-use super::support::{FREE_PORTS, wait_until};
+use super::support::wait_until;
 
 /// Starts a node with a spendable block reward and one payment in the mempool, and saves `base`.
 fn with_snapshot() -> Regtest {
     let datadir = Regtest::new();
     datadir.run(&["mine", "102"]).ok();
-    // A restore releases the P2P port and binds it again. On 127.0.0.1, the OS could give it to
-    // another test in between.
-    let mut up = [&["up", "--detach"], &FREE_PORTS[2..]].concat();
-    up.extend(["--listen", "127.0.0.3:0"]);
-    datadir.run(&up).ok();
+    datadir.detach(&[]);
     datadir.rpc(&format!("sendtoaddress {RECIPIENT} 1"));
     assert_eq!(datadir.json(&["snapshot", "save", "base"])["height"], 102);
     datadir
@@ -173,4 +169,41 @@ fn wallet_recreated_under_a_saved_name_is_kept_with_a_warning() {
     assert!(restored.stderr.contains("base/wallet.json"), "{restored:?}");
     restored.ok();
     assert_eq!(datadir.run(&["wallet", "phrase"]).ok(), phrase);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn snapshots_are_copies_on_a_file_system_without_hard_links() {
+    use std::os::unix::fs::MetadataExt;
+
+    let datadir = Regtest::new();
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/no_hard_links.c");
+    let compile = format!("cc -shared -fPIC -o \"$QUARRY_DATADIR/links.so\" '{source}'");
+    datadir.shell(&compile).ok();
+    datadir.run(&["mine", "102"]).ok();
+    let up = format!(
+        "LD_PRELOAD=\"$QUARRY_DATADIR/links.so\" \"$quarry\" up --detach {}",
+        super::support::FREE_PORTS.join(" ")
+    );
+    datadir.shell(&up).ok();
+    move_on(&datadir);
+    let saved = state(&datadir);
+    datadir.run(&["snapshot", "save", "base"]).ok();
+    for _ in 0..2 {
+        move_on(&datadir);
+        datadir.run(&["snapshot", "restore", "base"]).ok();
+        assert_eq!(state(&datadir), saved);
+    }
+    let files = fs::read_dir(datadir.file("regtest/snapshots/base/db")).expect("the snapshot");
+    let files: Vec<_> = files.map(|file| file.expect("an entry").path()).collect();
+    assert!(
+        files
+            .iter()
+            .any(|file| file.extension() == Some("sst".as_ref()))
+    );
+    for file in files {
+        assert_eq!(fs::metadata(&file).expect("a file").nlink(), 1, "{file:?}");
+    }
+    datadir.run(&["stop"]).ok();
+    datadir.run(&["verify-chain", "--full"]).ok();
 }

@@ -449,6 +449,9 @@ pub(crate) enum SnapshotCommand {
     Restore {
         /// The snapshot's name
         name: String,
+        /// Also bring back the saved mock time, or the system clock if none was set
+        #[arg(long)]
+        clock: bool,
     },
     /// List the snapshots of this network
     List,

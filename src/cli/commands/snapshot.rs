@@ -27,7 +27,13 @@ pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
     };
     match command {
         SnapshotCommand::Save { name } => show("Saved", save(context, name)?),
-        SnapshotCommand::Restore { name } => show("Restored", restore(context, name)?),
+        SnapshotCommand::Restore { name, clock } => {
+            let restored = restore(context, name, *clock)?;
+            for warning in &restored.warnings {
+                context.out.note(format!("warning: {warning}"));
+            }
+            show("Restored", restored)
+        }
         SnapshotCommand::List => {
             let list = snapshots.list().or_fail()?;
             context.out.show(|| json!(list), || table(context, &list))
@@ -51,28 +57,42 @@ fn save(context: &Context, name: &str) -> CliResult<Snapshot> {
         Backend::Offline(chain) => context
             .network()
             .snapshots()
-            .save(name, chain.reader())
+            .save(name, chain.reader(), chain.mock_time())
             .or_fail(),
     }?;
     backend.close().map(|()| saved)
 }
 
-fn restore(context: &Context, name: &str) -> CliResult<Snapshot> {
-    let network = context.network();
-    let client = match Client::find(network.path()) {
+fn restore(context: &Context, name: &str, clock: bool) -> CliResult<Snapshot> {
+    let client = match Client::find(context.network().path()) {
         Ok(client) => client,
-        Err(error) if error.is_offline() => {
-            return network.restore_snapshot(name, &context.spec).or_fail();
-        }
+        Err(error) if error.is_offline() => return restore_offline(context, name, clock),
         Err(error) => return Err(CliError::failure(error)),
     };
-    let restored = client
-        .get("restoresnapshot", json!([name]))
-        .map_err(rpc_failure)?;
+    // A node of an earlier release knows no second parameter.
+    let params = if clock {
+        json!([name, true])
+    } else {
+        json!([name])
+    };
+    let restored = client.get("restoresnapshot", params).map_err(rpc_failure)?;
     // This call waits until the node has restarted.
     client
         .call("uptime", json!([]))
         .or_fail_to("reach the node after the restore (its log has the reason)")?;
+    Ok(restored)
+}
+
+fn restore_offline(context: &Context, name: &str, clock: bool) -> CliResult<Snapshot> {
+    let network = context.network();
+    if clock && let time @ 1.. = network.snapshots().mock_time(name).or_fail()? {
+        return Err(CliError::Failure(format!(
+            "snapshot '{name}' was saved under the mock time {time}, which only a running node can hold: start one with `{}`, and restore again",
+            context.command("up --detach")
+        )));
+    }
+    let mut restored = network.restore_snapshot(name, &context.spec).or_fail()?;
+    restored.compare_clock(0);
     Ok(restored)
 }
 
@@ -90,6 +110,7 @@ fn table(context: &Context, list: &[Snapshot]) -> String {
              height,
              hash,
              time,
+             ..
          }| {
             let age = format::duration(unix_now().saturating_sub(*time));
             format!("{name:<width$}  {height:>8}  {hash}  {age} ago")

@@ -57,10 +57,15 @@ pub fn spawn(
     mempool: MempoolHandle,
     cancel: CancellationToken,
 ) -> Result<(NetworkHandle, JoinHandle<Result<(), NetworkError>>), NetworkError> {
+    // Check all addresses before binding any, because 0.0.0.0 and [::] conflict in this check.
+    for address in &config.listen {
+        check_free(*address, config.quic)?;
+    }
     spawn_with_controls(config, chain, mempool, cancel, Controls::default())
 }
 
-/// Like [`spawn`], with `controls` in effect before the first connection.
+/// Like [`spawn`], with `controls` in effect before the first connection. The caller must have
+/// reserved the listen ports.
 pub(crate) fn spawn_with_controls(
     config: NetworkConfig,
     chain: ChainHandle,
@@ -123,10 +128,6 @@ pub(crate) fn spawn_with_controls(
             peer: Some(peer),
         };
         dialer.add(Source::Known, route, Duration::ZERO);
-    }
-    // Check all addresses before binding any, because 0.0.0.0 and [::] conflict in this check.
-    for address in &config.listen {
-        check_free(*address, config.quic)?;
     }
     for address in &config.listen {
         let by_quic = config.quic.then(|| quic_address(*address));

@@ -4,6 +4,7 @@
 //! struct literals, so a new field would break their users. These settings follow the same rules:
 //! each is a flag, an environment variable and a key of the configuration file.
 
+use std::io;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use crate::explorer::{BroadcastPolicy, CorsOrigin};
 use crate::miner::{AutoMining, HashRate};
 use crate::network::{AllowedPeer, Controls, LinkRule};
 use crate::primitives::Amount;
+use crate::rpc::RpcUser;
 use crate::util::input::seconds;
 use crate::util::units::format_duration;
 use crate::wallet::{ABSURD_FEE, MAX_TEST_ACCOUNTS};
@@ -84,6 +86,13 @@ pub(crate) struct ExtendedSettings {
     #[arg(long, help_heading = REGTEST, env = "QUARRY_AUTOMINE", value_parser = BoolishValueParser::new(), value_name = "BOOL",
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
     automine: Option<bool>,
+    /// Also accept this RPC user, with --rpc-password; other networks use --rpc-auth
+    #[arg(long, help_heading = REGTEST, env = "QUARRY_REGTEST_RPC_USER", value_name = "USER")]
+    rpc_user: Option<String>,
+    /// Password of --rpc-user; other users of this machine can read it in the process list
+    #[arg(long, help_heading = REGTEST, env = "QUARRY_REGTEST_RPC_PASSWORD", value_name = "PASSWORD",
+        hide_env_values = true, allow_hyphen_values = true)]
+    rpc_password: Option<String>,
 }
 
 impl ExtendedSettings {
@@ -100,6 +109,8 @@ impl ExtendedSettings {
             fund: self.fund.or(other.fund),
             block_time: self.block_time.or(other.block_time),
             automine: self.automine.or(other.automine),
+            rpc_user: self.rpc_user.or(other.rpc_user),
+            rpc_password: self.rpc_password.or(other.rpc_password),
         }
     }
 
@@ -125,6 +136,21 @@ impl ExtendedSettings {
         }
     }
 
+    /// Returns the user of `--rpc-user` and `--rpc-password`, if any.
+    pub(crate) fn rpc_user(&self) -> io::Result<Option<RpcUser>> {
+        match (&self.rpc_user, self.rpc_password.as_deref()) {
+            (None, None) => Ok(None),
+            (Some(name), Some(password)) if !password.is_empty() => {
+                let user = RpcUser::with_password(name, password);
+                user.map(Some)
+                    .map_err(|error| io::Error::other(format!("--rpc-user: {error}")))
+            }
+            _ => Err(io::Error::other(
+                "give both --rpc-user and a non-empty --rpc-password, or neither",
+            )),
+        }
+    }
+
     /// Returns a flag in use that works only on regtest.
     pub(crate) fn regtest_flag(&self) -> Option<&'static str> {
         let auto = self.auto_mining();
@@ -132,6 +158,8 @@ impl ExtendedSettings {
             ("--fund", self.test_accounts() > 0),
             ("--block-time", auto.block_time.is_some()),
             ("--automine", auto.automine),
+            ("--rpc-user", self.rpc_user.is_some()),
+            ("--rpc-password", self.rpc_password.is_some()),
         ];
         flags
             .into_iter()

@@ -197,16 +197,6 @@ pub struct Bound {
     pub instead_of: Option<u16>,
 }
 
-impl Bound {
-    /// Returns a second handle of the socket, which keeps it listening after the first is dropped.
-    pub(crate) fn try_clone(&self) -> io::Result<Self> {
-        Ok(Self {
-            listener: self.listener.try_clone()?,
-            ..*self
-        })
-    }
-}
-
 /// Binds the TCP listener of a service. Without an explicit port, it also skips ports for which
 /// `is_busy` returns true: the service may need the port on UDP or on other addresses, or it may be
 /// configured for another service.

@@ -11,11 +11,13 @@ use super::open::{self, OpenError};
 use super::reindex::{self, RebuildError};
 use crate::chain::{
     Audit, BlockAccepted, ChainError, ChainHandle, ChainOptions, ChainReader, ChainWriter,
-    PendingBlockResult, PreparedBlock, Revalidation, SubmitError, Tip, WriterFailure, system_clock,
+    PendingBlockResult, PreparedBlock, Revalidation, SettableClock, SubmitError, Tip,
+    WriterFailure,
 };
 use crate::consensus::ChainSpec;
 use crate::mempool::{self, MempoolError, Policy, RejectError, TxSource};
 use crate::miner::{self, GenerateError, GenerateOptions};
+use crate::node::mock_time;
 use crate::primitives::{Block, BlockHash, Coin, OutPoint, PubkeyHash, Transaction};
 use crate::storage::StorageError;
 
@@ -24,6 +26,7 @@ use crate::storage::StorageError;
 pub struct OfflineChain {
     /// `None` once the chain is closed.
     open: Option<(ChainHandle, ChainWriter)>,
+    time: SettableClock,
 }
 
 /// The result of submitting a block.
@@ -89,8 +92,22 @@ impl OfflineChain {
     /// # Errors
     /// [`OpenError`].
     pub fn open(dir: &NetworkDir, spec: &ChainSpec) -> Result<Self, OpenError> {
-        let open = open::open(dir, spec, ChainOptions::default())?;
-        Ok(Self { open: Some(open) })
+        let time = SettableClock::default();
+        let options = ChainOptions {
+            clock: time.clock(),
+            ..ChainOptions::default()
+        };
+        let open = open::open(dir, spec, options)?;
+        mock_time::resume(&time, open.0.reader());
+        Ok(Self {
+            open: Some(open),
+            time,
+        })
+    }
+
+    /// Returns the mock time that a chain from the future needs, or 0 for the system clock.
+    pub(crate) fn mock_time(&self) -> u64 {
+        self.time.mock_time()
     }
 
     fn chain(&self) -> &ChainHandle {
@@ -204,7 +221,7 @@ impl OfflineChain {
         payout: PubkeyHash,
     ) -> Result<BlockHash, MineError> {
         let internal = |error: &dyn std::fmt::Display| MineError::Internal(error.to_string());
-        let clock = system_clock();
+        let clock = self.time.clock();
         let (mempool, task) =
             mempool::spawn(self.chain().clone(), Policy::default(), clock.clone())
                 .map_err(|error| internal(&error))?;
@@ -243,7 +260,7 @@ impl OfflineChain {
         more: u32,
     ) -> Result<Vec<BlockHash>, GenerateError> {
         let never = AtomicBool::new(false);
-        let clock = system_clock();
+        let clock = self.time.clock();
         let wanted = GenerateOptions {
             payout,
             count,

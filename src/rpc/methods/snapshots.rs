@@ -2,23 +2,30 @@
 
 use serde_json::{Value, json};
 
+use crate::chain::SettableClock;
+use crate::rpc::ClockChange;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, required};
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::snapshot::{SnapshotError, Snapshots};
 
-const NAME: &[Param] = &[required(
+const NAME: Param = required(
     "name",
     Kind::Text,
     "The snapshot's name: letters, digits, '.', '_' and '-'",
 )
-.with_example(r#""funded""#)];
+.with_example(r#""funded""#);
 
-const SNAPSHOT: &str = "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\" (the tip), \"time\": n (when it was saved, in Unix seconds)} (object)";
+const CLOCK: Param = optional(
+    "clock",
+    Kind::Boolean,
+    "Also bring back the saved mock time, or the system clock if none was set",
+)
+.with_default("false");
 
 pub(crate) static METHODS: &[Method] = &[
     Method {
         name: "deletesnapshot",
-        params: NAME,
+        params: &[NAME],
         description: "Quarry: deletes a snapshot.",
         result: "null",
         run: deletesnapshot,
@@ -27,21 +34,21 @@ pub(crate) static METHODS: &[Method] = &[
         name: "listsnapshots",
         params: &[],
         description: "Quarry: lists the snapshots of this network, oldest first.",
-        result: "[{\"name\": \"str\", \"height\": n, \"hash\": \"hex\", \"time\": n}, ...] (array)",
+        result: "[{\"name\": \"str\", \"height\": n, \"hash\": \"hex\", \"time\": n, \"mocktime\"?: n}, ...] (array)",
         run: listsnapshots,
     },
     Method {
         name: "restoresnapshot",
-        params: NAME,
-        description: "Quarry: returns the chain, the mempool and the wallets' transactions to a snapshot. Wallets keep all their keys. The node restarts with the same ports and cookie: open connections close, and later requests wait for the restored state. It must be the last request of a batch.",
-        result: SNAPSHOT,
+        params: &[NAME, CLOCK],
+        description: "Quarry: returns the chain, the mempool and the wallets' transactions to a snapshot. Wallets keep all their keys. Requests in flight finish first, connections stay open, and later requests wait for the restored state. It must be the last request of a batch.",
+        result: "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\", \"time\": n, \"mocktime\"?: n, \"warnings\"?: [\"str\", ...] (present if the node's clock differs from the saved one)} (object)",
         run: restoresnapshot,
     },
     Method {
         name: "savesnapshot",
-        params: NAME,
-        description: "Quarry: saves the chain, the mempool and all wallets under a new name.",
-        result: SNAPSHOT,
+        params: &[NAME],
+        description: "Quarry: saves the chain, the mempool, all wallets and the mock time under a new name.",
+        result: "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\" (the tip), \"time\": n (when it was saved, in Unix seconds), \"mocktime\": n (0 for the system clock)} (object)",
         run: savesnapshot,
     },
 ];
@@ -59,6 +66,7 @@ fn failure(error: SnapshotError) -> RpcError {
         SnapshotError::Storage(_) => code::DATABASE_ERROR,
         SnapshotError::Wallet(_) => code::WALLET_ERROR,
         SnapshotError::Unusable { .. }
+        | SnapshotError::NoClock(_)
         | SnapshotError::Restoring(_)
         | SnapshotError::ChainMoves
         | SnapshotError::Io { .. } => code::MISC_ERROR,
@@ -79,13 +87,31 @@ fn listsnapshots(call: &Call<'_>) -> RpcResult {
 fn restoresnapshot(call: &Call<'_>) -> RpcResult {
     let (name, snapshots) = (call.args.required_text("name")?, snapshots(call));
     let lock = snapshots.lock().map_err(failure)?;
-    let snapshot = snapshots
+    let (clock, restored_time) = if call.args.boolean("clock").unwrap_or(false) {
+        let saved = snapshots.mock_time(name).map_err(failure)?;
+        (ClockChange::Set(saved), saved)
+    } else {
+        (ClockChange::Keep, mock_time(call))
+    };
+    let mut snapshot = snapshots
         .begin_restore(&lock, name, call.context.spec())
         .map_err(failure)?;
-    // A node that stops with a restore pending starts again. The response is still sent, because
-    // shutdown waits for requests in flight.
-    call.context.stop.cancel();
+    snapshot.compare_clock(restored_time);
+    // The rest of a batch must not run on the old state.
+    call.cancelled.cancel();
+    // Either way the response is still sent, because the node waits for requests in flight.
+    if call.node.restart.is_possible() {
+        call.node.restart.request(clock);
+    } else {
+        call.context.stop.cancel();
+    }
     Ok(json!(snapshot))
+}
+
+/// Returns the node's mock time, or 0 for the system clock.
+fn mock_time(call: &Call<'_>) -> u64 {
+    let clock = call.context.mock_time.as_ref();
+    clock.map_or(0, SettableClock::mock_time)
 }
 
 fn savesnapshot(call: &Call<'_>) -> RpcResult {
@@ -99,7 +125,7 @@ fn savesnapshot(call: &Call<'_>) -> RpcResult {
     })?;
     Ok(json!(
         snapshots(call)
-            .save(name, call.context.reader())
+            .save(name, call.context.reader(), mock_time(call))
             .map_err(failure)?
     ))
 }

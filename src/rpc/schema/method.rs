@@ -84,7 +84,7 @@ impl Call<'_> {
     }
 
     /// Waits for `event`, releasing the request's permit so that other requests can run. Returns
-    /// `None` on timeout, client disconnect or shutdown.
+    /// `None` on timeout, client disconnect, shutdown or the restore of a snapshot.
     pub(crate) fn wait<T>(
         &self,
         limit: Option<Duration>,
@@ -100,6 +100,7 @@ impl Call<'_> {
             self.runtime.block_on(async {
                 tokio::select! {
                     () = self.cancelled.cancelled() => None,
+                    () = self.node.restart.requested() => None,
                     () = over => None,
                     found = event => Some(found),
                 }

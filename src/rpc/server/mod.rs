@@ -101,25 +101,26 @@ pub fn serve(
     config: RpcConfig,
     cancel: CancellationToken,
 ) -> JoinHandle<()> {
-    serve_with(
-        listener,
-        context,
-        cookie,
-        config,
-        NodeInfo::default(),
-        cancel,
-    )
+    let limits = limits(config.connections);
+    let app = router(context, cookie, config, NodeInfo::default(), cancel.clone());
+    http::serve("rpc", listener, app, limits, cancel)
 }
 
-/// Like [`serve`], with the settings that `getnodeinfo` reports.
-pub(crate) fn serve_with(
-    listener: TcpListener,
+/// Returns the server's limits, lowered to `connections` if given.
+pub(crate) fn limits(connections: Option<usize>) -> Limits {
+    Limits {
+        connections: connections.map_or(MAX_CONNECTIONS, |limit| limit.min(MAX_CONNECTIONS)),
+    }
+}
+
+/// Returns the application that handles JSON-RPC requests until `cancel` fires.
+pub(crate) fn router(
     context: Arc<RpcContext>,
     cookie: Arc<Cookie>,
     config: RpcConfig,
     node: NodeInfo,
     cancel: CancellationToken,
-) -> JoinHandle<()> {
+) -> Router {
     let server = Arc::new(Server {
         context,
         node: Arc::new(node),
@@ -129,18 +130,12 @@ pub(crate) fn serve_with(
         permits: PermitPool::new(MAX_PERMITS, QUEUE_TIMEOUT),
         budget: Arc::default(),
         delayed_rejections: Semaphore::new(MAX_DELAYED_REJECTIONS),
-        cancel: cancel.clone(),
+        cancel,
     });
-    let app = Router::new()
+    Router::new()
         .fallback(handle)
         .layer(DefaultBodyLimit::max(MAX_BODY))
-        .with_state(server);
-    let limits = Limits {
-        connections: config
-            .connections
-            .map_or(MAX_CONNECTIONS, |limit| limit.min(MAX_CONNECTIONS)),
-    };
-    http::serve("rpc", listener, app, limits, cancel)
+        .with_state(server)
 }
 
 async fn handle(State(server): State<Arc<Server>>, request: Request) -> Response {

@@ -323,7 +323,7 @@ fn bind(
     method: &str,
     params: Value,
 ) -> Result<(&'static Method, Arguments<'static>), RpcError> {
-    // Stop between batch requests if the client disconnected or the node is shutting down.
+    // Stop between batch requests after a disconnect, a shutdown or a restore.
     if scope.cancelled.is_cancelled() {
         return Err(not_run());
     }
@@ -346,7 +346,7 @@ fn run(scope: &RequestScope<'_>, method: &Method, calls: &[Call<'_>]) -> Vec<Rpc
 fn not_run() -> RpcError {
     RpcError::new(
         code::MISC_ERROR,
-        "request not executed: the node is shutting down",
+        "request not executed: the node is shutting down, or restoresnapshot was not the last request of its batch",
     )
 }
 

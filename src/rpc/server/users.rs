@@ -1,7 +1,7 @@
 //! Password authentication in the `USER:SALT$HASH` format of Bitcoin Core's `-rpcauth`.
 //!
-//! The node receives only the salted hash, so the password never appears in its files, arguments or
-//! environment.
+//! With `--rpc-auth`, the node receives only the salted hash, so the password never appears in its
+//! files, arguments or environment.
 
 use std::fmt;
 use std::str::FromStr;
@@ -60,23 +60,22 @@ impl RpcUser {
     /// # Errors
     /// [`NewUserError`].
     pub fn generate(name: &str) -> Result<(Self, Zeroizing<String>), NewUserError> {
+        let password = Zeroizing::new(URL_SAFE.encode(random::<PASSWORD_LEN>()?.as_slice()));
+        Ok((Self::with_password(name, &password)?, password))
+    }
+
+    /// Creates a user with a given password.
+    pub(crate) fn with_password(name: &str, password: &str) -> Result<Self, NewUserError> {
         if !is_name(name) {
             return Err(NewUserError::Name);
         }
-        let mut random = Zeroizing::new([0; SALT_LEN + PASSWORD_LEN]);
-        getrandom::fill(&mut random[..])
-            .map_err(|error| NewUserError::Random(error.to_string()))?;
-        let (salt, password) = random.split_at(SALT_LEN);
-        let (salt, password) = (hex::encode(salt), Zeroizing::new(URL_SAFE.encode(password)));
-        let user = Self {
+        let salt = hex::encode(random::<SALT_LEN>()?.as_slice());
+        let hash = hasher(&salt, password.as_bytes()).finalize().into_bytes();
+        Ok(Self {
             name: name.to_owned(),
-            hash: hasher(&salt, password.as_bytes())
-                .finalize()
-                .into_bytes()
-                .into(),
+            hash: hash.into(),
             salt,
-        };
-        Ok((user, password))
+        })
     }
 
     /// Checks `user:password` credentials. The hash comparison is constant-time.
@@ -90,6 +89,12 @@ impl RpcUser {
                 .verify_slice(&self.hash)
                 .is_ok()
     }
+}
+
+fn random<const N: usize>() -> Result<Zeroizing<[u8; N]>, NewUserError> {
+    let mut bytes = Zeroizing::new([0; N]);
+    getrandom::fill(&mut bytes[..]).map_err(|error| NewUserError::Random(error.to_string()))?;
+    Ok(bytes)
 }
 
 /// Formats as `USER:SALT$HASH`, the form that [`FromStr`] parses.

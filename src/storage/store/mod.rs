@@ -1,12 +1,12 @@
 //! [`Store`]: opening the database, checking its identity, committing batches and typed reads.
 
 mod addresses;
+mod checkpoint;
 mod repair;
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     BottommostLevelCompaction, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
     FlushOptions, IterateBounds, IteratorMode, PrefixRange, ReadOptions, WriteBatch, WriteOptions,
@@ -213,12 +213,6 @@ impl Store {
         let columns = column::ALL.map(|name| self.column(name));
         let all: Vec<_> = columns.iter().collect();
         Ok(self.db.flush_cfs_opt(&all, &FlushOptions::default())?)
-    }
-
-    /// Writes a consistent copy of the database to `dir`, which must not exist. SST files are
-    /// hard-linked where possible.
-    pub(crate) fn checkpoint(&self, dir: &Path) -> Result<(), StorageError> {
-        Ok(Checkpoint::new(&self.db)?.create_checkpoint(dir)?)
     }
 
     /// Reads the UTXO set statistics. `None` before the genesis block is connected.

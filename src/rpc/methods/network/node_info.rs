@@ -7,12 +7,13 @@ use serde_json::{Value, json};
 
 use crate::miner::HashRate;
 use crate::network::Controls;
+use crate::rpc::Restart;
 use crate::rpc::schema::method::{Call, Method, RpcResult};
 
 use super::controls::{allowed_list, describe};
 use super::network;
 
-/// The settings with which a node was started.
+/// The settings with which a node was started, and the means to restart it.
 #[derive(Debug, Default)]
 pub(crate) struct NodeInfo {
     pub(crate) name: Option<String>,
@@ -20,6 +21,7 @@ pub(crate) struct NodeInfo {
     pub(crate) explorer: Option<SocketAddr>,
     pub(crate) controls: Controls,
     pub(crate) hash_rate: Option<HashRate>,
+    pub(crate) restart: Restart,
 }
 
 pub(super) const GET_NODE_INFO: Method = Method {

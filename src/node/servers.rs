@@ -1,0 +1,134 @@
+//! The node's sockets and HTTP servers. They outlive the restart that restores a snapshot.
+
+use std::convert::Infallible;
+use std::io;
+
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+use super::config::ports::{self, Bound, Service};
+use super::config::{Endpoints, NodeConfig};
+use super::p2p_ports::P2pPorts;
+use super::start::{StartError, system};
+use crate::http::{self, Server};
+use crate::rpc::Restart;
+use crate::{explorer, rpc};
+
+/// Dropping this closes all sockets and connections.
+pub(super) struct Servers {
+    pub(super) rpc: Server,
+    pub(super) explorer: Server,
+    /// Each start of the Stratum server accepts on a clone of this socket.
+    pub(super) stratum: Option<Bound>,
+    pub(super) p2p: P2pPorts,
+    pub(super) endpoints: Endpoints,
+}
+
+impl Servers {
+    /// Binds all ports. HTTP requests wait until their application is installed.
+    pub(super) fn bind(config: &NodeConfig, connections: usize) -> Result<Self, StartError> {
+        // A default port must not take a port that is explicitly configured for a service bound
+        // later.
+        let is_configured = |address| config.is_configured(address);
+        let bind = |service, at| ports::bind_unless(service, at, config.port_offset, is_configured);
+        let rpc = bind(Service::Rpc, config.rpc_listen)?;
+        let explorer = bind(Service::Explorer, config.explorer_listen)?;
+        let stratum = config.stratum.map(|it| bind(Service::Stratum, it.listen));
+        let stratum = stratum.transpose()?;
+        let p2p = P2pPorts::reserve(config)?;
+        let busy_defaults = [
+            (Service::P2p, p2p.instead_of),
+            (Service::Rpc, rpc.instead_of),
+            (Service::Explorer, explorer.instead_of),
+            (
+                Service::Stratum,
+                stratum.as_ref().and_then(|it| it.instead_of),
+            ),
+        ];
+        let endpoints = Endpoints {
+            p2p: p2p.addresses[0],
+            rpc: rpc.address,
+            explorer: explorer.address,
+            stratum: stratum.as_ref().map(|port| port.address),
+            stepped_over: busy_defaults
+                .into_iter()
+                .filter_map(|(service, port)| Some((service, port?)))
+                .collect(),
+        };
+        let rpc = TcpListener::from_std(rpc.listener).map_err(system("the RPC"))?;
+        let explorer = TcpListener::from_std(explorer.listener).map_err(system("the explorer"))?;
+        let connections = Some(connections);
+        Ok(Self {
+            rpc: Server::start(|app, stop| {
+                http::serve("rpc", rpc, app, rpc::limits(connections), stop)
+            }),
+            explorer: Server::start(|app, stop| {
+                http::serve_browsers(
+                    "explorer",
+                    explorer,
+                    app,
+                    explorer::limits(connections),
+                    stop,
+                )
+            }),
+            stratum,
+            p2p,
+            endpoints,
+        })
+    }
+
+    /// Returns a listener for the Stratum server, if that is enabled.
+    pub(super) fn stratum_listener(&self) -> io::Result<Option<TcpListener>> {
+        let listen = |port: &Bound| TcpListener::from_std(port.listener.try_clone()?);
+        self.stratum.as_ref().map(listen).transpose()
+    }
+
+    /// Returns the handle with which one run of the node is restarted.
+    pub(super) fn restart(&self) -> Restart {
+        Restart::new(vec![self.rpc.clone(), self.explorer.clone()])
+    }
+
+    /// Returns a task that ends with `cancel`, or earlier if one of the HTTP servers does.
+    pub(super) fn supervise(
+        &self,
+        cancel: CancellationToken,
+    ) -> impl Future<Output = Result<(), Infallible>> + use<> {
+        let (rpc, explorer) = (self.rpc.clone(), self.explorer.clone());
+        async move {
+            tokio::select! {
+                () = cancel.cancelled() => {}
+                () = rpc.stopped() => {}
+                () = explorer.stopped() => {}
+            }
+            Ok(())
+        }
+    }
+
+    /// Completes when the requests that began before a restart was requested have their responses.
+    pub(super) async fn drained(&self) {
+        tokio::join!(self.rpc.drained(), self.explorer.drained());
+    }
+
+    /// Refuses new clients, and waits for the responses in flight.
+    pub(super) async fn close(&mut self) {
+        self.stratum = None;
+        self.rpc.stop();
+        self.explorer.stop();
+        tokio::join!(self.rpc.stopped(), self.explorer.stopped());
+        self.remove_applications();
+    }
+
+    /// Releases the applications' handles of the chain, which keep the database open.
+    fn remove_applications(&self) {
+        self.rpc.hold_requests();
+        self.explorer.hold_requests();
+    }
+}
+
+impl Drop for Servers {
+    fn drop(&mut self) {
+        self.rpc.stop();
+        self.explorer.stop();
+        self.remove_applications();
+    }
+}

@@ -1,0 +1,51 @@
+//! The request with which `restoresnapshot` has the node restart its components.
+
+use tokio::sync::watch;
+
+use crate::http::Server;
+
+/// What the restarted node does with its clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ClockChange {
+    Keep,
+    /// Set this mock time; 0 is the system clock.
+    Set(u64),
+}
+
+/// A restart of the node's components behind its HTTP servers. Clones share the request.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Restart {
+    servers: Vec<Server>,
+    request: watch::Sender<Option<ClockChange>>,
+}
+
+impl Restart {
+    pub(crate) fn new(servers: Vec<Server>) -> Self {
+        Self {
+            servers,
+            request: watch::Sender::default(),
+        }
+    }
+
+    /// Returns false for an RPC server that no node supervises.
+    pub(super) const fn is_possible(&self) -> bool {
+        !self.servers.is_empty()
+    }
+
+    /// Requests the restart. No HTTP request that arrives after this call sees the old state.
+    pub(super) fn request(&self, clock: ClockChange) {
+        self.servers.iter().for_each(Server::hold_requests);
+        self.request.send_replace(Some(clock));
+    }
+
+    /// Completes once a restart has been requested.
+    pub(crate) async fn requested(&self) {
+        // `self` holds the sender, so the channel cannot close.
+        let _ = self.request.subscribe().wait_for(Option::is_some).await;
+    }
+
+    /// Returns the last request's change of the clock.
+    pub(crate) fn clock(&self) -> ClockChange {
+        self.request.borrow().unwrap_or(ClockChange::Keep)
+    }
+}
