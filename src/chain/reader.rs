@@ -404,6 +404,48 @@ impl ChainReader {
         }))
     }
 
+    /// Finds the confirmed transaction that spends an output, with the hash of its block.
+    ///
+    /// The spender is in the history of the output's address. An unspent or unknown output costs
+    /// no block read. A spent one costs the block that created it, and each block up to the
+    /// spender's in which a transaction other than the coinbase uses the address.
+    pub(crate) fn spender(
+        &self,
+        outpoint: &OutPoint,
+    ) -> Result<Option<(Transaction, BlockHash)>, StorageError> {
+        if self.coins(&[*outpoint])?.iter().any(Option::is_some) {
+            return Ok(None);
+        }
+        let Some(funding) = self.transaction(&outpoint.txid)? else {
+            return Ok(None);
+        };
+        let output = funding.tx.outputs.get(outpoint.vout as usize);
+        let Some(owner) = output.and_then(|output| output.script_pubkey.as_p2pkh()) else {
+            return Ok(None);
+        };
+        let spends = |tx: &Transaction| {
+            let mut inputs = tx.inputs.iter();
+            inputs.any(|input| input.previous_output == *outpoint)
+        };
+        let mut searched_height = None;
+        for entry in self.store().each_history_since(&owner, funding.height) {
+            let (height, index, txid) = entry?;
+            if index == 0 || searched_height.replace(height) == Some(height) {
+                continue;
+            }
+            // The transaction index is written together with the history, but the block index is
+            // updated afterwards. The record is missing if a reorg has just removed it.
+            let Some(record) = self.store().transaction(&txid)? else {
+                continue;
+            };
+            let block = self.block(&record.block)?;
+            if let Some(tx) = block.and_then(|block| block.transactions.into_iter().find(spends)) {
+                return Ok(Some((tx, record.block)));
+            }
+        }
+        Ok(None)
+    }
+
     /// Returns an iterator over a snapshot of the UTXO set, with the statistics of that snapshot.
     /// Blocks connected later do not affect it.
     ///

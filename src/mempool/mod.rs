@@ -63,6 +63,7 @@ pub use policy::Policy;
 pub use pool::{MempoolInfo, Pool};
 pub use priority::{Priority, TooManyPriorities};
 pub use rate::FeeRate;
+pub(crate) use service::handle::ImportOptions;
 pub use service::handle::{Accepted, MempoolHandle, PackageResult, TxSource, TxSubmission};
 pub use service::{MempoolTask, corrupt_files, spawn, spawn_with_file};
 

@@ -8,16 +8,21 @@
 //! 5. The serialized transaction.
 //! 6. The first 4 bytes of the SHA-256d of the preceding fields.
 //!
+//! The fee delta of a transaction that is not in the mempool is stored with a placeholder, which
+//! has no outputs and one input that names the txid. Its arrival time is 0, so a reader that does
+//! not know placeholders skips it as expired.
+//!
 //! The file is not trusted: every transaction is revalidated on load, and reading stops at the
 //! first corrupt record.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
 use crate::os::files::{AtomicFile, Readers};
-use crate::primitives::{Decode, Encode, Transaction, sha256d};
+use crate::primitives::{Decode, Encode, OutPoint, Script, Transaction, TxIn, Txid, sha256d};
 
 /// File type and format version.
 const MAGIC: &[u8; 16] = b"quarry mempool 2";
@@ -51,8 +56,56 @@ impl Saved {
         }
     }
 
-    pub(super) const fn is_dropped(&self) -> bool {
-        self.priority == i64::MIN
+    /// The record of a fee delta whose transaction is not in the mempool.
+    pub(super) fn fee_delta(txid: Txid, delta: i64) -> Self {
+        let placeholder = Transaction {
+            version: 0,
+            inputs: vec![TxIn {
+                previous_output: OutPoint { txid, vout: 0 },
+                script_sig: Script::default(),
+                sequence: 0,
+            }],
+            outputs: Vec::new(),
+            lock_time: 0,
+        };
+        Self {
+            tx: Arc::new(placeholder),
+            time: 0,
+            priority: delta,
+            local: false,
+        }
+    }
+}
+
+/// The records of a mempool file, separated by kind.
+#[derive(Default)]
+pub(super) struct Contents {
+    /// The transactions to validate. Their fee deltas are in `fee_deltas` instead of `priority`.
+    pub(super) transactions: Vec<Saved>,
+    /// The transactions that must stay out of the mempool.
+    pub(super) dropped: Vec<Arc<Transaction>>,
+    pub(super) fee_deltas: BTreeMap<Txid, i64>,
+}
+
+impl From<Vec<Saved>> for Contents {
+    fn from(records: Vec<Saved>) -> Self {
+        let mut contents = Self::default();
+        for mut saved in records {
+            let delta = std::mem::take(&mut saved.priority);
+            if delta == i64::MIN {
+                contents.dropped.push(saved.tx);
+            } else if let ([input], []) = (&saved.tx.inputs[..], &saved.tx.outputs[..]) {
+                contents
+                    .fee_deltas
+                    .insert(input.previous_output.txid, delta);
+            } else {
+                if delta != 0 {
+                    contents.fee_deltas.insert(saved.tx.txid(), delta);
+                }
+                contents.transactions.push(saved);
+            }
+        }
+        contents
     }
 }
 

@@ -40,7 +40,8 @@ impl FeeDeltas {
     /// Adds to a transaction's delta, and returns its old and new value.
     pub(super) fn add(&mut self, txid: Txid, delta: i64) -> Result<(i64, i64), TooManyPriorities> {
         let before = self.get(&txid);
-        let after = before.saturating_add(delta);
+        // In `mempool.dat`, the lowest value marks a dropped transaction.
+        let after = before.saturating_add(delta).max(-i64::MAX);
         if after == 0 {
             self.priorities.remove(&txid);
         } else if before == 0 && self.priorities.len() >= MAX_PRIORITIES {

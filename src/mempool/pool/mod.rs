@@ -101,10 +101,6 @@ impl Pool {
         &self.policy
     }
 
-    pub(super) fn priority_of(&self, txid: &Txid) -> i64 {
-        self.fee_deltas.get(txid)
-    }
-
     pub(super) const fn validator(&self) -> Validator<'_> {
         Validator {
             graph: &self.graph,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -11,10 +11,10 @@ use crate::mempool::addresses::AddressDelta;
 use crate::mempool::block_assembly::TemplateTransactions;
 use crate::mempool::entry::EntryInfo;
 use crate::mempool::error::RejectError;
-use crate::mempool::fee_estimator::FeeEstimate;
+use crate::mempool::fee_estimator::{FeeEstimate, MAX_TARGET};
 use crate::mempool::orphanage::{OrphanInfo, PeerName};
 use crate::mempool::pagination::{Cursor, Page};
-use crate::mempool::persist::{self, Saved};
+use crate::mempool::persist::{self, Contents, Saved};
 use crate::mempool::pool::{MempoolInfo, Pool};
 use crate::mempool::priority::{Priority, TooManyPriorities};
 use crate::mempool::rate::FeeRate;
@@ -87,6 +87,21 @@ impl PackageResult {
     }
 }
 
+/// What to use from an imported mempool file, besides its transactions.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ImportOptions {
+    /// Replace the stored arrival times with the current time.
+    pub(crate) use_current_time: bool,
+    /// Add the stored fee deltas to the current ones.
+    pub(crate) apply_fee_deltas: bool,
+    /// Treat the file's local transactions as local ones, which this node broadcasts.
+    pub(crate) keep_local: bool,
+}
+
+/// The path of the saved mempool file and a warning if `fees.dat` was not saved, or an error
+/// message.
+pub(crate) type SaveResult = Result<(PathBuf, Option<String>), String>;
+
 /// A read-only closure that runs on the mempool thread.
 type Query = Box<dyn FnOnce(&Pool) + Send>;
 
@@ -126,8 +141,8 @@ pub(in crate::mempool) enum Command {
     Restore(Vec<Saved>, oneshot::Sender<()>),
     /// List the orphans.
     Orphans(oneshot::Sender<Vec<OrphanInfo>>),
-    /// Write the mempool file, and reply with its path or an error message.
-    Save(oneshot::Sender<Result<PathBuf, String>>),
+    /// Write the mempool file and `fees.dat`.
+    Save(oneshot::Sender<SaveResult>),
     /// Shut the thread down.
     Stop,
 }
@@ -146,6 +161,8 @@ pub struct MempoolHandle {
     pub(in crate::mempool) changed: watch::Receiver<u64>,
     pub(in crate::mempool) clock: Clock,
     pub(in crate::mempool) read_view: ReadView,
+    /// The fee rate in sat/kvB that replaces every estimate, if a test has set one.
+    pub(in crate::mempool) fixed_fee_estimate: Arc<Mutex<Option<u64>>>,
 }
 
 /// Defines the async and the blocking form of a query.
@@ -358,6 +375,28 @@ impl MempoolHandle {
         self.update_blocking(|pool| pool.last_template())
     }
 
+    /// Returns the mempool transaction, if any, that spends each outpoint, or `None` once the
+    /// mempool has stopped.
+    pub(crate) fn spending_transactions_blocking(
+        &self,
+        outpoints: Vec<OutPoint>,
+    ) -> Option<Vec<Option<Arc<Transaction>>>> {
+        self.query_blocking(move |pool| {
+            let spender = |outpoint| pool.get(&pool.spender(outpoint)?).cloned();
+            outpoints.iter().map(spender).collect()
+        })
+    }
+
+    /// Runs `query` on the mempool thread. Returns `None` once the thread has stopped.
+    fn query_blocking<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&Pool) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (query, response) = query_command(query);
+        self.commands.blocking_send(query).ok()?;
+        response.blocking_recv().ok()
+    }
+
     /// Runs `update` on the mempool thread. Returns the default once the thread has stopped.
     fn update_blocking<T: Default + Send + 'static>(
         &self,
@@ -482,11 +521,25 @@ impl MempoolHandle {
     /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes;
     /// see [`Pool::estimate_fee`]. Returns `None` if there is not enough data.
     pub fn estimate_fee_blocking(&self, target: u32, max_block_size: u32) -> Option<FeeEstimate> {
+        if let Some(rate) = self.fixed_fee_estimate() {
+            let blocks = target.clamp(1, MAX_TARGET);
+            return Some(FeeEstimate { rate, blocks });
+        }
         let now = (self.clock)();
-        let (query, response) =
-            query_command(move |pool| pool.estimate_fee(target, max_block_size, now));
-        self.commands.blocking_send(query).ok()?;
-        response.blocking_recv().ok()?
+        self.query_blocking(move |pool| pool.estimate_fee(target, max_block_size, now))?
+    }
+
+    /// Returns the fee rate in sat/kvB that replaces every estimate, if one is set. Does not wait
+    /// for the mempool thread, and also works after it has stopped.
+    pub(crate) fn fixed_fee_estimate(&self) -> Option<u64> {
+        let fixed = self.fixed_fee_estimate.lock();
+        *fixed.unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes every fee estimate `rate` sat/kvB, or returns to the estimator if it is `None`.
+    pub(crate) fn set_fixed_fee_estimate(&self, rate: Option<u64>) {
+        let fixed = self.fixed_fee_estimate.lock();
+        *fixed.unwrap_or_else(PoisonError::into_inner) = rate;
     }
 
     /// Writes the mempool file now, as at shutdown, and returns its path.
@@ -494,6 +547,11 @@ impl MempoolHandle {
     /// # Errors
     /// Returns a message if no file is configured, the write fails or the mempool has stopped.
     pub fn save_blocking(&self) -> Result<PathBuf, String> {
+        self.save_with_warning_blocking().map(|(path, _)| path)
+    }
+
+    /// Like [`Self::save_blocking`], but also reports a failure to save the fee estimates.
+    pub(crate) fn save_with_warning_blocking(&self) -> SaveResult {
         let (reply, response) = oneshot::channel();
         let stopped = || RejectError::Stopped.to_string();
         self.commands
@@ -509,29 +567,57 @@ impl MempoolHandle {
     /// # Errors
     /// Returns a message if the file is missing, unreadable or corrupt, or the mempool has stopped.
     pub fn import_blocking(&self, path: &Path, as_new: bool) -> Result<(), String> {
+        let options = ImportOptions {
+            use_current_time: as_new,
+            apply_fee_deltas: false,
+            keep_local: true,
+        };
+        self.import_with_blocking(path, options).map(drop)
+    }
+
+    /// Like [`Self::import_blocking`], with all options. Returns the number of the file's
+    /// transactions that are not in the mempool afterwards.
+    pub(crate) fn import_with_blocking(
+        &self,
+        path: &Path,
+        options: ImportOptions,
+    ) -> Result<usize, String> {
         if !path.is_file() {
             return Err(format!("file not found: {}", path.display()));
         }
-        let (mut saved_txs, corruption) = persist::load(path)
+        let (records, corruption) = persist::load(path)
             .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         if let Some(corruption) = corruption {
             return Err(format!("{} is corrupt: {corruption}", path.display()));
         }
+        let mut contents = Contents::from(records);
+        // Fee deltas come first, because they can decide whether a transaction is accepted.
+        if options.apply_fee_deltas {
+            for (txid, delta) in contents.fee_deltas {
+                self.prioritise_blocking(txid, delta).map_err(|error| {
+                    format!("stopped at the fee delta of {txid}, after applying those before it: {error}")
+                })?;
+            }
+        }
         let now = (self.clock)();
-        saved_txs.retain(|saved| !saved.is_dropped());
-        for saved in &mut saved_txs {
-            if as_new {
+        let mut txids = HashSet::new();
+        for saved in &mut contents.transactions {
+            if options.use_current_time {
                 saved.time = now;
             }
-            saved.priority = 0;
+            saved.local &= options.keep_local;
+            txids.insert(saved.tx.txid());
         }
         let (reply, response) = oneshot::channel();
-        let stopped = |_| RejectError::Stopped.to_string();
-        let sent = self
-            .commands
-            .blocking_send(Command::Restore(saved_txs, reply));
-        sent.map_err(|_| RejectError::Stopped.to_string())?;
-        response.blocking_recv().map_err(stopped)
+        let stopped = || RejectError::Stopped.to_string();
+        self.commands
+            .blocking_send(Command::Restore(contents.transactions, reply))
+            .map_err(|_| stopped())?;
+        response.blocking_recv().map_err(|_| stopped())?;
+        self.query_blocking(move |pool| {
+            txids.iter().filter(|txid| pool.get(txid).is_none()).count()
+        })
+        .ok_or_else(stopped)
     }
 
     /// Returns a watch channel whose counter increases when the mempool's contents or a fee delta

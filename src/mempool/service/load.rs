@@ -7,10 +7,11 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use super::batch::BatchItem;
+use super::handle::SaveResult;
 use crate::chain::Clock;
 use crate::mempool::entry::{AdmissionKind, Arrival};
 use crate::mempool::fee_estimator::Estimator;
-use crate::mempool::persist::{self, Saved};
+use crate::mempool::persist::{self, Contents, Saved};
 use crate::mempool::pool::Pool;
 
 /// Loaded transactions validated per batch: enough to keep all cores busy, few enough not to delay
@@ -41,6 +42,8 @@ pub fn corrupt_files(path: &Path) -> Vec<(PathBuf, String)> {
 pub(super) struct Loader {
     file: Option<PathBuf>,
     queue: VecDeque<Saved>,
+    /// Number of transactions in the file at startup.
+    saved_count: usize,
     /// The batch being validated.
     in_flight: Vec<Saved>,
     /// Importers to notify when the queue is empty.
@@ -90,15 +93,21 @@ impl Loader {
                     let file = path.display();
                     tracing::warn!(%file, kept = found.len(), "mempool file is corrupt: {corruption}");
                 }
-                let (dropped, found): (Vec<_>, Vec<_>) =
-                    found.into_iter().partition(Saved::is_dropped);
-                pool.add_dropped(dropped.into_iter().map(|saved| saved.tx).collect());
-                pool.is_loaded = found.is_empty();
-                self.queue = found.into();
+                let contents = Contents::from(found);
+                pool.add_dropped(contents.dropped);
+                let mut deltas = contents.fee_deltas.into_iter();
+                if let Err(error) =
+                    deltas.try_for_each(|(txid, delta)| pool.prioritise(txid, delta))
+                {
+                    tracing::warn!("cannot load all saved fee deltas: {error}");
+                }
+                self.saved_count = contents.transactions.len();
+                pool.is_loaded = contents.transactions.is_empty();
+                self.queue = contents.transactions.into();
             }
             Err(error) => {
                 let file = path.display();
-                tracing::warn!(%file, "cannot read the mempool file: {error}");
+                tracing::warn!(%file, "cannot read the mempool file, starting with an empty mempool: {error}");
             }
         }
     }
@@ -121,11 +130,6 @@ impl Loader {
             if saved.time <= oldest {
                 continue;
             }
-            let txid = saved.tx.txid();
-            if saved.priority != 0 && pool.priority_of(&txid) == 0 {
-                // This fails only if the operator has since filled the table with newer fee deltas.
-                let _ = pool.prioritise(txid, saved.priority);
-            }
             // At startup, use the reorg limits, because the saved mempool may hold long chains that
             // a reorg re-added. If a peer has meanwhile relayed a conflict, use the normal rules,
             // so that a replacement can win again.
@@ -137,7 +141,7 @@ impl Loader {
                 AdmissionKind::Readded
             };
             items.push(BatchItem {
-                txid,
+                txid: saved.tx.txid(),
                 tx: Arc::clone(&saved.tx),
                 arrival: Arrival {
                     time: saved.time,
@@ -155,8 +159,8 @@ impl Loader {
         }
         if !pool.is_loaded {
             pool.is_loaded = true;
-            let count = pool.len();
-            tracing::info!(count, "loaded the saved mempool");
+            let (count, saved) = (pool.len(), self.saved_count);
+            tracing::info!(count, saved, "loaded the saved mempool");
         }
         for reply in self.waiters.drain(..) {
             // The caller may have dropped the receiver.
@@ -166,21 +170,26 @@ impl Loader {
     }
 
     /// Writes the mempool file, including loaded transactions not yet validated, and `fees.dat`. A
-    /// failure to write `fees.dat` is only logged, because the estimates are dispensable.
-    pub(super) fn save(&self, pool: &Pool, clock: &Clock) -> Result<PathBuf, String> {
+    /// failure to write `fees.dat` is only a warning, because the estimates are dispensable.
+    pub(super) fn save(&self, pool: &Pool, clock: &Clock) -> SaveResult {
         let path = self.file.as_ref().ok_or("no mempool file is configured")?;
-        let entries = pool.to_save(clock());
+        let mut entries = pool.to_save(clock());
+        let absent = pool.priorities().into_iter().filter(|it| it.fee.is_none());
+        entries.extend(absent.map(|it| Saved::fee_delta(it.txid, it.delta)));
         let Self {
             queue, in_flight, ..
         } = self;
         let saved = persist::save(path, entries.iter().chain(in_flight).chain(queue));
         let fees = fees_path(path);
-        if let Err(error) = pool.estimator.save(&fees) {
+        let warning = pool.estimator.save(&fees).err().map(|error| {
             let file = fees.display();
-            tracing::warn!(%file, "cannot save fee estimates; the next start will use the previous file: {error}");
+            format!("cannot save fee estimates to {file}; the next start will use the previous file: {error}")
+        });
+        if let Some(warning) = &warning {
+            tracing::warn!("{warning}");
         }
         match saved {
-            Ok(()) => Ok(path.clone()),
+            Ok(()) => Ok((path.clone(), warning)),
             Err(error) => Err(format!("cannot write {}: {error}", path.display())),
         }
     }
@@ -189,7 +198,9 @@ impl Loader {
         if self.file.is_some()
             && let Err(error) = self.save(pool, clock)
         {
-            tracing::warn!("cannot save the mempool: {error}");
+            tracing::warn!(
+                "cannot save the mempool; the next start will use the previous file: {error}"
+            );
         }
     }
 }

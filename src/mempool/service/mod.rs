@@ -153,6 +153,7 @@ fn start(
         changed: watch,
         clock,
         read_view,
+        fixed_fee_estimate: Arc::default(),
     };
     Ok((handle, MempoolTask { thread, ended }))
 }
@@ -348,6 +349,7 @@ impl Task {
                 query(&self.pool);
             }
             Command::Prioritise(txid, delta, reply) => {
+                self.catch_up().await?;
                 let result = self.pool.prioritise(txid, delta);
                 // A fee delta can change the block template.
                 self.notify_changed();
@@ -362,6 +364,7 @@ impl Task {
                 let _ = reply.send(self.orphans.orphanage.list());
             }
             Command::Save(reply) => {
+                self.catch_up().await?;
                 let _ = reply.send(self.loader.save(&self.pool, &self.clock));
             }
             Command::Stop => {}

@@ -10,7 +10,7 @@ use crate::events::{ChainEvent, Event};
 use crate::mempool::service::handle::Command;
 use crate::mempool::testing::Running;
 use crate::mempool::{
-    MempoolEvent, MempoolHandle, Policy, RejectError, RemovalReason, TxSource, spawn,
+    MempoolEvent, MempoolHandle, Policy, RejectError, RemovalReason, TxSource, persist, spawn,
     spawn_with_file,
 };
 use crate::primitives::{Block, COIN, OutPoint, Transaction};
@@ -122,6 +122,64 @@ fn t13_mempool_survives_a_restart() {
     node.assert_mempool(&[&parent, &child, &other]);
 }
 
+#[test]
+fn fee_deltas_survive_restarts_with_or_without_their_transactions() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("mempool.dat");
+    let mut node = Node::new();
+    let blocks = node.chain.extend(4);
+    node.restart(&file);
+    let [present, absent, lowest] =
+        [0, 1, 2].map(|index| pay(1, &[coinbase_coin(&blocks[index])], &[(2, 49 * COIN)]));
+    node.submit(&present);
+    node.submit(&lowest);
+    for (tx, delta) in [(&present, -300), (&absent, 700), (&lowest, i64::MIN)] {
+        node.mempool()
+            .prioritise_blocking(tx.txid(), delta)
+            .unwrap();
+    }
+    let deltas = |node: &Node| -> Vec<_> {
+        let priorities = node.mempool().priorities_blocking();
+        priorities.iter().map(|it| (it.txid, it.delta)).collect()
+    };
+    let before = deltas(&node);
+    assert_eq!(before.len(), 3);
+    for _ in 0..2 {
+        node.restart(&file);
+        assert_eq!(deltas(&node), before);
+        assert!(node.mempool().dropped_blocking().is_empty());
+        assert!(node.mempool().contains_blocking(present.txid()));
+    }
+    node.submit(&absent);
+    let entry = node.mempool().entry_blocking(absent.txid()).unwrap();
+    assert_eq!(entry.priority, 700);
+}
+
+/// The thread chooses at random between a command and chain events, so the test repeats.
+#[test]
+fn saved_file_includes_the_transactions_of_a_reorg_that_preceded_the_request() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("mempool.dat");
+    let mut node = Node::new();
+    let blocks = node.chain.extend(3);
+    node.restart(&file);
+    let tx = pay(1, &[coinbase_coin(&blocks[0])], &[(2, 49 * COIN)]);
+    for salt in 0..12 {
+        let block = node.block(&blocks[2], &[&tx], salt);
+        node.assert_mempool(&[]);
+        let held = node.mempool().hold_blocking();
+        let chain = node.chain.handle();
+        chain.invalidate_block_blocking(block.hash()).unwrap();
+        let (reply, response) = tokio::sync::oneshot::channel();
+        let commands = &node.mempool().commands;
+        assert!(commands.blocking_send(Command::Save(reply)).is_ok());
+        drop(held);
+        response.blocking_recv().unwrap().unwrap();
+        let (saved, _) = persist::load(&file).unwrap();
+        assert!(saved.iter().any(|saved| *saved.tx == tx), "round {salt}");
+    }
+}
+
 /// A chain re-added by a reorg may exceed the normal ancestor limit. A restart must keep all of it.
 #[test]
 fn t13_long_chain_from_a_reorg_survives_a_restart() {
@@ -169,6 +227,22 @@ fn t13_fee_estimates_survive_a_restart() {
     assert_eq!(estimate(&running), minimum);
     drop(running);
     assert_eq!(estimate(&start()), minimum);
+}
+
+#[test]
+fn failure_to_save_the_fee_estimates_is_reported_to_the_caller() {
+    let dir = tempfile::tempdir().unwrap();
+    let (file, fees) = (dir.path().join("mempool.dat"), dir.path().join("fees.dat"));
+    let mut node = Node::new();
+    node.restart(&file);
+    std::fs::create_dir(&fees).unwrap();
+    let (_, warning) = node.mempool().save_with_warning_blocking().unwrap();
+    assert!(warning.unwrap().contains(&fees.display().to_string()));
+    std::fs::remove_dir(&fees).unwrap();
+    assert_eq!(
+        node.mempool().save_with_warning_blocking(),
+        Ok((file, None))
+    );
 }
 
 #[test]

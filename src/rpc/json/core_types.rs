@@ -94,6 +94,9 @@ pub(crate) fn block(
     fields.insert("strippedsize".into(), json!(size));
     fields.insert("size".into(), json!(size));
     fields.insert("weight".into(), json!(size * WEIGHT));
+    if let Some(coinbase) = block.transactions.first().and_then(coinbase_summary) {
+        fields.insert("coinbase_tx".into(), coinbase);
+    }
     let version = reader.spec().address_version;
     let transactions: Vec<Value> = match detail {
         Detail::Ids => block
@@ -129,6 +132,17 @@ pub(crate) fn block(
     };
     fields.insert("tx".into(), Value::Array(transactions));
     Value::Object(fields)
+}
+
+/// The `coinbase_tx` object of `getblock`.
+fn coinbase_summary(coinbase: &Transaction) -> Option<Value> {
+    let input = coinbase.inputs.first()?;
+    Some(json!({
+        "version": coinbase.version.cast_unsigned(),
+        "locktime": coinbase.lock_time,
+        "sequence": input.sequence,
+        "coinbase": hex::encode(input.script_sig.as_bytes()),
+    }))
 }
 
 /// A transaction and the data needed to render it as JSON.

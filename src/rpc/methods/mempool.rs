@@ -5,11 +5,12 @@ use std::path::PathBuf;
 
 use serde_json::{Map, Value, json};
 
-use crate::mempool::{EntryInfo, MempoolInfo, OrphanInfo};
-use crate::primitives::{Amount, Encode, OutPoint, Txid};
-use crate::rpc::error::{RpcError, code};
+use crate::mempool::{EntryInfo, ImportOptions, MempoolInfo, OrphanInfo};
+use crate::primitives::{Amount, Encode, OutPoint, Transaction, Txid};
+use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::amount::{amount, signed_amount};
 use crate::rpc::json::core_types::WEIGHT;
+use crate::rpc::methods::consistent_read::read_at_tip;
 use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::method::{
     Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
@@ -100,9 +101,23 @@ pub(crate) static METHODS: &[Method] = &[
             .with_example(
                 "[{\"txid\": \"0000000000000000000000000000000000000000000000000000000000000001\", \"vout\": 0}]",
             ),
+            optional("options", Kind::Object, "Lookup options").with_options(&[&[
+                optional(
+                    "mempool_only",
+                    Kind::Boolean,
+                    "Search only the mempool, not the active chain",
+                )
+                .with_default("false"),
+                optional(
+                    "return_spending_tx",
+                    Kind::Boolean,
+                    "Include each spending transaction, hex-encoded",
+                )
+                .with_default("false"),
+            ]]),
         ],
-        description: "Returns the mempool transactions that spend the given outputs.",
-        result: "[{\"txid\": \"hex\", \"vout\": n, \"spendingtxid\"?: \"hex\"}, ...] (array)",
+        description: "Returns the transactions in the mempool or the active chain that spend the given outputs. `blockhash` is present if the spender is confirmed. Finding a confirmed spender reads each block that uses the output's address, from the output's block to the spender's.",
+        result: "[{\"txid\": \"hex\", \"vout\": n, \"spendingtxid\"?: \"hex\", \"spendingtx\"?: \"hex\", \"blockhash\"?: \"hex\"}, ...] (array)",
         run: gettxspendingprevout,
     },
     Method {
@@ -118,15 +133,29 @@ pub(crate) static METHODS: &[Method] = &[
                 Kind::Object,
                 "Import options",
             )
-            .with_options(&[&[optional(
-                "use_current_time",
-                Kind::Boolean,
-                "Use the current time as the entry time instead of the time stored in the file",
-            )
-            .with_default("true")]]),
+            .with_options(&[&[
+                optional(
+                    "use_current_time",
+                    Kind::Boolean,
+                    "Use the current time as the entry time instead of the time stored in the file",
+                )
+                .with_default("true"),
+                optional(
+                    "apply_fee_delta_priority",
+                    Kind::Boolean,
+                    "Add the fee deltas in the file to the current ones",
+                )
+                .with_default("false"),
+                optional(
+                    "apply_unbroadcast_set",
+                    Kind::Boolean,
+                    "Broadcast the transactions that were submitted locally to the node that wrote the file",
+                )
+                .with_default("false"),
+            ]]),
         ],
-        description: "Imports the transactions from a mempool file that are still valid. The format is Quarry's, not Bitcoin Core's mempool.dat.",
-        result: "{} (object)",
+        description: "Imports the transactions from a mempool file that are still valid. The format is Quarry's, not Bitcoin Core's mempool.dat. Quarry: `warnings` is present if any transaction was not accepted.",
+        result: "{\"warnings\"?: [\"str\", ...]} (object)",
         run: importmempool,
     },
     Method {
@@ -140,21 +169,24 @@ pub(crate) static METHODS: &[Method] = &[
                 "Satoshis to add to the fee (negative to subtract), on top of any earlier delta",
             ),
         ],
-        description: "Treats a transaction as if it paid a higher or lower fee, for block assembly and mempool eviction. It need not be in the mempool yet.",
+        description: "Treats a transaction as if it paid a higher or lower fee, for block assembly and mempool eviction. It need not be in the mempool yet. The delta is saved with the mempool, and lasts until the transaction confirms.",
         result: "true (boolean)",
         run: prioritisetransaction,
     },
     Method {
         name: "savemempool",
         params: &[],
-        description: "Writes the mempool to disk, to be loaded at the next start. This also happens at shutdown.",
-        result: "{\"filename\": \"path\"} (object)",
+        description: "Writes the mempool to disk, to be loaded at the next start. This also happens at shutdown. Quarry: `warnings` is present if the fee estimates could not be saved with it.",
+        result: "{\"filename\": \"path\", \"warnings\"?: [\"str\", ...]} (object)",
         run: savemempool,
     },
 ];
 
+fn stopped() -> RpcError {
+    RpcError::new(code::MISC_ERROR, "the node is shutting down")
+}
+
 fn getmempoolinfo(call: &Call<'_>) -> RpcResult {
-    let stopped = || RpcError::new(code::MISC_ERROR, "the node is shutting down");
     let info: MempoolInfo = call.context.mempool.info_blocking().ok_or_else(stopped)?;
     Ok(json!({
         "loaded": info.is_loaded,
@@ -276,15 +308,33 @@ fn gettxspendingprevout(call: &Call<'_>) -> RpcResult {
         ));
     }
     let outpoints: Vec<OutPoint> = list.iter().map(outpoint).collect::<Result<_, _>>()?;
-    let spenders = call.context.mempool.spenders_blocking(outpoints.clone());
-    let line = |(outpoint, spender): (&OutPoint, Option<Txid>)| {
-        let mut line = json!({ "txid": outpoint.txid, "vout": outpoint.vout });
-        if let Some(spender) = spender {
-            line["spendingtxid"] = json!(spender);
+    let options = call.args.options("options")?;
+    let mempool_only = options.boolean("mempool_only").unwrap_or(false);
+    let with_hex = options.boolean("return_spending_tx").unwrap_or(false);
+    let (reader, mempool) = (call.context.reader(), &call.context.mempool);
+    let put_spender = |line: &mut Value, tx: &Transaction| {
+        line["spendingtxid"] = json!(tx.txid());
+        if with_hex {
+            line["spendingtx"] = json!(hex::encode(tx.to_bytes()));
         }
-        line
     };
-    Ok(outpoints.iter().zip(spenders).map(line).collect())
+    // A reorg between the two lookups could move a spender from the chain to the mempool.
+    read_at_tip(reader, |_| {
+        let unconfirmed = mempool.spending_transactions_blocking(outpoints.clone());
+        let mut lines = Vec::with_capacity(outpoints.len());
+        for (outpoint, unconfirmed) in outpoints.iter().zip(unconfirmed.ok_or_else(stopped)?) {
+            call.check_cancelled()?;
+            let mut line = json!({ "txid": outpoint.txid, "vout": outpoint.vout });
+            if let Some(tx) = unconfirmed {
+                put_spender(&mut line, &tx);
+            } else if !mempool_only && let Some((tx, block)) = db_read(reader.spender(outpoint))? {
+                put_spender(&mut line, &tx);
+                line["blockhash"] = json!(block);
+            }
+            lines.push(line);
+        }
+        Ok(Value::Array(lines))
+    })
 }
 
 fn outpoint(value: &Value) -> Result<OutPoint, RpcError> {
@@ -337,8 +387,14 @@ fn getprioritisedtransactions(call: &Call<'_>) -> RpcResult {
 }
 
 fn savemempool(call: &Call<'_>) -> RpcResult {
-    match call.context.mempool.save_blocking() {
-        Ok(path) => Ok(json!({ "filename": path.display().to_string() })),
+    match call.context.mempool.save_with_warning_blocking() {
+        Ok((path, warning)) => {
+            let mut result = json!({ "filename": path.display().to_string() });
+            if let Some(warning) = warning {
+                result["warnings"] = json!([warning]);
+            }
+            Ok(result)
+        }
         Err(error) => Err(RpcError::new(
             code::MISC_ERROR,
             format!("Unable to dump mempool to disk: {error}"),
@@ -349,9 +405,16 @@ fn savemempool(call: &Call<'_>) -> RpcResult {
 fn importmempool(call: &Call<'_>) -> RpcResult {
     let path = PathBuf::from(call.args.required_text("filepath")?);
     let options = call.args.options("options")?;
-    let as_new = options.boolean("use_current_time").unwrap_or(true);
-    match call.context.mempool.import_blocking(&path, as_new) {
-        Ok(()) => Ok(json!({})),
+    let options = ImportOptions {
+        use_current_time: options.boolean("use_current_time").unwrap_or(true),
+        apply_fee_deltas: options.boolean("apply_fee_delta_priority").unwrap_or(false),
+        keep_local: options.boolean("apply_unbroadcast_set").unwrap_or(false),
+    };
+    match call.context.mempool.import_with_blocking(&path, options) {
+        Ok(0) => Ok(json!({})),
+        Ok(skipped) => Ok(json!({ "warnings": [format!(
+            "{skipped} of the file's transactions did not enter the mempool, because they are confirmed, expired or rejected"
+        )] })),
         Err(error) => Err(RpcError::new(
             code::MISC_ERROR,
             format!("Unable to import mempool file: {error}"),

@@ -1,12 +1,17 @@
-//! Mempool methods: packages, test acceptance, ancestors, fee deltas and batched submission.
+//! Mempool methods: packages, ancestors, spenders, fee deltas and estimates, imports and batches.
+
+use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
 use crate::chain::testing::{coinbase_coin, pay};
+use crate::mempool::testing::Running;
+use crate::mempool::{Policy, TxSource, spawn_with_file};
 use crate::primitives::{COIN, Encode, OutPoint, Transaction};
 
 use super::Node;
 use super::protocol::parsed;
+use super::schema::assert_as_described;
 
 fn hex(tx: &Transaction) -> Value {
     json!(hex::encode(tx.to_bytes()))
@@ -134,6 +139,185 @@ fn fee_deltas_are_reported_separately_from_base_fees() {
     assert_eq!(node.code("prioritisetransaction", json!([txid, 1, 5])), -8);
     assert_eq!(node.code("prioritisetransaction", json!([txid])), -1);
     assert_eq!(node.code("importmempool", json!(["/nowhere/at/all"])), -1);
+}
+
+/// Calls `gettxspendingprevout` for one output, and returns the members that describe the spender.
+fn spender(node: &Node, outpoint: OutPoint, options: &Value) -> Value {
+    let outputs = json!([{ "txid": outpoint.txid, "vout": outpoint.vout }]);
+    let mut result = node.call("gettxspendingprevout", json!([outputs, options]));
+    assert_as_described("gettxspendingprevout", &result);
+    let line = result[0].as_object_mut().expect("object");
+    assert_eq!(line.remove("txid"), Some(json!(outpoint.txid)));
+    assert_eq!(line.remove("vout"), Some(json!(outpoint.vout)));
+    result[0].take()
+}
+
+#[test]
+fn node_reports_the_version_and_indexes_that_electrumx_requires() {
+    let node = Node::new();
+    assert_eq!(node.call("getnetworkinfo", json!([]))["version"], 310_000);
+    let indexes = node.call("getindexinfo", json!([]));
+    for name in ["txindex", "txospenderindex"] {
+        assert_eq!(indexes[name]["synced"], true, "{name}");
+    }
+}
+
+#[test]
+fn spender_is_found_in_the_mempool_and_the_chain_across_reorgs() {
+    let node = Node::new();
+    let (parent, child) = family(&node);
+    let mine = |on, transactions: &[&Transaction], salt| {
+        let transactions = transactions.iter().map(|tx| (*tx).clone()).collect();
+        let block = node.chain.block_on(on, transactions, salt);
+        node.chain.submit(&block).expect("valid block");
+        block.hash()
+    };
+    let (coin, with_hex) = (output(&parent, 0), json!({ "return_spending_tx": true }));
+    let mempool_only = json!({ "mempool_only": true });
+    let funded = mine(node.chain.reader().tip().hash, &[&parent], 0);
+    for unspent in [coin, output(&parent, 2), output(&child, 0)] {
+        assert_eq!(spender(&node, unspent, &with_hex), json!({}));
+    }
+
+    // The address has other history between the output and its spender.
+    let sibling = pay(2, &[output(&parent, 1)], &[(2, COIN)]);
+    let fork = mine(funded, &[&sibling], 0);
+    node.call("sendrawtransaction", json!([hex(&child)]));
+    let unconfirmed = json!({ "spendingtxid": child.txid() });
+    assert_eq!(spender(&node, coin, &mempool_only), unconfirmed);
+    assert_eq!(spender(&node, coin, &with_hex)["spendingtx"], hex(&child));
+
+    let first = mine(fork, &[&child], 0);
+    let confirmed = json!({ "spendingtxid": child.txid(), "blockhash": first });
+    assert_eq!(spender(&node, coin, &Value::Null), confirmed);
+    assert_eq!(
+        spender(&node, coin, &json!({ "mempool_only": false })),
+        confirmed
+    );
+    assert_eq!(spender(&node, coin, &with_hex)["spendingtx"], hex(&child));
+    assert_eq!(spender(&node, coin, &mempool_only), json!({}));
+
+    // A longer branch confirms a conflict, whose output is spent in the same block.
+    let conflict = pay(2, &[coin], &[(4, COIN)]);
+    let next = pay(4, &[output(&conflict, 0)], &[(5, COIN)]);
+    let branch = mine(fork, &[], 1);
+    let second = mine(branch, &[&conflict, &next], 1);
+    for (coin, tx) in [(coin, &conflict), (output(&conflict, 0), &next)] {
+        let expected = json!({ "spendingtxid": tx.txid(), "blockhash": second });
+        assert_eq!(spender(&node, coin, &Value::Null), expected);
+    }
+
+    node.call("invalidateblock", json!([branch]));
+    assert_eq!(spender(&node, coin, &Value::Null), confirmed);
+    node.call("invalidateblock", json!([first]));
+    assert_eq!(spender(&node, coin, &Value::Null), unconfirmed);
+    let reward = spender(&node, parent.inputs[0].previous_output, &Value::Null);
+    assert_eq!(
+        reward,
+        json!({ "spendingtxid": parent.txid(), "blockhash": funded })
+    );
+}
+
+/// Saves a mempool with the local transaction `present` and a fee delta for it and for `absent`.
+fn mempool_file(node: &Node, present: &Transaction, absent: &Transaction) -> PathBuf {
+    let (chain, clock) = (node.chain.handle().clone(), node.chain.as_clock());
+    let file = node.dir.path().join("other.dat");
+    let other = spawn_with_file(chain, Policy::default(), clock, file);
+    let other = Running::from(other.expect("the mempool thread starts"));
+    let mempool = other.handle();
+    let accepted = mempool.submit_blocking(present.clone(), TxSource::Local);
+    accepted.expect("valid transaction");
+    for (tx, delta) in [(present, 40), (absent, 500)] {
+        let added = mempool.prioritise_blocking(tx.txid(), delta);
+        added.expect("below the limit");
+    }
+    mempool.save_blocking().expect("writable directory")
+}
+
+#[test]
+fn importmempool_applies_the_metadata_that_its_options_select() {
+    for (with_deltas, with_unbroadcast) in [(None, None), (Some(true), None), (None, Some(true))] {
+        let node = Node::new();
+        let (parent, child) = family(&node);
+        let file = mempool_file(&node, &parent, &child);
+        node.call("prioritisetransaction", json!([parent.txid(), 0, 2]));
+        let options = json!({
+            "apply_fee_delta_priority": with_deltas,
+            "apply_unbroadcast_set": with_unbroadcast,
+        });
+        assert_eq!(
+            node.call("importmempool", json!([file, options])),
+            json!({})
+        );
+        assert_eq!(
+            node.call("getrawmempool", json!([])),
+            json!([parent.txid()])
+        );
+        let listed = node.call("getprioritisedtransactions", json!([]));
+        let deltas =
+            [&parent, &child].map(|tx| listed[tx.txid().to_string()]["fee_delta"].as_i64());
+        let expected = with_deltas.map_or([Some(2), None], |_| [Some(42), Some(500)]);
+        assert_eq!(deltas, expected);
+        let entry = node.call("getmempoolentry", json!([parent.txid()]));
+        assert_eq!(entry["unbroadcast"], with_unbroadcast.is_some());
+    }
+}
+
+#[test]
+fn importmempool_warns_of_transactions_that_it_skips() {
+    let node = Node::new();
+    let (parent, child) = family(&node);
+    let file = mempool_file(&node, &parent, &child);
+    let conflict = pay(
+        1,
+        &[parent.inputs[0].previous_output],
+        &[(4, 50 * COIN - 9_000)],
+    );
+    node.call("sendrawtransaction", json!([hex(&conflict)]));
+    let result = node.call("importmempool", json!([file]));
+    assert_as_described("importmempool", &result);
+    let warning = result["warnings"][0].as_str().expect("a warning");
+    assert!(
+        warning.starts_with("1 of the file's transactions"),
+        "{warning}"
+    );
+}
+
+#[test]
+fn set_fee_estimate_is_reported_and_paid_until_it_is_cleared() {
+    let node = Node::regtest();
+    let address = node.call("getnewaddress", json!([]));
+    node.call("faucet", json!([address, 5]));
+    let estimate = |target: u32| node.call("estimatesmartfee", json!([target]));
+    let before = estimate(6);
+    for clear in [json!([]), json!([null])] {
+        assert_eq!(node.call("setfeeestimate", json!([12.5])), Value::Null);
+        for (target, blocks) in [(1, 1), (6, 6), (1008, 48)] {
+            assert_eq!(estimate(target)["feerate"].to_string(), "0.00012500");
+            assert_eq!(estimate(target)["blocks"], blocks);
+        }
+        node.call("setfeeestimate", clear);
+        assert_eq!(estimate(6), before);
+    }
+
+    node.call("setfeeestimate", json!([20]));
+    for invalid in [json!(-1), json!(0.0001), json!("high")] {
+        assert_eq!(node.code("setfeeestimate", json!([invalid])), -3);
+    }
+    let fee = |options: Value| {
+        let outputs = json!([{ address.as_str().expect("address"): 1 }]);
+        node.call("walletcreatefundedpsbt", json!([[], outputs, 0, options]))["fee"].take()
+    };
+    let estimated = fee(json!({ "conf_target": 3 }));
+    assert_eq!(estimated, fee(json!({ "fee_rate": 20 })));
+    assert_ne!(estimated, fee(json!({})));
+}
+
+#[test]
+fn fee_estimate_can_be_set_only_on_regtest() {
+    let node = Node::new();
+    assert_eq!(node.code("setfeeestimate", json!([5])), -1);
+    assert!(node.call("estimatesmartfee", json!([1]))["feerate"].is_null());
 }
 
 /// Consecutive submissions in a batch are validated together, but each gets the same response as on

@@ -45,12 +45,19 @@ impl Store {
         height: u32,
         count: usize,
     ) -> Result<Vec<HistoryEntry>, StorageError> {
+        self.each_history_since(hash, height).take(count).collect()
+    }
+
+    /// Iterates over the confirmed transactions of an address from `height` on, oldest first.
+    pub(crate) fn each_history_since(
+        &self,
+        hash: &PubkeyHash,
+        height: u32,
+    ) -> impl Iterator<Item = Result<HistoryEntry, StorageError>> + use<'_> {
         let first = keys::address_history(hash, height, 0);
         let start = IteratorMode::From(&first, Direction::Forward);
         self.address_entries(column::ADDRESS_HISTORY, hash, start)
-            .take(count)
             .map(|entry| history_entry(&entry?))
-            .collect()
     }
 
     /// Reads a page of an address's history, newest first: up to `count` transactions before the

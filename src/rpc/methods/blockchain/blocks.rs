@@ -31,6 +31,7 @@ pub(crate) static METHODS: &[Method] = &[
         description: "Returns a block from the active chain or a fork.",
         result: "\"hex\" (string) with verbosity 0
 {\"hash\": \"hex\", \"confirmations\": n (-1 if not on the active chain), \"size\": n, \"strippedsize\": n, \"weight\": n, \
+\"coinbase_tx\": {\"version\": n, \"locktime\": n, \"sequence\": n, \"coinbase\": \"hex\"}, \
 \"height\": n, \"version\": n, \"versionHex\": \"hex\", \"merkleroot\": \"hex\", \"tx\": [\"txid\"|{...}, ...], \"time\": n, \
 \"mediantime\": n, \"nonce\": n, \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \"chainwork\": \"hex\", \"nTx\": n, \
 \"previousblockhash\"?: \"hex\", \"nextblockhash\"?: \"hex\"} (object)",

@@ -59,8 +59,8 @@ fn verifychain(call: &Call<'_>) -> RpcResult {
             found => found,
         };
         match found {
-            Ok(()) => {}
-            Err(VerifyError::Disconnected) => break,
+            // The blocks below a disconnected one may still be on the active chain.
+            Ok(()) | Err(VerifyError::Disconnected) => {}
             Err(VerifyError::Invalid(reason)) => {
                 tracing::error!(height, reason, "verifychain: block failed verification");
                 return Ok(json!(false));

@@ -137,7 +137,7 @@ fn getconnectioncount(call: &Call<'_>) -> RpcResult {
 }
 
 /// The Bitcoin Core version whose RPC interface is implemented. Clients select features by it.
-const CORE_VERSION: u32 = 290_000;
+const CORE_VERSION: u32 = 310_000;
 /// Bitcoin Core's `PROTOCOL_VERSION`, reported because the data formats are the same.
 const FORMAT_VERSION: u32 = 70_016;
 

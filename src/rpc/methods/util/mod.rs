@@ -5,11 +5,13 @@ pub(crate) mod messages;
 
 use serde_json::{Map, Value, json};
 
+use crate::consensus::ChainSpec;
 use crate::keys::Address;
 use crate::mempool::MAX_TARGET;
 use crate::primitives::{Amount, Script};
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::amount::amount;
+use crate::rpc::schema::arguments::amount_of;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 pub(crate) const ESTIMATE_MODE: Param = optional(
@@ -38,16 +40,27 @@ pub(crate) static METHODS: &[Method] = &[
             ),
             ESTIMATE_MODE,
         ],
-        description: "Estimates the fee rate in coins/kvB needed to confirm within conf_target blocks. If no transaction met that target, estimates for the shortest target that was met.",
+        description: "Estimates the fee rate in coins/kvB needed to confirm within conf_target blocks. If no transaction met that target, estimates for the shortest target that was met. On regtest, `setfeeestimate` can set the result.",
         result: "{\"feerate\": n, \"blocks\": n}, or {\"errors\": [...], \"blocks\": n} (object)",
         run: estimatesmartfee,
     },
     Method {
         name: "getindexinfo",
         params: &[optional("index_name", Kind::Text, "Return only this index")],
-        description: "Returns the status of the indexes. They are written atomically with each block, so they are always synced. Quarry: `addressindex` holds the UTXOs and history of every address.",
+        description: "Returns the status of the indexes. They are written atomically with each block, so they are always synced. Quarry: `addressindex` holds the UTXOs and history of every address, and also serves as `txospenderindex`.",
         result: "{\"<name>\": {\"synced\": true|false, \"best_block_height\": n}, ...} (object)",
         run: getindexinfo,
+    },
+    Method {
+        name: "setfeeestimate",
+        params: &[optional(
+            "fee_rate",
+            Kind::Amount,
+            "The fee rate in sat/vB, with up to 3 decimals. Omit it or pass null to return to the estimator",
+        )],
+        description: "Quarry: sets the fee estimate for every confirmation target (regtest only). It applies to `estimatesmartfee`, the wallet's `conf_target` and Esplora's `/fee-estimates` until the node stops. The mempool's minimum fee does not change.",
+        result: "null",
+        run: setfeeestimate,
     },
     Method {
         name: "setmocktime",
@@ -94,6 +107,28 @@ fn estimatesmartfee(call: &Call<'_>) -> RpcResult {
     }
 }
 
+fn setfeeestimate(call: &Call<'_>) -> RpcResult {
+    if *call.context.spec() != ChainSpec::regtest() {
+        let message = "The fee estimate can be set only for regression testing (--chain regtest)";
+        return Err(RpcError::new(code::MISC_ERROR, message));
+    }
+    let rate = call.args.any("fee_rate").map(sat_per_kvb).transpose()?;
+    call.context.mempool.set_fixed_fee_estimate(rate);
+    Ok(Value::Null)
+}
+
+/// Converts a `fee_rate` argument, in sat/vB with up to 3 decimals, to sat/kvB.
+pub(crate) fn sat_per_kvb(fee_rate: &Value) -> Result<u64, RpcError> {
+    // The argument is parsed as an amount, so 1 sat/vB reads as 10^8 satoshis.
+    const PARSED_PER_SAT_KVB: u64 = 100_000;
+    let units = amount_of("fee_rate", fee_rate)?.units();
+    if !units.is_multiple_of(PARSED_PER_SAT_KVB) {
+        let message = "Invalid amount: fee_rate is in sat/vB, with up to 3 decimals";
+        return Err(RpcError::new(code::TYPE_ERROR, message));
+    }
+    Ok(units / PARSED_PER_SAT_KVB)
+}
+
 /// Validates a confirmation target and clamps it to the estimator's horizon.
 ///
 /// # Errors
@@ -123,7 +158,7 @@ pub(crate) fn check_estimate_mode(mode: Option<&Value>) -> Result<(), RpcError> 
 fn getindexinfo(call: &Call<'_>) -> RpcResult {
     let height = call.context.reader().tip().height;
     let wanted = call.args.text("index_name").filter(|name| !name.is_empty());
-    let names = ["txindex", "addressindex"].into_iter();
+    let names = ["txindex", "txospenderindex", "addressindex"].into_iter();
     let found = names.filter(|name| wanted.is_none_or(|wanted| wanted == *name));
     let state = json!({ "synced": true, "best_block_height": height });
     let rendered: Map<String, Value> = found.map(|name| (name.to_owned(), state.clone())).collect();

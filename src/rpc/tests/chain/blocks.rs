@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::primitives::Encode;
 use crate::rpc::tests::Node;
+use crate::rpc::tests::schema::assert_as_described;
 
 /// ```text
 /// 0 - 1 - 2 - 3
@@ -181,4 +182,24 @@ fn stop_responds_and_shuts_down() {
     let node = Node::new();
     assert_eq!(node.call("stop", json!([])), json!("Quarry stopping"));
     assert!(node.stop.is_cancelled());
+}
+
+#[test]
+fn getblock_summarizes_the_coinbase_at_every_verbosity() {
+    let node = Node::new();
+    let genesis = node.chain.reader().tip().hash;
+    let block = node.chain.block_with(genesis, Vec::new(), 0, |block| {
+        block.transactions[0].version = 2;
+        block.transactions[0].inputs[0].sequence = 7;
+    });
+    node.chain.submit(&block).expect("valid block");
+    let script = hex::encode(block.transactions[0].inputs[0].script_sig.as_bytes());
+    for verbosity in 1..=3 {
+        let result = node.call("getblock", json!([block.hash(), verbosity]));
+        assert_as_described("getblock", &result);
+        assert_eq!(
+            result["coinbase_tx"],
+            json!({ "version": 2, "locktime": 0, "sequence": 7, "coinbase": script })
+        );
+    }
 }
