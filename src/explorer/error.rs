@@ -6,6 +6,7 @@ use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 
+use crate::miner::RegtestError;
 use crate::storage::StorageError;
 
 /// An HTTP error status and a message for the client. The response is plain text, and carries the
@@ -53,6 +54,21 @@ impl RequestError {
 impl From<StorageError> for RequestError {
     fn from(error: StorageError) -> Self {
         Self::internal(&error)
+    }
+}
+
+impl From<RegtestError> for RequestError {
+    fn from(error: RegtestError) -> Self {
+        let cause = match &error {
+            RegtestError::NotMined { cause, .. } => cause,
+            other => other,
+        };
+        match cause {
+            RegtestError::FaucetEmpty { .. } => Self::bad_request(error.to_string()),
+            // These can quote paths, which are not for other machines.
+            RegtestError::Database(_) | RegtestError::Submit(_) => Self::internal(&error),
+            _ => Self::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
+        }
     }
 }
 

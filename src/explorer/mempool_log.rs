@@ -10,11 +10,23 @@ use tokio_util::sync::CancellationToken;
 
 use crate::events::{Event, EventLog, EventReader, MempoolEvent, RemovalReason};
 use crate::mempool::MempoolHandle;
-use crate::primitives::{Encode, PubkeyHash, Transaction, Txid, sha256};
+use crate::primitives::{Amount, Encode, PubkeyHash, Transaction, Txid, sha256};
 
 /// Maximum total size of the removed transactions that are remembered: about 2,000 ordinary ones.
 /// They stay in memory only, because replacements are cheap enough to fill a disk with.
 const MAX_REMOVED_BYTES: usize = 512 << 10;
+/// Number of transactions in `/mempool/recent`.
+const MAX_RECENT: usize = 10;
+
+/// A transaction that entered the mempool, in the format of `/mempool/recent`.
+#[derive(Debug, serde::Serialize)]
+pub(super) struct Recent {
+    txid: Txid,
+    fee: Amount,
+    vsize: usize,
+    /// The sum of the outputs, in satoshis.
+    value: u64,
+}
 
 /// A transaction that left the mempool without being confirmed.
 #[derive(Debug, Clone)]
@@ -54,6 +66,8 @@ pub(super) struct State {
     /// Newest first.
     removed: VecDeque<Removed>,
     removed_bytes: usize,
+    /// Newest first.
+    recent: VecDeque<Recent>,
 }
 
 impl MempoolLog {
@@ -69,6 +83,7 @@ impl MempoolLog {
                 scripts: None,
                 removed: VecDeque::new(),
                 removed_bytes: 0,
+                recent: VecDeque::new(),
             }),
         }
     }
@@ -107,7 +122,15 @@ impl State {
     fn apply_events(&mut self) {
         while let Some(event) = self.unread.try_next() {
             match event.as_ref().map(|(number, event)| (number, &**event)) {
-                Ok((number, Event::Mempool(MempoolEvent::Added { tx, txid, .. }))) => {
+                Ok((number, Event::Mempool(MempoolEvent::Added { tx, txid, fee, .. }))) => {
+                    self.recent.retain(|recent| recent.txid != *txid);
+                    self.recent.truncate(MAX_RECENT - 1);
+                    self.recent.push_front(Recent {
+                        txid: *txid,
+                        fee: *fee,
+                        vsize: tx.encoded_len(),
+                        value: tx.outputs.iter().map(|output| output.value.0).sum(),
+                    });
                     self.insert(*txid, Arc::clone(tx), Arrival::Event(*number));
                 }
                 Ok((_, Event::Mempool(MempoolEvent::Removed { txid, reason }))) => {
@@ -196,15 +219,10 @@ impl State {
         scripts.get(hash).map(|(owner, _)| *owner)
     }
 
-    /// Returns the `count` mempool transactions that arrived last, newest first.
-    pub(super) fn newest(&self, count: usize) -> Vec<(Txid, Arc<Transaction>)> {
-        let mut entries: Vec<_> = self.entries.iter().collect();
-        entries.sort_unstable_by_key(|(_, (_, arrival))| Reverse(*arrival));
-        entries
-            .into_iter()
-            .take(count)
-            .map(|(txid, (tx, _))| (*txid, Arc::clone(tx)))
-            .collect()
+    /// Returns the transactions that entered the mempool last, newest first. As in electrs, they
+    /// include those that have left it since.
+    pub(super) const fn recent(&self) -> &VecDeque<Recent> {
+        &self.recent
     }
 
     /// Sorts mempool transactions by arrival, newest first.

@@ -2,7 +2,7 @@
 //! served on a dedicated port.
 //!
 //! [`serve`] runs on a listener bound by the caller until its cancellation token is triggered. Only
-//! the API's broadcast endpoints modify the node.
+//! the API's broadcast and faucet endpoints modify the node.
 //!
 //! | Module | Purpose |
 //! |---|---|
@@ -11,6 +11,7 @@
 //! | `esplora` | `/api`, the Esplora API |
 //! | `index` | the index of spends, script hashes and address totals, built on demand |
 //! | `mempool_log` | what the mempool's events add to its own indexes |
+//! | `regtest` | the tools and the well-known addresses of a development chain |
 //! | `spent`, `script` | the outputs that a transaction spends; script disassembly |
 //! | `health` | `/healthy` and `/ready` |
 //! | `metrics`, `counters` | `/metrics` and the event counters behind it |
@@ -27,6 +28,7 @@ mod index;
 mod mempool_log;
 mod metrics;
 mod pages;
+mod regtest;
 mod script;
 mod server;
 mod spent;

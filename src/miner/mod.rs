@@ -40,7 +40,7 @@ pub use generate::{
     GenerateError, GenerateOptions, generate_block_blocking, generate_blocking,
     generate_with_options_blocking,
 };
-pub(crate) use regtest::{AutoMining, Regtest, RegtestError, faucet_payout};
+pub(crate) use regtest::{AutoMining, Regtest, RegtestError, ReorgChanges, faucet_payout};
 pub use sha256d::{Kernel, KernelError, NonceRange, NonceScanner};
 pub use stratum::{
     Payouts, SessionHarness, SessionReply, StratumConfig, StratumHandle, StratumInfo, WorkerInfo,

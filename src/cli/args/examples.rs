@@ -54,6 +54,7 @@ pub(super) const FAUCET: &str = "Example:
 
 pub(super) const REORG: &str = "Examples:
   quarry reorg --chain regtest 6
+  quarry reorg --chain regtest 1 --unconfirm TXID
   quarry reorg --chain regtest 1 --drop TXID
   quarry reorg --chain regtest 1 --double-spend TXID";
 

@@ -361,8 +361,12 @@ pub(crate) struct ReorgArgs {
     /// Number of blocks to disconnect; their other transactions are mined again
     #[arg(value_parser = one_or_more::<NonZeroU32>)]
     pub(crate) depth: NonZeroU32,
-    /// Leave this transaction and its descendants unconfirmed until they are submitted again; may
-    /// be repeated
+    /// Return this transaction and its descendants to the mempool; may be repeated. Automine and
+    /// timed blocks leave them there until you run `mine` or spend from them
+    #[arg(long, value_name = "TXID", value_delimiter = ',', value_parser = txid)]
+    pub(crate) unconfirm: Vec<Txid>,
+    /// Remove this transaction and its descendants from the chain and the mempool, and print their
+    /// hex, which `sendrawtransaction` submits again; may be repeated
     #[arg(long, value_name = "TXID", value_delimiter = ',', value_parser = txid)]
     pub(crate) drop: Vec<Txid>,
     /// Confirm a conflicting transaction in place of this one; may be repeated

@@ -33,9 +33,11 @@ pub(super) fn faucet(context: &Context, args: &FaucetArgs) -> CliResult {
 /// Reorganises the chain and prints what changed.
 pub(super) fn reorg(context: &Context, args: &ReorgArgs) -> CliResult {
     let client = regtest_node(context, "reorg")?;
-    let params = json!([args.depth, args.drop, args.double_spend]);
+    let params = json!([args.depth, args.drop, args.double_spend, args.unconfirm]);
     let done = client.call("reorg", params).map_err(rpc_failure)?;
-    context.out.show(|| done.clone(), || describe_reorg(&done))
+    context
+        .out
+        .show(|| done.clone(), || describe_reorg(args, &done))
 }
 
 fn regtest_node(context: &Context, command: &str) -> CliResult<Client> {
@@ -48,7 +50,7 @@ fn regtest_node(context: &Context, command: &str) -> CliResult<Client> {
     running_node(context)
 }
 
-fn describe_reorg(done: &Value) -> String {
+fn describe_reorg(args: &ReorgArgs, done: &Value) -> String {
     let list = |key: &str| done[key].as_array().into_iter().flatten();
     let mut lines = Vec::new();
     for (key, label) in [("disconnected", "Disconnected"), ("connected", "Connected")] {
@@ -65,6 +67,13 @@ fn describe_reorg(done: &Value) -> String {
             text(&spend["replacement"])
         )
     }));
+    lines.extend(list("unconfirmed").map(|txid| format!("Unconfirmed  {}", text(txid))));
+    if !args.drop.is_empty() {
+        lines.push(
+            "\nTo submit the dropped transactions again, pass these to sendrawtransaction:".into(),
+        );
+        lines.extend(list("dropped_hex").map(|hex| text(hex).to_owned()));
+    }
     lines.join("\n")
 }
 

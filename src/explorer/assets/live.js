@@ -103,9 +103,11 @@ async function update() {
   if (response.status >= 500) throw new Error(`status ${response.status}`);
   // DOMParser does not execute scripts.
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
-  const [old, fresh] = [document, page].map((root) => root.querySelector("main"));
-  if (!old || !fresh) return;
-  patch(old, fresh);
+  for (const selector of ["main", "#auto-mining"]) {
+    const [old, fresh] = [document, page].map((root) => root.querySelector(selector));
+    if (!old || !fresh) return;
+    patch(old, fresh);
+  }
   document.title = page.title;
   drawTree();
   // No event announces that the index is complete.

@@ -80,7 +80,7 @@ pub(in crate::explorer) fn cross_origin(
     })
 }
 
-/// The clients that may broadcast transactions.
+/// The clients that may broadcast transactions and use the faucet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum BroadcastPolicy {
     /// Programs on this machine, and its browser on pages of origins that are allowed by name.

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use axum::Extension;
-use axum::extract::{Path, State};
+use axum::extract::{Path, Query, State};
 use serde::{Deserialize, Serialize};
 
 use super::ApiResult;
@@ -145,14 +145,22 @@ fn in_mempool(
     Ok(unconfirmed)
 }
 
+/// `?after_txid=TXID`, with which clients of mempool.space page through a history. They would
+/// request the first page for ever if it were ignored.
+#[derive(Debug, Deserialize)]
+pub(super) struct After {
+    after_txid: Option<Txid>,
+}
+
 pub(super) async fn newest(
     State(site): State<Arc<Site>>,
     Extension(kind): Extension<Kind>,
     Path(params): Path<Params>,
+    Query(After { after_txid }): Query<After>,
 ) -> ApiResult {
-    list(&site, kind, &params.id, |view, owner| {
-        let mut page = unconfirmed_page(view, owner)?;
-        page.extend(confirmed_page(view, owner, None)?);
+    list(&site, kind, &params.id, move |view, owner| {
+        let mut page = unconfirmed_page(view, owner, after_txid)?;
+        page.extend(confirmed_page(view, owner, after_txid)?);
         Ok(page)
     })
     .await
@@ -174,7 +182,10 @@ pub(super) async fn unconfirmed(
     Extension(kind): Extension<Kind>,
     Path(params): Path<Params>,
 ) -> ApiResult {
-    list(&site, kind, &params.id, unconfirmed_page).await
+    list(&site, kind, &params.id, |view, owner| {
+        unconfirmed_page(view, owner, None)
+    })
+    .await
 }
 
 pub(super) async fn utxos(
@@ -200,13 +211,21 @@ async fn list<T: Serialize>(
     .await
 }
 
-fn unconfirmed_page(view: &View<'_>, owner: PubkeyHash) -> Result<Vec<TxJson>, RequestError> {
+fn unconfirmed_page(
+    view: &View<'_>,
+    owner: PubkeyHash,
+    last_seen: Option<Txid>,
+) -> Result<Vec<TxJson>, RequestError> {
     let mut transactions = in_mempool(view, owner)?;
     if transactions.len() > 1 {
         let log = view.site.mempool_log.current();
         log.sort_newest_first(&mut transactions);
     }
-    let page = transactions.iter().take(MAX_UNCONFIRMED);
+    let seen = last_seen.map_or(0, |last_seen| {
+        let index = transactions.iter().position(|(txid, _)| *txid == last_seen);
+        index.map_or(transactions.len(), |index| index + 1)
+    });
+    let page = transactions.iter().skip(seen).take(MAX_UNCONFIRMED);
     page.map(|(_, tx)| view.describe(unindexed(tx), Status::UNCONFIRMED))
         .collect()
 }
@@ -276,8 +295,9 @@ fn unspent(view: &View<'_>, owner: PubkeyHash) -> Result<Vec<Utxo>, RequestError
 
 pub(super) async fn with_prefix(
     State(site): State<Arc<Site>>,
-    Path(prefix): Path<String>,
+    prefix: Option<Path<String>>,
 ) -> ApiResult {
+    let prefix = prefix.map(|Path(prefix)| prefix).unwrap_or_default();
     read(&site, move |view| {
         let version = view.site.reader().spec().address_version;
         let mut found = Vec::new();

@@ -13,11 +13,12 @@ use tokio::time::timeout;
 use super::ApiResult;
 use super::json::{json, text};
 use crate::explorer::error::RequestError;
+use crate::explorer::regtest;
 use crate::explorer::server::Site;
 use crate::mempool::{
     Accepted, FeeRate, PackageResult, Policy, RejectClass, RejectError, TxSource, TxSubmission,
 };
-use crate::primitives::{Amount, Decode, Transaction, Txid};
+use crate::primitives::{Amount, COIN, Decode, Transaction, Txid};
 
 /// Maximum size of a request body. The largest transaction or package that the mempool accepts has
 /// about 200,000 hexadecimal digits.
@@ -26,7 +27,7 @@ const MAX_BODY_BYTES: usize = 256 << 10;
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Reads the body of a request, if its sender may broadcast.
-async fn body(site: &Site, request: Request) -> Result<Bytes, RequestError> {
+pub(super) async fn body(site: &Site, request: Request) -> Result<Bytes, RequestError> {
     site.options.broadcast.check(&request)?;
     match timeout(BODY_TIMEOUT, to_bytes(request.into_body(), MAX_BODY_BYTES)).await {
         Ok(Ok(bytes)) => Ok(bytes),
@@ -58,15 +59,27 @@ fn reason(error: &RejectError) -> String {
     format!("{}, {error}", error.reject_reason())
 }
 
-pub(super) async fn transaction(State(site): State<Arc<Site>>, request: Request) -> ApiResult {
+/// Waits for the blocks of the transactions `sent`, if automine is on.
+fn confirm(site: &Site, sent: &[Txid]) -> Result<(), RequestError> {
+    Ok(regtest::tools(site).map_or(Ok(()), |tools| tools.confirm(sent))?)
+}
+
+pub(super) async fn transaction(
+    State(site): State<Arc<Site>>,
+    Query(limits): Query<Limits>,
+    request: Request,
+) -> ApiResult {
     let body = body(&site, request).await?;
     site.blocking(move |site| {
-        let submission = decode(&body, Some(Policy::DEFAULT_MAX_FEE_RATE))?;
+        let submission = decode(&body, limits.max_fee_rate()?)?;
         let mempool = &site.context.mempool;
         let mut results =
             mempool.submit_with_fee_limits_blocking(vec![submission], TxSource::Local);
         match results.pop().unwrap_or(Err(RejectError::Stopped)) {
-            Ok(accepted) => text(accepted.txid),
+            Ok(accepted) => {
+                confirm(site, &[accepted.txid])?;
+                text(accepted.txid)
+            }
             Err(error) => Err(match error.class() {
                 RejectClass::Storage => RequestError::internal(&error),
                 RejectClass::Stopped => RequestError::unavailable("The node is stopping"),
@@ -77,22 +90,49 @@ pub(super) async fn transaction(State(site): State<Arc<Site>>, request: Request)
     .await
 }
 
+/// The query parameters of a broadcast, which are those of `sendrawtransaction`.
 #[derive(Debug, Deserialize)]
 pub(super) struct Limits {
     /// In coins/kvB; 0 for no limit.
     maxfeerate: Option<String>,
+    /// In coins. Every value is met, because this chain allows no unspendable output.
+    maxburnamount: Option<String>,
 }
 
 impl Limits {
+    /// Checks the parameters, and returns the fee limit in sat/kvB.
     fn max_fee_rate(&self) -> Result<Option<u64>, RequestError> {
+        if let Some(text) = &self.maxburnamount {
+            parse_coins("maxburnamount", text)?;
+        }
         let Some(text) = &self.maxfeerate else {
             return Ok(Some(Policy::DEFAULT_MAX_FEE_RATE));
         };
-        let rate: Amount = text
-            .parse()
-            .map_err(|error| RequestError::bad_request(format!("Invalid maxfeerate: {error}")))?;
-        Ok(Some(rate.units()).filter(|rate| *rate > 0))
+        let rate = parse_coins("maxfeerate", text)?.units();
+        // Such a value is probably in sat/vB, and would turn the limit off.
+        if rate >= COIN {
+            return Err(RequestError::bad_request(
+                "Invalid maxfeerate: fee rates of 1 coin/kvB or more are not accepted. The unit is coins/kvB, so 10 sat/vB is 0.0001.",
+            ));
+        }
+        Ok((rate > 0).then_some(rate))
     }
+}
+
+/// Parses the parameter `name` as coins. Clients print small floating-point numbers as `1e-05`.
+pub(super) fn parse_coins(name: &str, text: &str) -> Result<Amount, RequestError> {
+    // A float is displayed without an exponent, in the fewest digits that identify it.
+    let plain = match text.parse::<f64>() {
+        Ok(number) if number.is_normal() && text.contains(['e', 'E']) => number.to_string(),
+        Ok(_) | Err(_) => text.to_owned(),
+    };
+    let parsed = plain.parse();
+    parsed.map_err(|error| RequestError::bad_request(format!("Invalid {name}: {error}")))
+}
+
+/// Formats an amount as a JSON number of coins.
+pub(super) fn coins(amount: Amount) -> Option<Number> {
+    amount.to_decimal_string8().parse().ok()
 }
 
 /// Responds as Bitcoin Core's `submitpackage` does, with fees in coins.
@@ -124,6 +164,7 @@ pub(super) async fn package(
             return Err(RequestError::bad_request(error));
         }
         let outcome = site.context.mempool.submit_package_blocking(package);
+        confirm(site, &txids)?;
         let results = txids.iter().zip(&outcome.answers).map(|(txid, result)| {
             let described = match result {
                 Ok(accepted) => describe(accepted, &outcome),
@@ -145,7 +186,6 @@ fn describe(accepted: &Accepted, outcome: &PackageResult) -> Value {
     let Accepted {
         txid, fee, size, ..
     } = *accepted;
-    let coins = |amount: Amount| amount.to_decimal_string8().parse::<Number>().ok();
     let mut fees = json!({ "base": coins(fee) });
     let effective = match outcome.rate {
         Some(rate) if outcome.together.contains(&txid) => Some((rate, outcome.together.clone())),

@@ -13,8 +13,6 @@ use crate::explorer::error::RequestError;
 use crate::explorer::server::Site;
 use crate::mempool::{EntryInfo, FeeRate, MempoolInfo};
 
-/// Number of transactions in `/mempool/recent`.
-const RECENT: usize = 10;
 /// A bar of the fee histogram ends at the first change of fee rate after this many bytes.
 const BAR_BYTES: u64 = 50_000;
 
@@ -76,14 +74,7 @@ pub(super) async fn txids(State(site): State<Arc<Site>>) -> ApiResult {
 pub(super) async fn recent(State(site): State<Arc<Site>>) -> ApiResult {
     site.blocking(|site| {
         loaded(site)?;
-        let newest = site.mempool_log.current().newest(RECENT);
-        let described = newest.into_iter().filter_map(|(txid, tx)| {
-            let entry = site.context.mempool.entry_blocking(txid)?;
-            let value: u64 = tx.outputs.iter().map(|output| output.value.0).sum();
-            let fee = entry.fee.units();
-            Some(json!({ "txid": txid, "fee": fee, "vsize": entry.size, "value": value }))
-        });
-        json(described.collect::<Vec<_>>())
+        json(site.mempool_log.current().recent())
     })
     .await
 }

@@ -6,12 +6,13 @@
 //! | `view` | consistent reads of the chain, the index and the mempool |
 //! | `json` | the transaction format |
 //! | `transactions`, `addresses`, `blocks`, `mempool` | the `GET` endpoints |
-//! | `broadcast` | the `POST` endpoints |
+//! | `broadcast`, `faucet` | the `POST` endpoints |
 
 mod access;
 mod addresses;
 mod blocks;
 mod broadcast;
+mod faucet;
 mod json;
 mod mempool;
 mod transactions;
@@ -39,12 +40,32 @@ pub(super) fn routes() -> Router<Arc<Site>> {
             .route("/{id}", get(addresses::summary))
             .route("/{id}/txs", get(addresses::newest))
             .route("/{id}/txs/chain", get(addresses::confirmed))
+            .route("/{id}/txs/chain/", get(addresses::confirmed))
             .route("/{id}/txs/chain/{last_seen}", get(addresses::confirmed))
             .route("/{id}/txs/mempool", get(addresses::unconfirmed))
             .route("/{id}/utxo", get(addresses::utxos))
             .layer(Extension(kind))
     };
-    Router::new()
+    // As in electrs, an empty last segment is a parameter without a value: an optional one takes its
+    // default, and a required one is invalid.
+    let incomplete = get(async || {
+        RequestError::bad_request("The path ends in a slash, where a value is required.")
+    });
+    let required = [
+        "/tx/",
+        "/tx/{txid}/outspend/",
+        "/address/",
+        "/scripthash/",
+        "/block/",
+        "/block/{hash}/txid/",
+        "/block-height/",
+    ];
+    required
+        .into_iter()
+        .fold(Router::new(), |routes, path| {
+            routes.route(path, incomplete.clone())
+        })
+        .route("/faucet", post(faucet::pay))
         .route("/tx", post(broadcast::transaction))
         .route("/txs/package", post(broadcast::package))
         .route("/tx/{txid}", get(transactions::transaction))
@@ -60,17 +81,20 @@ pub(super) fn routes() -> Router<Arc<Site>> {
         .route("/tx/{txid}/outspends", get(transactions::outspends))
         .nest("/address", by_owner(Kind::Address))
         .nest("/scripthash", by_owner(Kind::ScriptHash))
+        .route("/address-prefix/", get(addresses::with_prefix))
         .route("/address-prefix/{prefix}", get(addresses::with_prefix))
         .route("/block/{hash}", get(blocks::block))
         .route("/block/{hash}/header", get(blocks::header))
         .route("/block/{hash}/status", get(blocks::status))
         .route("/block/{hash}/txs", get(blocks::transactions))
+        .route("/block/{hash}/txs/", get(blocks::transactions))
         .route("/block/{hash}/txs/{start}", get(blocks::transactions))
         .route("/block/{hash}/txids", get(blocks::txids))
         .route("/block/{hash}/txid/{index}", get(blocks::txid))
         .route("/block/{hash}/raw", get(blocks::raw))
         .route("/block-height/{height}", get(blocks::hash_at))
         .route("/blocks", get(blocks::list))
+        .route("/blocks/", get(blocks::list))
         .route("/blocks/{height}", get(blocks::list))
         .route("/blocks/tip/height", get(blocks::tip_height))
         .route("/blocks/tip/hash", get(blocks::tip_hash))

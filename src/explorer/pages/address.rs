@@ -11,6 +11,7 @@ use super::layout::{self, card, tx_link};
 use crate::chain::ChainReader;
 use crate::explorer::error::RequestError;
 use crate::explorer::format::utc;
+use crate::explorer::regtest;
 use crate::explorer::server::Site;
 use crate::explorer::spent::BlockWithUndo;
 use crate::keys::Address;
@@ -95,7 +96,7 @@ pub(super) async fn address(
             }
         };
         let body = html! {
-            h1 { "Address" }
+            h1 { "Address" @if let Some(label) = regtest::label(site, owner) { " " span.badge { (label) } } }
             section.card #summary { (summary(&address, coins, &delta)) }
             (unconfirmed(&delta.txids))
             (card("history", "Transactions", history))

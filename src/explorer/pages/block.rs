@@ -34,7 +34,7 @@ pub(super) async fn block(
         let block = reader.block(&info.hash)?;
         let title = format!("Block {}", info.height);
         let transactions = match &block {
-            Some(block) => transactions(&info, block, &paging, reader.spec().address_version)?,
+            Some(block) => transactions(site, &info, block, &paging)?,
             None => html! { p.muted { "Only the header is known; the block has not been downloaded yet." } },
         };
         let body = html! {
@@ -221,10 +221,10 @@ fn header_bytes(header: &BlockHeader) -> Markup {
 }
 
 fn transactions(
+    site: &Site,
     info: &HeaderInfo,
     block: &Block,
     paging: &Paging,
-    version: u8,
 ) -> Result<Markup, RequestError> {
     let path = format!("/block/{}", info.hash);
     let (listed, pager) = paging.select(&block.transactions, PAGE_SIZE, &path)?;
@@ -234,7 +234,7 @@ fn transactions(
             @for tx in listed {
                 tr {
                     td { (link(info, &tx.txid())) @if tx.is_coinbase() { " " span.badge { "coinbase" } } }
-                    td { (first_outputs(tx, version)) }
+                    td { (first_outputs(site, tx)) }
                 }
             }
         }
@@ -253,13 +253,13 @@ fn link(info: &HeaderInfo, txid: &Txid) -> Markup {
 }
 
 /// Renders a transaction's first few outputs; the transaction page lists more.
-fn first_outputs(tx: &Transaction, version: u8) -> Markup {
+fn first_outputs(site: &Site, tx: &Transaction) -> Markup {
     const SHOWN: usize = 3;
     html! {
         @for output in tx.outputs.iter().take(SHOWN) {
             div.pair {
                 @match output.script_pubkey.as_p2pkh() {
-                    Some(hash) => (address_link(hash, version)),
+                    Some(hash) => (address_link(site, hash)),
                     None => span.muted { "non-P2PKH script" },
                 }
                 span.amount { (value(output.value)) }

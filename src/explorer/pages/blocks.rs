@@ -38,7 +38,7 @@ pub(super) async fn blocks(
         let body = html! {
             h1 { "Blocks" }
             section.card #blocks {
-                (list(site.reader(), highest, PAGE_SIZE)?)
+                (list(site, highest, PAGE_SIZE)?)
                 nav.pages {
                     @if highest < tip {
                         a href={ "/blocks?before=" (highest.saturating_add(PAGE_SIZE + 1)) } { "← newer" }
@@ -63,7 +63,8 @@ pub(super) fn older(highest: u32, count: u32) -> Markup {
 }
 
 /// Renders a table of `count` active-chain blocks from height `highest` down.
-pub(super) fn list(reader: &ChainReader, highest: u32, count: u32) -> Result<Markup, RequestError> {
+pub(super) fn list(site: &Site, highest: u32, count: u32) -> Result<Markup, RequestError> {
+    let reader = site.reader();
     let lowest = (highest + 1).saturating_sub(count);
     let infos = (lowest..=highest)
         .rev()
@@ -71,7 +72,6 @@ pub(super) fn list(reader: &ChainReader, highest: u32, count: u32) -> Result<Mar
     let blocks: Vec<(HeaderInfo, Option<PubkeyHash>)> = infos
         .map(|info| Ok((info, miner(reader, &info)?)))
         .collect::<Result<_, RequestError>>()?;
-    let version = reader.spec().address_version;
     Ok(html! {
         table {
             tr { th { "Height" } th { "Hash" } th.wide { "Miner" } th.number title="Transactions" { "Txs" } th.number { "Age" } }
@@ -79,7 +79,7 @@ pub(super) fn list(reader: &ChainReader, highest: u32, count: u32) -> Result<Mar
                 tr id={ "block-" (block.hash) } {
                     td { (block.height) }
                     td { (short_block_link(&block.hash)) }
-                    td.wide { @if let Some(miner) = miner { (address_link(*miner, version)) } }
+                    td.wide { @if let Some(miner) = miner { (address_link(site, *miner)) } }
                     td.number { (block.tx_count.unwrap_or(0)) }
                     td.number { (age(block.header.time)) }
                 }

@@ -14,14 +14,16 @@ use crate::chain::Tip;
 use crate::explorer::error::RequestError;
 use crate::explorer::format::{difficulty, utc};
 use crate::explorer::health::why_not_ready;
+use crate::explorer::regtest;
 use crate::explorer::server::Site;
 use crate::http;
 use crate::primitives::unix_now;
 use crate::util::format::{age, bytes, count, hash_rate};
+use crate::util::units::format_duration;
 
 /// Number of recent blocks listed.
 const RECENT: u32 = 15;
-/// Number of unconfirmed transactions, and of removed ones, listed.
+/// Number of transactions listed of each kind: unconfirmed, dropped and removed.
 const LISTED: usize = 10;
 
 pub(super) async fn home(
@@ -33,7 +35,7 @@ pub(super) async fn home(
         let reader = site.reader();
         let tip = reader.tip();
         let latest = html! {
-            (blocks::list(reader, tip.height, RECENT)?)
+            (blocks::list(site, tip.height, RECENT)?)
             nav.pages { (blocks::older(tip.height, RECENT)) }
         };
         let body = html! {
@@ -48,7 +50,7 @@ pub(super) async fn home(
             (card("block-tree", "Block tree", block_tree(reader)))
             div.columns #lists {
                 (card("blocks", "Latest blocks", latest))
-                div.stack { (mempool(site)) (removed(site)?) }
+                div.stack { (mempool(site)) (dropped(site)?) (removed(site)?) }
             }
             (forks::reorganisations(&site.counters.latest_reorgs()))
             (node(site, &tip))
@@ -62,6 +64,8 @@ fn tiles(site: &Site, tip: &Tip) -> Markup {
     let tile = |name: &str, value: String, note: String| {
         html! { div.card { dt { (name) } dd { strong { (value) } span.muted { (note) } } } }
     };
+    let auto = regtest::auto_mining(site);
+    let timed = auto.block_time.map(format_duration);
     html! {
         dl.tiles #status {
             (tile("Height", tip.height.to_string(), age(tip.header.time, unix_now())))
@@ -71,8 +75,15 @@ fn tiles(site: &Site, tip: &Tip) -> Markup {
             @if let Some(network) = site.network() {
                 (tile("Peers", network.peers.to_string(), format!("{} inbound", network.inbound)))
             }
-            @if let Some(miner) = &site.context.miner {
-                @let miner = miner.status();
+            @if auto.automine {
+                (tile("Automine", "on".to_owned(), "a block per transaction".to_owned()))
+            }
+            @if let Some(time) = &timed {
+                (tile("Block time", time.clone(), "mined on a timer".to_owned()))
+            }
+            // Beside automatic blocks, an idle miner would suggest that nothing is mined.
+            @let miner = site.context.miner.as_ref().map(|miner| miner.status());
+            @if let Some(miner) = miner.filter(|miner| miner.running || !(auto.automine || timed.is_some())) {
                 @let rate = if miner.running { hash_rate(miner.hash_rate) } else { "idle".to_owned() };
                 (tile("Miner", rate, format!("{} found", count(miner.blocks_found, "block"))))
             }
@@ -131,6 +142,26 @@ fn mempool(site: &Site) -> Markup {
         }
     };
     card("mempool", "Mempool: next to be mined", body)
+}
+
+/// Lists the transactions that the regtest tool `reorg` dropped and that have not come back.
+fn dropped(site: &Site) -> Result<Markup, RequestError> {
+    let dropped = regtest::tools(site).map(|tools| tools.dropped(LISTED + 1));
+    let dropped = dropped.transpose()?.unwrap_or_default();
+    Ok(html! {
+        @if !dropped.is_empty() {
+            (card("dropped", "Dropped by reorg", html! {
+                table {
+                    @for txid in dropped.iter().take(LISTED) {
+                        tr { td { (tx_link(txid)) } td.number { span.badge.bad { "dropped" } } }
+                    }
+                }
+                @if dropped.len() > LISTED {
+                    p.muted { "Only the latest " (LISTED) " are listed." }
+                }
+            }))
+        }
+    })
 }
 
 fn removed(site: &Site) -> Result<Markup, RequestError> {

@@ -8,11 +8,13 @@ use serde::Deserialize;
 
 use crate::chain::HeaderInfo;
 use crate::explorer::error::RequestError;
+use crate::explorer::regtest;
 use crate::explorer::server::Site;
 use crate::keys::Address;
 use crate::primitives::{Amount, BlockHash, PubkeyHash, Txid, UncheckedAmount};
 use crate::util::format::tail;
 use crate::util::input::escape_controls;
+use crate::util::units::format_duration;
 
 /// Wraps `body` in a complete HTML document. maud escapes all interpolated values.
 pub(super) fn page(site: &Site, title: &str, body: &Markup) -> Html<String> {
@@ -35,6 +37,7 @@ pub(super) fn page(site: &Site, title: &str, body: &Markup) -> Html<String> {
                     a.brand href="/" { img src="/icon.svg" alt="" width="22" height="22"; "Quarry" }
                     span.node title=[&site.options.peer_id] { (node) }
                     span.badge title="Network" { (site.reader().spec().name) }
+                    span #auto-mining { (auto_mining(site)) }
                     nav {
                         a href="/" { "Overview" }
                         a href="/blocks" { "Blocks" }
@@ -50,6 +53,19 @@ pub(super) fn page(site: &Site, title: &str, body: &Markup) -> Html<String> {
         }
     };
     Html(document.into_string())
+}
+
+/// Renders a badge for each way in which the node mines without being asked.
+fn auto_mining(site: &Site) -> Markup {
+    let auto = regtest::auto_mining(site);
+    html! {
+        @if auto.automine {
+            span.badge.good title="The node mines a block for each transaction" { "automine" }
+        }
+        @if let Some(time) = auto.block_time {
+            span.badge.good { "block every " (format_duration(time)) }
+        }
+    }
 }
 
 /// Renders a titled section. Live updates match sections by `id`.
@@ -115,9 +131,14 @@ pub(super) fn tx_link(txid: &Txid) -> Markup {
     short_link(&format!("/tx/{txid}"), txid)
 }
 
-pub(super) fn address_link(hash: PubkeyHash, version: u8) -> Markup {
-    let address = Address::new(hash, version).to_string();
-    html! { a.mono href={ "/address/" (address) } { (address) } }
+/// Links to an address, and labels it if it is the faucet or a test account.
+pub(super) fn address_link(site: &Site, hash: PubkeyHash) -> Markup {
+    let address = Address::new(hash, site.reader().spec().address_version).to_string();
+    let link = html! { a.mono href={ "/address/" (address) } { (address) } };
+    match regtest::label(site, hash) {
+        Some(label) => html! { span.labelled { (link) " " span.badge { (label) } } },
+        None => link,
+    }
 }
 
 /// The state of a block. It may differ from that of its branch's tip.

@@ -18,7 +18,7 @@ pub(super) fn txids(list: &Value) -> Vec<String> {
 }
 
 /// Sends a request with additional header lines.
-fn request(site: &Site, method_and_path: &str, headers: &str, body: &str) -> Response {
+pub(super) fn request(site: &Site, method_and_path: &str, headers: &str, body: &str) -> Response {
     let length = body.len();
     let head = format!("Host: localhost\r\n{headers}Content-Length: {length}\r\nConnection: close");
     let text = format!("{method_and_path} HTTP/1.1\r\n{head}\r\n\r\n{body}");
@@ -109,6 +109,9 @@ fn history_is_paged_newest_first_after_the_mempool() {
         assert_eq!(after(26), expected[27..52]);
         assert_eq!(after(51), expected[52..]);
         assert!(after(56).is_empty());
+        let after = |at: usize| page(&format!("?after_txid={}", expected[at]));
+        assert_eq!(after(0), expected[1..27]);
+        assert_eq!(after(26), expected[27..52]);
     }
 }
 
@@ -180,6 +183,15 @@ fn bad_api_requests_get_plain_text_that_names_the_cause() {
         ("/block-height/2", 404, "tip is at height 1"),
         ("/blocks/2", 404, "tip is at height 1"),
         ("/blocks/-1", 400, "-1"),
+        ("/tx/", 400, "value is required"),
+        ("/address/", 400, "value is required"),
+        (&format!("/block/{hash}/txid/"), 400, "value is required"),
+        ("/mempool/", 404, "Endpoint not found"),
+        (
+            &format!("/address/{address}/txs?after_txid=x"),
+            400,
+            "after_txid",
+        ),
         ("/nothing", 404, "Endpoint not found"),
     ] {
         let response = get(site.address, &format!("/api{path}"));
@@ -202,6 +214,11 @@ fn bad_api_requests_get_plain_text_that_names_the_cause() {
             "topology",
         ),
         ("/txs/package?maxfeerate=x", "[]", "maxfeerate"),
+        ("/txs/package?maxfeerate=10", "[]", "1 coin/kvB or more"),
+        ("/txs/package?maxfeerate=1e-400", "[]", "maxfeerate"),
+        ("/txs/package?maxburnamount=-1", "[]", "maxburnamount"),
+        ("/tx?maxfeerate=1", &greedy, "1 coin/kvB or more"),
+        ("/tx?maxfeerate=1e-05", &signed(&site), "max-fee-exceeded"),
     ] {
         let response = request(&site, &format!("POST /api{path}"), "", body);
         let is_clear = response.status == 400 && response.body.contains(cause);
@@ -253,4 +270,36 @@ fn cors_opens_only_the_api_and_only_named_origins_broadcast() {
     assert_eq!(status(&site, "POST /api/tx", other), (403, true));
     let site = site_with(vec![CorsOrigin::Any], BroadcastPolicy::All);
     assert_eq!(status(&site, "POST /api/tx", other), (200, true));
+}
+
+#[test]
+fn empty_last_segment_leaves_an_optional_parameter_out() {
+    let site = Site::new();
+    let hash = site.mine(&[]).hash();
+    for path in [
+        "/blocks".to_owned(),
+        format!("/block/{hash}/txs"),
+        format!("/address/{}/txs/chain", address_of(1)),
+        format!("/scripthash/{}/txs/chain", script_hash_of(1)),
+    ] {
+        assert_eq!(site.api(&format!("{path}/")), site.api(&path));
+    }
+    assert_eq!(site.api("/address-prefix/"), json!([address_of(1)]));
+}
+
+#[test]
+fn recent_lists_the_last_ten_arrivals_even_after_their_block() {
+    let site = Site::new();
+    let blocks = site.chain.extend(11);
+    let spend = |block| pay(1, &[coinbase_coin(block)], &[(2, 50 * COIN - 700)]);
+    let sent: Vec<Transaction> = blocks.iter().map(spend).collect();
+    for tx in &sent {
+        site.submit(tx);
+    }
+    site.mine(&Vec::from_iter(&sent));
+    assert_eq!(site.api("/mempool/txids"), json!([]));
+    let expected = sent[1..].iter().rev().map(|tx| {
+        json!({ "txid": tx.txid(), "fee": 700, "vsize": tx.encoded_len(), "value": 50 * COIN - 700 })
+    });
+    assert_eq!(site.api("/mempool/recent"), Value::from_iter(expected));
 }

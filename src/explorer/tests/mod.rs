@@ -3,6 +3,7 @@
 mod chain;
 mod esplora;
 mod index;
+mod regtest;
 mod search;
 mod transaction;
 
@@ -19,10 +20,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ExplorerConfig, ExplorerContext, ExplorerOptions, serve_with};
 use crate::chain::testing::{TestChain, coinbase_coin, key_hash, pay};
+use crate::consensus::ChainSpec;
 use crate::http::testing::{Response, allow_many_connections, exchange, get};
 use crate::keys::Address;
 use crate::mempool::TxSource;
 use crate::mempool::testing::Running;
+use crate::miner::{self, MinerHandle, MinerTask};
 use crate::network::sync::SyncState;
 use crate::network::{ByteCounts, NetworkMetrics, NetworkStatus};
 use crate::primitives::{Block, BlockHash, COIN, Script, Transaction};
@@ -31,6 +34,8 @@ use crate::primitives::{Block, BlockHash, COIN, Script, Transaction};
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Site {
+    /// An idle miner, on regtest only.
+    miner: Option<(MinerHandle, MinerTask)>,
     mempool: Running,
     chain: TestChain,
     address: SocketAddr,
@@ -60,10 +65,15 @@ impl Site {
         let runtime = Runtime::new().expect("a runtime");
         let mempool = Running::over(&chain);
         let stop = CancellationToken::new();
+        let miner = (**chain.reader().spec() == ChainSpec::regtest()).then(|| {
+            let (handle, mempool) = (chain.handle().clone(), mempool.handle().clone());
+            miner::spawn(miner::testing::config(1), handle, mempool, chain.as_clock())
+                .expect("the miner starts")
+        });
         let context = ExplorerContext {
             chain: chain.handle().clone(),
             mempool: mempool.handle().clone(),
-            miner: None,
+            miner: miner.as_ref().map(|(miner, _)| miner.clone()),
             stratum: None,
             network,
             started: Instant::now(),
@@ -83,6 +93,7 @@ impl Site {
             )
         };
         Self {
+            miner,
             mempool,
             chain,
             address,
@@ -160,6 +171,10 @@ impl Drop for Site {
         self.stop.cancel();
         if let Some(server) = self.server.take() {
             let _ = self.runtime.block_on(server);
+        }
+        if let Some((miner, task)) = self.miner.take() {
+            miner.stop();
+            let _ = task.join();
         }
     }
 }

@@ -121,7 +121,7 @@ impl MinerHandle {
 
     /// Sets when blocks are mined automatically. Must be called on regtest only.
     pub(crate) fn set_auto_mining(&self, settings: AutoMining) {
-        self.regtest.settings.send_replace(settings);
+        self.regtest.set_auto_mining(settings);
     }
 
     /// Returns the regtest tools. The handle holds no chain, which would keep the database open.

@@ -1,21 +1,26 @@
 //! Automatic blocks: one on each tick of a timer, and one for each mempool transaction.
+//!
+//! Both kinds leave out the transactions that a reorg returned to the mempool, so that a test can
+//! observe them unconfirmed. A later transaction that spends from one takes it along.
 
+use std::collections::HashSet;
 use std::convert::Infallible;
 use std::future::pending;
 use std::ops::RangeInclusive;
 use std::panic::resume_unwind;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep};
 
-use super::{MAX_RACES, Regtest, RegtestError, faucet_payout};
-use crate::chain::{Clock, SubmitError};
-use crate::miner::generate::{GenerateError, generate_blocking};
-use crate::miner::template::{TemplateError, build_template_blocking};
-use crate::primitives::PubkeyHash;
+use super::{MAX_RACES, Regtest, RegtestError, faucet_payout, lock};
+use crate::chain::SubmitError;
+use crate::mempool::TemplateTx;
+use crate::miner::template::{Template, TemplateError, build_template_blocking};
+use crate::primitives::{PubkeyHash, Txid};
+
+/// Delay before automine tries again after a failure. No event announces that its cause is gone.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// When a regtest node mines blocks without being asked.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -55,6 +60,7 @@ impl Regtest {
             let mine = tokio::select! {
                 _ = settings.changed() => Self::mine_each_transaction,
                 Ok(()) = mempool_changed.changed(), if current.automine => Self::mine_each_transaction,
+                () = sleep(RETRY_DELAY), if has_failed && current.automine => Self::mine_each_transaction,
                 () = tick(&mut timer) => Self::mine_timed_block,
             };
             let tools = self.clone();
@@ -62,7 +68,7 @@ impl Regtest {
                 Ok(Ok(())) => has_failed = false,
                 Ok(Err(error)) => {
                     if !std::mem::replace(&mut has_failed, true) && !is_shutdown(&error) {
-                        tracing::warn!(%error, "cannot mine an automatic block");
+                        tracing::warn!(%error, "cannot mine an automatic block; trying again");
                     }
                 }
                 Err(error) => resume_unwind(error.into_panic()),
@@ -75,15 +81,51 @@ impl Regtest {
         payout.unwrap_or_else(faucet_payout)
     }
 
+    /// Returns whether automatic blocks leave out a transaction that a reorg returned.
+    pub(crate) fn is_held(&self, txid: &Txid) -> bool {
+        lock(&self.state.held).contains(txid)
+    }
+
+    /// Forgets the held transactions that have left the mempool, and returns the mempool's size.
+    pub(super) fn refresh_held(&self) -> Result<usize, RegtestError> {
+        // The query also brings the cached view up to date.
+        let info = self.mempool.info_blocking();
+        lock(&self.state.held).retain(|txid| self.mempool.get_cached(txid).is_some());
+        Ok(info.ok_or(TemplateError::MempoolStopped)?.count)
+    }
+
+    /// Returns a template on the tip, and those of its transactions that are due, parents first.
+    fn select(&self) -> Result<(Template, Vec<TemplateTx>), RegtestError> {
+        let (reader, mempool) = (self.chain.reader(), Some(&self.mempool));
+        let template = build_template_blocking(reader, mempool, self.payout(), self.chain.now())?;
+        let mut parents = HashSet::new();
+        let mut due = Vec::new();
+        for entry in template.transactions().iter().rev() {
+            if !self.is_held(&entry.txid) || parents.contains(&entry.txid) {
+                let inputs = entry.tx.inputs.iter();
+                parents.extend(inputs.map(|input| input.previous_output.txid));
+                due.push(entry.clone());
+            }
+        }
+        due.reverse();
+        Ok((template, due))
+    }
+
     fn mine_timed_block(&self) -> Result<(), RegtestError> {
         let _turn = self.take_turn();
-        if self.state.settings.borrow().block_time.is_some() {
-            let chain = self.chain.clone();
-            let clock: Clock = Arc::new(move || chain.now());
-            let (mempool, never) = (Some(&self.mempool), AtomicBool::new(false));
-            generate_blocking(&self.chain, mempool, self.payout(), 1, &clock, &never)?;
+        if self.state.settings.borrow().block_time.is_none() {
+            return Ok(());
         }
-        Ok(())
+        self.refresh_held()?;
+        for _ in 0..MAX_RACES {
+            let (template, due) = self.select()?;
+            let (_, is_active) =
+                self.mine_on(template.parent(), due, self.payout(), self.chain.now())?;
+            if is_active {
+                return Ok(self.chain.sync_blocking()?);
+            }
+        }
+        Err(RegtestError::Outpaced)
     }
 
     /// Mines a block for each mempool transaction, if automine is on.
@@ -94,23 +136,49 @@ impl Regtest {
         }
         let (reader, payout) = (self.chain.reader(), self.payout());
         'select: for _ in 0..MAX_RACES {
-            let template =
-                build_template_blocking(reader, Some(&self.mempool), payout, self.chain.now())?;
+            let unconfirmed = self.refresh_held()?;
+            if unconfirmed == 0 {
+                return Ok(self.chain.sync_blocking()?);
+            }
+            let (template, due) = self.select()?;
+            // A template holds no more than one block does, and nothing if the tip kept changing.
+            let selected = template.transactions().len();
+            let is_last = selected >= unconfirmed || (selected > 0 && due.is_empty());
             let mut parent = template.parent();
-            for tx in template.transactions() {
+            for tx in due {
                 if reader.tip().hash != parent {
                     continue 'select;
                 }
-                parent = self
-                    .mine_on(parent, vec![tx.clone()], payout, self.chain.now())?
-                    .0
-                    .hash;
+                let (block, _) = self.mine_on(parent, vec![tx], payout, self.chain.now())?;
+                parent = block.hash;
             }
-            if reader.tip().hash == parent {
+            if is_last && reader.tip().hash == parent {
                 return Ok(self.chain.sync_blocking()?);
             }
         }
         Err(RegtestError::Outpaced)
+    }
+
+    /// Completes a client's submission of the transactions `sent`: if automine is on, returns when
+    /// the mempool is mined. Does nothing otherwise, so it may be called on any network.
+    ///
+    /// Fails only if one of `sent` stays unconfirmed. [`Self::run`] logs the cause and tries again.
+    pub(crate) fn confirm(&self, sent: &[Txid]) -> Result<(), RegtestError> {
+        // Without automine, a client must not wait for another tool to finish.
+        if !self.state.settings.borrow().automine {
+            return Ok(());
+        }
+        self.mine_each_transaction().or_else(|cause| {
+            let is_unconfirmed = |txid: &&Txid| {
+                self.mempool.get_cached(txid).is_some() && !self.is_confirmed(txid).unwrap_or(false)
+            };
+            sent.iter().find(is_unconfirmed).map_or(Ok(()), |txid| {
+                Err(RegtestError::NotMined {
+                    txid: *txid,
+                    cause: Box::new(cause),
+                })
+            })
+        })
     }
 
     /// Waits for the block that a tool is mining, if any.
@@ -133,9 +201,5 @@ const fn is_shutdown(error: &RegtestError) -> bool {
         error,
         RegtestError::Submit(SubmitError::Stopped)
             | RegtestError::Template(TemplateError::MempoolStopped)
-            | RegtestError::Generate(
-                GenerateError::Submit(SubmitError::Stopped)
-                    | GenerateError::Template(TemplateError::MempoolStopped)
-            )
     )
 }

@@ -12,12 +12,14 @@ mod double_spend;
 mod faucet;
 mod reorg;
 
+use std::collections::{HashSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
 pub(crate) use auto::AutoMining;
 pub(crate) use faucet::faucet_payout;
+pub(crate) use reorg::ReorgChanges;
 
 use super::generate::GenerateError;
 use super::sha256d::{NonceRange, NonceScanner};
@@ -45,7 +47,7 @@ pub(crate) enum RegtestError {
     Depth { depth: u32, height: u32 },
     #[error("transaction {0} is neither in the active chain nor in the mempool")]
     UnknownTransaction(Txid),
-    #[error("transaction {0} is unconfirmed, so a reorg cannot drop it; mine a block first")]
+    #[error("transaction {0} is already unconfirmed; mine a block first")]
     Unconfirmed(Txid),
     #[error(
         "transaction {txid} has {confirmations} confirmations; use a depth of at least {confirmations}"
@@ -68,9 +70,17 @@ pub(crate) enum RegtestError {
         confirmations: u32,
     },
     #[error(
-        "cannot double-spend {0}: the same reorg drops it or a transaction that it spends from"
+        "cannot double-spend {0}: the same reorg drops it or a transaction that it spends from, or returns such a parent to the mempool"
     )]
     AlsoDropped(Txid),
+    #[error(
+        "cannot return {0} to the mempool: the same reorg drops or replaces it or a transaction that it spends from"
+    )]
+    CannotReturn(Txid),
+    #[error(
+        "transaction {txid} is in the mempool, so do not repeat the payment, but automine cannot mine its block and keeps trying: {cause}"
+    )]
+    NotMined { txid: Txid, cause: Box<Self> },
     #[error("other miners keep extending the chain; pause them and try again")]
     Outpaced,
     #[error("database: {0}")]
@@ -93,6 +103,23 @@ pub(super) struct RegtestState {
     pub(super) settings: watch::Sender<AutoMining>,
     /// Held for a whole operation, so that the tools do not race each other.
     turn: Mutex<()>,
+    /// The mempool transactions that a reorg returned, which automatic blocks leave out.
+    held: Mutex<HashSet<Txid>>,
+    /// The latest transactions that reorgs dropped, newest first.
+    dropped: Mutex<VecDeque<Txid>>,
+}
+
+impl RegtestState {
+    /// Applies `settings`, which then cover the transactions that a reorg returned, too.
+    pub(super) fn set_auto_mining(&self, settings: AutoMining) {
+        lock(&self.held).clear();
+        self.settings.send_replace(settings);
+    }
+}
+
+/// Ignores poisoning, because no update of the state has steps that depend on each other.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The tools. Their methods block, and must be used on regtest only.
@@ -112,10 +139,12 @@ pub(crate) struct BlockId {
 
 impl Regtest {
     fn take_turn(&self) -> MutexGuard<'_, ()> {
-        self.state
-            .turn
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state.turn)
+    }
+
+    fn is_confirmed(&self, txid: &Txid) -> Result<bool, RegtestError> {
+        let found = self.chain.reader().transaction(txid);
+        Ok(found.map_err(database)?.is_some())
     }
 
     /// Mines a block on any known `parent`, and returns it and whether it is on the active chain.

@@ -7,11 +7,25 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use super::double_spend::{DoubleSpend, KeySource, Planner};
-use super::{BlockId, MAX_RACES, Regtest, RegtestError, database, faucet_payout};
+use super::{BlockId, MAX_RACES, Regtest, RegtestError, database, faucet_payout, lock};
 use crate::chain::SubmitError;
 use crate::mempool::TemplateTx;
 use crate::miner::generate::zero_fee_entry;
-use crate::primitives::{Block, BlockHash, Transaction, Txid};
+use crate::primitives::{Block, BlockHash, Encode, Transaction, Txid};
+
+/// Number of dropped transactions that are remembered for the explorer.
+const MAX_REMEMBERED: usize = 1000;
+
+/// The transactions that [`Regtest::reorg`] does not mine again.
+#[derive(Debug)]
+pub(crate) struct ReorgChanges {
+    /// These stay out of the mempool until they are submitted by hand.
+    pub(crate) drop: Vec<Txid>,
+    /// A conflicting transaction confirms in place of each of these.
+    pub(crate) double_spend: Vec<Txid>,
+    /// These return to the mempool.
+    pub(crate) unconfirm: Vec<Txid>,
+}
 
 /// The result of [`Regtest::reorg`].
 #[derive(Debug, serde::Serialize)]
@@ -25,7 +39,11 @@ pub(crate) struct Reorg {
     /// Transactions that left the chain without a replacement: the requested ones, and those that
     /// spend from a transaction that left.
     dropped: Vec<Txid>,
+    /// The serialization of each of `dropped`, which RPC no longer finds by its txid.
+    dropped_hex: Vec<String>,
     double_spends: Vec<DoubleSpend>,
+    /// Transactions that left the chain for the mempool, parents first.
+    unconfirmed: Vec<Txid>,
 }
 
 /// The contents of the new branch.
@@ -33,9 +51,11 @@ pub(crate) struct Reorg {
 struct Branch {
     /// Timestamp and transactions of each block, lowest first.
     blocks: Vec<(u64, Vec<TemplateTx>)>,
-    /// Transactions of the old branch that are not in the new one.
+    /// Transactions of the old branch that are neither in the new one nor in the mempool.
     removed: HashSet<Txid>,
-    dropped: Vec<Txid>,
+    dropped: Vec<Arc<Transaction>>,
+    /// Transactions that return to the mempool, parents first.
+    returned: Vec<Arc<Transaction>>,
 }
 
 impl Branch {
@@ -43,11 +63,12 @@ impl Branch {
     /// further block with the timestamp `now`.
     fn new(
         old: Vec<Block>,
-        drops: &[Txid],
+        changes: &ReorgChanges,
         mut replacements: HashMap<Txid, Arc<Transaction>>,
         now: u64,
     ) -> Self {
-        let drops: HashSet<&Txid> = drops.iter().collect();
+        let drops: HashSet<&Txid> = changes.drop.iter().collect();
+        let mut returned: HashSet<Txid> = changes.unconfirm.iter().copied().collect();
         let mut branch = Self::default();
         for block in old {
             let mut kept = Vec::new();
@@ -56,12 +77,15 @@ impl Branch {
                 let replacement = replacements.remove(&txid);
                 let is_replaced = replacement.is_some();
                 let tx = replacement.unwrap_or_else(|| Arc::new(tx));
-                let is_dropped = drops.contains(&txid) || branch.spends_removed(&tx);
+                let is_dropped = drops.contains(&txid) || spends(&tx, &branch.removed);
                 if is_coinbase || is_replaced || is_dropped {
                     branch.removed.insert(txid);
                 }
                 if is_dropped {
-                    branch.dropped.push(txid);
+                    branch.dropped.push(tx);
+                } else if returned.contains(&txid) || spends(&tx, &returned) {
+                    returned.insert(txid);
+                    branch.returned.push(tx);
                 } else if !is_coinbase {
                     kept.push(zero_fee_entry(tx));
                 }
@@ -70,15 +94,10 @@ impl Branch {
         }
         let rest = replacements
             .into_values()
-            .filter(|tx| !branch.spends_removed(tx));
+            .filter(|tx| !spends(tx, &branch.removed) && !spends(tx, &returned));
         let last = (now, rest.map(zero_fee_entry).collect());
         branch.blocks.push(last);
         branch
-    }
-
-    fn spends_removed(&self, tx: &Transaction) -> bool {
-        let mut inputs = tx.inputs.iter();
-        inputs.any(|input| self.removed.contains(&input.previous_output.txid))
     }
 
     fn contains(&self, txid: &Txid) -> bool {
@@ -90,15 +109,18 @@ impl Branch {
     }
 }
 
+fn spends(tx: &Transaction, parents: &HashSet<Txid>) -> bool {
+    let mut inputs = tx.inputs.iter();
+    inputs.any(|input| parents.contains(&input.previous_output.txid))
+}
+
 impl Regtest {
-    /// Replaces the last `depth` blocks with a branch that has more work. The branch lacks the
-    /// transactions `drops`, and conflicts with those in `double_spends`. Invalid arguments change
-    /// nothing.
+    /// Replaces the last `depth` blocks with a branch that has more work and differs by `changes`.
+    /// Invalid arguments change nothing.
     pub(crate) fn reorg(
         &self,
         depth: u32,
-        drops: &[Txid],
-        double_spends: &[Txid],
+        changes: &ReorgChanges,
         keys: KeySource<'_>,
     ) -> Result<Reorg, RegtestError> {
         let _turn = self.take_turn();
@@ -120,11 +142,19 @@ impl Regtest {
         let mut disconnected: Vec<_> = old_ids.rev().collect();
 
         let mut planner = Planner::new(self, keys, fork.height, height);
-        let to_drop = drops.iter().map(|txid| planner.droppable(txid));
+        let to_drop = changes.drop.iter().map(|txid| planner.droppable(txid));
         let to_drop = to_drop.collect::<Result<Vec<_>, _>>()?;
-        let double_spends = double_spends.iter().map(|txid| planner.double_spend(*txid));
+        for txid in &changes.unconfirm {
+            planner.droppable(txid)?;
+        }
+        let double_spends = changes.double_spend.iter();
+        let double_spends = double_spends.map(|txid| planner.double_spend(*txid));
         let double_spends = double_spends.collect::<Result<Vec<_>, _>>()?;
-        let branch = Branch::new(old, drops, planner.into_replacements(), self.chain.now());
+        let branch = Branch::new(old, changes, planner.into_replacements(), self.chain.now());
+        let mut to_return = changes.unconfirm.iter();
+        if let Some(lost) = to_return.find(|txid| branch.removed.contains(txid)) {
+            return Err(RegtestError::CannotReturn(*lost));
+        }
         if let Some(lost) = double_spends
             .iter()
             .find(|one| !branch.contains(&one.replacement))
@@ -132,18 +162,88 @@ impl Regtest {
             return Err(RegtestError::AlsoDropped(lost.txid));
         }
 
+        self.refresh_held()?;
+        let mut dropped = branch.dropped;
+        // A page that the reorg's events refresh must find these already.
+        self.remember_dropped(&dropped);
         self.mempool.add_dropped_blocking(to_drop);
         let connected = self.mine_branch(fork.hash, branch.blocks, &mut disconnected);
         if connected.is_err() {
-            self.mempool.remove_dropped_blocking(drops.to_vec());
+            self.mempool.remove_dropped_blocking(changes.drop.clone());
         }
+        let connected = connected?;
+        let (unconfirmed, rejected) = self.hold(branch.returned)?;
+        self.remember_dropped(&rejected);
+        dropped.extend(rejected);
+        let hex = dropped.iter().map(|tx| hex::encode(tx.to_bytes()));
         Ok(Reorg {
             fork,
             disconnected,
-            connected: connected?,
-            dropped: branch.dropped,
+            connected,
+            dropped: dropped.iter().map(|tx| tx.txid()).collect(),
+            dropped_hex: hex.collect(),
             double_spends,
+            unconfirmed,
         })
+    }
+
+    /// Keeps the `returned` transactions and their descendants out of automatic blocks. Returns the
+    /// IDs of those that are in the mempool, and those that its policy rejected.
+    fn hold(
+        &self,
+        returned: Vec<Arc<Transaction>>,
+    ) -> Result<(Vec<Txid>, Vec<Arc<Transaction>>), RegtestError> {
+        let (mut unconfirmed, mut rejected) = (Vec::new(), Vec::new());
+        for tx in returned {
+            let txid = tx.txid();
+            // The mempool re-adds disconnected transactions itself, unless the reorg is very deep.
+            if !self.mempool.contains_blocking(txid) {
+                // The query below shows the outcome.
+                let _ = self.mempool.resubmit_blocking(Arc::clone(&tx));
+            }
+            if let Some(descendants) = self.mempool.descendants_blocking(txid) {
+                let family = descendants.iter().map(|entry| entry.txid).chain([txid]);
+                lock(&self.state.held).extend(family);
+                unconfirmed.push(txid);
+            } else if !self.is_confirmed(&txid)? {
+                rejected.push(tx);
+            }
+        }
+        Ok((unconfirmed, rejected))
+    }
+
+    fn remember_dropped(&self, transactions: &[Arc<Transaction>]) {
+        let mut latest = lock(&self.state.dropped);
+        for tx in transactions.iter().rev() {
+            latest.push_front(tx.txid());
+        }
+        latest.truncate(MAX_REMEMBERED);
+    }
+
+    /// Returns up to `count` transactions that a reorg dropped and that have not come back, those of
+    /// the latest reorg first.
+    pub(crate) fn dropped(&self, count: usize) -> Result<Vec<Txid>, RegtestError> {
+        let mut found = Vec::new();
+        for txid in self.ever_dropped() {
+            if found.len() == count {
+                break;
+            }
+            let is_absent = !found.contains(&txid) && !self.mempool.contains_blocking(txid);
+            if is_absent && !self.is_confirmed(&txid)? {
+                found.push(txid);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Returns the transactions that reorgs are known to have dropped, even if they have come back.
+    pub(crate) fn ever_dropped(&self) -> Vec<Txid> {
+        // The mempool knows only those that were named, but it keeps them across a restart.
+        let named = self.mempool.dropped_blocking();
+        let mut named: Vec<Txid> = named.iter().map(|tx| tx.txid()).collect();
+        named.sort_unstable();
+        let latest = lock(&self.state.dropped);
+        latest.iter().copied().chain(named).collect()
     }
 
     /// Returns the `count` blocks that end at `hash`, lowest first, and the hash of their parent.

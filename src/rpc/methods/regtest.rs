@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::keys::{Address, SecretKey};
-use crate::miner::{AutoMining, MinerHandle, Regtest, RegtestError};
+use crate::miner::{AutoMining, MinerHandle, Regtest, RegtestError, ReorgChanges};
 use crate::primitives::{Amount, COIN, PubkeyHash, Txid};
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code};
@@ -62,16 +62,21 @@ pub(crate) static METHODS: &[Method] = &[
             optional(
                 "drop",
                 Kind::List,
-                "Txids to leave out. They stay out of the mempool until they are submitted again by hand",
+                "Txids to remove, with their descendants, from the chain and the mempool. To submit them again, pass the result's dropped_hex to sendrawtransaction in order",
             ),
             optional(
                 "double_spend",
                 Kind::List,
                 "Txids to double-spend. If neither an unlocked wallet nor a --fund account has a key for the inputs, the nearest ancestor with known keys is replaced, such as a faucet payment",
             ),
+            optional(
+                "unconfirm",
+                Kind::List,
+                "Txids to return, with their descendants, to the mempool. Automine and timed blocks leave them there until you mine a block, send a transaction that spends from them, call setautomine or setblocktime, or restart or restore the node. One that the mempool rejects is listed as dropped",
+            ),
         ],
         description: "Quarry: replaces the last blocks with a competing branch that is one block longer (regtest only). Other transactions are mined again at the same heights.",
-        result: "{\"fork\": {\"hash\": \"hex\", \"height\": n}, \"disconnected\": [{\"hash\": \"hex\", \"height\": n}, ...] (highest first), \"connected\": [{\"hash\": \"hex\", \"height\": n}, ...] (lowest first), \"dropped\": [\"txid\", ...] (including descendants), \"double_spends\": [{\"txid\": \"hex\", \"replaced\": \"hex\" (txid or its ancestor), \"replacement\": \"hex\"}, ...]} (object)",
+        result: "{\"fork\": {\"hash\": \"hex\", \"height\": n}, \"disconnected\": [{\"hash\": \"hex\", \"height\": n}, ...] (highest first), \"connected\": [{\"hash\": \"hex\", \"height\": n}, ...] (lowest first), \"dropped\": [\"txid\", ...] (including descendants, parents first), \"dropped_hex\": [\"hex\", ...] (the raw transactions, in the same order), \"double_spends\": [{\"txid\": \"hex\", \"replaced\": \"hex\" (txid or its ancestor), \"replacement\": \"hex\"}, ...], \"unconfirmed\": [\"txid\", ...] (returned to the mempool, including descendants)} (object)",
         run: reorg,
     },
     Method {
@@ -80,7 +85,7 @@ pub(crate) static METHODS: &[Method] = &[
             required("enabled", Kind::Boolean, "Whether to mine automatically"),
             PAYOUT,
         ],
-        description: "Quarry: mines a block for each transaction that enters the mempool (regtest only). A call that sends a transaction returns once it is confirmed.",
+        description: "Quarry: mines a block for each transaction that enters the mempool (regtest only). A call that sends a transaction returns once it is confirmed. If its block cannot be mined, the call fails with the txid and the cause, and the node keeps trying.",
         result: "null",
         run: setautomine,
     },
@@ -101,9 +106,12 @@ pub(crate) static METHODS: &[Method] = &[
     },
 ];
 
-/// Runs `handle`. If automine is on and the mempool changed meanwhile, mines its transactions
-/// before returning, so that the client never sees its own transaction unconfirmed.
-pub(crate) fn with_automine<T>(context: &RpcContext, handle: impl FnOnce() -> T) -> T {
+/// Runs `handle`. If automine is on, confirms what its calls sent before returning, so that a client
+/// never sees its own transaction unconfirmed.
+pub(crate) fn with_automine(
+    context: &RpcContext,
+    handle: impl FnOnce() -> Vec<RpcResult>,
+) -> Vec<RpcResult> {
     let Some(miner) = context
         .miner
         .as_ref()
@@ -111,16 +119,32 @@ pub(crate) fn with_automine<T>(context: &RpcContext, handle: impl FnOnce() -> T)
     else {
         return handle();
     };
-    let changes = || *context.mempool.changed().borrow();
+    let mempool = &context.mempool;
+    let changes = || *mempool.changed().borrow();
     let before = changes();
-    let result = handle();
-    if changes() != before {
-        // The background task meets the same error and logs it.
-        let _ = miner
-            .regtest(&context.chain, &context.mempool)
-            .mine_each_transaction();
-    }
-    result
+    let results = handle();
+    let has_changed = changes() != before;
+    let tools = miner.regtest(&context.chain, mempool);
+    let confirm = |result: RpcResult| {
+        let result = result?;
+        let sent = sent_txids(&result, has_changed);
+        // Sending a transaction that is already in the mempool changes nothing.
+        if has_changed || sent.iter().any(|txid| mempool.get_cached(txid).is_some()) {
+            tools.confirm(&sent)?;
+        }
+        Ok(result)
+    };
+    results.into_iter().map(confirm).collect()
+}
+
+/// Returns the txids in the result of a method that sends transactions: the result itself, the keys
+/// of `tx-results`, or `txid`. Queries have that key too, so it counts only if the mempool changed.
+fn sent_txids(result: &Value, has_changed: bool) -> Vec<Txid> {
+    let member = result["txid"].as_str().filter(|_| has_changed);
+    let package = result["tx-results"].as_object().into_iter();
+    let package = package.flat_map(Map::keys).map(String::as_str);
+    let texts = result.as_str().into_iter().chain(member).chain(package);
+    texts.filter_map(|text| text.parse().ok()).collect()
 }
 
 /// Returns the miner and its tools, or an error on another network.
@@ -211,10 +235,14 @@ fn faucet(call: &Call<'_>) -> RpcResult {
 fn reorg(call: &Call<'_>) -> RpcResult {
     let (_, tools) = tools(call)?;
     let depth = call.args.required_integer("depth")?;
-    let (drops, double_spends) = (txids(call, "drop")?, txids(call, "double_spend")?);
+    let changes = ReorgChanges {
+        drop: txids(call, "drop")?,
+        double_spend: txids(call, "double_spend")?,
+        unconfirm: txids(call, "unconfirm")?,
+    };
     let keys =
         |hash: &PubkeyHash| wallet_key(call.context, hash).or_else(|| TEST_KEYS.get(hash).cloned());
-    Ok(json!(tools.reorg(depth, &drops, &double_spends, &keys)?))
+    Ok(json!(tools.reorg(depth, &changes, &keys)?))
 }
 
 fn txids(call: &Call<'_>, name: &str) -> Result<Vec<Txid>, RpcError> {
@@ -247,11 +275,13 @@ impl From<RegtestError> for RpcError {
             | RegtestError::Coinbase(_)
             | RegtestError::NoKey(_)
             | RegtestError::AncestorTooDeep { .. }
-            | RegtestError::AlsoDropped(_) => code::INVALID_PARAMETER,
+            | RegtestError::AlsoDropped(_)
+            | RegtestError::CannotReturn(_) => code::INVALID_PARAMETER,
             RegtestError::Database(_) => code::DATABASE_ERROR,
-            RegtestError::Outpaced | RegtestError::Generate(_) | RegtestError::Template(_) => {
-                code::MISC_ERROR
-            }
+            RegtestError::Outpaced
+            | RegtestError::NotMined { .. }
+            | RegtestError::Generate(_)
+            | RegtestError::Template(_) => code::MISC_ERROR,
         };
         Self::new(code, error.to_string())
     }

@@ -6,6 +6,7 @@ use super::lookup::{Found, Spend};
 use super::{LISTED, rest};
 use crate::explorer::format::readable;
 use crate::explorer::pages::layout::{address_link, tx_link, value};
+use crate::explorer::server::Site;
 use crate::primitives::{TxOut, UncheckedAmount};
 
 /// Distance between the rows of inputs and outputs, in pixels. `style.css` has the same.
@@ -19,7 +20,7 @@ const TRUNK: f64 = 36.0;
 /// Minimum thickness of a band, so that a small fee stays visible.
 const THINNEST: f64 = 1.5;
 
-pub(super) fn render(found: &Found, spends: &[Spend], version: u8) -> Markup {
+pub(super) fn render(site: &Site, found: &Found, spends: &[Spend]) -> Markup {
     let tx = &found.tx;
     let satoshis = |output: &TxOut| output.value.0 as f64;
     let paid: f64 = tx.outputs.iter().map(satoshis).sum();
@@ -42,7 +43,7 @@ pub(super) fn render(found: &Found, spends: &[Spend], version: u8) -> Markup {
         html! {
             div.pair {
                 @match output.script_pubkey.as_p2pkh() {
-                    Some(hash) => (address_link(hash, version)),
+                    Some(hash) => (address_link(site, hash)),
                     None => span.muted { "non-P2PKH script" },
                 }
                 strong.amount { (value(output.value)) }

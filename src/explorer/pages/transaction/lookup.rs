@@ -3,10 +3,12 @@
 
 use std::collections::HashSet;
 use std::iter;
+use std::sync::Arc;
 
 use super::LISTED;
 use crate::chain::HeaderInfo;
 use crate::explorer::index::Branch;
+use crate::explorer::regtest;
 use crate::explorer::server::Site;
 use crate::explorer::spent::{BlockWithUndo, fee, output_of, spent_outputs};
 use crate::mempool::RemovalReason;
@@ -24,6 +26,8 @@ pub(super) enum Status {
     Unconfirmed,
     /// Removed from the mempool without being confirmed.
     Removed(RemovalReason),
+    /// Taken out of the chain by the regtest tool `reorg`, and not submitted again.
+    Dropped,
     /// Only in side-branch blocks.
     Stale,
 }
@@ -88,6 +92,8 @@ impl Lookup<'_> {
             ((*tx).clone(), Status::Unconfirmed, None)
         } else if let Some((tx, block, spent)) = self.confirmed(&txid)? {
             (tx, Status::Confirmed(block), spent)
+        } else if let Some(tx) = self.dropped(txid, stale.as_ref()) {
+            (tx, Status::Dropped, None)
         } else if let Some(removed) = self.site.mempool_log.current().find_removed(&txid) {
             ((*removed.tx).clone(), Status::Removed(removed.reason), None)
         } else if let Some(tx) = stale {
@@ -107,6 +113,17 @@ impl Lookup<'_> {
             side_blocks,
             spent,
         }))
+    }
+
+    /// Returns a transaction that `reorg` dropped. `stale` is its copy on a side branch, if any.
+    fn dropped(&self, txid: Txid, stale: Option<&Transaction>) -> Option<Transaction> {
+        if !regtest::tools(self.site)?.ever_dropped().contains(&txid) {
+            return None;
+        }
+        stale.cloned().or_else(|| {
+            let mut named = self.site.context.mempool.dropped_blocking().into_iter();
+            named.find(|tx| tx.txid() == txid).map(Arc::unwrap_or_clone)
+        })
     }
 
     /// Returns a confirmed transaction, its block and its spent outputs. Those are missing if the
@@ -205,7 +222,7 @@ impl Lookup<'_> {
         let outputs = itertools::izip!(&tx.outputs, &outpoints, coins, spenders);
         let spends = outputs.map(|(output, outpoint, coin, spender)| {
             Ok(match (status, spender) {
-                (Status::Removed(_) | Status::Stale, _) => Spend::Void,
+                (Status::Removed(_) | Status::Dropped | Status::Stale, _) => Spend::Void,
                 (_, Some(spender)) => Spend::Unconfirmed(spender),
                 _ if output.script_pubkey.as_p2pkh().is_none() => Spend::Unspendable,
                 (Status::Confirmed(_), None) if coin.is_none() => {

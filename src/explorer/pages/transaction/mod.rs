@@ -15,6 +15,7 @@ use serde::Deserialize;
 use super::index_of;
 use super::layout::{self, BlockState, card, short_block_link, shown, tx_link, value};
 use crate::explorer::error::RequestError;
+use crate::explorer::regtest;
 use crate::explorer::server::Site;
 use crate::mempool::RemovalReason;
 use crate::primitives::{BlockHash, Encode, Txid, UncheckedAmount};
@@ -54,17 +55,17 @@ pub(super) async fn transaction(
         };
         let rivals = lookup.rivals(&found)?;
         let has_lost = rivals.iter().any(|rival| rival.found.is_confirmed());
-        let version = site.reader().spec().address_version;
         let body = html! {
             h1 { "Transaction " (badge(&found.status, has_lost)) }
             @if let Err(error) = &index {
                 p.notice #incomplete { "Rivals and spending transactions are not shown. " (error.message) }
             }
+            @if !has_lost { (reorg_notice(site, &found)) }
             (summary(&found, site.reader().tip().height))
             (conflicts(&found, &rivals))
-            (card("flow", "Inputs and outputs", flow::render(&found, &lookup.spends(&found)?, version)))
+            (card("flow", "Inputs and outputs", flow::render(site, &found, &lookup.spends(&found)?)))
             (card("scripts", "Scripts and signatures", scripts::render(&found)))
-            (card("bytes", "Raw bytes", serialization::render(&found.tx, version)))
+            (card("bytes", "Raw bytes", serialization::render(site, &found.tx)))
         };
         Ok(layout::page(site, "Transaction", &body))
     })
@@ -89,11 +90,33 @@ fn badge(status: &Status, has_lost: bool) -> Markup {
         Status::Confirmed(_) => ("good", "confirmed"),
         Status::Unconfirmed => ("warn", "unconfirmed"),
         Status::Removed(RemovalReason::Replaced) => ("bad", "replaced"),
-        Status::Removed(_) | Status::Stale if has_lost => ("bad", "double-spent"),
+        Status::Removed(_) | Status::Dropped | Status::Stale if has_lost => ("bad", "double-spent"),
         Status::Removed(reason) => ("bad", removal_label(*reason)),
+        Status::Dropped => ("bad", "dropped"),
         Status::Stale => ("bad", "stale"),
     };
     html! { span class={ "badge " (tone) } { (label) } }
+}
+
+/// Explains what `reorg` did to a transaction, and how to confirm it again.
+fn reorg_notice(site: &Site, found: &Found) -> Markup {
+    let auto = regtest::auto_mining(site);
+    let is_held = (auto.automine || auto.block_time.is_some())
+        && regtest::tools(site).is_some_and(|tools| tools.is_held(&found.txid));
+    html! {
+        @if matches!(found.status, Status::Dropped) {
+            p.notice #dropped {
+                code { "quarry reorg" } " dropped this transaction, or one that it spends from. "
+                "Once the coins that it spends exist, you can submit it again: pass its "
+                a href="#bytes" { "raw bytes" } " to " code { "sendrawtransaction" } "."
+            }
+        } @else if is_held && matches!(found.status, Status::Unconfirmed) {
+            p.notice #held {
+                code { "quarry reorg" } " returned this transaction, or one that it spends from, to the mempool. "
+                "Automatic blocks leave it there; " code { "quarry mine 1" } " confirms it."
+            }
+        }
+    }
 }
 
 fn fee_of(found: &Found) -> Option<String> {
@@ -113,7 +136,7 @@ fn summary(found: &Found, tip_height: u32) -> Markup {
                         dd { (block.height) " " (short_block_link(&block.hash)) " (" (count(confirmations, "confirmation")) ")" }
                     },
                     Status::Unconfirmed => { dt { "Status" } dd { "unconfirmed (in the mempool)" } },
-                    Status::Removed(_) | Status::Stale => {
+                    Status::Removed(_) | Status::Dropped | Status::Stale => {
                         dt { "Status" } dd { "in neither the active chain nor the mempool" }
                     },
                 }

@@ -6,6 +6,8 @@ use super::LISTED;
 use crate::explorer::format::{readable, utc};
 use crate::explorer::pages::bytes::{Annotated, Role};
 use crate::explorer::pages::layout::value;
+use crate::explorer::regtest;
+use crate::explorer::server::Site;
 use crate::keys::{Address, parse_script_sig};
 use crate::primitives::{
     Encode, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut, compact_size_len,
@@ -15,7 +17,7 @@ use crate::util::format::{count, tail};
 /// Lock times from this value on are Unix times, and lower ones are heights.
 const LOCK_TIME_THRESHOLD: u32 = 500_000_000;
 
-pub(super) fn render(tx: &Transaction, version: u8) -> Markup {
+pub(super) fn render(site: &Site, tx: &Transaction) -> Markup {
     let bytes = tx.to_bytes();
     let mut fields = Annotated::new(&bytes);
     fields.field(4, Role::Number, "Version", tx.version);
@@ -23,7 +25,7 @@ pub(super) fn render(tx: &Transaction, version: u8) -> Markup {
         input(fields, name, item, tx.is_coinbase());
     });
     list(&mut fields, "Output", &tx.outputs, |fields, name, item| {
-        output(fields, name, item, version);
+        output(fields, name, item, site);
     });
     let lock_time = match tx.lock_time {
         0 => "None".to_owned(),
@@ -116,7 +118,7 @@ fn input(fields: &mut Annotated<'_>, name: &str, input: &TxIn, is_coinbase: bool
     fields.field(4, Role::Number, "Sequence", sequence);
 }
 
-fn output(fields: &mut Annotated<'_>, name: &str, output: &TxOut, version: u8) {
+fn output(fields: &mut Annotated<'_>, name: &str, output: &TxOut, site: &Site) {
     let amount = format!("{} satoshis = {}", output.value.0, value(output.value));
     fields.field(8, Role::Number, format!("{name}: value"), amount);
     let script = &output.script_pubkey;
@@ -130,12 +132,12 @@ fn output(fields: &mut Annotated<'_>, name: &str, output: &TxOut, version: u8) {
         "Opcodes",
         "OP_DUP OP_HASH160, push 20 bytes",
     );
-    fields.field(
-        20,
-        Role::Hash,
-        "Public key hash",
-        Address::new(hash, version),
-    );
+    let address = Address::new(hash, site.reader().spec().address_version);
+    let owner = match regtest::label(site, hash) {
+        Some(label) => format!("{address} ({label})"),
+        None => address.to_string(),
+    };
+    fields.field(20, Role::Hash, "Public key hash", owner);
     fields.field(2, Role::Structure, "Opcodes", "OP_EQUALVERIFY OP_CHECKSIG");
 }
 

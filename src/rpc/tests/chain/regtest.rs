@@ -143,6 +143,8 @@ fn dropped_transaction_stays_out_until_it_is_submitted_by_hand() {
     spend(&node, child.txid());
     let result = call(&node, "reorg", json!([1, [tx.txid()]]));
     assert_eq!(result["dropped"], json!([tx.txid(), child.txid()]));
+    let raw = [&tx, &child].map(|tx| hex::encode(tx.to_bytes()));
+    assert_eq!(result["dropped_hex"], json!(raw));
     let mempool = &node.context.mempool;
     assert!(mempool.resubmit_blocking(tx.clone()).is_err());
     let relayed = mempool.submit_blocking(tx.clone(), TxSource::Peer("peer".into()));
@@ -269,6 +271,10 @@ fn impossible_reorg_changes_nothing() {
         (json!([103, [block.transactions[0].txid()]]), "coinbase"),
         (json!([1, [confirmed], [foreign.txid()]]), "has a key"),
         (json!([2, [funding], [funding]]), "the same reorg drops it"),
+        (json!([1, [], [], [funding]]), "depth of at least 2"),
+        (json!([1, [], [], [pending]]), "already unconfirmed"),
+        (json!([2, [funding], [], [confirmed]]), "cannot return"),
+        (json!([2, [], [funding], [funding]]), "cannot return"),
     ] {
         let error = &node.request("reorg", params)["error"];
         assert!(
@@ -368,4 +374,94 @@ fn transaction_of_a_test_account_is_double_spent_directly() {
     let result = call(&node, "reorg", json!([1, [], [tx.txid()]]));
     assert_eq!(result["double_spends"][0]["replaced"], json!(tx.txid()));
     assert_eq!(balance(&node, 3), 0);
+}
+
+#[test]
+fn reorg_returns_a_transaction_and_its_descendants_to_the_mempool() {
+    let node = Node::regtest();
+    let [funding, other] = [fund(&node), fund(&node)];
+    let tx = spend(&node, funding).txid();
+    let [child, unrelated] = [tx, other].map(|parent| spend(&node, parent).txid());
+    mine(&node, 1);
+    let result = call(&node, "reorg", json!({ "depth": 1, "unconfirm": [tx] }));
+    assert_eq!(result["unconfirmed"], json!([tx, child]));
+    assert_eq!(result["dropped"], json!([]));
+    assert_eq!(node.context.mempool.ids_blocking().len(), 2);
+    let heights = || [tx, child, unrelated].map(|txid| height_of(&node, txid));
+    assert_eq!(heights(), [None, None, Some(103)]);
+    mine(&node, 1);
+    assert_eq!(heights(), [Some(105), Some(105), Some(103)]);
+}
+
+#[test]
+fn automine_leaves_a_returned_transaction_until_it_is_mined_or_spent() {
+    let node = Node::regtest();
+    let [funding, other] = [fund(&node), fund(&node)];
+    call(&node, "setautomine", json!([true]));
+    let tx = spend(&node, funding).txid();
+    let unconfirm = |depth: u32| call(&node, "reorg", json!([depth, [], [], [tx]]));
+    unconfirm(1);
+    assert_eq!(height_of(&node, spend(&node, other).txid()), Some(105));
+    assert_eq!(node.call("getrawmempool", json!([])), json!([tx]));
+    mine(&node, 1);
+    assert_eq!(height_of(&node, tx), Some(106));
+
+    unconfirm(1);
+    call(&node, "setautomine", json!([true]));
+    assert_eq!(height_of(&node, tx), Some(108));
+
+    unconfirm(1);
+    let child = spend(&node, tx).txid();
+    assert_eq!(
+        [tx, child].map(|txid| height_of(&node, txid)),
+        [Some(110), Some(111)]
+    );
+}
+
+#[test]
+fn timed_blocks_leave_a_returned_transaction_in_the_mempool() {
+    let node = Node::regtest();
+    let [funding, other] = [fund(&node), fund(&node)];
+    let tx = spend(&node, funding).txid();
+    mine(&node, 1);
+    call(&node, "setblocktime", json!([0.2]));
+    // A timed block can make the depth too small, and the reorg then changes nothing.
+    wait_until("the reorg", || {
+        let depth = node.chain.reader().tip().height - 102;
+        let response = node.request("reorg", json!([depth, [], [], [tx]]));
+        response["result"]["unconfirmed"] == json!([tx])
+    });
+    let later = spend(&node, other).txid();
+    wait_until("a block", || height_of(&node, later).is_some());
+    assert_eq!(node.call("getrawmempool", json!([])), json!([tx]));
+}
+
+#[test]
+fn failed_automatic_block_is_reported_to_senders_and_tried_again() {
+    let node = Node::regtest();
+    let funding = fund(&node);
+    call(
+        &node,
+        "faucet",
+        json!([node.call("getnewaddress", json!([])), 5]),
+    );
+    call(&node, "setautomine", json!([true]));
+    // No block can be dated a day before its parent.
+    node.chain.clock.fetch_sub(86_400, Ordering::Relaxed);
+    let tx = pay(2, &[first_output(funding)], &[(2, COIN)]);
+    let raw = hex::encode(tx.to_bytes());
+    let payment = json!([{ node.context.address(key_hash(3)): 1 }]);
+    for (method, params) in [
+        ("sendrawtransaction", json!([raw])),
+        ("sendrawtransaction", json!([raw])),
+        ("submitpackage", json!([[raw]])),
+        ("send", payment),
+    ] {
+        node.assert_fails(method, params, -1, "is in the mempool, so do not repeat");
+    }
+    node.call("getrawtransaction", json!([tx.txid(), 1]));
+    assert_eq!(node.context.mempool.ids_blocking().len(), 2);
+    node.chain.clock.fetch_add(86_400, Ordering::Relaxed);
+    wait_until("both blocks", || node.chain.reader().tip().height == 104);
+    assert!(height_of(&node, tx.txid()).is_some());
 }
