@@ -5,16 +5,16 @@ use std::path::{Path, PathBuf};
 use super::{Result, at, files};
 use crate::os::files::create_private_dir_all;
 use crate::primitives::ChainId;
-use crate::wallet::{Wallet, name_of_file, wallet_file, wallets_dir};
+use crate::wallet::{Wallet, wallet_file, wallet_name, wallets_dir};
 
 /// Lists the wallet files in a data directory or a snapshot, relative to it.
 fn wallet_files(dir: &Path) -> Result<Vec<PathBuf>> {
     let listed = files::names(&wallets_dir(dir))?;
     let named = listed
         .iter()
-        .filter_map(|file| name_of_file(Path::new(file)));
-    let names = [""].into_iter().chain(named);
-    let paths = names.filter_map(|name| wallet_file(Path::new(""), name).ok());
+        .filter_map(|file| wallet_name(Path::new(file)));
+    let names = [String::new()].into_iter().chain(named);
+    let paths = names.filter_map(|name| wallet_file(Path::new(""), &name).ok());
     Ok(paths.filter(|path| dir.join(path).exists()).collect())
 }
 
@@ -68,4 +68,23 @@ pub(super) fn roll_back(data_dir: &Path, snapshot: &Path, chain: &ChainId) -> Re
         wallet.roll_back(chain, saved.as_ref())?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::consensus::ChainSpec;
+
+    #[test]
+    fn deleted_wallet_with_a_slash_in_its_name_is_brought_back() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let (data_dir, snapshot) = (dir.path().join("data"), dir.path().join("snapshot"));
+        let path = wallet_file(&data_dir, "specter/shop").expect("valid name");
+        let saved = Wallet::create(&path, None).expect("writable directory");
+        save(&data_dir, &snapshot).expect("writable directory");
+        std::fs::remove_file(&path).expect("the file exists");
+        roll_back(&data_dir, &snapshot, &ChainSpec::regtest().chain_id()).expect("valid snapshot");
+        let restored = Wallet::open(&path).expect("the wallet is back");
+        assert_eq!(restored.fingerprint(), saved.fingerprint());
+    }
 }

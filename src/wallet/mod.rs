@@ -55,8 +55,8 @@ pub use keychain::hd::{Branch, GAP_LIMIT};
 pub use keychain::imports::{Import, ListedDescriptor, MAX_IMPORT_RANGE};
 pub(crate) use keychain::test_accounts::{MAX_TEST_ACCOUNTS, TEST_PHRASE, test_keys};
 pub use metadata::{MAX_COMMENT_BYTES, MAX_LABEL_BYTES, check_label};
-pub(crate) use paths::files_of_wallet;
 pub use paths::{WalletNameError, name_of_file, wallet_file, wallets_dir};
+pub(crate) use paths::{files_of_wallet, wallet_name};
 pub use persist::outgoing::Outgoing;
 pub use psbt::{InputState, Psbt, PsbtError, PsbtInput, PsbtKey};
 pub use spend::coin_selection::{

@@ -1,5 +1,8 @@
 //! Wallet paths in the data directory: `wallet.json` for the default wallet, and
 //! `wallets/<name>.json` for named wallets.
+//!
+//! A name may contain `/`, as in `specter/savings`. The file name has `%2F` in its place, so every
+//! named wallet is directly in `wallets/`.
 
 use std::path::{Path, PathBuf};
 
@@ -13,13 +16,15 @@ const WALLETS_DIR: &str = "wallets";
 const EXTENSION: &str = "json";
 /// The extensions that a wallet's journal, history and lock file add to its name.
 const COMPANIONS: [&str; 3] = ["sent", "history", "lock"];
+/// Stands for `/` in a file name. No wallet name contains `%`, so no two names share a file.
+const ESCAPED_SLASH: &str = "%2F";
 /// Maximum length of a wallet name, in bytes.
 const MAX_NAME: usize = 64;
 
 /// A wallet name is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "invalid wallet name: use 1 to {MAX_NAME} letters, digits, spaces, '.', '_' and '-', starting with a letter or digit"
+    "invalid wallet name: use 1 to {MAX_NAME} letters, digits, spaces, '.', '_', '-' and '/', starting with a letter or digit; no part between slashes may be empty, '.' or '..'"
 )]
 pub struct WalletNameError;
 
@@ -31,7 +36,8 @@ pub fn wallet_file(data_dir: &Path, name: &str) -> Result<PathBuf, WalletNameErr
     match name {
         "" => Ok(data_dir.join(DEFAULT)),
         name if is_valid_name(name) => {
-            Ok(wallets_dir(data_dir).join(format!("{name}.{EXTENSION}")))
+            let stem = name.replace('/', ESCAPED_SLASH);
+            Ok(wallets_dir(data_dir).join(format!("{stem}.{EXTENSION}")))
         }
         _ => Err(WalletNameError),
     }
@@ -45,21 +51,28 @@ pub fn wallets_dir(data_dir: &Path) -> PathBuf {
 
 /// Returns the wallet name for a file in [`wallets_dir`], or `None` if it is not a wallet file's
 /// name.
+pub(crate) fn wallet_name(path: &Path) -> Option<String> {
+    let name = path.file_stem()?.to_str()?.replace(ESCAPED_SLASH, "/");
+    (path.extension()? == EXTENSION && is_valid_name(&name)).then_some(name)
+}
+
+/// Returns the wallet name for a file in [`wallets_dir`]. Returns `None` if it is not a wallet
+/// file's name, or if the wallet name contains `/` and so differs from the file's stem.
 #[must_use]
 pub fn name_of_file(path: &Path) -> Option<&str> {
-    let is_wallet = path
-        .extension()
-        .is_some_and(|extension| extension == EXTENSION);
-    let name = path.file_stem()?.to_str()?;
-    (is_wallet && is_valid_name(name)).then_some(name)
+    let stem = path.file_stem()?.to_str()?;
+    (wallet_name(path)? == stem).then_some(stem)
 }
 
 fn is_valid_name(name: &str) -> bool {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b" ._-".contains(&byte);
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b" ._-/".contains(&byte);
+    // HTTP clients remove such segments from the path `/wallet/NAME`.
+    let is_ambiguous = |part: &str| matches!(part, "" | "." | "..");
     let first = name.bytes().next();
     first.is_some_and(|byte| byte.is_ascii_alphanumeric())
         && name.len() <= MAX_NAME
         && name.bytes().all(is_allowed)
+        && !name.split('/').any(is_ambiguous)
 }
 
 /// Returns the wallet file at `path` and the files that belong to it, whether these exist or not.
@@ -85,15 +98,36 @@ mod tests {
         assert_eq!(path, Path::new("/data/wallets/my wallet-2.x.json"));
         assert_eq!(name_of_file(&path), Some("my wallet-2.x"));
         assert_eq!(wallet_file(data, ""), Ok(data.join("wallet.json")));
-        for wrong in ["..", ".", "a/b", "/a", "-a", "a\0", "ä", &"a".repeat(65)] {
+        let paths = [
+            "..",
+            ".",
+            "/a",
+            "a/",
+            "a//b",
+            "a/./b",
+            "a/..",
+            "a/../../b",
+            "a\\b",
+        ];
+        let others = ["a%2Fb", "-a", "a\0", "ä", &"a".repeat(65)];
+        for wrong in paths.into_iter().chain(others) {
             assert_eq!(wallet_file(data, wrong), Err(WalletNameError), "{wrong}");
         }
         for other in [
             "/data/wallets/a.json.lock",
             "/data/wallets/a.json.unfinished",
             "/data/wallets/.json",
+            "/data/wallets/a%2F...json",
         ] {
-            assert_eq!(name_of_file(Path::new(other)), None, "{other}");
+            assert_eq!(wallet_name(Path::new(other)), None, "{other}");
         }
+    }
+
+    #[test]
+    fn name_with_slashes_is_one_file_in_wallets_dir() {
+        let path = wallet_file(Path::new("/data"), "specter/_a/b.c").expect("a name");
+        assert_eq!(path, Path::new("/data/wallets/specter%2F_a%2Fb.c.json"));
+        assert_eq!(wallet_name(&path).as_deref(), Some("specter/_a/b.c"));
+        assert_eq!(name_of_file(&path), None);
     }
 }

@@ -61,7 +61,7 @@ pub(crate) fn prepare_replacement(
         // recomputed.
         Some(outputs) => {
             let mut hashes = outputs.iter().map(|(hash, _)| hash);
-            let at = hashes.rposition(|hash| is_change(open, hash) || Some(*hash) == change);
+            let at = hashes.rposition(|hash| open.is_change(hash) || Some(*hash) == change);
             (outputs.clone(), at)
         }
         None => (original.outputs, position),
@@ -216,15 +216,9 @@ impl Original {
             let is_spent_from = self.coins.iter().any(|it| it.coin.pubkey_hash == *hash);
             is_spent_from && open.address(hash).is_some()
         };
-        let on_change_address = hashes().rposition(|hash| is_change(open, hash));
+        let on_change_address = hashes().rposition(|hash| open.is_change(hash));
         on_change_address.or_else(|| hashes().rposition(returns))
     }
-}
-
-/// Whether an address is one of the wallet's unlabelled change addresses.
-fn is_change(open: &OpenWallet<'_>, hash: &PubkeyHash) -> bool {
-    let owned = open.address(hash);
-    owned.is_some_and(|owned| owned.is_change()) && open.wallet.label(hash).is_none()
 }
 
 /// Metadata for the replacement of `txid`, which inherits its comments.

@@ -18,12 +18,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::chain::Clock;
 use crate::primitives::{ChainId, OutPoint, PubkeyHash};
-use crate::wallet::{OwnedAddress, TxStore, Wallet, WalletError};
+use crate::wallet::{ListedCoin, OwnedAddress, TxStore, Wallet, WalletError};
 
 use super::address_cache::{AddressCache, AddressDisplay};
 use super::context::WalletContext;
 use super::error::Error;
-use super::rebroadcast::{NextBlock, rebroadcast};
 use super::rescan;
 use super::sync::SyncState;
 
@@ -56,6 +55,8 @@ struct State {
     coin_locks_loaded: bool,
     /// Set on unload, so that remaining handles fail.
     is_unloaded: bool,
+    /// Whether the last background sync failed, so that a lasting failure is logged only once.
+    has_sync_failed: bool,
 }
 
 /// When an unlocked wallet relocks: by real time or by the node's clock, whichever comes first. A
@@ -90,6 +91,7 @@ pub(crate) struct OpenWallet<'a> {
     pub(crate) unlocked_until: u64,
     /// The BIP44 coin type of the node's network.
     coin_type: u32,
+    chain: ChainId,
 }
 
 impl OpenWallet<'_> {
@@ -144,6 +146,24 @@ impl OpenWallet<'_> {
     /// Looks up one of the wallet's addresses on this network.
     pub(crate) fn address(&self, hash: &PubkeyHash) -> Option<OwnedAddress> {
         self.wallet.address(self.coin_type, hash)
+    }
+
+    /// Whether an address is one of the wallet's unlabelled change addresses.
+    pub(crate) fn is_change(&self, hash: &PubkeyHash) -> bool {
+        let owned = self.address(hash);
+        owned.is_some_and(|owned| owned.is_change()) && self.wallet.label(hash).is_none()
+    }
+
+    /// Whether a coin is safe to spend (Bitcoin Core, `AvailableCoins`). Either version of a bumped
+    /// transaction may confirm, so the outputs of both are unsafe until one does.
+    pub(crate) fn is_safe(&self, coin: &ListedCoin) -> bool {
+        let is_bumped = || {
+            let sent = self
+                .wallet
+                .outgoing_payment(&self.chain, &coin.outpoint.txid);
+            sent.is_some_and(|sent| sent.replaces.or(sent.replaced_by).is_some())
+        };
+        coin.confirmations > 0 || (coin.is_trusted && !is_bumped())
     }
 }
 
@@ -209,25 +229,30 @@ impl LoadedWallet {
     }
 
     /// Syncs the wallet, and rebroadcasts its pending transactions if requested. Does nothing if
-    /// the wallet has no file or has been unloaded. Blocking.
-    ///
-    /// # Errors
-    /// The wallet cannot be opened or synced.
-    pub(crate) fn sync(
-        &self,
-        context: &WalletContext,
-        should_rebroadcast: bool,
-    ) -> Result<(), Error> {
-        let mut state = self.state();
-        if state.is_unloaded || !self.inner.path.exists() {
-            return Ok(());
+    /// the wallet has no file or has been unloaded. Returns `false` after a failure, which is
+    /// logged. Blocking.
+    pub(crate) fn sync(&self, context: &WalletContext, should_rebroadcast: bool) -> bool {
+        let (mut state, path) = (self.state(), &self.inner.path);
+        if state.is_unloaded || !path.exists() {
+            return true;
         }
-        state.with(&self.inner.path, context, |open| {
-            if should_rebroadcast {
-                let next = NextBlock::of(context);
-                rebroadcast(context, open.wallet, open.tx_store, |tx| next.allows(tx));
+        let mut synced = state.with(path, context, |_| ());
+        // The first sync has processed the evictions that would pause a transaction again.
+        if should_rebroadcast && let Some(sync_state) = &mut state.sync_state {
+            sync_state.rebroadcaster.retry_all();
+            synced = state.with(path, context, |_| ());
+        }
+        let had_failed = std::mem::replace(&mut state.has_sync_failed, synced.is_err());
+        let wallet = self.name();
+        match &synced {
+            Ok(()) if had_failed => tracing::info!(wallet, "the wallet is in sync again"),
+            Ok(()) | Err(Error::ShuttingDown) => {}
+            Err(error) if had_failed => tracing::debug!(wallet, %error, "wallet sync failed again"),
+            Err(error) => {
+                tracing::warn!(wallet, %error, "cannot sync the wallet or rebroadcast its transactions; will retry");
             }
-        })
+        }
+        synced.is_ok()
     }
 
     /// Returns the display data for `hashes`, calling `make` with the index of each cache miss.
@@ -453,6 +478,7 @@ impl State {
             locked_coins,
             unlocked_until,
             coin_type: context.spec().coin_type,
+            chain: context.spec().chain_id(),
         }))
     }
 

@@ -133,7 +133,7 @@ impl WalletService {
             other => other?,
         };
         for entry in entries {
-            names.extend(wallet::name_of_file(&entry?.path()).map(str::to_owned));
+            names.extend(wallet::wallet_name(&entry?.path()));
         }
         names.sort();
         Ok(names)
@@ -200,15 +200,15 @@ impl WalletService {
         }
     }
 
-    /// Syncs every loaded wallet, and rebroadcasts its pending transactions if requested. Blocking.
-    pub(crate) fn sync(&self, context: &WalletContext, should_rebroadcast: bool) {
+    /// Syncs every loaded wallet, and rebroadcasts its pending transactions if requested. Returns
+    /// `false` if a wallet failed, which is logged. Blocking.
+    pub(crate) fn sync(&self, context: &WalletContext, should_rebroadcast: bool) -> bool {
         let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
+        let mut is_synced = true;
         for wallet in wallets {
-            if let Err(error) = wallet.sync(context, should_rebroadcast) {
-                // The next call that uses the wallet reports the error to the user.
-                tracing::debug!(wallet = wallet.name(), %error, "wallet sync failed");
-            }
+            is_synced &= wallet.sync(context, should_rebroadcast);
         }
+        is_synced
     }
 
     /// Runs the timers as if `elapsed` had passed (`mockscheduler`): wallets whose unlock timeout

@@ -1,6 +1,10 @@
 //! Records outgoing transactions in the wallet's journal, and rebroadcasts or abandons them.
 
-use crate::consensus::is_final;
+use std::collections::HashSet;
+
+use crate::consensus::{RuleError, is_final};
+use crate::events::{ChainEvent, Event, MempoolEvent, RemovalReason};
+use crate::mempool::RejectError;
 use crate::primitives::{Transaction, Txid};
 use crate::wallet::{Outgoing, TxStatus, TxStore, Wallet, WalletError};
 
@@ -35,50 +39,99 @@ fn is_settled(tx_store: &TxStore, sent: &Outgoing) -> bool {
     (is_buried || sent.abandoned) && !has_comments
 }
 
-/// The point in the chain against which lock times are checked.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct NextBlock {
-    height: u32,
-    median_time_past: u32,
+/// Decides when a wallet's inactive outgoing transactions are submitted again.
+///
+/// Each is tried after every tip change, unless it is paused. The schedule follows events and does
+/// not compare tips, because a transaction can lose and regain its finality between two syncs.
+#[derive(Debug, Default)]
+pub(super) struct Rebroadcaster {
+    /// Whether the next [`run`](Self::run) looks for transactions to submit.
+    is_due: bool,
+    /// Transactions that the mempool evicted, or rejected for a reason other than a lock time. They
+    /// wait for [`retry_all`](Self::retry_all), which leaves the user time to abandon them.
+    paused: HashSet<Txid>,
+    /// Transactions whose rejection has been logged.
+    reported: HashSet<Txid>,
 }
 
-impl NextBlock {
-    pub(super) fn of(context: &WalletContext) -> Self {
-        let tip = context.reader().parent_context();
-        Self {
-            height: tip.height.saturating_add(1),
-            median_time_past: tip.median_time_past,
+impl Rebroadcaster {
+    /// Makes the next [`run`](Self::run) try every inactive outgoing transaction.
+    pub(super) fn retry_all(&mut self) {
+        self.is_due = true;
+        self.paused.clear();
+    }
+
+    /// Updates the schedule after a chain or mempool event.
+    pub(super) fn observe(&mut self, event: &Event, tx_store: &TxStore) {
+        match event {
+            Event::Chain(ChainEvent::Disconnected { .. }) => self.retry_all(),
+            Event::Chain(ChainEvent::TipChanged { .. }) => self.is_due = true,
+            Event::Mempool(MempoolEvent::Removed { txid, reason }) => match reason {
+                // The removal can be published after the block that makes the transaction final.
+                RemovalReason::Reorg => self.is_due = true,
+                RemovalReason::Evicted | RemovalReason::Expired => {
+                    self.paused.extend(tx_store.status(txid).map(|_| *txid));
+                }
+                RemovalReason::Confirmed | RemovalReason::Conflict | RemovalReason::Replaced => {}
+            },
+            Event::Chain(_) | Event::Mempool(_) | Event::Peer(_) => {}
         }
     }
 
-    pub(super) fn allows(self, tx: &Transaction) -> bool {
-        is_final(tx, self.height, self.median_time_past)
-    }
-}
-
-/// Submits the inactive outgoing transactions that `filter` accepts, except replaced ones. Returns
-/// whether the mempool accepted any.
-pub(super) fn rebroadcast(
-    context: &WalletContext,
-    wallet: &Wallet,
-    tx_store: &TxStore,
-    filter: impl Fn(&Transaction) -> bool,
-) -> bool {
-    let chain = context.spec().chain_id();
-    let mut was_accepted = false;
-    for (txid, tx) in tx_store.rebroadcast_candidates_where(filter) {
-        let sent = wallet.outgoing_payment(&chain, &txid);
-        if sent.is_some_and(|sent| sent.replaced_by.is_some()) {
-            continue;
+    /// Submits the transactions that are due, final and not replaced. Returns whether the mempool
+    /// accepted any.
+    pub(super) fn run(
+        &mut self,
+        context: &WalletContext,
+        wallet: &Wallet,
+        tx_store: &TxStore,
+    ) -> bool {
+        if !self.is_due {
+            return false;
         }
-        match context.mempool.resubmit_blocking(tx.clone()) {
-            Ok(accepted) => was_accepted |= accepted.newly,
-            Err(error) => {
-                tracing::debug!(%txid, %error, "mempool rejected a rebroadcast wallet transaction");
+        let (chain, tip) = (context.spec().chain_id(), context.reader().parent_context());
+        let is_final =
+            |tx: &Transaction| is_final(tx, tip.height.saturating_add(1), tip.median_time_past);
+        let mut accepted = HashSet::new();
+        for (txid, tx) in tx_store.rebroadcast_candidates_where(is_final) {
+            let sent = wallet.outgoing_payment(&chain, &txid);
+            let is_replaced = sent.is_some_and(|sent| sent.replaced_by.is_some());
+            let mut parents = tx.inputs.iter().map(|input| input.previous_output.txid);
+            let lacks_parent =
+                parents.any(|parent| is_inactive(tx_store, &parent) && !accepted.contains(&parent));
+            if is_replaced || lacks_parent || self.paused.contains(&txid) {
+                continue;
+            }
+            match context.mempool.resubmit_blocking(tx.clone()) {
+                Ok(result) => accepted.extend(result.newly.then_some(txid)),
+                Err(RejectError::Rule(RuleError::ImmatureCoinbase { .. })) => {}
+                Err(error) if is_premature(&error) => {}
+                Err(error) => {
+                    self.paused.insert(txid);
+                    if self.reported.insert(txid) {
+                        tracing::info!(%txid, %error, "cannot rebroadcast a wallet transaction; will retry every minute");
+                    }
+                }
             }
         }
+        // A child that was first seen before its parent is submitted by the next run.
+        self.is_due = !accepted.is_empty();
+        self.is_due
     }
-    was_accepted
+}
+
+/// Whether the store has a transaction that is neither confirmed nor in the mempool.
+fn is_inactive(tx_store: &TxStore, txid: &Txid) -> bool {
+    let status = tx_store.status(txid);
+    status.is_some_and(|status| !status.is_confirmed() && status != TxStatus::Mempool)
+}
+
+/// Whether the mempool rejected a transaction for an absolute or relative lock time.
+pub(super) const fn is_premature(error: &RejectError) -> bool {
+    matches!(
+        error,
+        RejectError::NotFinal { .. } | RejectError::Rule(RuleError::SequenceLock { .. })
+    )
 }
 
 /// Fetches a full wallet transaction from the transaction store or the chain.

@@ -4,8 +4,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::RangeInclusive;
 
-use crate::consensus::RuleError;
-use crate::mempool::{EntryInfo, RejectError, TxSource};
+use crate::mempool::{EntryInfo, TxSource};
 use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Txid};
 use crate::wallet::spend::ancestors::{self, Relative};
 use crate::wallet::spend::coin_selection::INPUT_BYTES;
@@ -18,7 +17,7 @@ use crate::wallet::{
 use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::loaded::OpenWallet;
-use super::rebroadcast::record_outgoing;
+use super::rebroadcast::{is_premature, record_outgoing};
 
 /// The recipients and options of a transaction to build.
 pub(crate) struct SpendRequest {
@@ -38,7 +37,7 @@ pub(crate) struct SpendRequest {
     pub(crate) change_position: Option<usize>,
     /// Confirmation counts eligible for coin selection.
     pub(crate) confirmations: RangeInclusive<u32>,
-    /// Whether unconfirmed outputs of other wallets' transactions may be spent.
+    /// Whether coins that are not [safe](OpenWallet::is_safe) may be spent.
     pub(crate) include_unsafe: bool,
     /// The transaction's `nLockTime`; `None` discourages fee sniping.
     pub(crate) lock_time: Option<u32>,
@@ -123,7 +122,7 @@ pub(crate) const fn wallet_coin(coin: &ListedCoin) -> WalletCoin {
     }
 }
 
-/// Filters coins to those eligible for automatic selection: mature, not locked, and trusted unless
+/// Filters coins to those eligible for automatic selection: mature, not locked, and safe unless
 /// `include_unsafe` is set.
 pub(crate) fn spendable(
     open: &OpenWallet<'_>,
@@ -132,7 +131,7 @@ pub(crate) fn spendable(
 ) -> Vec<WalletCoin> {
     let coins = found.filter(|coin| {
         !coin.is_immature
-            && (coin.is_trusted || include_unsafe)
+            && (include_unsafe || open.is_safe(coin))
             && !open.locked_coins.contains(&coin.outpoint)
     });
     coins.map(|coin| wallet_coin(&coin)).collect()
@@ -520,14 +519,6 @@ pub(crate) fn send(
     open.tx_store
         .add_sent_tx(&signed.tx, txid, now, false, &owns);
     Ok(signed)
-}
-
-/// Whether the mempool rejected a transaction for an absolute or relative lock time.
-const fn is_premature(error: &RejectError) -> bool {
-    matches!(
-        error,
-        RejectError::NotFinal { .. } | RejectError::Rule(RuleError::SequenceLock { .. })
-    )
 }
 
 /// Fails if the wallet is locked or has no private keys.

@@ -22,14 +22,14 @@ use crate::wallet::{AddressRanges, GAP_LIMIT, TxStore, Wallet, coinbase_confirma
 use super::conflicts::find_conflicts;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
-use super::rebroadcast::{NextBlock, rebroadcast};
+use super::rebroadcast::Rebroadcaster;
 use super::{WalletService, history, rescan};
 
 /// Maximum sync attempts. An attempt is repeated if events were missed or more wallet addresses
 /// were discovered, and each one leaves less to scan.
 const MAX_SYNC_ATTEMPTS: u32 = 100;
-/// Delay before saving is tried again after a failure, such as a full disk.
-const SAVE_RETRY_DELAY: Duration = Duration::from_secs(10);
+/// Delay before saving or syncing is tried again after a failure, such as a full disk.
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// A wallet's transaction store and the state needed to keep it in sync.
 pub(crate) struct SyncState {
@@ -47,8 +47,7 @@ pub(crate) struct SyncState {
     /// Transactions that may conflict with a block that the store skipped, or that it connected
     /// before it knew them.
     unchecked: Vec<Txid>,
-    /// Transactions that were final here have been submitted. `None` until the first broadcast.
-    broadcast_at: Option<NextBlock>,
+    pub(super) rebroadcaster: Rebroadcaster,
     /// When saving last failed.
     save_failed: Option<Instant>,
 }
@@ -109,7 +108,10 @@ impl SyncState {
                 *sync_state = is_complete.then_some(current);
                 continue;
             }
-            if current.broadcast_newly_final(context, wallet) {
+            if current
+                .rebroadcaster
+                .run(context, wallet, &current.tx_store)
+            {
                 // Process the mempool's events, so that the caller sees the new statuses.
                 *sync_state = Some(current);
                 continue;
@@ -159,7 +161,7 @@ impl SyncState {
             extent: wallet.address_ranges(coin_type),
             lookahead,
             unchecked: Vec::new(),
-            broadcast_at: None,
+            rebroadcaster: Rebroadcaster::default(),
             save_failed: None,
         };
         if !made.rescan_from(0, context, wallet, paid)? {
@@ -230,14 +232,15 @@ impl SyncState {
     ) {
         self.load_mempool(context, wallet, paid);
         self.unchecked = self.tx_store.unconfirmed_txids();
-        (self.was_rescanned, self.broadcast_at) = (true, None);
+        self.was_rescanned = true;
+        self.rebroadcaster.retry_all();
     }
 
     /// Saves the store's changes. A failure must not block the wallet, so it is only logged.
     fn save(&mut self, context: &WalletContext, wallet: &mut Wallet) {
         if self
             .save_failed
-            .is_some_and(|at| at.elapsed() < SAVE_RETRY_DELAY)
+            .is_some_and(|at| at.elapsed() < RETRY_DELAY)
         {
             return;
         }
@@ -245,17 +248,6 @@ impl SyncState {
             tracing::warn!(%error, "cannot save the wallet's transaction history; will retry");
             self.save_failed = Some(Instant::now());
         }
-    }
-
-    /// Submits the inactive transactions whose lock time has passed since the last call, or all
-    /// final ones after a rescan. Returns whether the mempool accepted any.
-    fn broadcast_newly_final(&mut self, context: &WalletContext, wallet: &Wallet) -> bool {
-        let next = NextBlock::of(context);
-        let before = self.broadcast_at.replace(next);
-        before != Some(next)
-            && rebroadcast(context, wallet, &self.tx_store, |tx| {
-                next.allows(tx) && !before.is_some_and(|before| before.allows(tx))
-            })
     }
 
     /// Replaces the store's mempool state with the wallet's transactions now in the mempool.
@@ -373,6 +365,7 @@ impl SyncState {
         event: &Event,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) -> bool {
+        self.rebroadcaster.observe(event, &self.tx_store);
         let coin_type = context.spec().coin_type;
         let lookahead = &self.lookahead;
         let owns = |hash: &PubkeyHash| owns(wallet, coin_type, lookahead, paid, hash);
@@ -457,12 +450,17 @@ impl WalletService {
                 last_rebroadcast = Instant::now();
             }
             let (service, inner) = (self.clone(), context.clone());
-            spawn_blocking(move || service.sync(&inner, should_rebroadcast)).await?;
+            let is_synced = spawn_blocking(move || service.sync(&inner, should_rebroadcast));
+            let delay = if is_synced.await? {
+                REBROADCAST_INTERVAL.saturating_sub(last_rebroadcast.elapsed())
+            } else {
+                RETRY_DELAY
+            };
             let next_trigger = async {
                 sleep(MIN_SYNC_INTERVAL).await;
                 tokio::select! {
                     _ = events.next() => {}
-                    () = sleep(REBROADCAST_INTERVAL.saturating_sub(last_rebroadcast.elapsed())) => {}
+                    () = sleep(delay) => {}
                 }
             };
             tokio::select! {

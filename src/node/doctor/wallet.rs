@@ -7,7 +7,7 @@ use super::leftovers::entries;
 use super::{Diagnosis, backup_path, move_aside_command, shell_word};
 use crate::consensus::ChainSpec;
 use crate::node::datadir::DataDir;
-use crate::wallet::{Wallet, WalletError, name_of_file, wallets_dir};
+use crate::wallet::{Wallet, WalletError, wallet_name, wallets_dir};
 
 /// Checks the default wallet and all named wallets, without decrypting them. `asked` is the
 /// `--wallet` value, and `spec` the chain spec if it could be loaded.
@@ -36,7 +36,7 @@ pub(super) fn check_all(
     let files = entries(&wallets_dir(dir.path()));
     let named = files
         .iter()
-        .filter_map(|file| Some((name_of_file(file)?, file)));
+        .filter_map(|file| Some((wallet_name(file)?, file)));
     let named: Vec<_> = named.collect();
     let mut healthy = Vec::new();
     for (name, file) in &named {
@@ -185,14 +185,14 @@ mod tests {
     fn every_wallet_is_checked_and_gets_its_own_fix() {
         let tmp = tempfile::tempdir().expect("create a directory");
         let dir = DataDir::new(tmp.path());
-        let [default, shop, till] =
-            ["", "my shop", "till"].map(|name| wallet_file(tmp.path(), name).expect("valid name"));
+        let [default, shop, till] = ["", "my shop", "shop/till"]
+            .map(|name| wallet_file(tmp.path(), name).expect("valid name"));
         for file in [&default, &shop, &till] {
             Wallet::create(file, None).expect("the directory is writable");
         }
-        let healthy = diagnose_chain(&dir, "dev", Some("till"));
+        let healthy = diagnose_chain(&dir, "dev", Some("shop/till"));
         assert!(healthy.is_healthy(), "{healthy:?}");
-        let names = "my shop (without passphrase), till (without passphrase)".to_owned();
+        let names = "my shop (without passphrase), shop/till (without passphrase)".to_owned();
         assert!(healthy.facts.contains(&("Wallets", names)), "{healthy:?}");
 
         for (file, restore) in [

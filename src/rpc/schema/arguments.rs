@@ -18,8 +18,7 @@ const POSITIONAL: &str = "args";
 /// The arguments of one call, or the members of an options object.
 ///
 /// # Invariants
-/// There is one field per declared parameter, and each value is `null` or matches the parameter's
-/// [`Kind`](super::param::Kind).
+/// There is one field per declared parameter, which [accepts](Param::accepts) the field's value.
 pub(crate) struct Arguments<'a> {
     fields: Vec<Field<'a>>,
 }
@@ -83,10 +82,8 @@ impl<'a> Arguments<'a> {
         let given = value.and_then(Value::as_object);
         let mut given = given.cloned().unwrap_or_default();
         for option in param.all_options() {
-            let value = take(&mut given, option);
-            if let Some(value) = value.as_ref().filter(|value| !value.is_null())
-                && !option.kind.accepts(value)
-            {
+            let value = take(&mut given, option)?;
+            if let Some(value) = value.as_ref().filter(|value| !option.accepts(value)) {
                 let (found, expected) = (type_name(value), option.kind.expected());
                 let message = format!(
                     "JSON value of type {found} for field {} is not of expected type {expected}",
@@ -306,9 +303,21 @@ fn absent(name: &str) -> RpcError {
 }
 
 /// Removes a parameter or option from `named`, by name or alias.
-fn take(named: &mut Map<String, Value>, param: &Param) -> Option<Value> {
-    let named_also = param.alias.and_then(|alias| named.remove(alias));
-    named.remove(param.name).or(named_also)
+///
+/// # Errors
+/// -8 if the name and the alias have different values, because one would be ignored.
+fn take(named: &mut Map<String, Value>, param: &Param) -> Result<Option<Value>, RpcError> {
+    let by_alias = param.alias.and_then(|alias| named.remove_entry(alias));
+    match (named.remove(param.name), by_alias) {
+        (None | Some(Value::Null), Some((_, value))) => Ok(Some(value)),
+        (Some(value), Some((alias, other))) if !other.is_null() && other != value => {
+            Err(RpcError::invalid_parameter(format!(
+                "Parameter {} conflicts with its alias {alias}; specify only one of them",
+                param.name
+            )))
+        }
+        (value, _) => Ok(value),
+    }
 }
 
 /// Collects the options of `param` that a named call passed at the top level into an options
@@ -317,17 +326,17 @@ fn take_options(
     params: &[Param],
     named: &mut Map<String, Value>,
     param: &Param,
-) -> Option<(&'static str, Value)> {
+) -> Result<Option<(&'static str, Value)>, RpcError> {
     let is_param = |option: &&Param| params.iter().any(|param| param.name == option.name);
     let mut first = None;
     let mut options = Map::new();
     for option in param.all_options().filter(|option| !is_param(option)) {
-        if let Some(value) = take(named, option) {
+        if let Some(value) = take(named, option)? {
             first = first.or(Some(option.name));
             options.insert(option.name.to_owned(), value);
         }
     }
-    Some((first?, Value::Object(options)))
+    Ok(first.map(|first| (first, Value::Object(options))))
 }
 
 fn in_order(params: &[Param], mut named: Map<String, Value>) -> Result<Vec<Value>, RpcError> {
@@ -342,8 +351,8 @@ fn in_order(params: &[Param], mut named: Map<String, Value>) -> Result<Vec<Value
     };
     for (index, param) in params.iter().enumerate() {
         let value = match (
-            take(&mut named, param),
-            take_options(params, &mut named, param),
+            take(&mut named, param)?,
+            take_options(params, &mut named, param)?,
         ) {
             (Some(_), Some((option, _))) => {
                 let name = param.name;
@@ -375,7 +384,7 @@ fn in_order(params: &[Param], mut named: Map<String, Value>) -> Result<Vec<Value
 fn check_types(params: &[Param], values: &[Value]) -> Result<(), RpcError> {
     let wrong: Vec<String> = (1..)
         .zip(params.iter().zip(values))
-        .filter(|(_, (param, value))| !value.is_null() && !param.kind.accepts(value))
+        .filter(|(_, (param, value))| !param.accepts(value))
         .map(|(number, (param, value))| wrong_type(number, param, value))
         .collect();
     if wrong.is_empty() {

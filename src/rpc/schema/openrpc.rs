@@ -68,7 +68,9 @@ fn param(param: &Param) -> Value {
 
 fn schema_of(param: &Param) -> Map<String, Value> {
     let mut schema = Map::new();
-    match param.kind.json_types() {
+    let mut types = param.kind.json_types().to_vec();
+    types.extend(param.allows_boolean.then_some("boolean"));
+    match types.as_slice() {
         [] => {}
         [one] => {
             schema.insert("type".into(), json!(one));

@@ -17,6 +17,8 @@ pub(crate) struct Param {
     pub(crate) example: Option<&'static str>,
     /// Members of an options object, in groups shared between methods; see [`Param::with_options`].
     pub(crate) options: &'static [&'static [Param]],
+    /// Whether a boolean is accepted too; see [`Param::or_boolean`].
+    pub(crate) allows_boolean: bool,
     /// Help text.
     pub(crate) description: &'static str,
 }
@@ -141,6 +143,7 @@ pub(crate) const fn required(name: &'static str, kind: Kind, description: &'stat
         default: None,
         example: None,
         options: &[],
+        allows_boolean: false,
         description,
     }
 }
@@ -182,6 +185,19 @@ impl Param {
     /// rejected before the handler runs. Named calls may also pass members at the top level.
     pub(crate) const fn with_options(self, options: &'static [&'static [Self]]) -> Self {
         Self { options, ..self }
+    }
+
+    /// Also accepts a boolean, which sets no option, in place of the options object.
+    pub(crate) const fn or_boolean(self) -> Self {
+        Self {
+            allows_boolean: true,
+            ..self
+        }
+    }
+
+    /// Whether the value has an accepted JSON type. `null` stands for an omitted argument.
+    pub(crate) fn accepts(&self, value: &Value) -> bool {
+        value.is_null() || self.kind.accepts(value) || (self.allows_boolean && value.is_boolean())
     }
 
     /// The declared members of the options object.

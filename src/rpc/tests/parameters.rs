@@ -29,7 +29,6 @@ fn unsupported_parameter_values_are_rejected() {
         ),
         ("loadwallet", json!(["", false]), -8),
         ("unloadwallet", json!(["", false]), -8),
-        ("importaddress", json!([EXTERNAL_ADDRESS, "", false]), -8),
         (
             "importaddress",
             json!([EXTERNAL_ADDRESS, "", true, true]),

@@ -75,6 +75,17 @@ impl Wallet {
         })
     }
 
+    /// Returns whether the wallet has revealed addresses beyond the next index that `import`
+    /// requests. An import never lowers that index, because addresses would be revealed twice.
+    pub(crate) fn is_past_next(&self, coin_type: u32, import: &Import) -> bool {
+        import.next.is_some_and(|next| {
+            let descriptor = import.descriptor.to_file();
+            self.file.imports.iter().any(|it| {
+                it.coin_type == coin_type && it.descriptor == descriptor && it.next > next
+            })
+        })
+    }
+
     /// Lists a coin type's descriptors: the HD receiving and change descriptors, then the imported
     /// ones. If `private` is set, they include their private keys.
     ///

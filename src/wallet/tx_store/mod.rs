@@ -179,16 +179,25 @@ impl TxStore {
                 self.put(entry);
             }
         }
+        let mut invalid = Vec::new();
         for known in undone.into_iter().rev() {
             if let TxStatus::Block { index, .. } = known.place
                 && let Some(tx) = block.transactions.get(index as usize)
             {
                 affected.push(known.txid);
+                if known.is_coinbase {
+                    invalid.extend(self.unconfirmed.children(known.txid));
+                }
                 let entry = self.unconfirmed.new_entry(Arc::new(tx.clone()), known);
                 self.put(entry);
             }
         }
         self.update(affected);
+        // Spends of the coinbase are abandoned now. The mempool may report their removal only after
+        // the block has returned.
+        for txid in invalid {
+            self.remove_mempool_tx(&txid);
+        }
     }
 
     /// Records a mempool transaction, first seen at Unix time `time`, if it involves the wallet or

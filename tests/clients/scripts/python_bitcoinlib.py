@@ -1,4 +1,5 @@
 """A payment with python-bitcoinlib: the chain through its RPC client, the transaction built and signed by its own code.
+A second payment is funded and signed by a wallet of the node.
 
 Arguments: the node's address, its cookie file.
 """
@@ -56,6 +57,29 @@ assert node.getrawmempool() == []
 shown = node.call("getrawtransaction", b2lx(txid), True)
 assert shown["confirmations"] == 1
 assert b2lx(node.getblock(lx(shown["blockhash"])).vtx[1].GetTxid()) == b2lx(txid)
+
+node.call("createwallet", "app/funds")
+node.call("createwallet", "app/watch", True)
+wallet = bitcoin.rpc.Proxy(service_url=f"http://{cookie}@{address}/wallet/app/funds")
+watcher = bitcoin.rpc.Proxy(service_url=f"http://{cookie}@{address}/wallet/app/watch")
+payee = P2PKHBitcoinAddress.from_bytes(sha256(b"payee").digest()[:20])
+watcher.importaddress(payee, rescan=False)
+node.generatetoaddress(1, wallet.getnewaddress())
+node.generatetoaddress(MATURITY, other)
+assert wallet.getbalance() == 50 * COIN
+
+funded = wallet.fundrawtransaction(CMutableTransaction([], [CMutableTxOut(COIN, payee.to_scriptPubKey())]))
+assert [txin.prevout for txin in funded["tx"].vin] == [coin["outpoint"] for coin in wallet.listunspent()]
+assert funded["tx"].vout[funded["changepos"]].nValue == 49 * COIN - funded["fee"]
+signed = wallet.signrawtransactionwithwallet(funded["tx"])
+assert signed["complete"]
+node.sendrawtransaction(signed["tx"])
+node.generatetoaddress(1, other)
+wallet.sendtoaddress(payee, 1_000)
+node.generatetoaddress(1, other)
+wallet.sendmany("", {payee: 2_000})
+node.generatetoaddress(1, other)
+assert watcher.getbalance(include_watchonly=True) == COIN + 3_000
 
 try:
     node.getblockhash(1_000)

@@ -29,7 +29,7 @@ fn python(packages: &[&str]) -> Option<Python> {
 }
 
 #[test]
-fn python_bitcoinlib_sends_a_transaction() {
+fn python_bitcoinlib_signs_funds_and_sends_transactions() {
     let Some(python) = python(&["python-bitcoinlib==0.12.2"]) else {
         return;
     };

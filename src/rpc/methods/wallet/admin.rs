@@ -21,7 +21,7 @@ const LOAD_ON_STARTUP: Param = optional(
 pub(crate) const CREATEWALLET: Method = Method {
     name: "createwallet",
     params: &[
-        required("wallet_name", Kind::Text, "The name of the new wallet, also used for its file"),
+        required("wallet_name", Kind::Text, "The name of the new wallet. It may contain '/', but is never a path"),
         optional(
             "disable_private_keys",
             Kind::Boolean,
@@ -30,7 +30,7 @@ pub(crate) const CREATEWALLET: Method = Method {
         optional(
             "blank",
             Kind::Boolean,
-            "Derive no addresses from the recovery phrase until one is requested (default: false)",
+            "Derive no addresses until one is requested. A wallet with private keys still gets a recovery phrase, and the result has a warning; a watch-only wallet is always blank (default: false)",
         ),
         optional(
             "passphrase",
@@ -110,7 +110,7 @@ pub(crate) const GETWALLETINFO: Method = Method {
     name: "getwalletinfo",
     params: &[],
     description: "Returns the state of the wallet, including its balances.",
-    result: "{\"walletname\": \"str\", \"walletversion\": n, \"format\": \"str\", \"balance\": n, \"unconfirmed_balance\": n, \"immature_balance\": n, \"txcount\": n, \"keypoolsize\": n, \"keypoolsize_hd_internal\": n, \"unlocked_until\"?: n, \"paytxfee\": n, \"private_keys_enabled\": true|false, \"avoid_reuse\": false, \"scanning\": false, \"descriptors\": true, \"external_signer\": false, \"blank\": true|false, \"birthtime\": n, \"flags\": [...], \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} (object)",
+    result: "{\"walletname\": \"str\", \"walletversion\": n, \"format\": \"str\", \"balance\": n, \"unconfirmed_balance\": n, \"immature_balance\": n, \"txcount\": n, \"keypoolsize\": n, \"keypoolsize_hd_internal\": n, \"unlocked_until\"?: n, \"paytxfee\": n, \"private_keys_enabled\": true|false, \"avoid_reuse\": false, \"scanning\": false, \"descriptors\": true, \"external_signer\": false, \"blank\": true|false, \"birthtime\": n, \"flags\": [\"str\", ...], \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} (object)",
     run: getwalletinfo,
 };
 
@@ -185,7 +185,8 @@ fn createwallet(call: &Call<'_>) -> RpcResult {
         ),
         other => other.into(),
     })?;
-    if call.args.boolean("blank") != Some(true) {
+    let is_blank = call.args.boolean("blank") == Some(true);
+    if !is_blank {
         begin_addresses(call, &mut wallet)?;
     }
     let loaded = call.context.wallet.load(name, wallet)?;
@@ -194,6 +195,11 @@ fn createwallet(call: &Call<'_>) -> RpcResult {
     let mut warnings = Vec::new();
     if call.args.text("passphrase") == Some("") {
         warnings.push("Empty string given as passphrase, wallet will not be encrypted.");
+    }
+    if is_blank && !watches {
+        warnings.push(
+            "The wallet is not blank: it has a recovery phrase, from which it derives new addresses unless an active descriptor is imported.",
+        );
     }
     if avoids_reuse {
         warnings.push("avoid_reuse has no effect on a watch-only wallet.");
@@ -283,7 +289,17 @@ fn getwalletinfo(call: &Call<'_>) -> RpcResult {
     wallet.with_synced(|open| {
         let (hash, height) = open.tx_store.tip();
         let sums = open.tx_store.balances();
-        let coin_types = open.wallet.coin_types();
+        let coin_type = call.context.spec().coin_type;
+        let is_blank = !open.wallet.coin_types().contains(&coin_type);
+        // Bitcoin Core's names, in its order. A wallet file stores the xpub of each account.
+        let flags = [
+            ("last_hardened_xpub_cached", true),
+            ("disable_private_keys", !open.wallet.has_private_keys()),
+            ("blank", is_blank),
+            ("descriptor_wallet", true),
+        ];
+        let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
+        let flags: Vec<&str> = flags.map(|(name, _)| name).collect();
         let mut info = json!({
             "walletname": wallet.loaded.name(),
             "walletversion": WALLET_VERSION,
@@ -300,9 +316,9 @@ fn getwalletinfo(call: &Call<'_>) -> RpcResult {
             "scanning": false,
             "descriptors": true,
             "external_signer": false,
-            "blank": !coin_types.contains(&call.context.spec().coin_type),
+            "blank": is_blank,
             "birthtime": open.wallet.created(),
-            "flags": [],
+            "flags": flags,
             "lastprocessedblock": { "hash": hash, "height": height },
         });
         if open.wallet.is_encrypted() {

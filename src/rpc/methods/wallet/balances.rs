@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use crate::primitives::OutPoint;
+use crate::primitives::{Amount, OutPoint};
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::amount;
+use crate::rpc::json::amount::{amount, signed_amount};
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 use super::descriptors::outpoints;
@@ -35,8 +35,8 @@ pub(crate) const GETBALANCE: Method = Method {
 pub(crate) const GETBALANCES: Method = Method {
     name: "getbalances",
     params: &[],
-    description: "Returns the wallet's trusted, untrusted pending and immature balances.",
-    result: "{\"mine\": {\"trusted\": n, \"untrusted_pending\": n, \"immature\": n}, \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} (object)",
+    description: "Returns the wallet's trusted, untrusted pending and immature balances. They include the coins that are spent only by wallet transactions outside the mempool, and `nonmempool` is minus the value of those coins.",
+    result: "{\"mine\": {\"trusted\": n, \"untrusted_pending\": n, \"immature\": n, \"nonmempool\": n}, \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} (object)",
     run: getbalances,
 };
 
@@ -93,13 +93,16 @@ fn getbalance(call: &Call<'_>) -> RpcResult {
 
 fn getbalances(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with_synced(|open| {
-        let sums = open.tx_store.balances();
+        let (free, reserved) = (open.tx_store.balances(), open.tx_store.reserved_balances());
+        let sum = |parts: &[Amount]| parts.iter().map(|it| i128::from(it.units())).sum::<i128>();
+        let nonmempool = sum(&[reserved.trusted, reserved.pending, reserved.immature]);
         let (hash, height) = open.tx_store.tip();
         Ok(json!({
             "mine": {
-                "trusted": amount(sums.trusted),
-                "untrusted_pending": amount(sums.pending),
-                "immature": amount(sums.immature),
+                "trusted": signed_amount(sum(&[free.trusted, reserved.trusted])),
+                "untrusted_pending": signed_amount(sum(&[free.pending, reserved.pending])),
+                "immature": signed_amount(sum(&[free.immature, reserved.immature])),
+                "nonmempool": signed_amount(-nonmempool),
             },
             "lastprocessedblock": { "hash": hash, "height": height },
         }))

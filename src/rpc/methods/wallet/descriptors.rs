@@ -23,7 +23,7 @@ pub(crate) const IMPORTDESCRIPTORS: Method = Method {
     params: &[required(
         "requests",
         Kind::List,
-        "Objects with `desc` (pkh(KEY), addr(ADDRESS) or raw(HEX), with checksum) and `timestamp` (Unix time or \"now\"), and optionally `active`, `range` (end or [begin, end], adding up to 20000 indexes), `next_index`, `internal` (for change) and `label`",
+        "Objects with `desc` (pkh(KEY), addr(ADDRESS) or raw(HEX), with checksum) and `timestamp` (Unix time or \"now\"), and optionally `active`, `range` (end or [begin, end], adding up to 20000 indexes), `next_index`, `internal` (for change) and `label`. `watchonly` and `keypool` are accepted and ignored, as in Bitcoin Core",
     )],
     description: "Imports descriptors. A wallet with private keys accepts only private descriptors, and a watch-only wallet only public ones. Their history is found immediately through the address index. Imports cannot be restored from the recovery phrase.",
     result: "[{\"success\": true|false, \"warnings\"?: [\"str\", ...], \"error\"?: {...}}, ...] (array) one result per request",
@@ -81,6 +81,11 @@ fn importdescriptors(call: &Call<'_>) -> RpcResult {
             let mut warnings = Vec::new();
             let done = parse_import(call, request, &mut warnings).and_then(|(imports, label)| {
                 wallet.import(coin_type, &imports)?;
+                if imports.iter().any(|it| wallet.is_past_next(coin_type, it)) {
+                    warnings.push(
+                        "next_index was not applied: the wallet has already revealed later addresses of this descriptor",
+                    );
+                }
                 if let Some(label) = label {
                     let hashes: Vec<PubkeyHash> = imports
                         .iter()
@@ -113,8 +118,9 @@ fn parse_import(
     let fields = request
         .as_object()
         .ok_or_else(|| wrong("each request must be an object"))?;
-    // `next` is accepted as an alias of `next_index` because `listdescriptors` outputs it.
-    const KNOWN: [&str; 8] = [
+    // `next` is accepted as an alias of `next_index` because `listdescriptors` outputs it. Clients
+    // that share code with `importmulti` send `watchonly` and `keypool`.
+    const KNOWN: [&str; 10] = [
         "desc",
         "active",
         "range",
@@ -123,6 +129,8 @@ fn parse_import(
         "timestamp",
         "internal",
         "label",
+        "watchonly",
+        "keypool",
     ];
     if let Some(unknown) = fields.keys().find(|name| !KNOWN.contains(&name.as_str())) {
         let rendered: String = unknown.chars().take(40).collect();

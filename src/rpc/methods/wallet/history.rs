@@ -90,7 +90,7 @@ pub(crate) const GETTRANSACTION: Method = Method {
         optional(
             "verbose",
             Kind::Boolean,
-            "Include the decoded transaction in `decoded` (default: false)",
+            "Include the decoded transaction in `decoded`, where change outputs have `ischange` (default: false)",
         ),
     ],
     description: "Returns details of a wallet transaction.",
@@ -441,8 +441,11 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
                     spent: None,
                     with_prevouts: false,
                 };
-                let decoded = core_types::transaction(&rendered, version);
-                fields.insert("decoded".into(), Value::Object(decoded));
+                let mut decoded = Value::Object(core_types::transaction(&rendered, version));
+                for change in tx.credits.iter().filter(|it| open.is_change(&it.hash)) {
+                    decoded["vout"][change.vout as usize]["ischange"] = json!(true);
+                }
+                fields.insert("decoded".into(), decoded);
             }
         }
         let (hash, height) = open.tx_store.tip();

@@ -73,7 +73,7 @@ pub(crate) const DUMPPRIVKEY: Method = Method {
 const RESCAN: Param = optional(
     "rescan",
     Kind::Boolean,
-    "Must be true: the address index finds the history immediately",
+    "Ignored: the address index always finds the whole history immediately",
 )
 .with_default("true");
 
@@ -227,18 +227,7 @@ fn dumpprivkey(call: &Call<'_>) -> RpcResult {
     Ok(json!(key.to_wif(spec.wif_version).as_str()))
 }
 
-/// Rejects `rescan=false`, as skipping an address's history would give wrong balances.
-fn check_rescan(call: &Call<'_>) -> Result<(), RpcError> {
-    match call.args.boolean(RESCAN.name) {
-        Some(false) => Err(RpcError::invalid_parameter(
-            "rescan=false is not supported: the address index finds the history immediately",
-        )),
-        Some(true) | None => Ok(()),
-    }
-}
-
 fn importprivkey(call: &Call<'_>) -> RpcResult {
-    check_rescan(call)?;
     let text = call.args.required_text("privkey")?;
     let key = SecretKey::from_wif(text, call.context.spec().wif_version).map_err(|error| {
         let message = format!("Invalid private key encoding: {error}");
@@ -248,7 +237,6 @@ fn importprivkey(call: &Call<'_>) -> RpcResult {
 }
 
 fn importaddress(call: &Call<'_>) -> RpcResult {
-    check_rescan(call)?;
     if call.args.boolean("p2sh") == Some(true) {
         return Err(RpcError::not_found(
             "Cannot use the p2sh flag with an address - use a script instead",
@@ -259,7 +247,6 @@ fn importaddress(call: &Call<'_>) -> RpcResult {
 }
 
 fn importpubkey(call: &Call<'_>) -> RpcResult {
-    check_rescan(call)?;
     const WRONG: &str = "Pubkey must be a hex string";
     let bytes = call.args.required_hex("pubkey", WRONG)?;
     let key = PublicKey::from_bytes(&bytes).map_err(|error| {

@@ -48,7 +48,13 @@ pub(crate) const FUNDRAWTRANSACTION: Method = Method {
             Kind::Text,
             "The hex-encoded transaction, with or without inputs",
         ),
-        optional("options", Kind::Object, "Funding options").with_options(&[
+        optional(
+            "options",
+            Kind::Object,
+            "Funding options. A boolean (formerly include_watching) is accepted and ignored",
+        )
+        .or_boolean()
+        .with_options(&[
             FUNDING,
             CONFIRMATIONS,
             TX_OPTIONS,

@@ -34,7 +34,7 @@ pub(crate) const LISTUNSPENT: Method = Method {
         optional(
             "include_unsafe",
             Kind::Boolean,
-            "Include unconfirmed outputs received from others (default: true)",
+            "Include unconfirmed outputs of transactions from others, of fee bumps and of the transactions that they replaced (default: true)",
         ),
         optional("query_options", Kind::Object, "Further filters").with_options(&[&[
             optional(
@@ -107,8 +107,8 @@ impl Query {
         })
     }
 
-    fn accepts(&self, coin: &ListedCoin) -> bool {
-        (coin.is_trusted || self.include_unsafe)
+    fn accepts(&self, coin: &ListedCoin, is_safe: bool) -> bool {
+        (is_safe || self.include_unsafe)
             && (!coin.is_immature || self.include_immature)
             && (self.least..=self.most).contains(&coin.coin.value)
     }
@@ -117,8 +117,8 @@ impl Query {
 /// The matching coins and the wallet's data for their addresses.
 #[derive(Default)]
 struct Found {
-    /// Each coin with the index of its address in `hashes`.
-    coins: Vec<(ListedCoin, usize)>,
+    /// Each coin with the index of its address in `hashes`, and whether it is safe to spend.
+    coins: Vec<(ListedCoin, usize, bool)>,
     hashes: Vec<PubkeyHash>,
     labels: Vec<Option<String>>,
     sources: Vec<Option<(Source, u32)>>,
@@ -136,7 +136,8 @@ impl Found {
         let mut total = 0;
         let (confirmations, addresses) = (query.confirmations.clone(), query.addresses.as_ref());
         for coin in open.tx_store.unspent_with(confirmations, addresses) {
-            if !query.accepts(&coin) || open.locked_coins.contains(&coin.outpoint) {
+            let is_safe = open.is_safe(&coin);
+            if !query.accepts(&coin, is_safe) || open.locked_coins.contains(&coin.outpoint) {
                 continue;
             }
             if found.coins.len() >= query.max_count || total >= query.enough.units() {
@@ -146,7 +147,7 @@ impl Found {
             let hash = coin.coin.pubkey_hash;
             let position = positions.entry(hash);
             let position = *position.or_insert_with(|| found.take_address(open, hash));
-            found.coins.push((coin, position));
+            found.coins.push((coin, position, is_safe));
         }
         found
     }
@@ -232,11 +233,11 @@ fn listunspent(call: &Call<'_>) -> RpcResult {
     let bytes = found
         .coins
         .iter()
-        .map(|(_, at)| shared[*at].len() + COIN_BYTES);
+        .map(|(_, at, _)| shared[*at].len() + COIN_BYTES);
     let mut text = String::with_capacity(bytes.sum::<usize>() + 2);
     text.push('[');
     let (mempool, mut ancestors) = (&call.context.mempool, HashMap::new());
-    for (coin, at) in &found.coins {
+    for (coin, at, is_safe) in &found.coins {
         if text.len() > 1 {
             text.push(',');
         }
@@ -244,16 +245,21 @@ fn listunspent(call: &Call<'_>) -> RpcResult {
         let look_up = || mempool.entry_blocking(txid).map(|entry| entry.ancestors);
         let package =
             (coin.confirmations == 0).then(|| *ancestors.entry(txid).or_insert_with(look_up));
-        put_coin(&mut text, coin, &shared[*at], package.flatten());
+        put_coin(&mut text, coin, &shared[*at], *is_safe, package.flatten());
     }
     text.push(']');
     call.raw_result(text)
 }
 
-fn put_coin(text: &mut String, coin: &ListedCoin, shared: &str, ancestors: Option<Package>) {
+fn put_coin(
+    text: &mut String,
+    coin: &ListedCoin,
+    shared: &str,
+    safe: bool,
+    ancestors: Option<Package>,
+) {
     let OutPoint { txid, vout } = coin.outpoint;
     let (amount, confirmations) = (coin.coin.value.to_decimal_string8(), coin.confirmations);
-    let safe = coin.is_trusted;
     // Writing to a string cannot fail.
     let _ = write!(
         text,

@@ -2,12 +2,14 @@
 
 mod basics;
 mod building;
+mod clients;
 mod descriptors;
 mod history;
 mod joinpsbts;
 mod keys;
 mod options;
 mod random;
+mod rebroadcast;
 mod simulate;
 mod spending;
 mod states;

@@ -79,6 +79,21 @@ fn w06_reorg_of_funding_coinbase_abandons_outgoing_tx() {
 }
 
 #[test]
+fn spend_of_an_orphaned_coinbase_is_abandoned_if_its_removal_is_reported_late() {
+    let mut model = Model::new();
+    model.mine(0, 0, false);
+    let (coin, block) = (our_coin(&model), model.blocks[0].clone());
+    let payment = tx(&[coin], &[(8, 50 * COIN)], 1);
+    model.send(&payment);
+    let store = &mut model.store;
+    store.disconnect(&block.hash(), 1, &block);
+    store.connect(block.hash(), 1, &block, &owns);
+    store.remove_mempool_tx(&payment.txid());
+    assert_eq!(store.status(&payment.txid()), Some(TxStatus::Abandoned));
+    assert!(!store.is_spent(&coin));
+}
+
+#[test]
 fn w06_confirmed_conflict_releases_reserved_inputs() {
     let (mut model, _) = model_with_coin();
     model.pay(usize::MAX, 8, 1);
