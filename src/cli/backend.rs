@@ -49,6 +49,16 @@ impl Backend {
                 Err(error) if error.is_offline() => {}
                 Err(error) => return Err(CliError::failure(error)),
             }
+            // Only an ephemeral node opens its database, so wait for one that is starting.
+            if context.is_ephemeral() {
+                if start.elapsed() >= LOCK_TIMEOUT
+                    || !context.selected.runs_ephemeral(&context.spec)
+                {
+                    return running_node(context).map(Self::Online);
+                }
+                sleep(POLL_INTERVAL);
+                continue;
+            }
             let other = other_node_hint(context);
             if !datadir.has_chain() && (missing == IfMissing::Fail || other.is_some()) {
                 return Err(CliError::Failure(format!(

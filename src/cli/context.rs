@@ -13,7 +13,7 @@ use crate::consensus::ChainSpec;
 use crate::keys::Address;
 use crate::lab::Lab;
 use crate::node::{
-    self, ChainChoiceError, DataDir, ExtendedSettings, NetworkDir, Settings, shell_word,
+    self, ChainChoiceError, DataDir, Ephemeral, ExtendedSettings, NetworkDir, Settings, shell_word,
 };
 use crate::primitives::PubkeyHash;
 use crate::util::input;
@@ -25,7 +25,7 @@ const QUIET: &str = "warn";
 /// The resolved global options of a command.
 #[derive(Debug)]
 pub(crate) struct Context {
-    /// The data directory in use: the selected one, or that of its ephemeral node.
+    /// The data directory in use: the selected one, or that of its ephemeral node, even a dead one.
     pub(crate) datadir: DataDir,
     /// The data directory that the user selected.
     pub(crate) selected: DataDir,
@@ -98,6 +98,40 @@ impl Context {
     /// Returns true if the data directory in use is that of an ephemeral node.
     pub(crate) fn is_ephemeral(&self) -> bool {
         self.datadir != self.selected
+    }
+
+    /// Switches from the data of an ephemeral node to the stored data.
+    pub(crate) fn use_stored_data(&mut self) -> CliResult {
+        self.datadir = self.selected.clone();
+        let name = self.wallet.as_deref().unwrap_or_default();
+        self.wallet_file = wallet_file(self.datadir.path(), name).or_bad("--wallet")?;
+        Ok(())
+    }
+
+    /// Fails if the network's ephemeral node has died. A script that started one must not go on
+    /// with the stored chain and wallets.
+    pub(crate) fn check_ephemeral(&self) -> CliResult {
+        let Some(death) = self.selected.ephemeral_death(&self.spec) else {
+            return Ok(());
+        };
+        Err(CliError::Failure(format!(
+            "{death}\nstart a new one with `{}`, or return to the stored chain and wallets with `{}`",
+            self.command("up --ephemeral"),
+            self.command("stop")
+        )))
+    }
+
+    /// Deletes the data of a dead ephemeral node, and returns a description of what was done.
+    /// Fails if the node is running.
+    pub(crate) fn clear_ephemeral(&self) -> CliResult<String> {
+        let path = self.selected.ephemeral(&self.spec);
+        let log = Ephemeral::clear(&self.selected, &self.spec)
+            .or_fail_to(format_args!("delete {}", path.path().display()))?;
+        let log = log.map(|log| format!(", and its log is now {}", log.display()));
+        let log = log.unwrap_or_default();
+        Ok(format!(
+            "the ephemeral node had died; its data is deleted{log}"
+        ))
     }
 
     /// Warns that new keys will not be kept, if that is so.
@@ -177,25 +211,36 @@ fn absolute_chain(chain: &str) -> String {
     full.unwrap_or_else(|| chain.to_owned())
 }
 
+/// Fails with the remedy if `path` is not UTF-8.
+pub(crate) fn check_utf8(path: &Path) -> Result<(), String> {
+    match path.to_str() {
+        Some(_) => Ok(()),
+        None => Err(format!(
+            "the path {} is not valid UTF-8; rename it, or use a symbolic link to it",
+            path.display()
+        )),
+    }
+}
+
 /// Returns the data directory as an absolute path, because suggested commands may be run from
 /// another working directory.
 pub(crate) fn datadir_of(global: &GlobalArgs) -> CliResult<DataDir> {
-    match &global.datadir {
-        Some(path) => {
-            let is_literal_tilde = path.starts_with("~");
-            let path = path::absolute(path).or_bad("--datadir")?;
-            if is_literal_tilde {
-                Output::new(global.json).note(format_args!(
-                    "warning: using {}, in a directory that is really named '~'; move it to your home directory to use it from anywhere",
-                    path.display()
-                ));
-            }
-            Ok(DataDir::new(path))
-        }
-        None => DataDir::platform_default().ok_or_else(|| {
-            CliError::usage("cannot determine the home directory; specify the data directory with --datadir DIR")
-        }),
+    let default = || DataDir::platform_default().map(|dir| dir.path().to_owned());
+    let given = global.datadir.clone().or_else(default).ok_or_else(|| {
+        CliError::usage(
+            "cannot determine the home directory; specify the data directory with --datadir DIR",
+        )
+    })?;
+    let path = path::absolute(&given).or_bad("--datadir")?;
+    // The working directory or the home directory may have contributed to the path.
+    check_utf8(&path).or_bad("--datadir")?;
+    if given.starts_with("~") {
+        Output::new(global.json).note(format_args!(
+            "warning: using {}, in a directory that is really named '~'; move it to your home directory to use it from anywhere",
+            path.display()
+        ));
     }
+    Ok(DataDir::new(path))
 }
 
 /// Returns the `--chain` value, with a file path made absolute.
@@ -217,7 +262,11 @@ pub(crate) fn datadir_and_settings(
         ..own
     };
     let (file, extended) = match &global.config {
-        Some(path) => Settings::read_all(path).or_fail()?,
+        Some(path) => {
+            // The paths in the file are resolved against its absolute path.
+            check_utf8(&path::absolute(path).or_bad("--config")?).or_bad("--config")?;
+            Settings::read_all(path).or_fail()?
+        }
         None if datadir.settings_file().exists() => {
             Settings::read_all(&datadir.settings_file()).or_fail()?
         }

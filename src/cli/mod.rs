@@ -6,6 +6,7 @@
 //! | `commands` | command implementations |
 //! | `term` | output, progress bars, status line, keyboard and passphrase prompts |
 //! | `context` | data directory, settings and chain spec of a command |
+//! | `foreground`, `detach` | runtime, signals and log of `up` and `network`; their `--detach` |
 //! | `backend`, `funds` | chain and balance queries, over RPC or on the database |
 //! | `wallet_access` | opening, creating and unlocking the wallet |
 //! | `block_json` | JSON forms of a block |
@@ -16,7 +17,9 @@ mod backend;
 mod block_json;
 mod commands;
 mod context;
+mod detach;
 mod error;
+mod foreground;
 mod funds;
 mod term;
 mod wallet_access;

@@ -59,7 +59,7 @@ use crate::rpc::ClientError;
 
 pub(crate) use action::Action;
 pub(crate) use controller::Controller;
-pub(crate) use process::{ERROR_PREFIX, Options, fatal_error};
+pub(crate) use process::{ERROR_PREFIX, Options};
 
 /// The allowed node counts, which are also the possible node numbers.
 pub(crate) const NODES: RangeInclusive<u64> = 1..=256;

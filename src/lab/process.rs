@@ -208,7 +208,7 @@ pub(super) fn log_file(datadir: &DataDir) -> PathBuf {
 }
 
 /// Returns the fatal error in the log of a `quarry` process, without its prefix.
-pub(crate) fn fatal_error(log: &Path) -> Option<String> {
+pub(super) fn fatal_error(log: &Path) -> Option<String> {
     // The added newline lets the search match an error on the first line.
     let text = format!("\n{}", fs::read_to_string(log).ok()?);
     let (_, error) = text.rsplit_once(&format!("\n{ERROR_PREFIX}"))?;

@@ -1,7 +1,9 @@
 //! Operating system helpers: atomic file writes, private directories, the file modes of Kubernetes
-//! pods, and thread priorities.
+//! pods, thread priorities, signals and inherited descriptors.
 
 mod compat;
+pub(crate) mod descriptors;
 pub mod files;
 pub(crate) mod pod;
+pub(crate) mod signals;
 pub mod threads;

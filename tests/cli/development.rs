@@ -37,7 +37,7 @@ impl Regtest {
         )
     }
 
-    fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         fs::read_dir(self.path()).expect("list").next().is_none()
     }
 }
@@ -120,7 +120,7 @@ fn data_of_a_killed_ephemeral_node_is_never_used_and_is_deleted() {
         node.signal("-KILL");
         node.wait();
     }
-    datadir.run(&["status"]).fails(1, &["no chain"]);
+    datadir.run(&["status"]).fails(1, &["has died"]);
     datadir.run(&["stop"]).fails(1, &["no node is running"]);
     assert!(!datadir.file("regtest.ephemeral").exists());
 }

@@ -191,9 +191,20 @@ impl DataDir {
 
     /// Starts a long-running command. Its standard error goes to `test.log`.
     pub fn spawn(&self, words: &[&str]) -> Node {
+        self.spawn_command(&mut self.command(words))
+    }
+
+    /// Like `spawn`, for a command line as in `shell`.
+    #[cfg(target_os = "linux")]
+    pub fn spawn_shell(&self, line: &str) -> Node {
+        let mut shell = self.other_program("sh");
+        shell.env("quarry", env!("CARGO_BIN_EXE_quarry"));
+        self.spawn_command(shell.args(["-c", line]))
+    }
+
+    fn spawn_command(&self, command: &mut Command) -> Node {
         let log = std::fs::File::create(self.file("test.log")).expect("create the log file");
-        let child = self
-            .command(words)
+        let child = command
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(log)
@@ -342,6 +353,20 @@ impl Drop for Node {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+/// Returns the state of a process, such as `T` if it is suspended, or `None` if it does not exist.
+#[cfg(target_os = "linux")]
+pub fn process_state(pid: &str) -> Option<char> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    stat.rsplit_once(") ")?.1.chars().next()
+}
+
+/// Returns true once every thread of a process has exited, so that its files are closed.
+#[cfg(target_os = "linux")]
+pub fn has_exited(pid: &str) -> bool {
+    let threads = || std::fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
+    matches!(process_state(pid), None | Some('Z')) && threads() <= 1
 }
 
 /// Polls `done` until it returns true, and panics after the timeout.

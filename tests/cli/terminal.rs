@@ -43,7 +43,7 @@ fn closing_the_terminal_causes_a_graceful_shutdown() {
     let datadir = DataDir::new();
     let mut terminal = datadir.on_terminal(&format!("exec {UP}"));
     let process = process(&datadir);
-    // This is the banner's last line; the keyboard reader starts after it.
+    // This is the banner's last line.
     wait_for(&datadir, "stops the node");
     terminal.signal("-KILL");
     assert_eq!(terminal.wait(), None);

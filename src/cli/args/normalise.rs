@@ -6,15 +6,16 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use clap::error::ContextValue;
+use clap::error::{ContextValue, ErrorKind};
 use clap::{Arg, Command, Error, ValueHint};
 
+use crate::cli::context::check_utf8;
 use crate::util::input::{clean, escape_controls, expand_home};
 use crate::wallet::wallet_file;
 
-/// Makes `command` and its subcommands clean their variables and expand `~` in their paths.
+/// Makes `command` and its subcommands clean their variables and check their paths.
 pub(super) fn values(command: Command) -> Command {
-    let command = command.mut_args(|arg| with_home_expanded(with_clean_variable(arg)));
+    let command = command.mut_args(|arg| with_checked_path(with_clean_variable(arg)));
     command.mut_subcommands(values)
 }
 
@@ -38,13 +39,17 @@ fn with_clean_variable(arg: Arg) -> Arg {
     }
 }
 
-fn with_home_expanded(arg: Arg) -> Arg {
+/// Expands `~`, and rejects a path that could not be shown in JSON or in a suggested command.
+fn with_checked_path(arg: Arg) -> Arg {
     // clap derives this hint from the type `PathBuf`.
     if arg.get_value_hint() != ValueHint::AnyPath {
         return arg;
     }
-    let expand = |path: PathBuf| expand_home(&path, Path::new(""));
-    arg.value_parser(PathBufValueParser::new().map(expand))
+    let check = |path: PathBuf| {
+        let path = expand_home(&path, Path::new(""));
+        check_utf8(&path).map(|()| path)
+    };
+    arg.value_parser(PathBufValueParser::new().try_map(check))
 }
 
 /// Rewrites `bitcoin-cli`'s spellings of the flags of `rpc`, which clap would take for groups of
@@ -60,14 +65,29 @@ pub(super) fn core_spellings(mut arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
 }
 
+/// Names the first input that is not UTF-8, which clap's error does not. Its value may be a secret.
+fn name_of_non_utf8(arguments: &[OsString], variables: &[(OsString, OsString)]) -> Option<String> {
+    let mut numbered = arguments.iter().enumerate().skip(1);
+    let argument = numbered.find(|(_, word)| word.to_str().is_none());
+    let variable = variables.iter().find(|(_, value)| value.to_str().is_none());
+    let argument = argument.map(|(number, _)| format!("argument {number}"));
+    argument.or(variable.map(|(name, _)| name.display().to_string()))
+}
+
 /// Prints help to standard output, or a usage error to standard error.
 pub(crate) fn print_error(mut error: Error, arguments: &[OsString]) {
-    let variables =
-        env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"QUARRY_"));
-    let mut inputs = arguments
-        .iter()
-        .cloned()
-        .chain(variables.map(|(_, value)| value));
+    let variables: Vec<_> = env::vars_os()
+        .filter(|(name, _)| name.as_encoded_bytes().starts_with(b"QUARRY_"))
+        .collect();
+    if error.kind() == ErrorKind::InvalidUtf8
+        && let Some(name) = name_of_non_utf8(arguments, &variables)
+    {
+        let message =
+            format!("{name} is not valid UTF-8; convert it, or rename the file it names\n");
+        error = Error::raw(ErrorKind::InvalidUtf8, escape_controls(&message));
+    }
+    let values = variables.iter().map(|(_, value)| value);
+    let mut inputs = arguments.iter().chain(values);
     let has_controls = inputs.any(|input| {
         let text = input.to_string_lossy();
         escape_controls(&text) != text

@@ -27,11 +27,20 @@ mod wallet;
 
 use crate::cli::args::{Args, Command, NetworkArgs, NetworkCommand, UpArgs};
 use crate::cli::context::Context;
+use crate::cli::detach::{self, Caller};
 use crate::cli::error::CliResult;
+use crate::cli::term::output::Output;
 
 /// Runs the parsed command.
 pub(super) fn run(args: Args) -> CliResult {
     let Args { global, command } = args;
+    let caller = match detached_process(&command) {
+        Some(what) => match Caller::find() {
+            None => return detach::launch(Output::new(global.json), what),
+            caller => caller,
+        },
+        None => None,
+    };
     let own = match &command {
         Command::Up(args)
         | Command::Network(NetworkArgs {
@@ -50,11 +59,39 @@ pub(super) fn run(args: Args) -> CliResult {
     let context = Context::new(&global, own)?;
     let commands = ["doctor", "reindex", "up"].map(|words| context.command(words));
     let result = match &command {
-        Command::Up(args) => up::run(context, args),
-        Command::Network(args) => network::run(context, args),
-        other => in_context(&context, other),
+        Command::Up(args) => up::run(context, args, caller),
+        Command::Network(args) => network::run(context, args, caller),
+        other => unless_ephemeral_died(&context, other),
     };
     result.map_err(|error| error.with_advice(&commands))
+}
+
+/// If the command has `--detach`, names what it runs in the background.
+fn detached_process(command: &Command) -> Option<&'static str> {
+    match command {
+        Command::Up(args) => args.detach.then_some("node"),
+        Command::Network(args) => match &args.command {
+            None => args.lab.detach.then_some("network"),
+            Some(NetworkCommand::Attach(args)) => args.lab.detach.then_some("network"),
+            Some(_) => None,
+        },
+        _ => None,
+    }
+}
+
+/// Runs a command that would use the network's ephemeral node, and reports it if that node has died.
+fn unless_ephemeral_died(context: &Context, command: &Command) -> CliResult {
+    match command {
+        Command::Stop => return in_context(context, command),
+        Command::Rpc(args) if args.connect.is_some() => return in_context(context, command),
+        // A new node may be about to replace the dead one.
+        Command::Rpc(args) if args.wait.is_some() => {}
+        _ => context.check_ephemeral()?,
+    }
+    in_context(context, command).map_err(|error| match context.check_ephemeral() {
+        Ok(()) => error,
+        Err(death) => error.map_message(|text| format!("{text}\n{death}")),
+    })
 }
 
 fn in_context(context: &Context, command: &Command) -> CliResult {

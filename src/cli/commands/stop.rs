@@ -8,8 +8,7 @@ use serde_json::json;
 
 use crate::cli::backend::{call, running_node};
 use crate::cli::context::Context;
-use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::node::Ephemeral;
+use crate::cli::error::{CliError, CliResult};
 use crate::rpc::NodeFile;
 
 /// How long to wait for the node to exit. The node enforces its own, shorter shutdown timeout.
@@ -17,20 +16,28 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// Interval between checks for the node's exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Stops the node and waits for it. Also deletes the data that a killed ephemeral node left.
+/// Stops the node and waits for it. If an ephemeral node has died, deletes its data and fails.
 pub(super) fn run(context: &Context) -> CliResult {
-    let leftover = context.selected.ephemeral(&context.spec);
-    if !context.is_ephemeral() && leftover.path().exists() {
-        let what = format!("delete {}", leftover.path().display());
-        drop(Ephemeral::create(&leftover).or_fail_to(what)?);
+    let stopped = stop_node(context);
+    if context.selected.ephemeral_death(&context.spec).is_some() {
+        return Err(CliError::Failure(format!(
+            "no node is running for network '{}': {}",
+            context.spec.name,
+            context.clear_ephemeral()?
+        )));
     }
-    let client = running_node(context)?;
-    let (pid, holder) = (client.node().pid, context.network().lock_holder_pid());
-    call(&client, "stop", json!([]))?;
-    wait_for_exit(context, pid, holder)?;
+    let pid = stopped?;
     context
         .out
         .show(|| json!({ "stopped": pid }), || "Stopped.".to_owned())
+}
+
+/// Returns the process ID of the node that it has stopped.
+fn stop_node(context: &Context) -> CliResult<u32> {
+    let client = running_node(context)?;
+    let (pid, holder) = (client.node().pid, context.network().lock_holder_pid());
+    call(&client, "stop", json!([]))?;
+    wait_for_exit(context, pid, holder).map(|()| pid)
 }
 
 /// Waits until the stopping node `pid` has removed `node.json` and released the database, so that a
@@ -43,7 +50,8 @@ pub(super) fn wait_for_exit(context: &Context, pid: u32, holder: Option<u32>) ->
     let has_chain = || holder.is_some() && network.lock_holder_pid() == holder;
     // Deleting its data is the last thing that an ephemeral node does.
     let has_data = || {
-        context.is_ephemeral() && (context.datadir.path().exists() || holder.is_some_and(is_alive))
+        context.is_ephemeral()
+            && (context.selected.runs_ephemeral(&context.spec) || holder.is_some_and(is_alive))
     };
     let start = Instant::now();
     while has_node_file() || has_chain() || has_data() {

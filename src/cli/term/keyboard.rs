@@ -1,144 +1,255 @@
-//! Keyboard input for `up` and `network`: `q` or Ctrl-C starts a graceful shutdown.
+//! Keys and job control for `up` and `network`.
 //!
-//! Reading single keys needs raw mode. The terminal is restored when [`Keyboard`] is dropped or any
-//! thread panics.
+//! Single keys can be read only without the terminal's line editing. The process turns that off
+//! while it is the foreground job, and restores it before it is suspended and when it ends.
 
-use std::panic;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{Builder, JoinHandle, sleep};
-use std::time::{Duration, Instant};
+use std::io::{self, stdin};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{Builder, sleep};
+use std::time::Duration;
 
-use crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
-use crossterm::terminal::{disable_raw_mode, enable_raw_mode};
+use rustix::io::ioctl_fionread;
+use rustix::process::{Signal, getpgrp, getsid, kill_current_process_group};
+use rustix::termios::{
+    LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetpgrp, tcsetattr,
+};
+use signal_hook::consts::{SIGCONT, SIGSTOP, SIGTSTP};
+use signal_hook::flag::register_usize;
+use signal_hook::low_level::raise;
 use tokio_util::sync::CancellationToken;
 
-/// How often the reader thread checks whether it should exit.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How long to wait for the reader thread to exit.
-const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
+use super::screen::Screen;
+use crate::os::signals::is_ignored;
 
-/// Guard that stops the reader thread and leaves raw mode when dropped.
-pub(crate) struct Keyboard {
-    end: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
-}
+/// Interval between checks for keys and signals. The thread never blocks in a read, because the OS
+/// would suspend the process if the job were then moved to the background.
+const POLL_INTERVAL: Duration = Duration::from_millis(40);
+
+const CTRL_C: u8 = 0x03;
+const CTRL_Z: u8 = 0x1a;
+const ESCAPE: u8 = 0x1b;
+const CTRL_BACKSLASH: u8 = 0x1c;
+
+// The values that record the last job control signal. As in the OS, SIGCONT cancels a pending
+// SIGTSTP.
+const NO_SIGNAL: usize = 0;
+const SUSPEND: usize = 1;
+const CONTINUE: usize = 2;
 
 /// Returns false if this process is a background job (`quarry up &`). The OS would suspend a
 /// background job as soon as it changed the terminal mode.
-#[cfg(unix)]
 pub(crate) fn is_foreground() -> bool {
-    let in_front = rustix::termios::tcgetpgrp(std::io::stdin());
     // The call fails if standard input is not our controlling terminal. Job control does not apply
     // then.
-    !in_front.is_ok_and(|group| group != rustix::process::getpgrp())
+    !tcgetpgrp(stdin()).is_ok_and(|group| group != getpgrp())
 }
 
-/// Other platforms have no job control.
-#[cfg(not(unix))]
-pub(crate) const fn is_foreground() -> bool {
-    true
-}
+/// Guard that stops reading keys and restores the terminal when dropped. Keep it until the command
+/// ends, because SIGTSTP has no effect afterwards.
+pub(crate) struct Keyboard(Arc<Terminal>);
 
-/// Starts reading keys. `q` and Ctrl-C cancel `stop`; other characters are passed to `pressed`.
-/// Returns `None` if raw mode is unavailable, in which case Ctrl-C still arrives as SIGINT.
+/// Starts reading keys. `q`, Ctrl-C and Ctrl-\ cancel `stop`, and Ctrl-Z suspends the job. Other
+/// letters are passed to `pressed` in lower case. Returns `None` if the terminal mode cannot be
+/// changed, in which case the control keys still arrive as signals.
 pub(crate) fn watch(
+    screen: &Arc<Screen>,
     stop: CancellationToken,
     pressed: impl Fn(char) + Send + 'static,
 ) -> Option<Keyboard> {
-    restore_on_panic();
-    if let Err(error) = enable_raw_mode() {
+    let start = || -> io::Result<_> {
+        let terminal = Arc::new(Terminal {
+            screen: Arc::clone(screen),
+            last_signal: Arc::default(),
+            mode: Mutex::default(),
+        });
+        let keyboard = Keyboard(Arc::clone(&terminal));
+        terminal.follow_job_control()?;
+        terminal.catch_signals()?;
+        let read = move || terminal.read_keys(&stop, pressed);
+        Builder::new().name("keys".into()).spawn(read)?;
+        Ok(keyboard)
+    };
+    let warn = |error: &io::Error| {
         tracing::warn!(%error, "cannot read the keyboard; use Ctrl-C to stop");
-        return None;
-    }
-    let end = Arc::new(AtomicBool::new(false));
-    let ending = Arc::clone(&end);
-    let thread = Builder::new()
-        .name("keys".into())
-        .spawn(move || read(&ending, &stop, pressed));
-    Some(Keyboard {
-        end,
-        thread: thread.ok(),
-    })
-}
-
-fn read(end: &AtomicBool, stop: &CancellationToken, pressed: impl Fn(char)) {
-    while !end.load(Ordering::Relaxed) {
-        match event::poll(POLL_INTERVAL) {
-            Ok(false) => {}
-            Ok(true) => match event::read() {
-                Ok(event) if stops(&event) => stop.cancel(),
-                Ok(event) => letter(&event).into_iter().for_each(&pressed),
-                Err(_) => return stop.cancel(),
-            },
-            // The terminal has closed, so stop the node that was running in it.
-            Err(_) => return stop.cancel(),
-        }
-    }
-}
-
-fn stops(event: &Event) -> bool {
-    let Event::Key(key) = event else { return false };
-    let control = key.modifiers.contains(KeyModifiers::CONTROL);
-    key.kind == KeyEventKind::Press
-        && match key.code {
-            KeyCode::Char('q' | 'Q') => !control,
-            KeyCode::Char('c' | 'C') => control,
-            _ => false,
-        }
-}
-
-/// Returns the pressed character in lower case, unless a modifier other than Shift is held.
-fn letter(event: &Event) -> Option<char> {
-    let Event::Key(key) = event else { return None };
-    let plain = (key.modifiers - KeyModifiers::SHIFT).is_empty();
-    match key.code {
-        KeyCode::Char(letter) if plain && key.kind == KeyEventKind::Press => {
-            Some(letter.to_ascii_lowercase())
-        }
-        _ => None,
-    }
-}
-
-fn restore_on_panic() {
-    let before = panic::take_hook();
-    panic::set_hook(Box::new(move |info| {
-        // Leave raw mode so that the panic message is readable. A panic stops the node anyway.
-        let _ = disable_raw_mode();
-        before(info);
-    }));
+    };
+    start().inspect_err(warn).ok()
 }
 
 impl Drop for Keyboard {
     fn drop(&mut self) {
-        self.end.store(true, Ordering::Relaxed);
-        // The thread is not joined, because crossterm never returns once the terminal has closed.
-        // Nothing is lost: the thread only reads, and the panic hook has already printed any panic.
-        let begin = Instant::now();
-        let is_reading = || self.thread.as_ref().is_some_and(|it| !it.is_finished());
-        while is_reading() && begin.elapsed() < EXIT_TIMEOUT {
-            sleep(POLL_INTERVAL / 10);
-        }
-        let _ = disable_raw_mode();
+        let mut mode = self.0.mode();
+        mode.restore();
+        mode.has_ended = true;
     }
+}
+
+/// The terminal on standard input.
+struct Terminal {
+    screen: Arc<Screen>,
+    last_signal: Arc<AtomicUsize>,
+    mode: Mutex<Mode>,
+}
+
+impl Terminal {
+    fn mode(&self) -> MutexGuard<'_, Mode> {
+        // The terminal must be restored after a panic too.
+        self.mode.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn catch_signals(&self) -> io::Result<()> {
+        register_usize(SIGCONT, Arc::clone(&self.last_signal), CONTINUE)?;
+        // The session leader's process group has no shell that could continue it, as under `ssh -t`.
+        // The OS discards SIGTSTP there, unless it is caught.
+        if !is_ignored(SIGTSTP) && getsid(None)? != getpgrp() {
+            register_usize(SIGTSTP, Arc::clone(&self.last_signal), SUSPEND)?;
+        }
+        Ok(())
+    }
+
+    /// Suspends the process if it was asked to, and sets the mode if the job has come to the
+    /// foreground. Returns true if keys can be read.
+    fn follow_job_control(&self) -> io::Result<bool> {
+        if self.last_signal.load(Ordering::SeqCst) == SUSPEND {
+            self.give_back(|| {
+                if self.last_signal.swap(NO_SIGNAL, Ordering::SeqCst) == SUSPEND {
+                    // SIGTSTP would only run the handler again.
+                    let _ = raise(SIGSTOP);
+                }
+            });
+        }
+        let mut mode = self.mode();
+        // A shell sets its own mode when SIGSTOP, which cannot be caught, suspends its job.
+        let was_continued = (self.last_signal)
+            .compare_exchange(CONTINUE, NO_SIGNAL, Ordering::SeqCst, Ordering::SeqCst)
+            .is_ok();
+        if mode.has_ended || !is_foreground() {
+            mode.reads_keys = false;
+        } else if was_continued || !mode.reads_keys {
+            mode.read_keys()?;
+            self.screen.line("");
+        }
+        Ok(mode.reads_keys)
+    }
+
+    /// Runs `suspend` with the terminal as the shell expects to find it.
+    fn give_back(&self, suspend: impl FnOnce()) {
+        self.mode().restore();
+        self.screen.without_status(suspend);
+    }
+
+    fn read_keys(&self, stop: &CancellationToken, pressed: impl Fn(char)) {
+        while !self.mode().has_ended {
+            sleep(POLL_INTERVAL);
+            match self.follow_job_control() {
+                Ok(true) => {}
+                Ok(false) => continue,
+                // The terminal of a background job has closed. The shell decides whether to send
+                // SIGHUP, so that a disowned job keeps running.
+                Err(_) => return,
+            }
+            // The terminal has closed, so stop what was running in it.
+            let Ok(typed) = typed() else {
+                return stop.cancel();
+            };
+            for key in keys(&typed) {
+                match key {
+                    Key::Stop => stop.cancel(),
+                    // As the terminal would, this also suspends a script that runs the command.
+                    Key::Suspend => self.give_back(|| {
+                        let _ = kill_current_process_group(Signal::TSTP);
+                    }),
+                    Key::Letter(letter) => pressed(letter),
+                }
+            }
+        }
+    }
+}
+
+/// The terminal's mode.
+#[derive(Default)]
+struct Mode {
+    /// The mode before the first change.
+    usual: Option<Termios>,
+    reads_keys: bool,
+    /// Whether the [`Keyboard`] has been dropped.
+    has_ended: bool,
+}
+
+impl Mode {
+    fn read_keys(&mut self) -> io::Result<()> {
+        let current = tcgetattr(stdin())?;
+        let mut mode = self.usual.get_or_insert(current).clone();
+        mode.local_modes -=
+            LocalModes::ECHO | LocalModes::ICANON | LocalModes::ISIG | LocalModes::IEXTEN;
+        mode.special_codes[SpecialCodeIndex::VMIN] = 1;
+        mode.special_codes[SpecialCodeIndex::VTIME] = 0;
+        tcsetattr(stdin(), OptionalActions::Now, &mode)?;
+        self.reads_keys = true;
+        Ok(())
+    }
+
+    fn restore(&mut self) {
+        if let Some(usual) = &self.usual
+            && self.reads_keys
+            && is_foreground()
+        {
+            // This fails only if the terminal is gone.
+            let _ = tcsetattr(stdin(), OptionalActions::Now, usual);
+        }
+        self.reads_keys = false;
+    }
+}
+
+/// Returns the input that is waiting, if any.
+fn typed() -> io::Result<Vec<u8>> {
+    let mut bytes = [0; 256];
+    let count = match ioctl_fionread(stdin())? {
+        0 => 0,
+        _ => rustix::io::read(stdin(), &mut bytes)?,
+    };
+    Ok(bytes[..count].to_vec())
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Key {
+    Stop,
+    Suspend,
+    Letter(char),
+}
+
+/// Decodes input. Letters after an escape character are skipped, because keys such as the arrows
+/// send sequences that end in a letter.
+fn keys(typed: &[u8]) -> impl Iterator<Item = Key> {
+    let mut is_sequence = false;
+    typed.iter().filter_map(move |byte| {
+        is_sequence |= *byte == ESCAPE;
+        match byte.to_ascii_lowercase() {
+            CTRL_C | CTRL_BACKSLASH => Some(Key::Stop),
+            CTRL_Z => Some(Key::Suspend),
+            _ if is_sequence => None,
+            b'q' => Some(Key::Stop),
+            letter @ b'a'..=b'z' => Some(Key::Letter(letter.into())),
+            _ => None,
+        }
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crossterm::event::KeyEvent;
 
     #[test]
-    fn q_and_ctrl_c_stop_and_nothing_else_does() {
-        let key = |code, modifiers| Event::Key(KeyEvent::new(code, modifiers));
-        assert!(stops(&key(KeyCode::Char('q'), KeyModifiers::NONE)));
-        assert!(stops(&key(KeyCode::Char('c'), KeyModifiers::CONTROL)));
-        assert!(!stops(&key(KeyCode::Char('c'), KeyModifiers::NONE)));
-        assert!(!stops(&key(KeyCode::Enter, KeyModifiers::NONE)));
-        assert!(!stops(&Event::FocusGained));
-        let control_c = key(KeyCode::Char('c'), KeyModifiers::CONTROL);
-        assert_eq!(letter(&control_c), None);
-        let large = key(KeyCode::Char('H'), KeyModifiers::SHIFT);
-        assert_eq!(letter(&large), Some('h'));
+    fn letters_and_control_keys_are_decoded_and_escape_sequences_are_not() {
+        let decode = |typed: &str| Vec::from_iter(keys(typed.as_bytes()));
+        for stop in ["q", "Q", "\x03", "\x1c", "\x1b[C\x03"] {
+            assert_eq!(decode(stop), [Key::Stop], "{stop:?}");
+        }
+        assert_eq!(decode("\x1a"), [Key::Suspend]);
+        assert_eq!(decode("cH"), [Key::Letter('c'), Key::Letter('h')]);
+        // Enter, Ctrl-Q, Right, Home, F2 and Alt-C.
+        for other in ["\n", "\x11", "\x1b[C", "\x1b[H", "\x1bOQ", "\x1bc", "é"] {
+            assert_eq!(decode(other), [], "{other:?}");
+        }
     }
 }

@@ -33,10 +33,19 @@ impl Output {
         json: impl FnOnce() -> Value,
         text: impl FnOnce() -> String,
     ) -> CliResult {
+        self.line(self.format(json, text))
+    }
+
+    /// Returns what [`Self::show`] prints, without the newline.
+    pub(crate) fn format(
+        self,
+        json: impl FnOnce() -> Value,
+        text: impl FnOnce() -> String,
+    ) -> String {
         if self.json {
-            self.json(&json())
+            format!("{:#}", json())
         } else {
-            self.line(text())
+            text()
         }
     }
 
@@ -56,7 +65,8 @@ impl Output {
     /// Prints a line to standard output and flushes it.
     pub(crate) fn line(self, text: impl std::fmt::Display) -> CliResult {
         let mut out = io::stdout().lock();
-        writeln!(out, "{text}")?;
+        // With a single write, a reader such as `head` cannot close the pipe in between.
+        out.write_all(format!("{text}\n").as_bytes())?;
         Ok(out.flush()?)
     }
 

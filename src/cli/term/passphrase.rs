@@ -71,7 +71,7 @@ impl PassphraseSource {
     /// Returns the passphrase from the file or the environment, without prompting.
     pub(crate) fn given(&self) -> CliResult<Option<Secret>> {
         let Some(path) = &self.file else {
-            return Ok(variable(VARIABLE));
+            return variable(VARIABLE);
         };
         if self.line.get().is_none() {
             let _ = self.line.set(first_line(path, "passphrase")?);
@@ -135,11 +135,16 @@ fn first_line(path: &Path, what: &str) -> CliResult<Secret> {
 
 /// Reads a secret from the environment. An empty value counts as unset, because Docker Compose
 /// files often set empty variables.
-fn variable(name: &str) -> Option<Secret> {
-    let text = Zeroizing::new(env::var(name).ok()?);
+fn variable(name: &str) -> CliResult<Option<Secret>> {
+    // The error must not repeat the value.
+    let text = env::var_os(name).unwrap_or_default().into_string();
+    let text =
+        Zeroizing::new(text.map_err(|_| {
+            CliError::Usage(format!("{name} is not valid UTF-8; convert its value"))
+        })?);
     // `$(cat FILE)` keeps the file's byte order mark.
     let text = text.strip_prefix(BOM).unwrap_or(&text);
-    (!text.is_empty()).then(|| Zeroizing::new(text.to_owned()))
+    Ok((!text.is_empty()).then(|| Zeroizing::new(text.to_owned())))
 }
 
 /// Returns the RPC password of `user` from `file`, the environment or a prompt, in that order.
@@ -147,7 +152,7 @@ pub(crate) fn rpc_password(file: Option<&Path>, user: &str) -> CliResult<Secret>
     if let Some(path) = file {
         return first_line(path, "password");
     }
-    if let Some(given) = variable(PASSWORD_VARIABLE) {
+    if let Some(given) = variable(PASSWORD_VARIABLE)? {
         return Ok(given);
     }
     if !io::stdin().is_terminal() {
@@ -168,6 +173,8 @@ pub(crate) fn expect_secret() {
 pub(crate) fn discard_typed_secrets() {
     #[cfg(unix)]
     if EXPECTS_SECRET.load(Ordering::Relaxed) && super::keyboard::is_foreground() {
+        // A signal may have ended the command while another thread was at a prompt.
+        let _ = crossterm::terminal::disable_raw_mode();
         // This fails only without a terminal.
         let _ = rustix::termios::tcflush(io::stdin(), rustix::termios::QueueSelector::IFlush);
     }

@@ -7,6 +7,8 @@ use crossterm::cursor::{MoveToColumn, MoveUp};
 use crossterm::queue;
 use crossterm::terminal::{self, Clear, ClearType};
 
+use super::keyboard::is_foreground;
+
 /// Columns and rows to assume if the terminal does not report its size.
 const DEFAULT_SIZE: (usize, usize) = (80, 24);
 
@@ -50,12 +52,26 @@ impl Screen {
             let _ = status.draw_below("");
         }
     }
+
+    /// Erases the status, and keeps other threads from drawing until `work` returns.
+    pub(super) fn without_status(&self, work: impl FnOnce()) {
+        let mut status = self.status();
+        let text = status.text.take();
+        let _ = status.draw_below("");
+        status.text = text;
+        work();
+    }
 }
 
 impl Status {
     /// Erases the status, prints `above` in its place, and redraws the status below it.
     fn draw_below(&mut self, above: &str) -> io::Result<()> {
         let mut out = io::stdout().lock();
+        // The last rows of a background job's terminal belong to the shell.
+        if !is_foreground() {
+            self.height = 0;
+            return above.lines().try_for_each(|line| writeln!(out, "{line}"));
+        }
         queue!(out, MoveToColumn(0))?;
         // Terminals treat `MoveUp(0)` as `MoveUp(1)`.
         if self.height > 1 {
@@ -63,7 +79,7 @@ impl Status {
         }
         queue!(out, Clear(ClearType::FromCursorDown))?;
         for line in above.lines() {
-            // In raw mode a line feed does not return to the first column.
+            // During a prompt, a line feed does not return to the first column.
             write!(out, "{line}\r\n")?;
         }
         let shown = self.text.as_deref().map(|text| truncate(text, size()));

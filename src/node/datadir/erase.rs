@@ -79,7 +79,8 @@ fn erase_network(network: &NetworkDir, extra: &[&str]) -> io::Result<()> {
     Ok(())
 }
 
-fn is_directory(path: &Path) -> bool {
+/// Returns true for a directory, and false for a link to one.
+pub(super) fn is_directory(path: &Path) -> bool {
     path.symlink_metadata().is_ok_and(|found| found.is_dir())
 }
 

@@ -6,7 +6,8 @@
 //! wallet.json             default wallet, shared by all networks
 //! wallets/                named wallets
 //! startup-wallets.json    named wallets to load at startup
-//! <network>.ephemeral/    data directory of a running `up --ephemeral`
+//! <network>.ephemeral/    data directory of `up --ephemeral`, until it stops normally
+//! <network>.ephemeral.log log of the last ephemeral node that failed
 //! <network>/db            chain database; `reindex` lists its temporary siblings
 //! <network>/snapshots     named snapshots
 //! <network>/.cookie       RPC credentials, regenerated at each start

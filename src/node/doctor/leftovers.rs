@@ -4,8 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::{Diagnosis, shell_word};
-use crate::node::datadir::NetworkDir;
+use crate::consensus::ChainSpec;
 use crate::node::datadir::reindex::{BACKUP_PREFIX, dir_size};
+use crate::node::datadir::{DataDir, NetworkDir};
 use crate::os::files::is_temp_path;
 use crate::wallet::wallets_dir;
 
@@ -17,6 +18,19 @@ const FORMER_ENDING: &str = ".json.tmp";
 pub(super) fn check_datadir(found: &mut Diagnosis, path: &Path) {
     unfinished_files(found, path);
     unfinished_files(found, &wallets_dir(path));
+}
+
+/// Reports an ephemeral node of network `spec` that has died.
+pub(super) fn check_ephemeral(
+    found: &mut Diagnosis,
+    dir: &DataDir,
+    spec: &ChainSpec,
+    quarry: &dyn Fn(&str) -> String,
+) {
+    if let Some(death) = dir.ephemeral_death(spec) {
+        let why = "commands for this network fail until its data is deleted";
+        found.problem(death, why, Some(quarry("stop")));
+    }
 }
 
 /// Checks a network directory for temporary files and extra databases.
@@ -78,8 +92,6 @@ fn leftover_databases(found: &mut Diagnosis, dir: &NetworkDir) {
 mod tests {
     use super::super::diagnose;
     use super::*;
-    use crate::consensus::ChainSpec;
-    use crate::node::datadir::DataDir;
     use crate::os::files::unfinished;
 
     #[test]

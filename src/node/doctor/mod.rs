@@ -146,6 +146,7 @@ pub fn diagnose(
     leftovers::check_datadir(&mut found, path);
     match chain {
         Ok(spec) => {
+            leftovers::check_ephemeral(&mut found, dir, &spec, quarry);
             let network = dir.network(&spec);
             if choice.is_none() && !network.path().exists() {
                 chain_spec::forgotten(&mut found, dir, quarry);

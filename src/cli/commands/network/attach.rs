@@ -7,6 +7,7 @@ use super::start::{self, Nodes};
 use crate::cli::args::NetworkArgs;
 use crate::cli::args::network::{AttachArgs, Credentials, LabArgs};
 use crate::cli::context::Context;
+use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::passphrase::rpc_password;
 use crate::consensus::{ChainSpec, Retarget};
@@ -18,7 +19,12 @@ const TOKEN_VARIABLE: &str = "QUARRY_DASHBOARD_TOKEN";
 /// How long `--detach` looks for the nodes. In the foreground there is no limit.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) fn run(context: &Context, network: &NetworkArgs, args: &AttachArgs) -> CliResult {
+pub(super) fn run(
+    context: &Context,
+    network: &NetworkArgs,
+    args: &AttachArgs,
+    caller: Option<Caller>,
+) -> CliResult {
     // A variable sets the dashboard's address or host names on both sides of the word.
     let unused = LabArgs {
         dashboard_listen: network
@@ -66,6 +72,7 @@ pub(super) fn run(context: &Context, network: &NetworkArgs, args: &AttachArgs) -
         plan,
         scenario,
         Nodes::Attached(attachment, token),
+        caller,
     )
 }
 
@@ -78,15 +85,10 @@ pub(super) fn for_scenario(targets: &[Target], credentials: &Credentials) -> Cli
             "attached nodes need --user or QUARRY_RPC_USER; create credentials with `quarry rpc-auth USER`",
         ));
     };
-    // The background process gets the password from its parent, which may have read a pipe.
-    let file = credentials
-        .password_file
-        .as_deref()
-        .filter(|_| !start::is_detached());
     Ok(Attachment {
         targets: targets.to_vec(),
         user: user.clone(),
-        password: rpc_password(file, user)?,
+        password: rpc_password(credentials.password_file.as_deref(), user)?,
         timeout: Some(TIMEOUT),
         is_scenario: true,
         paces_miners: true,

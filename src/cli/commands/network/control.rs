@@ -20,7 +20,7 @@ use crate::lab::status::Status;
 use crate::lab::values::NodeRef;
 use crate::lab::{Action, LabError};
 
-/// How long `down` waits for the lab to exit. The lab kills its nodes sooner.
+/// How long `down` and `restart` wait for the lab to exit. The lab kills its nodes sooner.
 const DOWN_TIMEOUT: Duration = Duration::from_secs(90);
 
 pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
@@ -36,7 +36,8 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
     }
     let remote = remote.map_err(explain)?;
     let Some(action) = action(command) else {
-        return print_status(context, &remote, &remote.status().map_err(explain)?);
+        let status = remote.status().map_err(explain)?;
+        return context.out.line(format_status(context, &remote, &status));
     };
     let outcome = remote.apply(&action).map_err(explain)?;
     if action == (Action::Down {}) {
@@ -99,8 +100,8 @@ fn action(command: &NetworkCommand) -> Option<Action> {
     })
 }
 
-/// Prints the table of the nodes and the dashboard's URL.
-pub(super) fn print_status(context: &Context, remote: &Remote, status: &Status) -> CliResult {
+/// Formats the table of the nodes and the dashboard's URL.
+pub(super) fn format_status(context: &Context, remote: &Remote, status: &Status) -> String {
     let json = || {
         let mut json = json!(status);
         json["control_url"] = remote.control_url().into();
@@ -113,19 +114,28 @@ pub(super) fn print_status(context: &Context, remote: &Remote, status: &Status) 
         let (url, share) = (remote.control_url(), share.unwrap_or_default());
         format!("{nodes}\n{summary}\nDashboard: {url}{share}")
     };
-    context.out.show(json, text)
+    context.out.format(json, text)
 }
 
 /// Waits for the lab that replaces a restarted one. The old one accepts no more requests.
 fn wait_until_ready(context: &Context, remote: &Remote) -> CliResult {
+    let mut last_response = Instant::now();
     // The lab exits if its nodes miss their timeouts, which ends this loop.
-    while !remote.status().is_ok_and(|status| status.ready) {
-        if !context.lab().is_locked().unwrap_or(false) {
+    loop {
+        match remote.status() {
+            Ok(status) if status.ready => return Ok(()),
+            Ok(_) => last_response = Instant::now(),
+            Err(error) if last_response.elapsed() > DOWN_TIMEOUT => {
+                return Err(error).or_fail_to("wait for the network to restart");
+            }
+            Err(_) => {}
+        }
+        let is_locked = context.lab().is_locked();
+        if !is_locked.or_fail_to("wait for the network to restart")? {
             return Err(CliError::failure(LabError::Stopping));
         }
         sleep(Duration::from_millis(50));
     }
-    Ok(())
 }
 
 fn wait_for_exit(context: &Context) -> CliResult {

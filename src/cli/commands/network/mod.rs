@@ -10,14 +10,15 @@ mod view;
 use super::up;
 use crate::cli::args::{NetworkArgs, NetworkCommand};
 use crate::cli::context::Context;
+use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult};
 use crate::lab::LabError;
 
 /// Runs a `network` subcommand or, without one, runs the network until it is stopped.
-pub(super) fn run(context: Context, args: &NetworkArgs) -> CliResult {
+pub(super) fn run(context: Context, args: &NetworkArgs, caller: Option<Caller>) -> CliResult {
     match &args.command {
-        None => start::run(&context, args),
-        Some(NetworkCommand::Attach(own)) => attach::run(&context, args, own),
+        None => start::run(&context, args, caller),
+        Some(NetworkCommand::Attach(own)) => attach::run(&context, args, own, caller),
         Some(NetworkCommand::Node(_)) => up::run_as_child(context),
         Some(NetworkCommand::Run(args)) => scenario::run(context, args),
         Some(NetworkCommand::Scenarios { name }) => scenario::list(&context, name.as_deref()),

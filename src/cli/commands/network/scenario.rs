@@ -9,9 +9,9 @@ use tokio::task::spawn_blocking;
 
 use super::attach;
 use crate::cli::args::network::RunArgs;
-use crate::cli::commands::up;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::foreground::run_until_stopped;
 use crate::cli::term::output::Output;
 use crate::lab::attach::Lease;
 use crate::lab::report::run::Status;
@@ -49,7 +49,7 @@ pub(super) fn run(context: Context, args: &RunArgs) -> CliResult {
     };
     context.start_logs()?;
     let out = context.out;
-    up::run_until_stopped(|stop| async move {
+    run_until_stopped(|stop| async move {
         let settings = Settings {
             out: args.out.clone(),
             overwrite: args.overwrite,

@@ -1,14 +1,14 @@
 //! Starts a network from the flags of `network`, in the foreground or in the background.
 
-use std::env;
 use std::fs::File;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::thread::{self, sleep};
+use std::thread;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
+use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
@@ -16,9 +16,10 @@ use super::view::View;
 use super::{control, explain};
 use crate::cli::args::NetworkArgs;
 use crate::cli::args::network::LabArgs;
-use crate::cli::commands::up;
 use crate::cli::context::Context;
+use crate::cli::detach::{self, Caller, WaitingCaller};
 use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::foreground::{run_until_stopped, start_output};
 use crate::cli::term::keyboard;
 use crate::cli::term::screen::Screen;
 use crate::consensus::ChainSpec;
@@ -29,8 +30,9 @@ use crate::lab::layout::LinkShape;
 use crate::lab::plan::{self, ChainParameters, NodePlan, Plan};
 use crate::lab::remote::Remote;
 use crate::lab::scenario::Scenario;
+use crate::lab::status::Status;
 use crate::lab::topology::Topology;
-use crate::lab::{Action, Controller, LabError, Options, fatal_error};
+use crate::lab::{Action, Controller, LabError, Options};
 use crate::os::files::{Readers, write_atomic};
 use crate::util::format;
 use crate::util::input::clean;
@@ -44,8 +46,8 @@ const DEFAULT_TRAFFIC: f64 = 1.0;
 const MAX_MATURITY_FOR_DEFAULT_TRAFFIC: u32 = 10;
 /// Minimum time between two updates of the table.
 const REFRESH: Duration = Duration::from_millis(50);
-/// Set for the background process of `--detach`, which gets the same arguments.
-const DETACHED: &str = "QUARRY_NETWORK_DETACHED";
+/// Keys that may wait to be handled. Further ones are dropped.
+const MAX_WAITING_KEYS: usize = 16;
 
 /// Where the nodes of a network come from.
 pub(super) enum Nodes {
@@ -55,7 +57,7 @@ pub(super) enum Nodes {
     Attached(Attachment, Option<String>),
 }
 
-pub(super) fn run(context: &Context, args: &NetworkArgs) -> CliResult {
+pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>) -> CliResult {
     let flags = &args.lab;
     if flags.scenario.is_some() && context.settings.chain.is_some() {
         return Err(CliError::usage(
@@ -74,26 +76,20 @@ pub(super) fn run(context: &Context, args: &NetworkArgs) -> CliResult {
         plan,
         scenario,
         Nodes::Started { fresh: args.fresh },
+        caller,
     )
 }
 
-/// Runs a lab in the background, or until it is stopped.
+/// Runs a lab until it is stopped.
 pub(super) fn launch(
     context: &Context,
     args: &LabArgs,
     plan: Plan,
     scenario: Option<Scenario>,
     nodes: Nodes,
+    caller: Option<Caller>,
 ) -> CliResult {
-    if args.detach && !is_detached() {
-        return detach(context, args, &plan, &nodes);
-    }
-    up::run_until_stopped(|stop| run_in_foreground(context, args, plan, scenario, nodes, stop))
-}
-
-/// Returns true in the background process of `--detach`.
-pub(super) fn is_detached() -> bool {
-    env::var_os(DETACHED).is_some()
+    run_until_stopped(|stop| run_lab(context, args, plan, scenario, nodes, caller, stop))
 }
 
 pub(super) fn scenario(args: &LabArgs) -> CliResult<Option<Scenario>> {
@@ -163,16 +159,25 @@ pub(super) fn plan_on(chain: ChainSpec, args: &LabArgs, default_nodes: usize) ->
     })
 }
 
-async fn run_in_foreground(
+/// Whom a lab reports to and takes keys from, also across the restarts of a lesson.
+struct User<'a> {
+    screen: Option<&'a Screen>,
+    keys: mpsc::Receiver<char>,
+    /// The caller of `--detach`, until the network is ready.
+    caller: Option<WaitingCaller>,
+}
+
+async fn run_lab(
     context: &Context,
     args: &LabArgs,
     plan: Plan,
     scenario: Option<Scenario>,
     nodes: Nodes,
+    caller: Option<Caller>,
     stop: CancellationToken,
 ) -> CliResult {
     let explain = |error| explain(context, error);
-    let screen = up::screen(context)?;
+    let screen = start_output(context, caller.is_some())?;
     if let Some(name) = context.named_wallet() {
         let why = "each node uses its own default wallet";
         context
@@ -205,6 +210,20 @@ async fn run_in_foreground(
         ),
     };
     let mut controller = controller.map_err(explain)?;
+    // The lab is locked by now, so no other one is writing to the log.
+    let caller = caller.map(|caller| caller.leave(&create_log(context)?));
+    let (pressed, keys) = mpsc::channel(MAX_WAITING_KEYS);
+    let _keys = screen.as_ref().and_then(|screen| {
+        keyboard::watch(screen, stop.clone(), move |key| {
+            let _ = pressed.try_send(key);
+        })
+    });
+    let screen = screen.as_deref();
+    let mut user = User {
+        screen,
+        keys,
+        caller: caller.transpose()?,
+    };
     let serve = |controller: &Arc<Controller>, token| {
         let hosts = args.allow_host.iter().map(|name| clean(name).to_owned());
         let access = Access {
@@ -218,11 +237,18 @@ async fn run_in_foreground(
     let mut dashboard = serve(&controller, token)?;
     let remote = dashboard.remote.clone();
     if args.open && !args.detach {
-        open_browser(context, &remote);
+        open_browser(&remote, |text| context.out.note(text));
     }
-    let screen = screen.as_deref();
     loop {
-        let result = supervise(context, &controller, scenario.clone(), &remote, screen).await;
+        let result = supervise(
+            context,
+            args,
+            &controller,
+            scenario.clone(),
+            &remote,
+            &mut user,
+        )
+        .await;
         if let Some(screen) = screen {
             screen.set_status("Stopping…".to_owned());
         }
@@ -256,14 +282,13 @@ async fn run_in_foreground(
 /// Brings the lab up and displays it, until it is stopped or all of its nodes have exited.
 async fn supervise(
     context: &Context,
+    args: &LabArgs,
     controller: &Arc<Controller>,
     scenario: Option<Scenario>,
     remote: &Remote,
-    screen: Option<&Screen>,
+    user: &mut User<'_>,
 ) -> CliResult {
     let stop = controller.stop_token();
-    let keyed = Arc::clone(controller);
-    let _keys = screen.and_then(|_| keyboard::watch(stop.clone(), move |key| press(&keyed, key)));
     let starting = Arc::clone(controller);
     let mut work = spawn_blocking(move || {
         starting.bring_up()?;
@@ -273,7 +298,7 @@ async fn supervise(
         Ok::<_, LabError>(())
     });
     let mut is_working = true;
-    let mut view = View::new(context, screen, controller, remote);
+    let mut view = View::new(context, user.screen, controller, remote);
     let mut reader = controller.log().subscribe();
     loop {
         tokio::select! {
@@ -283,8 +308,12 @@ async fn supervise(
                 is_working = false;
                 result.or_fail_to("start the network")?.or_fail()?;
             }
+            Some(key) = user.keys.recv() => press(controller, key),
             records = reader.batch(Duration::from_secs(1)) => {
                 view.show(&records)?;
+                if let Some(caller) = user.caller.take_if(|_| status(controller, remote).ready) {
+                    announce(context, args, controller, remote, caller)?;
+                }
                 if let Some(result) = controller.has_ended().filter(|_| records.is_empty() && !is_working) {
                     return result.or_fail();
                 }
@@ -315,67 +344,47 @@ fn press(controller: &Arc<Controller>, key: char) {
     });
 }
 
-/// Runs the same command in the background, and waits until its network is ready.
-fn detach(context: &Context, args: &LabArgs, plan: &Plan, nodes: &Nodes) -> CliResult {
-    let lab = context.lab();
-    // Check first, because the running network is writing to the log.
-    if matches!(
-        lab.find(None),
-        Ok(_) | Err(LabError::Remote(_) | LabError::Timeout(_))
-    ) {
-        return Err(explain(
-            context,
-            LabError::AlreadyRunning(context.datadir.path().to_owned()),
-        ));
-    }
-    lab.claim().map_err(|error| explain(context, error))?;
-    let path = lab.log_file();
+/// Creates the empty log of a detached lab.
+fn create_log(context: &Context) -> CliResult<File> {
+    let path = context.lab().log_file();
     // Only the user may read the log, because it can hold the token.
-    let log = write_atomic(&path, b"", Readers::Owner)
+    write_atomic(&path, b"", Readers::Owner)
         .and_then(|()| File::options().append(true).open(&path))
-        .or_fail_to(format_args!("write {}", path.display()))?;
-    let mut command = Command::new(env::current_exe().or_fail_to("find the quarry executable")?);
-    if let Nodes::Attached(attachment, _) = nodes {
-        command.env("QUARRY_RPC_PASSWORD", attachment.password.as_str());
-    }
-    let mut child = command
-        .args(env::args_os().skip(1).filter(|word| word != "--json"))
-        .env(DETACHED, "1")
-        .process_group(0)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(log)
-        .spawn()
-        .or_fail_to("start the network in the background")?;
-    // The background process exits if its nodes miss their timeouts, which ends this loop.
-    loop {
-        if let Some(status) = child.try_wait().or_fail_to("wait for the network")? {
-            let reason = fatal_error(&path).unwrap_or_else(|| {
-                format!("the network exited with {status}; see {}", path.display())
-            });
-            return Err(CliError::Failure(reason));
-        }
-        if let Ok(remote) = lab.find(None)
-            && remote.pid == child.id()
-            && let Some(status) = remote.status().ok().filter(|status| status.ready)
-        {
-            if args.open {
-                open_browser(context, &remote);
-            }
-            let added = status.nodes.len().saturating_sub(plan.nodes.len());
-            if added > 0 && !status.attached {
-                let added = format::count(added, "node");
-                context.out.note(format_args!(
-                    "note: the network includes {added} that `network add` created earlier; --fresh starts without"
-                ));
-            }
-            return control::print_status(context, &remote, &status);
-        }
-        sleep(REFRESH);
-    }
+        .or_fail_to(format_args!("write {}", path.display()))
 }
 
-fn open_browser(context: &Context, remote: &Remote) {
+fn status(controller: &Controller, remote: &Remote) -> Status {
+    Status::of(controller, remote.url.clone())
+}
+
+/// Tells the caller of `--detach` that the network is ready.
+fn announce(
+    context: &Context,
+    args: &LabArgs,
+    controller: &Controller,
+    remote: &Remote,
+    caller: WaitingCaller,
+) -> CliResult {
+    let note = |text: &str| {
+        if !context.out.is_json() {
+            caller.note(text);
+        }
+    };
+    if args.open {
+        open_browser(remote, note);
+    }
+    let status = status(controller, remote);
+    let added = (status.nodes.len()).saturating_sub(controller.plan().nodes.len());
+    if added > 0 && !status.attached {
+        let added = format::count(added, "node");
+        note(&format!(
+            "note: the network includes {added} that `network add` created earlier; --fresh starts without"
+        ));
+    }
+    caller.release(&control::format_status(context, remote, &status))
+}
+
+fn open_browser(remote: &Remote, note: impl Fn(&str)) {
     let program = if cfg!(target_os = "macos") {
         "open"
     } else {
@@ -384,6 +393,7 @@ fn open_browser(context: &Context, remote: &Remote) {
     let mut command = Command::new(program);
     command
         .arg(remote.control_url())
+        .env_remove(detach::MARK)
         .process_group(0)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
@@ -391,7 +401,7 @@ fn open_browser(context: &Context, remote: &Remote) {
     match command.spawn() {
         // The program may run as long as the browser does.
         Ok(mut child) => drop(thread::spawn(move || child.wait())),
-        Err(error) => context.out.note(format_args!(
+        Err(error) => note(&format!(
             "note: cannot open a browser with {program}: {error}"
         )),
     }

@@ -25,6 +25,7 @@ pub(super) struct Summary {
     cpu_share: f64,
     p2p: String,
     rpc: String,
+    cookie: PathBuf,
     explorer: String,
     esplora: String,
     stratum: Option<String>,
@@ -89,6 +90,7 @@ impl Summary {
             cpu_share: config.cpu_share.get(),
             p2p: endpoints.p2p.to_string(),
             rpc: endpoints.rpc.to_string(),
+            cookie: context.network().cookie_file(),
             explorer: format!("http://{explorer}/"),
             esplora: format!("http://{explorer}/api"),
             stratum: endpoints.stratum.map(|at| at.to_string()),
@@ -174,6 +176,7 @@ impl Summary {
             ("mining", mining),
             ("P2P", format!("{} (tcp)", self.p2p)),
             ("RPC", self.rpc.clone()),
+            ("RPC cookie", self.cookie.display().to_string()),
             ("explorer", self.explorer.clone()),
             ("Esplora API", self.esplora.clone()),
         ];

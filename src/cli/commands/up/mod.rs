@@ -3,72 +3,71 @@
 
 mod accounts;
 mod banner;
-mod detach;
 mod status_line;
 
 use std::fs::File;
-use std::io::{self, IsTerminal};
+use std::io;
+use std::path;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use serde_json::json;
-use tokio::runtime::{Builder, Runtime};
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio_util::sync::CancellationToken;
-use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 use crate::cli::args::UpArgs;
 use crate::cli::backend::other_network_hint;
 use crate::cli::context::Context;
+use crate::cli::detach::{Caller, WaitingCaller};
 use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::foreground::{run_until_stopped, start_output};
 use crate::cli::term::keyboard;
-use crate::cli::term::screen::{LogWriter, Screen};
+use crate::cli::term::screen::Screen;
 use crate::cli::wallet_access;
 use crate::consensus::ChainSpec;
 use crate::node::{
-    self, Ephemeral, Handover, Node, NodeConfig, RunningNode, StartError, StratumSettings,
+    Ephemeral, Handover, Node, NodeConfig, RunningNode, StartError, StratumSettings,
 };
 use crate::primitives::PubkeyHash;
 use crate::rpc::{Client, RpcUser};
 use accounts::Accounts;
 use banner::Summary;
 
-/// Maximum number of tokio worker threads. Few are needed, because mining and validation have their
-/// own threads.
-const MAX_WORKERS: usize = 4;
-
 /// How long the banner waits for libp2p to report the node's listen addresses.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Shutdown timeout of the tokio runtime, after the node has stopped.
-const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// Where a node reports.
-enum Report {
-    /// A banner and a status line on the terminal.
-    Screen(Arc<Screen>),
-    /// The log on standard error.
-    Log,
-    /// A summary for the caller of `up --detach`, and then this log file.
-    Detached(Arc<File>),
+/// Where a node reports its start.
+#[derive(Default)]
+struct Report {
+    /// The terminal, for a banner and a status line.
+    screen: Option<Arc<Screen>>,
+    /// The caller of `up --detach`, until it has the summary.
+    caller: Option<WaitingCaller>,
+    /// Whether the user has been told that the node is running.
+    is_announced: bool,
 }
 
-/// Runs a node until it is stopped or fails, or with `--detach` starts one.
-pub(super) fn run(context: Context, args: &UpArgs) -> CliResult {
+/// Runs a node until it is stopped or fails.
+pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -> CliResult {
     check_regtest_flags(&context)?;
-    if args.detach && !detach::is_background() {
-        return detach::launch(&context);
+    if !args.ephemeral {
+        leave_ephemeral(&mut context)?;
     }
     // Declared here, so that the data is deleted only after the runtime has shut down.
     let mut ephemeral = None;
-    run_until_stopped(|stop| async {
+    let mut report = Report::default();
+    let result = run_until_stopped(|stop| async {
         if args.ephemeral {
             ephemeral = Some(create_ephemeral(&context)?);
             accounts::create_wallet(&context)?;
         }
-        start_and_run(Arc::new(context), args.detach, stop).await
-    })
+        start_and_run(Arc::new(context), caller, &mut report, stop).await
+    });
+    match ephemeral {
+        Some(ephemeral) => end_ephemeral(ephemeral, result, report.is_announced),
+        None => result,
+    }
 }
 
 fn check_regtest_flags(context: &Context) -> CliResult {
@@ -92,16 +91,54 @@ fn create_ephemeral(context: &Context) -> CliResult<Ephemeral> {
         )));
     }
     let what = format!("use the directory {}", context.datadir.path().display());
-    Ephemeral::create(&context.datadir).or_fail_to(what)
+    Ephemeral::create(&context.selected, &context.spec).or_fail_to(what)
+}
+
+/// Deletes the data of an ephemeral node, unless it has failed while a script may rely on it.
+fn end_ephemeral(ephemeral: Ephemeral, result: CliResult, is_announced: bool) -> CliResult {
+    let result = match result {
+        Err(error) if is_announced => {
+            ephemeral.mark_failed(&error.to_string());
+            return Err(error);
+        }
+        Ok(()) | Err(CliError::PipeClosed) => result,
+        Err(error) => Err(match ephemeral.keep_log() {
+            Some(log) => {
+                error.map_message(|text| format!("{text}\nsee the log, {}", log.display()))
+            }
+            None => error,
+        }),
+    };
+    result.and(ephemeral.delete().or_fail_to("delete the ephemeral data"))
+}
+
+/// Selects the stored data, and deletes what a dead ephemeral node has left.
+fn leave_ephemeral(context: &mut Context) -> CliResult {
+    if context.is_ephemeral() {
+        let cleared = context.clear_ephemeral().map_err(|error| {
+            if context.selected.runs_ephemeral(&context.spec) {
+                CliError::Failure(format!(
+                    "{} is in use by a running node, which is ephemeral: stop it with `{}`, or choose another --datadir",
+                    context.selected.path().display(),
+                    context.command("stop")
+                ))
+            } else {
+                error
+            }
+        })?;
+        context.out.note(format_args!("note: {cleared}"));
+    }
+    context.use_stored_data()
 }
 
 /// Like [`run`], but also stops the node when standard input closes. The supervisor holds the other
 /// end of that pipe, so the node cannot outlive it, even if the supervisor is killed.
-pub(super) fn run_as_child(context: Context) -> CliResult {
+pub(super) fn run_as_child(mut context: Context) -> CliResult {
     check_regtest_flags(&context)?;
+    leave_ephemeral(&mut context)?;
     run_until_stopped(|stop| async move {
         stop_with_input(stop.clone()).or_fail_to("watch standard input")?;
-        start_and_run(Arc::new(context), false, stop).await
+        start_and_run(Arc::new(context), None, &mut Report::default(), stop).await
     })
 }
 
@@ -118,25 +155,10 @@ fn stop_with_input(stop: CancellationToken) -> io::Result<()> {
         .map(drop)
 }
 
-/// Runs `work` on a new tokio runtime. Signal handlers that cancel its token are installed before
-/// `work` starts.
-pub(super) fn run_until_stopped<W: Future<Output = CliResult>>(
-    work: impl FnOnce(CancellationToken) -> W,
-) -> CliResult {
-    let runtime = runtime()?;
-    let stop = CancellationToken::new();
-    let result = runtime.block_on(async {
-        node::stop_on_signals(stop.clone()).or_fail_to("install signal handlers")?;
-        work(stop).await
-    });
-    // A blocking DNS lookup for a peer may still be in progress; do not wait for it.
-    runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
-    result
-}
-
 async fn start_and_run(
     context: Arc<Context>,
-    detached: bool,
+    caller: Option<Caller>,
+    report: &mut Report,
     stop: CancellationToken,
 ) -> CliResult {
     // If another network's node is running here and --chain was omitted, the user probably forgot
@@ -149,18 +171,7 @@ async fn start_and_run(
             context.spec.name
         )));
     }
-    let report = if detached {
-        let log = Arc::new(detach::open_log(&context)?);
-        init_logs(
-            &context,
-            "info",
-            false,
-            BoxMakeWriter::new(Arc::clone(&log)),
-        )?;
-        Report::Detached(log)
-    } else {
-        screen(&context)?.map_or(Report::Log, Report::Screen)
-    };
+    report.screen = start_output(&context, caller.is_some())?;
     let config = {
         let context = Arc::clone(&context);
         // This blocks: it may prompt for a passphrase and derive keys.
@@ -170,10 +181,14 @@ async fn start_and_run(
             () = stop.cancelled() => return Ok(()),
         }
     };
+    if let Some(caller) = caller {
+        report.caller = Some(caller.leave(&open_log(&context)?)?);
+    }
+    let screen = report.screen.as_ref();
+    let _keys = screen.and_then(|screen| keyboard::watch(screen, stop.clone(), |_| {}));
     // The node starts again after each restore of a snapshot.
     let mut handover = None;
     loop {
-        let is_first = handover.is_none();
         let node = match Node::start_with(
             config.clone(),
             &context.extended,
@@ -186,56 +201,21 @@ async fn start_and_run(
             Err(StartError::Stopped) => return Ok(()),
             Err(error) => return Err(error).or_fail(),
         };
-        handover = run_node(&context, &config, node, &report, is_first).await?;
+        handover = run_node(&context, &config, node, report).await?;
         if handover.is_none() || stop.is_cancelled() {
             return Ok(());
         }
     }
 }
 
-fn runtime() -> CliResult<Runtime> {
-    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get);
-    Builder::new_multi_thread()
-        .worker_threads(cores.clamp(1, MAX_WORKERS))
-        .enable_all()
-        .build()
-        .or_fail_to("start the async runtime")
-}
-
-/// Initializes logging. Returns the screen if the command runs interactively: in the foreground of
-/// a terminal and without `--json`.
-pub(super) fn screen(context: &Context) -> CliResult<Option<Arc<Screen>>> {
-    let on_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
-    let interactive = !context.out.is_json() && on_terminal && keyboard::is_foreground();
-    let screen = interactive.then(|| Arc::new(Screen::default()));
-    start_logs(context, screen.as_ref())?;
-    Ok(screen)
-}
-
-/// On a terminal, logs only warnings by default, and omits reorgs because they get a highlighted
-/// line of their own. Otherwise logs at `info`.
-fn start_logs(context: &Context, screen: Option<&Arc<Screen>>) -> CliResult {
-    let colours = io::stderr().is_terminal();
-    match screen.filter(|_| colours) {
-        Some(screen) => {
-            let screen = Arc::clone(screen);
-            let writer = BoxMakeWriter::new(move || LogWriter::new(Arc::clone(&screen)));
-            init_logs(context, "warn,reorg=off", colours, writer)
-        }
-        None => init_logs(context, "info", colours, BoxMakeWriter::new(io::stderr)),
-    }
-}
-
-fn init_logs(
-    context: &Context,
-    default_level: &str,
-    colours: bool,
-    writer: BoxMakeWriter,
-) -> CliResult {
-    let settings = &context.settings;
-    let level = settings.log_level.as_deref().unwrap_or(default_level);
-    let format = settings.log_format.unwrap_or_default();
-    node::init_telemetry(level, format, colours, writer).or_bad("--log-level")
+/// Opens the log of a detached node for appending.
+fn open_log(context: &Context) -> CliResult<File> {
+    let network = context.network();
+    let path = network.log_file();
+    let opened = network
+        .create()
+        .and_then(|()| File::options().create(true).append(true).open(&path));
+    opened.or_fail_to(format!("open the log {}", path.display()))
 }
 
 pub(super) fn config(context: &Context) -> CliResult<NodeConfig> {
@@ -249,6 +229,8 @@ pub(super) fn config(context: &Context) -> CliResult<NodeConfig> {
             payout: mine_to.or(mining_address(context)?),
         }),
     };
+    // A detached node leaves its working directory.
+    let network_key_file = settings.network_key_file.map(path::absolute).transpose();
     Ok(NodeConfig {
         folder: context.datadir.clone(),
         spec: context.spec.clone(),
@@ -266,7 +248,7 @@ pub(super) fn config(context: &Context) -> CliResult<NodeConfig> {
         mdns: !settings.no_mdns.unwrap_or(is_on_regtest(context)),
         peers: settings.peer.unwrap_or_default(),
         bootnodes: settings.bootnode.unwrap_or_default(),
-        network_key_file: settings.network_key_file,
+        network_key_file: network_key_file.or_bad("--network-key-file")?,
         minimum_work: settings.minimum_chain_work.unwrap_or_default(),
         mine_to,
         threads: settings.threads.unwrap_or_default(),
@@ -325,33 +307,31 @@ async fn run_node(
     context: &Context,
     config: &NodeConfig,
     node: RunningNode,
-    report: &Report,
-    is_first: bool,
+    report: &mut Report,
 ) -> CliResult<Option<Handover>> {
     let (view, stop) = (node.view(), node.stop_token());
     let endpoints = node.endpoints().clone();
+    let screen = report.screen.clone();
     let show = async {
-        if is_first {
+        if !report.is_announced {
             let addresses = view.peer_addresses(ADDRESS_TIMEOUT).await;
             let mut summary = Summary::new(context, config, &endpoints, addresses);
             summary.funded =
                 block_in_place(|| Accounts::read(context, &view)).inspect_err(|_| stop.cancel())?;
-            announce(context, &summary, report, &stop)?;
+            // A node whose user has not learnt of it must not stay behind.
+            announce(context, &summary, report, &stop).inspect_err(|_| stop.cancel())?;
         }
-        let Report::Screen(screen) = report else {
-            return CliResult::Ok(None);
-        };
-        let keys = keyboard::watch(stop.clone(), |_| {});
-        status_line::run(screen, &view, stop.clone()).await;
-        Ok(keys)
+        if let Some(screen) = &screen {
+            status_line::run(screen, &view, stop.clone()).await;
+        }
+        CliResult::Ok(())
     };
-    let (keys, ended) = tokio::join!(show, node.run_with_cause());
-    if let Report::Screen(screen) = report {
+    let (shown, ended) = tokio::join!(show, node.run_with_cause());
+    if let Some(screen) = &screen {
         screen.clear_status();
     }
-    let shown = keys.map(drop);
     let handover = ended.or_fail()?;
-    if let Report::Screen(screen) = report {
+    if let Some(screen) = &screen {
         screen.line(if handover.is_some() {
             "Restoring a snapshot."
         } else {
@@ -365,27 +345,29 @@ async fn run_node(
 fn announce(
     context: &Context,
     summary: &Summary,
-    report: &Report,
+    report: &mut Report,
     stop: &CancellationToken,
 ) -> CliResult {
     let out = context.out;
-    if let Report::Screen(screen) = report {
+    if let Some(screen) = &report.screen {
         summary.print(screen);
-        return Ok(());
-    }
-    summary.log();
-    match (report, &summary.funded) {
+    } else {
+        summary.log();
         // A summary would tell the caller that the node is running.
-        (Report::Detached(_), _) if stop.is_cancelled() => Ok(()),
-        (Report::Detached(log), _) => out
-            .show(|| json!(summary), || summary.detached(context))
-            .and_then(|()| detach::release_caller(log).or_fail_to("detach from the terminal"))
-            // A node whose caller has not learnt of it must not stay behind.
-            .inspect_err(|_| stop.cancel()),
-        _ if out.is_json() => out.json(&json!(summary)),
-        (_, Some(funded)) => out.line(funded.lines().join("\n")),
-        (_, None) => Ok(()),
+        if report.caller.is_some() && stop.is_cancelled() {
+            return Ok(());
+        }
+        match (report.caller.take(), &summary.funded) {
+            (Some(caller), _) => {
+                caller.release(&out.format(|| json!(summary), || summary.detached(context)))?;
+            }
+            _ if out.is_json() => out.json(summary)?,
+            (None, Some(funded)) => out.line(funded.lines().join("\n"))?,
+            (None, None) => {}
+        }
     }
+    report.is_announced = true;
+    Ok(())
 }
 
 #[cfg(test)]

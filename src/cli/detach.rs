@@ -1,0 +1,165 @@
+//! `--detach` of `up` and `network`: runs the command in a second process, and returns once that
+//! process is ready.
+//!
+//! The second process gets the same command line, and passes through three stages:
+//!
+//! 1. With a [`Caller`], it shares the caller's terminal, descriptors and working directory, so that
+//!    prompts and paths such as `<(command)` work as usual.
+//! 2. With a [`WaitingCaller`], it has its own session and writes to its log. An error still goes
+//!    to the caller's standard error.
+//! 3. When it is ready, it sends its summary through a pipe, and holds nothing of the caller.
+
+use std::env;
+use std::ffi::c_int;
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::AsFd;
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process, setsid};
+use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
+use signal_hook::flag::register_usize;
+use signal_hook::low_level::emulate_default_handler;
+
+use super::error::{CliError, CliResult, Context as _, FAILURE, USAGE};
+use super::term::output::Output;
+use crate::os::descriptors::Inherited;
+use crate::os::signals::stop_signals;
+
+/// The variable that marks the second process.
+pub(crate) const MARK: &str = "QUARRY_DETACHED";
+/// How often the first process checks for a signal while it waits.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Starts the second process and prints its summary. `what` names it in errors. Unless this returns
+/// success, the second process has exited.
+pub(crate) fn launch(out: Output, what: &str) -> CliResult {
+    let caught = Arc::new(AtomicUsize::new(0));
+    for signal in stop_signals() {
+        let number = usize::try_from(signal).expect("signal numbers are positive");
+        register_usize(signal, Arc::clone(&caught), number)
+            .or_fail_to("install signal handlers")?;
+    }
+    let mut child = Command::new(env::current_exe().or_fail_to("find the quarry executable")?)
+        .args(env::args_os().skip(1))
+        .env(MARK, "1")
+        .stdout(Stdio::piped())
+        .spawn()
+        .or_fail_to(format_args!("start the {what} in the background"))?;
+    let wait = format!("wait for the {what}");
+    let result = match read_summary(&mut child, &caught).or_fail_to(&wait) {
+        Ok(summary) if summary.is_empty() => {
+            let status = child.wait().or_fail_to(&wait)?;
+            // With these exit codes, the process has printed the reason itself.
+            return Err(match status.code().and_then(|code| code.try_into().ok()) {
+                Some(USAGE) => CliError::Usage(String::new()),
+                Some(FAILURE) => CliError::Reported,
+                _ => {
+                    CliError::Failure(format!("the {what} stopped before it was ready ({status})"))
+                }
+            });
+        }
+        summary => summary.and_then(|summary| out.line(summary)),
+    };
+    if matches!(result, Ok(()) | Err(CliError::PipeClosed)) {
+        return result;
+    }
+    // The second signal lets a suspended process handle the first.
+    for signal in [Signal::TERM, Signal::CONT] {
+        let _ = kill_process(Pid::from_child(&child), signal);
+    }
+    child.wait().or_fail_to(&wait)?;
+    // A shell interrupts its script only if the command ends by the signal.
+    if let Ok(signal @ 1..) = c_int::try_from(caught.load(Ordering::SeqCst)) {
+        let _ = emulate_default_handler(signal);
+    }
+    result
+}
+
+/// Reads the standard output of `child` to its end. Fails as soon as a signal is `caught`.
+fn read_summary(child: &mut Child, caught: &AtomicUsize) -> io::Result<String> {
+    let pipe = child.stdout.take().expect("standard output is piped");
+    let (sender, summary) = mpsc::channel();
+    thread::Builder::new().spawn(move || sender.send(io::read_to_string(pipe)))?;
+    loop {
+        match summary.recv_timeout(POLL_INTERVAL) {
+            _ if caught.load(Ordering::SeqCst) != 0 => {
+                return Err(io::ErrorKind::Interrupted.into());
+            }
+            Err(RecvTimeoutError::Timeout) => {}
+            received => return received.map_err(io::Error::other)?,
+        }
+    }
+}
+
+/// The caller of `--detach`, while the second process still shares its terminal.
+#[derive(Debug)]
+pub(crate) struct Caller(Inherited);
+
+impl Caller {
+    /// Returns the caller if this is the second process. Call it before any file is opened.
+    pub(crate) fn find() -> Option<Self> {
+        env::var_os(MARK).map(|_| Self(Inherited::list()))
+    }
+
+    /// Leaves the caller's session and working directory, closes the inherited descriptors, and
+    /// redirects standard error to `log`. Call it after the last prompt, and before any child
+    /// process is started.
+    pub(crate) fn leave(self, log: &File) -> CliResult<WaitingCaller> {
+        self.0.close();
+        let leave = || -> io::Result<_> {
+            let waiting = WaitingCaller {
+                summary: io::stdout().as_fd().try_clone_to_owned()?.into(),
+                errors: io::stderr().as_fd().try_clone_to_owned()?.into(),
+                is_released: false,
+            };
+            setsid()?;
+            env::set_current_dir("/")?;
+            let null = File::options().read(true).write(true).open("/dev/null")?;
+            dup2_stdin(&null)?;
+            dup2_stdout(&null)?;
+            dup2_stderr(log)?;
+            Ok(waiting)
+        };
+        leave().or_fail_to("detach from the caller")
+    }
+}
+
+/// The caller of `--detach`, while it waits for the summary. If this is dropped before
+/// [`Self::release`], standard error is the caller's again, so that the caller sees why.
+#[derive(Debug)]
+pub(crate) struct WaitingCaller {
+    summary: File,
+    errors: File,
+    is_released: bool,
+}
+
+impl WaitingCaller {
+    /// Prints a line to the caller's standard error.
+    pub(crate) fn note(&self, text: &str) {
+        // A failure to print the note must not fail the command.
+        let _ = writeln!(&self.errors, "{text}");
+    }
+
+    /// Sends the summary and lets the caller return. After an error the process must stop, because
+    /// nobody knows that it runs.
+    pub(crate) fn release(mut self, summary: &str) -> CliResult {
+        let sent = self.summary.write_all(summary.as_bytes());
+        self.is_released = sent.is_ok();
+        sent.or_fail_to("report to the caller of --detach")
+    }
+}
+
+impl Drop for WaitingCaller {
+    fn drop(&mut self) {
+        if !self.is_released {
+            // If this fails, the error goes to the log.
+            let _ = dup2_stderr(&self.errors);
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! What the long-running commands share: the async runtime, signal handlers and the log.
+
+use std::io::{self, IsTerminal};
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+use std::thread::available_parallelism;
+use std::time::Duration;
+
+use tokio::runtime::Builder;
+use tokio_util::sync::CancellationToken;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
+
+use super::context::Context;
+use super::error::{CliResult, Context as _};
+use super::term::keyboard;
+use super::term::screen::{LogWriter, Screen};
+use crate::node;
+
+/// Maximum number of tokio worker threads. Few are needed, because mining and validation have their
+/// own threads.
+const MAX_WORKERS: usize = 4;
+
+/// Shutdown timeout of the tokio runtime, after the work has ended.
+const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Runs `work` on a new tokio runtime. Signal handlers that cancel its token are installed before
+/// `work` starts.
+pub(crate) fn run_until_stopped<W: Future<Output = CliResult>>(
+    work: impl FnOnce(CancellationToken) -> W,
+) -> CliResult {
+    let cores = available_parallelism().map_or(1, NonZeroUsize::get);
+    let runtime = Builder::new_multi_thread()
+        .worker_threads(cores.min(MAX_WORKERS))
+        .enable_all()
+        .build()
+        .or_fail_to("start the async runtime")?;
+    let stop = CancellationToken::new();
+    let result = runtime.block_on(async {
+        node::stop_on_signals(stop.clone()).or_fail_to("install signal handlers")?;
+        work(stop).await
+    });
+    // A blocking DNS lookup for a peer may still be in progress; do not wait for it.
+    runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
+    result
+}
+
+/// Initializes logging. Returns the screen if the command runs interactively: in the foreground of
+/// a terminal, and with neither `--json` nor `--detach`.
+pub(crate) fn start_output(context: &Context, is_detached: bool) -> CliResult<Option<Arc<Screen>>> {
+    let on_terminal = !is_detached && io::stdin().is_terminal() && io::stdout().is_terminal();
+    let interactive = !context.out.is_json() && on_terminal && keyboard::is_foreground();
+    let screen = interactive.then(|| Arc::new(Screen::default()));
+    let colours = !is_detached && io::stderr().is_terminal();
+    let (default_level, writer) = match screen.clone().filter(|_| colours) {
+        // On a screen, reorgs get a highlighted line of their own.
+        Some(screen) => (
+            "warn,reorg=off",
+            BoxMakeWriter::new(move || LogWriter::new(Arc::clone(&screen))),
+        ),
+        None => ("info", BoxMakeWriter::new(io::stderr)),
+    };
+    let settings = &context.settings;
+    let level = settings.log_level.as_deref().unwrap_or(default_level);
+    let format = settings.log_format.unwrap_or_default();
+    node::init_telemetry(level, format, colours, writer).or_bad("--log-level")?;
+    Ok(screen)
+}
