@@ -67,8 +67,14 @@ test-browser: ## Run only the tests of the dashboard and the explorer in Chromiu
 	$(NEXTEST) --no-run
 	$(TEST_BROWSER)
 
-test-all: ## Run `make test`, the container and package tests, and 5 s of fuzzing per target
+test-electrum: ## Run Electrum and ElectrumX against a node, with the recipe of docs/clients.md
+	@deploy/setup tests electrum
+	$(NEXTEST) --no-run
+	cargo nextest run --release --locked $(CLIENTS) --success-output immediate --run-ignored only electrum_
+
+test-all: ## Run `make test`, the Electrum, container and package tests, and 5 s of fuzzing per target
 	$(MAKE) test
+	$(MAKE) test-electrum
 	$(MAKE) test-containers
 	$(MAKE) fuzz SECONDS=5
 
@@ -91,13 +97,17 @@ sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (
 	QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
 	  $(CARGO) test $(TEST_BUILD) --test sim -- --nocapture p17_
 
-chaos: chaos-network chaos-dashboard ## Run both random walks
+chaos: chaos-network chaos-dashboard chaos-jobs ## Run both random walks and the parallel CI jobs
 
 chaos-dashboard: ## Random walks through the dashboard in Chromium: SEEDS (10) of STEPS (200) from seed FIRST (1), JOBS (3) at once
 	@deploy/setup tests browser
 	$(NEXTEST) --no-run
 	$(BROWSER_PYTHON) tests/browser/walk.py --seeds $(or $(SEEDS),10) --steps $(or $(STEPS),200) \
 	  --first $(or $(FIRST),1) --jobs $(or $(JOBS),3)
+
+chaos-jobs: ## Run the README's CI recipe as COUNT (200) jobs, JOBS (8) at once, each with restores and a polling client
+	@deploy/setup tests
+	QUARRY_CHAOS_COUNT=$(or $(COUNT),200) QUARRY_CHAOS_JOBS=$(or $(JOBS),8) $(CARGO) test $(TEST_BUILD) --test chaos -- --nocapture parallel_ci_jobs
 
 chaos-network: ## Random walks on node processes: SEEDS (20) of STEPS (250) from seed FIRST (1), JOBS (5) at once; LOG is the nodes' log filter
 	@deploy/setup tests

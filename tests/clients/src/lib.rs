@@ -221,8 +221,14 @@ impl Python {
         String::from_utf8_lossy(&output.stdout).trim().to_owned()
     }
 
+    /// Returns the path of the environment's interpreter.
+    #[must_use]
+    pub fn interpreter(&self) -> PathBuf {
+        self.directory.path().join("bin").join("python")
+    }
+
     fn command(&self) -> Command {
-        Command::new(self.directory.path().join("bin").join("python"))
+        Command::new(self.interpreter())
     }
 }
 
