@@ -16,6 +16,7 @@ use super::plan::{Plan, SCENARIO_CHAIN};
 use super::{Lab, LabError};
 use crate::consensus::ChainSpec;
 use crate::node::{DataDir, NetworkDir, read_small_file};
+use crate::os::signals::spawn_in_own_group;
 
 /// The prefix of the fatal error that a `quarry` process prints to standard error. The CLI writes
 /// it, and the lab uses it to find that error in a log.
@@ -186,14 +187,13 @@ impl Launcher {
                 command.arg(format!("--{key}={value}"));
             }
         }
-        // A separate process group keeps Ctrl-C from reaching the node. The lab stops it instead.
-        #[cfg(unix)]
-        std::os::unix::process::CommandExt::process_group(&mut command, 0);
-        let child = command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(log)
-            .spawn();
+        // Ctrl-C must not reach the node. The lab stops it instead.
+        let child = spawn_in_own_group(
+            command
+                .stdin(Stdio::piped())
+                .stdout(Stdio::null())
+                .stderr(log),
+        );
         let ignored = CONTROLLED.into_iter().filter(|key| own.contains_key(*key));
         Ok((
             child.map_err(LabError::io(format!("start node {number}")))?,

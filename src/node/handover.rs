@@ -17,6 +17,8 @@ pub(super) struct Adjustable {
     pub(super) controls: Controls,
     pub(super) hash_rate: Option<HashRate>,
     pub(super) auto_mining: AutoMining,
+    /// In sat/kvB.
+    pub(super) fee_estimate: Option<u64>,
     /// The wallets to load, besides those that every start loads.
     pub(super) wallets: Vec<String>,
     /// The wallets that exist and are not loaded, even if every start would load them.
@@ -31,6 +33,7 @@ impl Adjustable {
             controls: extended.controls(),
             hash_rate: extended.hash_rate,
             auto_mining: extended.auto_mining(),
+            fee_estimate: None,
             wallets: Vec::new(),
             unloaded_wallets: Vec::new(),
         }

@@ -290,6 +290,7 @@ impl RunningNode {
             controls: self.parts.network.controls(),
             hash_rate: self.parts.miner.target_hash_rate(),
             auto_mining: self.parts.miner.auto_mining(),
+            fee_estimate: self.parts.mempool.fixed_fee_estimate(),
             wallets,
             unloaded_wallets,
         }

@@ -199,6 +199,7 @@ impl Starting {
             dir.mempool_file(),
         )
         .map_err(system("the mempool"))?;
+        mempool.set_fixed_fee_estimate(adjustable.fee_estimate);
         self.mempool = Some(mempool.clone());
         self.tasks
             .spawn_join("mempool", move || mempool_task.join());

@@ -96,7 +96,7 @@ pub(crate) struct Snapshot {
     /// The node's mock time then, or 0 for the system clock. Older snapshots lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) mocktime: Option<u64>,
-    /// How the state after a restore differs from the saved one.
+    /// What a save has left out, or how the state after a restore differs from the saved one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
 }

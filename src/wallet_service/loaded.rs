@@ -154,7 +154,7 @@ impl OpenWallet<'_> {
         owned.is_some_and(|owned| owned.is_change()) && self.wallet.label(hash).is_none()
     }
 
-    /// Whether a coin is safe to spend (Bitcoin Core, `AvailableCoins`). Either version of a bumped
+    /// Whether `listunspent` calls a coin safe (Bitcoin Core, `AvailableCoins`). Either version of a bumped
     /// transaction may confirm, so the outputs of both are unsafe until one does.
     pub(crate) fn is_safe(&self, coin: &ListedCoin) -> bool {
         let is_bumped = || {

@@ -37,7 +37,7 @@ pub(crate) struct SpendRequest {
     pub(crate) change_position: Option<usize>,
     /// Confirmation counts eligible for coin selection.
     pub(crate) confirmations: RangeInclusive<u32>,
-    /// Whether coins that are not [safe](OpenWallet::is_safe) may be spent.
+    /// Whether unconfirmed outputs of other wallets' transactions may be spent.
     pub(crate) include_unsafe: bool,
     /// The transaction's `nLockTime`; `None` discourages fee sniping.
     pub(crate) lock_time: Option<u32>,
@@ -122,7 +122,7 @@ pub(crate) const fn wallet_coin(coin: &ListedCoin) -> WalletCoin {
     }
 }
 
-/// Filters coins to those eligible for automatic selection: mature, not locked, and safe unless
+/// Filters coins to those eligible for automatic selection: mature, not locked, and trusted unless
 /// `include_unsafe` is set.
 pub(crate) fn spendable(
     open: &OpenWallet<'_>,
@@ -131,7 +131,7 @@ pub(crate) fn spendable(
 ) -> Vec<WalletCoin> {
     let coins = found.filter(|coin| {
         !coin.is_immature
-            && (include_unsafe || open.is_safe(coin))
+            && (coin.is_trusted || include_unsafe)
             && !open.locked_coins.contains(&coin.outpoint)
     });
     coins.map(|coin| wallet_coin(&coin)).collect()

@@ -266,6 +266,33 @@ fn job_runs_in_the_background_and_reads_keys_again_after_sigstop() {
     }
 }
 
+#[test]
+fn disowned_job_outlives_its_shell() {
+    let datadir = Workspace::new();
+    let (mut terminal, pid) = datadir.start_in("bash --norc --noediting", &UP);
+    terminal.type_in("\x1a");
+    wait_until("the job is suspended", || is_suspended(&pid));
+    datadir.enter(&mut terminal, "bg; disown");
+    terminal.type_in("exit 0\n");
+    assert_eq!(terminal.wait(), Some(0));
+    let height = || datadir.json(&["--chain", "regtest", "rpc", "getblockcount"]);
+    datadir.run(&["--chain", "regtest", "mine", "1"]).ok();
+    assert_eq!(height(), 1);
+}
+
+/// Ctrl-Z can reach a node in the instant before it has its own process group, and `fg` would then
+/// leave it suspended.
+#[test]
+fn sigtstp_does_not_suspend_a_node_of_a_network() {
+    let datadir = Workspace::new();
+    let line = format!("{DEFAULT_SIGNALS} {} --detach", NETWORK.line);
+    datadir.shell(&line).ok();
+    let pid = datadir.pid("network/node-1/regtest/node.json");
+    datadir.signal("TSTP", &pid);
+    datadir.run(&["network", "exec", "1", "--", "status"]).ok();
+    assert!(!is_suspended(&pid));
+}
+
 /// As under `ssh -t` or `docker run -it`.
 #[test]
 fn ctrl_z_does_not_suspend_a_process_that_no_shell_could_continue() {

@@ -78,9 +78,12 @@ fn restore_keeps_every_key_and_the_settings_made_over_rpc() {
     let keys = datadir.rpc("listdescriptors true");
     datadir.rpc("createwallet shop");
     datadir.rpc("setallowedpeers []");
+    datadir.rpc("setfeeestimate 25");
     datadir.run(&["snapshot", "restore", "base"]).ok();
     assert_eq!(datadir.rpc("listwallets"), json!(["", "shop"]));
     assert_eq!(datadir.rpc("getallowedpeers"), json!([]));
+    let estimate = datadir.rpc("estimatesmartfee 2");
+    assert_eq!(estimate["feerate"].as_f64(), Some(0.00025));
     assert_eq!(datadir.rpc("--wallet= listdescriptors true"), keys);
     assert!(datadir.run(&["list-addresses"]).ok().contains(&address));
 }

@@ -15,6 +15,9 @@ use crate::util::format;
 pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
     let snapshots = context.network().snapshots();
     let show = |verb: &str, done: Snapshot| {
+        for warning in &done.warnings {
+            context.out.note(format!("warning: {warning}"));
+        }
         context.out.show(
             || json!(done),
             || {
@@ -28,11 +31,7 @@ pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {
     match command {
         SnapshotCommand::Save { name } => show("Saved", save(context, name)?),
         SnapshotCommand::Restore { name, clock } => {
-            let restored = restore(context, name, *clock)?;
-            for warning in &restored.warnings {
-                context.out.note(format!("warning: {warning}"));
-            }
-            show("Restored", restored)
+            show("Restored", restore(context, name, *clock)?)
         }
         SnapshotCommand::List => {
             let list = snapshots.list().or_fail()?;

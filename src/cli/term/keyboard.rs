@@ -60,6 +60,7 @@ pub(crate) fn watch(
     let start = || -> io::Result<_> {
         let terminal = Arc::new(Terminal {
             screen: Arc::clone(screen),
+            is_controlling: tcgetpgrp(stdin()).is_ok(),
             last_signal: Arc::default(),
             mode: Mutex::default(),
         });
@@ -87,6 +88,8 @@ impl Drop for Keyboard {
 /// The terminal on standard input.
 struct Terminal {
     screen: Arc<Screen>,
+    /// Whether it was this process's controlling terminal at the start.
+    is_controlling: bool,
     last_signal: Arc<AtomicUsize>,
     mode: Mutex<Mode>,
 }
@@ -126,6 +129,10 @@ impl Terminal {
         if mode.has_ended || !is_foreground() {
             mode.reads_keys = false;
         } else if was_continued || !mode.reads_keys {
+            if self.is_controlling {
+                // This fails once the shell has exited, even if the terminal is still open.
+                tcgetpgrp(stdin())?;
+            }
             mode.read_keys()?;
             self.screen.line("");
         }
@@ -144,8 +151,8 @@ impl Terminal {
             match self.follow_job_control() {
                 Ok(true) => {}
                 Ok(false) => continue,
-                // The terminal of a background job has closed. The shell decides whether to send
-                // SIGHUP, so that a disowned job keeps running.
+                // A background job has lost its terminal. The shell decides whether to send SIGHUP,
+                // so that a disowned job keeps running.
                 Err(_) => return,
             }
             // The terminal has closed, so stop what was running in it.

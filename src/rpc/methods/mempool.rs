@@ -107,7 +107,7 @@ pub(crate) static METHODS: &[Method] = &[
                     Kind::Boolean,
                     "Search only the mempool, not the active chain",
                 )
-                .with_default("false"),
+                .with_default("true"),
                 optional(
                     "return_spending_tx",
                     Kind::Boolean,
@@ -116,7 +116,7 @@ pub(crate) static METHODS: &[Method] = &[
                 .with_default("false"),
             ]]),
         ],
-        description: "Returns the transactions in the mempool or the active chain that spend the given outputs. `blockhash` is present if the spender is confirmed. Finding a confirmed spender reads each block that uses the output's address, from the output's block to the spender's.",
+        description: "Returns the transactions that spend the given outputs: those in the mempool and, with mempool_only=false, those in the active chain. `blockhash` is present if the spender is confirmed. Finding a confirmed spender reads each block that uses the output's address, from the output's block to the spender's.",
         result: "[{\"txid\": \"hex\", \"vout\": n, \"spendingtxid\"?: \"hex\", \"spendingtx\"?: \"hex\", \"blockhash\"?: \"hex\"}, ...] (array)",
         run: gettxspendingprevout,
     },
@@ -151,7 +151,7 @@ pub(crate) static METHODS: &[Method] = &[
                     Kind::Boolean,
                     "Broadcast the transactions that were submitted locally to the node that wrote the file",
                 )
-                .with_default("false"),
+                .with_default("true"),
             ]]),
         ],
         description: "Imports the transactions from a mempool file that are still valid. The format is Quarry's, not Bitcoin Core's mempool.dat. Quarry: `warnings` is present if any transaction was not accepted.",
@@ -309,7 +309,7 @@ fn gettxspendingprevout(call: &Call<'_>) -> RpcResult {
     }
     let outpoints: Vec<OutPoint> = list.iter().map(outpoint).collect::<Result<_, _>>()?;
     let options = call.args.options("options")?;
-    let mempool_only = options.boolean("mempool_only").unwrap_or(false);
+    let mempool_only = options.boolean("mempool_only").unwrap_or(true);
     let with_hex = options.boolean("return_spending_tx").unwrap_or(false);
     let (reader, mempool) = (call.context.reader(), &call.context.mempool);
     let put_spender = |line: &mut Value, tx: &Transaction| {
@@ -408,7 +408,7 @@ fn importmempool(call: &Call<'_>) -> RpcResult {
     let options = ImportOptions {
         use_current_time: options.boolean("use_current_time").unwrap_or(true),
         apply_fee_deltas: options.boolean("apply_fee_delta_priority").unwrap_or(false),
-        keep_local: options.boolean("apply_unbroadcast_set").unwrap_or(false),
+        keep_local: options.boolean("apply_unbroadcast_set").unwrap_or(true),
     };
     match call.context.mempool.import_with_blocking(&path, options) {
         Ok(0) => Ok(json!({})),

@@ -48,7 +48,7 @@ pub(crate) static METHODS: &[Method] = &[
         name: "savesnapshot",
         params: &[NAME],
         description: "Quarry: saves the chain, the mempool, all wallets and the mock time under a new name.",
-        result: "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\" (the tip), \"time\": n (when it was saved, in Unix seconds), \"mocktime\": n (0 for the system clock)} (object)",
+        result: "{\"name\": \"str\", \"height\": n, \"hash\": \"hex\" (the tip), \"time\": n (when it was saved, in Unix seconds), \"mocktime\": n (0 for the system clock), \"warnings\"?: [\"str\", ...]} (object)",
         run: savesnapshot,
     },
 ];
@@ -116,16 +116,15 @@ fn mock_time(call: &Call<'_>) -> u64 {
 
 fn savesnapshot(call: &Call<'_>) -> RpcResult {
     let name = call.args.required_text("name")?;
-    let saved = call.context.mempool.save_blocking();
-    saved.map_err(|reason| {
+    let saved = call.context.mempool.save_with_warning_blocking();
+    let (_, warning) = saved.map_err(|reason| {
         RpcError::new(
             code::MISC_ERROR,
             format!("cannot save the mempool: {reason}"),
         )
     })?;
-    Ok(json!(
-        snapshots(call)
-            .save(name, call.context.reader(), mock_time(call))
-            .map_err(failure)?
-    ))
+    let saved = snapshots(call).save(name, call.context.reader(), mock_time(call));
+    let mut snapshot = saved.map_err(failure)?;
+    snapshot.warnings.extend(warning);
+    Ok(json!(snapshot))
 }

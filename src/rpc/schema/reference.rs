@@ -33,7 +33,7 @@ The same information is available from `quarry rpc help METHOD`, and as an OpenR
 - **Amounts** are in coins, with eight decimals. They are parsed exactly, from numbers or strings. Fee rates are in coins/kvB or
   sat/vB, as each parameter states.
 - **Options objects** accept only the listed members. An unknown key or a wrong type fails with error -3 before the call has any
-  effect. Named calls may also pass options as top-level parameters.
+  effect, and an option that differs from its alias fails with -8. Named calls may also pass options as top-level parameters.
 
 ## Differences from Bitcoin Core
 
@@ -44,19 +44,20 @@ These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are lis
 | Scripts | P2PKH only: no witnesses, multisig or `data` outputs, and no version 3 (TRUC) transactions |
 | Relay policy | The minimum fee is 0 and the dust limit is 1 satoshi. Ancestor and descendant limits replace cluster limits |
 | Reject reasons | Script failures are `mandatory-script-verify-flag-failed`, BIP68 failures are `non-BIP68-final` in blocks too, and `bad-version` has no suffix |
-| Chain data | No pruning, block filters or UTXO snapshots. All transactions and addresses are indexed |
+| Chain data | No pruning, block filters or UTXO snapshots. All transactions and addresses are indexed, and the address index serves as `txospenderindex` |
+| Mempool | Results have no cluster fields. `mempool_only` in `gettxspendingprevout` and `apply_unbroadcast_set` in `importmempool` are true by default |
 | `initialblockdownload` | True while the node is behind its peers or its best header, whatever the age of the tip |
 | `getpeerinfo` | `addr_rate_limited` is always 0, because addresses arrive only on request |
 | `generatetoaddress` | Large batches are backdated to end at the current time, unless a mock time is set |
 | `invalidateblock` | Fails with -8 for the genesis block, which Core ignores |
-| Wallets | Names are not paths. No blank wallets and no `avoid_reuse` |
+| Wallets | Names may contain `/`, but are not paths. A wallet with private keys always has a recovery phrase, so `blank` returns a warning. No `avoid_reuse` |
 | Wallet fees | Zero, or the mempool's minimum, unless `fee_rate` or `conf_target` is given. `conf_target` needs no `estimate_mode` |
-| Wallet transactions | Inputs and outputs are not shuffled, change is last, and the lock time is always the tip's height. Every input counts as 148 bytes |
+| Wallet transactions | Inputs and outputs are not shuffled, change is last, and the lock time is always the tip's height. Every input counts as 148 bytes. The unconfirmed change of a fee bump may be spent |
 | Sending | A transaction that the mempool rejects fails with -4 and is not stored, unless only its lock time is in the future. `sendmany` applies `minconf` |
-| Rebroadcast | Only transactions that spend the wallet's coins: every minute, and as soon as their lock time passes |
+| Rebroadcast | Only transactions that spend the wallet's coins: every minute, after a reorg, and as soon as their absolute or relative lock time passes |
 | `abandontransaction` | Also abandons the transactions that the given one replaced |
-| Rescans | Loading a wallet or importing a descriptor covers the whole chain, whatever the `timestamp`. `abortrescan` stops only `rescanblockchain`. Other calls wait for a rescan, so `scanning` is always false |
-| Wallet results | `gettransaction` has no `fee` if an input is foreign. `getreceivedby*` and `listreceivedby*` omit inactive and replaced transactions. `getaddressinfo.timestamp` ignores the mock time |
+| Rescans | Loading a wallet or importing a descriptor covers the whole chain, whatever the `timestamp` or `rescan`. `abortrescan` stops only `rescanblockchain`. Other calls wait for a rescan, so `scanning` is always false |
+| Wallet results | `gettransaction` has no `fee` if an input is foreign. `getreceivedby*` and `listreceivedby*` omit inactive and replaced transactions. `getaddressinfo.timestamp` ignores the mock time. The balances omit the coins of inactive transactions, so `nonmempool` is 0 |
 | PSBTs | New ones are version 0 unless `psbt_version` is 2. Both versions are read |
 
 ## HTTP status codes

@@ -172,8 +172,14 @@ fn spender_is_found_in_the_mempool_and_the_chain_across_reorgs() {
         node.chain.submit(&block).expect("valid block");
         block.hash()
     };
-    let (coin, with_hex) = (output(&parent, 0), json!({ "return_spending_tx": true }));
-    let mempool_only = json!({ "mempool_only": true });
+    let (coin, with_hex) = (
+        output(&parent, 0),
+        json!({ "mempool_only": false, "return_spending_tx": true }),
+    );
+    let (mempool_only, anywhere) = (
+        json!({ "mempool_only": true }),
+        json!({ "mempool_only": false }),
+    );
     let funded = mine(node.chain.reader().tip().hash, &[&parent], 0);
     for unspent in [coin, output(&parent, 2), output(&child, 0)] {
         assert_eq!(spender(&node, unspent, &with_hex), json!({}));
@@ -189,11 +195,8 @@ fn spender_is_found_in_the_mempool_and_the_chain_across_reorgs() {
 
     let first = mine(fork, &[&child], 0);
     let confirmed = json!({ "spendingtxid": child.txid(), "blockhash": first });
-    assert_eq!(spender(&node, coin, &Value::Null), confirmed);
-    assert_eq!(
-        spender(&node, coin, &json!({ "mempool_only": false })),
-        confirmed
-    );
+    assert_eq!(spender(&node, coin, &anywhere), confirmed);
+    assert_eq!(spender(&node, coin, &json!(null)), json!({}));
     assert_eq!(spender(&node, coin, &with_hex)["spendingtx"], hex(&child));
     assert_eq!(spender(&node, coin, &mempool_only), json!({}));
 
@@ -204,14 +207,14 @@ fn spender_is_found_in_the_mempool_and_the_chain_across_reorgs() {
     let second = mine(branch, &[&conflict, &next], 1);
     for (coin, tx) in [(coin, &conflict), (output(&conflict, 0), &next)] {
         let expected = json!({ "spendingtxid": tx.txid(), "blockhash": second });
-        assert_eq!(spender(&node, coin, &Value::Null), expected);
+        assert_eq!(spender(&node, coin, &anywhere), expected);
     }
 
     node.call("invalidateblock", json!([branch]));
-    assert_eq!(spender(&node, coin, &Value::Null), confirmed);
+    assert_eq!(spender(&node, coin, &anywhere), confirmed);
     node.call("invalidateblock", json!([first]));
-    assert_eq!(spender(&node, coin, &Value::Null), unconfirmed);
-    let reward = spender(&node, parent.inputs[0].previous_output, &Value::Null);
+    assert_eq!(spender(&node, coin, &anywhere), unconfirmed);
+    let reward = spender(&node, parent.inputs[0].previous_output, &anywhere);
     assert_eq!(
         reward,
         json!({ "spendingtxid": parent.txid(), "blockhash": funded })
@@ -236,7 +239,7 @@ fn mempool_file(node: &Node, present: &Transaction, absent: &Transaction) -> Pat
 
 #[test]
 fn importmempool_applies_the_metadata_that_its_options_select() {
-    for (with_deltas, with_unbroadcast) in [(None, None), (Some(true), None), (None, Some(true))] {
+    for (with_deltas, with_unbroadcast) in [(None, None), (Some(true), None), (None, Some(false))] {
         let node = Node::new();
         let (parent, child) = family(&node);
         let file = mempool_file(&node, &parent, &child);
@@ -259,7 +262,7 @@ fn importmempool_applies_the_metadata_that_its_options_select() {
         let expected = with_deltas.map_or([Some(2), None], |_| [Some(42), Some(500)]);
         assert_eq!(deltas, expected);
         let entry = node.call("getmempoolentry", json!([parent.txid()]));
-        assert_eq!(entry["unbroadcast"], with_unbroadcast.is_some());
+        assert_eq!(entry["unbroadcast"], with_unbroadcast.unwrap_or(true));
     }
 }
 

@@ -61,27 +61,6 @@ impl TxStore {
         }
     }
 
-    /// Returns the value of the coins that only inactive transactions spend, in the category that
-    /// each would otherwise count in. [`balances`](Self::balances) omits these coins.
-    pub(crate) fn reserved_balances(&self) -> WalletBalances {
-        let (mut trusted, mut pending, mut immature) = (0, 0, 0);
-        let reserved = self.reserved.keys();
-        let points = reserved.filter(|point| !self.mempool_spends.contains_key(point));
-        for coin in points.filter_map(|point| self.active_coin(point)) {
-            let sum = match (coin.is_immature, coin.is_trusted) {
-                (true, _) => &mut immature,
-                (false, true) => &mut trusted,
-                (false, false) => &mut pending,
-            };
-            *sum += coin.coin.value.units();
-        }
-        WalletBalances {
-            trusted: amount(trusted),
-            pending: amount(pending),
-            immature: amount(immature),
-        }
-    }
-
     /// Returns the value of the spendable coins with at least `confirmations` (1 or more)
     /// confirmations. The cost depends on the number of coins with fewer.
     #[must_use]
@@ -174,11 +153,6 @@ impl TxStore {
         if self.reserved.contains_key(point) {
             return None;
         }
-        self.active_coin(point)
-    }
-
-    /// Returns a wallet output in the UTXO set or the mempool, whether it is reserved or not.
-    fn active_coin(&self, point: &OutPoint) -> Option<ListedCoin> {
         if let Some(coin) = self.confirmed.coin(point) {
             return Some(self.listed(*point, coin));
         }

@@ -1,7 +1,6 @@
 //! Starts a network from the flags of `network`, in the foreground or in the background.
 
 use std::fs::File;
-use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::thread;
@@ -34,6 +33,7 @@ use crate::lab::status::Status;
 use crate::lab::topology::Topology;
 use crate::lab::{Action, Controller, LabError, Options};
 use crate::os::files::{Readers, write_atomic};
+use crate::os::signals::spawn_in_own_group;
 use crate::util::format;
 use crate::util::input::clean;
 use crate::util::units::format_duration;
@@ -394,11 +394,10 @@ fn open_browser(remote: &Remote, note: impl Fn(&str)) {
     command
         .arg(remote.control_url())
         .env_remove(detach::MARK)
-        .process_group(0)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
-    match command.spawn() {
+    match spawn_in_own_group(&mut command) {
         // The program may run as long as the browser does.
         Ok(mut child) => drop(thread::spawn(move || child.wait())),
         Err(error) => note(&format!(

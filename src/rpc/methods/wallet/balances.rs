@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::primitives::{Amount, OutPoint};
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::{amount, signed_amount};
+use crate::rpc::json::amount::amount;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 use super::descriptors::outpoints;
@@ -35,7 +35,7 @@ pub(crate) const GETBALANCE: Method = Method {
 pub(crate) const GETBALANCES: Method = Method {
     name: "getbalances",
     params: &[],
-    description: "Returns the wallet's trusted, untrusted pending and immature balances. They include the coins that are spent only by wallet transactions outside the mempool, and `nonmempool` is minus the value of those coins.",
+    description: "Returns the wallet's trusted, untrusted pending and immature balances. They already omit the coins that wallet transactions outside the mempool spend, so the correction `nonmempool` is 0.",
     result: "{\"mine\": {\"trusted\": n, \"untrusted_pending\": n, \"immature\": n, \"nonmempool\": n}, \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} (object)",
     run: getbalances,
 };
@@ -93,16 +93,16 @@ fn getbalance(call: &Call<'_>) -> RpcResult {
 
 fn getbalances(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with_synced(|open| {
-        let (free, reserved) = (open.tx_store.balances(), open.tx_store.reserved_balances());
-        let sum = |parts: &[Amount]| parts.iter().map(|it| i128::from(it.units())).sum::<i128>();
-        let nonmempool = sum(&[reserved.trusted, reserved.pending, reserved.immature]);
+        let sums = open.tx_store.balances();
         let (hash, height) = open.tx_store.tip();
         Ok(json!({
             "mine": {
-                "trusted": signed_amount(sum(&[free.trusted, reserved.trusted])),
-                "untrusted_pending": signed_amount(sum(&[free.pending, reserved.pending])),
-                "immature": signed_amount(sum(&[free.immature, reserved.immature])),
-                "nonmempool": signed_amount(-nonmempool),
+                "trusted": amount(sums.trusted),
+                "untrusted_pending": amount(sums.pending),
+                "immature": amount(sums.immature),
+                // Bitcoin Core counts the coins that inactive transactions spend in the balances
+                // above, and subtracts them here. Released clients rely on their being omitted.
+                "nonmempool": amount(Amount::ZERO),
             },
             "lastprocessedblock": { "hash": hash, "height": height },
         }))

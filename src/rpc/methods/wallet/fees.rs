@@ -3,15 +3,11 @@
 use serde_json::Value;
 
 use crate::primitives::Amount;
-use crate::rpc::error::{RpcError, code};
-use crate::rpc::methods::util::{ESTIMATE_MODE, check_estimate_mode, conf_target};
+use crate::rpc::error::RpcError;
+use crate::rpc::methods::util::{ESTIMATE_MODE, check_estimate_mode, conf_target, sat_per_kvb};
 use crate::rpc::schema::arguments::{Arguments, amount_of};
 use crate::rpc::schema::method::{Call, Kind, Param, optional};
 use crate::wallet::FeeRate;
-
-/// `fee_rate` is in sat/vB but is parsed as an amount, so 1 sat/vB reads as 10^8 satoshis. Dividing
-/// by this constant gives sat/kvB.
-const PARSED_PER_SAT_KVB: u64 = 100_000;
 
 /// The fee options. Most methods also accept them as top-level parameters.
 pub(crate) const FEES: &[Param] = &[FEE_RATE, CONF_TARGET, ESTIMATE_MODE];
@@ -130,10 +126,5 @@ fn automatic_rate(
 
 /// Parses a fee rate in sat/vB with up to 3 decimals.
 pub(crate) fn per_byte(value: &Value) -> Result<FeeRate, RpcError> {
-    let units = amount_of("fee_rate", value)?.units();
-    if !units.is_multiple_of(PARSED_PER_SAT_KVB) {
-        let message = "Invalid amount: fee_rate is in sat/vB, with up to 3 decimals";
-        return Err(RpcError::new(code::TYPE_ERROR, message));
-    }
-    Ok(FeeRate::per_kilobyte(units / PARSED_PER_SAT_KVB))
+    sat_per_kvb(value).map(FeeRate::per_kilobyte)
 }

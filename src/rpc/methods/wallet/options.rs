@@ -60,7 +60,7 @@ pub(crate) const FUNDING: &[Param] = &[
     optional(
         "include_unsafe",
         Kind::Boolean,
-        "Allow spending unconfirmed outputs of transactions from others, of fee bumps and of the transactions that they replaced",
+        "Allow spending unconfirmed outputs received from others",
     )
     .with_default("false"),
     optional(

@@ -181,28 +181,31 @@ fn only_change_outputs_are_decoded_with_ischange() {
 }
 
 #[test]
-fn nonmempool_balance_offsets_the_coins_of_inactive_transactions() {
+fn trusted_and_nonmempool_add_up_to_the_spendable_balance() {
     let node = Node::new();
     node.mine_to_wallet("", 2);
-    let assert_balances = |expected: [f64; 3]| {
+    let assert_spendable = |expected: f64| {
         let mine = node.wallet_call("", "getbalances", json!([]))["mine"].take();
         let spendable = node.wallet_call("", "getbalance", json!([]));
         let found = [&mine["trusted"], &mine["nonmempool"], &spendable];
-        assert_eq!(found.map(Value::as_f64), expected.map(Some));
+        assert_eq!(
+            found.map(Value::as_f64),
+            [expected, 0.0, expected].map(Some)
+        );
     };
     let send_later = |coins: u32| {
         let params = json!({ "outputs": { EXTERNAL: coins }, "options": { "locktime": 100 } });
         node.wallet_call("", "send", params)["txid"].take()
     };
     node.wallet_call("", "sendtoaddress", json!([EXTERNAL, 10]));
-    assert_balances([90.0, 0.0, 90.0]);
+    assert_spendable(90.0);
     let first = send_later(45);
-    assert_balances([90.0, -50.0, 40.0]);
+    assert_spendable(40.0);
     // This one spends the change in the mempool.
     send_later(1);
-    assert_balances([90.0, -90.0, 0.0]);
+    assert_spendable(0.0);
     node.wallet_call("", "abandontransaction", json!([first]));
-    assert_balances([90.0, -40.0, 50.0]);
+    assert_spendable(50.0);
 }
 
 #[test]
@@ -214,15 +217,14 @@ fn outputs_of_a_fee_bump_and_of_its_original_are_unsafe_until_confirmed() {
         let coin = node.wallet_call("", "listunspent", json!([0]))[0].take();
         assert_eq!((&coin["txid"], &coin["safe"]), (txid, &json!(false)));
         assert_eq!(safe_coins(), json!([]));
-        assert_eq!(node.code("sendtoaddress", json!([EXTERNAL, 1])), -6);
     };
     let old = node.wallet_call("", "sendtoaddress", json!([EXTERNAL, 1]));
     assert_eq!(safe_coins()[0]["txid"], old);
     let raw = node.call("getrawtransaction", json!([old]));
     let new = node.wallet_call("", "bumpfee", json!([old]))["txid"].take();
     assert_unsafe(&new);
-    let options = json!({ "include_unsafe": true });
-    let params = json!([[], { EXTERNAL: 1 }, 0, options]);
+    // A wallet with one coin must still be able to pay after a fee bump.
+    let params = json!([[], { EXTERNAL: 1 }]);
     node.wallet_call("", "walletcreatefundedpsbt", params);
 
     // The original confirms instead, and returns to the mempool in a reorg.
