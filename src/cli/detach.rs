@@ -3,11 +3,12 @@
 //!
 //! The second process gets the same command line, and passes through three stages:
 //!
-//! 1. With a [`Caller`], it shares the caller's terminal, descriptors and working directory, so that
-//!    prompts and paths such as `<(command)` work as usual.
+//! 1. With a [`Caller`], it shares the caller's terminal and descriptors, so that prompts and
+//!    paths such as `<(command)` work as usual.
 //! 2. With a [`WaitingCaller`], it has its own session and writes to its log. An error still goes
 //!    to the caller's standard error.
-//! 3. When it is ready, it sends its summary through a pipe, and holds nothing of the caller.
+//! 3. When it is ready, it sends its summary through a pipe, and holds no descriptor of the
+//!    caller. It keeps the working directory, against which RPC methods resolve relative paths.
 
 use std::env;
 use std::ffi::c_int;
@@ -107,9 +108,8 @@ impl Caller {
         env::var_os(MARK).map(|_| Self(Inherited::list()))
     }
 
-    /// Leaves the caller's session and working directory, closes the inherited descriptors, and
-    /// redirects standard error to `log`. Call it after the last prompt, and before any child
-    /// process is started.
+    /// Leaves the caller's session, closes the inherited descriptors, and redirects standard error
+    /// to `log`. Call it after the last prompt, and before any child process is started.
     pub(crate) fn leave(self, log: &File) -> CliResult<WaitingCaller> {
         self.0.close();
         let leave = || -> io::Result<_> {
@@ -119,7 +119,6 @@ impl Caller {
                 is_released: false,
             };
             setsid()?;
-            env::set_current_dir("/")?;
             let null = File::options().read(true).write(true).open("/dev/null")?;
             dup2_stdin(&null)?;
             dup2_stdout(&null)?;

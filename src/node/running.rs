@@ -138,6 +138,7 @@ pub struct NodeView {
     miner: MinerHandle,
     stratum: Option<StratumHandle>,
     notices: broadcast::Sender<Notice>,
+    time: SettableClock,
 }
 
 impl NodeView {
@@ -156,6 +157,11 @@ impl NodeView {
     /// Returns the value of an address's confirmed and mature coins. Blocking.
     pub(crate) fn spendable(&self, hash: &PubkeyHash) -> io::Result<Amount> {
         funding::spendable(self.chain.reader(), hash)
+    }
+
+    /// Returns the mock time, if one is set.
+    pub(crate) fn mock_time(&self) -> Option<u64> {
+        Some(self.time.mock_time()).filter(|time| *time != 0)
     }
 
     /// Subscribes to future notices.
@@ -203,6 +209,7 @@ impl RunningNode {
             miner: self.parts.miner.clone(),
             stratum: self.parts.stratum.clone(),
             notices: self.parts.notices.clone(),
+            time: self.parts.time.clone(),
         }
     }
 

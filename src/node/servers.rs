@@ -10,9 +10,9 @@ use super::config::ports::{self, Bound, Service};
 use super::config::{Endpoints, NodeConfig};
 use super::p2p_ports::P2pPorts;
 use super::start::{StartError, system};
+use crate::explorer;
 use crate::http::{self, Server};
-use crate::rpc::Restart;
-use crate::{explorer, rpc};
+use crate::rpc::{self, Restart};
 
 /// Dropping this closes all sockets and connections.
 pub(super) struct Servers {

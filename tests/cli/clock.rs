@@ -82,7 +82,8 @@ fn chain_from_the_future_can_be_extended_after_a_restart_and_without_a_node() {
         .ok();
     datadir.run(&["verify-chain", "--full"]).ok();
     datadir.run(&["reindex"]).ok();
-    datadir.detach(&["--fund", "1", "--automine"]);
+    let summary = datadir.detach(&["--fund", "1", "--automine"]);
+    assert!(summary["mocktime"].as_u64() >= Some(later), "{summary}");
     datadir.run(&["faucet", RECIPIENT]).ok();
     datadir.run(&["reorg", "2"]).ok();
     assert!(time_of_next_block(&datadir) >= later);

@@ -34,6 +34,9 @@ pub(super) struct Summary {
     /// The accounts of `--fund`.
     #[serde(flatten)]
     pub(super) funded: Option<Accounts>,
+    /// The mock time with which a chain that is dated in the future starts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) mocktime: Option<u64>,
     /// When blocks are mined apart from the CPU miner, in words.
     #[serde(skip)]
     auto_mining: Option<String>,
@@ -97,6 +100,7 @@ impl Summary {
             peer_addresses,
             stepped_over: stepped_over.collect(),
             funded: None,
+            mocktime: None,
             auto_mining: describe(context.extended.auto_mining()),
             commands: commands.map(|words| context.command(words)).into(),
             start_another: match spec {
@@ -192,6 +196,9 @@ impl Summary {
                 .iter()
                 .map(|note| format!("  note: {note}")),
         );
+        lines.extend(self.mocktime.map(|time| {
+            format!("  note: the chain is dated in the future, so the mock time is set to {time}")
+        }));
         if let Some(funded) = &self.funded {
             lines.push(String::new());
             lines.extend(funded.lines());

@@ -7,7 +7,6 @@ mod status_line;
 
 use std::fs::File;
 use std::io;
-use std::path;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -73,7 +72,7 @@ pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -
 fn check_regtest_flags(context: &Context) -> CliResult {
     match context.extended.regtest_flag() {
         Some(flag) if !is_on_regtest(context) => Err(CliError::Usage(format!(
-            "{flag} works only on regtest, where blocks need no work, but the network is '{}': add --chain regtest",
+            "{flag} works only on regtest, but the network is '{}': add --chain regtest",
             context.spec.name
         ))),
         _ => Ok(()),
@@ -229,8 +228,6 @@ pub(super) fn config(context: &Context) -> CliResult<NodeConfig> {
             payout: mine_to.or(mining_address(context)?),
         }),
     };
-    // A detached node leaves its working directory.
-    let network_key_file = settings.network_key_file.map(path::absolute).transpose();
     Ok(NodeConfig {
         folder: context.datadir.clone(),
         spec: context.spec.clone(),
@@ -248,7 +245,7 @@ pub(super) fn config(context: &Context) -> CliResult<NodeConfig> {
         mdns: !settings.no_mdns.unwrap_or(is_on_regtest(context)),
         peers: settings.peer.unwrap_or_default(),
         bootnodes: settings.bootnode.unwrap_or_default(),
-        network_key_file: network_key_file.or_bad("--network-key-file")?,
+        network_key_file: settings.network_key_file,
         minimum_work: settings.minimum_chain_work.unwrap_or_default(),
         mine_to,
         threads: settings.threads.unwrap_or_default(),
@@ -316,6 +313,7 @@ async fn run_node(
         if !report.is_announced {
             let addresses = view.peer_addresses(ADDRESS_TIMEOUT).await;
             let mut summary = Summary::new(context, config, &endpoints, addresses);
+            summary.mocktime = view.mock_time();
             summary.funded =
                 block_in_place(|| Accounts::read(context, &view)).inspect_err(|_| stop.cancel())?;
             // A node whose user has not learnt of it must not stay behind.
