@@ -51,9 +51,9 @@ pub(crate) fn open_or_create(context: &Context) -> CliResult<Wallet> {
 /// wallet's RPC endpoint.
 pub(crate) fn load_in_node(context: &Context, client: Client) -> CliResult<Client> {
     let name = context.wallet.as_deref().unwrap_or_default();
+    note_if_default_joins(context, &client);
     match client.call("loadwallet", json!([name])) {
-        // `loadwallet` also succeeds for a default wallet that was already loaded, so print no
-        // note.
+        // `loadwallet` also succeeds for a default wallet that was already loaded.
         Ok(_) if name.is_empty() => {}
         Ok(_) => context.out.note(format_args!(
             "note: the node has loaded the wallet '{name}'; while several wallets are loaded, RPC clients must specify one; to unload it, run `{}`",
@@ -63,6 +63,24 @@ pub(crate) fn load_in_node(context: &Context, client: Client) -> CliResult<Clien
         Err(error) => return Err(error).or_fail(),
     }
     Ok(client.for_wallet(name))
+}
+
+/// Call this before the node loads the selected wallet. Warns if that is the default wallet, and
+/// RPC calls without a wallet path have so far reached another one.
+pub(crate) fn note_if_default_joins(context: &Context, client: &Client) {
+    if context.named_wallet().is_some() {
+        return;
+    }
+    // Without the list there is nothing to warn of, and the command's next call reports the error.
+    let loaded: Vec<String> = client.get("listwallets", json!([])).unwrap_or_default();
+    if let [only] = loaded.as_slice()
+        && !only.is_empty()
+    {
+        context.out.note(format_args!(
+            "note: this command uses the default wallet, which the node now loads beside '{only}', so RPC clients must specify a wallet; to undo that, run `{}`, and select '{only}' with --wallet or QUARRY_WALLET",
+            context.command("rpc unloadwallet ''")
+        ));
+    }
 }
 
 /// Unlocks the wallet, if it is locked.

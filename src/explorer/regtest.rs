@@ -3,7 +3,7 @@
 use super::server::Site;
 use crate::consensus::ChainSpec;
 use crate::miner::{AutoMining, MinerHandle, Regtest, faucet_payout};
-use crate::primitives::PubkeyHash;
+use crate::primitives::{PubkeyHash, Txid};
 
 fn is_regtest(site: &Site) -> bool {
     **site.reader().spec() == ChainSpec::regtest()
@@ -30,4 +30,11 @@ pub(super) fn label(site: &Site, owner: PubkeyHash) -> Option<String> {
     let mut accounts = site.options.test_accounts.iter();
     let index = accounts.position(|account| *account == owner)?;
     Some(format!("test account {index}"))
+}
+
+/// Returns whether automatic blocks are on and leave out this mempool transaction.
+pub(super) fn is_held(site: &Site, txid: &Txid) -> bool {
+    let auto = auto_mining(site);
+    (auto.automine || auto.block_time.is_some())
+        && tools(site).is_some_and(|tools| tools.is_held(txid))
 }

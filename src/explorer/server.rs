@@ -18,7 +18,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::{ChainHandle, ChainReader};
+use crate::chain::{ChainHandle, ChainReader, SettableClock};
 use crate::http::{self, HostPolicy, Limits, PermitPool};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, StratumHandle};
@@ -83,6 +83,8 @@ pub(crate) struct ExplorerOptions {
     pub(crate) broadcast: BroadcastPolicy,
     /// The test accounts of `up --fund`, by their number. Empty on other networks than regtest.
     pub(crate) test_accounts: Vec<PubkeyHash>,
+    /// The clock that `setmocktime` sets.
+    pub(crate) time: SettableClock,
 }
 
 /// Handles to the node's components, from which the explorer reads.

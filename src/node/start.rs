@@ -322,6 +322,7 @@ impl Starting {
                 cors_origins: extended.esplora_cors.clone().unwrap_or_default(),
                 broadcast: extended.esplora_broadcast.unwrap_or_default(),
                 test_accounts: funding::test_accounts(&config.spec),
+                time: self.time.clone(),
             },
             self.cancel.clone(),
         );

@@ -13,7 +13,7 @@ pub(crate) struct Inherited(Vec<RawFd>);
 
 impl Inherited {
     /// Lists the open descriptors above standard error. Call it before the process opens a file or
-    /// starts a thread, because it cannot tell who owns a descriptor.
+    /// starts a thread, because it cannot determine who owns a descriptor.
     pub(crate) fn list() -> Self {
         let entries = fs::read_dir(LIST).into_iter().flatten().flatten();
         let mut open: Vec<RawFd> = entries

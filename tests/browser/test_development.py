@@ -6,6 +6,9 @@ import pytest
 from harness import PHONE, PROJECTOR
 from playwright.sync_api import expect
 
+# The interval at which an open page checks the node.
+CHECK_MS = 15_000
+
 
 class DevelopmentNode:
     """An ephemeral regtest node with two funded accounts and automine."""
@@ -54,6 +57,15 @@ def test_open_page_follows_the_automatic_block_settings(page, node, width):
     expect(badges).to_have_text(["block every 500ms"])
 
 
+def test_open_page_of_an_idle_chain_shows_changed_settings(page, node):
+    # The page fetches itself once more when its event stream opens. After that no event comes.
+    with page.expect_response(lambda response: response.request.resource_type == "fetch"):
+        page.goto(node.url)
+    node.run("rpc", "setautomine", "false")
+    node.run("rpc", "setmocktime", 4_000_000_000)
+    expect(page.locator("#auto-mining .badge")).to_have_text(["mock time"], timeout=3 * CHECK_MS)
+
+
 def test_labels_of_the_faucet_and_the_accounts_are_not_cut_off(page, node, width):
     page.goto(f"{node.url}/tx/{node.faucet(page)}")
     labels = page.locator("#flow .labelled .badge")
@@ -83,6 +95,8 @@ def test_dropped_transaction_is_listed_explained_and_can_be_submitted_again(page
 def test_returned_transaction_stays_unconfirmed_until_a_block_is_requested(page, node):
     txid = node.faucet(page)
     assert f"Unconfirmed  {txid}" in node.run("reorg", 1, "--unconfirm", txid)
+    page.goto(node.url)
+    expect(page.locator("#mempool .badge")).to_have_text("held")
     page.goto(f"{node.url}/tx/{txid}")
     expect(page.locator("h1")).to_have_text("Transaction unconfirmed")
     expect(page.locator("#held")).to_contain_text("quarry mine 1")

@@ -34,7 +34,7 @@ fn in_the_future() -> (Regtest, u64) {
 }
 
 #[test]
-fn restore_keeps_the_clock_with_a_warning_unless_it_is_told_to_restore_it() {
+fn restore_keeps_the_clock_with_a_warning_unless_the_flag_restores_it() {
     let (datadir, later) = in_the_future();
     let restored = datadir.run(&["snapshot", "restore", "today"]);
     for part in ["warning", &later.to_string(), "--clock"] {
@@ -108,4 +108,23 @@ fn clock_that_cannot_be_restored_is_an_error_that_changes_nothing() {
         datadir.json(&["snapshot", "restore", "today"])["height"],
         101
     );
+}
+
+#[test]
+fn reorg_replaces_a_block_from_the_future_after_the_clock_is_set_back() {
+    let (datadir, later) = (Regtest::new(), unix_now() + MONTH);
+    datadir.detach(&["--fund", "1", "--automine"]);
+    datadir.rpc(&format!("setmocktime {later}"));
+    let status = datadir.run(&["status"]).ok();
+    for row in [
+        format!("Mock time    {later}"),
+        "Mining       a block for each transaction".into(),
+    ] {
+        assert!(status.contains(&row), "{status}");
+    }
+    assert_eq!(time_of_next_block(&datadir), later);
+    datadir.rpc("setmocktime 0");
+    assert!(!datadir.run(&["status"]).ok().contains("Mock time"));
+    datadir.run(&["reorg", "1"]).ok();
+    assert!(datadir.rpc("getblockchaininfo")["time"].as_u64() < Some(later));
 }

@@ -286,3 +286,24 @@ fn faucet_pays_and_reorg_takes_the_payment_back() {
         assert_eq!(datadir.balance(RECIPIENT), "0");
     }
 }
+
+#[test]
+fn commands_say_when_they_load_the_default_wallet_beside_a_fixtures_wallet() {
+    let datadir = Regtest::new();
+    datadir.detach(&["--ephemeral"]);
+    datadir.rpc("createwallet test");
+    let has_note = |words: &[&str]| {
+        let run = datadir.run(words);
+        let has_note = run.stderr.contains("QUARRY_WALLET");
+        run.ok();
+        has_note
+    };
+    assert!(!has_note(&["--wallet", "test", "mine", "1"]));
+    assert_eq!(datadir.rpc("listwallets"), json!(["test"]));
+    assert!(has_note(&["mine", "101"]));
+    let send = ["send", "--to", RECIPIENT, "--amount", "1"];
+    assert!(!has_note(&send));
+    datadir.run(&["rpc", "unloadwallet", ""]).ok();
+    assert_eq!(datadir.rpc("listwallets"), json!(["test"]));
+    assert!(has_note(&send));
+}

@@ -33,7 +33,12 @@ pub(super) fn run(context: &Context, args: &MineArgs) -> CliResult {
         Some(payout) => payout,
         // This may create the default wallet, so it comes after the chain has been opened
         // successfully.
-        None => wallet_access::payout(context)?,
+        None => {
+            if let (Backend::Online(client), false) = (&backend, context.wallet_file.exists()) {
+                wallet_access::note_if_default_joins(context, client);
+            }
+            wallet_access::payout(context)?
+        }
     };
     let address = context.address_of(payout).to_string();
     let mine = |count: u32, more: u32| -> CliResult<Vec<BlockHash>> {

@@ -70,7 +70,10 @@ fn describe_reorg(args: &ReorgArgs, done: &Value) -> String {
     lines.extend(list("unconfirmed").map(|txid| format!("Unconfirmed  {}", text(txid))));
     if !args.drop.is_empty() {
         lines.push(
-            "\nTo submit the dropped transactions again, pass these to sendrawtransaction:".into(),
+            "\nThe sender's wallet reserves the coins of a dropped transaction until you call abandontransaction.".into(),
+        );
+        lines.push(
+            "To submit the dropped transactions again, pass these to sendrawtransaction:".into(),
         );
         lines.extend(list("dropped_hex").map(|hex| text(hex).to_owned()));
     }

@@ -1,12 +1,14 @@
 //! The `status` command.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::cli::backend::{Backend, IfMissing};
 use crate::cli::context::Context;
 use crate::cli::error::{CliResult, Context as _};
+use crate::miner::AutoMining;
 use crate::node::{Endpoints, OfflineChain};
 use crate::primitives::{BlockHash, BlockHeader, Decode, unix_now};
 use crate::rpc::{Client, ClientError, code};
@@ -63,6 +65,7 @@ fn online_status(client: &Client, backend: &Backend) -> CliResult<Status> {
     let mempool = client.call("getmempoolinfo", json!([])).or_fail()?;
     let chain = client.call("getblockchaininfo", json!([])).or_fail()?;
     let network = client.call("getnetworkinfo", json!([])).or_fail()?;
+    let info = if_supported(client, "getnodeinfo")?;
     let node = client.node();
     Ok(Status {
         node: Some(json!({
@@ -75,7 +78,10 @@ fn online_status(client: &Client, backend: &Backend) -> CliResult<Status> {
             "warnings": network["warnings"],
             "mempool": mempool["size"],
             "headers": chain["headers"],
-            "mining": mining(client)?,
+            "mining": if_supported(client, "getmininginfo")?,
+            "mocktime": info["mocktime"],
+            "automine": info["automine"],
+            "blocktime": info["blocktime"],
         })),
         height,
         tip,
@@ -83,9 +89,9 @@ fn online_status(client: &Client, backend: &Backend) -> CliResult<Status> {
     })
 }
 
-/// Returns the result of `getmininginfo`, or null if the node does not support the method.
-fn mining(client: &Client) -> CliResult<Value> {
-    match client.call("getmininginfo", json!([])) {
+/// Returns the result of `method`, or null if the node does not support it.
+fn if_supported(client: &Client, method: &str) -> CliResult<Value> {
+    match client.call(method, json!([])) {
         Err(ClientError::Rpc(error)) if error.code == code::METHOD_NOT_FOUND => Ok(Value::Null),
         other => other.or_fail(),
     }
@@ -122,7 +128,10 @@ fn format_text(context: &Context, status: &Status) -> String {
                 );
             rows.push(("Explorer", explorer));
             rows.push(("Peers", peers(node)));
-            rows.push(("Mining", miner(&node["mining"]["miner"])));
+            rows.push(("Mining", mining(node)));
+            if let Some(time @ 1..) = node["mocktime"].as_u64() {
+                rows.push(("Mock time", time.to_string()));
+            }
             let mempool_size = node["mempool"].as_u64().unwrap_or(0);
             rows.push(("Mempool", format::count(mempool_size, "transaction")));
         }
@@ -151,6 +160,22 @@ fn peers(node: &Value) -> String {
     match node["why_no_peers"].as_str() {
         Some(cause) if node["warnings"][0].is_null() => format!("0 ({cause})"),
         Some(_) | None => node["peers"].to_string(),
+    }
+}
+
+/// Describes the CPU miner and the automatic blocks.
+fn mining(node: &Value) -> String {
+    let seconds = node["blocktime"].as_f64();
+    let auto = AutoMining {
+        block_time: seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()),
+        automine: node["automine"] == true,
+        payout: None,
+    };
+    let cpu = &node["mining"]["miner"];
+    match auto.describe() {
+        Some(auto) if cpu["address"].is_null() => auto,
+        Some(auto) => format!("{}; {auto}", miner(cpu)),
+        None => miner(cpu),
     }
 }
 

@@ -103,7 +103,7 @@ async function update() {
   if (response.status >= 500) throw new Error(`status ${response.status}`);
   // DOMParser does not execute scripts.
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
-  for (const selector of ["main", "#auto-mining"]) {
+  for (const selector of ["main", "#auto-mining", "header .node"]) {
     const [old, fresh] = [document, page].map((root) => root.querySelector(selector));
     if (!old || !fresh) return;
     patch(old, fresh);
@@ -150,8 +150,10 @@ function reconnect() {
 async function check(source) {
   const response = await fetch(`${ROOT}healthy`, { signal: AbortSignal.timeout(CHECK_MS) }).catch(() => null);
   if (source !== events) return;
-  if (response?.ok) timer = setTimeout(check, CHECK_MS, source);
-  else reconnect();
+  if (!response?.ok) return reconnect();
+  timer = setTimeout(check, CHECK_MS, source);
+  // Ages and the node's settings change without an event.
+  scheduleUpdate();
 }
 
 // Browsers allow six connections per server, so hidden tabs close their event stream to leave

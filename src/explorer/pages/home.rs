@@ -136,7 +136,16 @@ fn mempool(site: &Site) -> Markup {
             table {
                 tr { th { "Transaction" } th.number { "Bytes" } th.number { "Fee" } }
                 @for entry in entries {
-                    tr { td { (tx_link(&entry.txid)) } td.number { (entry.size) } td.number { (entry.fee) } }
+                    tr {
+                        td {
+                            (tx_link(&entry.txid))
+                            @if regtest::is_held(site, &entry.txid) {
+                                " " span.badge.warn title="Automatic blocks leave it out; quarry mine 1 confirms it" { "held" }
+                            }
+                        }
+                        td.number { (entry.size) }
+                        td.number { (entry.fee) }
+                    }
                 }
             }
         }

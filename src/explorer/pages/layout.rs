@@ -8,6 +8,7 @@ use serde::Deserialize;
 
 use crate::chain::HeaderInfo;
 use crate::explorer::error::RequestError;
+use crate::explorer::format::utc;
 use crate::explorer::regtest;
 use crate::explorer::server::Site;
 use crate::keys::Address;
@@ -55,7 +56,7 @@ pub(super) fn page(site: &Site, title: &str, body: &Markup) -> Html<String> {
     Html(document.into_string())
 }
 
-/// Renders a badge for each way in which the node mines without being asked.
+/// Renders a badge for each way in which the node mines without being asked, and for a mock time.
 fn auto_mining(site: &Site) -> Markup {
     let auto = regtest::auto_mining(site);
     html! {
@@ -64,6 +65,9 @@ fn auto_mining(site: &Site) -> Markup {
         }
         @if let Some(time) = auto.block_time {
             span.badge.good { "block every " (format_duration(time)) }
+        }
+        @if let Ok(time @ 1..) = u32::try_from(site.options.time.mock_time()) {
+            span.badge.warn title=(utc(time)) { "mock time" }
         }
     }
 }

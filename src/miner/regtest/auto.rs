@@ -18,6 +18,7 @@ use crate::chain::SubmitError;
 use crate::mempool::TemplateTx;
 use crate::miner::template::{Template, TemplateError, build_template_blocking};
 use crate::primitives::{PubkeyHash, Txid};
+use crate::util::units::format_duration;
 
 /// Delay before automine tries again after a failure. No event announces that its cause is gone.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -37,6 +38,15 @@ impl AutoMining {
     /// The supported intervals: from 10 ms to a year.
     pub(crate) const BLOCK_TIMES: RangeInclusive<Duration> =
         Duration::from_millis(10)..=Duration::from_secs(365 * 24 * 3600);
+
+    /// Says when blocks are mined. Returns `None` if never.
+    pub(crate) fn describe(self) -> Option<String> {
+        let timed = self.block_time.map(format_duration);
+        let timed = timed.map(|time| format!("every {time}"));
+        let on_demand = self.automine.then(|| "for each transaction".to_owned());
+        let times: Vec<_> = timed.into_iter().chain(on_demand).collect();
+        (!times.is_empty()).then(|| format!("a block {}", times.join(" and ")))
+    }
 }
 
 impl Regtest {

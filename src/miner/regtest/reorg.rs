@@ -281,6 +281,10 @@ impl Regtest {
             {
                 disconnected.insert(0, BlockId { hash, height });
             }
+            // A test may have set the clock back since the replaced block was mined.
+            let now = self.chain.now();
+            let is_too_late = time > now.saturating_add(reader.spec().max_future_drift.into());
+            let time = if is_too_late { now } else { time };
             let (block, is_active) = self.mine_on(parent, transactions, faucet_payout(), time)?;
             parent = block.hash;
             connected.push(block);

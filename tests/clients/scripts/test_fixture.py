@@ -20,6 +20,17 @@ def test_changes_of_an_earlier_test_are_undone(rpc, repetition):
     assert mine_and_read_time(rpc) >= FUTURE
 
 
+@pytest.mark.parametrize("repetition", range(2))
+def test_settings_of_an_earlier_test_are_undone(rpc, repetition):
+    node = rpc("getnodeinfo")
+    assert (node["automine"], node["blocktime"]) == (True, None)
+    assert "feerate" not in rpc("estimatesmartfee", 2)
+
+    rpc("setautomine", False)
+    rpc("setblocktime", 600)
+    rpc("setfeeestimate", 25)
+
+
 def test_connection_stays_open_during_a_restore(rpc, monkeypatch):
     def connect(_socket, address):
         pytest.fail(f"the client connected to {address} again")

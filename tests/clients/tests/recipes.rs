@@ -97,7 +97,7 @@ fn pytest_recipe_isolates_tests_with_the_faucet_and_with_funded_accounts() {
     };
     let [printed, _] = code_blocks("python");
     let (passed, output) = pytest(&python, printed);
-    assert!(passed && output.contains(" 10 passed"), "{output}");
+    assert!(passed && output.contains(" 14 passed"), "{output}");
 
     // `--fund` loads a second wallet, so a call without a wallet path is ambiguous.
     let funded = insert_before(printed, r#""--automine""#, r#""--fund", "1", "#);
@@ -109,7 +109,7 @@ fn pytest_recipe_isolates_tests_with_the_faucet_and_with_funded_accounts() {
     assert!(PAGE.contains(remedy), "the page names the remedy");
     let unloaded = insert_before(&funded, r#"call("createwallet""#, &format!("{remedy}; "));
     let (passed, output) = pytest(&python, &unloaded);
-    assert!(passed && output.contains(" 10 passed"), "{output}");
+    assert!(passed && output.contains(" 14 passed"), "{output}");
 }
 
 #[test]

@@ -357,7 +357,7 @@ fn status(controller: &Controller, remote: &Remote) -> Status {
     Status::of(controller, remote.url.clone())
 }
 
-/// Tells the caller of `--detach` that the network is ready.
+/// Reports to the caller of `--detach` that the network is ready.
 fn announce(
     context: &Context,
     args: &LabArgs,

@@ -8,9 +8,7 @@ use super::accounts::Accounts;
 use crate::cli::context::Context;
 use crate::cli::term::screen::Screen;
 use crate::consensus::ChainSpec;
-use crate::miner::AutoMining;
 use crate::node::{Endpoints, NodeConfig};
-use crate::util::units::format_duration;
 
 /// The startup summary. Its serialized fields are the output of `up --json`.
 #[derive(Debug, Serialize)]
@@ -101,7 +99,7 @@ impl Summary {
             stepped_over: stepped_over.collect(),
             funded: None,
             mocktime: None,
-            auto_mining: describe(context.extended.auto_mining()),
+            auto_mining: context.extended.auto_mining().describe(),
             commands: commands.map(|words| context.command(words)).into(),
             start_another: match spec {
                 _ if is_custom => "quarry --chain NETWORK.toml up",
@@ -229,15 +227,6 @@ impl Summary {
         lines.push(String::new());
         lines.join("\n")
     }
-}
-
-fn describe(auto: AutoMining) -> Option<String> {
-    let timed = auto
-        .block_time
-        .map(|time| format!("every {}", format_duration(time)));
-    let on_demand = auto.automine.then(|| "for each transaction".to_owned());
-    let times: Vec<_> = timed.into_iter().chain(on_demand).collect();
-    (!times.is_empty()).then(|| format!("a block {}", times.join(" and ")))
 }
 
 #[cfg(test)]

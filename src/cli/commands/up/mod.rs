@@ -43,7 +43,7 @@ struct Report {
     screen: Option<Arc<Screen>>,
     /// The caller of `up --detach`, until it has the summary.
     caller: Option<WaitingCaller>,
-    /// Whether the user has been told that the node is running.
+    /// Whether the startup summary has been printed.
     is_announced: bool,
 }
 

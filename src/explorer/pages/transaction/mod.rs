@@ -100,9 +100,7 @@ fn badge(status: &Status, has_lost: bool) -> Markup {
 
 /// Explains what `reorg` did to a transaction, and how to confirm it again.
 fn reorg_notice(site: &Site, found: &Found) -> Markup {
-    let auto = regtest::auto_mining(site);
-    let is_held = (auto.automine || auto.block_time.is_some())
-        && regtest::tools(site).is_some_and(|tools| tools.is_held(&found.txid));
+    let is_held = regtest::is_held(site, &found.txid);
     html! {
         @if matches!(found.status, Status::Dropped) {
             p.notice #dropped {

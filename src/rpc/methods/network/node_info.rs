@@ -5,7 +5,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use crate::miner::HashRate;
+use crate::chain::SettableClock;
+use crate::miner::{HashRate, MinerHandle};
 use crate::network::Controls;
 use crate::rpc::Restart;
 use crate::rpc::schema::method::{Call, Method, RpcResult};
@@ -27,15 +28,17 @@ pub(crate) struct NodeInfo {
 pub(super) const GET_NODE_INFO: Method = Method {
     name: "getnodeinfo",
     params: &[],
-    description: "Quarry: returns the node's identity, listen addresses and system time, which `setmocktime` does not change. `configured` holds the arguments of `setallowedpeers`, `setlinks` and `sethashrate` that restore the node's own settings.",
+    description: "Quarry: returns the node's identity, listen addresses and system time, which `setmocktime` does not change, and its regtest settings. `configured` holds the arguments of `setallowedpeers`, `setlinks` and `sethashrate` that restore the node's own settings.",
     result: "{\"name\": \"str\"|null, \"peerid\": \"str\", \"chain\": \"str\", \"chainid\": \"hex\", \"p2p\": \"str\"|null, \"explorer\": \"str\"|null, \
-\"time\": n (Unix seconds), \"uptime\": n (seconds), \"configured\": {\"allowedpeers\": [\"str\", ...]|null, \"links\": [...], \"hashrate\": n|null}} (object)",
+\"time\": n (Unix seconds), \"uptime\": n (seconds), \"mocktime\": n (0 for the system clock), \"automine\": true|false, \"blocktime\": n|null (seconds), \"configured\": {\"allowedpeers\": [\"str\", ...]|null, \"links\": [...], \"hashrate\": n|null}} (object)",
     run: getnodeinfo,
 };
 
 fn getnodeinfo(call: &Call<'_>) -> RpcResult {
     let (node, spec) = (call.node, call.context.spec());
     let time = SystemTime::now().duration_since(UNIX_EPOCH);
+    let miner = call.context.miner.as_ref();
+    let auto = miner.map(MinerHandle::auto_mining).unwrap_or_default();
     Ok(json!({
         "name": node.name,
         "peerid": network(call)?.local_peer_id(),
@@ -45,6 +48,9 @@ fn getnodeinfo(call: &Call<'_>) -> RpcResult {
         "explorer": node.explorer,
         "time": time.unwrap_or_default().as_secs_f64(),
         "uptime": call.context.started.elapsed().as_secs_f64(),
+        "mocktime": call.context.mock_time.as_ref().map_or(0, SettableClock::mock_time),
+        "automine": auto.automine,
+        "blocktime": auto.block_time.map(|time| time.as_secs_f64()),
         "configured": {
             "allowedpeers": allowed_list(node.controls.allowed.as_deref()),
             "links": node.controls.links.iter().map(describe).collect::<Value>(),

@@ -112,7 +112,11 @@ fn setfeeestimate(call: &Call<'_>) -> RpcResult {
         let message = "The fee estimate can be set only for regression testing (--chain regtest)";
         return Err(RpcError::new(code::MISC_ERROR, message));
     }
-    let rate = call.args.any("fee_rate").map(sat_per_kvb).transpose()?;
+    let rate = call.args.any("fee_rate").map(sat_per_kvb).transpose();
+    let rate = rate.map_err(|_| {
+        let message = "Invalid fee_rate: expected sat/vB, not negative and with up to 3 decimals";
+        RpcError::new(code::TYPE_ERROR, message)
+    })?;
     call.context.mempool.set_fixed_fee_estimate(rate);
     Ok(Value::Null)
 }
