@@ -24,11 +24,12 @@ def test_changes_of_an_earlier_test_are_undone(rpc, repetition):
 def test_settings_of_an_earlier_test_are_undone(rpc, repetition):
     node = rpc("getnodeinfo")
     assert (node["automine"], node["blocktime"]) == (True, None)
-    assert "feerate" not in rpc("estimatesmartfee", 2)
+    assert rpc("estimatesmartfee", 2).get("feerate") != 0.00025
 
     rpc("setautomine", False)
     rpc("setblocktime", 600)
     rpc("setfeeestimate", 25)
+    assert rpc("estimatesmartfee", 2)["feerate"] == 0.00025
 
 
 def test_connection_stays_open_during_a_restore(rpc, monkeypatch):
