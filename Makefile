@@ -95,7 +95,7 @@ oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACT
 sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (1)
 	@deploy/setup tests
 	QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
-	  $(CARGO) test $(TEST_BUILD) --test sim -- --nocapture p17_
+	  $(CARGO) test $(TEST_BUILD) --test sim -- --nocapture _converge
 
 chaos: chaos-network chaos-dashboard chaos-jobs ## Run both random walks and the parallel CI jobs
 
@@ -123,20 +123,20 @@ crash: ## Long crash, power-loss, full-disk and corruption tests; KILLS (1000), 
 	@deploy/setup tests
 	QUARRY_TEST_KILLS=$(or $(KILLS),1000) QUARRY_TEST_CUTS=$(or $(CUTS),100) QUARRY_TEST_FILLS=$(or $(FILLS),60) \
 	  QUARRY_TEST_SIGNALS=$(or $(SIGNALS),100) QUARRY_TEST_STEP=1 QUARRY_TEST_POINTS=1 \
-	  $(CARGO) test $(TEST_BUILD) --test durability -- --nocapture --test-threads 1 --skip s04
-	QUARRY_TEST_EVERY_DAMAGE=1 $(CARGO) test $(TEST_BUILD) --test cli -- --nocapture d06_
+	  $(CARGO) test $(TEST_BUILD) --test durability -- --nocapture --test-threads 1 --skip soak::
+	QUARRY_TEST_EVERY_DAMAGE=1 $(CARGO) test $(TEST_BUILD) --test cli -- --nocapture corruption_of_any_database_file
 
 real-network: ## Run NODES (20) nodes in network namespaces through ROUNDS (3) partitions; needs root
 	@deploy/setup tests
 	QUARRY_TEST_NODES=$(or $(NODES),20) QUARRY_TEST_ROUNDS=$(or $(ROUNDS),3) \
-	  $(CARGO) test $(TEST_BUILD) --test nodes -- --nocapture --test-threads 1 p17_ p18_
+	  $(CARGO) test $(TEST_BUILD) --test nodes -- --nocapture --test-threads 1 network_converges_after_joins slow_lossy_link
 
 soak: ## Soak test for HOURS (24) at clock SPEED (1), or ROUNDS (1800 an hour) without pauses; writes SOAK (soak.csv)
 	@deploy/setup tests
 	QUARRY_TEST_SOAK_SECONDS=$$(awk 'BEGIN { printf "%d", $(or $(HOURS),24) * 3600 / $(or $(SPEED),1) }') \
 	  QUARRY_TEST_SOAK_SPEED=$(or $(SPEED),1) \
 	  QUARRY_TEST_SOAK_ROUNDS=$(or $(ROUNDS),0) QUARRY_TEST_SOAK_CSV=$(abspath $(or $(SOAK),soak.csv)) \
-	  $(CARGO) test $(TEST_BUILD) --test durability -- --nocapture s04
+	  $(CARGO) test $(TEST_BUILD) --test durability -- --nocapture soak::
 
 bench: ## Measure startup: time to RPC and to the first mined block, and memory
 	@deploy/setup

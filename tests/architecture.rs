@@ -221,8 +221,10 @@ fn unsafe_code_is_only_in_simd_kernels_and_has_safety_notes() {
 
 /// The network's state machines use neither libp2p nor a clock, so that a simulation can drive
 /// them.
+///
+/// Covers libp2p pitfall 12.
 #[test]
-fn trap12_network_state_machines_use_no_clock_and_no_libp2p() {
+fn network_state_machines_use_no_clock_and_no_libp2p() {
     let src = root().join("src");
     let pure = [
         "network/sync",

@@ -42,8 +42,10 @@ fn run_script(path: &str) {
 ///   1 · 3 4 5     2 is paused
 ///   1 2 3 4 5     all restart, one by one and then together
 /// ```
+///
+/// Covers scenario P17.
 #[test]
-fn p17_five_containers_converge_after_partitions_restarts_and_a_pause() {
+fn five_containers_converge_after_partitions_restarts_and_a_pause() {
     run_script("tests/containers/network.sh");
 }
 

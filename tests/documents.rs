@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use quarry::consensus::RuleError;
 use quarry::keys::ScriptSigError;
@@ -172,33 +172,46 @@ fn documented_restrictions_are_rules() {
     }
 }
 
-/// Collects the scenario IDs that prefix test names (`b01_…`), in their documented form (`B1`).
-fn tested_ids(dir: &Path, ids: &mut BTreeSet<String>) {
-    for entry in fs::read_dir(dir).expect("a source directory is readable") {
-        let path = entry.expect("a source directory is readable").path();
-        if path.is_dir() {
-            tested_ids(&path, ids);
+/// Returns the text of every Rust file in `src` and `tests`.
+fn sources() -> Vec<String> {
+    let mut pending = vec![root().join("src"), root().join("tests")];
+    let mut texts = Vec::new();
+    while let Some(path) = pending.pop() {
+        if path.is_dir() && !path.ends_with("target") {
+            let entries = fs::read_dir(&path).expect("a source directory is readable");
+            pending.extend(entries.map(|entry| entry.expect("an entry is readable").path()));
         } else if path.extension().is_some_and(|ending| ending == "rs") {
-            let code = fs::read_to_string(&path).expect("a source is readable");
-            for name in code.split("fn ").skip(1) {
-                let head = name.split('_').next().unwrap_or_default();
-                let id = head.split_at_checked(1).and_then(|(letter, digits)| {
-                    let digits: u8 = digits.parse().ok()?;
-                    "bthprwds"
-                        .contains(letter)
-                        .then(|| format!("{}{digits}", letter.to_uppercase()))
-                });
-                ids.extend(id);
-            }
+            texts.push(fs::read_to_string(&path).expect("a source is readable"));
         }
     }
+    texts
 }
 
 #[test]
-fn scenario_index_matches_test_names() {
+fn no_test_name_starts_with_a_scenario_id() {
+    let mut names = Vec::new();
+    for text in sources() {
+        let tests = text.split("test]\n").skip(1);
+        let declarations = tests.filter_map(|test| test.split_once("fn ")?.1.split_once('('));
+        names.extend(declarations.map(|(name, _)| name.to_owned()));
+    }
+    assert!(names.len() > 1000, "found only {} tests", names.len());
+    names.retain(|name| {
+        let word = name.split('_').next().unwrap_or_default();
+        let digits = word.strip_prefix("trap").or(word.get(1..));
+        digits.is_some_and(|digits| digits.len() == 2 && digits.parse::<u8>().is_ok())
+    });
+    assert!(names.is_empty(), "{names:?}");
+}
+
+#[test]
+fn scenario_index_matches_the_doc_comments_of_tests() {
     let mut tested = BTreeSet::new();
-    for dir in ["src", "tests"] {
-        tested_ids(&root().join(dir), &mut tested);
+    for text in sources() {
+        let comments = text.lines().map(str::trim_start);
+        for ids in comments.filter_map(|line| line.strip_prefix("/// Covers scenario ")) {
+            tested.extend(ids.trim_end_matches('.').split(", ").map(str::to_owned));
+        }
     }
     let document = read("tests/faults.md");
     let rows = document

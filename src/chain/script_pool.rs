@@ -479,8 +479,10 @@ mod tests {
 
     /// B23: threads that verify parts of one transaction share its sighash midstates
     /// (CVE-2013-2292). The test counts hashed bytes, so it does not depend on timing.
+    ///
+    /// Covers scenario B23.
     #[test]
-    fn b23_parts_of_a_transaction_share_the_sighash_cache() {
+    fn parts_of_a_transaction_share_the_sighash_cache() {
         let spends = [3, 80, 1, 37].map(spend);
         // Eight threads get 16 inputs each.
         let pool = ScriptPool::with_threads(8).unwrap();

@@ -381,8 +381,9 @@ mod tests {
     use super::*;
 
     // B8: the encodings produced by Bitcoin Core's `CScript << int64_t`.
+    /// Covers scenario B8.
     #[test]
-    fn b08_heights_are_pushed_in_the_shortest_form() {
+    fn heights_are_pushed_in_the_shortest_form() {
         for (height, push) in [
             (0, "00"),
             (1, "51"),
@@ -401,8 +402,9 @@ mod tests {
         }
     }
 
+    /// Covers scenario B14.
     #[test]
-    fn b14_coinbase_sigops_match_bitcoin_core() {
+    fn coinbase_sigops_match_bitcoin_core() {
         let count = |script: &[u8]| {
             let mut tx = ChainSpec::regtest().genesis_block().transactions.remove(0);
             tx.inputs[0].script_sig = crate::primitives::Script::from(script.to_vec());

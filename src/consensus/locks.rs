@@ -78,8 +78,9 @@ mod tests {
         }
     }
 
+    /// Covers scenario B16.
     #[test]
-    fn b16_relative_locks_count_from_the_coin() {
+    fn relative_locks_count_from_the_coin() {
         let passed = |version, sequence, height, median| {
             sequence_lock_passed(version, sequence, &coin(10), height, median, &|at| {
                 1000 * at

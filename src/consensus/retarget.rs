@@ -200,8 +200,9 @@ mod tests {
 
     // The published vectors use the absolute form: the exponent is the chain's delay since the
     // anchor block.
+    /// Covers scenario H4.
     #[test]
-    fn h04_matches_published_aserti3_2d_vectors() {
+    fn matches_published_aserti3_2d_vectors() {
         let mut limit = [0xff; 32];
         limit[..4].fill(0);
         let limit = Target::from_be_bytes(limit);
@@ -230,8 +231,9 @@ mod tests {
     }
 
     // H4: the result is rounded only once, and extreme exponents clamp to the limit and to 1.
+    /// Covers scenario H4.
     #[test]
-    fn h04_extreme_exponents_clamp_to_limit_and_one() {
+    fn extreme_exponents_clamp_to_limit_and_one() {
         let limit = ChainSpec::regtest().pow_limit_target();
         let one = CompactTarget(0x0101_0000).to_target().unwrap();
         assert_eq!(exponential_target(one, i64::MAX, 1, limit), limit);
@@ -245,8 +247,9 @@ mod tests {
     proptest! {
         // H7, time warp: for any timestamps, the target is no easier than the elapsed chain time
         // justifies.
+        /// Covers scenario H7.
         #[test]
-        fn h07_timestamps_cannot_make_target_easier_than_chain_time_allows(steps in proptest::collection::vec(-3_000_i64..=60, 1..200)) {
+        fn timestamps_cannot_make_target_easier_than_chain_time_allows(steps in proptest::collection::vec(-3_000_i64..=60, 1..200)) {
             let spec = ChainSpec::dev();
             let start = CompactTarget(0x1c00_ffff);
             let mut times = vec![1_800_000_000_i64; 11];
@@ -282,8 +285,9 @@ mod tests {
             }
         }
 
+        /// Covers scenario H4.
         #[test]
-        fn h04_never_zero_never_above_the_limit(late: i64, half_life in 1_i64..=31_536_000, bytes: [u8; 32]) {
+        fn never_zero_never_above_the_limit(late: i64, half_life in 1_i64..=31_536_000, bytes: [u8; 32]) {
             let limit = ChainSpec::dev().pow_limit_target();
             let reference = Target::from_be_bytes(bytes).scale(1, 8, limit);
             let next = exponential_target(reference, late, half_life, limit);
@@ -302,8 +306,9 @@ mod tests {
             prop_assert_eq!(required_bits(&spec, &context, other).bits, required_bits(&spec, &context, time).bits);
         }
 
+        /// Covers scenario H4.
         #[test]
-        fn h04_required_target_is_valid_for_any_timestamps(time: u32, before: u32, block: u32) {
+        fn required_target_is_valid_for_any_timestamps(time: u32, before: u32, block: u32) {
             let spec = ChainSpec::dev();
             let context = ParentContext { latest_time: time.max(before), latest_time_before: Some(before), ..parent(NORMAL, 1_800_000_000, 0) };
             let required = required_bits(&spec, &context, block);

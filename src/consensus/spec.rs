@@ -287,8 +287,9 @@ mod tests {
     }
 
     // B5: the halving boundaries of regtest, and BIP42's end of the subsidy.
+    /// Covers scenario B5.
     #[test]
-    fn b05_subsidy_halves_and_ends() {
+    fn subsidy_halves_and_ends() {
         let spec = ChainSpec::regtest();
         for (height, units) in [
             (149, 50 * COIN),

@@ -252,8 +252,9 @@ mod tests {
     }
 
     // The 503 response must reach the client although the socket was only just accepted.
+    /// Covers scenario R7.
     #[test]
-    fn r07_connection_over_limit_gets_503() {
+    fn connection_over_limit_gets_503() {
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         let cancel = CancellationToken::new();
         let address = runtime.block_on(async {

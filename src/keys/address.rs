@@ -176,8 +176,9 @@ mod tests {
         Address::new(PubkeyHash::from_bytes([0x5a; 20]), 0).to_string()
     }
 
+    /// Covers scenario W1.
     #[test]
-    fn w01_every_single_character_error_is_rejected() {
+    fn every_single_character_error_is_rejected() {
         let good = address();
         assert!(Address::parse(&good, 0).is_ok());
         let alphabet = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz0OIl";
@@ -202,8 +203,9 @@ mod tests {
         }
     }
 
+    /// Covers scenario W1.
     #[test]
-    fn w01_the_error_says_what_is_wrong() {
+    fn the_error_says_what_is_wrong() {
         let good = address();
         assert!(matches!(
             Address::parse(&good, 0x6f),

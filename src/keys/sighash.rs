@@ -99,8 +99,9 @@ mod tests {
 
     // B23: cached midstates give the same digests as serializing for each input, as Core's
     // `SignatureHash` does.
+    /// Covers scenario B23.
     #[test]
-    fn b23_cached_midstates_match_the_naive_signature_hash() {
+    fn cached_midstates_match_the_naive_signature_hash() {
         for count in [1, 2, 252, 253, 300] {
             let input = |vout| TxIn {
                 previous_output: OutPoint {

@@ -303,8 +303,9 @@ mod tests {
         assert_eq!(indexed, expected.sum::<usize>());
     }
 
+    /// Covers scenario T11.
     #[test]
-    fn t11_orphan_quota_is_per_peer() {
+    fn orphan_quota_is_per_peer() {
         let mut orphans = Orphanage::default();
         let (first, tx) = orphan(0, 100);
         orphans.insert(first, tx, &peer(0), 0);
@@ -326,8 +327,9 @@ mod tests {
         assert_eq!(orphans.peer_of(&huge), None);
     }
 
+    /// Covers scenario T11.
     #[test]
-    fn t11_global_limit_evicts_from_the_largest_peer() {
+    fn global_limit_evicts_from_the_largest_peer() {
         let mut orphans = Orphanage::default();
         let (small, tx) = orphan(0, 100);
         orphans.insert(small, tx, &peer(250), 0);
@@ -345,8 +347,10 @@ mod tests {
 
     /// When the parent of a hundred many-input orphans arrives, each revalidation batch stays
     /// small.
+    ///
+    /// Covers scenario T11.
     #[test]
-    fn t11_orphans_are_revalidated_in_small_batches() {
+    fn orphans_are_revalidated_in_small_batches() {
         let mut orphans = Orphanage::default();
         let parent = make_tx(&[initial_coin(0)], &vec![1; 2_000]);
         let mut all = HashSet::new();
@@ -379,8 +383,10 @@ mod tests {
     }
 
     /// Otherwise an orphan with 2,400 parents would be validated 2,400 times.
+    ///
+    /// Covers scenario T11.
     #[test]
-    fn t11_orphan_with_many_parents_is_queued_once() {
+    fn orphan_with_many_parents_is_queued_once() {
         let mut orphans = Orphanage::default();
         let parents: Vec<_> = (0..50)
             .map(|number| make_tx(&[initial_coin(number)], &[1]))

@@ -258,8 +258,9 @@ mod tests {
             .collect()
     }
 
+    /// Covers scenario T13.
     #[test]
-    fn t13_mempool_file_round_trips() {
+    fn mempool_file_round_trips() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("mempool.dat");
         assert_eq!(load(&path).unwrap(), (Vec::new(), None));
@@ -270,8 +271,9 @@ mod tests {
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
     }
 
+    /// Covers scenario T13.
     #[test]
-    fn t13_corrupt_file_yields_the_intact_records() {
+    fn corrupt_file_yields_the_intact_records() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("mempool.dat");
         let saved = sample();

@@ -111,14 +111,16 @@ mod tests {
         assert_eq!(behind_at(0, frames), Some(60_000));
     }
 
+    /// Covers scenario P5.
     #[test]
-    fn p05_few_bytes_at_a_time_earn_nothing() {
+    fn few_bytes_at_a_time_earn_nothing() {
         let trickle = |now: u64| usize::from(now.is_multiple_of(500)) * 100;
         assert_eq!(behind_at(0, trickle), Some(2_100));
     }
 
+    /// Covers scenario P5.
     #[test]
-    fn p05_response_that_stops_is_behind_within_four_seconds() {
+    fn response_that_stops_is_behind_within_four_seconds() {
         let burst = |now: u64| usize::from(now == 100) * (1 << 20);
         assert_eq!(behind_at(0, burst), Some(4_100));
     }

@@ -125,8 +125,10 @@ mod tests {
 
     /// H8: the clock jumps by a day and a year in both directions, to 0 and to `u64::MAX`. Each
     /// jump is reported once, and the normal passage of time is not reported.
+    ///
+    /// Covers scenario H8.
     #[test]
-    fn h08_clock_jumps_are_reported_once() {
+    fn clock_jumps_are_reported_once() {
         let begun = Instant::now();
         let right = u64::from(TIP) + 100;
         let mut watch = ClockWatch::new(right, begun);

@@ -148,8 +148,10 @@ mod tests {
 
     /// P19: a peer cannot fill the disk with log lines by reconnecting or by sending invalid
     /// blocks. Other chain events are always logged.
+    ///
+    /// Covers scenario P19.
     #[test]
-    fn p19_peer_triggered_log_lines_are_rate_limited() {
+    fn peer_triggered_log_lines_are_rate_limited() {
         let mut budgets = Budgets {
             peers: LogLimiter::new("peers", LINES_PER_HOUR),
             rejected: LogLimiter::new("blocks", LINES_PER_HOUR),

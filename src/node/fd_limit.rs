@@ -95,8 +95,9 @@ impl FdLimit {
 mod tests {
     use super::*;
 
+    /// Covers scenario S3.
     #[test]
-    fn s03_descriptors_are_budgeted_and_a_low_limit_is_rejected() {
+    fn descriptors_are_budgeted_and_a_low_limit_is_rejected() {
         let least = FdLimit::check(MINIMUM).unwrap();
         assert_eq!((least.connections(), least.miners()), (24, 24));
         let common = FdLimit::check(1024).unwrap();

@@ -424,8 +424,9 @@ mod tests {
         result.unwrap_or_else(|panic| resume_unwind(panic));
     }
 
+    /// Covers scenario S2.
     #[test]
-    fn s02_dropping_an_unpolled_gate_stops_the_miner() {
+    fn dropping_an_unpolled_gate_stops_the_miner() {
         run_bounded(async {
             let tmp = tempfile::tempdir().expect("create a directory");
             let config = config(&DataDir::new(tmp.path()));
@@ -450,8 +451,9 @@ mod tests {
         });
     }
 
+    /// Covers scenario S2.
     #[test]
-    fn s02_panic_in_any_task_is_reported_and_leaves_the_database_consistent() {
+    fn panic_in_any_task_is_reported_and_leaves_the_database_consistent() {
         run_bounded(break_each_task());
     }
 

@@ -246,8 +246,9 @@ mod tests {
 
     // B25 (CVE-2017-12842): a 64-byte transaction can pose as an inner node, and an inner node as a
     // transaction. Such a proof matches the root, and only its transaction count exposes it.
+    /// Covers scenario B25.
     #[test]
-    fn b25_proof_with_wrong_depth_has_wrong_transaction_count() {
+    fn proof_with_wrong_depth_has_wrong_transaction_count() {
         // The block's only transaction has 64 bytes and poses as the parent of two txids.
         let halves = txids(2);
         let whole = [halves[0].as_bytes().as_slice(), halves[1].as_bytes()].concat();

@@ -121,8 +121,9 @@ fn corrupt_column(error: &StorageError) -> &'static str {
     }
 }
 
+/// Covers scenario D7.
 #[test]
-fn d07_flipped_bit_in_value_is_detected() {
+fn flipped_bit_in_value_is_detected() {
     let (_dir, store) = filled();
     read_all(&store).unwrap();
     let entries = store.dump();
@@ -150,8 +151,10 @@ fn d07_flipped_bit_in_value_is_detected() {
 }
 
 /// A value and its checksum, copied to another key, fail verification.
+///
+/// Covers scenario D7.
 #[test]
-fn d07_value_moved_to_another_key_is_detected() {
+fn value_moved_to_another_key_is_detected() {
     let (_dir, store) = filled();
     let entries = store.dump();
     let (_, _, coin) = entries
@@ -253,8 +256,10 @@ fn last_change_to_a_key_in_a_batch_takes_effect() {
 }
 
 /// RocksDB creates column families one at a time, so a crash can leave only some of them.
+///
+/// Covers scenario D1.
 #[test]
-fn d01_interrupted_database_creation_is_recognized() {
+fn interrupted_database_creation_is_recognized() {
     let dir = TempDir::new().unwrap();
     assert!(!Store::lacks_columns(dir.path()), "no database exists yet");
     let mut options = rocksdb::Options::default();
@@ -270,8 +275,10 @@ fn d01_interrupted_database_creation_is_recognized() {
 
 /// A database that lost its schema version must not be labelled with the network that opens it.
 /// Otherwise a reindex for its real network would reject its blocks.
+///
+/// Covers scenario D9.
 #[test]
-fn d09_non_empty_database_without_schema_version_is_rejected() {
+fn non_empty_database_without_schema_version_is_rejected() {
     let (dir, store) = filled();
     store.delete_raw(column::META, meta::SCHEMA);
     let entries = store.dump();
@@ -282,8 +289,9 @@ fn d09_non_empty_database_without_schema_version_is_rejected() {
     assert!(Store::open_read_only(dir.path()).unwrap().dump() == entries);
 }
 
+/// Covers scenario D9.
 #[test]
-fn d09_older_schema_is_rejected_with_reindex_advice() {
+fn older_schema_is_rejected_with_reindex_advice() {
     let (dir, store) = filled();
     let older = super::SCHEMA_VERSION - 1;
     store.put_raw(column::META, meta::SCHEMA, &older.to_be_bytes());
@@ -296,8 +304,10 @@ fn d09_older_schema_is_rejected_with_reindex_advice() {
 }
 
 /// Schema 2 had checksums, and keyed bodies by hash alone.
+///
+/// Covers scenario D9.
 #[test]
-fn d09_schema_2_bodies_are_salvaged() {
+fn schema_2_bodies_are_salvaged() {
     let (_dir, store) = filled();
     let genesis = ChainSpec::regtest().genesis_block();
     let (hash, body) = (genesis.hash(), genesis.to_bytes());
@@ -311,8 +321,10 @@ fn d09_schema_2_bodies_are_salvaged() {
 }
 
 /// Reading one page of a million-entry history does not scan the other entries.
+///
+/// Covers scenario R9.
 #[test]
-fn r09_history_page_does_not_scan_whole_history() {
+fn history_page_does_not_scan_whole_history() {
     const ENTRIES: u32 = 1_000_000;
     const PAGE: usize = 50;
     let (_dir, store) = filled();

@@ -52,8 +52,9 @@ mod tests {
     use super::*;
     use crate::util::millis;
 
+    /// Covers scenario P19.
     #[test]
-    fn p19_log_lines_are_limited_per_hour() {
+    fn log_lines_are_limited_per_hour() {
         let mut limiter = LogLimiter::new("nothing", 60);
         let written = (0..1_000_000).filter(|_| limiter.allows(5)).count();
         assert_eq!(written, 60);

@@ -92,8 +92,10 @@ mod tests {
 
     /// Responses are charged once their size is known. If the excess were forgiven, a peer could
     /// overdraw again every millisecond.
+    ///
+    /// Covers scenario P13.
     #[test]
-    fn p13_overdraft_is_carried_as_debt() {
+    fn overdraft_is_carried_as_debt() {
         let mut bucket = TokenBucket::new(100, Duration::from_secs(1));
         let mut spent = 0;
         for now in 0..60_000 {

@@ -566,8 +566,10 @@ mod tests {
     }
 
     /// S2: after a call panics while holding the wallet lock, the next call sees the state on disk.
+    ///
+    /// Covers scenario S2.
     #[test]
-    fn s02_panic_under_the_wallet_lock_fails_only_that_call() {
+    fn panic_under_the_wallet_lock_fails_only_that_call() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let path = dir.path().join("wallet.json");
         Wallet::create(&path, None).expect("new wallet file");

@@ -220,8 +220,10 @@ mod tests {
 
     /// If the store's tip is disconnected during a rescan, keeping the store would keep stale
     /// coins.
+    ///
+    /// Covers scenario W6.
     #[test]
-    fn w06_store_is_discarded_when_its_tip_is_disconnected() {
+    fn store_is_discarded_when_its_tip_is_disconnected() {
         let node = Node::without_wallet();
         let blocks = node.chain.extend(3);
         let mut tx_store = TxStore::new(blocks[1].hash(), 2, 1);
@@ -244,8 +246,10 @@ mod tests {
     }
 
     /// If every reorg restarted the lookup, a large wallet would never load on an unstable network.
+    ///
+    /// Covers scenario S4.
     #[test]
-    fn s04_address_lookup_survives_reorgs() {
+    fn address_lookup_survives_reorgs() {
         let node = Node::without_wallet();
         let blocks = node.chain.extend(4);
         let handle = node.chain.handle();
@@ -272,8 +276,9 @@ mod tests {
         assert_eq!(found.heights, BTreeSet::from([2, 3]));
     }
 
+    /// Covers scenario S1.
     #[test]
-    fn s01_shutdown_interrupts_the_address_lookup() {
+    fn shutdown_interrupts_the_address_lookup() {
         let node = Node::without_wallet();
         let after = (node.chain.extend(1)[0].hash(), 1);
         let addresses = std::iter::repeat_n(PubkeyHash::ZERO, 2 * CHUNK_SIZE);

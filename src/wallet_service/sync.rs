@@ -497,8 +497,10 @@ mod tests {
 
     /// The chain can advance between the rescan and the mempool query. A coin confirmed in that
     /// window must still be seen as spent by its mempool transaction.
+    ///
+    /// Covers scenario W6.
     #[test]
-    fn w06_mempool_spend_of_a_coin_confirmed_during_rescan_is_detected() {
+    fn mempool_spend_of_a_coin_confirmed_during_rescan_is_detected() {
         let node = Node::new();
         let address = node.call("getnewaddress", json!([]));
         let (wallet, mut sync_state) = freshly_rescanned(&node);
@@ -516,8 +518,9 @@ mod tests {
         assert_eq!(known.debits.len(), 1);
     }
 
+    /// Covers scenario W6.
     #[test]
-    fn w06_store_rescanned_to_a_fork_point_resumes_from_events() {
+    fn store_rescanned_to_a_fork_point_resumes_from_events() {
         let node = Node::new();
         let blocks = node.chain.extend(2);
         let (wallet, mut sync_state) = freshly_rescanned(&node);

@@ -74,8 +74,9 @@ mod tests {
         }
     }
 
+    /// Covers scenario P14.
     #[test]
-    fn p14_address_response_limits_are_enforced() {
+    fn address_response_limits_are_enforced() {
         let mut list = vec![largest(); MAX_ADDRESSES];
         let bytes = Response::Addresses(list.clone()).encode(Protocol::Addresses);
         assert!(bytes.len() <= Protocol::Addresses.max_response());

@@ -238,8 +238,10 @@ mod tests {
     }
 
     /// Gossipsub copies a message for each recipient, so large messages multiply memory use.
+    ///
+    /// Covers libp2p pitfall 11.
     #[test]
-    fn trap11_a_large_block_is_never_gossiped_whole() {
+    fn a_large_block_is_never_gossiped_whole() {
         let [small, large, huge] = announcements();
         assert_eq!(small, BlockGossip::Whole(block(&[100])));
         let BlockGossip::Compact(compact) = &large else {

@@ -170,8 +170,10 @@ fn corrupt_identity_key_is_moved_aside() {
 }
 
 /// If the journal has the wrong mode, the fix must name the journal and not the wallet file.
+///
+/// Covers scenario W9.
 #[test]
-fn w09_chmod_fix_names_the_world_readable_file() {
+fn chmod_fix_names_the_world_readable_file() {
     let (datadir, a, _) = DataDir::with_network();
     for name in ["wallet.json", "wallet.json.sent"] {
         let file = datadir.file(name);
@@ -188,8 +190,10 @@ fn w09_chmod_fix_names_the_world_readable_file() {
 
 /// A node killed before it writes the genesis block leaves an empty database, which is not
 /// corruption.
+///
+/// Covers scenario D1.
 #[test]
-fn d01_killed_first_start_is_not_corruption() {
+fn killed_first_start_is_not_corruption() {
     let datadir = DataDir::new();
     let spec = ChainSpec::dev();
     let database = datadir.file("dev/db");

@@ -19,8 +19,10 @@ fn in_pid_namespace(program: &str) -> Command {
 
 /// In another PID namespace, `/proc/locks` does not show the lock holder. A reindex that relied on
 /// it would replace the database of a running node.
+///
+/// Covers scenario D8.
 #[test]
-fn d08_a_database_that_another_container_has_open_is_not_reindexed() {
+fn a_database_that_another_container_has_open_is_not_reindexed() {
     let can_unshare =
         output_of(&mut in_pid_namespace("true")).is_ok_and(|ran| ran.status.success());
     if !can_unshare {

@@ -176,8 +176,9 @@ fn corruptions(
     corruptions
 }
 
+/// Covers scenario D6.
 #[test]
-fn d06_corruption_of_any_database_file_is_reported_and_repaired() {
+fn corruption_of_any_database_file_is_reported_and_repaired() {
     let original = Original::new();
     let mut balances = HashMap::new();
     let names = files_of(&original.datadir.file("mine/db"));
@@ -275,8 +276,9 @@ fn first_entry(db: &rocksdb::DB, column: &str) -> (Vec<u8>, Vec<u8>) {
     (key.into_vec(), value.into_vec())
 }
 
+/// Covers scenario D7.
 #[test]
-fn d07_edited_and_deleted_entries_are_detected_and_repaired() {
+fn edited_and_deleted_entries_are_detected_and_repaired() {
     let original = Original::new();
     for column in [
         "undo",
@@ -326,8 +328,10 @@ fn d07_edited_and_deleted_entries_are_detected_and_repaired() {
 
 /// Opening the chain reads every header, and a reorg reads side-branch bodies. So `doctor` must
 /// verify the per-value checksums of both column families.
+///
+/// Covers scenario D7.
 #[test]
-fn d07_edited_headers_and_bodies_are_found_by_the_doctor() {
+fn edited_headers_and_bodies_are_found_by_the_doctor() {
     let original = Original::new();
     for column in ["headers", "bodies"] {
         let datadir = original.copy();
@@ -343,8 +347,9 @@ fn d07_edited_headers_and_bodies_are_found_by_the_doctor() {
     }
 }
 
+/// Covers scenario D7.
 #[test]
-fn d07_edited_utxo_statistics_are_detected_at_startup() {
+fn edited_utxo_statistics_are_detected_at_startup() {
     let original = Original::new();
     let datadir = original.copy();
     with_database(&datadir, |db| {
@@ -367,8 +372,9 @@ fn d07_edited_utxo_statistics_are_detected_at_startup() {
     );
 }
 
+/// Covers scenario D9.
 #[test]
-fn d09_schema_mismatch_is_reported_with_a_remedy() {
+fn schema_mismatch_is_reported_with_a_remedy() {
     let original = Original::new();
     for (schema, part) in [(99_u32, "use a newer quarry"), (1, "reindex")] {
         let datadir = original.copy();
@@ -430,8 +436,9 @@ fn assert_chain_is_unavailable(datadir: &DataDir) {
     }
 }
 
+/// Covers scenario D10.
 #[test]
-fn d10_killed_reindex_resumes_and_gives_the_same_digest() {
+fn killed_reindex_resumes_and_gives_the_same_digest() {
     // The chain must be long enough to kill the reindex before it finishes.
     let original = Original::with_blocks(1_500);
     let datadir = original.copy();
@@ -459,8 +466,10 @@ fn d10_killed_reindex_resumes_and_gives_the_same_digest() {
 }
 
 /// The final swap consists of two renames. A kill between them leaves `db.rebuild` but no `db`.
+///
+/// Covers scenario D10.
 #[test]
-fn d10_a_reindex_killed_in_its_last_step_is_finished_by_the_next() {
+fn a_reindex_killed_in_its_last_step_is_finished_by_the_next() {
     let original = Original::new();
     let datadir = original.copy();
     fs::rename(datadir.file("mine/db"), datadir.file("mine/db.rebuild"))
@@ -475,8 +484,10 @@ fn d10_a_reindex_killed_in_its_last_step_is_finished_by_the_next() {
 
 /// After an interrupted swap, it is unknown whether all blocks were recovered, so the old database
 /// is kept and reported.
+///
+/// Covers scenario D10.
 #[test]
-fn d10_old_database_of_an_interrupted_swap_is_kept_and_reported() {
+fn old_database_of_an_interrupted_swap_is_kept_and_reported() {
     let original = Original::new();
     let datadir = original.copy();
     fs::rename(datadir.file("mine/db"), datadir.file("mine/db.rebuild"))
@@ -496,8 +507,9 @@ fn d10_old_database_of_an_interrupted_swap_is_kept_and_reported() {
     assert!(datadir.file("mine/db.damaged-10").exists());
 }
 
+/// Covers scenario D8.
 #[test]
-fn d08_database_in_use_is_neither_reindexed_nor_verified() {
+fn database_in_use_is_neither_reindexed_nor_verified() {
     let original = Original::new();
     let datadir = original.copy();
     let mut node = datadir.up(&["--no-mine"]);

@@ -338,8 +338,10 @@ fn unusable_wallets_are_logged_at_startup() {
 }
 
 /// As with `bitcoin-cli -stdin`, this keeps secrets out of the process list.
+///
+/// Covers scenario R13.
 #[test]
-fn r13_rpc_parameters_can_come_from_stdin() {
+fn rpc_parameters_can_come_from_stdin() {
     let datadir = DataDir::new();
     let node = datadir.up(&["--no-mine"]);
     let words = ["rpc", "--stdin", "getblockhash"];

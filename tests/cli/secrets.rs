@@ -28,8 +28,10 @@ fn command_lines() -> Vec<String> {
 
 /// Uses the wallet's secrets in many RPC calls on a node that logs at `trace`. No secret may appear
 /// in the output, the log, the metrics or the process list.
+///
+/// Covers scenario R13.
 #[test]
-fn r13_no_secret_is_logged_or_printed() {
+fn no_secret_is_logged_or_printed() {
     let mut datadir = DataDir::new();
     datadir.set("QUARRY_CHAIN", "regtest");
     datadir.set("QUARRY_PASSPHRASE", PASSPHRASE);
@@ -140,8 +142,9 @@ fn count_in_memory(wanted: &[Vec<u8>]) -> Vec<usize> {
     counts
 }
 
+/// Covers scenario W10.
 #[test]
-fn w10_no_secret_stays_in_memory_when_a_wallet_is_locked_or_dropped() {
+fn no_secret_stays_in_memory_when_a_wallet_is_locked_or_dropped() {
     let datadir = tempfile::tempdir().expect("create a directory");
     let path = datadir.path().join("wallet.json");
     let cheap = KdfParams::new(8, 1, 1).expect("valid KDF parameters");

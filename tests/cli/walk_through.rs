@@ -447,8 +447,10 @@ fn wallet_is_restored_while_a_node_runs() {
 }
 
 /// Each `send` relocks the wallet when it finishes, possibly before the other has paid.
+///
+/// Covers scenario W4.
 #[test]
-fn w04_concurrent_payments_from_a_locked_wallet_both_succeed() {
+fn concurrent_payments_from_a_locked_wallet_both_succeed() {
     let mut datadir = DataDir::new();
     datadir.set("QUARRY_PASSPHRASE", "right");
     let [a, b] = [(); 2].map(|()| datadir.new_address());

@@ -114,23 +114,27 @@ fn for_all_seeds(property: impl Fn(Constants, u64) -> Result<(), String>) {
     }
 }
 
+/// Covers scenario H4.
 #[test]
-fn h04_steady_hash_rate_keeps_target_spacing() {
+fn steady_hash_rate_keeps_target_spacing() {
     for_all_seeds(steady_property);
 }
 
+/// Covers scenario H4.
 #[test]
-fn h04_spacing_recovers_within_minutes_of_a_100x_rise() {
+fn spacing_recovers_within_minutes_of_a_100x_rise() {
     for_all_seeds(rise_property);
 }
 
+/// Covers scenario H4.
 #[test]
-fn h04_a_100x_drop_causes_no_stall_or_block_burst() {
+fn a_100x_drop_causes_no_stall_or_block_burst() {
     for_all_seeds(drop_property);
 }
 
+/// Covers scenario H4.
 #[test]
-fn h04_recovery_from_a_drop_needs_the_emergency_adjustment() {
+fn recovery_from_a_drop_needs_the_emergency_adjustment() {
     for seed in SEEDS {
         let broken = drop_property(Constants::dev().without_emergency_adjustment(), seed);
         assert!(
@@ -140,16 +144,18 @@ fn h04_recovery_from_a_drop_needs_the_emergency_adjustment() {
     }
 }
 
+/// Covers scenario H4.
 #[test]
-fn h04_a_week_without_mining_causes_no_stall_or_block_burst() {
+fn a_week_without_mining_causes_no_stall_or_block_burst() {
     for seed in SEEDS.take(3) {
         outage_property(Constants::dev(), seed)
             .unwrap_or_else(|error| panic!("seed {seed}: {error}"));
     }
 }
 
+/// Covers scenario H4.
 #[test]
-fn h04_spacing_recovers_from_a_90_percent_drop() {
+fn spacing_recovers_from_a_90_percent_drop() {
     for seed in SEEDS {
         let outcome = Outcome::of((step(Constants::dev(), seed, 0.1, 2.0 * HOUR), EVENT));
         holds("longest wait in seconds", outcome.longest, 0.0..=240.0).unwrap();
@@ -162,8 +168,9 @@ fn h04_spacing_recovers_from_a_90_percent_drop() {
     }
 }
 
+/// Covers scenario H4.
 #[test]
-fn h04_one_miner_can_bootstrap_a_network() {
+fn one_miner_can_bootstrap_a_network() {
     for seed in SEEDS {
         let outcome = Outcome::of((bootstrap(Constants::dev(), seed, 1e7, HOUR), 0.0));
         holds("blocks ahead of schedule", outcome.ahead, 0.0..=96.0).unwrap();
@@ -178,8 +185,10 @@ fn h04_one_miner_can_bootstrap_a_network() {
 
 /// Difficulty cannot fall below the proof-of-work limit. With less hash rate than the limit
 /// requires for 10 s spacing, blocks take proportionally longer, but no more.
+///
+/// Covers scenario H4.
 #[test]
-fn h04_spacing_follows_hash_rate_at_the_pow_limit() {
+fn spacing_follows_hash_rate_at_the_pow_limit() {
     let rate = 1e5;
     let limit = crate::simulation::cost_of(ChainSpec::dev().pow_limit);
     for seed in SEEDS {
@@ -194,8 +203,9 @@ fn h04_spacing_follows_hash_rate_at_the_pow_limit() {
     }
 }
 
+/// Covers scenario H4.
 #[test]
-fn h04_coin_hopping_keeps_spacing_and_causes_no_stall() {
+fn coin_hopping_keeps_spacing_and_causes_no_stall() {
     for seed in SEEDS.take(4) {
         for times in [10.0, 100.0] {
             let day = coin_hoppers(
@@ -215,8 +225,9 @@ fn h04_coin_hopping_keeps_spacing_and_causes_no_stall() {
     }
 }
 
+/// Covers scenario H7.
 #[test]
-fn h07_timestamp_manipulation_is_unprofitable_at_steady_hash_rate() {
+fn timestamp_manipulation_is_unprofitable_at_steady_hash_rate() {
     for share in [0.3, 0.49] {
         for attack in [
             TimestampStrategy::Late,
@@ -240,8 +251,10 @@ fn h07_timestamp_manipulation_is_unprofitable_at_steady_hash_rate() {
 
 /// Negative control for decision 5. If time were measured from the parent's timestamp, backdating a
 /// block would trigger the emergency adjustment early, for the attacker only.
+///
+/// Covers scenario H7.
 #[test]
-fn h07_parent_timestamps_would_make_manipulation_profitable() {
+fn parent_timestamps_would_make_manipulation_profitable() {
     for seed in SEEDS.take(4) {
         let spec = Constants::dev().spec();
         let miners = network(0.3, TimestampStrategy::Optimal, 1.0);
@@ -261,8 +274,10 @@ fn h07_parent_timestamps_would_make_manipulation_profitable() {
 
 /// Shows why chain spec validation requires six target spacings between `max_future_drift` and
 /// `stall_after`: with a smaller gap, future timestamps are profitable.
+///
+/// Covers scenario H7.
 #[test]
-fn h07_drift_near_stall_after_would_make_manipulation_profitable() {
+fn drift_near_stall_after_would_make_manipulation_profitable() {
     let near = Constants {
         drift: 119,
         ..Constants::dev()
@@ -285,8 +300,10 @@ fn h07_drift_near_stall_after_would_make_manipulation_profitable() {
 
 /// After a hash rate drop, future timestamps reach the emergency target one drift period early.
 /// That wins a few blocks, but not a lasting share.
+///
+/// Covers scenario H7.
 #[test]
-fn h07_attackers_gain_no_lasting_share_after_a_drop() {
+fn attackers_gain_no_lasting_share_after_a_drop() {
     for (share, most) in [(0.3, 0.34), (0.49, 0.53)] {
         for attack in [TimestampStrategy::Late, TimestampStrategy::Optimal] {
             let drops: Vec<Simulation> = (0..30)
@@ -302,8 +319,10 @@ fn h07_attackers_gain_no_lasting_share_after_a_drop() {
 /// emergency adjustment at each step, until the first honest timestamp. The gain is bounded by the
 /// distance to the proof-of-work limit (9 doublings of 12 blocks), the solve time cap (24 blocks)
 /// and variance. It is far below the week's 60,480 blocks.
+///
+/// Covers scenario H7.
 #[test]
-fn h07_backdating_into_an_outage_has_bounded_gain() {
+fn backdating_into_an_outage_has_bounded_gain() {
     for seed in SEEDS.take(3) {
         for attack in [TimestampStrategy::Early, TimestampStrategy::Optimal] {
             let simulation = pause(Constants::dev(), seed, (0.49, attack), WEEK, HOUR);

@@ -33,8 +33,9 @@ fn await_logged_jump(node: &mut Process, logged: usize, offset: i64) -> usize {
     }
 }
 
+/// Covers scenario H8.
 #[test]
-fn h08_clock_jumps_are_logged_and_survived() {
+fn clock_jumps_are_logged_and_survived() {
     let Some(clock) = FakeClock::settable("clock jumps") else {
         return;
     };

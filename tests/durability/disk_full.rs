@@ -20,8 +20,9 @@ const NO_SPACE: &str = "No space left on device";
 /// The remedy that Quarry's error message must include.
 const ADVICE: &str = "free some space";
 
+/// Covers scenario D4.
 #[test]
-fn d04_full_disk_exits_without_data_loss() {
+fn full_disk_exits_without_data_loss() {
     if let Some(why) = disk::unavailable() {
         return skipped("full disks", &why);
     }
@@ -48,8 +49,10 @@ fn d04_full_disk_exits_without_data_loss() {
 }
 
 /// If the log cannot be written, the node still accepts blocks and shuts down gracefully.
+///
+/// Covers scenario D4.
 #[test]
-fn d04_unwritable_log_does_not_stop_the_node() {
+fn unwritable_log_does_not_stop_the_node() {
     let datadir = DataDir::new();
     let silent = ["sh", "-c", "exec \"$0\" \"$@\" > /dev/full 2>&1"];
     let mut node = datadir.up_wrapped(&silent, &[]);
@@ -63,8 +66,10 @@ fn d04_unwritable_log_does_not_stop_the_node() {
 }
 
 /// Commands that build a second database check for free space before they start.
+///
+/// Covers scenario D4.
 #[test]
-fn d04_reindex_and_full_verify_check_free_space_first() {
+fn reindex_and_full_verify_check_free_space_first() {
     if let Some(why) = disk::unavailable() {
         return skipped("the free space check", &why);
     }

@@ -114,8 +114,9 @@ fn touches_wal(line: &str) -> bool {
     line.contains(".log>") && (line.contains("write(") || line.contains("sync"))
 }
 
+/// Covers scenario D5.
 #[test]
-fn d05_failed_write_or_fsync_stops_the_node_without_retry() {
+fn failed_write_or_fsync_stops_the_node_without_retry() {
     if let Some(why) = unavailable() {
         return skipped("failing writes and syncs", &why);
     }
@@ -178,8 +179,9 @@ fn d05_failed_write_or_fsync_stops_the_node_without_retry() {
     }
 }
 
+/// Covers scenario D5.
 #[test]
-fn d05_failed_read_never_yields_a_wrong_result() {
+fn failed_read_never_yields_a_wrong_result() {
     if let Some(why) = unavailable() {
         return skipped("failing reads", &why);
     }
@@ -214,8 +216,9 @@ fn d05_failed_read_never_yields_a_wrong_result() {
     assert_eq!(datadir.assert_consistent("after"), expected);
 }
 
+/// Covers scenario D5.
 #[test]
-fn d05_failed_write_leaves_the_wallet_intact() {
+fn failed_write_leaves_the_wallet_intact() {
     if let Some(why) = unavailable() {
         return skipped("failing writes of the wallet", &why);
     }
@@ -267,8 +270,10 @@ fn addresses(datadir: &DataDir) -> Vec<String> {
 /// Kills Quarry at each disk-modifying system call of: crash recovery, a startup that compacts, an
 /// offline `send`, address creation, and an import that reorgs. By default only a sample of calls
 /// is tested; `QUARRY_TEST_POINTS` selects all.
+///
+/// Covers scenario D1.
 #[test]
-fn d01_recovers_from_a_kill_at_each_writing_syscall() {
+fn recovers_from_a_kill_at_each_writing_syscall() {
     if let Some(why) = unavailable() {
         return skipped("kills at named system calls", &why);
     }
@@ -327,8 +332,10 @@ fn d01_recovers_from_a_kill_at_each_writing_syscall() {
 
 /// D2: kills successive recoveries of one data directory, each at a different disk-modifying system
 /// call, so that each starts from the remains of the last. The final recovery completes.
+///
+/// Covers scenario D2.
 #[test]
-fn d02_recovers_from_kills_at_successive_recovery_syscalls() {
+fn recovers_from_kills_at_successive_recovery_syscalls() {
     if let Some(why) = unavailable() {
         return skipped("kills at named system calls of recoveries", &why);
     }
@@ -357,8 +364,10 @@ fn d02_recovers_from_kills_at_successive_recovery_syscalls() {
 
 /// Kills the very first startup at each system call. The next startup must create the database from
 /// whatever is left.
+///
+/// Covers scenario D1.
 #[test]
-fn d01_recovers_from_a_kill_during_database_creation() {
+fn recovers_from_a_kill_during_database_creation() {
     if let Some(why) = unavailable() {
         return skipped("kills at named system calls", &why);
     }

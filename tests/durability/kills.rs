@@ -47,8 +47,9 @@ const ROUNDS_PER_DATADIR: u64 = 40;
 /// Maximum WAL size at which a node in initial block download is killed.
 const MAX_IBD_WAL_BYTES: u64 = 500_000;
 
+/// Covers scenario D1.
 #[test]
-fn d01_random_kills_lose_no_acknowledged_write() {
+fn random_kills_lose_no_acknowledged_write() {
     let kills = setting("QUARRY_TEST_KILLS", KILLS);
     let mut random = Random::new(setting("QUARRY_TEST_SEED", 0x5eed));
     let mut coverage = Coverage::default();
@@ -81,8 +82,10 @@ fn d01_random_kills_lose_no_acknowledged_write() {
 
 /// D2: after a kill under load, several consecutive startups are killed before they complete. The
 /// next startup must still recover.
+///
+/// Covers scenario D2.
 #[test]
-fn d02_recovers_from_repeated_kills_during_recovery() {
+fn recovers_from_repeated_kills_during_recovery() {
     let rows = setting("QUARRY_TEST_KILLS", KILLS) / CONSECUTIVE_KILLS;
     let mut random = Random::new(setting("QUARRY_TEST_SEED", 0xd02));
     let datadir = DataDir::copy_of(&wallet_template().datadir.path);

@@ -50,8 +50,10 @@ struct PowerLosses {
 
 /// Validates the test method: both kinds of power loss must drop unsynced data and keep synced
 /// data.
+///
+/// Covers scenario D3.
 #[test]
-fn d03_simulated_power_loss_drops_only_unsynced_data() {
+fn simulated_power_loss_drops_only_unsynced_data() {
     if let Some(why) = disk::unavailable() {
         return skipped("power loss", &why);
     }
@@ -80,8 +82,9 @@ fn d03_simulated_power_loss_drops_only_unsynced_data() {
     }
 }
 
+/// Covers scenario D3.
 #[test]
-fn d03_power_loss_loses_no_acknowledged_write() {
+fn power_loss_loses_no_acknowledged_write() {
     if let Some(why) = disk::unavailable() {
         return skipped("power loss", &why);
     }
@@ -126,8 +129,10 @@ fn d03_power_loss_loses_no_acknowledged_write() {
 
 /// During initial block download, blocks are not fsynced individually. The last ones must be
 /// fsynced once no more arrive.
+///
+/// Covers scenario D3.
 #[test]
-fn d03_ibd_blocks_are_fsynced_when_idle() {
+fn ibd_blocks_are_fsynced_when_idle() {
     if let Some(why) = disk::unavailable() {
         return skipped("power loss", &why);
     }

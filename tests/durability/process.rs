@@ -46,8 +46,9 @@ fn end(mut node: Process, random: &mut Random) -> Duration {
     start.elapsed()
 }
 
+/// Covers scenario S1.
 #[test]
-fn s01_signal_during_startup_shuts_down_gracefully() {
+fn signal_during_startup_shuts_down_gracefully() {
     let mut random = Random::new(setting("QUARRY_TEST_SEED", 0x51));
     let datadir = DataDir::copy_of(&wallet_template().datadir.path);
     let known = datadir.assert_consistent("before");
@@ -72,8 +73,9 @@ fn s01_signal_during_startup_shuts_down_gracefully() {
     assert!(early > 0, "no signal came during start-up");
 }
 
+/// Covers scenario S1.
 #[test]
-fn s01_signal_during_first_startup_leaves_a_usable_datadir() {
+fn signal_during_first_startup_leaves_a_usable_datadir() {
     let mut random = Random::new(setting("QUARRY_TEST_SEED", 0x52));
     for _ in 0..setting("QUARRY_TEST_SIGNALS", SIGNALS) / 2 {
         let datadir = DataDir::new();
@@ -96,8 +98,10 @@ fn s01_signal_during_first_startup_leaves_a_usable_datadir() {
 /// A node may exit while a thread is still opening or closing the database. That thread would abort
 /// the process if RocksDB's globals were destroyed, so the node must skip global destructors. The
 /// test preloads a library whose destructor always aborts.
+///
+/// Covers scenario S1.
 #[test]
-fn s01_exit_skips_global_destructors() {
+fn exit_skips_global_destructors() {
     const LIBRARY: &str = "#include <stdlib.h>
         __attribute__((destructor)) static void end(void) { abort(); }";
     let place = tempfile::tempdir().expect("a temporary directory can be created");
@@ -113,8 +117,9 @@ fn s01_exit_skips_global_destructors() {
     node.stop();
 }
 
+/// Covers scenario S1.
 #[test]
-fn s01_signal_under_load_loses_no_acknowledged_write() {
+fn signal_under_load_loses_no_acknowledged_write() {
     let mut random = Random::new(setting("QUARRY_TEST_SEED", 0x53));
     let mut peer = old_chain().datadir.copy_started();
     let file = NodeFile::read(&peer.1.network()).expect("node.json");
@@ -154,8 +159,9 @@ fn s01_signal_under_load_loses_no_acknowledged_write() {
     assert!(peer.0.exit_status().is_none(), "{}", peer.0.output_text());
 }
 
+/// Covers scenario D8.
 #[test]
-fn d08_second_process_on_a_datadir_is_rejected() {
+fn second_process_on_a_datadir_is_rejected() {
     let datadir = DataDir::copy_of(&wallet_template().datadir.path);
     let mut node = datadir.up(&[]);
     let client = node.client();
@@ -217,8 +223,9 @@ fn works_or_reports(datadir: &DataDir, wrapper: &[&str], words: &[&str]) -> bool
     false
 }
 
+/// Covers scenario S3.
 #[test]
-fn s03_low_resource_limits_work_or_are_reported() {
+fn low_resource_limits_work_or_are_reported() {
     if !has_program("prlimit") {
         return skipped("limits", "prlimit is not installed");
     }
@@ -255,8 +262,9 @@ fn s03_low_resource_limits_work_or_are_reported() {
     );
 }
 
+/// Covers scenario S3.
 #[test]
-fn s03_permission_and_read_only_errors_are_reported() {
+fn permission_and_read_only_errors_are_reported() {
     if let Some(why) = disk::unavailable() {
         return skipped("other users and read-only disks", &why);
     }
@@ -352,8 +360,9 @@ impl Drop for MemoryGroup {
     }
 }
 
+/// Covers scenario S3.
 #[test]
-fn s03_recovers_from_an_oom_kill() {
+fn recovers_from_an_oom_kill() {
     let file = old_chain().file.display().to_string();
     let datadir = DataDir::new();
     let mut killed = false;

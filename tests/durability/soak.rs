@@ -131,8 +131,9 @@ struct Sample {
     tasks: usize,
 }
 
+/// Covers scenario S4.
 #[test]
-fn s04_resource_usage_stays_bounded_under_sustained_load() {
+fn resource_usage_stays_bounded_under_sustained_load() {
     let length = Length::asked_for();
     let speed = setting("QUARRY_TEST_SOAK_SPEED", 1);
     let clock = (speed > 1)

@@ -18,8 +18,10 @@ use crate::mock_peer::{
 use crate::node::{LIMIT, agree, all_hold, pay, solve, to_us, until};
 
 /// Three requests that are undecodable or have an illegal length get their sender banned.
+///
+/// Covers scenario P1, P2.
 #[test]
-fn p01_p02_malformed_requests_are_penalized() {
+fn malformed_requests_are_penalized() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let mut attacker = fixture.join(&Keypair::generate_ed25519()).await;
@@ -50,8 +52,9 @@ fn p01_p02_malformed_requests_are_penalized() {
     });
 }
 
+/// Covers scenario P6.
 #[test]
-fn p06_invalid_block_is_not_relayed_and_its_sender_is_banned() {
+fn invalid_block_is_not_relayed_and_its_sender_is_banned() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let tip = fixture.victim.tip();
@@ -93,8 +96,10 @@ fn p06_invalid_block_is_not_relayed_and_its_sender_is_banned() {
 
 /// A mutated body must not block the genuine block with the same header. The gossipsub message ID
 /// therefore cannot be the block hash.
+///
+/// Covers libp2p pitfall 9.
 #[test]
-fn trap09_mutated_body_does_not_block_the_genuine_one() {
+fn mutated_body_does_not_block_the_genuine_one() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let mut observer = fixture.join(&Keypair::generate_ed25519()).await;
@@ -123,8 +128,9 @@ fn trap09_mutated_body_does_not_block_the_genuine_one() {
     });
 }
 
+/// Covers scenario P6.
 #[test]
-fn p06_invalid_transactions_are_not_relayed_and_their_sender_is_banned() {
+fn invalid_transactions_are_not_relayed_and_their_sender_is_banned() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let observer = fixture.join(&Keypair::generate_ed25519()).await;
@@ -180,8 +186,10 @@ fn p06_invalid_transactions_are_not_relayed_and_their_sender_is_banned() {
 
 /// Nodes relay a block after validating only its header, so a relaying peer cannot know that the
 /// body is invalid.
+///
+/// Covers scenario P7.
 #[test]
-fn p07_relaying_a_valid_header_with_an_invalid_body_is_not_penalized() {
+fn relaying_a_valid_header_with_an_invalid_body_is_not_penalized() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let tip = fixture.victim.tip();
@@ -244,8 +252,10 @@ async fn send(fixture: &Fixture, attacker: &mut MockPeer, rpc: &Rpc) {
 }
 
 /// CVE-2026-33040 and CVE-2026-34219: PRUNE backoffs that overflow when added to the current time.
+///
+/// Covers scenario P9.
 #[test]
-fn p09_overflowing_backoffs_and_topic_floods_are_harmless() {
+fn overflowing_backoffs_and_topic_floods_are_harmless() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let mut attacker = fixture.join(&Keypair::generate_ed25519()).await;
@@ -344,8 +354,10 @@ async fn is_penalized(fixture: &Fixture, frames: &[u8]) -> bool {
 
 /// Raw Yamux frames that exceed or overflow the window (CVE-2026-32314, CVE-2026-31814), or open
 /// too many streams.
+///
+/// Covers scenario P10.
 #[test]
-fn p10_invalid_yamux_frames_close_the_connection() {
+fn invalid_yamux_frames_close_the_connection() {
     isolated(|test_env| async {
         const DATA: u8 = 0;
         const WINDOW: u8 = 1;
@@ -386,8 +398,10 @@ fn p10_invalid_yamux_frames_close_the_connection() {
 
 /// One block is sent in many distinct messages: with sequence numbers, which anonymous gossipsub
 /// forbids, and as compact blocks with different nonces.
+///
+/// Covers scenario P11.
 #[test]
-fn p11_a_block_in_many_messages_is_relayed_once() {
+fn a_block_in_many_messages_is_relayed_once() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let observer = fixture.join(&Keypair::generate_ed25519()).await;
@@ -431,8 +445,10 @@ fn p11_a_block_in_many_messages_is_relayed_once() {
 /// memory, so the sender is disconnected. It must not be penalized: an attacker can make honest
 /// peers relay duplicates by sending each a different message, and they would ban each other. Nor
 /// may the sender's gossip be muted, because that would drop its blocks.
+///
+/// Covers scenario P11.
 #[test]
-fn p11_duplicate_transaction_flood_disconnects_without_penalty() {
+fn duplicate_transaction_flood_disconnects_without_penalty() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let observer = fixture.join(&Keypair::generate_ed25519()).await;
@@ -499,8 +515,10 @@ fn p11_duplicate_transaction_flood_disconnects_without_penalty() {
 
 /// P5: a peer that announces a compact block and withholds the missing transactions delays the
 /// block by seconds at most.
+///
+/// Covers scenario P5.
 #[test]
-fn p05_withheld_block_is_fetched_from_another_peer() {
+fn withheld_block_is_fetched_from_another_peer() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let mut attacker = fixture.join(&Keypair::generate_ed25519()).await;
@@ -537,8 +555,10 @@ fn p05_withheld_block_is_fetched_from_another_peer() {
 
 /// P5: an attacker is first to announce a new header, with a forged compact block body. The node
 /// relays the forgery once, then the correct announcement.
+///
+/// Covers scenario P5.
 #[test]
-fn p05_forged_compact_block_is_followed_by_the_correct_one() {
+fn forged_compact_block_is_followed_by_the_correct_one() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let observer = fixture.join(&Keypair::generate_ed25519()).await;

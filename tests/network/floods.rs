@@ -41,8 +41,10 @@ async fn send_request(
 }
 
 /// P13: a request with 50,000 hashes is rejected by its length prefix, before its body is read.
+///
+/// Covers scenario P13.
 #[test]
-fn p13_oversized_request_gets_no_response() {
+fn oversized_request_gets_no_response() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         // Protobuf encoding of one hash in a blocks request: tag, length and 32 bytes.
@@ -128,8 +130,10 @@ const MAX_UNREAD_MIB: u64 = 120;
 
 /// P13: sixteen peers request blocks at the maximum rate and never read them. Their memory use is
 /// bounded, and an honest peer is served at once without any peer being disconnected.
+///
+/// Covers scenario P13.
 #[test]
-fn p13_unread_responses_do_not_starve_other_peers() {
+fn unread_responses_do_not_starve_other_peers() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let mut hashes = Vec::new();
@@ -193,8 +197,10 @@ fn p13_unread_responses_do_not_starve_other_peers() {
 
 /// P13: with blocks so large that five responses fill the shared half of the response budget, peers
 /// that do not read are disconnected.
+///
+/// Covers scenario P13.
 #[test]
-fn p13_non_reading_peers_are_disconnected_when_the_budget_is_full() {
+fn non_reading_peers_are_disconnected_when_the_budget_is_full() {
     isolated(|test_env| async move {
         let large_blocks = ChainSpec {
             max_block_size: 4_000_000,
@@ -235,8 +241,10 @@ fn p13_non_reading_peers_are_disconnected_when_the_budget_is_full() {
 
 /// P10: stalled streams occupy the negotiation slots, followed by streams full of unread data. If
 /// the node queued those, each would hold 256 KiB, or 30 MiB per connection.
+///
+/// Covers scenario P10.
 #[test]
-fn p10_excess_streams_use_bounded_memory() {
+fn excess_streams_use_bounded_memory() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let before = resident();
@@ -286,8 +294,10 @@ const LINES: usize = 150;
 
 /// P19: garbage gossip and requests, connections with a foreign protocol, and a stream of new peer
 /// IDs.
+///
+/// Covers scenario P19.
 #[test]
-fn p19_message_flood_produces_bounded_log_output() {
+fn message_flood_produces_bounded_log_output() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let before = fixture.test_env.lines_with("").len();

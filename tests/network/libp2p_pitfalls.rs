@@ -44,8 +44,10 @@ async fn short_timeout_node_and_source() -> (Node, Node) {
 /// ```text
 /// source ══ mute ── node ── quiet
 /// ```
+///
+/// Covers libp2p pitfall 2.
 #[tokio::test(flavor = "multi_thread")]
-async fn trap02_connection_with_stalled_gossip_is_closed() {
+async fn connection_with_stalled_gossip_is_closed() {
     let (node, source) = short_timeout_node_and_source().await;
     let key = Keypair::generate_ed25519();
     let mut mute = MockPeer::connect(node.socket(), &key, honest(source.chain.reader())).await;
@@ -93,8 +95,10 @@ async fn trap02_connection_with_stalled_gossip_is_closed() {
 /// ```text
 /// source ══ first ── node ── second     only the first one's gossip brings blocks
 /// ```
+///
+/// Covers libp2p pitfall 2.
 #[tokio::test(flavor = "multi_thread")]
-async fn trap02_peer_that_never_gossips_first_stays_connected() {
+async fn peer_that_never_gossips_first_stays_connected() {
     let (node, source) = short_timeout_node_and_source().await;
     // A delayed body stands in for a block that is slow to validate.
     let is_late = Arc::new(AtomicBool::new(false));
@@ -180,8 +184,10 @@ async fn copy_until_gone(from: &mut TcpStream, to: &mut TcpStream) {
 /// restarted ── proxy ── node     the old connection, which the node holds open
 ///     └──────────────────┘       the new connection
 /// ```
+///
+/// Covers libp2p pitfall 4.
 #[tokio::test(flavor = "multi_thread")]
-async fn trap04_gossip_resumes_after_a_reconnect_with_a_half_open_connection() {
+async fn gossip_resumes_after_a_reconnect_with_a_half_open_connection() {
     let short = LinkTimes {
         restart_age: Duration::from_millis(500),
         ..LinkTimes::default()
@@ -228,8 +234,10 @@ async fn trap04_gossip_resumes_after_a_reconnect_with_a_half_open_connection() {
 
 /// A node that dials an address and reaches an already connected peer closes the new connection.
 /// The peer must not mistake that connection for a restart and close the old one too.
+///
+/// Covers libp2p pitfall 4.
 #[tokio::test(flavor = "multi_thread")]
-async fn trap04_connection_survives_a_duplicate_dial() {
+async fn connection_survives_a_duplicate_dial() {
     let short = LinkTimes {
         restart_age: Duration::from_millis(500),
         ..LinkTimes::default()
@@ -272,8 +280,10 @@ async fn trap04_connection_survives_a_duplicate_dial() {
 
 /// Gossipsub sends IDONTWANT, which avoids most duplicates of large messages, only under the
 /// standard protocol ID.
+///
+/// Covers libp2p pitfall 6.
 #[tokio::test(flavor = "multi_thread")]
-async fn trap06_mesh_peers_receive_idontwant() {
+async fn mesh_peers_receive_idontwant() {
     let node = Node::new(&[]).await;
     let key = Keypair::generate_ed25519();
     let mut peer = MockPeer::connect(node.socket(), &key, honest(node.chain.reader())).await;
@@ -303,8 +313,10 @@ async fn trap06_mesh_peers_receive_idontwant() {
 /// Default multistream-select waits for the protocol to be confirmed, so a request takes two round
 /// trips. Quarry sends the request with the proposal, so it reaches even a peer that never
 /// confirms.
+///
+/// Covers libp2p pitfall 7.
 #[tokio::test(flavor = "multi_thread")]
-async fn trap07_request_does_not_wait_for_protocol_negotiation() {
+async fn request_does_not_wait_for_protocol_negotiation() {
     let node = Node::new(&[]).await;
     let (sender, mut streams) = tokio::sync::mpsc::unbounded_channel::<Stream>();
     let key = Keypair::generate_ed25519();
@@ -340,8 +352,10 @@ async fn trap07_request_does_not_wait_for_protocol_negotiation() {
 
 /// Gossipsub's default topic score (P3, mesh message deliveries) permanently penalizes peers on a
 /// quiet topic. Quarry's parameters must instead let quiet peers gain score over time.
+///
+/// Covers libp2p pitfall 8.
 #[tokio::test(flavor = "multi_thread")]
-async fn trap08_quiet_peers_gain_gossip_score() {
+async fn quiet_peers_gain_gossip_score() {
     let a = Node::new(&[]).await;
     let b = Node::new(&[&a]).await;
     let trusted = async {
@@ -379,8 +393,10 @@ struct Identify {
 
 /// All libp2p applications on a LAN share one mDNS service name. The node must recognize foreign
 /// peers and disconnect them.
+///
+/// Covers libp2p pitfall 10.
 #[tokio::test(flavor = "multi_thread")]
-async fn trap10_foreign_libp2p_application_is_disconnected() {
+async fn foreign_libp2p_application_is_disconnected() {
     let node = Node::new(&[]).await;
     let key = Keypair::generate_ed25519();
     let identify = Identify {
@@ -419,8 +435,10 @@ async fn trap10_foreign_libp2p_application_is_disconnected() {
 }
 
 /// Two nodes with the same identity key cannot connect. The node logs the reason once.
+///
+/// Covers libp2p pitfall 10.
 #[test]
-fn trap10_duplicate_peer_id_is_logged_once() {
+fn duplicate_peer_id_is_logged_once() {
     isolated(|test_env| async move {
         let a = Node::new(&[]).await;
         let copy = tempfile::TempDir::new().expect("a directory can be created");

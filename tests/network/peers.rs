@@ -51,8 +51,10 @@ async fn peers_are_discovered_by_address_exchange() {
 
 /// P15: anchors persist across restarts, so a restart gives an attacker no chance to eclipse the
 /// node.
+///
+/// Covers scenario P15.
 #[tokio::test(flavor = "multi_thread")]
-async fn p15_anchors_are_dialled_after_a_restart() {
+async fn anchors_are_dialled_after_a_restart() {
     let a = Node::new(&[]).await;
     let b = discovering_node(&[&a]).await;
     until("they are connected", || b.peers() == 1).await;
@@ -216,8 +218,10 @@ async fn manual_ban_persists_until_it_is_lifted() {
 
 /// P14: a peer gets addresses once per five minutes. Further requests are rate limited and
 /// penalized.
+///
+/// Covers scenario P14.
 #[test]
-fn p14_repeated_address_requests_are_rate_limited() {
+fn repeated_address_requests_are_rate_limited() {
     isolated(|test_env: TestEnv| async move {
         let attacked = SocketAddr::new(test_env.ip, 0);
         let node = Node::start_with(spec(), None, |config| {
@@ -259,8 +263,10 @@ const CONNECTIONS: usize = 500;
 
 /// P8: one IP address opens many connections and sends nothing. The node keeps only a few pending,
 /// for at most 5 s. It serves existing peers meanwhile, and accepts new peers afterwards.
+///
+/// Covers scenario P8.
 #[test]
-fn p08_silent_connection_flood_does_not_block_other_peers() {
+fn silent_connection_flood_does_not_block_other_peers() {
     isolated(|test_env: TestEnv| async move {
         let attacked = SocketAddr::new(test_env.ip, 0);
         let node = Node::start_with(spec(), None, |config| {
@@ -327,8 +333,10 @@ async fn still_open(connections: Vec<TcpStream>) -> Vec<TcpStream> {
 
 /// P15: a quarter of the connections is reserved for outbound peers. A node without outbound peers
 /// counts as having the default eight, so it accepts 24 inbound.
+///
+/// Covers scenario P15.
 #[tokio::test(flavor = "multi_thread")]
-async fn p15_inbound_peers_are_limited_to_three_per_outbound_slot() {
+async fn inbound_peers_are_limited_to_three_per_outbound_slot() {
     let node = Node::new(&[]).await;
     let mut peers = Vec::new();
     for _ in 0..30 {

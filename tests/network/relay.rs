@@ -82,8 +82,10 @@ async fn late_joiners_sync_and_gossip_reaches_all_nodes() {
 /// genesis ── 10 common ── 5  (a, b)
 ///                     └── 25 (c, d)     then b and c connect
 /// ```
+///
+/// Covers scenario P17.
 #[tokio::test(flavor = "multi_thread")]
-async fn p17_healed_partitions_converge_on_the_most_work() {
+async fn healed_partitions_converge_on_the_most_work() {
     let a = Node::new(&[]).await;
     let b = Node::new(&[&a]).await;
     let c = Node::new(&[]).await;
@@ -148,8 +150,10 @@ async fn known_peers_are_dialled_after_a_restart() {
 }
 
 /// P16: a peer on another chain is disconnected during the handshake.
+///
+/// Covers scenario P16.
 #[tokio::test(flavor = "multi_thread")]
-async fn p16_nodes_of_different_chains_do_not_connect() {
+async fn nodes_of_different_chains_do_not_connect() {
     let a = Node::new(&[]).await;
     let other = ChainSpec {
         name: "another".into(),
@@ -300,8 +304,10 @@ async fn transaction_of_a_disconnected_block_reaches_peers_that_never_had_it() {
 
 /// If gossipsub's maximum transmit size has too little headroom, a burst of messages near the limit
 /// permanently breaks gossip on the connection.
+///
+/// Covers libp2p pitfall 1.
 #[tokio::test(flavor = "multi_thread")]
-async fn trap01_gossip_survives_a_burst_of_large_messages() {
+async fn gossip_survives_a_burst_of_large_messages() {
     let a = rarely_polling(&[]).await;
     let b = rarely_polling(&[&a]).await;
     a.mine(0, 0).await;

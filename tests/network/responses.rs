@@ -41,8 +41,10 @@ fn inflated_status(fixture: &Fixture) -> Status {
 }
 
 /// P3: blocks in response to a headers request, and a response sent in place of a request.
+///
+/// Covers scenario P3.
 #[test]
-fn p03_mismatched_responses_are_penalized() {
+fn mismatched_responses_are_penalized() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let block = Arc::new(fixture.block(1, false));
@@ -75,8 +77,10 @@ fn p03_mismatched_responses_are_penalized() {
 /// ```text
 /// source ── node ── attacker      the attacker advertises the source's chain
 /// ```
+///
+/// Covers scenario P4.
 #[tokio::test(flavor = "multi_thread")]
-async fn p04_mutated_bodies_penalize_only_their_sender() {
+async fn mutated_bodies_penalize_only_their_sender() {
     let source = Node::new(&[]).await;
     source.mine_many(0, 40).await;
     let node = Node::new(&[]).await;
@@ -110,8 +114,10 @@ async fn p04_mutated_bodies_penalize_only_their_sender() {
 
 /// P12: an oversized locator is rejected. If no locator hash is known, the response starts after
 /// genesis, whatever the stop hash.
+///
+/// Covers scenario P12.
 #[test]
-fn p12_unusual_locators_are_rejected_or_get_a_bounded_response() {
+fn unusual_locators_are_rejected_or_get_a_bounded_response() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         fixture.victim.mine_many(3, 20).await;
@@ -143,8 +149,10 @@ fn p12_unusual_locators_are_rejected_or_get_a_bounded_response() {
 }
 
 /// P16: one peer claims the most work but serves no headers; another is merely far behind.
+///
+/// Covers scenario P16.
 #[test]
-fn p16_claimed_work_without_headers_is_penalized() {
+fn claimed_work_without_headers_is_penalized() {
     isolated(|test_env| async {
         let fixture = Fixture::new(test_env).await;
         let tip = fixture.victim.tip();

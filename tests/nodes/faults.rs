@@ -47,8 +47,10 @@ const LONG: Times = Times {
 /// ```text
 /// 0 … n/2 ══ cable ══ n/2+1 … n      every node mines; the last one joins late
 /// ```
+///
+/// Covers scenario P17.
 #[test]
-fn p17_network_converges_after_joins_restarts_partitions_and_freezes() {
+fn network_converges_after_joins_restarts_partitions_and_freezes() {
     let (count, rounds) = (
         number("QUARRY_TEST_NODES", NODES),
         number("QUARRY_TEST_ROUNDS", ROUNDS),

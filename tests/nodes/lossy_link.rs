@@ -28,8 +28,10 @@ const RELAYED_BLOCKS: usize = 10;
 /// ```text
 /// 0  1 ══ lossy link ══ 2  3
 /// ```
+///
+/// Covers scenario P18.
 #[test]
-fn p18_sync_and_relay_work_over_a_slow_lossy_link() {
+fn sync_and_relay_work_over_a_slow_lossy_link() {
     let Some(lan) = Lan::in_halves(4) else {
         return;
     };

@@ -77,8 +77,10 @@ fn unconfigured_nodes_discover_each_other_mine_and_transact() {
 
 /// Two nodes with a copied data directory share a peer ID, so mDNS hides them from each other. The
 /// node must log why it finds no peer.
+///
+/// Covers libp2p pitfall 10.
 #[test]
-fn trap10_duplicate_peer_id_on_the_lan_is_logged() {
+fn duplicate_peer_id_on_the_lan_is_logged() {
     let Some(lan) = Lan::new(2) else {
         return;
     };

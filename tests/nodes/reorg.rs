@@ -139,8 +139,10 @@ fn texts(list: &Value) -> Vec<String> {
 /// 0 ── … ── fork ── a1 … an            spends of pre-fork coinbases, and one of a1's coinbase
 ///             └──── b1 … bn ── b(n+1)  the pre-fork spends again, all in b1
 /// ```
+///
+/// Covers scenario B21.
 #[test]
-fn b21_mempool_and_wallet_follow_deep_reorgs() {
+fn mempool_and_wallet_follow_deep_reorgs() {
     for depth in DEPTHS {
         let mut node = Node::on_loopback("regtest", &["--no-mine"]);
         let said = node.ok(&["create-wallet"]);
@@ -235,8 +237,10 @@ fn full_blocks(count: u32, salt: u8) -> Vec<Block> {
 /// 0 ── a1 … a60
 ///  └── b1 … b60 ── b61
 /// ```
+///
+/// Covers scenario B21.
 #[test]
-fn b21_reorg_of_full_blocks_uses_bounded_memory() {
+fn reorg_of_full_blocks_uses_bounded_memory() {
     let mut node = Node::on_loopback("regtest", &["--no-mine"]);
     node.up(&[]);
     let dir = tempfile::tempdir().expect("a directory can be created");

@@ -64,8 +64,10 @@ fn run(seed: u64, hosts: Option<usize>) -> World {
 }
 
 /// P17: after any combination of failures, the network converges on one tip.
+///
+/// Covers scenario P17.
 #[test]
-fn p17_networks_converge_for_every_seed() {
+fn networks_converge_for_every_seed() {
     let (first, count) = (setting(FIRST), setting(SEEDS));
     let next = AtomicU64::new(first);
     let results = Mutex::new(Results::default());
@@ -166,8 +168,10 @@ impl Results {
 
 /// Regression seeds: hosts must not keep waiting for withheld or nonexistent blocks while their
 /// peers offer a chain that can be downloaded.
+///
+/// Covers scenario P17.
 #[test]
-fn p17_regression_seeds_converge() {
+fn regression_seeds_converge() {
     for seed in [72, 284, 762, 1239] {
         run(seed, None);
     }

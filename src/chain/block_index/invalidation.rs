@@ -216,8 +216,10 @@ mod tests {
     proptest! {
         /// After any sequence of insertions, invalidations and reconsiderations, the index picks
         /// the same best chains as a brute-force scan.
+        ///
+        /// Covers scenario B21.
         #[test]
-        fn b21_best_chains_match_brute_force_after_invalidations(steps in prop::collection::vec((0_u8..10, any::<prop::sample::Index>()), 0..60)) {
+        fn best_chains_match_brute_force_after_invalidations(steps in prop::collection::vec((0_u8..10, any::<prop::sample::Index>()), 0..60)) {
             let first = genesis_record();
             let mut hashes = vec![first.header.hash()];
             let mut block_index = BlockIndex::new(hashes[0], vec![(hashes[0], first)]);

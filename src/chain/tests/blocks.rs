@@ -55,8 +55,10 @@ pub(super) fn output(units: u64) -> TxOut {
 
 /// B1: duplicating a whole subtree, not just one transaction, also leaves the merkle root
 /// unchanged.
+///
+/// Covers scenario B1.
 #[test]
-fn b01_duplicated_subtree_does_not_invalidate_block_hash() {
+fn duplicated_subtree_does_not_invalidate_block_hash() {
     let chain = TestChain::new();
     let base = chain.extend(6);
     let spends = base[..5]
@@ -77,8 +79,10 @@ fn b01_duplicated_subtree_does_not_invalidate_block_hash() {
 
 /// B2, CVE-2018-17144: the first case crashed Bitcoin Core 0.14, and the second allowed inflation
 /// in 0.15.
+///
+/// Covers scenario B2.
 #[test]
-fn b02_duplicate_inputs_are_rejected() {
+fn duplicate_inputs_are_rejected() {
     let chain = TestChain::new();
     let base = chain.extend(2);
     let parent = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
@@ -94,8 +98,10 @@ fn b02_duplicate_inputs_are_rejected() {
 
 /// B3: values above `MAX_MONEY`, values that are negative as signed integers, and sums that
 /// overflow 64 bits.
+///
+/// Covers scenario B3.
 #[test]
-fn b03_output_values_and_totals_are_limited_to_max_money() {
+fn output_values_and_totals_are_limited_to_max_money() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let max = Amount::MAX.units();
@@ -122,8 +128,10 @@ fn b03_output_values_and_totals_are_limited_to_max_money() {
 }
 
 /// B4: the coinbase may claim up to the subsidy plus fees.
+///
+/// Covers scenario B4.
 #[test]
-fn b04_coinbase_claims_at_most_subsidy_plus_fees() {
+fn coinbase_claims_at_most_subsidy_plus_fees() {
     let chain = TestChain::new();
     let base = chain.extend(3);
     let with_fee = |coin, accepted: u64| {
@@ -142,8 +150,10 @@ fn b04_coinbase_claims_at_most_subsidy_plus_fees() {
 }
 
 /// B5: the first regtest halving applies to submitted blocks.
+///
+/// Covers scenario B5.
 #[test]
-fn b05_subsidy_is_halved_at_the_halving_height() {
+fn subsidy_is_halved_at_the_halving_height() {
     let chain = TestChain::with_spec(ChainSpec::regtest());
     chain.extend(149);
     let takes = |units: u64| {
@@ -160,8 +170,10 @@ fn b05_subsidy_is_halved_at_the_halving_height() {
 }
 
 /// B6: exactly one coinbase, and it comes first.
+///
+/// Covers scenario B6.
 #[test]
-fn b06_block_has_one_coinbase_in_first_position() {
+fn block_has_one_coinbase_in_first_position() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let spend = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
@@ -183,8 +195,10 @@ fn b06_block_has_one_coinbase_in_first_position() {
 }
 
 /// B7: the coinbase script must be 2 to 100 bytes long.
+///
+/// Covers scenario B7.
 #[test]
-fn b07_coinbase_script_length_is_limited() {
+fn coinbase_script_length_is_limited() {
     let chain = TestChain::new();
     let sized = |len: usize| {
         let height = chain.reader().tip().height + 1;
@@ -203,8 +217,10 @@ fn b07_coinbase_script_length_is_limited() {
 }
 
 /// B8: the BIP34 height must use the only encoding that Bitcoin Core accepts.
+///
+/// Covers scenario B8.
 #[test]
-fn b08_the_coinbase_begins_with_its_height() {
+fn the_coinbase_begins_with_its_height() {
     let chain = TestChain::new();
     chain.extend(16);
     let begins = |bytes: &[u8]| {
@@ -236,8 +252,10 @@ fn b08_the_coinbase_begins_with_its_height() {
 }
 
 /// B13: a block of exactly 1,000,000 bytes is valid, and one more byte is not.
+///
+/// Covers scenario B13.
 #[test]
-fn b13_block_size_limit_is_exact() {
+fn block_size_limit_is_exact() {
     let chain = TestChain::new();
     let mint = chain.block_with(tip(&chain), Vec::new(), 0, |block| {
         block.transactions[0].outputs = vec![output(COIN / 100); 2_400];
@@ -268,8 +286,10 @@ fn b13_block_size_limit_is_exact() {
 }
 
 /// B14: both P2PKH outputs and opcodes in the coinbase script count as sigops.
+///
+/// Covers scenario B14.
 #[test]
-fn b14_sigop_limit_is_exact() {
+fn sigop_limit_is_exact() {
     let chain = TestChain::new();
     let counted = |outputs: usize, script: &[u8]| {
         let height = chain.reader().tip().height + 1;
@@ -294,8 +314,10 @@ fn b14_sigop_limit_is_exact() {
 
 /// B18: a high-S signature, which Bitcoin Core accepts in blocks, is rejected (a deliberate
 /// restriction).
+///
+/// Covers scenario B18.
 #[test]
-fn b18_high_s_signature_is_rejected() {
+fn high_s_signature_is_rejected() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let mut tx = pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)]);
@@ -328,8 +350,10 @@ fn with_high_s(script: &[u8]) -> Vec<u8> {
 }
 
 /// T1: blocks with malformed transactions or null outpoints are rejected.
+///
+/// Covers scenario T1.
 #[test]
-fn t01_malformed_transactions_in_blocks_are_rejected() {
+fn malformed_transactions_in_blocks_are_rejected() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let coin = coinbase_coin(&base[0]);
@@ -364,8 +388,10 @@ fn t01_malformed_transactions_in_blocks_are_rejected() {
 }
 
 /// T6: only P2PKH outputs are valid, in coinbases as in other transactions.
+///
+/// Covers scenario T6.
 #[test]
-fn t06_non_p2pkh_outputs_in_blocks_are_rejected() {
+fn non_p2pkh_outputs_in_blocks_are_rejected() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let hash = key_hash(2);

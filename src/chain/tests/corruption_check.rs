@@ -5,8 +5,10 @@ use super::*;
 
 /// If a valid block spends a UTXO that the database lost, the node reports corruption instead of
 /// rejecting the block.
+///
+/// Covers scenario D7.
 #[test]
-fn d07_lost_utxo_does_not_invalidate_valid_block() {
+fn lost_utxo_does_not_invalidate_valid_block() {
     let (mut chain, blocks) = busy_chain();
     let coin = coinbase_coin(&blocks[4]);
     let valid = chain.block_on(tip(&chain), vec![pay(1, &[coin], &[(2, 50 * COIN)])], 0);
@@ -52,8 +54,10 @@ fn d07_lost_utxo_does_not_invalidate_valid_block() {
 }
 
 /// A lost UTXO is detected even if its address's history is too long to scan.
+///
+/// Covers scenario D7.
 #[test]
-fn d07_lost_utxo_of_busy_address_does_not_invalidate_valid_block() {
+fn lost_utxo_of_busy_address_does_not_invalidate_valid_block() {
     let (mut chain, blocks) = busy_chain();
     // Each history entry costs a read of this block, which in total exceeds the read budget.
     let mut change = coinbase_coin(&blocks[3]);
@@ -81,8 +85,10 @@ fn d07_lost_utxo_of_busy_address_does_not_invalidate_valid_block() {
 }
 
 /// A valid block is not marked invalid if it spends a coin restored from corrupt undo data.
+///
+/// Covers scenario D7.
 #[test]
-fn d07_corrupt_undo_data_does_not_invalidate_valid_block() {
+fn corrupt_undo_data_does_not_invalidate_valid_block() {
     let (chain, blocks) = busy_chain();
     let last = &blocks[9];
     let store = chain.reader().store();
@@ -105,8 +111,10 @@ fn d07_corrupt_undo_data_does_not_invalidate_valid_block() {
 }
 
 /// A corrupt body with a valid checksum is detected by its header's merkle root.
+///
+/// Covers scenario D7.
 #[test]
-fn d07_corrupt_body_does_not_invalidate_its_header() {
+fn corrupt_body_does_not_invalidate_its_header() {
     let (chain, blocks) = busy_chain();
     let store = chain.reader().store();
     let hash = blocks[9].hash();
@@ -130,8 +138,10 @@ fn d07_corrupt_body_does_not_invalidate_its_header() {
 /// 0 ── … ── a9 ── a10
 ///            └── b10 (corrupt on disk) ── b11
 /// ```
+///
+/// Covers scenario D7.
 #[test]
-fn d07_corrupt_body_failing_to_connect_is_not_marked_invalid() {
+fn corrupt_body_failing_to_connect_is_not_marked_invalid() {
     let (chain, blocks) = busy_chain();
     let spend = pay(1, &[coinbase_coin(&blocks[4])], &[(3, 50 * COIN)]);
     let valid = chain.block_on(blocks[8].hash(), vec![spend], 1);

@@ -6,8 +6,9 @@ use super::engine::Engine;
 use super::*;
 use crate::storage::{Durability, Store};
 
+/// Covers scenario D9.
 #[test]
-fn d09_locked_or_other_network_database_is_rejected() {
+fn locked_or_other_network_database_is_rejected() {
     let chain = TestChain::new();
     let rejected = open(
         chain.dir.path(),
@@ -45,8 +46,10 @@ fn d09_locked_or_other_network_database_is_rejected() {
 
 /// A crash during database creation can leave it without identity records or without a genesis
 /// block.
+///
+/// Covers scenario D1.
 #[test]
-fn d01_database_without_blocks_is_not_corrupt() {
+fn database_without_blocks_is_not_corrupt() {
     let dir = tempfile::tempdir().unwrap();
     let spec = ChainSpec::regtest();
     let look = || inspect(dir.path(), &spec, true, &mut |_| {}).unwrap();
@@ -75,8 +78,10 @@ fn d01_database_without_blocks_is_not_corrupt() {
 }
 
 /// A lost entry has no checksum to fail, so `inspect` must detect it by counting entries.
+///
+/// Covers scenario D7.
 #[test]
-fn d07_inspect_detects_lost_entry_by_count() {
+fn inspect_detects_lost_entry_by_count() {
     let chain = TestChain::new();
     chain.extend(5);
     let (spec, store) = (chain.reader().spec(), chain.reader().store());
@@ -138,8 +143,10 @@ fn deferred_commits_are_fsynced_periodically_and_at_the_last_block() {
 
 /// Connecting old blocks may defer the fsync, but reorgs and manual changes must be durable before
 /// they are acknowledged.
+///
+/// Covers scenario B21.
 #[test]
-fn b21_reorgs_and_manual_changes_are_fsynced_during_ibd() {
+fn reorgs_and_manual_changes_are_fsynced_during_ibd() {
     let source = TestChain::new();
     let blocks = source.extend(3);
     let spec = source.reader().spec();

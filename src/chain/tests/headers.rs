@@ -15,8 +15,10 @@ fn header(chain: &TestChain, change: impl FnOnce(&mut BlockHeader)) -> BlockHead
 }
 
 /// H1: a header with insufficient work or the wrong target is not stored.
+///
+/// Covers scenario H1.
 #[test]
-fn h01_headers_with_invalid_work_are_not_stored() {
+fn headers_with_invalid_work_are_not_stored() {
     let chain = TestChain::new();
     chain.extend(1);
     let dump = chain.reader().store().dump();
@@ -50,8 +52,10 @@ fn h01_headers_with_invalid_work_are_not_stored() {
 }
 
 /// H1: versions made obsolete by BIP34, BIP66 and BIP65, and negative versions.
+///
+/// Covers scenario H1.
 #[test]
-fn h01_obsolete_versions_are_rejected() {
+fn obsolete_versions_are_rejected() {
     let chain = TestChain::new();
     for version in [i32::MIN, -1, 0, 1, 2, 3] {
         let header = header(&chain, |header| header.version = version);
@@ -65,8 +69,10 @@ fn h01_obsolete_versions_are_rejected() {
 }
 
 /// H2: the timestamp must exceed the median time past by at least one second.
+///
+/// Covers scenario H2.
 #[test]
-fn h02_timestamp_must_exceed_median_time_past() {
+fn timestamp_must_exceed_median_time_past() {
     let chain = TestChain::new();
     for count in 0..13 {
         let median = chain.reader().tip().median_time_past;
@@ -82,8 +88,10 @@ fn h02_timestamp_must_exceed_median_time_past() {
 
 /// H3: a future header is not stored. The future check runs last, so a permanently invalid header
 /// is never reported as too new.
+///
+/// Covers scenario H3.
 #[test]
-fn h03_invalid_future_header_is_reported_as_invalid() {
+fn invalid_future_header_is_reported_as_invalid() {
     let chain = TestChain::new();
     let limit = chain.clock.load(Ordering::Relaxed) + 7200;
     let early = u32::try_from(limit + 1).unwrap();
@@ -103,8 +111,10 @@ fn h03_invalid_future_header_is_reported_as_invalid() {
 
 /// H7: as in Bitcoin Core's regtest, timestamps may decrease as far as the median time past allows,
 /// and the target does not change. `consensus::retarget` tests networks that retarget.
+///
+/// Covers scenario H7.
 #[test]
-fn h07_timestamps_may_decrease_to_median_time_past() {
+fn timestamps_may_decrease_to_median_time_past() {
     let chain = TestChain::new();
     chain.extend(11);
     let far = u32::try_from(chain.clock.load(Ordering::Relaxed) + 7000).unwrap();
@@ -120,8 +130,10 @@ fn h07_timestamps_may_decrease_to_median_time_past() {
 
 /// H8: the clock jumps a day and a year in both directions, to before genesis and to `u64::MAX`,
 /// and back.
+///
+/// Covers scenario H8.
 #[test]
-fn h08_chain_survives_clock_jumps() {
+fn chain_survives_clock_jumps() {
     const DAY: u64 = 86_400;
     let mut chain = TestChain::new();
     chain.extend(3);
@@ -162,8 +174,10 @@ fn h08_chain_survives_clock_jumps() {
 
 /// H9: blocks are accepted up to the 32-bit timestamp limit. After that, every block is rejected as
 /// too old.
+///
+/// Covers scenario H9.
 #[test]
-fn h09_timestamp_limit_in_2106_rejects_blocks_without_overflow() {
+fn timestamp_limit_in_2106_rejects_blocks_without_overflow() {
     let last = |chain: &TestChain| {
         chain.block_with(tip(chain), Vec::new(), 0, |block| {
             block.header.time = u32::MAX
@@ -194,8 +208,10 @@ fn h09_timestamp_limit_in_2106_rejects_blocks_without_overflow() {
 /// genesis ── a1 … a10 ── a11 … a40    (active)
 ///                    └── b1 … b5
 /// ```
+///
+/// Covers scenario P12.
 #[test]
-fn p12_unknown_locators_and_stop_hashes_get_bounded_response() {
+fn unknown_locators_and_stop_hashes_get_bounded_response() {
     let chain = TestChain::new();
     let blocks = chain.extend(40);
     let mut side = Vec::new();

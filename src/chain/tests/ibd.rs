@@ -178,8 +178,10 @@ fn rebuilt(source: &TestChain, block: Block) -> Block {
 }
 
 /// At any moment the disk holds a prefix of the chain that includes all acknowledged blocks.
+///
+/// Covers scenario D1.
 #[test]
-fn d01_crash_leaves_prefix_with_all_acknowledged_blocks() {
+fn crash_leaves_prefix_with_all_acknowledged_blocks() {
     let blocks = spending_blocks();
     let chain = TestChain::new();
     let spec = chain.reader().spec().clone();

@@ -14,8 +14,10 @@ use crate::primitives::OutPoint;
 use crate::storage::Store;
 
 /// B21: disconnecting blocks restores every database entry, and so does reconnecting them.
+///
+/// Covers scenario B21.
 #[test]
-fn b21_invalidate_and_reconsider_restore_every_entry() {
+fn invalidate_and_reconsider_restore_every_entry() {
     for depth in [1, 6, 100] {
         let mut chain = TestChain::new();
         let base = chain.extend(2);

@@ -216,8 +216,10 @@ fn state_depends_on_the_active_chain_alone() {
 /// 0 ── a1 ── a2 ── a3
 ///  └── b1 ── b2 ── b3 ── b4 (coinbase overpays)
 /// ```
+///
+/// Covers scenario B19.
 #[test]
-fn b19_a_heavier_invalid_branch_changes_nothing() {
+fn a_heavier_invalid_branch_changes_nothing() {
     let chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(3);
@@ -252,8 +254,10 @@ fn b19_a_heavier_invalid_branch_changes_nothing() {
 
 /// B1: a mutated block does not get its hash marked invalid, so the genuine body is accepted
 /// afterwards.
+///
+/// Covers scenario B1.
 #[test]
-fn b01_mutated_body_does_not_invalidate_block_hash() {
+fn mutated_body_does_not_invalidate_block_hash() {
     let chain = TestChain::new();
     let base = chain.extend(4);
     let coin = |index: usize| coinbase_coin(&base[index]);
@@ -281,8 +285,10 @@ fn b01_mutated_body_does_not_invalidate_block_hash() {
 }
 
 /// H3: a block with a future timestamp is rejected, then accepted once the clock catches up.
+///
+/// Covers scenario H3.
 #[test]
-fn h03_future_block_is_accepted_later() {
+fn future_block_is_accepted_later() {
     let chain = TestChain::new();
     let limit = chain.clock.load(Ordering::Relaxed) + 7200;
     let block = chain.block_with(tip(&chain), Vec::new(), 0, |block| {
@@ -390,8 +396,9 @@ fn rule_violations_report_their_reason_and_change_nothing() {
     assert_consistent(&chain);
 }
 
+/// Covers scenario B9.
 #[test]
-fn b09_immature_coinbase_spend_is_rejected() {
+fn immature_coinbase_spend_is_rejected() {
     let spec = ChainSpec {
         name: "mature".into(),
         coinbase_maturity: 3,

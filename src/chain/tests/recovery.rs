@@ -71,8 +71,9 @@ fn state_in(dir: &std::path::Path) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
     entries
 }
 
+/// Covers scenario D10.
 #[test]
-fn d10_resumed_reindex_gives_same_chain() {
+fn resumed_reindex_gives_same_chain() {
     let (chain, _) = busy_chain();
     let expected = active_state(&chain);
     for runs in [1, 2, 10] {
@@ -88,8 +89,10 @@ fn d10_resumed_reindex_gives_same_chain() {
 /// 0 ── a1 ── a2      first received, active
 ///  └── b1 ── b2      equal work
 /// ```
+///
+/// Covers scenario D10.
 #[test]
-fn d10_reindex_preserves_tie_break() {
+fn reindex_preserves_tie_break() {
     let chain = TestChain::new();
     let genesis = tip(&chain);
     // The order of reception decides, whichever hash is lower.
@@ -107,8 +110,10 @@ fn d10_reindex_preserves_tie_break() {
 /// 0 ── a1 ── a2 ── a3
 ///  └── b1 ── b2        preferred before a3 arrived
 /// ```
+///
+/// Covers scenario D10.
 #[test]
-fn d10_reindex_imports_precious_block_after_its_parent() {
+fn reindex_imports_precious_block_after_its_parent() {
     let chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(2);
@@ -131,8 +136,10 @@ fn d10_reindex_imports_precious_block_after_its_parent() {
 /// 0 ── a1 ── … ── a5 ── … ── a10   the height of a5 is lost
 ///       └── c2 ── c3                the header of c2 is corrupt
 /// ```
+///
+/// Covers scenario D7.
 #[test]
-fn d07_reindex_recovers_descendants_of_block_with_lost_index_entry() {
+fn reindex_recovers_descendants_of_block_with_lost_index_entry() {
     let (chain, blocks) = busy_chain();
     let expected = active_state(&chain);
     let side = branch(&chain, blocks[0].hash(), 2, 8);
@@ -148,8 +155,9 @@ fn d07_reindex_recovers_descendants_of_block_with_lost_index_entry() {
     assert!(state_in(dir.path()) == expected);
 }
 
+/// Covers scenario D7.
 #[test]
-fn d07_lost_entry_is_detected_by_audit_and_repaired_by_reindex() {
+fn lost_entry_is_detected_by_audit_and_repaired_by_reindex() {
     let (chain, blocks) = busy_chain();
     let expected = active_state(&chain);
     let store = chain.reader().store();
@@ -183,8 +191,10 @@ fn d07_lost_entry_is_detected_by_audit_and_repaired_by_reindex() {
 }
 
 /// A deleted entry that reappears has a valid checksum, so only the audit's digests detect it.
+///
+/// Covers scenario D7.
 #[test]
-fn d07_audit_detects_resurrected_entry() {
+fn audit_detects_resurrected_entry() {
     let chain = TestChain::new();
     let blocks = chain.extend(2);
     let before = active_state(&chain);
@@ -204,8 +214,10 @@ fn d07_audit_detects_resurrected_entry() {
 }
 
 /// The startup check detects the loss of any record of the tip.
+///
+/// Covers scenario D7.
 #[test]
-fn d07_startup_check_rejects_inconsistent_tip() {
+fn startup_check_rejects_inconsistent_tip() {
     let (chain, blocks) = busy_chain();
     let genesis = chain.reader().spec().genesis_block().hash();
     let store = chain.reader().store();
@@ -235,8 +247,9 @@ fn d07_startup_check_rejects_inconsistent_tip() {
     check().unwrap();
 }
 
+/// Covers scenario D6.
 #[test]
-fn d06_corrupt_block_loses_only_its_descendants() {
+fn corrupt_block_loses_only_its_descendants() {
     let (chain, blocks) = busy_chain();
     let store = chain.reader().store();
     // Lost headers are recovered from the bodies.
@@ -261,8 +274,10 @@ fn d06_corrupt_block_loses_only_its_descendants() {
 
 /// Headers and height index entries are lost above some block, but all bodies are intact. The
 /// reindex must recover those blocks, because the old database is deleted after a complete run.
+///
+/// Covers scenario D7.
 #[test]
-fn d07_reindex_finds_unindexed_blocks_from_utxo_set_tip() {
+fn reindex_finds_unindexed_blocks_from_utxo_set_tip() {
     for first_lost in [1, 8] {
         let (chain, blocks) = busy_chain();
         let expected = active_state(&chain);
@@ -279,8 +294,10 @@ fn d07_reindex_finds_unindexed_blocks_from_utxo_set_tip() {
 }
 
 /// A reindex revalidates blocks that were marked invalid.
+///
+/// Covers scenario D7.
 #[test]
-fn d07_reindex_clears_wrong_invalid_flag() {
+fn reindex_clears_wrong_invalid_flag() {
     let (chain, blocks) = busy_chain();
     chain
         .handle()
@@ -291,8 +308,9 @@ fn d07_reindex_clears_wrong_invalid_flag() {
     assert_eq!(done.stats.tip, blocks[9].hash());
 }
 
+/// Covers scenario D7.
 #[test]
-fn d07_revalidation_reports_differing_entry() {
+fn revalidation_reports_differing_entry() {
     let (chain, blocks) = busy_chain();
     let check = || {
         let scratch = tempfile::TempDir::new().unwrap();
@@ -310,8 +328,9 @@ fn d07_revalidation_reports_differing_entry() {
     assert_eq!(found.differences[0].what, "is missing");
 }
 
+/// Covers scenario D9.
 #[test]
-fn d09_reindex_rejects_other_network() {
+fn reindex_rejects_other_network() {
     let (chain, _) = busy_chain();
     let target = tempfile::TempDir::new().unwrap();
     let other = ChainSpec::regtest();
@@ -338,8 +357,10 @@ fn d09_reindex_rejects_other_network() {
 
 /// A database that lost its chain ID may belong to another network. No block is imported then, and
 /// the run must not count as complete, or the old database would be deleted.
+///
+/// Covers scenario D9.
 #[test]
-fn d09_reindex_is_incomplete_if_blocks_do_not_connect_to_genesis() {
+fn reindex_is_incomplete_if_blocks_do_not_connect_to_genesis() {
     let (chain, _) = busy_chain();
     chain.reader().store().delete_raw("meta", b"chain-id");
     let target = tempfile::TempDir::new().unwrap();
@@ -352,8 +373,10 @@ fn d09_reindex_is_incomplete_if_blocks_do_not_connect_to_genesis() {
 }
 
 /// Schema 1 had no checksums and no height in body keys. A reindex still reads it.
+///
+/// Covers scenario D9.
 #[test]
-fn d09_reindex_reads_schema_1() {
+fn reindex_reads_schema_1() {
     let (chain, blocks) = busy_chain();
     let store = chain.reader().store();
     for (column, key, entry) in store.dump() {
@@ -374,8 +397,10 @@ fn d09_reindex_reads_schema_1() {
 }
 
 /// A corrupt UTXO causes a storage error, never a validation result.
+///
+/// Covers scenario D7.
 #[test]
-fn d07_corrupt_utxo_is_a_storage_error() {
+fn corrupt_utxo_is_a_storage_error() {
     let (mut chain, blocks) = busy_chain();
     // Restart to empty the coin cache, so that the lookup reaches the database.
     chain.restart();
@@ -410,8 +435,10 @@ fn d07_corrupt_utxo_is_a_storage_error() {
 
 /// An unreadable body must not be treated as missing: the block stays invalid and the node reports
 /// corruption.
+///
+/// Covers scenario D7.
 #[test]
-fn d07_reconsider_does_not_treat_unreadable_body_as_missing() {
+fn reconsider_does_not_treat_unreadable_body_as_missing() {
     let (chain, blocks) = busy_chain();
     let last = blocks[9].hash();
     chain.handle().invalidate_block_blocking(last).unwrap();
@@ -435,8 +462,10 @@ fn d07_reconsider_does_not_treat_unreadable_body_as_missing() {
 }
 
 /// A repairing reindex recovers intact bodies even if all headers and the height index are lost.
+///
+/// Covers scenario D7.
 #[test]
-fn d07_repair_recovers_bodies_without_headers_or_heights() {
+fn repair_recovers_bodies_without_headers_or_heights() {
     let (chain, _) = busy_chain();
     let store = chain.reader().store();
     for (column, key, _) in store.dump() {

@@ -37,8 +37,10 @@ fn paying_branch(
 /// 0 ── a1 ── a2
 ///  └── b1 ── b2 (coinbase overpays) ── b3 ── b4
 /// ```
+///
+/// Covers scenario B19.
 #[test]
-fn b19_invalid_block_inside_heavier_branch_changes_nothing() {
+fn invalid_block_inside_heavier_branch_changes_nothing() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(2);
@@ -71,8 +73,10 @@ fn b19_invalid_block_inside_heavier_branch_changes_nothing() {
 
 /// B20: a resubmitted invalid block and its child are rejected from the block index, without
 /// database access.
+///
+/// Covers scenario B20.
 #[test]
-fn b20_invalid_block_is_not_revalidated() {
+fn invalid_block_is_not_revalidated() {
     let mut chain = TestChain::new();
     let base = chain.extend(1);
     let bad = chain.block_with(base[0].hash(), Vec::new(), 0, |block| {
@@ -103,8 +107,10 @@ fn b20_invalid_block_is_not_revalidated() {
 /// 0 ── 1 ── a1 … an          active
 ///       └── b1 … bn ── b(n+1)
 /// ```
+///
+/// Covers scenario B21.
 #[test]
-fn b21_reorg_of_any_depth_yields_state_of_winning_branch() {
+fn reorg_of_any_depth_yields_state_of_winning_branch() {
     for depth in [1, 6, 100, 1_088] {
         let mut chain = TestChain::new();
         let base = chain.extend(1);
@@ -181,8 +187,10 @@ fn reorg_events(
 /// 0 ── a1 … a100
 ///  └── b1 … b100 ── b101
 /// ```
+///
+/// Covers scenario B21.
 #[test]
-fn b21_multi_batch_reorg_is_published_as_one() {
+fn multi_batch_reorg_is_published_as_one() {
     let chain = TestChain::new();
     let genesis = tip(&chain);
     chain.extend(100);
@@ -209,8 +217,10 @@ fn b21_multi_batch_reorg_is_published_as_one() {
 /// 0 ── a1 ── a2 ── a3                a3 arrives during shutdown and becomes the tip
 ///  └── b1 ── b2 ── b3 ── b4          b4 is stored, and activated at the next startup
 /// ```
+///
+/// Covers scenario S1.
 #[test]
-fn s01_shutdown_defers_reorg_to_next_startup() {
+fn shutdown_defers_reorg_to_next_startup() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     chain.extend(2);
@@ -241,8 +251,10 @@ fn s01_shutdown_defers_reorg_to_next_startup() {
 /// 0 ── a1 … a100
 ///  └── b1 … b100 ── b101 (coinbase overpays)
 /// ```
+///
+/// Covers scenario B21.
 #[test]
-fn b21_partly_committed_reorg_to_invalid_branch_is_reverted() {
+fn partly_committed_reorg_to_invalid_branch_is_reverted() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(100);
@@ -293,8 +305,10 @@ fn b21_partly_committed_reorg_to_invalid_branch_is_reverted() {
 /// 0 ── a1 (invalidated) … a200
 ///  └── b1 … b100
 /// ```
+///
+/// Covers scenario B21.
 #[test]
-fn b21_crash_between_batches_recovers_old_or_new_chain() {
+fn crash_between_batches_recovers_old_or_new_chain() {
     let source = TestChain::new();
     let genesis = tip(&source);
     let a = source.extend(200);
@@ -346,8 +360,10 @@ fn b21_crash_between_batches_recovers_old_or_new_chain() {
 /// 0 ── a1 ── a2
 ///  └── b1 ── b2
 /// ```
+///
+/// Covers scenario B22.
 #[test]
-fn b22_first_complete_branch_wins_tie() {
+fn first_complete_branch_wins_tie() {
     let source = TestChain::new();
     let genesis = tip(&source);
     let a = branch(&source, genesis, 2, 1);
@@ -396,8 +412,10 @@ fn b22_first_complete_branch_wins_tie() {
 ///  ├── b
 ///  └── c
 /// ```
+///
+/// Covers scenario B22.
 #[test]
-fn b22_precious_block_wins_tie_and_others_keep_their_order() {
+fn precious_block_wins_tie_and_others_keep_their_order() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     let [a, b, c] = [1, 2, 3].map(|salt| {
@@ -420,8 +438,10 @@ fn b22_precious_block_wins_tie_and_others_keep_their_order() {
 /// 0 ── a1 ── a2      active
 ///  └── h1 ── h2      headers only, several of these
 /// ```
+///
+/// Covers scenario B22.
 #[test]
-fn b22_active_chain_is_best_header_chain_on_equal_work() {
+fn active_chain_is_best_header_chain_on_equal_work() {
     let mut chain = TestChain::new();
     let genesis = tip(&chain);
     chain.extend(2);
@@ -435,9 +455,11 @@ fn b22_active_chain_is_best_header_chain_on_equal_work() {
 }
 
 /// B23: 1 MB blocks of many inputs or of chained transactions connect. The timings are only printed
-/// (`make test ARGS="--no-capture b23_"`); `consensus` tests that the cost is linear.
+/// (`make test ARGS="--no-capture full_blocks_of_inputs"`); `consensus` tests that the cost is linear.
+///
+/// Covers scenario B23.
 #[test]
-fn b23_full_blocks_of_inputs_or_chained_transactions_connect() {
+fn full_blocks_of_inputs_or_chained_transactions_connect() {
     let spec = ChainSpec {
         name: "unit".into(),
         coinbase_maturity: 1,

@@ -15,8 +15,10 @@ fn locked(coin: OutPoint, version: i32, sequence: u32, lock_time: u32) -> Transa
 }
 
 /// B9: regtest's coinbase maturity is 100 blocks.
+///
+/// Covers scenario B9.
 #[test]
-fn b09_regtest_coinbase_matures_at_depth_100() {
+fn regtest_coinbase_matures_at_depth_100() {
     let chain = TestChain::with_spec(ChainSpec::regtest());
     let first = chain.extend(1).remove(0);
     let spend = pay(1, &[coinbase_coin(&first)], &[(2, 50 * COIN)]);
@@ -35,8 +37,10 @@ fn b09_regtest_coinbase_matures_at_depth_100() {
 }
 
 /// B10, B11: an input must be unspent at its position in the block.
+///
+/// Covers scenario B10.
 #[test]
-fn b10_missing_or_spent_inputs_are_rejected() {
+fn missing_or_spent_inputs_are_rejected() {
     let chain = TestChain::new();
     let base = chain.extend(3);
     let coin = coinbase_coin(&base[0]);
@@ -70,8 +74,10 @@ fn b10_missing_or_spent_inputs_are_rejected() {
 }
 
 /// B11: a block may contain a chain of dependent transactions, parents first.
+///
+/// Covers scenario B11.
 #[test]
-fn b11_chained_transactions_in_one_block_are_accepted() {
+fn chained_transactions_in_one_block_are_accepted() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let mut family = vec![pay(1, &[coinbase_coin(&base[0])], &[(2, 50 * COIN)])];
@@ -89,8 +95,10 @@ fn b11_chained_transactions_in_one_block_are_accepted() {
 /// 0 ── a1 ── a2 (makes the coin)
 ///  └── b1 ── b2 ── b3 (spends it)
 /// ```
+///
+/// Covers scenario B12.
 #[test]
-fn b12_a_coin_of_another_branch_does_not_exist() {
+fn a_coin_of_another_branch_does_not_exist() {
     let chain = TestChain::new();
     let genesis = tip(&chain);
     let a = chain.extend(1);
@@ -112,8 +120,10 @@ fn b12_a_coin_of_another_branch_does_not_exist() {
 }
 
 /// B15: lock times are compared with the median time past, not the block's timestamp (BIP113).
+///
+/// Covers scenario B15.
 #[test]
-fn b15_absolute_lock_times_use_median_time_past() {
+fn absolute_lock_times_use_median_time_past() {
     let chain = TestChain::new();
     let base = chain.extend(12);
     let (height, median) = (13, chain.reader().tip().median_time_past);
@@ -143,8 +153,10 @@ fn b15_absolute_lock_times_use_median_time_past() {
 
 /// B16: relative lock times apply to version 2 but not version 1. Other versions are always
 /// rejected.
+///
+/// Covers scenario B16.
 #[test]
-fn b16_relative_lock_times_are_enforced_for_version_2() {
+fn relative_lock_times_are_enforced_for_version_2() {
     /// BIP68: the lock counts units of 512 s.
     const TIME: u32 = 1 << 22;
     let chain = TestChain::new();
@@ -193,8 +205,10 @@ fn b16_relative_lock_times_are_enforced_for_version_2() {
 /// 0 ── 1 ── a2 ── a3 (spends the coin of a2)
 ///       └── b2 ── b3 ── b4      b2 has the coinbase of a2
 /// ```
+///
+/// Covers scenario B17.
 #[test]
-fn b17_identical_coinbase_on_two_branches_survives_reorgs() {
+fn identical_coinbase_on_two_branches_survives_reorgs() {
     let chain = TestChain::new();
     let base = chain.extend(1);
     let a2 = chain.block_on(base[0].hash(), Vec::new(), 5);

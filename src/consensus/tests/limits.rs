@@ -53,8 +53,10 @@ fn view(coins: &[(OutPoint, Amount)]) -> CountingView {
 
 /// BIP30: no height push is a prefix of another, so coinbases at different heights differ, and all
 /// transactions of a chain are unique.
+///
+/// Covers scenario B17.
 #[test]
-fn b17_no_height_push_is_a_prefix_of_another() {
+fn no_height_push_is_a_prefix_of_another() {
     let heights = (0..70_000).chain([
         8_388_607,
         8_388_608,
@@ -71,8 +73,10 @@ fn b17_no_height_push_is_a_prefix_of_another() {
 
 /// B3: input and fee totals above `MAX_MONEY` are rejected, although a valid UTXO set cannot
 /// produce them.
+///
+/// Covers scenario B3.
 #[test]
-fn b03_input_and_fee_totals_are_limited_to_max_money() {
+fn input_and_fee_totals_are_limited_to_max_money() {
     let (one, two) = (outpoint(1), outpoint(2));
     let rich = view(&[(one, Amount::MAX), (two, Amount::MAX)]);
     let together = block(vec![spend_tx(&[one, two], &[1])]);
@@ -88,8 +92,10 @@ fn b03_input_and_fee_totals_are_limited_to_max_money() {
 
 /// B23: validation does one UTXO lookup per input and one script check per transaction, so its cost
 /// is linear.
+///
+/// Covers scenario B23.
 #[test]
-fn b23_validation_cost_is_linear_in_inputs() {
+fn validation_cost_is_linear_in_inputs() {
     let count = |txs: u8, inputs: u8| {
         let coins: Vec<OutPoint> = (0..txs * inputs).map(outpoint).collect();
         let ten = Amount::from_units(10).unwrap();
@@ -127,8 +133,10 @@ fn b23_validation_cost_is_linear_in_inputs() {
 }
 
 /// B24: a block has exactly one valid serialization.
+///
+/// Covers scenario B24.
 #[test]
-fn b24_non_canonical_block_encodings_do_not_decode() {
+fn non_canonical_block_encodings_do_not_decode() {
     let bytes = block(vec![spend_tx(&[outpoint(1)], &[5, 6])]).to_bytes();
     let decoded = Block::from_bytes(&bytes).unwrap();
     assert_eq!(decoded.to_bytes(), bytes);
@@ -156,8 +164,10 @@ fn b24_non_canonical_block_encodings_do_not_decode() {
 
 /// B25: a 64-byte transaction could be mistaken for two merkle tree nodes. The block counts as
 /// mutated, so its hash is not marked invalid.
+///
+/// Covers scenario B25.
 #[test]
-fn b25_64_byte_transaction_is_rejected_as_mutated() {
+fn transaction_of_64_bytes_is_rejected_as_mutated() {
     let mut short = spend_tx(&[outpoint(1)], &[5]);
     short.inputs[0].script_sig = vec![0; 2].into();
     short.outputs[0].script_pubkey = vec![0; 2].into();
@@ -169,8 +179,10 @@ fn b25_64_byte_transaction_is_rejected_as_mutated() {
 }
 
 /// T1: the transaction size limit of 1,000,000 bytes applies even if blocks may be larger.
+///
+/// Covers scenario T1.
 #[test]
-fn t01_oversized_transaction_is_rejected() {
+fn oversized_transaction_is_rejected() {
     let mut tx = spend_tx(&[outpoint(1)], &[5]);
     tx.inputs[0].script_sig = vec![0; 1_000_000].into();
     for max_block_size in [1_000_000, 4_000_000] {
@@ -197,8 +209,10 @@ fn t01_oversized_transaction_is_rejected() {
 }
 
 /// H9: boundary values of times, heights and work produce a validation result, never an overflow.
+///
+/// Covers scenario H9.
 #[test]
-fn h09_boundary_values_do_not_overflow() {
+fn boundary_values_do_not_overflow() {
     let (dev, regtest) = (ChainSpec::dev(), ChainSpec::regtest());
     let ends = [0, 1, u32::MAX - 1, u32::MAX];
     for spec in [&dev, &regtest] {

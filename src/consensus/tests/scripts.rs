@@ -70,8 +70,9 @@ fn der(r: &[u8], s: &[u8]) -> Vec<u8> {
     [&[0x30][..], &push(&body), &[1]].concat()
 }
 
+/// Covers scenario T2.
 #[test]
-fn t02_only_sighash_all_is_accepted() {
+fn only_sighash_all_is_accepted() {
     let der = valid_der();
     for hash_type in 0..=255 {
         let script = with_signature(&[&der[..], &[hash_type]].concat());
@@ -92,8 +93,9 @@ fn t02_only_sighash_all_is_accepted() {
     );
 }
 
+/// Covers scenario T3.
 #[test]
-fn t03_signatures_are_strict_der() {
+fn signatures_are_strict_der() {
     use SignatureError::{NotStrictDer, OutOfRange};
     let order = hex::decode("fffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141");
     let order = order.unwrap();
@@ -150,8 +152,9 @@ fn t03_signatures_are_strict_der() {
     }
 }
 
+/// Covers scenario T3.
 #[test]
-fn t03_no_flipped_bit_leaves_a_valid_script() {
+fn no_flipped_bit_leaves_a_valid_script() {
     let good = valid_script();
     for bit in 0..good.len() * 8 {
         let mut script = good.clone();
@@ -161,8 +164,9 @@ fn t03_no_flipped_bit_leaves_a_valid_script() {
     }
 }
 
+/// Covers scenario T3.
 #[test]
-fn t03_signature_of_other_data_is_rejected() {
+fn signature_of_other_data_is_rejected() {
     let tx = spend_tx(&[outpoint(1)], &[6]);
     let other = tx.inputs[0].script_sig.as_bytes();
     let wrong = Err(RuleError::BadSignature { index: 0 });
@@ -177,8 +181,9 @@ fn t03_signature_of_other_data_is_rejected() {
     assert_eq!(key().sign(&digest).to_der(), valid_der(), "RFC 6979");
 }
 
+/// Covers scenario T4.
 #[test]
-fn t04_input_scripts_are_exactly_two_direct_pushes() {
+fn input_scripts_are_exactly_two_direct_pushes() {
     let good = valid_script();
     let (signature, public) = good.split_at(1 + usize::from(good[0]));
     let long_push = |bytes: &[u8]| [&[76], bytes].concat();
@@ -219,8 +224,9 @@ fn t04_input_scripts_are_exactly_two_direct_pushes() {
     }
 }
 
+/// Covers scenario T5.
 #[test]
-fn t05_keys_are_compressed_points() {
+fn keys_are_compressed_points() {
     let good = valid_script();
     let signature = &good[..=usize::from(good[0])];
     let point = key().public_key().to_bytes();

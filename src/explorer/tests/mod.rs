@@ -286,8 +286,9 @@ fn pages_render_expected_content() {
     }
 }
 
+/// Covers scenario R9.
 #[test]
-fn r09_bad_requests_get_error_pages() {
+fn bad_requests_get_error_pages() {
     let site = Site::new();
     for (path, status) in [
         ("/block/1", 404),
@@ -329,8 +330,10 @@ fn r09_bad_requests_get_error_pages() {
 }
 
 /// A miner can put arbitrary bytes in a coinbase; pages must render them as plain text.
+///
+/// Covers scenario R8.
 #[test]
-fn r08_hostile_coinbase_text_is_inert() {
+fn hostile_coinbase_text_is_inert() {
     let site = Site::new();
     let hostile = "</script><script>alert(1)</script>\"onload=\u{202e}\0";
     let parent = site.chain.reader().tip().hash;

@@ -97,8 +97,9 @@ mod tests {
     use super::super::tests::run;
     use super::*;
 
+    /// Covers scenario T13.
     #[test]
-    fn t13_fee_statistics_round_trip_and_corruption_is_detected() {
+    fn fee_statistics_round_trip_and_corruption_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("fees.dat");
         assert_eq!(

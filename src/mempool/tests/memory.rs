@@ -68,11 +68,13 @@ fn submit(pool: &mut Pool, read_view: &ReadView, numbers: std::ops::Range<u64>, 
 
 /// The limit applies to an estimate. Real memory use must stay within it, even after prolonged
 /// eviction.
+///
+/// Covers scenario T9.
 #[test]
-fn t09_the_memory_of_a_full_mempool_stays_at_its_limit() {
+fn the_memory_of_a_full_mempool_stays_at_its_limit() {
     if std::env::var_os(MEASURED).is_none() {
         let name = format!(
-            "{}::t09_the_memory_of_a_full_mempool_stays_at_its_limit",
+            "{}::the_memory_of_a_full_mempool_stays_at_its_limit",
             module_path!()
         );
         let name = name.split_once("::").unwrap().1;

@@ -21,8 +21,10 @@ fn with_hash_type(tx: &Transaction, hash_type: u8) -> Transaction {
 
 /// T2: only `SIGHASH_ALL` is accepted. The other 255 types are rejected with a specific error and
 /// count as misbehavior. `tests/oracle` compares block validation with `bitcoinkernel`.
+///
+/// Covers scenario T2.
 #[test]
-fn t02_only_sighash_all_is_accepted() {
+fn only_sighash_all_is_accepted() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let coin = coinbase_coin(&blocks[0]);
@@ -47,8 +49,10 @@ fn t02_only_sighash_all_is_accepted() {
 
 /// B25 (CVE-2017-12842): no 64-byte transaction is accepted. Outputs must be P2PKH, which makes
 /// every valid transaction longer.
+///
+/// Covers scenario B25.
 #[test]
-fn b25_transactions_of_64_bytes_are_rejected() {
+fn transactions_of_64_bytes_are_rejected() {
     let mut model = Model::new(Policy::default(), 2);
     for input in 0..=4 {
         let mut short = make_tx(&[initial_coin(0)], &[1]);

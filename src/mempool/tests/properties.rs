@@ -189,8 +189,9 @@ proptest! {
     }
 
     // Revalidating only the entries a reorg may affect gives the same result as revalidating all.
+    /// Covers scenario T10.
     #[test]
-    fn t10_partial_revalidation_equals_full_revalidation(
+    fn partial_revalidation_equals_full_revalidation(
         steps in prop::collection::vec(step(), 1..60),
         (down, up) in (1..5_usize, 0..5_usize),
         limited: bool,

@@ -7,8 +7,10 @@ use crate::primitives::Encode;
 
 /// BIP125 rules 3 and 4, and the higher fee rate rule. The original stays until a replacement pays
 /// enough.
+///
+/// Covers scenario T7.
 #[test]
-fn t07_replacement_pays_the_original_fee_plus_its_relay() {
+fn replacement_pays_the_original_fee_plus_its_relay() {
     let mut model = model();
     let paying = |fee: u64| make_tx(&[initial_coin(0)], &[COIN_VALUE - fee]);
     let first = paying(1000);
@@ -44,8 +46,10 @@ fn t07_replacement_pays_the_original_fee_plus_its_relay() {
 /// a (1000) ── b (5000)
 /// x (conflicts with a)
 /// ```
+///
+/// Covers scenario T7.
 #[test]
-fn t07_replacement_pays_the_fees_of_evicted_descendants() {
+fn replacement_pays_the_fees_of_evicted_descendants() {
     let mut model = model();
     let a = make_tx(&[initial_coin(0)], &[COIN_VALUE - 1000]);
     let b = make_tx(&[output(&a, 0)], &[COIN_VALUE - 6000]);
@@ -68,8 +72,10 @@ fn t07_replacement_pays_the_fees_of_evicted_descendants() {
 /// w (0) ── c (50,000)
 /// x (conflicts with w)
 /// ```
+///
+/// Covers scenario T7.
 #[test]
-fn t07_replacement_must_outbid_evicted_descendants() {
+fn replacement_must_outbid_evicted_descendants() {
     let mut model = model();
     let w = make_tx(&[initial_coin(0)], &[COIN_VALUE]);
     let c = make_tx(&[output(&w, 0)], &[COIN_VALUE - 50_000]);
@@ -101,8 +107,10 @@ fn t07_replacement_must_outbid_evicted_descendants() {
 /// w (0) ───────────┴─ c (5,000)
 /// x (conflicts with w; its fee rate is above that of w and c together, below that of c)
 /// ```
+///
+/// Covers scenario T7.
 #[test]
-fn t07_surviving_high_fee_parent_does_not_raise_the_required_rate() {
+fn surviving_high_fee_parent_does_not_raise_the_required_rate() {
     let mut model = model();
     let stays = make_tx(&[initial_coin(0)], &[COIN_VALUE - 300_000]);
     let w = make_tx(&[initial_coin(1)], &[COIN_VALUE]);
@@ -125,8 +133,10 @@ fn t07_surviving_high_fee_parent_does_not_raise_the_required_rate() {
 }
 
 /// BIP125 rule 2, and the rule that a transaction cannot replace its own parent.
+///
+/// Covers scenario T7.
 #[test]
-fn t07_replacement_adds_no_unconfirmed_parent() {
+fn replacement_adds_no_unconfirmed_parent() {
     let mut model = model();
     let a = make_tx(&[initial_coin(0)], &[COIN_VALUE - 1000]);
     let other = make_tx(&[initial_coin(1)], &[COIN_VALUE]);
@@ -154,8 +164,10 @@ fn t07_replacement_adds_no_unconfirmed_parent() {
 }
 
 /// BIP125 rule 5: 25 conflicts with 4 children each exceed the limit of 100.
+///
+/// Covers scenario T7.
 #[test]
-fn t07_replacement_evicts_at_most_100_transactions() {
+fn replacement_evicts_at_most_100_transactions() {
     let mut model = model();
     let mut coins = Vec::new();
     for number in 0..25 {

@@ -79,8 +79,10 @@ impl Node {
 }
 
 /// A restart restores the mempool, except for transactions that were confirmed in the meantime.
+///
+/// Covers scenario T13.
 #[test]
-fn t13_mempool_survives_a_restart() {
+fn mempool_survives_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("mempool.dat");
     let mut node = Node::new();
@@ -181,8 +183,10 @@ fn saved_file_includes_the_transactions_of_a_reorg_that_preceded_the_request() {
 }
 
 /// A chain re-added by a reorg may exceed the normal ancestor limit. A restart must keep all of it.
+///
+/// Covers scenario T13.
 #[test]
-fn t13_long_chain_from_a_reorg_survives_a_restart() {
+fn long_chain_from_a_reorg_survives_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("mempool.dat");
     let mut node = Node::new();
@@ -206,8 +210,10 @@ fn t13_long_chain_from_a_reorg_survives_a_restart() {
 }
 
 /// Without `fees.dat`, every restart would need ten more blocks before the first estimate.
+///
+/// Covers scenario T13.
 #[test]
-fn t13_fee_estimates_survive_a_restart() {
+fn fee_estimates_survive_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let chain = TestChain::new();
     let start = || -> Running {
@@ -318,8 +324,10 @@ fn transaction_is_accepted_confirmed_and_then_already_known() {
 /// 1 ── 2 ── 3a {back, lost, both}          (mempool: follows, a child of lost)
 ///       └── 3b {both, other} ── 4b         (other conflicts with lost)
 /// ```
+///
+/// Covers scenario T10.
 #[test]
-fn t10_reorg_returns_valid_transactions_to_the_mempool() {
+fn reorg_returns_valid_transactions_to_the_mempool() {
     let node = Node::new();
     let blocks = node.chain.extend(4);
     let coin = |index: usize| coinbase_coin(&blocks[index]);
@@ -353,8 +361,10 @@ fn t10_reorg_returns_valid_transactions_to_the_mempool() {
 
 /// A local transaction must keep its flag through confirmation and a reorg, or it would no longer
 /// be rebroadcast.
+///
+/// Covers scenario T10.
 #[test]
-fn t10_reorg_preserves_the_local_flag() {
+fn reorg_preserves_the_local_flag() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let [ours, theirs] = [0, 1].map(|at| pay(1, &[coinbase_coin(&blocks[at])], &[(2, COIN)]));
@@ -391,8 +401,10 @@ fn two_parents_and_child(blocks: &[Block]) -> [Transaction; 3] {
 ///           ├─── 4b {other} ── 5b
 ///           └─── 4c ── 5c ── 6c
 /// ```
+///
+/// Covers scenario T10.
 #[test]
-fn t10_consecutive_reorgs_lose_no_transactions() {
+fn consecutive_reorgs_lose_no_transactions() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let [one, other, both] = two_parents_and_child(&blocks);
@@ -419,8 +431,10 @@ fn t10_consecutive_reorgs_lose_no_transactions() {
 ///           ├─── 4b {other} ── 5b
 ///           └─── 4c ── 5c ── 6c           (submitted when the mempool reads the clock)
 /// ```
+///
+/// Covers scenario T10.
 #[test]
-fn t10_reorg_during_revalidation_loses_no_transactions() {
+fn reorg_during_revalidation_loses_no_transactions() {
     let chain = TestChain::new();
     let (handle, time) = (chain.handle().clone(), chain.as_clock());
     let coming: Arc<Mutex<Vec<Block>>> = Arc::default();
@@ -469,8 +483,10 @@ fn t10_reorg_during_revalidation_loses_no_transactions() {
 /// 1 ── 2 ── 3 ── 4           (mempool: spend, of coinbase 2, which matures at 5)
 ///           └── 4b {spend} ── 5b
 /// ```
+///
+/// Covers scenario T12.
 #[test]
-fn t12_mempool_acceptance_does_not_skip_contextual_block_checks() {
+fn mempool_acceptance_does_not_skip_contextual_block_checks() {
     let spec = ChainSpec {
         name: "unit".into(),
         coinbase_maturity: 3,
@@ -522,8 +538,9 @@ fn stopped_mempool_rejects_submissions_and_returns_empty_results() {
 }
 
 // S2: a panic stops the mempool thread and propagates to the caller of `join`.
+/// Covers scenario S2.
 #[test]
-fn s02_thread_panic_propagates_to_join() {
+fn thread_panic_propagates_to_join() {
     let mut node = Node::new();
     let (handle, task) = node.mempool.take().unwrap().into_parts();
     let query = Command::Query(Box::new(|_| panic!("injected")));

@@ -15,8 +15,9 @@ pub(super) fn amount(units: u64) -> Amount {
     Amount::from_units(units).unwrap()
 }
 
+/// Covers scenario T1.
 #[test]
-fn t01_malformed_transactions_are_misbehavior() {
+fn malformed_transactions_are_misbehavior() {
     let mut model = model();
     let no_inputs = make_tx(&[], &[1]);
     let no_outputs = make_tx(&[initial_coin(0)], &[]);
@@ -39,8 +40,9 @@ fn t01_malformed_transactions_are_misbehavior() {
     assert!(model.pool.is_empty());
 }
 
+/// Covers scenario T6.
 #[test]
-fn t06_only_p2pkh_outputs_are_accepted() {
+fn only_p2pkh_outputs_are_accepted() {
     let mut model = model();
     let mut tx = make_tx(&[initial_coin(0)], &[1]);
     tx.outputs[0].script_pubkey = vec![0x51].into();
@@ -119,8 +121,10 @@ fn already_known_is_distinguished_from_missing_inputs() {
 /// mempool: a ── b ── c      d
 /// block:   x (conflicts with a)
 /// ```
+///
+/// Covers scenario T8.
 #[test]
-fn t08_confirmed_conflict_evicts_descendants() {
+fn confirmed_conflict_evicts_descendants() {
     let mut model = model();
     let a = make_tx(&[initial_coin(0)], &[COIN_VALUE]);
     let b = make_tx(&[output(&a, 0)], &[COIN_VALUE]);
@@ -134,8 +138,9 @@ fn t08_confirmed_conflict_evicts_descendants() {
     assert_eq!(model.ids(), [d.txid()].into());
 }
 
+/// Covers scenario T9.
 #[test]
-fn t09_full_mempool_evicts_lowest_rates_and_raises_the_minimum_fee() {
+fn full_mempool_evicts_lowest_rates_and_raises_the_minimum_fee() {
     let mut model = Model::new(
         Policy {
             max_usage: 17_000,
@@ -208,8 +213,9 @@ fn a_child_pays_for_its_parent() {
     );
 }
 
+/// Covers scenario T10.
 #[test]
-fn t10_reorg_readds_a_chain_above_the_ancestor_limit() {
+fn reorg_readds_a_chain_above_the_ancestor_limit() {
     let mut model = model();
     let mut chain = vec![make_tx(&[initial_coin(0)], &[COIN_VALUE])];
     for _ in 0..60 {
@@ -236,8 +242,10 @@ fn t10_reorg_readds_a_chain_above_the_ancestor_limit() {
 
 /// A block can hold a chain of thousands of transactions. Those beyond the ancestor limit are
 /// deferred rather than lost, which keeps re-adding linear in the block size.
+///
+/// Covers scenario T10.
 #[test]
-fn t10_reorg_readds_a_very_long_chain_in_stages() {
+fn reorg_readds_a_very_long_chain_in_stages() {
     let mut model = model();
     let mut chain = vec![make_tx(&[initial_coin(0)], &[COIN_VALUE])];
     for _ in 1..350 {
@@ -260,8 +268,10 @@ fn t10_reorg_readds_a_very_long_chain_in_stages() {
 }
 
 /// The node can shut down at any point in a reorg, and the mempool file is loaded in order.
+///
+/// Covers scenario T10.
 #[test]
-fn t10_saving_during_a_reorg_keeps_parents_first() {
+fn saving_during_a_reorg_keeps_parents_first() {
     let mut model = model();
     let confirmed = make_tx(&[initial_coin(0)], &[COIN_VALUE]);
     let unconfirmed = make_tx(&[output(&confirmed, 0)], &[COIN_VALUE]);
@@ -286,8 +296,10 @@ fn t10_saving_during_a_reorg_keeps_parents_first() {
 }
 
 /// A deferred transaction is dropped if a block double-spends its chain.
+///
+/// Covers scenario T10.
 #[test]
-fn t10_deferred_transactions_are_revalidated() {
+fn deferred_transactions_are_revalidated() {
     let mut model = model();
     let mut chain = vec![make_tx(&[initial_coin(0)], &[COIN_VALUE])];
     for _ in 1..150 {
@@ -304,8 +316,9 @@ fn t10_deferred_transactions_are_revalidated() {
     assert!(model.pool.is_empty() && !model.pool.has_deferred());
 }
 
+/// Covers scenario T10.
 #[test]
-fn t10_reorg_evicts_immature_and_non_final_transactions() {
+fn reorg_evicts_immature_and_non_final_transactions() {
     let mut model = model();
     let reward = Coin {
         value: amount(COIN_VALUE),
@@ -345,8 +358,10 @@ fn t10_reorg_evicts_immature_and_non_final_transactions() {
 }
 
 /// If the estimator kept tracking it, it would count as overdue forever and block all estimates.
+///
+/// Covers scenario T10.
 #[test]
-fn t10_estimator_stops_tracking_transactions_evicted_by_a_reorg() {
+fn estimator_stops_tracking_transactions_evicted_by_a_reorg() {
     let mut model = model();
     let mut locked = make_tx(&[initial_coin(1)], &[COIN_VALUE]);
     locked.lock_time = 101;
@@ -403,8 +418,9 @@ fn confirmation_in_a_missed_block_does_not_change_the_estimate() {
     assert_eq!(estimate(&model), Some(10_000));
 }
 
+/// Covers scenario T13.
 #[test]
-fn t13_expiry_removes_old_transactions_and_descendants() {
+fn expiry_removes_old_transactions_and_descendants() {
     let mut model = model();
     let parent = make_tx(&[initial_coin(0)], &[COIN_VALUE]);
     model.submit(&parent).unwrap();
@@ -420,8 +436,9 @@ fn t13_expiry_removes_old_transactions_and_descendants() {
     assert_eq!(model.ids(), [other.txid()].into());
 }
 
+/// Covers scenario T14.
 #[test]
-fn t14_each_policy_limit_has_its_reject_reason() {
+fn each_policy_limit_has_its_reject_reason() {
     let mut model = Model::new(
         Policy {
             min_relay_fee: 1000,

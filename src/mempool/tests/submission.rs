@@ -214,8 +214,10 @@ fn cpfp_parents_are_excluded_from_fee_estimates() {
 /// CVE-2024-52914: a hundred orphans with many signatures share one parent. They are accepted in
 /// batches, up to the descendant limit, and the thread publishes events and serves commands between
 /// batches.
+///
+/// Covers scenario T11.
 #[test]
-fn t11_expensive_orphans_are_accepted_in_batches() {
+fn expensive_orphans_are_accepted_in_batches() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let parent = split(&blocks[0], 500);
@@ -263,8 +265,10 @@ fn t11_expensive_orphans_are_accepted_in_batches() {
 /// ```text
 /// block: grandparent        peer: child ── grandchild, sent in reverse order
 /// ```
+///
+/// Covers scenario T11.
 #[test]
-fn t11_orphan_chain_is_accepted_when_its_parent_confirms() {
+fn orphan_chain_is_accepted_when_its_parent_confirms() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let grandparent = split(&blocks[0], 1);
@@ -307,8 +311,10 @@ fn orphan_is_accepted_when_a_reorg_makes_its_coin_unspent() {
 ///         ├─ good (honest peer)                  └─ fence (honest peer)
 ///         └─ forged (dishonest peer)
 /// ```
+///
+/// Covers scenario T11.
 #[test]
-fn t11_orphans_are_dropped_on_disconnect_or_misbehavior() {
+fn orphans_are_dropped_on_disconnect_or_misbehavior() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let (parent, late) = (split(&blocks[0], 3), split(&blocks[1], 2));
@@ -348,8 +354,10 @@ fn t11_orphans_are_dropped_on_disconnect_or_misbehavior() {
 /// a (1000) ── b (2000)
 /// p (conflicts with a, 0) ── c
 /// ```
+///
+/// Covers scenario T7.
 #[test]
-fn t07_package_rbf_child_pays_for_the_replacement() {
+fn package_rbf_child_pays_for_the_replacement() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let coin = coinbase_coin(&blocks[0]);
@@ -386,8 +394,10 @@ fn t07_package_rbf_child_pays_for_the_replacement() {
 
 /// Parent and child each fit the size limit, but not together. Both are rejected and the original
 /// stays.
+///
+/// Covers scenario T7.
 #[test]
-fn t07_package_rbf_enforces_the_size_limit() {
+fn package_rbf_enforces_the_size_limit() {
     let node = Node::with(Policy {
         max_package_size: 300,
         ..Policy::default()
@@ -413,8 +423,10 @@ fn t07_package_rbf_enforces_the_size_limit() {
 
 /// The child funds the replacement but has a lower fee rate than its parent, so it lowers the
 /// package's rate.
+///
+/// Covers scenario T7.
 #[test]
-fn t07_package_rbf_child_must_raise_the_fee_rate() {
+fn package_rbf_child_must_raise_the_fee_rate() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let coin = coinbase_coin(&blocks[0]);
@@ -444,8 +456,10 @@ fn t07_package_rbf_child_must_raise_the_fee_rate() {
 /// original (1000)
 /// zero_fee (0) ── child (also conflicts with original)
 /// ```
+///
+/// Covers scenario T7.
 #[test]
-fn t07_package_rbf_allows_the_child_to_conflict() {
+fn package_rbf_allows_the_child_to_conflict() {
     let node = Node::with(Policy {
         min_relay_fee: 1_000,
         ..Policy::default()
@@ -476,8 +490,10 @@ fn t07_package_rbf_allows_the_child_to_conflict() {
 /// w (0) ── c (50,000)
 /// parent (conflicts with w, 0) ── child (150,000)
 /// ```
+///
+/// Covers scenario T7.
 #[test]
-fn t07_package_rbf_must_outbid_evicted_descendants() {
+fn package_rbf_must_outbid_evicted_descendants() {
     let node = Node::new();
     let blocks = node.chain.extend(2);
     let coin = coinbase_coin(&blocks[0]);
@@ -508,8 +524,10 @@ fn t07_package_rbf_must_outbid_evicted_descendants() {
 /// original (1000)                              other (0) ─┐
 /// parent (conflicts with original, 0) ── child ───────────┘
 /// ```
+///
+/// Covers scenario T7.
 #[test]
-fn t07_package_rbf_rejects_a_child_with_another_unconfirmed_parent() {
+fn package_rbf_rejects_a_child_with_another_unconfirmed_parent() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let coin = coinbase_coin(&blocks[0]);

@@ -292,8 +292,9 @@ fn competing_miners_both_find_blocks() {
 }
 
 // S2: a panic in one mining thread stops the others and is returned by `MinerTask::join`.
+/// Covers scenario S2.
 #[test]
-fn s02_mining_thread_panic_is_returned_by_join() {
+fn mining_thread_panic_is_returned_by_join() {
     let node = Node::new();
     let (miner, task) = mine(&node, config(2));
     let now = (node.clock)();

@@ -41,8 +41,9 @@ fn largest(coins: &[OutPoint]) -> Transaction {
 
 // Ten such transactions would fill a block exactly; with the header, count and coinbase only nine
 // fit.
+/// Covers scenario B26.
 #[test]
-fn b26_the_largest_transactions_fill_blocks_that_are_valid() {
+fn the_largest_transactions_fill_blocks_that_are_valid() {
     const EACH: usize = 300;
     let (node, coins) = with_coins(1_000_000, 12 * EACH);
     for coins in coins.chunks(EACH) {
@@ -62,8 +63,9 @@ fn b26_the_largest_transactions_fill_blocks_that_are_valid() {
 // The transaction count is encoded in one byte up to 252 and in three bytes above. Blocks that fill
 // up near that boundary must be valid, and may leave at most one transaction's size plus the
 // count's reserve unused.
+/// Covers scenario B26.
 #[test]
-fn b26_blocks_at_compact_size_boundary_are_valid() {
+fn blocks_at_compact_size_boundary_are_valid() {
     let sizes = {
         let (_, coins) = with_coins(1_000_000, 1);
         pay(1, &coins, &[(2, 1_000)]).encoded_len()

@@ -45,8 +45,9 @@ fn templates_are_valid_at_every_height() {
 }
 
 // B26: the mempool holds more than fits in one block, by size or by sigops.
+/// Covers scenario B26.
 #[test]
-fn b26_templates_fill_a_block_and_stay_within_its_limits() {
+fn templates_fill_a_block_and_stay_within_its_limits() {
     let limits = |max_block_size, max_block_sigops| ChainSpec {
         name: "unit".into(),
         coinbase_maturity: 1,

@@ -40,8 +40,10 @@ fn swarm() -> Swarm<Behaviour> {
 }
 
 /// A behaviour listed before the gate would leak state for every denied connection.
+///
+/// Covers libp2p pitfall 5.
 #[tokio::test]
-async fn trap05_denied_connection_leaves_no_gossipsub_state() {
+async fn denied_connection_leaves_no_gossipsub_state() {
     let mut node = swarm();
     let address = listen(&mut node).await;
     for _ in 0..5 {
@@ -110,8 +112,10 @@ fn request(protocol: Protocol) -> Request {
 /// Inbound and outbound requests share a protocol's stream limit, and libp2p silently drops streams
 /// over it. With half of the limit in each direction, all requests must arrive before the first
 /// response is sent.
+///
+/// Covers libp2p pitfall 13.
 #[tokio::test]
-async fn trap13_concurrent_requests_in_both_directions_are_served() {
+async fn concurrent_requests_in_both_directions_are_served() {
     let (mut a, mut b) = (swarm(), swarm());
     let address = listen(&mut a).await;
     b.dial(address).unwrap();

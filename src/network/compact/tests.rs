@@ -227,8 +227,10 @@ fn short_id_collision_falls_back_to_full_download() {
 }
 
 /// P5: a forged compact block that arrives first must not force a full download.
+///
+/// Covers scenario P5.
 #[test]
-fn p05_forged_compact_block_does_not_block_the_real_one() {
+fn forged_compact_block_does_not_block_the_real_one() {
     let block = block(0, 5);
     let mut compact = CompactBlocks::default();
     let mut copied = announce(&block);
@@ -340,8 +342,10 @@ fn peer_that_still_lacks_the_block_is_asked_again_for_a_minute() {
 }
 
 /// P5: a slow response with false transactions delays a node once.
+///
+/// Covers scenario P5.
 #[test]
-fn p05_peer_whose_slow_response_was_forged_gets_no_more_time() {
+fn peer_whose_slow_response_was_forged_gets_no_more_time() {
     let (first, second) = (block(0, 2), block(10, 2));
     let mut compact = CompactBlocks::default();
     begin(&mut compact, 0, &first, |_| false);
@@ -355,8 +359,10 @@ fn p05_peer_whose_slow_response_was_forged_gets_no_more_time() {
 }
 
 /// P5: after a failure, an attacker that repeats its announcement must not hold up sync again.
+///
+/// Covers scenario P5.
 #[test]
-fn p05_repeated_announcements_do_not_hold_up_the_full_download() {
+fn repeated_announcements_do_not_hold_up_the_full_download() {
     let block = block(0, 5);
     let mut compact = CompactBlocks::default();
     begin(&mut compact, 0, &block, |_| false);
@@ -368,8 +374,10 @@ fn p05_repeated_announcements_do_not_hold_up_the_full_download() {
 }
 
 /// P5: requests that stay open after they have stalled must not use up the reconstructions.
+///
+/// Covers scenario P5.
 #[test]
-fn p05_stalled_requests_give_way_to_new_blocks() {
+fn stalled_requests_give_way_to_new_blocks() {
     let mut compact = CompactBlocks::default();
     for number in 0..8 {
         let (block, peer) = (block(number * 100, 3), PeerKey(10 + u64::from(number)));
@@ -384,8 +392,10 @@ fn p05_stalled_requests_give_way_to_new_blocks() {
 }
 
 /// P5: two attackers whose reconstructions always overlap must not postpone the download forever.
+///
+/// Covers scenario P5.
 #[test]
-fn p05_alternating_attackers_cannot_delay_a_block() {
+fn alternating_attackers_cannot_delay_a_block() {
     let block = block(0, 5);
     let mut compact = CompactBlocks::default();
     let fetched_at = (0_u64..10).map(|turn| turn * 500).find(|now| {
@@ -422,8 +432,10 @@ fn out_of_range_index_returns_no_transactions() {
 }
 
 /// Re-announcing a withheld block with new nonces must not trigger unlimited mempool scans.
+///
+/// Covers scenario P5.
 #[test]
-fn p05_reconstructions_are_rate_limited_per_peer() {
+fn reconstructions_are_rate_limited_per_peer() {
     let block = block(0, 3);
     let mut compact = CompactBlocks::default();
     let entry = (0..60).filter(|now| {

@@ -191,8 +191,9 @@ mod tests {
         format!("/ip4/10.0.0.{last}/tcp/7667").parse().unwrap()
     }
 
+    /// Covers scenario P15.
     #[test]
-    fn p15_peers_file_round_trips_with_anchors_first() {
+    fn peers_file_round_trips_with_anchors_first() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("peers.json");
         let (old, new, anchor) = (PeerId::random(), PeerId::random(), PeerId::random());
@@ -224,8 +225,10 @@ mod tests {
     }
 
     /// P14: a full address book and ban list stay below the file size limit.
+    ///
+    /// Covers scenario P14.
     #[test]
-    fn p14_full_peers_file_round_trips() {
+    fn full_peers_file_round_trips() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("peers.json");
         let mut peers_file = PeerStore::load(&path);

@@ -152,8 +152,10 @@ mod tests {
     }
 
     /// The colocation penalty is the only visible sign that gossipsub has recorded an IP.
+    ///
+    /// Covers libp2p pitfall 14.
     #[tokio::test]
-    async fn trap14_gossipsub_records_no_ip_addresses() {
+    async fn gossipsub_records_no_ip_addresses() {
         let mut bare = with_ip_scoring();
         let peer = connect_from_one_ip(&mut bare);
         assert!(

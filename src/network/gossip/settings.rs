@@ -243,8 +243,10 @@ mod tests {
     }
 
     /// P11: the message ID depends only on topic and content.
+    ///
+    /// Covers scenario P11.
     #[test]
-    fn p11_message_id_depends_on_topic_and_content() {
+    fn message_id_depends_on_topic_and_content() {
         let id = |topic: &IdentTopic, data: &[u8], sequence_number| {
             message_id(&Message {
                 source: None,

@@ -39,8 +39,10 @@ fn swarm() -> Swarm<GossipBehaviour> {
 
 /// A receiver closes the stream on oversized control data, but by default a sender puts up to 5,000
 /// IDs in one message. Peers outside the mesh must still receive messages after a burst.
+///
+/// Covers libp2p pitfall 3.
 #[tokio::test]
-async fn trap03_message_burst_breaks_no_connection() {
+async fn message_burst_breaks_no_connection() {
     let topic = topics().transactions;
     let mut publisher = swarm();
     let address = listen(&mut publisher).await;

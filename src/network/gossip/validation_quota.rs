@@ -60,8 +60,10 @@ mod tests {
     use crate::network::limits::{MAX_TRANSACTION_BYTES, MIN_BATCH_COST};
 
     /// P11: if one peer took all capacity, other peers' messages would be dropped.
+    ///
+    /// Covers scenario P11.
     #[test]
-    fn p11_flooding_peer_leaves_capacity_for_others() {
+    fn flooding_peer_leaves_capacity_for_others() {
         let mut quota = ValidationQuota::new(128, 1);
         let fill = |quota: &mut ValidationQuota| {
             let peer = PeerId::random();

@@ -274,8 +274,10 @@ mod tests {
     }
 
     /// P20: an IPv4-mapped IPv6 address equals its IPv4 address.
+    ///
+    /// Covers scenario P20.
     #[test]
-    fn p20_subnets_parse_and_match_their_addresses() {
+    fn subnets_parse_and_match_their_addresses() {
         let subnet = |text: &str| text.parse::<Subnet>().expect(text);
         for (text, shown) in [
             ("10.1.2.3", "10.1.2.3/32"),

@@ -136,8 +136,10 @@ mod tests {
     }
 
     /// P8: inbound connections are limited to the slots, except for manual peers.
+    ///
+    /// Covers scenario P8.
     #[test]
-    fn p08_slots_are_acquired_and_released() {
+    fn slots_are_acquired_and_released() {
         let mut counts = ConnectionCounts::default();
         let mut connect = |at: usize, peer: PeerId, direction| {
             let taken = counts.begin(id(at), direction);
@@ -166,8 +168,10 @@ mod tests {
     }
 
     /// P19: an attacker connects with one new peer ID after another.
+    ///
+    /// Covers scenario P19.
     #[test]
-    fn p19_disconnected_peers_leave_no_state() {
+    fn disconnected_peers_leave_no_state() {
         let mut counts = ConnectionCounts::default();
         for at in 0..1_000 {
             let peer = PeerId::random();

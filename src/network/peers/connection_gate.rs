@@ -379,8 +379,10 @@ mod tests {
     }
 
     /// P8: one IP address cannot take all inbound slots.
+    ///
+    /// Covers scenario P8.
     #[test]
-    fn p08_per_ip_limits_apply_only_to_public_addresses() {
+    fn per_ip_limits_apply_only_to_public_addresses() {
         let mut gate = ConnectionGate::default();
         let same: Vec<_> = (0..6)
             .map(|i| try_connect(&mut gate, i, "/ip4/9.9.9.9"))
@@ -396,8 +398,10 @@ mod tests {
 
     /// P8: 10,000 connections from distinct addresses in 40 subnets. Existing connections keep
     /// their slots, and a freed slot is reused.
+    ///
+    /// Covers scenario P8.
     #[test]
-    fn p08_connections_are_limited_per_subnet() {
+    fn connections_are_limited_per_subnet() {
         let mut gate = ConnectionGate::default();
         assert!(try_connect(&mut gate, 0, "/ip4/8.8.8.8"));
         let from = |i: usize| format!("/ip4/9.9.{}.{}", i % 40, i / 40);
@@ -416,8 +420,10 @@ mod tests {
     }
 
     /// P20: an IPv4-mapped IPv6 address equals its IPv4 address.
+    ///
+    /// Covers scenario P20.
     #[test]
-    fn p20_ban_applies_to_ipv4_mapped_addresses() {
+    fn ban_applies_to_ipv4_mapped_addresses() {
         let mut gate = ConnectionGate::default();
         let banned = BanTarget::Subnet(Subnet::host("9.9.9.9".parse().unwrap()));
         gate.block(banned, Duration::from_secs(60));

@@ -98,8 +98,10 @@ mod tests {
 
     /// P8: attackers in four netgroups hold all slots, have the lowest latency and always relay
     /// transactions. Honest peers relay blocks. Both kinds keep connecting alternately.
+    ///
+    /// Covers scenario P8.
     #[test]
-    fn p08_honest_peers_regain_slots_from_few_netgroups() {
+    fn honest_peers_regain_slots_from_few_netgroups() {
         let salt = Fixed::default();
         for slots in [24, 40_u16] {
             let mut candidates: Vec<_> = (0..slots)

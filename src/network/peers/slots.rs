@@ -76,8 +76,10 @@ mod tests {
     use super::*;
 
     /// P15: starting from no inbound peers, fill inbound slots and add outbound peers as requested.
+    ///
+    /// Covers scenario P15.
     #[test]
-    fn p15_at_least_a_quarter_of_connections_are_outbound() {
+    fn at_least_a_quarter_of_connections_are_outbound() {
         let (mut inbound, mut outbound) = (0, OUTBOUND_TARGET);
         for _ in 0..100 {
             let slots = Slots::new(inbound, outbound);
@@ -102,8 +104,10 @@ mod tests {
     }
 
     /// P15: outbound connections above the target must eventually be closed.
+    ///
+    /// Covers scenario P15.
     #[test]
-    fn p15_surplus_outbound_peers_are_evicted_from_the_largest_netgroup() {
+    fn surplus_outbound_peers_are_evicted_from_the_largest_netgroup() {
         let salt = RandomState::new();
         let groups = [1, 2, 3, 3, 4, 5, 6, 7, 8, 3, 9, 10];
         let mut outbound: Vec<_> = (0..).zip(groups.map(NetGroup::V4)).collect();
@@ -118,8 +122,10 @@ mod tests {
     }
 
     /// P18: if LAN peers held all slots, the other side of a partition could not be dialed.
+    ///
+    /// Covers scenario P18.
     #[test]
-    fn p18_lan_peers_leave_outbound_slots_free() {
+    fn lan_peers_leave_outbound_slots_free() {
         let salt = RandomState::new();
         let limit = MAX_OUTBOUND as usize - SPARE;
         let mut outbound: Vec<_> = (0..MAX_OUTBOUND)
@@ -135,8 +141,10 @@ mod tests {
     }
 
     /// P15: a stale tip must add a connection even when full inbound slots already require extras.
+    ///
+    /// Covers scenario P15.
     #[test]
-    fn p15_stale_tip_adds_to_extra_outbound_slots() {
+    fn stale_tip_adds_to_extra_outbound_slots() {
         assert_eq!(Slots::new(2, 8).extra_with(0), 0);
         assert_eq!(Slots::new(2, 8).extra_with(1), 1);
         assert_eq!(Slots::new(24, 8).extra_with(1), 2);

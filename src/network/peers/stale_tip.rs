@@ -39,8 +39,9 @@ mod tests {
     use crate::network::testing::ms;
     use crate::util::millis;
 
+    /// Covers scenario P15.
     #[test]
-    fn p15_stale_tip_adds_outbound_peers_until_it_changes() {
+    fn stale_tip_adds_outbound_peers_until_it_changes() {
         let mut stale = StaleTip::default();
         let tip = |byte| BlockHash::from_bytes([byte; 32]);
         assert_eq!(stale.extra(ms(0), tip(1), 60), 0);

@@ -231,8 +231,10 @@ mod tests {
     }
 
     /// P2: an oversized frame is rejected before its body is read.
+    ///
+    /// Covers scenario P2.
     #[tokio::test]
-    async fn p02_oversized_frame_is_rejected_by_its_length_prefix() {
+    async fn oversized_frame_is_rejected_by_its_length_prefix() {
         let mut stream = Cursor::new(vec![0xff; 100]);
         let error = read(&mut stream, 1_000).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);
@@ -240,8 +242,10 @@ mod tests {
     }
 
     /// P1: a valid length prefix without a body allocates only one buffer increment.
+    ///
+    /// Covers scenario P1.
     #[tokio::test]
-    async fn p01_false_length_prefix_ends_in_unexpected_eof() {
+    async fn false_length_prefix_ends_in_unexpected_eof() {
         let mut stream = Cursor::new((8u32 << 20).to_be_bytes().to_vec());
         let error = read(&mut stream, 8 << 20).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);

@@ -131,8 +131,10 @@ mod tests {
     }
 
     /// P13.
+    ///
+    /// Covers scenario P13.
     #[test]
-    fn p13_blocks_response_respects_its_budget_but_has_at_least_one_block() {
+    fn blocks_response_respects_its_budget_but_has_at_least_one_block() {
         let chain = TestChain::new();
         let blocks = chain.extend(5);
         let sizes: Vec<_> = blocks.iter().map(Encode::encoded_len).collect();

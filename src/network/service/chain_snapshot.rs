@@ -286,8 +286,10 @@ mod tests {
     ///        ├── b1 … b20    (as much work: not stored)
     ///        └── c1 … c21    (more: stored)
     /// ```
+    ///
+    /// Covers scenario H5.
     #[test]
-    fn h05_headers_without_more_work_are_not_stored() {
+    fn headers_without_more_work_are_not_stored() {
         let chain = TestChain::new();
         chain.extend(20);
         let source = Arc::new(SnapshotSource::new(Work::ZERO, [1; 32]));
@@ -324,8 +326,10 @@ mod tests {
 
     /// H5 via gossip: blocks on old parents or below the minimum chain work are not relayed or
     /// stored.
+    ///
+    /// Covers scenario H5.
     #[test]
-    fn h05_low_work_blocks_are_not_relayed() {
+    fn low_work_blocks_are_not_relayed() {
         let chain = TestChain::new();
         let blocks = chain.extend(20);
         let at = |height: usize| {

@@ -698,8 +698,10 @@ mod tests {
 
     /// An attacker that sends each transaction to many nodes in different batches must not make
     /// honest nodes exceed each other's quota for ignored messages.
+    ///
+    /// Covers scenario P11.
     #[test]
-    fn p11_relay_rate_stays_within_the_peers_ignore_quota() {
+    fn relay_rate_stays_within_the_peers_ignore_quota() {
         let mut gossip = relay();
         let mut peer_quota = ignored_quota();
         let mut relayed = 0;

@@ -480,8 +480,10 @@ mod tests {
     use crate::consensus::ChainSpec;
 
     /// P13: forged blocks far larger than the estimate must not exhaust memory while buffered.
+    ///
+    /// Covers scenario P13.
     #[test]
-    fn p13_buffered_blocks_are_bounded() {
+    fn buffered_blocks_are_bounded() {
         let mut downloads = Downloads::default();
         let mut block = ChainSpec::regtest().genesis_block();
         block.transactions[0].inputs[0].script_sig = vec![0; 5 << 20].into();

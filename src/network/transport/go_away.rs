@@ -164,8 +164,9 @@ mod tests {
         [&header[..], body].concat()
     }
 
+    /// Covers scenario P10.
     #[test]
-    fn p10_go_away_is_detected_across_write_boundaries() {
+    fn go_away_is_detected_across_write_boundaries() {
         // A data frame whose body looks like a GoAway frame must not match.
         let body = frame(GO_AWAY, 1, &[]);
         let before = [

@@ -163,9 +163,10 @@ mod tests {
         assert!(Cookie::read(dir.path()).is_err());
     }
 
+    /// Covers scenario R11.
     #[cfg(unix)]
     #[test]
-    fn r11_cookie_file_is_private_and_symlinks_are_rejected() {
+    fn cookie_file_is_private_and_symlinks_are_rejected() {
         use std::os::unix::fs::{PermissionsExt, symlink};
         let dir = tempfile::tempdir().expect("temporary directory");
         let path = dir.path().join(COOKIE_FILE);
@@ -196,8 +197,10 @@ mod tests {
         ));
     }
     /// A regular file in place of the directory makes the write fail even for root.
+    ///
+    /// Covers scenario R11.
     #[test]
-    fn r11_error_names_the_unwritable_directory() {
+    fn error_names_the_unwritable_directory() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let place = dir.path().join("taken");
         fs::write(&place, "").expect("writable directory");

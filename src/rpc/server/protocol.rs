@@ -445,8 +445,10 @@ mod tests {
     }
 
     /// A client that requests every block in one batch must not exhaust memory.
+    ///
+    /// Covers scenario R5.
     #[test]
-    fn r05_batch_stops_at_its_response_size_limit() {
+    fn batch_stops_at_its_response_size_limit() {
         let budget = Arc::new(ResponseBudget {
             per_batch: 100,
             ..ResponseBudget::default()
@@ -455,8 +457,10 @@ mod tests {
     }
 
     /// Without a server-wide limit, fourteen slow readers could pin 4 GB.
+    ///
+    /// Covers scenario R5.
     #[test]
-    fn r05_unsent_responses_count_against_the_shared_budget() {
+    fn unsent_responses_count_against_the_shared_budget() {
         let budget = Arc::new(ResponseBudget {
             total: 300,
             guaranteed: 100,

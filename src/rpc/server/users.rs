@@ -194,8 +194,9 @@ mod tests {
         }
     }
 
+    /// Covers scenario R1.
     #[test]
-    fn r01_generated_password_is_not_exposed_by_formatting() {
+    fn generated_password_is_not_exposed_by_formatting() {
         let (user, password) = RpcUser::generate("bob").expect("randomness");
         assert_eq!(user.to_string().parse(), Ok(user.clone()));
         assert!(user.accepts(format!("bob:{}", *password).as_bytes()));

@@ -24,8 +24,9 @@ fn request(first: &str, headers: &str) -> Vec<u8> {
     .into_bytes()
 }
 
+/// Covers scenario R1.
 #[test]
-fn r01_bad_credentials_get_a_delayed_401() {
+fn bad_credentials_get_a_delayed_401() {
     let node = Node::new();
     let base = "Host: localhost\r\nContent-Type: application/json\r\n";
     let right = node.authorization();
@@ -54,8 +55,10 @@ fn r01_bad_credentials_get_a_delayed_401() {
 
 /// Only sixteen failed logins are delayed at a time and the rest are rejected immediately, so an
 /// authenticated client still gets through.
+///
+/// Covers scenario R1.
 #[test]
-fn r01_failed_logins_do_not_block_authenticated_clients() {
+fn failed_logins_do_not_block_authenticated_clients() {
     let node = Node::new();
     let wrong = request("POST /", "Host: localhost\r\n");
     let right = format!(
@@ -75,8 +78,10 @@ fn r01_failed_logins_do_not_block_authenticated_clients() {
 }
 
 /// A password grants the same access as the cookie, and the node holds only its salted hash.
+///
+/// Covers scenario R1.
 #[test]
-fn r01_rpcauth_user_authenticates_by_password() {
+fn rpcauth_user_authenticates_by_password() {
     let (user, password) = RpcUser::generate("alice").expect("randomness");
     let node = Node::with_users(vec![user]);
     let status = |credentials: String| {
@@ -98,8 +103,9 @@ fn r01_rpcauth_user_authenticates_by_password() {
     );
 }
 
+/// Covers scenario R2.
 #[test]
-fn r02_cross_origin_browser_requests_are_rejected() {
+fn cross_origin_browser_requests_are_rejected() {
     let node = Node::new();
     let good = format!("{}Content-Type: application/json\r\n", node.authorization());
     for (headers, status) in [
@@ -122,8 +128,9 @@ fn r02_cross_origin_browser_requests_are_rejected() {
     }
 }
 
+/// Covers scenario R2.
 #[test]
-fn r02_wrong_http_methods_paths_and_content_types_are_rejected() {
+fn wrong_http_methods_paths_and_content_types_are_rejected() {
     let node = Node::new();
     let host = format!("Host: localhost\r\n{}", node.authorization());
     let json = "Content-Type: application/json; charset=utf-8\r\n";
@@ -189,8 +196,9 @@ fn minimal_http_clients_are_served() {
     }
 }
 
+/// Covers scenario R3.
 #[test]
-fn r03_oversized_bodies_and_headers_are_rejected_while_streaming() {
+fn oversized_bodies_and_headers_are_rejected_while_streaming() {
     let node = Node::new();
     let head = format!(
         "POST / HTTP/1.1\r\nHost: localhost\r\n{}Content-Type: application/json\r\n",
@@ -224,8 +232,10 @@ fn r03_oversized_bodies_and_headers_are_rejected_while_streaming() {
 }
 
 /// Clients disconnect after every possible prefix of a request.
+///
+/// Covers scenario R7.
 #[test]
-fn r07_disconnects_mid_request_are_harmless() {
+fn disconnects_mid_request_are_harmless() {
     let node = Node::new();
     let whole = format!(
         "POST / HTTP/1.1\r\nHost: localhost\r\n{}Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{BODY}",
@@ -242,8 +252,10 @@ fn r07_disconnects_mid_request_are_harmless() {
 }
 
 /// A client that never reads its large response must not block other clients.
+///
+/// Covers scenario R7.
 #[test]
-fn r07_slow_readers_do_not_block_other_clients() {
+fn slow_readers_do_not_block_other_clients() {
     let node = Node::new();
     let call = r#"{"jsonrpc":"2.0","id":1,"method":"rpc.discover"}"#;
     let body = format!("[{}]", vec![call; 30].join(","));
@@ -266,8 +278,10 @@ fn r07_slow_readers_do_not_block_other_clients() {
 
 /// A call that waits for a block releases its permit, so more calls can wait than there are
 /// permits.
+///
+/// Covers scenario R7.
 #[test]
-fn r07_waiting_calls_release_their_permits() {
+fn waiting_calls_release_their_permits() {
     let node = Node::new();
     std::thread::scope(|scope| {
         let wait = || node.call("waitforblockheight", serde_json::json!([1, 120_000]));
@@ -295,8 +309,10 @@ fn r07_waiting_calls_release_their_permits() {
 /// With 1,000 idle connections, the server closes the excess and still serves requests. After they
 /// are gone every connection slot is free again: the maximum number can be busy at once, and only
 /// the next one gets a 503.
+///
+/// Covers scenario R7.
 #[test]
-fn r07_idle_connections_are_evicted_without_leaking_slots() {
+fn idle_connections_are_evicted_without_leaking_slots() {
     allow_many_connections();
     let node = Node::new();
     let connect = || {
@@ -386,8 +402,10 @@ fn until(what: &str, mut condition: impl FnMut() -> bool) {
 }
 
 /// No method's response may contain the cookie secret, a password or a password hash.
+///
+/// Covers scenario R13.
 #[test]
-fn r13_no_response_leaks_credentials() {
+fn no_response_leaks_credentials() {
     let (user, password) = RpcUser::generate("alice").expect("randomness");
     let hash = user.to_string();
     let (_, hash) = hash.split_once('$').expect("USER:SALT$HASH");

@@ -71,8 +71,9 @@ fn version_two_errors_use_status_200_and_notifications_get_no_body() {
     assert_eq!((response.status, response.body.as_str()), (204, ""));
 }
 
+/// Covers scenario R5.
 #[test]
-fn r05_batches_run_in_order_and_within_limits() {
+fn batches_run_in_order_and_within_limits() {
     let node = Node::new();
     let mixed = json!([
         { "jsonrpc": "2.0", "method": "getblockcount", "id": 1 },
@@ -106,8 +107,10 @@ fn r05_batches_run_in_order_and_within_limits() {
 }
 
 /// Indexers request block hashes in batches of 50,000.
+///
+/// Covers scenario R5.
 #[test]
-fn r05_indexer_sized_batch_is_accepted() {
+fn indexer_sized_batch_is_accepted() {
     let node = Node::new();
     let genesis = node.call("getblockhash", json!([0]));
     let request = r#"{"method":"getblockhash","params":[0],"id":7}"#;
@@ -124,8 +127,10 @@ fn r05_indexer_sized_batch_is_accepted() {
 }
 
 /// Elements beyond the limit are parsed and counted, but not stored.
+///
+/// Covers scenario R5.
 #[test]
-fn r05_oversized_batch_is_counted_but_not_stored() {
+fn oversized_batch_is_counted_but_not_stored() {
     let node = Node::new();
     let count = 4_000_000;
     let long = format!("[{}1]", "1,".repeat(count - 1));
@@ -189,8 +194,10 @@ fn named_and_positional_parameters_are_bound_and_checked() {
 
 /// Passes junk for every parameter and option of every method, which must never cause an internal
 /// error. Unknown and wrongly typed options must be rejected.
+///
+/// Covers scenario R4.
 #[test]
-fn r04_junk_arguments_never_cause_an_internal_error() {
+fn junk_arguments_never_cause_an_internal_error() {
     let node = Node::new();
     let address = node.call("getnewaddress", json!([]));
     let junk = [
@@ -291,8 +298,10 @@ fn junk_options(param: &Param, junk: &[&str]) -> Vec<(String, bool)> {
 
 /// Only objects with caller-defined keys, or that miners may extend (BIP22), have undeclared
 /// members.
+///
+/// Covers scenario R4.
 #[test]
-fn r04_options_objects_declare_their_members() {
+fn options_objects_declare_their_members() {
     let methods = by_category().into_iter().flat_map(|(_, methods)| methods);
     let params = methods.flat_map(|method| method.params);
     let objects = params.filter(|param| param.kind == Kind::Object);

@@ -66,8 +66,9 @@ fn listed(wallet: &Wallet) -> Vec<String> {
         .collect()
 }
 
+/// Covers scenario W3.
 #[test]
-fn w03_concurrent_handles_reveal_distinct_addresses() {
+fn concurrent_handles_reveal_distinct_addresses() {
     const EACH: usize = 15;
     let (_dir, first) = plain();
     let path = first.path().to_owned();
@@ -97,8 +98,9 @@ fn w03_concurrent_handles_reveal_distinct_addresses() {
     assert_eq!(indices, (0..60).collect::<Vec<_>>());
 }
 
+/// Covers scenario W3.
 #[test]
-fn w03_concurrent_processes_reveal_distinct_addresses() {
+fn concurrent_processes_reveal_distinct_addresses() {
     let (_dir, mut wallet) = plain();
     let mut children = [start_child(&wallet, 20), start_child(&wallet, 20)];
     let mut made: Vec<_> = (0..20)
@@ -118,8 +120,10 @@ fn w03_concurrent_processes_reveal_distinct_addresses() {
 }
 
 /// After every kill, the wallet is valid and contains every address that the child reported.
+///
+/// Covers scenario W3.
 #[test]
-fn w03_a_killed_writer_loses_nothing() {
+fn a_killed_writer_loses_nothing() {
     let (_dir, mut wallet) = plain();
     let mut all = HashSet::new();
     for round in 0..12_u64 {

@@ -33,8 +33,9 @@ fn read(wallet: &Wallet, chain: ChainId) -> Vec<TxRecord> {
     records.map(|record| record.expect("readable")).collect()
 }
 
+/// Covers scenario W3.
 #[test]
-fn w03_torn_history_write_loses_only_that_record() {
+fn torn_history_write_loses_only_that_record() {
     let (_dir, wallet) = plain();
     let path = wallet.path().with_extension("json.history");
     append(&wallet, CHAIN, 1);
@@ -49,8 +50,9 @@ fn w03_torn_history_write_loses_only_that_record() {
     }
 }
 
+/// Covers scenario W9.
 #[test]
-fn w09_world_readable_history_is_rejected() {
+fn world_readable_history_is_rejected() {
     use std::os::unix::fs::PermissionsExt;
     let (_dir, wallet) = plain();
     append(&wallet, CHAIN, 1);

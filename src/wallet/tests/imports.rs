@@ -74,8 +74,9 @@ fn v1_file_is_upgraded_only_when_needed() {
 }
 
 // W3 for imported descriptors: each handle must reread the next index under the write lock.
+/// Covers scenario W3.
 #[test]
-fn w03_two_handles_reveal_distinct_imported_addresses() {
+fn two_handles_reveal_distinct_imported_addresses() {
     let (_dir, mut one) = plain();
     let imports = [import(ranged(true), true)];
     one.import(COIN_TYPE, &imports).expect("import");
@@ -242,8 +243,10 @@ fn a_long_range_is_imported_in_steps() {
 
 /// W7: a payment to a lookahead address reveals it and all earlier ones, and advances the
 /// lookahead.
+///
+/// Covers scenario W7.
 #[test]
-fn w07_payment_to_lookahead_reveals_addresses() {
+fn payment_to_lookahead_reveals_addresses() {
     let (_dir, path) = temp_wallet_path();
     let mut all = Wallet::restore(&path, PHRASE, None).expect("restore");
     let made: Vec<_> = (0..45)
@@ -276,8 +279,10 @@ fn w07_payment_to_lookahead_reveals_addresses() {
 
 /// One discovery call must extend an imported range over all used addresses, without a rescan per
 /// 20 addresses.
+///
+/// Covers scenario W7.
 #[test]
-fn w07_discovery_extends_imported_range_in_one_pass() {
+fn discovery_extends_imported_range_in_one_pass() {
     let (_dir, path) = temp_wallet_path();
     let mut wallet = Wallet::create_watch_only(&path).expect("create");
     wallet

@@ -143,8 +143,10 @@ fn outgoing_txs_do_not_grow_wallet_file() {
 
 /// Each payment first reveals a change address, which can trigger a rewrite that prunes nothing.
 /// The payment must then prune, or the journal would grow without bound.
+///
+/// Covers scenario S4.
 #[test]
-fn s04_settled_txs_are_pruned_when_address_triggers_compaction() {
+fn settled_txs_are_pruned_when_address_triggers_compaction() {
     let (_dir, mut wallet) = plain();
     for number in 0..20 {
         wallet.new_change_address(COIN_TYPE).expect("writable");
@@ -166,8 +168,10 @@ fn s04_settled_txs_are_pruned_when_address_triggers_compaction() {
 }
 
 /// New addresses go to the journal, and reach the wallet file in batches.
+///
+/// Covers scenario W3.
 #[test]
-fn w03_addresses_are_journaled_and_never_repeated() {
+fn addresses_are_journaled_and_never_repeated() {
     for (dir, mut one) in [plain(), encrypted()] {
         let mut made = vec![one.new_change_address(COIN_TYPE).expect("unlocked")];
         let keys = fs::read(one.path()).expect("readable");
@@ -212,8 +216,10 @@ fn w03_addresses_are_journaled_and_never_repeated() {
 
 /// The change gap limit grows with the wallet, so that rewriting a large file does not dominate the
 /// cost of payments.
+///
+/// Covers scenario W3.
 #[test]
-fn w03_change_gap_grows_and_covers_lost_journal() {
+fn change_gap_grows_and_covers_lost_journal() {
     let (_dir, mut wallet) = plain();
     wallet.ensure_account(COIN_TYPE).expect("unlocked");
     let grown = wallet.modify(|file, _| {
@@ -258,8 +264,10 @@ fn two_handles_share_one_journal() {
 
 /// Truncates the journal at every byte of its last line. Earlier entries survive, and appending
 /// still works.
+///
+/// Covers scenario W3.
 #[test]
-fn w03_torn_journal_write_loses_only_that_entry() {
+fn torn_journal_write_loses_only_that_entry() {
     let (_dir, mut wallet) = plain();
     record(&mut wallet, sent(1));
     let log = journal_of(&wallet);
@@ -276,8 +284,9 @@ fn w03_torn_journal_write_loses_only_that_entry() {
     }
 }
 
+/// Covers scenario W2.
 #[test]
-fn w02_corrupt_and_foreign_journal_lines_are_skipped() {
+fn corrupt_and_foreign_journal_lines_are_skipped() {
     let (_dir, mut wallet) = plain();
     for number in 0..3 {
         record(&mut wallet, sent(number));
@@ -300,8 +309,9 @@ fn w02_corrupt_and_foreign_journal_lines_are_skipped() {
     assert!(ids(&other).is_empty());
 }
 
+/// Covers scenario W9.
 #[test]
-fn w09_world_readable_journal_is_rejected() {
+fn world_readable_journal_is_rejected() {
     use std::os::unix::fs::PermissionsExt;
     let (_dir, mut wallet) = plain();
     record(&mut wallet, sent(1));

@@ -89,8 +89,9 @@ fn locked_wallet_derives_addresses_for_existing_accounts() {
     assert_eq!(key.public_key().pubkey_hash(), locked);
 }
 
+/// Covers scenario W2.
 #[test]
-fn w02_only_the_passphrase_unlocks() {
+fn only_the_passphrase_unlocks() {
     let (_dir, mut wallet) = encrypted();
     wallet.lock().expect("lock");
     for wrong in [
@@ -248,8 +249,10 @@ fn phrase_restores_standard_bip44_addresses() {
 /// u 1..19 u        both found
 /// u 1..20 u        the second is beyond the gap limit and is not found
 /// ```
+///
+/// Covers scenario W7.
 #[test]
-fn w07_discovery_bridges_gaps_below_the_limit() {
+fn discovery_bridges_gaps_below_the_limit() {
     for (unused, found) in [
         (GAP_LIMIT - 2, true),
         (GAP_LIMIT - 1, true),

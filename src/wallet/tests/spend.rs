@@ -132,8 +132,10 @@ fn can_send_entire_balance_but_no_more() {
 
 /// A transaction was unconfirmed when the node stopped. A later offline payment must not
 /// double-spend its input.
+///
+/// Covers scenario W4.
 #[test]
-fn w04_offline_payment_skips_reserved_and_locked_coins() {
+fn offline_payment_skips_reserved_and_locked_coins() {
     let (_dir, mut wallet) = plain();
     let hash = wallet.new_address(COIN_TYPE).expect("new");
     let spec = ChainSpec::regtest();
@@ -163,8 +165,9 @@ fn w04_offline_payment_skips_reserved_and_locked_coins() {
     );
 }
 
+/// Covers scenario W5.
 #[test]
-fn w05_invalid_payments_get_specific_errors() {
+fn invalid_payments_get_specific_errors() {
     let (_dir, mut wallet) = plain();
     let hash = wallet.new_address(COIN_TYPE).expect("new");
     let from = vec![coin_of(hash, 1, 50 * COIN)];
@@ -227,8 +230,10 @@ fn recipient_amount_may_be_below_dust_limit() {
 }
 
 /// W5: a fee is absurd if it exceeds 0.1 coin, whatever the amount.
+///
+/// Covers scenario W5.
 #[test]
-fn w05_absurd_fee_requires_override() {
+fn absurd_fee_requires_override() {
     let (_dir, mut wallet) = plain();
     let hash = wallet.new_address(COIN_TYPE).expect("new");
     let from = vec![coin_of(hash, 1, 50 * COIN)];

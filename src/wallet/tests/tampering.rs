@@ -39,8 +39,9 @@ fn assert_rejected(path: &Path, phrase: &str, what: &str) {
     assert!(!words.windows(2).any(quoted), "{text}");
 }
 
+/// Covers scenario W2.
 #[test]
-fn w02_every_flipped_byte_is_noticed() {
+fn every_flipped_byte_is_noticed() {
     for (_dir, wallet) in kinds() {
         let good = fs::read(wallet.path()).expect("read");
         let phrase = wallet.recovery_phrase().expect("unlocked");
@@ -58,8 +59,9 @@ fn w02_every_flipped_byte_is_noticed() {
     }
 }
 
+/// Covers scenario W2.
 #[test]
-fn w02_truncated_or_extended_file_is_rejected() {
+fn truncated_or_extended_file_is_rejected() {
     for (_dir, wallet) in kinds() {
         let good = fs::read(wallet.path()).expect("read");
         let phrase = wallet.recovery_phrase().expect("unlocked");
@@ -115,8 +117,9 @@ fn forge(wallet: &Wallet, edit: impl FnOnce(String) -> String) {
     fs::write(wallet.path(), edited.render().as_slice()).expect("write");
 }
 
+/// Covers scenario W2.
 #[test]
-fn w02_forged_kdf_cost_is_rejected_on_open() {
+fn forged_kdf_cost_is_rejected_on_open() {
     let (_dir, wallet) = encrypted();
     forge(&wallet, |text| {
         text.replace("\"memory_kib\": 8", "\"memory_kib\": 1099511627776")
@@ -134,8 +137,9 @@ fn w02_forged_kdf_cost_is_rejected_on_open() {
     );
 }
 
+/// Covers scenario W2.
 #[test]
-fn w02_a_forged_header_does_not_unlock() {
+fn a_forged_header_does_not_unlock() {
     let (_dir, mut wallet) = encrypted();
     wallet.lock().expect("lock");
     let created = fs::read_to_string(wallet.path())
@@ -252,9 +256,10 @@ fn inconsistent_address_lists_are_rejected() {
     }
 }
 
+/// Covers scenario W9.
 #[cfg(unix)]
 #[test]
-fn w09_symlink_or_loose_permissions_are_rejected() {
+fn symlink_or_loose_permissions_are_rejected() {
     use std::os::unix::fs::{PermissionsExt, symlink};
 
     let (dir, mut wallet) = plain();

@@ -45,8 +45,9 @@ fn requests_survive_a_round_trip() {
     }
 }
 
+/// Covers scenario H6.
 #[test]
-fn h06_headers_response_limit_is_enforced() {
+fn headers_response_limit_is_enforced() {
     let mut headers: Vec<_> = (0..2_000).map(header).collect();
     let bytes = Response::Headers(headers.clone()).encode(Protocol::Headers);
     match Response::decode(Protocol::Headers, &bytes).unwrap() {
@@ -91,8 +92,10 @@ fn pieces_concatenate_to_the_encoding() {
 }
 
 /// P1: empty list entries take only two bytes on the wire, so a small message can hold millions.
+///
+/// Covers scenario P1.
 #[test]
-fn p01_lists_are_counted_before_they_are_built() {
+fn lists_are_counted_before_they_are_built() {
     let empty_entries = [0x0a, 0x00].repeat(1_000_000);
     for result in [
         Response::decode(Protocol::Blocks, &empty_entries).map(drop),
@@ -107,8 +110,10 @@ fn p01_lists_are_counted_before_they_are_built() {
 
 /// P12: locators above the limit are rejected, including one of 102 hashes, which exceeds Bitcoin
 /// Core's limit by one.
+///
+/// Covers scenario P12.
 #[test]
-fn p12_locators_are_short() {
+fn locators_are_short() {
     for (hashes, accepted) in [(MAX_LOCATOR, true), (MAX_LOCATOR + 1, false), (102, false)] {
         let request = Request::Headers(HeadersRequest {
             locator: vec![BlockHash::from_bytes([5; 32]); hashes],
@@ -122,8 +127,10 @@ fn p12_locators_are_short() {
 }
 
 /// P1: a length prefix near 2^32 or 2^64, with no data after it.
+///
+/// Covers scenario P1.
 #[test]
-fn p01_oversized_length_prefixes_are_rejected() {
+fn oversized_length_prefixes_are_rejected() {
     for length in [
         &[0xff, 0xff, 0xff, 0xff, 0x0f][..],
         &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01][..],

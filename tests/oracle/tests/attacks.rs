@@ -40,8 +40,9 @@ fn apply_mutations(chain: &mut Generator, rules: &[&str]) {
     }
 }
 
+/// Covers scenario B1.
 #[test]
-fn b01_mutated_merkle_tree_does_not_invalidate_the_genuine_block() {
+fn mutated_merkle_tree_does_not_invalidate_the_genuine_block() {
     let mut chain = Generator::ready(101);
     let honest = chain.block_with(|draft, ctx| {
         let coin = ctx.left.pop().expect("a coin");
@@ -60,8 +61,9 @@ fn b01_mutated_merkle_tree_does_not_invalidate_the_genuine_block() {
 
 // CVE-2018-17144 had two cases: the duplicated coin is from an earlier block, or from the same
 // block.
+/// Covers scenario B2.
 #[test]
-fn b02_duplicate_inputs_are_rejected() {
+fn duplicate_inputs_are_rejected() {
     let mut chain = Generator::ready(102);
     apply_mutations(&mut chain, &["DuplicateInput"]);
     let fresh = chain.block_with(|draft, ctx| {
@@ -96,13 +98,15 @@ fn spend_and_coin(
     (tx, made)
 }
 
+/// Covers scenario B3.
 #[test]
-fn b03_outputs_above_max_money_are_rejected() {
+fn outputs_above_max_money_are_rejected() {
     apply_mutations(&mut Generator::ready(103), &["OutputValue", "OutputSum"]);
 }
 
+/// Covers scenario B4.
 #[test]
-fn b04_coinbase_may_claim_at_most_subsidy_plus_fees() {
+fn coinbase_may_claim_at_most_subsidy_plus_fees() {
     let mut chain = Generator::ready(104);
     for (extra, taken) in [(1_i64, false), (0, true), (-1, true), (-5000, true)] {
         let raw = chain.block_with(|draft, ctx| {
@@ -120,8 +124,9 @@ fn b04_coinbase_may_claim_at_most_subsidy_plus_fees() {
     }
 }
 
+/// Covers scenario B5.
 #[test]
-fn b05_subsidy_halves_at_the_exact_height() {
+fn subsidy_halves_at_the_exact_height() {
     let mut chain = Generator::new(
         105,
         1,
@@ -150,16 +155,18 @@ fn b05_subsidy_halves_at_the_exact_height() {
     }
 }
 
+/// Covers scenario B6.
 #[test]
-fn b06_only_the_first_transaction_is_a_coinbase() {
+fn only_the_first_transaction_is_a_coinbase() {
     apply_mutations(
         &mut Generator::ready(106),
         &["CoinbaseMissing", "CoinbaseNotFirst"],
     );
 }
 
+/// Covers scenario B7.
 #[test]
-fn b07_coinbase_scripts_have_2_to_100_bytes() {
+fn coinbase_scripts_have_2_to_100_bytes() {
     let mut chain = Generator::ready(107);
     apply_mutations(&mut chain, &["CoinbaseScriptLength"]);
     for length in [2, 100] {
@@ -173,13 +180,15 @@ fn b07_coinbase_scripts_have_2_to_100_bytes() {
     }
 }
 
+/// Covers scenario B8.
 #[test]
-fn b08_the_coinbase_begins_with_the_height() {
+fn the_coinbase_begins_with_the_height() {
     apply_mutations(&mut Generator::ready(108), &["CoinbaseHeight"]);
 }
 
+/// Covers scenario B9.
 #[test]
-fn b09_coinbase_matures_after_100_blocks() {
+fn coinbase_matures_after_100_blocks() {
     let mut chain = Generator::ready(109);
     apply_mutations(&mut chain, &["ImmatureCoinbase"]);
     let oldest_young = chain.current().height + 1 - MATURITY;
@@ -196,8 +205,9 @@ fn b09_coinbase_matures_after_100_blocks() {
     accepted(&mut chain, &raw);
 }
 
+/// Covers scenario B10.
 #[test]
-fn b10_missing_and_spent_inputs_are_rejected() {
+fn missing_and_spent_inputs_are_rejected() {
     let mut chain = Generator::ready(110);
     apply_mutations(&mut chain, &["MissingCoin", "NullInput"]);
     let mut spent = None;
@@ -210,8 +220,9 @@ fn b10_missing_and_spent_inputs_are_rejected() {
     rejected(&mut chain, &again, "MissingCoin");
 }
 
+/// Covers scenario B11.
 #[test]
-fn b11_ordered_transaction_chain_in_a_block_is_accepted() {
+fn ordered_transaction_chain_in_a_block_is_accepted() {
     let mut chain = Generator::ready(111);
     let raw = chain.block_with(|draft, ctx| {
         let (parent, mut coin) = spend_and_coin(ctx, 1);
@@ -234,8 +245,9 @@ fn b11_ordered_transaction_chain_in_a_block_is_accepted() {
 
 // base ── a (makes a coin) ── tip
 //    └─── b ── c (spends the coin of a): c never connects
+/// Covers scenario B12.
 #[test]
-fn b12_spending_a_coin_of_another_branch_is_rejected() {
+fn spending_a_coin_of_another_branch_is_rejected() {
     let mut chain = Generator::ready(112);
     let base = chain.current();
     let mut made = None;
@@ -260,8 +272,9 @@ fn b12_spending_a_coin_of_another_branch_is_rejected() {
 }
 
 // All signatures are valid, so the size is the only defect.
+/// Covers scenario B13.
 #[test]
-fn b13_a_block_has_at_most_1000000_bytes() {
+fn a_block_has_at_most_1000000_bytes() {
     let mut chain = Generator::ready(113);
     let coins = many_coins(&mut chain, 2_400);
     let too_large = chain.block_with(|draft, ctx| fill(draft, ctx, &coins, 1_000_001));
@@ -345,8 +358,9 @@ fn fill(
     assert_eq!(draft.block.encoded_len(), size);
 }
 
+/// Covers scenario B14.
 #[test]
-fn b14_a_block_has_at_most_20000_signature_operations() {
+fn a_block_has_at_most_20000_signature_operations() {
     let mut chain = Generator::ready(114);
     apply_mutations(&mut chain, &["TooManySigops"]);
     let full = chain.block_with(|draft, ctx| {
@@ -357,8 +371,9 @@ fn b14_a_block_has_at_most_20000_signature_operations() {
 }
 
 // BIP113: a lock time between the median time past and the block's timestamp is not yet satisfied.
+/// Covers scenario B15.
 #[test]
-fn b15_lock_times_use_median_time_past() {
+fn lock_times_use_median_time_past() {
     let mut chain = Generator::ready(115);
     apply_mutations(&mut chain, &["NotFinal"]);
     let lock = |after: i64| {
@@ -376,8 +391,9 @@ fn b15_lock_times_use_median_time_past() {
     accepted(&mut chain, &passed);
 }
 
+/// Covers scenario B16.
 #[test]
-fn b16_relative_locks_apply_to_version_2_only() {
+fn relative_locks_apply_to_version_2_only() {
     let mut chain = Generator::ready(116);
     apply_mutations(&mut chain, &["SequenceLock"]);
     let locked = |version: i32| {
@@ -399,8 +415,9 @@ fn b16_relative_locks_apply_to_version_2_only() {
 
 // base ── a ── b            the active chain
 //    └─── c ── d ── e       d, then e, is invalid: the old tip comes back
+/// Covers scenario B19.
 #[test]
-fn b19_a_heavier_branch_with_an_invalid_block_leaves_the_old_tip() {
+fn a_heavier_branch_with_an_invalid_block_leaves_the_old_tip() {
     for bad in [1, 2] {
         let mut chain = Generator::ready(119);
         let base = chain.current();
@@ -434,8 +451,9 @@ fn digest(chain: &Generator) -> quarry::primitives::CoinStats {
     reader.coin_stats().expect("database I/O succeeds")
 }
 
+/// Covers scenario B20.
 #[test]
-fn b20_known_invalid_block_and_its_children_are_rejected() {
+fn known_invalid_block_and_its_children_are_rejected() {
     let mut chain = Generator::ready(120);
     let bad = chain.block_with(|draft, ctx| {
         draft.block.transactions[0].outputs[0].value.0 = subsidy(ctx.height()) + 1;
@@ -449,8 +467,9 @@ fn b20_known_invalid_block_and_its_children_are_rejected() {
 
 // Between blocks of equal work, the one whose body arrived first wins, even if both arrived before
 // their parent's body.
+/// Covers scenario B22.
 #[test]
-fn b22_of_equal_branches_the_first_received_wins() {
+fn of_equal_branches_the_first_received_wins() {
     for headers_first in [false, true] {
         for swapped in [false, true] {
             let mut chain = Generator::ready(122);
@@ -486,8 +505,9 @@ fn b22_of_equal_branches_the_first_received_wins() {
     }
 }
 
+/// Covers scenario B24.
 #[test]
-fn b24_truncated_padded_and_non_canonical_blocks_do_not_decode() {
+fn truncated_padded_and_non_canonical_blocks_do_not_decode() {
     let mut chain = Generator::ready(124);
     let raw = chain.block_with(|_, _| {});
     for length in 0..raw.len() {
@@ -519,16 +539,18 @@ fn b24_truncated_padded_and_non_canonical_blocks_do_not_decode() {
     accepted(&mut chain, &raw);
 }
 
+/// Covers scenario H1.
 #[test]
-fn h01_invalid_work_and_targets_are_rejected() {
+fn invalid_work_and_targets_are_rejected() {
     apply_mutations(
         &mut Generator::ready(201),
         &["TargetInvalid", "TargetAboveLimit", "HighHash", "WrongBits"],
     );
 }
 
+/// Covers scenario H2.
 #[test]
-fn h02_timestamp_must_exceed_median_time_past() {
+fn timestamp_must_exceed_median_time_past() {
     let mut chain = Generator::ready(202);
     apply_mutations(&mut chain, &["TimeTooOld"]);
     let next = chain.block_with(|draft, ctx| draft.block.header.time = ctx.view.median() + 1);
@@ -536,8 +558,9 @@ fn h02_timestamp_must_exceed_median_time_past() {
 }
 
 // Both implementations use the system clock, so keep a one-minute margin around the limit.
+/// Covers scenario H3.
 #[test]
-fn h03_a_block_is_at_most_two_hours_ahead() {
+fn a_block_is_at_most_two_hours_ahead() {
     let mut chain = Generator::ready(203);
     let now = u32::try_from(quarry::primitives::unix_now()).expect("before 2106");
     let at = |time: u32| {
@@ -555,8 +578,9 @@ fn h03_a_block_is_at_most_two_hours_ahead() {
     accepted(&mut chain, &fine);
 }
 
+/// Covers scenario B18.
 #[test]
-fn b18_high_s_is_rejected_as_a_restriction() {
+fn high_s_is_rejected_as_a_restriction() {
     let mutation = mutations::all()
         .into_iter()
         .find(|mutation| mutation.name == "a high S");

@@ -68,8 +68,9 @@ impl ScriptContext<'_> {
 }
 
 // With two inputs and one output, the second input triggers the SIGHASH_SINGLE bug.
+/// Covers scenario T2.
 #[test]
-fn t02_only_sighash_all_is_accepted() {
+fn only_sighash_all_is_accepted() {
     let mut chain = Generator::ready(12);
     for hash_type in 0..=u8::MAX {
         for inputs in [1, 2] {
@@ -91,8 +92,9 @@ fn t02_only_sighash_all_is_accepted() {
     assert_eq!(lie, (Some("BadSignature"), false));
 }
 
+/// Covers scenario T3.
 #[test]
-fn t03_non_strict_der_is_rejected_by_both() {
+fn non_strict_der_is_rejected_by_both() {
     let mut chain = Generator::ready(13);
     type Change = fn(&[u8]) -> Vec<u8>;
     let variants: [(&str, Change); 17] = [
@@ -167,8 +169,9 @@ fn rebuild(der: &[u8], change: impl FnOnce(&mut Vec<u8>, &mut Vec<u8>)) -> Vec<u
     [&[0x30, length(&body)][..], &body].concat()
 }
 
+/// Covers scenario T4.
 #[test]
-fn t04_non_canonical_script_sigs_are_rejected() {
+fn non_canonical_script_sigs_are_rejected() {
     let mut chain = Generator::ready(14);
     // Name, script prefix, script suffix, and whether Bitcoin Core accepts the script.
     let around: [(&str, &[u8], &[u8], bool); 5] = [
@@ -231,8 +234,9 @@ fn t04_non_canonical_script_sigs_are_rejected() {
     assert_eq!(alone, (Some("InputScript"), false), "a signature alone");
 }
 
+/// Covers scenario T5.
 #[test]
-fn t05_uncompressed_and_invalid_keys_are_rejected() {
+fn uncompressed_and_invalid_keys_are_rejected() {
     let mut chain = Generator::ready(15);
     let compressed = chain.factory.keys[0].public.serialize();
     let full = chain.factory.keys[0].public.serialize_uncompressed();

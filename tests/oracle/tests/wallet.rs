@@ -27,8 +27,9 @@ const HALF: [u8; 32] = [
     0x5d, 0x57, 0x6e, 0x73, 0x57, 0xa4, 0x50, 0x1d, 0xdf, 0xe9, 0x2f, 0x46, 0x68, 0x1b, 0x20, 0xa0,
 ];
 
+/// Covers scenario W8.
 #[test]
-fn w08_signatures_are_low_s_deterministic_and_accepted_by_core() {
+fn signatures_are_low_s_deterministic_and_accepted_by_core() {
     let spec = ChainSpec::regtest();
     let dir = tempfile::tempdir().expect("a directory can be created");
     let mut wallet = Wallet::create(dir.path().join("wallet.json"), None).expect("a wallet");

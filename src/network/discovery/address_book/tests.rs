@@ -18,8 +18,9 @@ fn advertise(table: &mut AddressBook, advertised: [u8; 4], source: &str) -> bool
     table.add_advertised(PeerId::random(), &address(advertised), NOW, NOW, ip(source))
 }
 
+/// Covers scenario P14.
 #[test]
-fn p14_address_flood_is_limited_per_netgroup() {
+fn address_flood_is_limited_per_netgroup() {
     let mut table = AddressBook::default();
     let honest: Vec<_> = (1..=50_u8)
         .filter(|i| advertise(&mut table, [40 + i, 1, 1, 1], "30.1.1.1"))
@@ -35,8 +36,9 @@ fn p14_address_flood_is_limited_per_netgroup() {
     assert_eq!(table.len(), 50 + MAX_PER_GROUP);
 }
 
+/// Covers scenario P14.
 #[test]
-fn p14_address_flood_is_limited_per_source() {
+fn address_flood_is_limited_per_source() {
     let mut table = AddressBook::default();
     let advertised = |table: &mut AddressBook, source: &str| {
         (0..10_000_u32)
@@ -56,8 +58,10 @@ fn p14_address_flood_is_limited_per_source() {
 }
 
 /// P14: attackers in many netgroups fill the book, and the tried entries remain.
+///
+/// Covers scenario P14.
 #[test]
-fn p14_new_entries_do_not_displace_tried_entries() {
+fn new_entries_do_not_displace_tried_entries() {
     let mut table = AddressBook::default();
     let friends: Vec<_> = (0..100_u8)
         .map(|i| {
@@ -85,8 +89,9 @@ fn p14_new_entries_do_not_displace_tried_entries() {
     );
 }
 
+/// Covers scenario P14.
 #[test]
-fn p14_timestamps_are_capped_and_old_addresses_ignored() {
+fn timestamps_are_capped_and_old_addresses_ignored() {
     let mut table = AddressBook::default();
     let source = ip("30.1.1.1");
     let mut advertise = |last: u8, claimed| {
@@ -110,8 +115,10 @@ fn p14_timestamps_are_capped_and_old_addresses_ignored() {
 }
 
 /// P14: a public peer cannot make us dial private addresses, or change a known peer's address.
+///
+/// Covers scenario P14.
 #[test]
-fn p14_private_addresses_stay_within_their_scope() {
+fn private_addresses_stay_within_their_scope() {
     let public = [40, 1, 1, 1];
     for (source, advertised, taken) in [
         ("30.1.1.1", public, true),
@@ -169,8 +176,10 @@ fn lan_of_five_hundred_nodes_fits() {
 }
 
 /// P14: requests under different peer IDs must not reveal the whole book.
+///
+/// Covers scenario P14.
 #[test]
-fn p14_one_netgroup_always_gets_the_same_sample() {
+fn one_netgroup_always_gets_the_same_sample() {
     let mut table = AddressBook::default();
     for i in 0..100_u8 {
         table.mark_tried(PeerId::random(), &address([20 + i, 1, 1, 1]), NOW);
@@ -248,8 +257,10 @@ fn own_addresses_are_advertised_tcp_first_and_by_scope() {
 }
 
 /// P15: an attacker with 90% of the addresses, in two netgroups, gets two of eight candidates.
+///
+/// Covers scenario P15.
 #[test]
-fn p15_candidates_are_spread_over_netgroups() {
+fn candidates_are_spread_over_netgroups() {
     let mut table = AddressBook::default();
     for i in 0..64_u8 {
         advertise(&mut table, [9, i % 2, i, 1], &format!("9.{}.1.1", i % 2));

@@ -77,8 +77,10 @@ fn lost_peer_is_redialed_quickly_when_slots_are_full() {
 }
 
 /// P18: after a partition of over ten minutes, both sides have full slots but must reconnect.
+///
+/// Covers scenario P18.
 #[test]
-fn p18_extra_peer_is_dialed_periodically_when_slots_are_full() {
+fn extra_peer_is_dialed_periodically_when_slots_are_full() {
     let mut dialer = Dialer::default();
     let peers: Vec<_> = (0..30).map(|_| PeerId::random()).collect();
     for (number, peer) in (1..).zip(&peers) {
@@ -221,8 +223,10 @@ fn one_shot_target_is_dialed_once_without_a_slot() {
 }
 
 /// P15: 100 recently lost attackers in two netgroups compete with seven honest peers.
+///
+/// Covers scenario P15.
 #[test]
-fn p15_outbound_slots_are_shared_by_netgroup() {
+fn outbound_slots_are_shared_by_netgroup() {
     let address_of = |text: String| -> Multiaddr { text.parse().unwrap() };
     let mut dialer = Dialer::default();
     let mut peers = Vec::new();
@@ -256,8 +260,10 @@ fn p15_outbound_slots_are_shared_by_netgroup() {
 
 /// P15: attackers in 16 netgroups connect, advertise a listen address and disconnect. They must not
 /// be dialed ahead of honest peers.
+///
+/// Covers scenario P15.
 #[test]
-fn p15_disconnected_inbound_peer_is_not_dialed() {
+fn disconnected_inbound_peer_is_not_dialed() {
     let address_of =
         |first: u8| -> Multiaddr { format!("/ip4/{first}.1.1.1/tcp/7667").parse().unwrap() };
     let mut dialer = Dialer::default();

@@ -120,8 +120,10 @@ fn slow_proven_peers_are_not_disconnected_for_unproven_peers() {
 }
 
 /// P13: a new peer is served without delay, and no peer is disconnected.
+///
+/// Covers scenario P13.
 #[test]
-fn p13_sixteen_non_reading_peers_do_not_exhaust_the_budget() {
+fn sixteen_non_reading_peers_do_not_exhaust_the_budget() {
     let mut budget = ResponseBudget::default();
     for peer in 1..=16 {
         for _ in 0..4 {
@@ -154,8 +156,10 @@ fn p13_sixteen_non_reading_peers_do_not_exhaust_the_budget() {
 }
 
 /// P13: each blocked request disconnects the peer that has been stalled the longest.
+///
+/// Covers scenario P13.
 #[test]
-fn p13_longest_stalled_peer_is_disconnected_when_budget_is_full() {
+fn longest_stalled_peer_is_disconnected_when_budget_is_full() {
     let mut budget = ResponseBudget::default();
     for peer in 1..=5 {
         request(&mut budget, peer, LARGEST);

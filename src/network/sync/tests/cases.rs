@@ -46,8 +46,10 @@ fn equal_chain_triggers_no_requests() {
 }
 
 /// P5: a peer announces blocks and withholds them. Other peers deliver them within seconds.
+///
+/// Covers scenario P5.
 #[test]
-fn p05_withheld_blocks_are_reassigned() {
+fn withheld_blocks_are_reassigned() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 100);
     let bad = sim.connect(1, chain.clone(), Behavior::WithholdsBlocks);
@@ -65,8 +67,10 @@ fn p05_withheld_blocks_are_reassigned() {
 
 /// P5: the only honest peer exceeds the stall timeout and sends truncated responses. Withholding
 /// peers must not delay it until the first missing block is marked unavailable.
+///
+/// Covers scenario P5.
 #[test]
-fn p05_withholding_peers_do_not_starve_a_slow_peer() {
+fn withholding_peers_do_not_starve_a_slow_peer() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 300);
     for key in 1..=3 {
@@ -88,8 +92,10 @@ fn p05_withholding_peers_do_not_starve_a_slow_peer() {
 }
 
 /// P5: a peer that skips the first requested block is not retried for it ahead of other peers.
+///
+/// Covers scenario P5.
 #[test]
-fn p05_skipped_block_is_requested_from_other_peers() {
+fn skipped_block_is_requested_from_other_peers() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 400);
     for key in 1..=8 {
@@ -102,8 +108,10 @@ fn p05_skipped_block_is_requested_from_other_peers() {
 }
 
 /// P5: the first two peers never respond, and the third is honest.
+///
+/// Covers scenario P5.
 #[test]
-fn p05_unresponsive_peers_do_not_block_header_sync() {
+fn unresponsive_peers_do_not_block_header_sync() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 300);
     sim.connect(1, chain.clone(), Behavior::Silent);
@@ -117,8 +125,10 @@ fn p05_unresponsive_peers_do_not_block_header_sync() {
 /// genesis ── a1 … a50            (ours)
 ///        └── b1 … b70            (peer 1: more work)
 /// ```
+///
+/// Covers scenario P17.
 #[test]
-fn p17_branch_with_more_work_is_downloaded_from_the_fork_point() {
+fn branch_with_more_work_is_downloaded_from_the_fork_point() {
     let mut sim = Simulation::new();
     let ours = branch(&[], 1, 50);
     let theirs = branch(&[], 2, 70);
@@ -143,8 +153,10 @@ fn peer_on_another_branch_is_not_penalized() {
 }
 
 /// P16: a claim that the headers do not support is penalized once and does not stop sync.
+///
+/// Covers scenario P16.
 #[test]
-fn p16_false_work_claim_is_detected() {
+fn false_work_claim_is_detected() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 150);
     let liar = sim.connect(1, chain[..10].to_vec(), Behavior::Claims(1_000_000));
@@ -156,8 +168,10 @@ fn p16_false_work_claim_is_detected() {
 }
 
 /// H6: the headers in a response are not contiguous.
+///
+/// Covers scenario H6.
 #[test]
-fn h06_discontinuous_headers_are_penalized() {
+fn discontinuous_headers_are_penalized() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 30);
     let bad = sim.connect(1, chain.clone(), Behavior::Discontinuous);
@@ -173,8 +187,10 @@ fn h06_discontinuous_headers_are_penalized() {
 }
 
 /// H6: headers that ignore our locator cause a retry, and eventually a penalty.
+///
+/// Covers scenario H6.
 #[test]
-fn h06_unconnecting_headers_are_retried_then_penalized() {
+fn unconnecting_headers_are_retried_then_penalized() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 100);
     let bad = sim.connect(1, chain.clone(), Behavior::IgnoresLocator);
@@ -221,8 +237,10 @@ fn received_headers_override_an_outdated_status() {
 }
 
 /// P4: only the sender of a mutated block is penalized, and the real block is accepted.
+///
+/// Covers scenario P4.
 #[test]
-fn p04_mutated_block_penalizes_only_its_sender() {
+fn mutated_block_penalizes_only_its_sender() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 40);
     let bad = sim.connect(1, chain.clone(), Behavior::Mutates);
@@ -238,8 +256,10 @@ fn p04_mutated_block_penalizes_only_its_sender() {
 }
 
 /// P3: a response contains a block that was not requested.
+///
+/// Covers scenario P3.
 #[test]
-fn p03_unsolicited_blocks_are_penalized() {
+fn unsolicited_blocks_are_penalized() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 20);
     let bad = sim.connect(1, chain, Behavior::Unsolicited);
@@ -252,8 +272,10 @@ fn p03_unsolicited_blocks_are_penalized() {
 }
 
 /// P3: responses with an unknown request ID are ignored.
+///
+/// Covers scenario P3.
 #[test]
-fn p03_responses_to_unknown_requests_are_ignored() {
+fn responses_to_unknown_requests_are_ignored() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 20);
     let request = crate::network::sync::RequestId(999);
@@ -272,8 +294,10 @@ fn p03_responses_to_unknown_requests_are_ignored() {
 }
 
 /// P3: responses to a request that has already failed are ignored.
+///
+/// Covers scenario P3.
 #[test]
-fn p03_late_and_duplicate_responses_are_ignored() {
+fn late_and_duplicate_responses_are_ignored() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 20);
     let silent = sim.connect(1, chain.clone(), Behavior::Silent);
@@ -320,8 +344,10 @@ fn sync_resumes_after_a_peer_disconnects() {
 /// genesis ── a1 ── a2 … a20            (peer 2)
 ///              └── x2 (invalid) … x60  (peer 1)
 /// ```
+///
+/// Covers scenario P16.
 #[test]
-fn p16_best_valid_branch_replaces_an_invalid_branch_with_more_work() {
+fn best_valid_branch_replaces_an_invalid_branch_with_more_work() {
     let mut sim = Simulation::new();
     let good = branch(&[], 1, 20);
     let mut bad = vec![good[0]];
@@ -408,8 +434,10 @@ fn headers_with_withheld_blocks_do_not_count_as_ibd() {
 ///        ├── b1 … b5            (peer 1, who has relayed the header of c7)
 ///        └── c1 … c7            (peer 2 sends the headers alone)
 /// ```
+///
+/// Covers scenario P5.
 #[test]
-fn p05_peer_relaying_a_withheld_block_still_serves_its_own_chain() {
+fn peer_relaying_a_withheld_block_still_serves_its_own_chain() {
     let mut sim = Simulation::new();
     sim.own(&branch(&[], 1, 3));
     let (theirs, withheld) = (branch(&[], 2, 5), branch(&[], 3, 7));
@@ -440,8 +468,10 @@ fn p05_peer_relaying_a_withheld_block_still_serves_its_own_chain() {
 }
 
 /// P16: an unproven claim counts for at most 15 s, and only until the first stall.
+///
+/// Covers scenario P16.
 #[test]
-fn p16_unproven_claim_expires() {
+fn unproven_claim_expires() {
     let mut sim = Simulation::new();
     let chain = branch(&[], 0, 10);
     sim.own(&chain);

@@ -49,8 +49,10 @@ fn claim_that_is_contradicted_once_is_checked_again_without_a_penalty() {
 }
 
 /// P16: changing the claim while each request is in flight must not avoid the penalty.
+///
+/// Covers scenario P16.
 #[test]
-fn p16_false_claims_that_keep_changing_are_penalized() {
+fn false_claims_that_keep_changing_are_penalized() {
     let mut sim = Simulation::new();
     let liar = sim.connect(1, Vec::new(), Behavior::Claims(1_000));
     let mut status = sim.peers[&liar].status(&flat());

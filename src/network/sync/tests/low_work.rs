@@ -45,8 +45,10 @@ fn run_flood(sim: &mut Simulation, peer: crate::network::sync::PeerKey) {
 /// genesis ── a1 … a400 … a420    (ours up to a400; an honest peer has all)
 ///        └── x1 … x100000        (an attacker: a tenth of the work, and the claim of much more)
 /// ```
+///
+/// Covers scenario H5.
 #[test]
-fn h05_long_low_work_chain_is_not_stored() {
+fn long_low_work_chain_is_not_stored() {
     let mut sim = Simulation::with_spec(steep());
     sim.own(&honest()[..400]);
     let attacker = sim.connect(1, flood(), Behavior::InflatesWork);
@@ -69,8 +71,10 @@ fn h05_long_low_work_chain_is_not_stored() {
 ///        ├── y1 … y2000          (an attacker: a new block in every response)
 ///        └── …
 /// ```
+///
+/// Covers scenario H5.
 #[test]
-fn h05_low_work_branches_are_not_stored() {
+fn low_work_branches_are_not_stored() {
     let mut sim = Simulation::with_spec(steep());
     sim.own(&honest()[..400]);
     let attacker = sim.connect(1, Vec::new(), Behavior::Branches);
@@ -86,8 +90,10 @@ fn h05_low_work_branches_are_not_stored() {
 }
 
 /// Attackers respond just within the stall timeout. Their presyncs must not occupy download slots.
+///
+/// Covers scenario H5.
 #[test]
-fn h05_slow_floods_do_not_delay_honest_peers() {
+fn slow_floods_do_not_delay_honest_peers() {
     let mut sim = Simulation::with_spec(steep());
     sim.own(&honest()[..400]);
     let flood = flood();
@@ -102,8 +108,10 @@ fn h05_slow_floods_do_not_delay_honest_peers() {
 }
 
 /// A node with no blocks is protected by its configured minimum chain work.
+///
+/// Covers scenario H5.
 #[test]
-fn h05_minimum_chain_work_protects_a_new_node() {
+fn minimum_chain_work_protects_a_new_node() {
     let mut sim = Simulation::with_spec(steep());
     let spec = steep();
     let mut known = HeaderChain::from_genesis(&spec);
@@ -122,8 +130,10 @@ fn h05_minimum_chain_work_protects_a_new_node() {
 
 /// A node with no blocks and no minimum chain work must store the first branch, but further
 /// branches only if they have more work.
+///
+/// Covers scenario H5.
 #[test]
-fn h05_new_node_stores_few_branches() {
+fn new_node_stores_few_branches() {
     let mut sim = Simulation::new();
     let attacker = sim.connect(1, Vec::new(), Behavior::Branches);
     run_flood(&mut sim, attacker);
@@ -169,8 +179,10 @@ fn block_announcements_do_not_restart_presync() {
 }
 
 /// Work proven in the presync pass must not admit different headers in the redownload.
+///
+/// Covers scenario H5.
 #[test]
-fn h05_headers_that_differ_on_redownload_are_not_stored() {
+fn headers_that_differ_on_redownload_are_not_stored() {
     let mut sim = Simulation::new();
     sim.own(&branch(&[], 1, 3_000));
     let theirs = branch(&[], 2, 5_000);
@@ -247,8 +259,9 @@ proptest! {
     }
 
     // Wherever the redownloaded chain forks, only headers from the presync pass are released.
+    /// Covers scenario H5.
     #[test]
-    fn h05_only_presynced_headers_are_released(fork in 0..6_000_usize, salt: [u8; 32]) {
+    fn only_presynced_headers_are_released(fork in 0..6_000_usize, salt: [u8; 32]) {
         let mut presync = presync(6_500, salt);
         for response in long().chunks(2_000) {
             presync.process(response, NOW).unwrap();

@@ -41,8 +41,10 @@ fn arriving_block_is_not_requested_from_another_peer() {
 }
 
 /// P5.
+///
+/// Covers scenario P5.
 #[test]
-fn p05_block_that_stops_arriving_is_requested_from_another_peer() {
+fn block_that_stops_arriving_is_requested_from_another_peer() {
     let mut sim = Simulation::new();
     let slow = connect_slow(&mut sim, Behavior::WithholdsBlocks, 1, 0);
     sim.connect(2, branch(&[], 1, 1), Behavior::Honest);
@@ -53,8 +55,10 @@ fn p05_block_that_stops_arriving_is_requested_from_another_peer() {
 }
 
 /// P5: a slow response without the block delays a node once.
+///
+/// Covers scenario P5.
 #[test]
-fn p05_peer_whose_slow_response_was_useless_gets_no_more_time() {
+fn peer_whose_slow_response_was_useless_gets_no_more_time() {
     let mut sim = Simulation::new();
     let slow = connect_slow(&mut sim, Behavior::SendsNoBlocks, 1, 10_000);
     run_arriving(&mut sim, slow, 11_000);

@@ -10,8 +10,10 @@ use crate::rpc::tests::schema::assert_as_described;
 /// 0 - 1 - 2 - 3
 ///       \ 2'
 /// ```
+///
+/// Covers scenario R6.
 #[test]
-fn r06_block_queries_handle_active_stale_and_unknown_blocks() {
+fn block_queries_handle_active_stale_and_unknown_blocks() {
     let node = Node::new();
     let blocks = node.chain.extend(3);
     let side = node.chain.block_on(blocks[0].hash(), Vec::new(), 9);

@@ -8,8 +8,10 @@ use crate::rpc::tests::Node;
 
 /// B25: a proof that matches a block's Merkle root but presents an inner node as a txid proves
 /// nothing (CVE-2017-12842).
+///
+/// Covers scenario B25.
 #[test]
-fn b25_inner_merkle_node_is_not_proven_as_a_transaction() {
+fn inner_merkle_node_is_not_proven_as_a_transaction() {
     let node = Node::without_wallet();
     let blocks = node.chain.extend(4);
     let transfers = blocks[..3]

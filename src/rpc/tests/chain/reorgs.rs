@@ -17,8 +17,10 @@ use crate::rpc::tests::Node;
 /// ```
 ///
 /// Every result must be consistent with a single tip.
+///
+/// Covers scenario R10.
 #[test]
-fn r10_results_are_consistent_with_one_tip_during_reorgs() {
+fn results_are_consistent_with_one_tip_during_reorgs() {
     let node = Node::new();
     let first = node.chain.extend(1);
     let transfer = pay(1, &[coinbase_coin(&first[0])], &[(2, 49 * COIN)]);

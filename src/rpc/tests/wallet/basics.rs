@@ -123,8 +123,9 @@ fn invalid_spends_are_rejected_without_effect() {
     );
 }
 
+/// Covers scenario W4.
 #[test]
-fn w04_concurrent_spends_never_share_a_coin() {
+fn concurrent_spends_never_share_a_coin() {
     let node = Node::new();
     let mine = node.call("getnewaddress", json!([]));
     generate(&node, 4, &mine);

@@ -102,8 +102,10 @@ fn history_has_categories_fees_labels_and_comments() {
 /// 1 ─ 2 ─ 3 ─ 4 (transaction)
 ///           └ 4' ─ 5'
 /// ```
+///
+/// Covers scenario W6.
 #[test]
-fn w06_wallet_history_follows_reorgs() {
+fn wallet_history_follows_reorgs() {
     let node = Node::new();
     let mine = node.mine_to_wallet("", 3);
     let other = node.wallet_call("", "getnewaddress", json!([]));

@@ -186,8 +186,10 @@ fn keys_are_imported_exported_and_used_for_signing() {
 
 /// Every method that needs a private key fails while the wallet is locked. An earlier unlock's
 /// timeout does not cut a later unlock short.
+///
+/// Covers scenario R12.
 #[test]
-fn r12_locked_wallet_rejects_methods_that_need_private_keys() {
+fn locked_wallet_rejects_methods_that_need_private_keys() {
     let node = Node::new();
     let mine = node.mine_to_wallet("", 3);
     let hex = hex::encode(pay(9, &[], &[(2, COIN)]).to_bytes());

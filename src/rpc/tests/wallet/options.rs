@@ -22,8 +22,10 @@ fn inputs(node: &Node, psbt: &Value) -> usize {
 
 /// If `{"inputs": {"txid": …}}` (missing its array) counted as omitted, `sendall` would sweep the
 /// wallet.
+///
+/// Covers scenario R4.
 #[test]
-fn r04_malformed_option_sends_nothing() {
+fn malformed_option_sends_nothing() {
     let node = Node::new();
     node.mine_to_wallet("", 4);
     let coin = &coins(&node, "")[0];

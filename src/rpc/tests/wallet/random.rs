@@ -204,8 +204,9 @@ impl World {
     }
 }
 
+/// Covers scenario W6.
 #[test]
-fn w06_wallet_matches_a_naive_model() {
+fn wallet_matches_a_naive_model() {
     let mut reached = HashSet::new();
     for seed in 0..SEEDS {
         let mut world = World::new(seed);

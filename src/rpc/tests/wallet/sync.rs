@@ -73,8 +73,10 @@ fn walletconflicts_lists_external_double_spends() {
 
 /// The foreign input is double-spent in a block that involves no wallet address. The wallet's own
 /// input must not stay reserved.
+///
+/// Covers scenario W6.
 #[test]
-fn w06_double_spent_foreign_input_frees_the_wallet_input() {
+fn double_spent_foreign_input_frees_the_wallet_input() {
     let node = Node::new();
     node.wallet_call("", "importprivkey", json!([key(5).to_wif(0xef).as_str()]));
     let blocks = node.chain.extend(2);
@@ -112,8 +114,9 @@ fn w06_double_spent_foreign_input_frees_the_wallet_input() {
     assert_eq!(balance(), "0.00000000", "the transaction is pending again");
 }
 
+/// Covers scenario W6.
 #[test]
-fn w06_sync_resumes_from_its_tip_after_missed_events() {
+fn sync_resumes_from_its_tip_after_missed_events() {
     let node = Node::new();
     node.wallet_call("", "importprivkey", json!([key(5).to_wif(0xef).as_str()]));
     let first = node.chain.extend(2);
@@ -145,8 +148,10 @@ fn w06_sync_resumes_from_its_tip_after_missed_events() {
 /// 0 ─ 1 ─ 2 ─ 3      all pay the wallet
 ///      └─ 2' ─ 3'    pay another address
 /// ```
+///
+/// Covers scenario W6.
 #[test]
-fn w06_sync_stays_consistent_during_continuous_reorgs() {
+fn sync_stays_consistent_during_continuous_reorgs() {
     let node = Node::new();
     node.mine_to_wallet("", 3);
     let at = |height: u32| node.chain.reader().hash_at(height).expect("a block");
@@ -191,8 +196,10 @@ fn w06_sync_stays_consistent_during_continuous_reorgs() {
 
 /// A transaction signed by the wallet and broadcast as raw belongs to the wallet. Peers may still
 /// have it after eviction, so its inputs must stay reserved.
+///
+/// Covers scenario W4.
 #[test]
-fn w04_inputs_of_an_evicted_raw_transaction_stay_reserved() {
+fn inputs_of_an_evicted_raw_transaction_stay_reserved() {
     let node = Node::new();
     node.mine_to_wallet("", 3);
     let raw = node.unsent(80);
@@ -225,8 +232,9 @@ fn w04_inputs_of_an_evicted_raw_transaction_stay_reserved() {
     node.wallet_call("", "sendtoaddress", json!([EXTERNAL_ADDRESS, 80]));
 }
 
+/// Covers scenario W4.
 #[test]
-fn w04_unrecorded_transaction_is_not_sent_and_rejected_one_is_not_recorded() {
+fn unrecorded_transaction_is_not_sent_and_rejected_one_is_not_recorded() {
     let node = Node::new();
     node.mine_to_wallet("", 3);
     // A directory at the temporary file's path makes the write fail, even for root.
@@ -278,8 +286,10 @@ fn coin_selection_avoids_change_at_the_mempool_chain_limit() {
 
 /// An evicted transaction whose input has since been respent must not be rebroadcast, as it would
 /// replace the newer one.
+///
+/// Covers scenario W4.
 #[test]
-fn w04_rebroadcast_does_not_replace_a_newer_transaction() {
+fn rebroadcast_does_not_replace_a_newer_transaction() {
     let node = Node::new();
     let mine = node.mine_to_wallet("", 1);
     let mine = mine.as_str().expect("an address");
@@ -304,8 +314,10 @@ fn w04_rebroadcast_does_not_replace_a_newer_transaction() {
 
 /// If every unsent transaction used a new change address, 20 of them would push real change beyond
 /// the gap limit of a restored wallet.
+///
+/// Covers scenario W7.
 #[test]
-fn w07_restore_finds_change_after_many_unsent_transactions() {
+fn restore_finds_change_after_many_unsent_transactions() {
     let node = Node::new();
     node.mine_to_wallet("", 3);
     for _ in 0..25 {
@@ -328,8 +340,10 @@ fn w07_restore_finds_change_after_many_unsent_transactions() {
 }
 
 /// After the journal is lost, address discovery must check the mempool as well as the chain.
+///
+/// Covers scenario W7.
 #[test]
-fn w07_unconfirmed_change_is_found_without_the_journal() {
+fn unconfirmed_change_is_found_without_the_journal() {
     let node = Node::new();
     node.mine_to_wallet("", 1);
     let dir = node.dir.path().join("wallets");
@@ -358,8 +372,10 @@ fn w07_unconfirmed_change_is_found_without_the_journal() {
 
 /// A restored wallet has no account for a network until an address is requested. That first address
 /// must be checked for history too.
+///
+/// Covers scenario W7.
 #[test]
-fn w07_restore_finds_payments_to_the_first_address() {
+fn restore_finds_payments_to_the_first_address() {
     let node = Node::new();
     node.mine_to_wallet("", 3);
     let wallet = Wallet::open(node.dir.path().join("wallet.json")).expect("valid wallet file");

@@ -48,8 +48,10 @@ fn send_and_drop(model: &mut Model, family: &[Transaction]) {
 /// 1 ── 2a (pays us 50, then 20 to them and 30 back) ── 3a
 ///   └─ 2b ── 3b ── 4b
 /// ```
+///
+/// Covers scenario W6.
 #[test]
-fn w06_reorg_of_funding_coinbase_abandons_outgoing_tx() {
+fn reorg_of_funding_coinbase_abandons_outgoing_tx() {
     let mut model = Model::new();
     model.mine(9, 0, false);
     model.mine(0, 0, false);
@@ -93,8 +95,9 @@ fn spend_of_an_orphaned_coinbase_is_abandoned_if_its_removal_is_reported_late() 
     assert!(!store.is_spent(&coin));
 }
 
+/// Covers scenario W6.
 #[test]
-fn w06_confirmed_conflict_releases_reserved_inputs() {
+fn confirmed_conflict_releases_reserved_inputs() {
     let (mut model, _) = model_with_coin();
     model.pay(usize::MAX, 8, 1);
     model.pay(0, 8, 1);
@@ -161,8 +164,10 @@ fn abandon_lists_each_tx_once() {
 }
 
 /// When a block conflicts with a parent, both of its conflicting children become conflicted too.
+///
+/// Covers scenario W6.
 #[test]
-fn w06_conflict_propagates_to_all_outgoing_descendants() {
+fn conflict_propagates_to_all_outgoing_descendants() {
     let (mut model, coin) = model_with_coin();
     let all = family(coin);
     send_and_drop(&mut model, &all);
@@ -183,8 +188,10 @@ fn w06_conflict_propagates_to_all_outgoing_descendants() {
 
 /// A transaction is replaced twice, and then the original is mined. The coin has several
 /// unconfirmed spenders, but must be subtracted from the balance only once.
+///
+/// Covers scenario W6.
 #[test]
-fn w06_balance_is_correct_when_twice_replaced_tx_confirms() {
+fn balance_is_correct_when_twice_replaced_tx_confirms() {
     let (mut model, coin) = model_with_coin();
     let first = tx(&[coin], &[(8, 10 * COIN), (1, 40 * COIN)], 1);
     model.send(&first);
@@ -205,8 +212,10 @@ fn w06_balance_is_correct_when_twice_replaced_tx_confirms() {
 
 /// An outgoing transaction's parent spends a wallet coin but was not sent by this wallet. When a
 /// block conflicts with the parent, the child is conflicted too, also after a restart.
+///
+/// Covers scenario W6.
 #[test]
-fn w06_child_of_conflicted_foreign_tx_is_conflicted() {
+fn child_of_conflicted_foreign_tx_is_conflicted() {
     let (mut model, coin) = model_with_coin();
     let foreign = tx(&[coin], &[(1, 50 * COIN)], 1);
     model
@@ -265,8 +274,10 @@ fn send_order_survives_restart() {
 
 /// A third party rebroadcasts an abandoned transaction. As in Bitcoin Core, it is then no longer
 /// abandoned: other nodes evidently have it, so its coin stays reserved after an eviction.
+///
+/// Covers scenario W6.
 #[test]
-fn w06_rebroadcast_ends_abandonment() {
+fn rebroadcast_ends_abandonment() {
     let (mut model, coin) = model_with_coin();
     let payment = tx(&[coin], &[(8, 50 * COIN)], 1);
     send_and_drop(&mut model, std::slice::from_ref(&payment));
@@ -299,8 +310,10 @@ fn w06_rebroadcast_ends_abandonment() {
 
 /// The store is built on a branch that lacks an outgoing transaction's input. After a reorg to the
 /// branch that has the input, the transaction must reserve it.
+///
+/// Covers scenario W6.
 #[test]
-fn w06_mempool_tx_reserves_input_that_confirms_later() {
+fn mempool_tx_reserves_input_that_confirms_later() {
     let (mut model, coin) = model_with_coin();
     let payment = tx(&[coin], &[(8, 20 * COIN), (1, 30 * COIN)], 1);
     let txid = payment.txid();
@@ -327,8 +340,10 @@ fn w06_mempool_tx_reserves_input_that_confirms_later() {
 /// 4 ── 5 (double-spends our transaction's input), then the node restarts
 ///   └─ 5' ── 6'
 /// ```
+///
+/// Covers scenario W6.
 #[test]
-fn w06_disconnecting_conflict_reserves_input_again() {
+fn disconnecting_conflict_reserves_input_again() {
     let (mut model, coin) = model_with_coin();
     send_and_drop(&mut model, &[tx(&[coin], &[(8, 50 * COIN)], 1)]);
     model.pool.push(tx(&[coin], &[(9, 50 * COIN)], 2));
@@ -346,8 +361,10 @@ fn w06_disconnecting_conflict_reserves_input_again() {
 
 /// Two blocks conflict with a transaction, and the later one spends its first input. After a
 /// restart, disconnecting only the later block must leave the transaction conflicted.
+///
+/// Covers scenario W6.
 #[test]
-fn w06_tx_stays_conflicted_until_lowest_conflict_is_disconnected() {
+fn tx_stays_conflicted_until_lowest_conflict_is_disconnected() {
     let mut model = Model::new();
     for to in [0, 0, 9, 9] {
         model.mine(to, 0, false);
@@ -372,8 +389,10 @@ fn w06_tx_stays_conflicted_until_lowest_conflict_is_disconnected() {
 
 /// After a reorg removes an outgoing transaction's only input, its change must not be reported as
 /// income, even after a restart.
+///
+/// Covers scenario W6.
 #[test]
-fn w06_tx_stays_outgoing_when_reorg_removes_its_input() {
+fn tx_stays_outgoing_when_reorg_removes_its_input() {
     let (mut model, coin) = model_with_coin();
     let payment = tx(&[coin], &[(8, 10 * COIN), (1, 40 * COIN)], 1);
     model.send(&payment);
@@ -391,8 +410,10 @@ fn w06_tx_stays_outgoing_when_reorg_removes_its_input() {
 
 /// After a reorg removes one of an outgoing transaction's two inputs, its change minus the
 /// remaining input must not be reported as income.
+///
+/// Covers scenario W6.
 #[test]
-fn w06_tx_stays_outgoing_when_one_input_is_missing() {
+fn tx_stays_outgoing_when_one_input_is_missing() {
     let (model, coin) = model_with_coin();
     let gone = OutPoint {
         txid: Txid::from_bytes([7; 32]),
@@ -418,8 +439,10 @@ fn w06_tx_stays_outgoing_when_one_input_is_missing() {
 
 /// If the wallet has no record of a parent, its spender is inactive. Once a reorg
 /// restores the coin, the spender must reserve it, or the next payment would spend it again.
+///
+/// Covers scenario W6.
 #[test]
-fn w06_outgoing_tx_reserves_input_restored_by_reorg() {
+fn outgoing_tx_reserves_input_restored_by_reorg() {
     let (mut model, coin) = model_with_coin();
     let payment = tx(&[coin], &[(8, 10 * COIN), (1, 40 * COIN)], 1);
     send_and_drop(&mut model, std::slice::from_ref(&payment));
@@ -434,8 +457,10 @@ fn w06_outgoing_tx_reserves_input_restored_by_reorg() {
 }
 
 /// An outgoing transaction without wallet inputs must keep its payees when it confirms.
+///
+/// Covers scenario W6.
 #[test]
-fn w06_outgoing_tx_with_foreign_inputs_keeps_payees() {
+fn outgoing_tx_with_foreign_inputs_keeps_payees() {
     let mut model = Model::new();
     model.mine(9, 0, false);
     let coin = first_output(&model.blocks[0].transactions[0]);

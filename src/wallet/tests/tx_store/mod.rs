@@ -431,8 +431,10 @@ fn check_indexes(store: &TxStore, confirmations: std::ops::RangeInclusive<u32>) 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
     /// After any sequence of events, the store equals a rescan and agrees with the naive model.
+    ///
+    /// Covers scenario W6.
     #[test]
-    fn w06_balances_equal_a_rescan(steps in proptest::collection::vec((0_u8..22, any::<u64>()), 1..60)) {
+    fn balances_equal_a_rescan(steps in proptest::collection::vec((0_u8..22, any::<u64>()), 1..60)) {
         let mut model = Model::new();
         let mut naive = NaiveWallet::default();
         for (step, random) in steps {
