@@ -1,5 +1,6 @@
 //! Small helpers that several modules share.
 
+pub(crate) mod build;
 pub(crate) mod format;
 pub(crate) mod input;
 mod log_limiter;
