@@ -1,5 +1,7 @@
 //! Identifies this build of Quarry.
 
+use std::sync::LazyLock;
+
 /// The release's version, such as `0.2.0`.
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -7,9 +9,10 @@ pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub(crate) const COMMIT: Option<&str> = option_env!("QUARRY_COMMIT");
 
 /// Returns the version as people read it: `0.2.0 (1a2b3c4)`, or `0.2.0` without a known commit.
-pub(crate) fn describe() -> String {
-    COMMIT.map_or_else(
-        || VERSION.to_owned(),
-        |commit| format!("{VERSION} ({commit})"),
-    )
+pub(crate) fn describe() -> &'static str {
+    static TEXT: LazyLock<String> = LazyLock::new(|| match COMMIT {
+        Some(commit) => format!("{VERSION} ({commit})"),
+        None => VERSION.to_owned(),
+    });
+    &TEXT
 }

@@ -34,7 +34,7 @@ pub(crate) use send::SendArgs;
 #[derive(Debug, Parser)]
 #[command(
     name = "quarry",
-    version,
+    version = crate::util::build::describe(),
     infer_subcommands = true,
     arg_required_else_help = true
 )]
