@@ -11,6 +11,7 @@ services:
       args:
         BUILDER_IMAGE: ${BUILDER_IMAGE:-rust:1-bookworm}
         RUNTIME_IMAGE: ${RUNTIME_IMAGE:-debian:bookworm-slim}
+        QUARRY_COMMIT: ${QUARRY_COMMIT:-}
     entrypoint: [quarry-replica]
     command: [up, --threads, "1"]
     environment:

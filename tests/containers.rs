@@ -77,6 +77,11 @@ mod without_docker {
     }
 
     #[test]
+    fn build_finds_its_commit_in_a_checkout_an_archive_or_a_variable() {
+        run_script("tests/containers/commit.sh");
+    }
+
+    #[test]
     fn notices_cover_the_linked_libraries() {
         run_script("tests/containers/notices.sh");
     }
