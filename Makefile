@@ -40,6 +40,7 @@ install: ## Build Quarry and install it in ~/.cargo/bin
 dist: ## Build a tarball and a Debian package, with checksums, in target/dist
 	@deploy/setup dist
 	CARGO_INCREMENTAL=0 $(CARGO) build --release --locked
+	rm -f "$(CARGO_TARGET_DIR)"/dist/quarry-*.tar.gz "$(CARGO_TARGET_DIR)"/dist/quarry-node_*.deb
 	deploy/dist "$(CARGO_TARGET_DIR)/release/quarry" "$(CARGO_TARGET_DIR)/dist"
 
 run: ## Build Quarry and start a mining node; ARGS="--no-mine" passes arguments to `quarry up`
@@ -78,11 +79,11 @@ test-all: ## Run `make test`, the Electrum, container and package tests, and 5 s
 	$(MAKE) test-containers
 	$(MAKE) fuzz SECONDS=5
 
-test-containers: dist ## Test the image and the lab under Compose, the Helm chart and the Debian package; needs Docker
+test-containers: dist ## Test the image alone and under Compose, the Helm chart and the Debian package; needs Docker
 	@deploy/setup tests kubernetes
 	$(NEXTEST) --ignore-default-filter --no-capture -E 'binary(containers)' $(ARGS)
 
-compat: ## Check the interface, stored data and Rust API of the last release (docs/compatibility.md)
+compat: ## Check the interface, stored data and Rust API of every release (docs/compatibility.md)
 	@deploy/setup tests compat
 	$(NEXTEST) compat::
 	deploy/rocksdb --run tests/releases/check-api
@@ -206,7 +207,7 @@ difficulty: ## Simulate difficulty adjustment; writes the tables and plots of do
 	@deploy/setup tests
 	QUARRY_WRITE_DIFFICULTY=1 $(CARGO) test $(TEST_BUILD) --test difficulty
 
-lint: format clippy doc deny lint-scripts ## Run every check that is not a test
+lint: format clippy doc deny lint-scripts lint-workflows ## Run every check that is not a test
 
 format: ## Check formatting with rustfmt
 	@deploy/setup checks
@@ -237,8 +238,16 @@ deny: ## Check dependencies for banned versions, licenses, sources and advisorie
 lint-scripts: ## Lint shell, Python and JavaScript files with ShellCheck, Ruff, Biome and TypeScript
 	.ci/lint-scripts
 
+lint-workflows: ## Check the GitHub workflows with actionlint
+	@deploy/setup shellcheck actionlint
+	@if command -v actionlint > /dev/null; then actionlint .github/workflows/*.yml; else echo "skipped: actionlint is not installed"; fi
+
+# The build context has no .git, so the image gets its commit as an argument.
+COMMIT = $(or $(QUARRY_COMMIT),$(if $(wildcard .git),$(shell git rev-parse --verify --quiet HEAD 2> /dev/null)))
+
 docker: ## Build the image; BUILDER_IMAGE and RUNTIME_IMAGE override the base images
-	docker build --tag quarry $(foreach base,BUILDER_IMAGE RUNTIME_IMAGE,$(if $($(base)),--build-arg $(base))) .
+	docker build --tag quarry --build-arg QUARRY_COMMIT='$(COMMIT)' \
+	  $(foreach base,BUILDER_IMAGE RUNTIME_IMAGE,$(if $($(base)),--build-arg $(base))) .
 
 network: ## Start a mining network of NODES (3) containers
 	deploy/network --num-nodes $(or $(NODES),3)

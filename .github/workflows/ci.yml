@@ -1,0 +1,48 @@
+# Runs .ci/run, which is `make test` and `make lint`, for every change.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  ci:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+
+      # A newer Clippy has new warnings, which are errors here.
+      - name: Select the Rust version of Cargo.toml
+        run: |
+          version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+          rustup toolchain install "$version" --profile minimal
+          rustup default "$version"
+
+      # With micromamba, deploy/setup installs its tools instead of compiling or skipping them.
+      - name: Install micromamba
+        run: |
+          "$CONDA/bin/conda" create --quiet --yes --prefix "$RUNNER_TEMP/conda" \
+            --override-channels --channel conda-forge micromamba
+          sudo ln -s "$RUNNER_TEMP/conda/bin/micromamba" /usr/local/bin/
+
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cargo/registry
+            ~/.cache/quarry/rocksdb-*
+            ~/.cache/quarry-ci
+          key: ci-${{ hashFiles('**/Cargo.toml', '**/Cargo.lock', 'deploy/rocksdb') }}
+          restore-keys: ci-
+
+      - run: .ci/run
