@@ -10,6 +10,7 @@ mod codec;
 mod coin;
 mod coin_stats;
 mod hash;
+mod json_schema;
 mod merkle;
 mod merkle_proof;
 mod muhash;
