@@ -11,6 +11,7 @@
 //! | `client` | the blocking client, `node.json`, command-line arguments |
 //! | `schema` | method and parameter definitions, argument binding, OpenRPC, `docs/rpc.md` |
 //! | `methods` | the method table and handlers, one module per help category |
+//! | `results` | the result structs that handlers share with the CLI and the lab |
 //! | `json` | conversions between JSON and amounts, blocks, transactions and descriptors |
 //! | `context` | the node services available to handlers |
 //! | `error` | error codes, and the mapping from other modules' errors |
@@ -22,6 +23,7 @@ mod error;
 mod json;
 mod methods;
 mod restart;
+pub(crate) mod results;
 mod schema;
 mod server;
 

@@ -242,9 +242,27 @@ impl Client {
     /// # Errors
     /// [`ClientError`]; [`ClientError::BadAnswer`] if the result does not match `T`.
     pub fn get<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, ClientError> {
-        let result = self.call(method, params)?;
-        serde_json::from_value(result)
-            .map_err(|error| self.bad_response(format!("{method}: {error}")))
+        self.parse(method, &self.call(method, params)?)
+    }
+
+    /// Like [`get`](Self::get), but fails with [`ClientError::Timeout`] after `timeout`.
+    pub(crate) fn get_within<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        params: Value,
+        timeout: Duration,
+    ) -> Result<T, ClientError> {
+        self.parse(method, &self.call_within(method, params, timeout)?)
+    }
+
+    /// Deserializes a result of [`call`](Self::call), for a caller that also needs the JSON exactly
+    /// as the node sent it.
+    pub(crate) fn parse<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        result: &Value,
+    ) -> Result<T, ClientError> {
+        T::deserialize(result).map_err(|error| self.bad_response(format!("{method}: {error}")))
     }
 
     fn post(

@@ -4,16 +4,17 @@
 //! Quarry has no witnesses, so `strippedsize` equals `size`, `weight` is four times `size`, and
 //! `hash` equals `txid`.
 
-use serde_json::{Map, Value, json};
-
 use crate::chain::{ChainReader, HeaderInfo, Tip};
 use crate::keys::Address;
 use crate::primitives::{
-    Amount, Block, BlockHash, Coin, CompactTarget, Encode, Script, Transaction, TxIn, TxOut, Txid,
+    Amount, Block, Coin, CompactTarget, Encode, Script, Transaction, TxIn, TxOut, Txid,
+};
+use crate::rpc::results::{
+    CoinbaseSummary, DecimalAmount, DecodedInput, DecodedOutput, DecodedTransaction, GetBlock,
+    GetBlockHeader, GetRawTransaction, OutputValue, Prevout, ScriptPubKey, ScriptSig,
 };
 use crate::wallet::with_checksum;
 
-use super::amount::amount;
 use super::script_asm::asm;
 
 /// Weight units per non-witness byte (BIP141).
@@ -39,110 +40,81 @@ pub(crate) fn confirmations(info: &HeaderInfo, tip: &Tip) -> i64 {
 }
 
 /// The `getblockheader` result, which is also the start of the `getblock` result.
-pub(crate) fn header(reader: &ChainReader, info: &HeaderInfo, tip: &Tip) -> Map<String, Value> {
+pub(crate) fn header(reader: &ChainReader, info: &HeaderInfo, tip: &Tip) -> GetBlockHeader {
     let HeaderInfo { header, height, .. } = *info;
-    let mut fields = Map::new();
-    let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
-    put("hash", json!(info.hash));
-    put("confirmations", json!(confirmations(info, tip)));
-    put("height", json!(height));
-    put("version", json!(header.version));
-    put("versionHex", json!(format!("{:08x}", header.version)));
-    put("merkleroot", json!(header.merkle_root));
-    put("time", json!(header.time));
-    put("mediantime", json!(info.median_time_past));
-    put("nonce", json!(header.nonce));
-    put("bits", json!(header.bits.to_string()));
-    put("target", json!(target(header.bits)));
-    put("difficulty", json!(difficulty(header.bits)));
-    put("chainwork", json!(info.chainwork));
-    put("nTx", json!(info.tx_count.unwrap_or(0)));
-    if height > 0 {
-        put("previousblockhash", json!(header.prev_block));
-    }
     let next = height.checked_add(1).filter(|_| info.in_active_chain);
-    if let Some(next) = next.and_then(|next| reader.hash_at(next)) {
-        put("nextblockhash", json!(next));
+    GetBlockHeader {
+        hash: info.hash,
+        confirmations: confirmations(info, tip),
+        height,
+        version: header.version,
+        version_hex: format!("{:08x}", header.version),
+        merkleroot: header.merkle_root,
+        time: header.time,
+        mediantime: info.median_time_past,
+        nonce: header.nonce,
+        bits: header.bits.to_string(),
+        target: target(header.bits),
+        difficulty: difficulty(header.bits),
+        chainwork: info.chainwork,
+        tx_count: info.tx_count.unwrap_or(0) as usize,
+        previousblockhash: (height > 0).then_some(header.prev_block),
+        nextblockhash: next.and_then(|next| reader.hash_at(next)),
     }
-    fields
 }
 
-/// Level of detail for a block's transactions.
-pub(crate) enum Detail<'a> {
-    /// Txids only.
-    Ids,
-    /// Decoded transactions.
-    Full {
-        /// The coins spent by the block, in block order, if undo data is available.
-        spent: Option<&'a [Coin]>,
-        /// Whether each input includes its `prevout`.
-        with_prevouts: bool,
-    },
-}
-
-/// The `getblock` result.
-pub(crate) fn block(
-    reader: &ChainReader,
-    info: &HeaderInfo,
-    tip: &Tip,
-    block: &Block,
-    detail: &Detail<'_>,
-) -> Value {
-    let mut fields = header(reader, info, tip);
+/// The `getblock` result. `tx` holds the block's txids or its decoded transactions.
+pub(crate) fn block<T>(header: GetBlockHeader, block: &Block, tx: Vec<T>) -> GetBlock<T> {
     let size = block.encoded_len();
-    fields.insert("nTx".into(), json!(block.transactions.len()));
-    fields.insert("strippedsize".into(), json!(size));
-    fields.insert("size".into(), json!(size));
-    fields.insert("weight".into(), json!(size * WEIGHT));
-    if let Some(coinbase) = block.transactions.first().and_then(coinbase_summary) {
-        fields.insert("coinbase_tx".into(), coinbase);
+    GetBlock {
+        header: GetBlockHeader {
+            tx_count: block.transactions.len(),
+            ..header
+        },
+        strippedsize: size,
+        size,
+        weight: size * WEIGHT,
+        coinbase_tx: block.transactions.first().and_then(coinbase_summary),
+        tx,
     }
-    let version = reader.spec().address_version;
-    let transactions: Vec<Value> = match detail {
-        Detail::Ids => block
-            .transactions
-            .iter()
-            .map(|tx| json!(tx.txid()))
-            .collect(),
-        Detail::Full {
-            spent,
-            with_prevouts,
-        } => {
-            let mut spent = spent.map(<[Coin]>::iter);
-            let full = |tx: &Transaction| {
-                let coins: Option<Vec<Coin>> = if tx.is_coinbase() {
-                    None
-                } else {
-                    spent
-                        .as_mut()
-                        .map(|spent| spent.take(tx.inputs.len()).copied().collect())
-                };
-                let rendered = TxView {
-                    tx,
-                    txid: tx.txid(),
-                    spent: coins.as_deref(),
-                    with_prevouts: *with_prevouts,
-                };
-                let mut fields = transaction(&rendered, version);
-                fields.insert("hex".into(), json!(hex::encode(tx.to_bytes())));
-                Value::Object(fields)
-            };
-            block.transactions.iter().map(full).collect()
-        }
-    };
-    fields.insert("tx".into(), Value::Array(transactions));
-    Value::Object(fields)
 }
 
-/// The `coinbase_tx` object of `getblock`.
-fn coinbase_summary(coinbase: &Transaction) -> Option<Value> {
+/// The decoded transactions of a block. `spent` holds the coins that the block spends, in block
+/// order, if undo data is available.
+pub(crate) fn block_transactions(
+    block: &Block,
+    spent: Option<&[Coin]>,
+    with_prevouts: bool,
+    version: u8,
+) -> Vec<GetRawTransaction> {
+    let mut spent = spent.map(<[Coin]>::iter);
+    let decode = |tx: &Transaction| {
+        let coins: Option<Vec<Coin>> = if tx.is_coinbase() {
+            None
+        } else {
+            spent
+                .as_mut()
+                .map(|spent| spent.take(tx.inputs.len()).copied().collect())
+        };
+        let rendered = TxView {
+            tx,
+            txid: tx.txid(),
+            spent: coins.as_deref(),
+            with_prevouts,
+        };
+        raw_transaction(&rendered, version)
+    };
+    block.transactions.iter().map(decode).collect()
+}
+
+fn coinbase_summary(coinbase: &Transaction) -> Option<CoinbaseSummary> {
     let input = coinbase.inputs.first()?;
-    Some(json!({
-        "version": coinbase.version.cast_unsigned(),
-        "locktime": coinbase.lock_time,
-        "sequence": input.sequence,
-        "coinbase": hex::encode(input.script_sig.as_bytes()),
-    }))
+    Some(CoinbaseSummary {
+        version: coinbase.version.cast_unsigned(),
+        locktime: coinbase.lock_time,
+        sequence: input.sequence,
+        coinbase: hex::encode(input.script_sig.as_bytes()),
+    })
 }
 
 /// A transaction and the data needed to render it as JSON.
@@ -156,7 +128,7 @@ pub(crate) struct TxView<'a> {
 }
 
 /// The decoded transaction, without the fields that describe its block.
-pub(crate) fn transaction(rendered: &TxView<'_>, version: u8) -> Map<String, Value> {
+pub(crate) fn transaction(rendered: &TxView<'_>, version: u8) -> DecodedTransaction {
     let TxView {
         tx,
         txid,
@@ -170,45 +142,49 @@ pub(crate) fn transaction(rendered: &TxView<'_>, version: u8) -> Map<String, Val
             .filter(|_| with_prevouts);
         input(tx, txin, coin, version)
     });
-    let outputs = tx.outputs.iter().enumerate().map(|(index, output)| {
-        json!({
-            "value": output_value(output),
-            "n": index,
-            "scriptPubKey": script_pubkey(&output.script_pubkey, version),
-        })
-    });
-    let mut fields = Map::new();
-    let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
-    put("txid", json!(txid));
-    put("hash", json!(txid));
-    put("version", json!(tx.version.cast_unsigned()));
-    put("size", json!(size));
-    put("vsize", json!(size));
-    put("weight", json!(size * WEIGHT));
-    put("locktime", json!(tx.lock_time));
-    put("vin", inputs.collect());
-    put("vout", outputs.collect());
-    if let Some(fee) = spent.and_then(|spent| fee(tx, spent)) {
-        put("fee", amount(fee));
+    let outputs = tx
+        .outputs
+        .iter()
+        .enumerate()
+        .map(|(n, output)| DecodedOutput {
+            value: output_value(output),
+            n,
+            script_pubkey: script_pubkey(&output.script_pubkey, version),
+        });
+    DecodedTransaction {
+        txid,
+        hash: txid,
+        version: tx.version.cast_unsigned(),
+        size,
+        vsize: size,
+        weight: size * WEIGHT,
+        locktime: tx.lock_time,
+        vin: inputs.collect(),
+        vout: outputs.collect(),
+        fee: spent.and_then(|spent| fee(tx, spent)).map(DecimalAmount),
     }
-    fields
 }
 
-/// Adds the fields that describe the block containing a transaction.
-pub(crate) fn put_block_fields(
-    fields: &mut Map<String, Value>,
-    block: &BlockHash,
-    info: &HeaderInfo,
-    tip: &Tip,
-) {
-    fields.insert("blockhash".into(), json!(block));
+/// The decoded transaction and its hex, without the fields that describe its block.
+pub(crate) fn raw_transaction(rendered: &TxView<'_>, version: u8) -> GetRawTransaction {
+    GetRawTransaction {
+        decoded: transaction(rendered, version),
+        hex: hex::encode(rendered.tx.to_bytes()),
+        in_active_chain: None,
+        blockhash: None,
+        confirmations: None,
+        time: None,
+        blocktime: None,
+    }
+}
+
+/// Sets the fields that describe the block containing a transaction.
+pub(crate) fn put_block_fields(result: &mut GetRawTransaction, info: &HeaderInfo, tip: &Tip) {
+    result.blockhash = Some(info.hash);
     // For a stale block Bitcoin Core reports 0 here, but -1 in `getblock`.
-    fields.insert(
-        "confirmations".into(),
-        json!(confirmations(info, tip).max(0)),
-    );
-    fields.insert("time".into(), json!(info.header.time));
-    fields.insert("blocktime".into(), json!(info.header.time));
+    result.confirmations = Some(u64::try_from(confirmations(info, tip)).unwrap_or(0));
+    result.time = Some(info.header.time);
+    result.blocktime = Some(info.header.time);
 }
 
 /// The fee of a transaction; `None` unless `spent` has one coin per input.
@@ -222,44 +198,41 @@ pub(crate) fn fee(tx: &Transaction, spent: &[Coin]) -> Option<Amount> {
     inputs.checked_sub(outputs)
 }
 
-fn input(tx: &Transaction, input: &TxIn, coin: Option<&Coin>, version: u8) -> Value {
+fn input(tx: &Transaction, input: &TxIn, coin: Option<&Coin>, version: u8) -> DecodedInput {
     let script = hex::encode(input.script_sig.as_bytes());
     if tx.is_coinbase() {
-        return json!({ "coinbase": script, "sequence": input.sequence });
+        return DecodedInput::Coinbase {
+            coinbase: script,
+            sequence: input.sequence,
+        };
     }
-    let mut rendered = json!({
-        "txid": input.previous_output.txid,
-        "vout": input.previous_output.vout,
-        "scriptSig": { "asm": asm(input.script_sig.as_bytes(), true), "hex": script },
-    });
-    if let (Some(coin), Some(fields)) = (coin, rendered.as_object_mut()) {
-        let script = script_pubkey(&Script::p2pkh(&coin.pubkey_hash), version);
-        fields.insert(
-            "prevout".into(),
-            json!({
-                "generated": coin.is_coinbase,
-                "height": coin.height,
-                "value": amount(coin.value),
-                "scriptPubKey": script,
-            }),
-        );
+    DecodedInput::Spend {
+        txid: input.previous_output.txid,
+        vout: input.previous_output.vout,
+        script_sig: ScriptSig {
+            asm: asm(input.script_sig.as_bytes(), true),
+            hex: script,
+        },
+        prevout: coin.map(|coin| Prevout {
+            generated: coin.is_coinbase,
+            height: coin.height,
+            value: DecimalAmount(coin.value),
+            script_pubkey: script_pubkey(&Script::p2pkh(&coin.pubkey_hash), version),
+        }),
+        sequence: input.sequence,
     }
-    if let Some(fields) = rendered.as_object_mut() {
-        fields.insert("sequence".into(), json!(input.sequence));
-    }
-    rendered
 }
 
 /// Values above `MAX_MONEY` can occur in blocks that were stored but never connected.
-fn output_value(output: &TxOut) -> Value {
+fn output_value(output: &TxOut) -> OutputValue {
     match output.value.check() {
-        Ok(value) => amount(value),
-        Err(_) => json!(output.value.0.to_string()),
+        Ok(value) => OutputValue::Valid(DecimalAmount(value)),
+        Err(_) => OutputValue::TooLarge(output.value.0.to_string()),
     }
 }
 
 /// The `scriptPubKey` object.
-pub(crate) fn script_pubkey(script: &Script, version: u8) -> Value {
+pub(crate) fn script_pubkey(script: &Script, version: u8) -> ScriptPubKey {
     let bytes = script.as_bytes();
     let hex = hex::encode(bytes);
     let address = script.as_p2pkh().map(|hash| Address::new(hash, version));
@@ -274,13 +247,11 @@ pub(crate) fn script_pubkey(script: &Script, version: u8) -> Value {
         (None, Some(key)) => ("pubkey", format!("pk({key})")),
         (None, None) => ("nonstandard", format!("raw({hex})")),
     };
-    let mut fields = Map::new();
-    fields.insert("asm".into(), json!(asm(bytes, false)));
-    fields.insert("desc".into(), json!(with_checksum(descriptor)));
-    fields.insert("hex".into(), json!(hex));
-    if let Some(address) = address {
-        fields.insert("address".into(), json!(address));
+    ScriptPubKey {
+        asm: asm(bytes, false),
+        desc: with_checksum(descriptor),
+        hex,
+        address,
+        kind: kind.to_owned(),
     }
-    fields.insert("type".into(), json!(kind));
-    Value::Object(fields)
 }

@@ -13,6 +13,7 @@ use crate::miner::{
 use crate::primitives::{Decode, Encode, PubkeyHash, Transaction, Txid};
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code};
+use crate::rpc::results::GenerateBlock;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::wallet::Descriptor;
 
@@ -170,13 +171,14 @@ fn generateblock(call: &Call<'_>) -> RpcResult {
     })?;
     let hash = block.hash();
     if !submit {
-        return Ok(json!({ "hash": hash, "hex": hex::encode(block.to_bytes()) }));
+        let hex = Some(hex::encode(block.to_bytes()));
+        return Ok(json!(GenerateBlock { hash, hex }));
     }
     // If another block was connected first, this one ends up on a fork, as in Bitcoin Core.
     context
         .chain
         .submit_prepared_blocking(PreparedBlock::mined(block))?;
-    Ok(json!({ "hash": hash }))
+    Ok(json!(GenerateBlock { hash, hex: None }))
 }
 
 /// Resolves a mempool txid or decodes a hex transaction.

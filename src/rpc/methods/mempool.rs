@@ -2,15 +2,17 @@
 
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
 
 use crate::mempool::{EntryInfo, ImportOptions, MempoolInfo, OrphanInfo};
-use crate::primitives::{Amount, Encode, OutPoint, Transaction, Txid};
+use crate::primitives::{Amount, Encode, OutPoint, Txid};
 use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::amount::{amount, signed_amount};
 use crate::rpc::json::core_types::WEIGHT;
 use crate::rpc::methods::consistent_read::read_at_tip;
+use crate::rpc::results::{DecimalAmount, GetMempoolInfo, SpenderEntry};
 use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::method::{
     Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
@@ -51,7 +53,10 @@ pub(crate) static METHODS: &[Method] = &[
         name: "getmempoolinfo",
         params: &[],
         description: "Returns the state of the mempool. Fee rates are in coins/kvB.",
-        result: "{...} (object)",
+        result: "{\"loaded\": true|false, \"size\": n (number of transactions), \"bytes\": n, \
+\"usage\": n, \"total_fee\": n, \"maxmempool\": n, \"mempoolminfee\": n, \"minrelaytxfee\": n, \
+\"incrementalrelayfee\": n, \"unbroadcastcount\": n, \"permitbaremultisig\": false, \
+\"maxdatacarriersize\": n, \"fullrbf\": true} (object)",
         run: getmempoolinfo,
     },
     Method {
@@ -188,20 +193,20 @@ fn stopped() -> RpcError {
 
 fn getmempoolinfo(call: &Call<'_>) -> RpcResult {
     let info: MempoolInfo = call.context.mempool.info_blocking().ok_or_else(stopped)?;
-    Ok(json!({
-        "loaded": info.is_loaded,
-        "size": info.count,
-        "bytes": info.bytes,
-        "usage": info.usage,
-        "total_fee": amount(info.total_fee),
-        "maxmempool": info.max_usage,
-        "mempoolminfee": units(info.min_fee_rate),
-        "minrelaytxfee": units(info.min_relay_fee),
-        "incrementalrelayfee": units(info.incremental_fee),
-        "unbroadcastcount": call.context.mempool.with_unbroadcast(HashSet::len),
-        "permitbaremultisig": false,
-        "maxdatacarriersize": 0,
-        "fullrbf": true,
+    Ok(json!(GetMempoolInfo {
+        loaded: info.is_loaded,
+        size: info.count,
+        bytes: info.bytes,
+        usage: info.usage,
+        total_fee: DecimalAmount(info.total_fee),
+        maxmempool: info.max_usage,
+        mempoolminfee: units(info.min_fee_rate),
+        minrelaytxfee: units(info.min_relay_fee),
+        incrementalrelayfee: units(info.incremental_fee),
+        unbroadcastcount: call.context.mempool.with_unbroadcast(HashSet::len),
+        permitbaremultisig: Some(false),
+        maxdatacarriersize: Some(0),
+        fullrbf: true,
     }))
 }
 
@@ -312,28 +317,31 @@ fn gettxspendingprevout(call: &Call<'_>) -> RpcResult {
     let mempool_only = options.boolean("mempool_only").unwrap_or(true);
     let with_hex = options.boolean("return_spending_tx").unwrap_or(false);
     let (reader, mempool) = (call.context.reader(), &call.context.mempool);
-    let put_spender = |line: &mut Value, tx: &Transaction| {
-        line["spendingtxid"] = json!(tx.txid());
-        if with_hex {
-            line["spendingtx"] = json!(hex::encode(tx.to_bytes()));
-        }
-    };
     // A reorg between the two lookups could move a spender from the chain to the mempool.
     read_at_tip(reader, |_| {
         let unconfirmed = mempool.spending_transactions_blocking(outpoints.clone());
         let mut lines = Vec::with_capacity(outpoints.len());
         for (outpoint, unconfirmed) in outpoints.iter().zip(unconfirmed.ok_or_else(stopped)?) {
             call.check_cancelled()?;
-            let mut line = json!({ "txid": outpoint.txid, "vout": outpoint.vout });
-            if let Some(tx) = unconfirmed {
-                put_spender(&mut line, &tx);
-            } else if !mempool_only && let Some((tx, block)) = db_read(reader.spender(outpoint))? {
-                put_spender(&mut line, &tx);
-                line["blockhash"] = json!(block);
-            }
-            lines.push(line);
+            let (spender, blockhash) = match unconfirmed {
+                Some(tx) => (Some(tx), None),
+                None if mempool_only => (None, None),
+                None => {
+                    let (tx, block) = db_read(reader.spender(outpoint))?.unzip();
+                    (tx.map(Arc::new), block)
+                }
+            };
+            lines.push(SpenderEntry {
+                txid: outpoint.txid,
+                vout: outpoint.vout,
+                spendingtxid: spender.as_ref().map(|tx| tx.txid()),
+                spendingtx: spender
+                    .filter(|_| with_hex)
+                    .map(|tx| hex::encode(tx.to_bytes())),
+                blockhash,
+            });
         }
-        Ok(Value::Array(lines))
+        Ok(json!(lines))
     })
 }
 
@@ -447,6 +455,6 @@ fn describe(entry: &EntryInfo, unbroadcast: &HashSet<Txid>) -> Value {
 }
 
 /// Formats satoshis as coins.
-fn units(units: u64) -> Value {
-    amount(Amount::from_units(units).unwrap_or(Amount::MAX))
+fn units(units: u64) -> DecimalAmount {
+    DecimalAmount(Amount::from_units(units).unwrap_or(Amount::MAX))
 }

@@ -11,7 +11,7 @@ use crate::miner::{AutoMining, MinerHandle, Regtest, RegtestError, ReorgChanges}
 use crate::primitives::{Amount, COIN, PubkeyHash, Txid};
 use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::amount;
+use crate::rpc::results::{DecimalAmount, Faucet};
 use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::wallet::{Branch, MAX_TEST_ACCOUNTS, test_keys};
@@ -227,8 +227,12 @@ fn faucet(call: &Call<'_>) -> RpcResult {
         None => Amount::from_units(COIN).expect("one coin is below the maximum"),
     };
     let (txid, block) = tools.faucet(&recipients, value, dating(call.context))?;
-    Ok(json!({
-        "txid": txid, "vout": 0, "amount": amount(value), "blockhash": block.hash, "height": block.height,
+    Ok(json!(Faucet {
+        txid,
+        vout: 0,
+        amount: DecimalAmount(value),
+        blockhash: block.hash,
+        height: block.height,
     }))
 }
 

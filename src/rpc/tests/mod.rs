@@ -9,6 +9,7 @@ mod http;
 mod mempool;
 mod parameters;
 mod protocol;
+mod results;
 mod schema;
 mod wallet;
 

@@ -187,7 +187,10 @@ impl Activity {
     }
 
     fn script(&self, owner: &PubkeyHash) -> Value {
-        core_types::script_pubkey(&Script::p2pkh(owner), self.address_version)
+        json!(core_types::script_pubkey(
+            &Script::p2pkh(owner),
+            self.address_version
+        ))
     }
 }
 

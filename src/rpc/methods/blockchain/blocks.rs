@@ -3,10 +3,9 @@
 use serde_json::{Map, Value, json};
 
 use crate::chain::{ChainReader, HeaderInfo, Tip};
-use crate::primitives::{Amount, Block, BlockHash, Coin, Decode, Encode};
+use crate::primitives::{Amount, Block, BlockHash, Coin, Decode, Encode, Transaction};
 use crate::rpc::error::{RpcError, code, db_read, truncated};
 use crate::rpc::json::core_types;
-use crate::rpc::json::core_types::Detail;
 use crate::rpc::methods::consistent_read::read_at_tip;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, SAMPLE_BLOCK, optional, required};
 
@@ -109,7 +108,7 @@ fn getblockheader(call: &Call<'_>) -> RpcResult {
         let reader = call.context.reader();
         return read_at_tip(reader, |tip| {
             let info = known_header(call, "blockhash")?;
-            Ok(Value::Object(core_types::header(reader, &info, tip)))
+            Ok(json!(core_types::header(reader, &info, tip)))
         });
     }
     let info = known_header(call, "blockhash")?;
@@ -127,16 +126,17 @@ fn getblock(call: &Call<'_>) -> RpcResult {
     let block = db_read(Block::from_bytes(&raw))?;
     read_at_tip(reader, |tip| {
         let info = known_header(call, "blockhash")?;
+        let header = core_types::header(reader, &info, tip);
         if verbosity == 1 {
-            return Ok(core_types::block(reader, &info, tip, &block, &Detail::Ids));
+            let txids = block.transactions.iter().map(Transaction::txid).collect();
+            return Ok(json!(core_types::block(header, &block, txids)));
         }
         // Only active-chain blocks have undo data, which fees and prevouts require.
         let undo = db_read(reader.undo(&hash))?;
-        let detail = Detail::Full {
-            spent: undo.as_ref().map(|undo| &undo.spent[..]),
-            with_prevouts: verbosity >= 3,
-        };
-        Ok(core_types::block(reader, &info, tip, &block, &detail))
+        let spent = undo.as_ref().map(|undo| &undo.spent[..]);
+        let (with_prevouts, version) = (verbosity >= 3, reader.spec().address_version);
+        let decoded = core_types::block_transactions(&block, spent, with_prevouts, version);
+        Ok(json!(core_types::block(header, &block, decoded)))
     })
 }
 

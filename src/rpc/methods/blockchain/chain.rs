@@ -14,6 +14,7 @@ use crate::rpc::json::core_types;
 use crate::rpc::json::core_types::difficulty;
 use crate::rpc::methods::consistent_read::read_at_tip;
 use crate::rpc::methods::network::warnings;
+use crate::rpc::results::GetBlockchainInfo;
 use crate::rpc::schema::method::{
     Call, Kind, Method, Param, RpcResult, SAMPLE_BLOCK, join_with_commas, optional, required,
     wrap_in_place,
@@ -42,7 +43,11 @@ pub(crate) static METHODS: &[Method] = &[
         name: "getblockchaininfo",
         params: &[],
         description: "Returns the state of the block chain. Quarry: `chainid` identifies the network.",
-        result: "{...} (object)",
+        result: "{\"chain\": \"str\", \"chainid\": \"hex\", \"blocks\": n, \"headers\": n, \
+\"bestblockhash\": \"hex\", \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \"time\": \
+n, \"mediantime\": n, \"verificationprogress\": n, \"initialblockdownload\": true|false, \
+\"chainwork\": \"hex\", \"size_on_disk\": n, \"pruned\": false, \"warnings\": [\"str\", ...]} \
+(object)",
         run: getblockchaininfo,
     },
     Method {
@@ -158,10 +163,10 @@ fn getblockhash(call: &Call<'_>) -> RpcResult {
 
 fn getblockchaininfo(call: &Call<'_>) -> RpcResult {
     let reader = call.context.reader();
-    read_at_tip(reader, |tip| Ok(chain_info(call, reader, tip)))
+    read_at_tip(reader, |tip| Ok(json!(chain_info(call, reader, tip))))
 }
 
-fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> Value {
+fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> GetBlockchainInfo {
     let best = reader.best_header();
     let known = f64::from(best.height.max(tip.height));
     let progress = if known > 0.0 {
@@ -177,24 +182,24 @@ fn chain_info(call: &Call<'_>, reader: &ChainReader, tip: &Tip) -> Value {
     };
     let network = call.context.network.as_ref();
     let peers_are_ahead = network.is_some_and(|network| network.status().borrow().sync.is_behind());
-    json!({
-        "chain": reader.spec().name,
-        "chainid": reader.spec().chain_id(),
-        "blocks": tip.height,
-        "headers": best.height,
-        "bestblockhash": tip.hash,
-        "bits": tip.header.bits.to_string(),
-        "target": core_types::target(tip.header.bits),
-        "difficulty": difficulty(tip.header.bits),
-        "time": tip.header.time,
-        "mediantime": tip.median_time_past,
-        "verificationprogress": progress,
-        "initialblockdownload": known.is_behind() || peers_are_ahead,
-        "chainwork": tip.chainwork,
-        "size_on_disk": size_on_disk(&call.context.database),
-        "pruned": false,
-        "warnings": warnings(call.context),
-    })
+    GetBlockchainInfo {
+        chain: reader.spec().name.clone(),
+        chainid: reader.spec().chain_id(),
+        blocks: tip.height,
+        headers: best.height,
+        bestblockhash: tip.hash,
+        bits: tip.header.bits.to_string(),
+        target: core_types::target(tip.header.bits),
+        difficulty: difficulty(tip.header.bits),
+        time: tip.header.time,
+        mediantime: tip.median_time_past,
+        verificationprogress: progress,
+        initialblockdownload: known.is_behind() || peers_are_ahead,
+        chainwork: tip.chainwork,
+        size_on_disk: size_on_disk(&call.context.database),
+        pruned: false,
+        warnings: warnings(call.context),
+    }
 }
 
 fn getdifficulty(call: &Call<'_>) -> RpcResult {

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use crate::consensus::ChainSpec;
 use crate::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Script};
 use crate::rpc::error::{RpcError, code, db_read};
-use crate::rpc::json::amount::amount;
 use crate::rpc::json::scan_objects;
 use crate::rpc::methods::consistent_read::read_at_tip;
+use crate::rpc::results::{DecimalAmount, ScanTxOutSet, ScannedUtxo};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::wallet::Descriptor;
 
@@ -80,26 +80,26 @@ fn start(call: &Call<'_>) -> RpcResult {
             .entry(owner)
             .or_insert_with(|| wanted.text(&owner, spec));
         let script = Script::p2pkh(&owner);
-        unspents.push(json!({
-            "txid": point.txid,
-            "vout": point.vout,
-            "scriptPubKey": hex::encode(script.as_bytes()),
-            "desc": text,
-            "amount": amount(coin.value),
-            "coinbase": coin.is_coinbase,
-            "height": coin.height,
-            "blockhash": block,
-            "confirmations": (u64::from(tip.height) + 1).saturating_sub(coin.height.into()),
-        }));
+        unspents.push(ScannedUtxo {
+            txid: point.txid,
+            vout: point.vout,
+            script_pubkey: hex::encode(script.as_bytes()),
+            desc: text.clone(),
+            amount: DecimalAmount(coin.value),
+            coinbase: coin.is_coinbase,
+            height: coin.height,
+            blockhash: *block,
+            confirmations: (u64::from(tip.height) + 1).saturating_sub(coin.height.into()),
+        });
     }
     let total = Amount::checked_sum(coins.iter().map(|(_, coin, _)| coin.value));
-    Ok(json!({
-        "success": true,
-        "txouts": count,
-        "height": tip.height,
-        "bestblock": tip.hash,
-        "unspents": unspents,
-        "total_amount": amount(total.unwrap_or(Amount::MAX)),
+    Ok(json!(ScanTxOutSet {
+        success: true,
+        txouts: count,
+        height: tip.height,
+        bestblock: tip.hash,
+        unspents,
+        total_amount: DecimalAmount(total.unwrap_or(Amount::MAX)),
     }))
 }
 

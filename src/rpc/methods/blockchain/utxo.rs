@@ -12,6 +12,7 @@ use crate::rpc::error::{RpcError, code, db_read};
 use crate::rpc::json::amount::amount;
 use crate::rpc::json::core_types;
 use crate::rpc::methods::consistent_read::read_at_tip;
+use crate::rpc::results::{DecimalAmount, GetTxOut, ScriptPubKey};
 use crate::rpc::schema::arguments::Arguments;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
@@ -93,12 +94,12 @@ fn gettxout(call: &Call<'_>) -> RpcResult {
         }
         let coin = db_read(reader.coins(&[outpoint]))?.into_iter().next();
         Ok(match coin.flatten() {
-            Some(coin) => json!({
-                "bestblock": tip.hash,
-                "confirmations": (u64::from(tip.height) + 1).saturating_sub(coin.height.into()),
-                "value": amount(coin.value),
-                "scriptPubKey": script_of(call, &coin),
-                "coinbase": coin.is_coinbase,
+            Some(coin) => json!(GetTxOut {
+                bestblock: tip.hash,
+                confirmations: (u64::from(tip.height) + 1).saturating_sub(coin.height.into()),
+                value: DecimalAmount(coin.value),
+                script_pubkey: script_of(call, &coin),
+                coinbase: coin.is_coinbase,
             }),
             None => Value::Null,
         })
@@ -107,16 +108,16 @@ fn gettxout(call: &Call<'_>) -> RpcResult {
 
 fn mempool_output(call: &Call<'_>, tip: &Tip, output: &TxOut) -> Value {
     let version = call.context.spec().address_version;
-    json!({
-        "bestblock": tip.hash,
-        "confirmations": 0,
-        "value": amount(output.value.check().unwrap_or(Amount::ZERO)),
-        "scriptPubKey": core_types::script_pubkey(&output.script_pubkey, version),
-        "coinbase": false,
+    json!(GetTxOut {
+        bestblock: tip.hash,
+        confirmations: 0,
+        value: DecimalAmount(output.value.check().unwrap_or(Amount::ZERO)),
+        script_pubkey: core_types::script_pubkey(&output.script_pubkey, version),
+        coinbase: false,
     })
 }
 
-fn script_of(call: &Call<'_>, coin: &Coin) -> Value {
+fn script_of(call: &Call<'_>, coin: &Coin) -> ScriptPubKey {
     let version = call.context.spec().address_version;
     core_types::script_pubkey(&Script::p2pkh(&coin.pubkey_hash), version)
 }

@@ -4,16 +4,16 @@ pub(crate) mod block_template;
 pub(crate) mod hash_rate;
 
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::{Number, Value, json};
 
 use crate::chain::{BlockAccepted, SubmitError, Tip};
 use crate::consensus::{RuleError, required_bits};
 use crate::miner::{CoinbaseReserve, HashRate, WorkerInfo};
 use crate::primitives::{Amount, Block, BlockHeader, Decode, Reader};
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::amount;
 use crate::rpc::json::core_types;
 use crate::rpc::json::core_types::difficulty;
+use crate::rpc::results::{DecimalAmount, GetMiningInfo, GetMiningStatus, NextBlock};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 use super::consistent_read::read_at_tip;
@@ -40,7 +40,11 @@ pub(crate) static METHODS: &[Method] = &[
         name: "getmininginfo",
         params: &[],
         description: "Returns the current and next difficulty and the estimated network hash rate. Quarry: `miner` holds the result of getminingstatus.",
-        result: "{...} (object)",
+        result: "{\"blocks\": n, \"bits\": \"hex\", \"difficulty\": n, \"target\": \"hex\", \
+\"networkhashps\": n, \"miner\": {...}, \"pooledtx\": n, \"blockmintxfee\": n, \"chain\": \
+\"str\", \"next\": {\"height\": n, \"bits\": \"hex\", \"difficulty\": n, \"target\": \"hex\"}, \
+\"warnings\": [\"str\", ...], \"currentblockweight\"?: n (of the last block template), \
+\"currentblocktx\"?: n} (object)",
         run: getmininginfo,
     },
     Method {
@@ -106,41 +110,43 @@ fn getmininginfo(call: &Call<'_>) -> RpcResult {
         // Bitcoin Core counts the space reserved for the coinbase, not the coinbase itself.
         let bytes = bytes + CoinbaseReserve::EXTERNAL.bytes();
         let bytes = bytes.min(call.context.spec().max_block_size.into());
-        info["currentblockweight"] = json!(bytes * core_types::WEIGHT as u64);
-        info["currentblocktx"] = json!(count);
+        info.currentblockweight = Some(bytes * core_types::WEIGHT as u64);
+        info.currentblocktx = Some(count);
     }
-    Ok(info)
+    Ok(json!(info))
 }
 
-fn mining_info(call: &Call<'_>, tip: &Tip, unconfirmed: usize) -> Value {
+fn mining_info(call: &Call<'_>, tip: &Tip, unconfirmed: usize) -> GetMiningInfo {
     let reader = call.context.reader();
     let parent = reader.parent_context();
     let now = u32::try_from((call.context.clock)())
         .unwrap_or(u32::MAX)
         .max(parent.median_time_past.saturating_add(1));
     let next = required_bits(reader.spec(), &parent, now).bits;
-    json!({
-        "blocks": tip.height,
-        "bits": tip.header.bits.to_string(),
-        "difficulty": difficulty(tip.header.bits),
-        "target": core_types::target(tip.header.bits),
-        "networkhashps": hash_rate(reader, tip.height, HASH_RATE_BLOCKS),
-        "miner": miner_status(call),
-        "pooledtx": unconfirmed,
-        "blockmintxfee": amount(Amount::ZERO),
-        "chain": reader.spec().name,
-        "next": {
-            "height": tip.height.saturating_add(1),
-            "bits": next.to_string(),
-            "difficulty": difficulty(next),
-            "target": core_types::target(next),
+    GetMiningInfo {
+        blocks: tip.height,
+        bits: tip.header.bits.to_string(),
+        difficulty: difficulty(tip.header.bits),
+        target: core_types::target(tip.header.bits),
+        networkhashps: hash_rate(reader, tip.height, HASH_RATE_BLOCKS),
+        miner: miner_status(call),
+        pooledtx: unconfirmed,
+        blockmintxfee: Some(DecimalAmount(Amount::ZERO)),
+        chain: reader.spec().name.clone(),
+        next: NextBlock {
+            height: tip.height.saturating_add(1),
+            bits: next.to_string(),
+            difficulty: difficulty(next),
+            target: core_types::target(next),
         },
-        "warnings": warnings(call.context),
-    })
+        warnings: warnings(call.context),
+        currentblockweight: None,
+        currentblocktx: None,
+    }
 }
 
 fn getminingstatus(call: &Call<'_>) -> RpcResult {
-    Ok(miner_status(call))
+    Ok(json!(miner_status(call)))
 }
 
 fn sethashrate(call: &Call<'_>) -> RpcResult {
@@ -161,25 +167,32 @@ fn sethashrate(call: &Call<'_>) -> RpcResult {
     Ok(Value::Null)
 }
 
-fn miner_status(call: &Call<'_>) -> Value {
+fn miner_status(call: &Call<'_>) -> GetMiningStatus {
     let Some(miner) = &call.context.miner else {
-        return json!({
-            "running": false, "threads": 0, "hashrate": 0, "blocks_found": 0, "stale_blocks": 0,
-            "expected_seconds": null, "address": null, "target_hashrate": null, "keeps_rate": true,
-        });
+        return GetMiningStatus {
+            running: false,
+            threads: 0,
+            hashrate: 0.into(),
+            blocks_found: 0,
+            stale_blocks: 0,
+            expected_seconds: None,
+            address: None,
+            target_hashrate: None,
+            keeps_rate: Some(true),
+        };
     };
     let status = miner.status();
-    json!({
-        "running": status.running,
-        "threads": status.threads,
-        "hashrate": status.hash_rate,
-        "blocks_found": status.blocks_found,
-        "stale_blocks": status.stale_blocks,
-        "expected_seconds": status.expected_time.map(|time| time.as_secs_f64()),
-        "address": status.payout.map(|payout| call.context.address(payout)),
-        "target_hashrate": miner.target_hash_rate().map(HashRate::get),
-        "keeps_rate": miner.keeps_rate(),
-    })
+    GetMiningStatus {
+        running: status.running,
+        threads: status.threads,
+        hashrate: Number::from_f64(status.hash_rate).unwrap_or_else(|| 0.into()),
+        blocks_found: status.blocks_found,
+        stale_blocks: status.stale_blocks,
+        expected_seconds: status.expected_time.map(|time| time.as_secs_f64()),
+        address: status.payout.map(|payout| call.context.address(payout)),
+        target_hashrate: miner.target_hash_rate().map(HashRate::get),
+        keeps_rate: Some(miner.keeps_rate()),
+    }
 }
 
 fn getstratuminfo(call: &Call<'_>) -> RpcResult {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::{Number, Value, json};
 
 use crate::network::{AllowedPeer, ControlError, LinkRule, Shape};
 use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::results::LinkEntry;
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 use super::network;
@@ -63,13 +64,12 @@ fn wrong_type(message: &str) -> RpcError {
 }
 
 fn getallowedpeers(call: &Call<'_>) -> RpcResult {
-    Ok(allowed_list(network(call)?.controls().allowed.as_deref()))
+    let controls = network(call)?.controls();
+    Ok(json!(allowed_list(controls.allowed.as_deref())))
 }
 
-pub(super) fn allowed_list(allowed: Option<&[AllowedPeer]>) -> Value {
-    allowed.map_or(Value::Null, |list| {
-        list.iter().map(ToString::to_string).collect()
-    })
+pub(super) fn allowed_list(allowed: Option<&[AllowedPeer]>) -> Option<Vec<String>> {
+    allowed.map(|list| list.iter().map(ToString::to_string).collect())
 }
 
 fn setallowedpeers(call: &Call<'_>) -> RpcResult {
@@ -94,29 +94,25 @@ fn allowed_peer(entry: &Value) -> Result<AllowedPeer, RpcError> {
 }
 
 fn getlinks(call: &Call<'_>) -> RpcResult {
-    Ok(network(call)?
-        .controls()
-        .links
-        .iter()
-        .map(describe)
-        .collect())
+    let controls = network(call)?.controls();
+    Ok(json!(Vec::from_iter(controls.links.iter().map(describe))))
 }
 
-pub(super) fn describe(rule: &LinkRule) -> Value {
-    let milliseconds = |time: Duration| match time.as_nanos() {
-        nanos if nanos % 1_000_000 == 0 => json!(time.as_millis()),
-        nanos => json!(nanos as f64 / 1e6),
+pub(super) fn describe(rule: &LinkRule) -> LinkEntry {
+    let milliseconds = |time: Duration| {
+        let number = match time.as_nanos() {
+            nanos if nanos % 1_000_000 == 0 => Number::from_u128(time.as_millis()),
+            nanos => Number::from_f64(nanos as f64 / 1e6),
+        };
+        number.expect("a link's delay is a small, finite number")
     };
     let shape = rule.shape();
-    let mut rendered = json!({
-        "peer": rule.peer_text(),
-        "latency": milliseconds(shape.latency),
-        "jitter": milliseconds(shape.jitter),
-    });
-    if let Some(bits) = shape.bandwidth {
-        rendered["bandwidth"] = json!(bits);
+    LinkEntry {
+        peer: rule.peer_text(),
+        latency: milliseconds(shape.latency),
+        jitter: milliseconds(shape.jitter),
+        bandwidth: shape.bandwidth,
     }
-    rendered
 }
 
 fn setlinks(call: &Call<'_>) -> RpcResult {
@@ -162,10 +158,10 @@ mod tests {
     #[test]
     fn link_reads_back_as_it_was_set() {
         let link = json!({"peer": "*", "latency": 200, "jitter": 0.25, "bandwidth": 1_000_000});
-        assert_eq!(describe(&link_rule(&link).unwrap()), link);
+        assert_eq!(json!(describe(&link_rule(&link).unwrap())), link);
         let bare = link_rule(&json!({"peer": "*", "bandwidth": null})).unwrap();
         assert_eq!(
-            describe(&bare),
+            json!(describe(&bare)),
             json!({"peer": "*", "latency": 0, "jitter": 0})
         );
     }

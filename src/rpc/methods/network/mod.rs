@@ -4,18 +4,20 @@ mod controls;
 pub(crate) mod node_info;
 pub(crate) mod peers;
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::hash::Hash;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::network::{NetworkHandle, PeerDetails, PeerInfo};
+use crate::network::{NetworkHandle, PeerDetails};
 use crate::primitives::Amount;
 use crate::rpc::RpcContext;
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::amount;
+use crate::rpc::results::{
+    ConnectionType, DecimalAmount, GetNetworkInfo, LocalAddress, PeerEntry, Reachability,
+};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 pub(crate) static METHODS: &[Method] = &[
@@ -140,6 +142,10 @@ fn getconnectioncount(call: &Call<'_>) -> RpcResult {
 const CORE_VERSION: u32 = 310_000;
 /// Bitcoin Core's `PROTOCOL_VERSION`, reported because the data formats are the same.
 const FORMAT_VERSION: u32 = 70_016;
+/// The service flags of every node, in hex: it serves all blocks (`NODE_NETWORK`).
+const SERVICES: &str = "0000000000000001";
+/// Bitcoin Core's name for the flag in [`SERVICES`].
+const SERVICE_NAME: &str = "NETWORK";
 
 fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
     let status = network(call)
@@ -154,49 +160,48 @@ fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
     });
     let sockets = reached.iter().filter_map(|address| socket(address));
     // TCP and QUIC may listen on the same port.
-    let local: Vec<Value> = deduplicated(sockets)
+    let local: Vec<LocalAddress> = deduplicated(sockets)
         .into_iter()
-        .map(|(address, port)| json!({ "address": address, "port": port, "score": 1 }))
+        .map(|(address, port)| LocalAddress {
+            address,
+            port,
+            score: 1,
+        })
         .collect();
     let info = call.context.mempool.info_blocking();
     let (relay_fee, incremental_fee) =
         info.map_or((0, 0), |info| (info.min_relay_fee, info.incremental_fee));
-    let rate = |units: u64| amount(Amount::from_units(units).unwrap_or(Amount::MAX));
-    let net = |name: &str| {
-        json!({
-            "name": name,
-            "limited": false,
-            "reachable": call.context.network.is_some(),
-            "proxy": "",
-            "proxy_randomize_credentials": false,
-        })
+    let rate = |units: u64| DecimalAmount(Amount::from_units(units).unwrap_or(Amount::MAX));
+    let net = |name: &str| Reachability {
+        name: name.to_owned(),
+        limited: false,
+        reachable: call.context.network.is_some(),
+        proxy: String::new(),
+        proxy_randomize_credentials: false,
     };
-    let mut result = json!({
-        "version": CORE_VERSION,
-        "subversion": subversion(),
-        "protocolversion": FORMAT_VERSION,
-        "localservices": "0000000000000001",
-        "localservicesnames": ["NETWORK"],
-        "localrelay": true,
-        "timeoffset": 0,
-        "networkactive": active,
-        "connections": peers,
-        "connections_in": inbound,
-        "connections_out": peers.saturating_sub(inbound),
-        "networks": [net("ipv4"), net("ipv6")],
-        "relayfee": rate(relay_fee),
-        "incrementalfee": rate(incremental_fee),
-        "localaddresses": local,
-        "multiaddresses": reached,
-        "warnings": warnings(call.context),
-    });
     let alone = network(call)
         .ok()
         .and_then(|network| network.diagnosis().alone);
-    if let Some(cause) = alone.filter(|_| peers == 0) {
-        result["why_no_peers"] = json!(cause);
-    }
-    Ok(result)
+    Ok(json!(GetNetworkInfo {
+        version: CORE_VERSION,
+        subversion: subversion(),
+        protocolversion: FORMAT_VERSION,
+        localservices: SERVICES.to_owned(),
+        localservicesnames: vec![SERVICE_NAME.to_owned()],
+        localrelay: true,
+        timeoffset: 0,
+        networkactive: active,
+        connections: peers,
+        connections_in: inbound,
+        connections_out: peers.saturating_sub(inbound),
+        networks: vec![net("ipv4"), net("ipv6")],
+        relayfee: rate(relay_fee),
+        incrementalfee: rate(incremental_fee),
+        localaddresses: local,
+        multiaddresses: reached,
+        warnings: warnings(call.context),
+        why_no_peers: alone.filter(|_| peers == 0),
+    }))
 }
 
 /// The BIP14 user agent. It must start with `/Satoshi:`, or btcd's RPC client (used by LND) assumes
@@ -272,7 +277,8 @@ fn getpeerinfo(call: &Call<'_>) -> RpcResult {
         (b.connected_seconds, &a.peer_id).cmp(&(a.connected_seconds, &b.peer_id))
     });
     let now = (call.context.clock)();
-    Ok(peers.iter().map(|peer| describe(peer, now)).collect())
+    let entries = peers.into_iter().map(|peer| describe(peer, now));
+    Ok(json!(Vec::from_iter(entries)))
 }
 
 fn getnettotals(call: &Call<'_>) -> RpcResult {
@@ -294,82 +300,64 @@ fn getnettotals(call: &Call<'_>) -> RpcResult {
     }))
 }
 
-fn describe(details: &PeerDetails, now: u64) -> Value {
-    let peer = &details.info;
-    let connection = match (peer.inbound, peer.reserved) {
-        (true, _) => "inbound",
-        (false, true) => "manual",
-        (false, false) => "outbound-full-relay",
-    };
-    let mut rendered = json!({
-        "id": peer.number,
-        "addr": socket_text(&peer.address),
-        "network": network_name(&peer.address),
-        "transport": peer.transport,
-        "services": "0000000000000001",
-        "servicesnames": ["NETWORK"],
-        "relaytxes": true,
-        "lastsend": peer.bytes.last_sent,
-        "lastrecv": peer.bytes.last_received,
-        "bytessent": peer.bytes.sent,
-        "bytesrecv": peer.bytes.received,
-        "conntime": now.saturating_sub(peer.connected_seconds),
-        "timeoffset": 0,
-        "version": 0,
-        "subver": peer.agent,
-        "inbound": peer.inbound,
-        "startingheight": peer.height,
-        "synced_headers": peer.height,
-        "synced_blocks": peer.height,
-        "connection_type": connection,
-        "peerid": peer.peer_id,
-        "best_hash": peer.best_hash,
-        "chainwork": peer.work,
-        "score": peer.score,
-        "gossip_score": peer.gossip_score,
-        "messages_received": peer.messages_received,
-        "messages_sent": peer.messages_sent,
-    });
-    rendered["presynced_headers"] = json!(details.presync_height.map_or(-1, i64::from));
-    rendered["addr_relay_enabled"] = json!(details.exchanges_addresses);
-    rendered["addr_processed"] = json!(details.addresses_received);
-    // Addresses arrive only in response to our requests, so none are rate-limited.
-    rendered["addr_rate_limited"] = json!(0);
-    let times = [
-        ("pingtime", peer.latency_ms),
-        ("minping", peer.least_latency_ms),
-    ];
-    for (name, milliseconds) in times {
-        if let (Some(milliseconds), Some(fields)) = (milliseconds, rendered.as_object_mut()) {
-            let seconds = Duration::from_millis(milliseconds).as_secs_f64();
-            fields.insert(name.into(), json!(seconds));
-        }
+fn describe(details: PeerDetails, now: u64) -> PeerEntry {
+    let peer = details.info;
+    let seconds = |milliseconds| Duration::from_millis(milliseconds).as_secs_f64();
+    PeerEntry {
+        id: peer.number,
+        addr: socket_text(&peer.address),
+        network: network_name(&peer.address).to_owned(),
+        transport: peer.transport.clone(),
+        services: SERVICES.to_owned(),
+        servicesnames: vec![SERVICE_NAME.to_owned()],
+        relaytxes: true,
+        lastsend: peer.bytes.last_sent,
+        lastrecv: peer.bytes.last_received,
+        bytessent: peer.bytes.sent,
+        bytesrecv: peer.bytes.received,
+        conntime: now.saturating_sub(peer.connected_seconds),
+        timeoffset: 0,
+        version: 0,
+        subver: peer.agent,
+        inbound: peer.inbound,
+        startingheight: peer.height,
+        synced_headers: peer.height,
+        synced_blocks: peer.height,
+        connection_type: match (peer.inbound, peer.reserved) {
+            (true, _) => ConnectionType::Inbound,
+            (false, true) => ConnectionType::Manual,
+            (false, false) => ConnectionType::OutboundFullRelay,
+        },
+        peerid: peer.peer_id,
+        best_hash: peer.best_hash,
+        chainwork: peer.work,
+        score: peer.score,
+        gossip_score: peer.gossip_score,
+        messages_received: peer.messages_received,
+        messages_sent: peer.messages_sent,
+        presynced_headers: Some(details.presync_height.map_or(-1, i64::from)),
+        addr_relay_enabled: Some(details.exchanges_addresses),
+        addr_processed: Some(details.addresses_received),
+        // Addresses arrive only in response to our requests, so none are rate-limited.
+        addr_rate_limited: Some(0),
+        pingtime: peer.latency_ms.map(seconds),
+        minping: peer.least_latency_ms.map(seconds),
+        multiaddress: peer.address,
+        // Typed clients (`bitcoincore-rpc`, `corepc-types`) require the remaining fields. Most are
+        // placeholders, because the network layer does not track them per peer.
+        addrbind: String::new(),
+        last_transaction: 0,
+        last_block: 0,
+        bip152_hb_to: false,
+        bip152_hb_from: false,
+        inflight: Vec::new(),
+        permissions: Vec::new(),
+        minfeefilter: DecimalAmount(Amount::ZERO),
+        bytessent_per_msg: BTreeMap::new(),
+        bytesrecv_per_msg: BTreeMap::new(),
+        transport_protocol_type: peer.transport,
+        session_id: String::new(),
     }
-    if let (Some(fields), Value::Object(more)) = (rendered.as_object_mut(), for_typed_clients(peer))
-    {
-        fields.extend(more);
-    }
-    rendered
-}
-
-/// Fields that typed clients (`bitcoincore-rpc`, `corepc-types`) require. Most are placeholders,
-/// because the network layer does not track them per peer.
-fn for_typed_clients(peer: &PeerInfo) -> Value {
-    json!({
-        "multiaddress": peer.address,
-        "addrbind": "",
-        "last_transaction": 0,
-        "last_block": 0,
-        "bip152_hb_to": false,
-        "bip152_hb_from": false,
-        "inflight": [],
-        "permissions": [],
-        "minfeefilter": amount(Amount::ZERO),
-        "bytessent_per_msg": {},
-        "bytesrecv_per_msg": {},
-        "transport_protocol_type": peer.transport,
-        "session_id": "",
-    })
 }
 
 /// Prefix of IPv6 multiaddresses.

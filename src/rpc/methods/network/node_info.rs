@@ -3,12 +3,13 @@
 use std::net::SocketAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::chain::SettableClock;
 use crate::miner::{HashRate, MinerHandle};
 use crate::network::Controls;
 use crate::rpc::Restart;
+use crate::rpc::results::{ConfiguredControls, GetNodeInfo};
 use crate::rpc::schema::method::{Call, Method, RpcResult};
 
 use super::controls::{allowed_list, describe};
@@ -39,22 +40,23 @@ fn getnodeinfo(call: &Call<'_>) -> RpcResult {
     let time = SystemTime::now().duration_since(UNIX_EPOCH);
     let miner = call.context.miner.as_ref();
     let auto = miner.map(MinerHandle::auto_mining).unwrap_or_default();
-    Ok(json!({
-        "name": node.name,
-        "peerid": network(call)?.local_peer_id(),
-        "chain": spec.name,
-        "chainid": spec.chain_id().to_string(),
-        "p2p": node.p2p,
-        "explorer": node.explorer,
-        "time": time.unwrap_or_default().as_secs_f64(),
-        "uptime": call.context.started.elapsed().as_secs_f64(),
-        "mocktime": call.context.mock_time.as_ref().map_or(0, SettableClock::mock_time),
-        "automine": auto.automine,
-        "blocktime": auto.block_time.map(|time| time.as_secs_f64()),
-        "configured": {
-            "allowedpeers": allowed_list(node.controls.allowed.as_deref()),
-            "links": node.controls.links.iter().map(describe).collect::<Value>(),
-            "hashrate": node.hash_rate.map(HashRate::get),
+    let mock_time = call.context.mock_time.as_ref();
+    Ok(json!(GetNodeInfo {
+        name: node.name.clone(),
+        peerid: network(call)?.local_peer_id().to_owned(),
+        chain: spec.name.clone(),
+        chainid: spec.chain_id(),
+        p2p: node.p2p,
+        explorer: node.explorer,
+        time: time.unwrap_or_default().as_secs_f64(),
+        uptime: call.context.started.elapsed().as_secs_f64(),
+        mocktime: Some(mock_time.map_or(0, SettableClock::mock_time)),
+        automine: Some(auto.automine),
+        blocktime: auto.block_time.map(|time| time.as_secs_f64()),
+        configured: ConfiguredControls {
+            allowedpeers: allowed_list(node.controls.allowed.as_deref()),
+            links: node.controls.links.iter().map(describe).collect(),
+            hashrate: node.hash_rate.map(HashRate::get),
         },
     }))
 }

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::network::{BanTarget, canonical_peer_address};
 use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::results::{AddedNodeConnection, AddedNodeEntry, BanEntry};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 use super::{network, socket_text};
@@ -163,37 +164,29 @@ fn getaddednodeinfo(call: &Call<'_>) -> RpcResult {
             return Err(RpcError::new(code::CLIENT_NODE_NOT_ADDED, message));
         }
     }
-    let rendered = added.iter().map(|peer| {
-        let addresses: Vec<Value> = peer
-            .connections
-            .iter()
-            .map(|(address, inbound)| {
-                let direction = if *inbound { "inbound" } else { "outbound" };
-                json!({ "address": socket_text(address), "connected": direction })
-            })
-            .collect();
-        json!({
-            "addednode": peer.address,
-            "connected": !addresses.is_empty(),
-            "addresses": addresses,
-        })
+    let connection = |(address, inbound): &(String, bool)| AddedNodeConnection {
+        address: socket_text(address),
+        connected: if *inbound { "inbound" } else { "outbound" }.to_owned(),
+    };
+    let entries = added.into_iter().map(|peer| AddedNodeEntry {
+        addednode: peer.address,
+        connected: !peer.connections.is_empty(),
+        addresses: peer.connections.iter().map(connection).collect(),
     });
-    Ok(rendered.collect())
+    Ok(json!(Vec::from_iter(entries)))
 }
 
 fn listbanned(call: &Call<'_>) -> RpcResult {
     let bans = call.runtime.block_on(network(call)?.bans());
     let now = call.context.now();
-    let rendered = bans.iter().map(|ban| {
-        json!({
-            "address": ban.target,
-            "ban_created": ban.created,
-            "banned_until": ban.until,
-            "ban_duration": ban.until.saturating_sub(ban.created),
-            "time_remaining": ban.until.saturating_sub(now),
-        })
+    let entries = bans.into_iter().map(|ban| BanEntry {
+        address: ban.target,
+        ban_created: ban.created,
+        banned_until: ban.until,
+        ban_duration: ban.until.saturating_sub(ban.created),
+        time_remaining: ban.until.saturating_sub(now),
     });
-    Ok(rendered.collect())
+    Ok(json!(Vec::from_iter(entries)))
 }
 
 fn setban(call: &Call<'_>) -> RpcResult {

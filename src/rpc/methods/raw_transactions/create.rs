@@ -1,6 +1,6 @@
 //! Creating, decoding and combining raw transactions.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::keys::SighashCache;
 use crate::primitives::{Encode, OutPoint, Script, Transaction};
@@ -73,15 +73,15 @@ fn decoderawtransaction(call: &Call<'_>) -> RpcResult {
         with_prevouts: false,
     };
     let version = call.context.spec().address_version;
-    Ok(Value::Object(core_types::transaction(&rendered, version)))
+    Ok(json!(core_types::transaction(&rendered, version)))
 }
 
 fn decodescript(call: &Call<'_>) -> RpcResult {
     let bytes = call
         .args
         .required_hex("hexstring", "argument must be hexadecimal string")?;
-    let mut rendered =
-        core_types::script_pubkey(&Script::from(bytes), call.context.spec().address_version);
+    let version = call.context.spec().address_version;
+    let mut rendered = json!(core_types::script_pubkey(&Script::from(bytes), version));
     if let Some(fields) = rendered.as_object_mut() {
         // `decodescript` does not echo its input.
         fields.remove("hex");

@@ -8,6 +8,7 @@ use crate::mempool::{Accepted, FeeRate, PackageResult, Policy, RejectError, TxSu
 use crate::primitives::{Amount, Decode, Transaction, Txid};
 use crate::rpc::error::{RpcError, code, truncated};
 use crate::rpc::json::amount::amount;
+use crate::rpc::results::{DecimalAmount, EffectiveFees, MempoolAcceptEntry};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 
 use super::relay::{MAX_BURN_AMOUNT, MAX_FEE_RATE, max_fee_rate};
@@ -53,57 +54,55 @@ fn testmempoolaccept(call: &Call<'_>) -> RpcResult {
     let offers = offers(call, "rawtxs")?;
     let txids: Vec<Txid> = offers.iter().map(|offer| offer.tx.txid()).collect();
     if let Some(error) = Policy::package_error(&offers, &txids) {
-        let entry = |txid| json!({ "txid": txid, "wtxid": txid, "package-error": error });
-        return Ok(txids.iter().map(entry).collect());
+        let entry = |txid: &Txid| MempoolAcceptEntry {
+            package_error: Some(error.to_owned()),
+            ..MempoolAcceptEntry::untested(*txid)
+        };
+        return Ok(json!(Vec::from_iter(txids.iter().map(entry))));
     }
     let responses = call.context.mempool.test_accept_blocking(offers);
     let mut entries = Vec::new();
     let mut failed = false;
-    for (txid, response) in txids.iter().zip(responses) {
-        let mut entry = Map::new();
-        entry.insert("txid".into(), json!(txid));
-        entry.insert("wtxid".into(), json!(txid));
+    for (txid, response) in txids.into_iter().zip(responses) {
         // As in Bitcoin Core, transactions after a rejected one get no result, as they may depend
         // on it.
-        if !failed {
-            failed = response.is_err();
-            put_acceptance(&mut entry, txid, &response);
-        }
-        entries.push(Value::Object(entry));
+        entries.push(if failed {
+            MempoolAcceptEntry::untested(txid)
+        } else {
+            acceptance(txid, &response)
+        });
+        failed |= response.is_err();
     }
-    Ok(Value::Array(entries))
+    Ok(json!(entries))
 }
 
-fn put_acceptance(
-    entry: &mut Map<String, Value>,
-    txid: &Txid,
-    response: &Result<Accepted, RejectError>,
-) {
-    entry.insert("allowed".into(), json!(response.is_ok()));
+fn acceptance(txid: Txid, response: &Result<Accepted, RejectError>) -> MempoolAcceptEntry {
+    let mut entry = MempoolAcceptEntry::untested(txid);
+    entry.allowed = Some(response.is_ok());
     match response {
         Ok(accepted) => {
-            entry.insert("vsize".into(), json!(accepted.size));
+            entry.vsize = Some(accepted.size);
             let rate = FeeRate::new(accepted.fee.units().into(), accepted.size);
-            entry.insert("fees".into(), fees(accepted.fee, rate, &[*txid]));
+            entry.fees = Some(fees(accepted.fee, rate, &[txid]));
         }
         Err(error) => {
             let reason = error.reject_reason();
-            entry.insert("reject-reason".into(), json!(reason));
+            entry.reject_reason = Some(reason.to_owned());
             if !matches!(error, RejectError::MissingInputs { .. }) {
-                let details = format!("{reason}, {error}");
-                entry.insert("reject-details".into(), json!(details));
+                entry.reject_details = Some(format!("{reason}, {error}"));
             }
         }
     }
+    entry
 }
 
-fn fees(base: Amount, rate: FeeRate, together: &[Txid]) -> Value {
+fn fees(base: Amount, rate: FeeRate, together: &[Txid]) -> EffectiveFees {
     let rate = Amount::from_units(rate.per_kilobyte()).unwrap_or(Amount::MAX);
-    json!({
-        "base": amount(base),
-        "effective-feerate": amount(rate),
-        "effective-includes": together,
-    })
+    EffectiveFees {
+        base: DecimalAmount(base),
+        effective_feerate: DecimalAmount(rate),
+        effective_includes: together.to_vec(),
+    }
 }
 
 fn submitpackage(call: &Call<'_>) -> RpcResult {
@@ -153,11 +152,11 @@ fn result(txid: &Txid, response: &Result<Accepted, RejectError>, outcome: &Packa
     };
     let fees = match outcome.rate {
         Some(rate) if outcome.together.contains(txid) => {
-            fees(accepted.fee, rate, &outcome.together)
+            json!(fees(accepted.fee, rate, &outcome.together))
         }
         Some(_) | None if accepted.newly => {
             let rate = FeeRate::new(accepted.fee.units().into(), accepted.size);
-            fees(accepted.fee, rate, &[*txid])
+            json!(fees(accepted.fee, rate, &[*txid]))
         }
         // For a transaction that was already in the mempool, Bitcoin Core reports only the base
         // fee.

@@ -52,7 +52,7 @@ fn decodepsbt(call: &Call<'_>) -> RpcResult {
             spent: None,
             with_prevouts: false,
         };
-        Value::Object(core_types::transaction(&rendered, version))
+        json!(core_types::transaction(&rendered, version))
     };
     let inputs = (0..psbt.transaction().inputs.len()).map(|at| {
         let input = psbt.input(at);
@@ -141,7 +141,10 @@ fn put_version_2_fields(response: &mut Value, psbt: &Psbt, address_version: u8) 
     for (at, output) in tx.outputs.iter().enumerate() {
         let fields = &mut response["outputs"][at];
         fields["amount"] = signed_amount(output.value.0.cast_signed().into());
-        fields["script"] = core_types::script_pubkey(&output.script_pubkey, address_version);
+        fields["script"] = json!(core_types::script_pubkey(
+            &output.script_pubkey,
+            address_version
+        ));
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::chain::TxLocation;
 use crate::mempool::{Policy, RejectClass, RejectError, TxSource, TxSubmission};
@@ -44,7 +44,11 @@ pub(crate) static METHODS: &[Method] = &[
             ),
         ],
         description: "Returns a transaction from the mempool, the active chain or the given block. Quarry: unlike Bitcoin Core, also returns the genesis coinbase.",
-        result: "\"hex\" (string), or {...} (object)",
+        result: "\"hex\" (string), or {\"txid\": \"hex\", \"hash\": \"hex\", \"version\": n, \
+\"size\": n, \"vsize\": n, \"weight\": n, \"locktime\": n, \"vin\": [{...}, ...], \"vout\": \
+[{...}, ...], \"fee\"?: n, \"hex\": \"hex\", \"in_active_chain\"?: true|false (present if \
+blockhash is given), \"blockhash\"?: \"hex\", \"confirmations\"?: n, \"time\"?: n, \
+\"blocktime\"?: n} (object)",
         run: getrawtransaction,
     },
     Method {
@@ -94,18 +98,15 @@ fn getrawtransaction(call: &Call<'_>) -> RpcResult {
         spent: spent.as_deref(),
         with_prevouts: true,
     };
-    let mut fields = core_types::transaction(&rendered, call.context.spec().address_version);
-    fields.insert("hex".into(), json!(hex::encode(found.tx.to_bytes())));
+    let mut result = core_types::raw_transaction(&rendered, call.context.spec().address_version);
     if let Some((hash, _)) = found.location {
         let tip = reader.tip();
         if let Some(info) = reader.header_info(&hash) {
-            if block.is_some() {
-                fields.insert("in_active_chain".into(), json!(info.in_active_chain));
-            }
-            core_types::put_block_fields(&mut fields, &hash, &info, &tip);
+            result.in_active_chain = block.is_some().then_some(info.in_active_chain);
+            core_types::put_block_fields(&mut result, &info, &tip);
         }
     }
-    Ok(Value::Object(fields))
+    Ok(json!(result))
 }
 
 /// Searches the chain, then the mempool. A transaction can be in neither while it moves between

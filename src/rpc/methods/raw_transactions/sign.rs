@@ -8,6 +8,7 @@ use crate::keys::{SecretKey, SighashCache, signed_script};
 use crate::primitives::{Amount, Coin, Encode, OutPoint, PubkeyHash, Script, Transaction};
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::raw_transaction::{check_size, decode, is_signed, outpoint};
+use crate::rpc::results::{SignRawTransaction, SigningError};
 use crate::rpc::schema::arguments::amount_of;
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::wallet_service::spend;
@@ -140,24 +141,21 @@ pub(crate) fn sign(
             }
         };
         if let (Some(problem), Some(input)) = (problem, tx.inputs.get(index)) {
-            errors.push(json!({
-                "txid": point.txid,
-                "vout": point.vout,
-                "witness": [],
-                "scriptSig": hex::encode(input.script_sig.as_bytes()),
-                "sequence": sequence,
-                "error": problem,
-            }));
+            errors.push(SigningError {
+                txid: point.txid,
+                vout: point.vout,
+                witness: Vec::new(),
+                script_sig: hex::encode(input.script_sig.as_bytes()),
+                sequence,
+                error: problem.to_owned(),
+            });
         }
     }
-    let mut response = json!({
-        "hex": hex::encode(tx.to_bytes()),
-        "complete": errors.is_empty(),
-    });
-    if !errors.is_empty() {
-        response["errors"] = Value::Array(errors);
-    }
-    Ok(response)
+    Ok(json!(SignRawTransaction {
+        hex: hex::encode(tx.to_bytes()),
+        complete: errors.is_empty(),
+        errors,
+    }))
 }
 
 fn signrawtransactionwithkey(call: &Call<'_>) -> RpcResult {

@@ -10,6 +10,7 @@ use crate::rpc::context::RpcContext;
 use crate::rpc::error::{RpcError, code, db_read, truncated};
 use crate::rpc::json::amount::amount;
 use crate::rpc::methods::consistent_read::read_consistent;
+use crate::rpc::results::{DecimalAmount, GetAddressBalance};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
 use crate::wallet::{self, BalanceContext, BalanceSnapshot, OwnedAddress, Wallet, check_label};
 use crate::wallet_service::OpenWallet;
@@ -145,14 +146,14 @@ fn getaddressbalance(call: &Call<'_>) -> RpcResult {
         )
     };
     let balance = Amount::checked_sum(confirmed).ok_or_else(overflow)?;
-    Ok(json!({
-        "address": call.context.address(address),
-        "balance": amount(balance),
-        "spendable": amount(sums.spendable),
-        "immature": amount(sums.immature),
-        "pending": amount(sums.pending),
-        "being_spent": amount(sums.being_spent),
-        "transactions": transactions,
+    Ok(json!(GetAddressBalance {
+        address: call.context.address(address),
+        balance: DecimalAmount(balance),
+        spendable: DecimalAmount(sums.spendable),
+        immature: DecimalAmount(sums.immature),
+        pending: DecimalAmount(sums.pending),
+        being_spent: DecimalAmount(sums.being_spent),
+        transactions,
     }))
 }
 

@@ -5,6 +5,7 @@ use serde_json::json;
 use crate::primitives::{Amount, OutPoint};
 use crate::rpc::error::{RpcError, code};
 use crate::rpc::json::amount::amount;
+use crate::rpc::results::{BlockId, DecimalAmount, GetBalances, WalletBalances};
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 
 use super::descriptors::outpoints;
@@ -95,16 +96,16 @@ fn getbalances(call: &Call<'_>) -> RpcResult {
     call.wallet()?.with_synced(|open| {
         let sums = open.tx_store.balances();
         let (hash, height) = open.tx_store.tip();
-        Ok(json!({
-            "mine": {
-                "trusted": amount(sums.trusted),
-                "untrusted_pending": amount(sums.pending),
-                "immature": amount(sums.immature),
+        Ok(json!(GetBalances {
+            mine: WalletBalances {
+                trusted: DecimalAmount(sums.trusted),
+                untrusted_pending: DecimalAmount(sums.pending),
+                immature: DecimalAmount(sums.immature),
                 // Bitcoin Core counts the coins that inactive transactions spend in the balances
                 // above, and subtracts them here. Released clients rely on their being omitted.
-                "nonmempool": amount(Amount::ZERO),
+                nonmempool: Some(DecimalAmount(Amount::ZERO)),
             },
-            "lastprocessedblock": { "hash": hash, "height": height },
+            lastprocessedblock: BlockId { hash, height },
         }))
     })
 }

@@ -441,7 +441,7 @@ fn gettransaction(call: &Call<'_>) -> RpcResult {
                     spent: None,
                     with_prevouts: false,
                 };
-                let mut decoded = Value::Object(core_types::transaction(&rendered, version));
+                let mut decoded = json!(core_types::transaction(&rendered, version));
                 for change in tx.credits.iter().filter(|it| open.is_change(&it.hash)) {
                     decoded["vout"][change.vout as usize]["ischange"] = json!(true);
                 }

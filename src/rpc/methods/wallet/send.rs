@@ -4,9 +4,9 @@ use serde_json::{Map, Value, json};
 
 use crate::primitives::{Amount, PubkeyHash};
 use crate::rpc::error::{RpcError, code};
-use crate::rpc::json::amount::amount;
 use crate::rpc::json::raw_transaction::{REPLACEABLE, output_amount};
 use crate::rpc::methods::util::ESTIMATE_MODE;
+use crate::rpc::results::{DecimalAmount, SendFrom};
 use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
 use crate::wallet::{PaymentError, SignedTransaction};
 use crate::wallet_service::spend::{SpendRequest, TxMetadata};
@@ -244,9 +244,9 @@ pub(crate) fn recipients(
 }
 
 fn describe(signed: &SignedTransaction) -> Value {
-    json!({
-        "txid": signed.txid,
-        "fee": amount(signed.fee),
-        "change": amount(signed.change.unwrap_or(Amount::ZERO)),
+    json!(SendFrom {
+        txid: signed.txid,
+        fee: DecimalAmount(signed.fee),
+        change: DecimalAmount(signed.change.unwrap_or(Amount::ZERO)),
     })
 }
