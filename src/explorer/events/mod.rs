@@ -9,6 +9,8 @@
 //! A stream that does not resume starts with the ID of the latest event (number -1 if there is
 //! none), so that a client can resume even if it loses the connection before its first event.
 
+mod record;
+
 use std::convert::Infallible;
 use std::num::ParseIntError;
 use std::str::FromStr;
@@ -21,7 +23,6 @@ use axum::response::sse::{Event as Message, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
 use serde::Deserialize;
-use serde_json::{Value, json};
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::events::{
@@ -29,6 +30,8 @@ use crate::events::{
 };
 
 use super::server::Site;
+
+pub(crate) use record::{StreamEvent, StreamRecord};
 
 /// Interval of SSE keep-alive comments, which stop proxies and clients from timing out.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
@@ -131,11 +134,8 @@ async fn next(mut subscriber: Subscriber) -> Option<(Result<Message, Infallible>
     };
     let message = match entry {
         Ok((number, entry)) => {
-            let (name, data) = describe_entry(&entry);
-            Message::default()
-                .id(event_id(&subscriber.site, number.into()))
-                .event(name)
-                .data(data.to_string())
+            let id = event_id(&subscriber.site, number.into());
+            with_record(Message::default().id(id), &describe_entry(&entry))
         }
         Err(Lagged { missed }) => gap(Some(missed)),
     };
@@ -147,8 +147,15 @@ fn event_id(site: &Site, number: i128) -> String {
 }
 
 fn gap(missed: Option<u64>) -> Message {
-    let data = json!({ "missed": missed, "timestamp": timestamp(SystemTime::now()) });
-    Message::default().event("gap").data(data.to_string())
+    let record = StreamRecord {
+        event: StreamEvent::Gap { missed },
+        timestamp: timestamp(SystemTime::now()),
+    };
+    with_record(Message::default(), &record)
+}
+
+fn with_record(message: Message, record: &StreamRecord) -> Message {
+    message.event(record.name()).data(record.data())
 }
 
 /// Unix time in seconds, with microseconds.
@@ -157,65 +164,70 @@ fn timestamp(time: SystemTime) -> f64 {
     since.as_micros() as f64 / 1e6
 }
 
-/// Returns a log entry's SSE name and JSON data, which includes the time at which it happened.
-fn describe_entry(entry: &Entry) -> (&'static str, Value) {
-    let ((name, mut data), time) = match entry {
+fn describe_entry(entry: &Entry) -> StreamRecord {
+    let (event, time) = match entry {
         Entry::Event(event, time) => (describe(event), *time),
         Entry::BlockSeen(seen) => {
-            let data = json!({
-                "hash": seen.hash, "parent": seen.parent, "height": seen.height, "mined": seen.mined,
-            });
-            (("block_seen", data), seen.time)
+            let event = StreamEvent::BlockSeen {
+                hash: seen.hash,
+                parent: seen.parent,
+                height: seen.height,
+                mined: seen.mined,
+            };
+            (event, seen.time)
         }
     };
-    data["timestamp"] = json!(timestamp(time));
-    (name, data)
+    StreamRecord {
+        event,
+        timestamp: timestamp(time),
+    }
 }
 
-/// Returns an event's SSE name and JSON data. JSON encoding escapes line breaks and peer-supplied
-/// text, so neither can break the SSE framing.
-fn describe(event: &Event) -> (&'static str, Value) {
+fn describe(event: &Event) -> StreamEvent {
     match event {
         Event::Chain(event) => chain(event),
         Event::Mempool(MempoolEvent::Added {
             txid, fee, local, ..
-        }) => (
-            "tx_added",
-            json!({ "txid": txid, "fee": fee.to_decimal_string8(), "local": local }),
-        ),
-        Event::Mempool(MempoolEvent::Removed { txid, reason }) => (
-            "tx_removed",
-            json!({ "txid": txid, "reason": reason_name(*reason) }),
-        ),
+        }) => StreamEvent::TxAdded {
+            txid: *txid,
+            fee: fee.to_decimal_string8(),
+            local: *local,
+        },
+        Event::Mempool(MempoolEvent::Removed { txid, reason }) => StreamEvent::TxRemoved {
+            txid: *txid,
+            reason: reason_name(*reason).to_owned(),
+        },
         Event::Peer(PeerEvent::Connected {
             peer,
             address,
             inbound,
-        }) => (
-            "peer_connected",
-            json!({ "peer": peer, "address": address, "inbound": inbound }),
-        ),
-        Event::Peer(PeerEvent::Disconnected { peer, reason }) => (
-            "peer_disconnected",
-            json!({ "peer": peer, "reason": reason }),
-        ),
+        }) => StreamEvent::PeerConnected {
+            peer: peer.clone(),
+            address: address.clone(),
+            inbound: *inbound,
+        },
+        Event::Peer(PeerEvent::Disconnected { peer, reason }) => StreamEvent::PeerDisconnected {
+            peer: peer.clone(),
+            reason: reason.clone(),
+        },
     }
 }
 
-fn chain(event: &ChainEvent) -> (&'static str, Value) {
-    match event {
+fn chain(event: &ChainEvent) -> StreamEvent {
+    match *event {
         ChainEvent::Connected {
             hash,
             height,
-            block,
-        } => (
-            "block_connected",
-            json!({ "hash": hash, "height": height, "transactions": block.transactions.len(), "time": block.header.time }),
-        ),
-        ChainEvent::Disconnected { hash, height, .. } => (
-            "block_disconnected",
-            json!({ "hash": hash, "height": height }),
-        ),
+            ref block,
+        } => StreamEvent::BlockConnected {
+            hash,
+            height,
+            transactions: block.transactions.len(),
+            time: block.header.time,
+        },
+        ChainEvent::Disconnected { hash, height, .. } => {
+            StreamEvent::BlockDisconnected { hash, height }
+        }
         ChainEvent::Reorg {
             fork,
             fork_height,
@@ -223,20 +235,20 @@ fn chain(event: &ChainEvent) -> (&'static str, Value) {
             new_tip,
             disconnected,
             connected,
-        } => (
-            "reorg",
-            json!({
-                "fork": fork, "fork_height": fork_height, "old_tip": old_tip, "new_tip": new_tip,
-                "disconnected": disconnected, "connected": connected,
-            }),
-        ),
-        ChainEvent::TipChanged { hash, height } => {
-            ("tip", json!({ "hash": hash, "height": height }))
-        }
-        ChainEvent::HeadersAdvanced { height } => ("headers", json!({ "height": height })),
-        ChainEvent::Rejected { hash, reason } => {
-            ("block_rejected", json!({ "hash": hash, "reason": reason }))
-        }
+        } => StreamEvent::Reorg {
+            fork,
+            fork_height,
+            old_tip,
+            new_tip,
+            disconnected,
+            connected,
+        },
+        ChainEvent::TipChanged { hash, height } => StreamEvent::Tip { hash, height },
+        ChainEvent::HeadersAdvanced { height } => StreamEvent::Headers { height },
+        ChainEvent::Rejected { hash, ref reason } => StreamEvent::BlockRejected {
+            hash,
+            reason: reason.clone(),
+        },
     }
 }
 
@@ -253,6 +265,8 @@ const fn reason_name(reason: RemovalReason) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::events::BlockSeen;
     use crate::primitives::BlockHash;
@@ -261,10 +275,10 @@ mod tests {
     fn events_carry_the_time_at_which_they_happened() {
         let time = UNIX_EPOCH + Duration::new(1_800_000_000, 123_456_789);
         let event = Event::Chain(ChainEvent::HeadersAdvanced { height: 3 });
-        let (name, data) = describe_entry(&Entry::Event(Arc::new(event), time));
-        assert_eq!(name, "headers");
+        let record = describe_entry(&Entry::Event(Arc::new(event), time));
+        assert_eq!(record.name(), "headers");
         assert_eq!(
-            data.to_string(),
+            record.data(),
             r#"{"height":3,"timestamp":1800000000.123456}"#
         );
         let (hash, parent) = (BlockHash::from_bytes([1; 32]), BlockHash::ZERO);
@@ -279,8 +293,9 @@ mod tests {
             "hash": hash, "parent": parent, "height": 1, "mined": true,
             "timestamp": 1_800_000_000.123_456,
         });
-        let described = describe_entry(&Entry::BlockSeen(Arc::new(seen)));
-        assert_eq!(described, ("block_seen", expected));
+        let record = describe_entry(&Entry::BlockSeen(Arc::new(seen)));
+        assert_eq!(record.name(), "block_seen");
+        assert_eq!(record.data(), expected.to_string());
     }
 
     #[test]
