@@ -12,6 +12,7 @@ use crate::consensus::ChainSpec;
 use crate::lab::NODES;
 use crate::node::{OfflineChain, OpenError, shell_word};
 use crate::primitives::{Block, BlockHash, Decode};
+use crate::rpc::results::GetBlockchainInfo;
 use crate::rpc::{Client, ClientError};
 
 /// How long to wait for the database lock, which another command or a node that is starting or
@@ -93,18 +94,9 @@ impl Backend {
                 Ok((tip.height, tip.hash))
             }
             Self::Online(client) => {
-                let info = client.call("getblockchaininfo", json!([])).or_fail()?;
-                let height = info["blocks"]
-                    .as_u64()
-                    .and_then(|height| u32::try_from(height).ok());
-                let hash = info["bestblockhash"]
-                    .as_str()
-                    .and_then(|hash| hash.parse().ok());
-                height.zip(hash).ok_or_else(|| {
-                    CliError::failure(
-                        "invalid getblockchaininfo response: missing tip height or hash",
-                    )
-                })
+                let info: GetBlockchainInfo =
+                    client.get("getblockchaininfo", json!([])).or_fail()?;
+                Ok((info.blocks, info.bestblockhash))
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Address balances, read over RPC or from the database.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::backend::Backend;
 use super::context::Context;
@@ -10,6 +10,7 @@ use crate::keys::Address;
 use crate::node::OfflineChain;
 use crate::primitives::{Amount, PubkeyHash, Transaction, Txid};
 use crate::rpc::Client;
+use crate::rpc::results::GetAddressBalance;
 use crate::wallet::{BalanceContext, BalanceSnapshot, WalletError, coinbase_confirmations};
 
 /// The balance of one or more addresses, broken down by spendability.
@@ -46,7 +47,16 @@ impl Funds {
                     being_spent: sums.being_spent,
                 })
             }
-            Backend::Online(client) => Self::read(&query_balance(client, address)?),
+            Backend::Online(client) => {
+                let result = query_balance(client, address)?;
+                Ok(Self {
+                    balance: result.balance.0,
+                    spendable: result.spendable.0,
+                    immature: result.immature.0,
+                    pending: result.pending.0,
+                    being_spent: result.being_spent.0,
+                })
+            }
         }
     }
 
@@ -108,31 +118,13 @@ impl Funds {
         (!others.is_empty()).then(|| format!("{spendable} {state}, {}", others.join(", ")))
     }
 
-    fn read(response: &Value) -> CliResult<Self> {
-        let amount = |field: &str| -> CliResult<Amount> {
-            let text = response[field].to_string();
-            text.parse()
-                .or_fail_to(format!("parse '{field}' in the getaddressbalance response"))
-        };
-        Ok(Self {
-            balance: amount("balance")?,
-            spendable: amount("spendable")?,
-            immature: amount("immature")?,
-            pending: amount("pending")?,
-            being_spent: amount("being_spent")?,
-        })
-    }
-
     /// Returns true if `address` has ever received coins, even if all of them are spent.
     fn was_used(backend: &Backend, address: &Address) -> CliResult<bool> {
         match backend {
             Backend::Offline(chain) => chain.is_used(&address.pubkey_hash()).or_fail(),
             Backend::Online(client) => {
-                let response = query_balance(client, address)?;
-                let mined = response["transactions"].as_u64().ok_or_else(|| {
-                    CliError::failure("invalid getaddressbalance response: missing 'transactions'")
-                })?;
-                Ok(mined > 0 || Self::read(&response)?.pending > Amount::ZERO)
+                let result = query_balance(client, address)?;
+                Ok(result.transactions > 0 || result.pending.0 > Amount::ZERO)
             }
         }
     }
@@ -155,9 +147,9 @@ pub(crate) fn discover_addresses<T>(
     failure.map_or(found.or_fail(), Err)
 }
 
-fn query_balance(client: &Client, address: &Address) -> CliResult<Value> {
+fn query_balance(client: &Client, address: &Address) -> CliResult<GetAddressBalance> {
     client
-        .call("getaddressbalance", json!([address.to_string()]))
+        .get("getaddressbalance", json!([address.to_string()]))
         .or_fail()
 }
 
@@ -181,18 +173,6 @@ pub(crate) fn ledger(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn rpc_balances_are_parsed_without_rounding() {
-        let response: Value = serde_json::from_str(
-            r#"{"balance": 20999999.99999999, "spendable": 0.00000001, "immature": 50.00000000, "pending": 0, "being_spent": 1.5}"#,
-        )
-        .unwrap();
-        let funds = Funds::read(&response).unwrap();
-        assert_eq!(funds.balance.to_string(), "20999999.99999999");
-        assert_eq!(funds.immature.to_string(), "50");
-        assert!(Funds::read(&json!({})).is_err());
-    }
 
     #[test]
     fn breakdown_lists_only_immature_and_unconfirmed_amounts() {

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Seek, SeekFrom};
 use std::path::Path;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::chain::PreparedBlock;
 use crate::cli::args::{ExportArgs, ImportArgs};
@@ -271,16 +271,16 @@ impl Import<'_> {
 
 /// Calls `submitblock` and interprets its BIP22 result: null for a new block, otherwise a reason.
 fn submit_to_node(client: &Client, block: &Block) -> CliResult<Submitted> {
-    let response = client
-        .call("submitblock", json!([hex::encode(block.to_bytes())]))
+    let response: Option<String> = client
+        .get("submitblock", json!([hex::encode(block.to_bytes())]))
         .or_fail()?;
-    match response.as_str() {
-        None if response == Value::Null => Ok(Submitted::New),
+    match response.as_deref() {
+        None => Ok(Submitted::New),
         Some("inconclusive") => Ok(Submitted::New),
         Some("duplicate" | "duplicate-inconclusive") => Ok(Submitted::Known),
         Some("prev-blk-not-found") => Ok(Submitted::NoParent),
-        _ => Err(CliError::Failure(format!(
-            "block {} was rejected: {response}",
+        Some(reason) => Err(CliError::Failure(format!(
+            "block {} was rejected: {reason:?}",
             block.hash()
         ))),
     }

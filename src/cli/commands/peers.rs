@@ -5,9 +5,10 @@ use serde_json::{Value, json};
 use crate::cli::args::PeersCommand;
 use crate::cli::backend::{self, running_node};
 use crate::cli::context::Context;
-use crate::cli::error::{CliError, CliResult};
+use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::primitives::unix_now;
 use crate::rpc::Client;
+use crate::rpc::results::{AddedNodeEntry, BanEntry, ConnectionType, PeerEntry};
 use crate::util::format;
 
 /// Runs a `peers` subcommand or, without one, lists the connected peers.
@@ -80,10 +81,9 @@ fn id_of(context: &Context, client: &Client, peer: &str) -> CliResult<String> {
         return Ok(peer.to_owned());
     };
     let peers = call(client, "getpeerinfo", json!([]))?;
-    let mut peers = peers.as_array().into_iter().flatten();
-    let found = peers.find(|peer| peer["id"].as_u64() == Some(number));
-    let id = found.and_then(|peer| peer["peerid"].as_str());
-    id.map(str::to_owned).ok_or_else(|| {
+    let peers: Vec<PeerEntry> = client.parse("getpeerinfo", &peers).or_fail()?;
+    let found = peers.into_iter().find(|peer| peer.id == number);
+    found.map(|peer| peer.peerid).ok_or_else(|| {
         CliError::Failure(format!(
             "no connected peer has the number {number}; list the peers with `{}`",
             context.command("peers")
@@ -96,7 +96,7 @@ fn list(context: &Context, client: &Client) -> CliResult {
     if context.out.is_json() {
         return context.out.json(&peers);
     }
-    let peers = peers.as_array().map_or(&[][..], Vec::as_slice);
+    let peers: Vec<PeerEntry> = client.parse("getpeerinfo", &peers).or_fail()?;
     if peers.is_empty() {
         return context.out.line("no peers");
     }
@@ -106,39 +106,32 @@ fn list(context: &Context, client: &Client) -> CliResult {
     ))?;
     let now = unix_now();
     for peer in peers {
-        context.out.line(row(peer, now))?;
+        context.out.line(row(&peer, now))?;
     }
     Ok(())
 }
 
-fn row(peer: &Value, now: u64) -> String {
-    let word = |field: &str| peer[field].as_str().unwrap_or("-").to_owned();
-    let number = |field: &str| peer[field].as_u64();
-    let shown = |number: Option<u64>| number.map_or_else(|| "-".to_owned(), |n| n.to_string());
-    let direction = match peer["connection_type"].as_str() {
-        Some("inbound") => "in",
-        Some("manual") => "manual",
-        _ => "out",
+fn row(peer: &PeerEntry, now: u64) -> String {
+    let direction = match peer.connection_type {
+        ConnectionType::Inbound => "in",
+        ConnectionType::Manual => "manual",
+        ConnectionType::OutboundFullRelay => "out",
     };
-    let age = number("conntime").map(|since| format::duration(now.saturating_sub(since)));
-    let ping = peer["pingtime"].as_f64().map_or_else(
+    let ping = peer.pingtime.map_or_else(
         || "-".to_owned(),
         |seconds| format!("{:.0} ms", seconds * 1000.0),
     );
-    let score = peer["score"]
-        .as_f64()
-        .map_or_else(|| "-".to_owned(), |score| format!("{score:.0}"));
-    let traffic = |field: &str| number(field).map_or_else(|| "-".to_owned(), format::bytes);
     format!(
-        "{:>3}  {:<36} {direction:<6} {:<7} {:>14} {ping:>8} {:>8} {score:>5} {:>9} {:>9}  {}",
-        shown(number("id")),
-        word("multiaddress"),
-        word("transport"),
-        age.unwrap_or_else(|| "-".to_owned()),
-        shown(number("synced_headers")),
-        traffic("bytesrecv"),
-        traffic("bytessent"),
-        word("subver")
+        "{:>3}  {:<36} {direction:<6} {:<7} {:>14} {ping:>8} {:>8} {:>5.0} {:>9} {:>9}  {}",
+        peer.id,
+        peer.multiaddress,
+        peer.transport,
+        format::duration(now.saturating_sub(peer.conntime)),
+        peer.synced_headers,
+        peer.score,
+        format::bytes(peer.bytesrecv),
+        format::bytes(peer.bytessent),
+        peer.subver
     )
 }
 
@@ -147,15 +140,16 @@ fn list_added(context: &Context, client: &Client) -> CliResult {
     if context.out.is_json() {
         return context.out.json(&added);
     }
-    let added = added.as_array().map_or(&[][..], Vec::as_slice);
+    let added: Vec<AddedNodeEntry> = client.parse("getaddednodeinfo", &added).or_fail()?;
     if added.is_empty() {
         return context.out.line("no manual peers");
     }
     for peer in added {
-        let address = peer["addednode"].as_str().unwrap_or("-");
-        let state = match peer["connected"].as_bool() {
-            Some(true) => "connected",
-            _ => "not connected",
+        let address = peer.addednode;
+        let state = if peer.connected {
+            "connected"
+        } else {
+            "not connected"
         };
         context.out.line(format_args!("{address:<44} {state}"))?;
     }
@@ -167,13 +161,13 @@ fn list_banned(context: &Context, client: &Client) -> CliResult {
     if context.out.is_json() {
         return context.out.json(&bans);
     }
-    let bans = bans.as_array().map_or(&[][..], Vec::as_slice);
+    let bans: Vec<BanEntry> = client.parse("listbanned", &bans).or_fail()?;
     if bans.is_empty() {
         return context.out.line("no bans");
     }
     for ban in bans {
-        let target = ban["address"].as_str().unwrap_or("-");
-        let left = format::duration(ban["time_remaining"].as_u64().unwrap_or(0));
+        let target = ban.address;
+        let left = format::duration(ban.time_remaining);
         context.out.line(format_args!("{target:<54} for {left}"))?;
     }
     Ok(())

@@ -1,14 +1,15 @@
 //! The `faucet` and `reorg` commands, which call the RPC methods of the same names on regtest.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::cli::args::{FaucetArgs, ReorgArgs};
 use crate::cli::backend::{rpc_failure, running_node};
 use crate::cli::context::Context;
-use crate::cli::error::{CliError, CliResult};
+use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::output::coins;
 use crate::consensus::ChainSpec;
 use crate::rpc::Client;
+use crate::rpc::results::{Faucet, Reorg};
 
 /// Pays an address and prints the confirmed transaction.
 pub(super) fn faucet(context: &Context, args: &FaucetArgs) -> CliResult {
@@ -17,17 +18,14 @@ pub(super) fn faucet(context: &Context, args: &FaucetArgs) -> CliResult {
     let paid = client
         .call("faucet", json!([address, coins(args.amount)]))
         .map_err(rpc_failure)?;
-    context.out.show(
-        || paid.clone(),
-        || {
-            format!(
-                "Paid {} to {address}, confirmed at height {}\nTransaction: {}",
-                args.amount,
-                paid["height"],
-                text(&paid["txid"])
-            )
-        },
-    )
+    if context.out.is_json() {
+        return context.out.json(&paid);
+    }
+    let Faucet { txid, height, .. } = client.parse("faucet", &paid).or_fail()?;
+    context.out.line(format_args!(
+        "Paid {} to {address}, confirmed at height {height}\nTransaction: {txid}",
+        args.amount
+    ))
 }
 
 /// Reorganises the chain and prints what changed.
@@ -35,9 +33,11 @@ pub(super) fn reorg(context: &Context, args: &ReorgArgs) -> CliResult {
     let client = regtest_node(context, "reorg")?;
     let params = json!([args.depth, args.drop, args.double_spend, args.unconfirm]);
     let done = client.call("reorg", params).map_err(rpc_failure)?;
-    context
-        .out
-        .show(|| done.clone(), || describe_reorg(args, &done))
+    if context.out.is_json() {
+        return context.out.json(&done);
+    }
+    let done = client.parse("reorg", &done).or_fail()?;
+    context.out.line(describe_reorg(args, done))
 }
 
 fn regtest_node(context: &Context, command: &str) -> CliResult<Client> {
@@ -50,36 +50,38 @@ fn regtest_node(context: &Context, command: &str) -> CliResult<Client> {
     running_node(context)
 }
 
-fn describe_reorg(args: &ReorgArgs, done: &Value) -> String {
-    let list = |key: &str| done[key].as_array().into_iter().flatten();
+fn describe_reorg(args: &ReorgArgs, done: Reorg) -> String {
     let mut lines = Vec::new();
-    for (key, label) in [("disconnected", "Disconnected"), ("connected", "Connected")] {
-        lines.extend(
-            list(key)
-                .map(|block| format!("{label:<12} {} {}", block["height"], text(&block["hash"]))),
-        );
+    for (label, blocks) in [
+        ("Disconnected", done.disconnected),
+        ("Connected", done.connected),
+    ] {
+        for block in blocks {
+            lines.push(format!("{label:<12} {} {}", block.height, block.hash));
+        }
     }
-    lines.extend(list("dropped").map(|txid| format!("Dropped      {}", text(txid))));
-    lines.extend(list("double_spends").map(|spend| {
-        format!(
+    for txid in done.dropped {
+        lines.push(format!("Dropped      {txid}"));
+    }
+    for spend in done.double_spends {
+        lines.push(format!(
             "Double-spent {} by {}",
-            text(&spend["txid"]),
-            text(&spend["replacement"])
-        )
-    }));
-    lines.extend(list("unconfirmed").map(|txid| format!("Unconfirmed  {}", text(txid))));
+            spend.txid, spend.replacement
+        ));
+    }
+    for txid in done.unconfirmed {
+        lines.push(format!("Unconfirmed  {txid}"));
+    }
     if !args.drop.is_empty() {
         lines.push(
-            "\nThe sender's wallet reserves the coins of a dropped transaction until you call abandontransaction.".into(),
+            "\nThe sender's wallet reserves the coins of a dropped transaction until you call \
+             abandontransaction."
+                .into(),
         );
         lines.push(
             "To submit the dropped transactions again, pass these to sendrawtransaction:".into(),
         );
-        lines.extend(list("dropped_hex").map(|hex| text(hex).to_owned()));
+        lines.extend(done.dropped_hex);
     }
     lines.join("\n")
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::cli::backend::{Backend, IfMissing};
@@ -11,22 +12,47 @@ use crate::cli::error::{CliResult, Context as _};
 use crate::miner::AutoMining;
 use crate::node::{Endpoints, OfflineChain};
 use crate::primitives::{BlockHash, BlockHeader, Decode, unix_now};
-use crate::rpc::{Client, ClientError, code};
+use crate::rpc::results::{
+    GetBlockchainInfo, GetMempoolInfo, GetMiningInfo, GetMiningStatus, GetNetworkInfo, GetNodeInfo,
+};
+use crate::rpc::{Client, code};
 use crate::util::format;
 
-/// The chain tip and, if a node is running, its status as JSON.
+/// The chain tip and, if a node is running, its status.
 struct Status {
-    node: Option<Value>,
+    node: Option<NodeStatus>,
     height: u32,
     tip: BlockHash,
     tip_time: u32,
+}
+
+/// The status of a running node: the `node` object of the `--json` output.
+#[derive(Serialize)]
+struct NodeStatus {
+    pid: u32,
+    rpc: SocketAddr,
+    explorer: Option<SocketAddr>,
+    uptime: u64,
+    peers: usize,
+    why_no_peers: Option<String>,
+    warnings: Vec<String>,
+    mempool: usize,
+    headers: u32,
+    /// The result of `getmininginfo`, exactly as the node sent it.
+    mining: Value,
+    /// The `miner` object of `mining`.
+    #[serde(skip)]
+    miner: GetMiningStatus,
+    mocktime: Option<u64>,
+    automine: Option<bool>,
+    blocktime: Option<f64>,
 }
 
 /// Prints the node status, or the stored chain tip if no node is running.
 pub(super) fn run(context: &Context) -> CliResult {
     let backend = Backend::find(context, IfMissing::Fail)?;
     let status = match &backend {
-        Backend::Online(client) => online_status(client, &backend)?,
+        Backend::Online(client) => online_status(client)?,
         Backend::Offline(chain) => offline_status(chain),
     };
     backend.close()?;
@@ -54,47 +80,46 @@ fn offline_status(chain: &OfflineChain) -> Status {
     }
 }
 
-fn online_status(client: &Client, backend: &Backend) -> CliResult<Status> {
-    let (height, tip) = backend.tip()?;
+fn online_status(client: &Client) -> CliResult<Status> {
+    let chain: GetBlockchainInfo = client.get("getblockchaininfo", json!([])).or_fail()?;
+    let (height, tip) = (chain.blocks, chain.bestblockhash);
     let header: String = client
         .get("getblockheader", json!([tip, false]))
         .or_fail()?;
     let header = hex::decode(header).or_fail_to("decode the getblockheader response")?;
     let header =
         BlockHeader::from_bytes(&header).or_fail_to("decode the getblockheader response")?;
-    let mempool = client.call("getmempoolinfo", json!([])).or_fail()?;
-    let chain = client.call("getblockchaininfo", json!([])).or_fail()?;
-    let network = client.call("getnetworkinfo", json!([])).or_fail()?;
-    let info = if_supported(client, "getnodeinfo")?;
+    let mempool: GetMempoolInfo = client.get("getmempoolinfo", json!([])).or_fail()?;
+    let network: GetNetworkInfo = client.get("getnetworkinfo", json!([])).or_fail()?;
+    let mining = client.call("getmininginfo", json!([])).or_fail()?;
+    let GetMiningInfo { miner, .. } = client.parse("getmininginfo", &mining).or_fail()?;
+    let info: Option<GetNodeInfo> = match client.get("getnodeinfo", json!([])) {
+        // Release a6c1b13 lacks this method.
+        Err(error) if error.code() == Some(code::METHOD_NOT_FOUND) => None,
+        other => other.or_fail()?,
+    };
     let node = client.node();
     Ok(Status {
-        node: Some(json!({
-            "pid": node.pid,
-            "rpc": node.rpc,
-            "explorer": node.explorer,
-            "uptime": client.call("uptime", json!([])).or_fail()?,
-            "peers": network["connections"],
-            "why_no_peers": network["why_no_peers"],
-            "warnings": network["warnings"],
-            "mempool": mempool["size"],
-            "headers": chain["headers"],
-            "mining": if_supported(client, "getmininginfo")?,
-            "mocktime": info["mocktime"],
-            "automine": info["automine"],
-            "blocktime": info["blocktime"],
-        })),
+        node: Some(NodeStatus {
+            pid: node.pid,
+            rpc: node.rpc,
+            explorer: node.explorer,
+            uptime: client.get("uptime", json!([])).or_fail()?,
+            peers: network.connections,
+            why_no_peers: network.why_no_peers,
+            warnings: network.warnings,
+            mempool: mempool.size,
+            headers: chain.headers,
+            mining,
+            miner,
+            mocktime: info.as_ref().and_then(|info| info.mocktime),
+            automine: info.as_ref().and_then(|info| info.automine),
+            blocktime: info.as_ref().and_then(|info| info.blocktime),
+        }),
         height,
         tip,
         tip_time: header.time,
     })
-}
-
-/// Returns the result of `method`, or null if the node does not support it.
-fn if_supported(client: &Client, method: &str) -> CliResult<Value> {
-    match client.call(method, json!([])) {
-        Err(ClientError::Rpc(error)) if error.code == code::METHOD_NOT_FOUND => Ok(Value::Null),
-        other => other.or_fail(),
-    }
 }
 
 fn format_text(context: &Context, status: &Status) -> String {
@@ -113,40 +138,27 @@ fn format_text(context: &Context, status: &Status) -> String {
     match &status.node {
         None => rows.push(("Node", "not running".to_owned())),
         Some(node) => {
-            let up = format::duration(node["uptime"].as_u64().unwrap_or(0));
-            rows.push((
-                "Node",
-                format!("running for {up} (process {})", node["pid"]),
-            ));
-            rows.push(("RPC", node["rpc"].as_str().unwrap_or("-").to_owned()));
-            let explorer = node["explorer"].as_str();
-            let explorer = explorer
-                .and_then(|at| at.parse::<SocketAddr>().ok())
-                .map_or_else(
-                    || "-".to_owned(),
-                    |at| format!("http://{}/", Endpoints::local(at)),
-                );
+            let up = format::duration(node.uptime);
+            rows.push(("Node", format!("running for {up} (process {})", node.pid)));
+            rows.push(("RPC", node.rpc.to_string()));
+            let explorer = node.explorer.map_or_else(
+                || "-".to_owned(),
+                |at| format!("http://{}/", Endpoints::local(at)),
+            );
             rows.push(("Explorer", explorer));
             rows.push(("Peers", peers(node)));
             rows.push(("Mining", mining(node)));
-            if let Some(time @ 1..) = node["mocktime"].as_u64() {
+            if let Some(time @ 1..) = node.mocktime {
                 rows.push(("Mock time", time.to_string()));
             }
-            let mempool_size = node["mempool"].as_u64().unwrap_or(0);
+            let mempool_size = node.mempool as u64;
             rows.push(("Mempool", format::count(mempool_size, "transaction")));
         }
     }
-    let headers = status
-        .node
-        .as_ref()
-        .and_then(|node| node["headers"].as_u64());
+    let headers = status.node.as_ref().map(|node| node.headers.into());
     rows.push(("Height", progress(status.height, headers)));
     rows.push(("Tip", format!("{}, {age}", status.tip)));
-    let warnings = status
-        .node
-        .as_ref()
-        .and_then(|node| node["warnings"].as_array());
-    let warnings = warnings.into_iter().flatten().filter_map(Value::as_str);
+    let warnings = status.node.iter().flat_map(|node| &node.warnings);
     rows.extend(warnings.map(|warning| ("Warning", warning.to_owned())));
     let lines: Vec<_> = rows
         .iter()
@@ -156,36 +168,38 @@ fn format_text(context: &Context, status: &Status) -> String {
 }
 
 /// Formats the number of peers, with the reason for having none unless a warning gives it.
-fn peers(node: &Value) -> String {
-    match node["why_no_peers"].as_str() {
-        Some(cause) if node["warnings"][0].is_null() => format!("0 ({cause})"),
-        Some(_) | None => node["peers"].to_string(),
+fn peers(node: &NodeStatus) -> String {
+    match &node.why_no_peers {
+        Some(cause) if node.warnings.is_empty() => format!("0 ({cause})"),
+        Some(_) | None => node.peers.to_string(),
     }
 }
 
 /// Describes the CPU miner and the automatic blocks.
-fn mining(node: &Value) -> String {
-    let seconds = node["blocktime"].as_f64();
+fn mining(node: &NodeStatus) -> String {
     let auto = AutoMining {
-        block_time: seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()),
-        automine: node["automine"] == true,
+        block_time: node
+            .blocktime
+            .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()),
+        automine: node.automine == Some(true),
         payout: None,
     };
-    let cpu = &node["mining"]["miner"];
     match auto.describe() {
-        Some(auto) if cpu["address"].is_null() => auto,
-        Some(auto) => format!("{}; {auto}", miner(cpu)),
-        None => miner(cpu),
+        Some(auto) if node.miner.address.is_none() => auto,
+        Some(auto) => format!("{}; {auto}", miner(&node.miner)),
+        None => miner(&node.miner),
     }
 }
 
-fn miner(miner: &Value) -> String {
-    if miner["address"].is_null() {
+fn miner(miner: &GetMiningStatus) -> String {
+    if miner.address.is_none() {
         return "off".to_owned();
     }
-    let rate = format::hash_rate(miner["hashrate"].as_f64().unwrap_or(0.0));
-    let found = miner["blocks_found"].as_u64().unwrap_or(0);
-    format!("{rate}, {} found", format::count(found, "block"))
+    let rate = format::hash_rate(miner.hashrate.as_f64().unwrap_or(0.0));
+    format!(
+        "{rate}, {} found",
+        format::count(miner.blocks_found, "block")
+    )
 }
 
 /// Formats the block height, with the sync progress if the best header chain is longer.
@@ -213,10 +227,21 @@ mod tests {
 
     #[test]
     fn a_miner_without_an_address_is_off() {
-        assert_eq!(miner(&Value::Null), "off");
-        let busy = json!({ "address": "1A", "hashrate": 1_500_000.0, "blocks_found": 3 });
-        assert_eq!(miner(&busy), "1.50 MH/s, 3 blocks found");
-        let lucky = json!({ "address": "1A", "hashrate": 1_500_000.0, "blocks_found": 1 });
-        assert_eq!(miner(&lucky), "1.50 MH/s, 1 block found");
+        let describe = |address: Option<&str>, blocks_found| {
+            miner(&GetMiningStatus {
+                running: true,
+                threads: 1,
+                hashrate: 1_500_000.into(),
+                blocks_found,
+                stale_blocks: 0,
+                expected_seconds: None,
+                address: address.map(str::to_owned),
+                target_hashrate: None,
+                keeps_rate: None,
+            })
+        };
+        assert_eq!(describe(None, 0), "off");
+        assert_eq!(describe(Some("1A"), 3), "1.50 MH/s, 3 blocks found");
+        assert_eq!(describe(Some("1A"), 1), "1.50 MH/s, 1 block found");
     }
 }
