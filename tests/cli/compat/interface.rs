@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 
 use serde_json::Value;
 
-use super::release_files;
+use super::{RunningLab, release_files};
 use crate::support::DataDir;
 
 type Facts = BTreeSet<String>;
@@ -18,6 +19,8 @@ fn released_interface_is_still_available() {
     datadir.set("QUARRY_CHAIN", "regtest");
     let address = add_offline_json(&datadir, &mut facts);
     add_running_node(&datadir, &address, &mut facts);
+    add_running_lab(&mut facts);
+    add_scenarios(&mut facts);
 
     // The input for the next release's file.
     if let Some(path) = std::env::var_os("QUARRY_WRITE_INTERFACE") {
@@ -141,6 +144,21 @@ fn add_running_node(datadir: &DataDir, address: &str, facts: &mut Facts) {
         "/healthy",
         "/ready",
         "/metrics",
+        "/forks",
+        "/api/blocks",
+        "/api/blocks/tip/height",
+        "/api/blocks/tip/hash",
+        "/api/block/{hash}",
+        "/api/block/{hash}/txs",
+        "/api/block/{hash}/status",
+        "/api/tx/{txid}",
+        "/api/tx/{txid}/outspends",
+        "/api/tx/{txid}/merkle-proof",
+        "/api/address/{address}",
+        "/api/address/{address}/txs",
+        "/api/address/{address}/utxo",
+        "/api/mempool",
+        "/api/fee-estimates",
     ] {
         let path = route
             .replace("{hash}", &hash)
@@ -151,6 +169,63 @@ fn add_running_node(datadir: &DataDir, address: &str, facts: &mut Facts) {
         facts.insert(format!("route {route}"));
         for metric in page.lines().filter_map(|line| line.strip_prefix("# TYPE ")) {
             facts.insert(format!("metric {}", metric.split(' ').next().unwrap()));
+        }
+    }
+}
+
+/// Adds the keys of `network status`.
+fn add_running_lab(facts: &mut Facts) {
+    let datadir = DataDir::new();
+    let lab = RunningLab::start(&datadir, &["--nodes", "2", "--no-mine"]);
+    let status = datadir.json(&["network", "status"]);
+    add_json_keys(&status, "network status", facts);
+    lab.stop();
+}
+
+/// Adds the built-in scenarios, the files of a sweep, and the keys of a lesson's event log.
+fn add_scenarios(facts: &mut Facts) {
+    let datadir = DataDir::new();
+    for scenario in datadir.json(&["network", "scenarios"]).as_array().unwrap() {
+        facts.insert(format!("scenario {}", scenario["name"].as_str().unwrap()));
+    }
+    let run = |scenario: &str, more: &[&str]| {
+        let out = datadir.file(scenario);
+        let words = ["network", "run", scenario, "--out", out.to_str().unwrap()];
+        datadir.run(&[&words, more].concat()).ok();
+        out
+    };
+    let sweep = ["--set", "blocks=5", "--set", "latency=1ms,2ms"];
+    let out = run("stale-rate", &sweep);
+    add_result_files(&out, "", facts);
+    add_result_files(&out, "run-1/", facts);
+
+    let events = run("double-spend", &[]).join("events.jsonl");
+    for line in fs::read_to_string(events).unwrap().lines() {
+        let record: Value = serde_json::from_str(line).unwrap();
+        let kind = record["type"].as_str().unwrap();
+        // Whether a run has records of these types depends on timing.
+        if !matches!(kind, "note" | "mempool") {
+            let keys = record.as_object().unwrap().keys();
+            facts.extend(keys.map(|key| format!("event {kind}.{key}")));
+        }
+    }
+}
+
+/// Adds the files in one directory of a run's results, with their CSV columns and JSON keys.
+fn add_result_files(out: &Path, directory: &str, facts: &mut Facts) {
+    let entries = fs::read_dir(out.join(directory)).unwrap();
+    for entry in entries.map(Result::unwrap) {
+        if entry.path().is_dir() {
+            continue;
+        }
+        let name = format!("{directory}{}", entry.file_name().display());
+        let text = fs::read_to_string(entry.path()).unwrap();
+        facts.insert(format!("file {name}"));
+        if name.ends_with(".csv") {
+            let columns = text.lines().next().unwrap().split(',').enumerate();
+            facts.extend(columns.map(|(index, column)| format!("column {name} {index} {column}")));
+        } else if name.ends_with(".json") {
+            add_json_keys(&serde_json::from_str(&text).unwrap(), &name, facts);
         }
     }
 }

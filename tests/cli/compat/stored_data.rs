@@ -1,4 +1,5 @@
-//! The data directories in a release's `datadir-*.tar.gz` open and give the recorded results.
+//! The data directories in a release's `datadir-*.tar.gz` open and give the recorded results, and
+//! its scenario files still run.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,7 +9,7 @@ use std::process::Command;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::release_files;
+use super::{RunningLab, release_files};
 use crate::support::DataDir;
 
 /// One entry of an archive's `expected.json`.
@@ -19,8 +20,18 @@ struct Case {
     /// Arguments that select the network.
     chain: Vec<String>,
     env: BTreeMap<String, String>,
-    /// Command lines, each with the output that the release gave.
-    answers: Vec<(Vec<String>, Value)>,
+    /// Command lines, each with the output that the release gave. Without an output, the command
+    /// only has to succeed.
+    answers: Vec<(Vec<String>, Option<Value>)>,
+}
+
+/// An archive's `lab.json`, which describes the stopped lab in the directory `lab`.
+#[derive(Deserialize)]
+struct StoredLab {
+    /// The flags of `quarry network`.
+    flags: Vec<String>,
+    /// For each node, RPC methods with the results that the release gave.
+    nodes: Vec<BTreeMap<String, Value>>,
 }
 
 #[test]
@@ -35,6 +46,63 @@ fn released_data_directories_open_with_all_their_data() {
             check(&archive, case);
         }
     }
+}
+
+#[test]
+fn released_labs_start_with_their_chains_and_wallets() {
+    for datadir in extract_archives_with("lab.json") {
+        let stored = fs::read(datadir.file("lab.json")).unwrap();
+        let stored: StoredLab = serde_json::from_slice(&stored).unwrap();
+        let flags: Vec<_> = stored.flags.iter().map(String::as_str).collect();
+        fs::rename(datadir.file("lab/network"), datadir.file("network")).unwrap();
+        let lab = RunningLab::start(&datadir, &flags);
+        for (number, results) in (1..).zip(&stored.nodes) {
+            let node = format!("{number}");
+            for (method, expected) in results {
+                let words = ["network", "exec", &node, "--", "rpc", method];
+                let actual = parse(&datadir.run(&words).ok());
+                assert!(
+                    includes(&actual, expected),
+                    "node {node}: {method} gives {actual}, expected {expected}"
+                );
+            }
+        }
+        lab.stop();
+    }
+}
+
+#[test]
+fn released_scenario_files_run_and_pass() {
+    for datadir in extract_archives_with("scenarios") {
+        let entries = fs::read_dir(datadir.file("scenarios")).unwrap();
+        let files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+        assert!(!files.is_empty());
+        for file in files {
+            let out = file.with_extension("results");
+            let (file, out) = (file.to_str().unwrap(), out.to_str().unwrap());
+            let summary = datadir.json(&["network", "run", file, "--out", out]);
+            assert_eq!(summary["status"], "passed", "{file}");
+        }
+    }
+}
+
+/// Extracts each archive that has the entry `name` into a directory of its own.
+fn extract_archives_with(name: &str) -> Vec<DataDir> {
+    let mut directories = Vec::new();
+    for archive in release_files("datadir-") {
+        let directory = DataDir::new();
+        extract(&archive, &[], directory.path());
+        if directory.file(name).exists() {
+            directories.push(directory);
+        }
+    }
+    assert!(!directories.is_empty(), "no archive has {name}");
+    directories
+}
+
+/// Reads a command's output as JSON, or else as one string.
+fn parse(output: &str) -> Value {
+    serde_json::from_str(output).unwrap_or_else(|_| json!(output))
 }
 
 fn extract(archive: &Path, selection: &[&str], target: &Path) {
@@ -58,7 +126,8 @@ fn check(archive: &Path, case: Case) {
     for (words, expected) in &case.answers {
         let words: Vec<_> = words.iter().map(String::as_str).collect();
         let output = datadir.run(&[&chain[..], &words].concat()).ok();
-        let actual = serde_json::from_str(&output).unwrap_or_else(|_| json!(output));
+        let Some(expected) = expected else { continue };
+        let actual = parse(&output);
         assert!(
             includes(&actual, expected),
             "{}: {words:?} gives {actual}, expected {expected}",
