@@ -30,7 +30,10 @@ RUN mkdir src benches && echo '//! Empty.' > src/lib.rs \
 
 # Cargo compares modification times, and a copied file may be older than the empty crate's build.
 COPY . .
+# The build context has no .git. This argument follows the dependencies, so that it does not rebuild them.
+ARG QUARRY_COMMIT
 RUN find build.rs proto src -exec touch {} + \
+    && if [ -z "${QUARRY_COMMIT:-}" ]; then unset QUARRY_COMMIT; fi \
     && deploy/rocksdb --run cargo build --release --locked \
     && install -D -s "${CARGO_TARGET_DIR:-target}/release/quarry" /out/quarry \
     && deploy/notices /out/doc \
@@ -57,6 +60,8 @@ VOLUME /data
 # A number, because Kubernetes cannot check runAsNonRoot against a name.
 USER 10001
 WORKDIR /home/quarry
-HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 CMD ["quarry", "health"]
+# The container runs either a node or a lab.
+HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 \
+    CMD quarry health || quarry network status > /dev/null 2>&1
 ENTRYPOINT ["quarry"]
 CMD ["up"]

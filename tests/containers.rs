@@ -56,6 +56,12 @@ fn attached_lab_partitions_and_heals_five_containers() {
     run_script("tests/containers/lab.sh");
 }
 
+/// Runs the `docker run` command that docs/containers.md gives to users of macOS and Windows.
+#[test]
+fn documented_docker_run_serves_the_whole_lab() {
+    run_script("tests/containers/desktop.sh");
+}
+
 /// Installs the Helm chart on a cluster that the script creates.
 #[test]
 fn helm_chart_runs_a_mining_network() {

@@ -60,8 +60,10 @@ rejects() { check "rejects ${*:2}" fails_with "$1" render "${@:2}"; }
 test_files() {
     check "the chart passes helm lint" quietly helm lint --strict "$chart"
     check "its default chain is the image's" cmp "$root/deploy/lab.toml" "$chart/files/lab.toml"
-    check "its appVersion is Quarry's" \
-        grep -qxF "appVersion: \"$("$quarry" --version | cut -d ' ' -f 2)\"" "$chart/Chart.yaml"
+    local version
+    version=$("$quarry" --version | cut -d ' ' -f 2)
+    check "its version is Quarry's" grep -qxF "version: $version" "$chart/Chart.yaml"
+    check "and so is its appVersion" grep -qxF "appVersion: \"$version\"" "$chart/Chart.yaml"
 }
 
 test_chain_specs() {
@@ -163,6 +165,17 @@ test_dependency() {
         'map(select(.kind == "StatefulSet").metadata.name) | sort == ["chain", "quarry"]'
 }
 
+# The manual's example names a version range and a path, which Helm resolves.
+test_documented_dependency() {
+    mkdir -p documented/{shop,quarry/deploy}
+    cp -R "$chart" documented/quarry/deploy/helm
+    printf '%s\n' 'apiVersion: v2' 'name: shop' 'version: 1.0.0' > documented/shop/Chart.yaml
+    grep -A 1 -x dependencies: "$root/docs/containers.md" >> documented/shop/Chart.yaml
+    check "the manual's dependency accepts this chart" quietly helm dependency update --skip-refresh documented/shop
+    load shop documented/shop
+    holds "and has the documented name" 'the("StatefulSet").metadata.name == "shop-quarry"'
+}
+
 test_existing_secrets() {
     local secrets=(--set "networkKey.enabled=true,networkKey.existingSecret=key,credentials.existingSecret=own")
     load quarry "$chart" "${secrets[@]}"
@@ -202,6 +215,7 @@ test_invalid_values
 test_common_values
 test_installed_names
 test_dependency
+test_documented_dependency
 test_existing_secrets
 test_variables
 test_host_names
