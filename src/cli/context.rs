@@ -13,7 +13,7 @@ use crate::consensus::ChainSpec;
 use crate::keys::Address;
 use crate::lab::Lab;
 use crate::node::{
-    self, ChainChoiceError, DataDir, Ephemeral, ExtendedSettings, NetworkDir, Settings, shell_word,
+    self, ChainChoiceError, DataDir, Ephemeral, NetworkDir, NodeSettings, shell_word,
 };
 use crate::primitives::PubkeyHash;
 use crate::util::input;
@@ -30,9 +30,7 @@ pub(crate) struct Context {
     /// The data directory that the user selected.
     pub(crate) selected: DataDir,
     /// Settings merged from flags, environment and configuration file, in decreasing priority.
-    pub(crate) settings: Settings,
-    /// The remaining settings, merged in the same way.
-    pub(crate) extended: ExtendedSettings,
+    pub(crate) settings: NodeSettings,
     /// The chain spec of the selected network.
     pub(crate) spec: ChainSpec,
     /// The user's `--config` and `--chain` flags, to be repeated in suggested commands.
@@ -50,7 +48,7 @@ pub(crate) struct Context {
 impl Context {
     /// Loads the configuration file and the chain spec. `own` holds the command's own flags.
     pub(crate) fn new(global: &GlobalArgs, own: UpArgs) -> CliResult<Self> {
-        let (selected, settings, in_file) = datadir_and_settings(global, own.settings)?;
+        let (selected, settings) = datadir_and_settings(global, own.settings)?;
         let spec = selected
             .chain(settings.chain.as_deref())
             .map_err(|error| match &error {
@@ -73,7 +71,6 @@ impl Context {
             datadir,
             selected,
             settings,
-            extended: own.extended.or(in_file),
             spec,
             chosen: selection_flags(global),
             out: Output::new(global.json),
@@ -137,7 +134,10 @@ impl Context {
     /// Warns that new keys will not be kept, if that is so.
     pub(crate) fn note_if_ephemeral(&self) {
         if self.is_ephemeral() {
-            self.out.note("note: this wallet belongs to the ephemeral node, and is deleted when the node stops");
+            self.out.note(
+                "note: this wallet belongs to the ephemeral node, and is deleted when the node \
+                 stops",
+            );
         }
     }
 
@@ -248,29 +248,28 @@ pub(crate) fn selected_chain(global: &GlobalArgs) -> Option<String> {
     global.chain.as_deref().map(absolute_chain)
 }
 
-/// Returns the data directory, the flags merged with the configuration file, and that file's
-/// extended settings.
+/// Returns the data directory, and the flags merged with the configuration file.
 pub(crate) fn datadir_and_settings(
     global: &GlobalArgs,
-    own: Settings,
-) -> CliResult<(DataDir, Settings, ExtendedSettings)> {
+    own: NodeSettings,
+) -> CliResult<(DataDir, NodeSettings)> {
     let datadir = datadir_of(global)?;
-    let flags = Settings {
+    let flags = NodeSettings {
         chain: global.chain.clone(),
         log_level: global.log_level.clone(),
         log_format: global.log_format,
         ..own
     };
-    let (file, extended) = match &global.config {
+    let file = match &global.config {
         Some(path) => {
             // The paths in the file are resolved against its absolute path.
             check_utf8(&path::absolute(path).or_bad("--config")?).or_bad("--config")?;
-            Settings::read_all(path).or_fail()?
+            NodeSettings::read(path).or_fail()?
         }
         None if datadir.settings_file().exists() => {
-            Settings::read_all(&datadir.settings_file()).or_fail()?
+            NodeSettings::read(&datadir.settings_file()).or_fail()?
         }
-        None => Default::default(),
+        None => NodeSettings::default(),
     };
-    Ok((datadir, flags.or(file), extended))
+    Ok((datadir, flags.or(file)))
 }

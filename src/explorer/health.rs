@@ -34,9 +34,9 @@ pub(super) fn why_not_ready(site: &Site) -> Option<String> {
         return Some(format!("the chain has failed: {failure}"));
     }
     let status = site.network()?;
-    let diagnosis = site.options.network.as_ref().map(NetworkHandle::diagnosis);
+    let diagnosis = site.config.network.as_ref().map(NetworkHandle::diagnosis);
     let diagnosis = diagnosis.unwrap_or_default();
-    if let Some(reason) = peer_problem(&diagnosis, site.expects_peers && status.peers == 0) {
+    if let Some(reason) = peer_problem(&diagnosis, site.config.expects_peers && status.peers == 0) {
         return Some(reason);
     }
     match status.sync {

@@ -93,7 +93,7 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
         );
         network_metrics(&mut page, &network);
     }
-    if let Some(network) = &site.options.network {
+    if let Some(network) = &site.config.network {
         page.counter(
             "quarry_network_poll_discoveries_total",
             "Times since startup that only the periodic status poll revealed a peer's better chain.",

@@ -1,7 +1,7 @@
 //! The block explorer: web pages, the Esplora API, metrics, health checks and an event stream,
 //! served on a dedicated port.
 //!
-//! [`serve`] runs on a listener bound by the caller until its cancellation token is triggered. Only
+//! `application` returns the routes, which a node serves. Users of the library call [`serve`]. Only
 //! the API's broadcast and faucet endpoints modify the node.
 //!
 //! | Module | Purpose |
@@ -17,7 +17,9 @@
 //! | `metrics`, `counters` | `/metrics` and the event counters behind it |
 //! | `events` | `/events`, the node's event stream |
 //! | `format` | formatting of times, numbers and untrusted bytes |
+//! | `compat` | [`serve`] and its configuration |
 
+mod compat;
 mod counters;
 mod error;
 mod esplora;
@@ -36,8 +38,8 @@ mod spent;
 #[cfg(test)]
 mod tests;
 
+pub use compat::{ExplorerConfig, serve};
 pub(crate) use esplora::{BroadcastPolicy, CorsOrigin};
-#[cfg(test)]
-use server::serve_with;
-pub use server::{ExplorerConfig, ExplorerContext, serve};
-pub(crate) use server::{ExplorerOptions, application, limits};
+pub(crate) use events::{StreamEvent, StreamRecord};
+pub use server::ExplorerContext;
+pub(crate) use server::{Config, application, limits};

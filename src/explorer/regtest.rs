@@ -27,7 +27,7 @@ pub(super) fn label(site: &Site, owner: PubkeyHash) -> Option<String> {
     if owner == faucet_payout() && is_regtest(site) {
         return Some("faucet".to_owned());
     }
-    let mut accounts = site.options.test_accounts.iter();
+    let mut accounts = site.config.test_accounts.iter();
     let index = accounts.position(|account| *account == owner)?;
     Some(format!("test account {index}"))
 }

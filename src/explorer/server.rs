@@ -13,13 +13,11 @@ use axum::http::{HeaderName, HeaderValue, Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::chain::{ChainHandle, ChainReader, SettableClock};
-use crate::http::{self, HostPolicy, Limits, PermitPool};
+use crate::http::{HostPolicy, Limits, PermitPool};
 use crate::mempool::MempoolHandle;
 use crate::miner::{MinerHandle, StratumHandle};
 use crate::network::{NetworkHandle, NetworkStatus};
@@ -57,20 +55,12 @@ const HEADERS: [(HeaderName, &str); 4] = [
 
 /// Configuration of the explorer.
 #[derive(Debug, Clone, Default)]
-pub struct ExplorerConfig {
-    /// Maximum concurrent connections, for staying within the file descriptor limit. The server's
-    /// built-in limit also applies.
-    pub connections: Option<usize>,
+pub(crate) struct Config {
     /// Host names accepted in the `Host` header, in addition to `localhost` and IP addresses.
-    pub allowed_hosts: Vec<String>,
+    pub(crate) allowed_hosts: Vec<String>,
     /// Whether `/ready` fails while no peers are connected. Set if peers or bootnodes are
     /// configured.
-    pub expects_peers: bool,
-}
-
-/// The settings that only a whole node gives its explorer.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct ExplorerOptions {
+    pub(crate) expects_peers: bool,
     /// The directory of the index. `None` keeps the index in memory.
     pub(crate) index_dir: Option<PathBuf>,
     /// The name that the pages show for this node.
@@ -107,12 +97,11 @@ pub struct ExplorerContext {
 /// State shared by all request handlers.
 pub(crate) struct Site {
     pub(super) context: ExplorerContext,
-    pub(super) options: ExplorerOptions,
+    pub(super) config: Config,
     pub(super) index: Arc<Index>,
     pub(super) mempool_log: MempoolLog,
     pub(super) counters: Arc<Counters>,
     pub(super) subscribers: Arc<Semaphore>,
-    pub(super) expects_peers: bool,
     pub(super) cancel: CancellationToken,
     /// Random ID of this run of the node, used in event IDs.
     pub(super) run: u64,
@@ -128,7 +117,7 @@ impl Site {
 
     /// Returns the name of this node: the configured one, or else the end of its peer ID.
     pub(super) fn node_name(&self) -> String {
-        match (&self.options.node_name, &self.options.peer_id) {
+        match (&self.config.node_name, &self.config.peer_id) {
             (Some(name), _) => name.clone(),
             (None, Some(peer_id)) => format!("node …{}", tail(peer_id)),
             (None, None) => "node".to_owned(),
@@ -162,37 +151,6 @@ impl Site {
     }
 }
 
-/// Serves the explorer on `listener` until `cancel` is triggered. The caller must join the returned
-/// task.
-pub fn serve(
-    listener: TcpListener,
-    context: ExplorerContext,
-    config: ExplorerConfig,
-    cancel: CancellationToken,
-) -> JoinHandle<()> {
-    let options = ExplorerOptions::default();
-    serve_with(listener, context, config, options, cancel)
-}
-
-/// Like [`serve`], with the settings of a whole node.
-pub(crate) fn serve_with(
-    listener: TcpListener,
-    context: ExplorerContext,
-    config: ExplorerConfig,
-    options: ExplorerOptions,
-    cancel: CancellationToken,
-) -> JoinHandle<()> {
-    let limits = limits(config.connections);
-    let (app, background) = application(context, config, options, cancel.clone());
-    let serving = http::serve_browsers("explorer", listener, app, limits, cancel);
-    tokio::spawn(async move {
-        background.await;
-        if let Err(error) = serving.await {
-            tracing::error!(%error, "explorer server failed");
-        }
-    })
-}
-
 /// Returns the server's limits, lowered to `connections` if given.
 pub(crate) fn limits(connections: Option<usize>) -> Limits {
     Limits {
@@ -203,13 +161,12 @@ pub(crate) fn limits(connections: Option<usize>) -> Limits {
 /// Returns the explorer's routes, and its background work, which ends when `cancel` fires.
 pub(crate) fn application(
     context: ExplorerContext,
-    config: ExplorerConfig,
-    options: ExplorerOptions,
+    config: Config,
     cancel: CancellationToken,
 ) -> (Router, impl Future<Output = ()> + Send) {
     let events = context.chain.events().clone();
     let reader = context.chain.reader().clone();
-    let index = Index::new(reader, options.index_dir.clone(), cancel.clone());
+    let index = Index::new(reader, config.index_dir.clone(), cancel.clone());
     let counters = Arc::<Counters>::default();
     let counting = counters::count(
         context.chain.subscribe(),
@@ -219,16 +176,15 @@ pub(crate) fn application(
     let site = Arc::new(Site {
         index: Arc::new(index),
         mempool_log: MempoolLog::new(&events, context.mempool.clone()),
-        options,
         context,
         counters,
         subscribers: Arc::new(Semaphore::new(MAX_SUBSCRIBERS)),
-        expects_peers: config.expects_peers,
         cancel: cancel.clone(),
         // The time is an adequate fallback, assuming that two runs do not start within the same
         // second.
         run: getrandom::u64().unwrap_or_else(|_| unix_now()),
-        hosts: HostPolicy::new(config.allowed_hosts),
+        hosts: HostPolicy::new(config.allowed_hosts.clone()),
+        config,
         permits: PermitPool::new(MAX_RUNNING, QUEUE_TIMEOUT),
     });
     let app = router(Arc::clone(&site));
@@ -251,7 +207,7 @@ fn router(site: Arc<Site>) -> Router {
 }
 
 async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {
-    let grant = esplora::cross_origin(&site.options.cors_origins, &request);
+    let grant = esplora::cross_origin(&site.config.cors_origins, &request);
     if let Some(grant) = &grant {
         // The host policy rejects every other origin.
         request.headers_mut().remove(ORIGIN);

@@ -1,51 +1,54 @@
 //! Configuration of the network layer.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::controls::Controls;
 use crate::primitives::Work;
 
-/// Settings of [`spawn`](super::spawn).
+/// Settings of [`start`](super::start).
 #[derive(Debug, Clone)]
-pub struct NetworkConfig {
+pub(crate) struct Config {
     /// TCP addresses to listen on. Port 0 picks a free port. mDNS finds no peers if the node
     /// listens only on 127.0.0.1.
-    pub listen: Vec<SocketAddr>,
+    pub(crate) listen: Vec<SocketAddr>,
     /// Also listen for QUIC on the same UDP ports, and prefer QUIC when dialing. Cannot be combined
     /// with a private network.
-    pub quic: bool,
+    pub(crate) quic: bool,
     /// Discover peers on the LAN with mDNS.
-    pub mdns: bool,
+    pub(crate) mdns: bool,
     /// Discover peers with Kademlia random walks. Useful from about 50 nodes.
-    pub kademlia: bool,
+    pub(crate) kademlia: bool,
     /// Our public addresses, advertised ahead of those that peers observe. Each is `IP:port` or a
     /// multiaddr without a DNS name.
-    pub external: Vec<String>,
+    pub(crate) external: Vec<String>,
     /// Manual peers (`--peer`): always connected, and exempt from limits and bans. Each is
     /// `host:port`, `/ip4/…/tcp/…[/p2p/…]`, `/ip4/…/udp/…/quic-v1[/p2p/…]` or
     /// `/dns4/…/tcp/…[/p2p/…]`.
-    pub peers: Vec<String>,
+    pub(crate) peers: Vec<String>,
     /// Bootnodes (`--bootnode`), in the same formats as `peers`.
-    pub bootnodes: Vec<String>,
+    pub(crate) bootnodes: Vec<String>,
     /// Pre-shared key file of a private network. Only nodes with the same key can connect.
-    pub network_key_file: Option<PathBuf>,
+    pub(crate) network_key_file: Option<PathBuf>,
     /// File with the libp2p identity key. Created with mode 0600 if missing.
-    pub identity_file: PathBuf,
+    pub(crate) identity_file: PathBuf,
     /// File with known addresses and bans. Created if missing.
-    pub peers_file: PathBuf,
+    pub(crate) peers_file: PathBuf,
     /// Announce large blocks as compact blocks. If false, only the header is announced and peers
     /// download the block, which is useful for comparing the two methods.
-    pub compact_blocks: bool,
+    pub(crate) compact_blocks: bool,
     /// Request addresses from peers and dial them. Disable this to keep a fixed topology.
-    pub ask_addresses: bool,
+    pub(crate) ask_addresses: bool,
     /// Timeouts for detecting broken connections.
-    pub link_times: LinkTimes,
+    pub(crate) link_times: LinkTimes,
     /// Minimum chain work (`nMinimumChainWork`). Chains with less are neither stored nor relayed,
     /// which protects a node that has no chain yet.
-    pub minimum_work: Work,
+    pub(crate) minimum_work: Work,
     /// User agent sent to peers, such as `quarry/0.1.0`; at most 64 bytes.
-    pub agent: String,
+    pub(crate) agent: String,
+    /// The allowed peers and link shapes, which are in effect before the first connection.
+    pub(crate) controls: Controls,
 }
 
 /// Timeouts for detecting connections that are open but broken. The defaults suit every network;
@@ -68,9 +71,9 @@ impl Default for LinkTimes {
     }
 }
 
-impl NetworkConfig {
+impl Config {
     /// Default settings with mDNS and no peers, listening on `listen` and storing files in `dir`.
-    pub fn new(dir: &std::path::Path, listen: Vec<SocketAddr>) -> Self {
+    pub(crate) fn new(dir: &Path, listen: Vec<SocketAddr>) -> Self {
         Self {
             listen,
             quic: false,
@@ -87,6 +90,7 @@ impl NetworkConfig {
             link_times: LinkTimes::default(),
             minimum_work: Work::ZERO,
             agent: concat!("quarry/", env!("CARGO_PKG_VERSION")).into(),
+            controls: Controls::default(),
         }
     }
 }

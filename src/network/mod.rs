@@ -1,6 +1,6 @@
 //! The peer-to-peer network. This is the only module that uses libp2p.
 //!
-//! [`spawn`] builds the swarm and starts one tokio task that owns it. The task ends when its token
+//! `start` builds the swarm and starts one tokio task that owns it. The task ends when its token
 //! is cancelled or on a fatal error, and the caller joins it. Calls to the chain and the mempool
 //! run in a bounded number of background tasks, whose results return as events.
 //!
@@ -17,6 +17,7 @@
 //! | `service` | the event loop and the components that it drives |
 //! | `controls` | allowed peers and link rules, as flags and RPC give them |
 //! | `behaviour`, `limits` | the combined libp2p behaviour; limits and quotas |
+//! | `compat` | [`spawn`] and [`NetworkConfig`], the adapters for users of the library |
 //!
 //! Internally, a point in time is the `Duration` since the task started. Times that are stored or
 //! sent to peers are Unix seconds.
@@ -44,7 +45,8 @@ mod transport;
 
 #[allow(deprecated)]
 pub use compat::*;
-pub use config::{LinkTimes, NetworkConfig};
+pub(crate) use config::Config;
+pub use config::LinkTimes;
 pub(crate) use controls::{AllowedPeer, ControlError, Controls, LinkRule, Shape};
 pub use error::{AddressError, NetworkError};
 pub use handle::NetworkHandle;
@@ -53,6 +55,6 @@ pub(crate) use info::{Counters, Diagnosis, PeerDetails};
 
 pub use discovery::check_peers_file;
 pub use peers::{BanAction, BanTarget, Misbehavior, Scores, check_identity};
-pub(crate) use service::{canonical_peer_address, spawn_with_controls};
-pub use service::{check_external_address, check_free, check_peer_address, spawn};
+pub(crate) use service::{canonical_peer_address, start};
+pub use service::{check_external_address, check_free, check_peer_address};
 pub use transport::{ByteCounts, NetworkKeyError, check_network_key, create_network_key};

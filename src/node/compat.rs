@@ -1,10 +1,50 @@
-//! Deprecated aliases for items that were renamed or are no longer re-exported here.
+//! Released items that the crate itself does not use: adapters to the current entry points, and
+//! deprecated aliases for items that were renamed or are no longer re-exported here.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use super::{DataDir, Diagnosis, ListenAt, MineError, NetworkDir, OfflineChain};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    DataDir, ListenAt, MineError, NetworkDir, NodeError, OfflineChain, RunningNode, StartError,
+};
 use crate::primitives::{BlockHash, PubkeyHash, Transaction};
+
+pub use super::config::compat::{NodeConfig, Settings};
+pub use super::doctor::compat::{Diagnosis, Finding, diagnose};
+
+/// The entry point for starting a node; see [`Node::start`].
+#[derive(Debug)]
+pub struct Node;
+
+impl Node {
+    /// Starts a node. Cancelling `stop` shuts it down, even during startup. Must be called inside a
+    /// tokio runtime. It may take seconds, because the database recovers after a crash.
+    ///
+    /// # Errors
+    /// [`StartError`]. All components already started have been stopped.
+    pub async fn start(
+        config: NodeConfig,
+        stop: CancellationToken,
+    ) -> Result<RunningNode, StartError> {
+        super::start(&config.into(), None, stop).await
+    }
+}
+
+impl RunningNode {
+    /// Runs until the stop token is cancelled or a task fails, then shuts down gracefully. Shutdown
+    /// takes less than ten seconds.
+    ///
+    /// The `restoresnapshot` RPC also ends the run. The next start then has the restored state.
+    ///
+    /// # Errors
+    /// The first [`NodeError`] that occurred.
+    pub async fn run(self) -> Result<(), NodeError> {
+        let ended = self.supervise().await;
+        ended.map(drop).map_err(|failure| failure.error)
+    }
+}
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `DataDir`")]
@@ -121,5 +161,49 @@ impl OfflineChain {
         payout: PubkeyHash,
     ) -> Result<BlockHash, MineError> {
         self.mine_transaction(tx, payout)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::consensus::ChainSpec;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn released_entry_points_start_and_stop_a_node() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let (dir, spec) = (DataDir::new(tmp.path()), ChainSpec::regtest());
+        let node_file = dir.network(&spec).node_file();
+        let loopback: ListenAt = "127.0.0.1:0".parse().expect("valid address");
+        let config = NodeConfig {
+            folder: dir,
+            spec,
+            listen: vec![loopback],
+            rpc_listen: loopback,
+            explorer_listen: loopback,
+            port_offset: 0,
+            allowed_hosts: Vec::new(),
+            rpc_users: Vec::new(),
+            quic: false,
+            mdns: false,
+            kademlia: false,
+            external_addresses: Vec::new(),
+            peers: Vec::new(),
+            bootnodes: Vec::new(),
+            network_key_file: None,
+            minimum_work: Default::default(),
+            mine_to: None,
+            threads: Default::default(),
+            miner_kernel: None,
+            cpu_share: Default::default(),
+            miner_nice: Default::default(),
+            stratum: None,
+        };
+        let node = tokio::spawn(Node::start(config, CancellationToken::new())).await;
+        let node = node.expect("no panic").expect("startup succeeds");
+        assert!(node.endpoints().p2p.ip().is_loopback() && node_file.exists());
+        node.stop_token().cancel();
+        node.run().await.expect("graceful shutdown");
+        assert!(!node_file.exists());
     }
 }

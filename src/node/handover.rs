@@ -3,7 +3,7 @@
 //! Its sockets and HTTP connections stay open, and requests wait for the restored state.
 //! `node.json` and the cookie stay valid.
 
-use super::config::extended::ExtendedSettings;
+use super::config::Config;
 use super::running::Published;
 use super::servers::Servers;
 use crate::chain::SettableClock;
@@ -27,12 +27,12 @@ pub(super) struct Adjustable {
 
 impl Adjustable {
     /// Returns the values for a node's first start.
-    pub(super) fn initial(extended: &ExtendedSettings) -> Self {
+    pub(super) fn initial(config: &Config) -> Self {
         Self {
             time: SettableClock::default(),
-            controls: extended.controls(),
-            hash_rate: extended.hash_rate,
-            auto_mining: extended.auto_mining(),
+            controls: config.controls.clone(),
+            hash_rate: config.hash_rate,
+            auto_mining: config.auto_mining,
             fee_estimate: None,
             wallets: Vec::new(),
             unloaded_wallets: Vec::new(),

@@ -17,6 +17,7 @@
 //! | `fd_limit` | file descriptor limit and its division among servers |
 //! | `database_error` | recognises database failures in an error chain |
 //! | `block_file` | Bitcoin Core's block file format |
+//! | `compat` | the released entry points and names, as adapters |
 
 mod block_file;
 mod clock_watch;
@@ -44,11 +45,12 @@ pub use block_file::{BlockFileError, BlockFileReader, write_record};
 pub(crate) use block_file::{XorKey, xor_key_beside};
 #[allow(deprecated)]
 pub use compat::*;
-pub(crate) use config::extended::ExtendedSettings;
+pub(crate) use config::Config;
 pub use config::ports::{Bound, ListenAt, ListenAtError, PortError, Service};
-pub use config::settings::{Settings, SettingsError};
+pub(crate) use config::settings::NodeSettings;
+pub use config::settings::SettingsError;
 pub use config::small_file::read_small_file;
-pub use config::{Endpoints, NodeConfig, StratumSettings};
+pub use config::{Endpoints, StratumSettings};
 pub(crate) use database_error::is_database_failure;
 pub(crate) use datadir::chain_choice;
 pub(crate) use datadir::ephemeral::Ephemeral;
@@ -56,13 +58,14 @@ pub use datadir::offline::{MineError, OfflineChain, PendingBlock, RevalidateErro
 pub use datadir::open::OpenError;
 pub use datadir::reindex::{RebuildError, Rebuilt, reindex};
 pub use datadir::{ChainChoiceError, DataDir, NetworkDir};
-pub(crate) use doctor::DATADIR_FACT;
-pub use doctor::{Diagnosis, Finding, Level, diagnose, shell_word};
+pub(crate) use doctor::{DATADIR_FACT, DoctorReport, examine};
+pub use doctor::{Level, shell_word};
 pub use event_logger::Notice;
 pub use fd_limit::TooFewFiles;
 pub(crate) use fd_limit::raise_fd_limit;
 pub(crate) use handover::Handover;
 pub use running::{NodeError, NodeStatus, NodeView, RunningNode};
 pub use signals::stop_on_signals;
-pub use start::{Node, StartError};
+pub use start::StartError;
+pub(crate) use start::start;
 pub use telemetry::{LogFormat, TelemetryError, init as init_telemetry};

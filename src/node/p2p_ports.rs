@@ -11,7 +11,7 @@ use std::os::fd::OwnedFd;
 
 use tokio::net::TcpSocket;
 
-use super::config::NodeConfig;
+use super::config::Config;
 use super::config::ports::{self, ListenAt, Service};
 use super::start::StartError;
 use crate::network::{self, NetworkError};
@@ -26,7 +26,7 @@ pub(super) struct P2pPorts {
 }
 
 impl P2pPorts {
-    pub(super) fn reserve(config: &NodeConfig) -> Result<Self, StartError> {
+    pub(super) fn reserve(config: &Config) -> Result<Self, StartError> {
         let first = config.listen.first().copied().unwrap_or_default();
         let others = config.listen.get(1..).unwrap_or_default();
         // Check the other addresses before binding any, because 0.0.0.0 and [::] conflict.

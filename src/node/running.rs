@@ -57,7 +57,7 @@ pub enum NodeError {
 #[derive(Debug, thiserror::Error)]
 #[error("{error}")]
 pub(crate) struct Failure {
-    error: NodeError,
+    pub(super) error: NodeError,
     /// `None` if the task exited without an error or did not exit in time.
     #[source]
     cause: Option<TaskError>,
@@ -217,20 +217,8 @@ impl RunningNode {
     /// the tasks that submit work, then the mempool, and finally the chain. Shutdown takes less
     /// than ten seconds.
     ///
-    /// The `restoresnapshot` RPC also ends the run. The next start then has the restored state.
-    ///
-    /// # Errors
-    /// The first [`NodeError`] that occurred.
-    pub async fn run(self) -> Result<(), NodeError> {
-        self.run_with_cause()
-            .await
-            .map(drop)
-            .map_err(|failure| failure.error)
-    }
-
-    /// Like [`Self::run`], but the error exposes the failed task's error as its source. If the
-    /// node stopped to restore a snapshot, returns the state with which to start it again.
-    pub(crate) async fn run_with_cause(mut self) -> Result<Option<Handover>, Failure> {
+    /// If the node stopped to restore a snapshot, returns the state with which to start it again.
+    pub(crate) async fn supervise(mut self) -> Result<Option<Handover>, Failure> {
         let cancel = self.cancel.clone();
         let (restart, servers) = (&self.parts.restart, &self.parts.servers);
         let ready_to_restart = async {
@@ -357,44 +345,34 @@ mod tests {
 
     use tokio::runtime::Builder;
 
-    use super::super::config::{NodeConfig, StratumSettings};
+    use super::super::config::settings::NodeSettings;
+    use super::super::config::{Config, StratumSettings};
     use super::super::datadir::DataDir;
     use super::super::datadir::offline::OfflineChain;
     use super::super::mining::{ExpectedPeers, StopOnDrop, gate};
-    use super::super::start::Node;
+    use super::super::start::start;
     use super::*;
     use crate::consensus::ChainSpec;
-    use crate::miner::{CpuShare, Niceness, ThreadCount};
 
-    fn config(dir: &DataDir) -> NodeConfig {
-        let loopback = || "127.0.0.1:0".parse().expect("valid address");
-        NodeConfig {
-            folder: dir.clone(),
-            spec: ChainSpec::regtest(),
-            listen: vec![loopback()],
-            rpc_listen: loopback(),
-            explorer_listen: loopback(),
-            port_offset: 0,
-            allowed_hosts: Vec::new(),
-            rpc_users: Vec::new(),
-            quic: false,
-            mdns: false,
-            kademlia: false,
-            external_addresses: Vec::new(),
-            peers: Vec::new(),
-            bootnodes: Vec::new(),
-            network_key_file: None,
-            minimum_work: crate::primitives::Work::ZERO,
-            mine_to: None,
-            threads: ThreadCount::default(),
-            miner_kernel: None,
+    async fn start_on_loopback(dir: &DataDir) -> RunningNode {
+        let loopback = "127.0.0.1:0".parse().expect("valid address");
+        let config = Config {
+            listen: vec![loopback],
+            rpc_listen: loopback,
+            explorer_listen: loopback,
             stratum: Some(StratumSettings {
-                listen: loopback(),
+                listen: loopback,
                 payout: None,
             }),
-            cpu_share: CpuShare::FULL,
-            miner_nice: Niceness::default(),
-        }
+            ..Config::new(dir.clone(), ChainSpec::regtest(), NodeSettings::default())
+        };
+        let node = start(&config, None, CancellationToken::new()).await;
+        node.expect("startup succeeds")
+    }
+
+    async fn run_until_failure(node: RunningNode) -> NodeError {
+        let failure = node.supervise().await.err();
+        failure.expect("the node fails").error
     }
 
     /// Injects a panic into the named task, on the thread that does its work.
@@ -429,9 +407,7 @@ mod tests {
     fn dropping_an_unpolled_gate_stops_the_miner() {
         run_bounded(async {
             let tmp = tempfile::tempdir().expect("create a directory");
-            let config = config(&DataDir::new(tmp.path()));
-            let node = Node::start(config, CancellationToken::new()).await;
-            let node = node.expect("startup succeeds");
+            let node = start_on_loopback(&DataDir::new(tmp.path())).await;
             let miner = StopOnDrop(node.parts.miner.clone());
             let network = node.parts.network.clone();
             let expected = ExpectedPeers {
@@ -440,7 +416,7 @@ mod tests {
                 has_chain: false,
             };
             drop(gate(miner, None, network, expected, node.stop_token()));
-            let error = node.run().await.expect_err("the miner was stopped");
+            let error = run_until_failure(node).await;
             let NodeError::Task { task, reason } = &error else {
                 panic!("{error}");
             };
@@ -460,17 +436,16 @@ mod tests {
     async fn break_each_task() {
         let tmp = tempfile::tempdir().expect("create a directory");
         let dir = DataDir::new(tmp.path());
-        let start = || Node::start(config(&dir), CancellationToken::new());
-        let first = start().await.expect("startup succeeds");
+        let first = start_on_loopback(&dir).await;
         let names = first.tasks.running();
         assert!(names.len() > 5, "{names:?}");
         first.stop_token().cancel();
-        first.run().await.expect("graceful shutdown");
+        first.supervise().await.expect("graceful shutdown");
         for name in names {
-            let node = start().await.expect("startup succeeds");
+            let node = start_on_loopback(&dir).await;
             break_task(&node, name).await;
             let begun = Instant::now();
-            let error = node.run().await.expect_err("a panic is a failure");
+            let error = run_until_failure(node).await;
             assert!(begun.elapsed() < SHUTDOWN_TIMEOUT, "{name} took too long");
             let NodeError::Task { task, reason } = &error else {
                 panic!("{error}");

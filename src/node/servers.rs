@@ -7,7 +7,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::config::ports::{self, Bound, Service};
-use super::config::{Endpoints, NodeConfig};
+use super::config::{Config, Endpoints};
 use super::p2p_ports::P2pPorts;
 use super::start::{StartError, system};
 use crate::explorer;
@@ -26,7 +26,7 @@ pub(super) struct Servers {
 
 impl Servers {
     /// Binds all ports. HTTP requests wait until their application is installed.
-    pub(super) fn bind(config: &NodeConfig, connections: usize) -> Result<Self, StartError> {
+    pub(super) fn bind(config: &Config, connections: usize) -> Result<Self, StartError> {
         // A default port must not take a port that is explicitly configured for a service bound
         // later.
         let is_configured = |address| config.is_configured(address);

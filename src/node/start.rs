@@ -11,17 +11,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::net::TcpListener;
+use axum::Router;
 use tokio::sync::broadcast;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::clock_watch;
-use super::config::extended::ExtendedSettings;
 use super::config::ports::PortError;
-use super::config::{Endpoints, NodeConfig};
+use super::config::{Config, Endpoints};
 use super::datadir::open::{self, OpenError};
-use super::event_logger::{self, NOTICE_CAPACITY};
+use super::event_logger::{self, NOTICE_CAPACITY, Notice};
 use super::fd_limit::{FdLimit, TooFewFiles};
 use super::funding;
 use super::handover::{Adjustable, Handover, Presence};
@@ -33,11 +32,13 @@ use super::tasks::{TaskError, Tasks};
 use super::telemetry;
 use crate::chain::{ChainHandle, ChainOptions, SettableClock};
 use crate::consensus::ChainSpec;
-use crate::explorer::{self, ExplorerConfig, ExplorerContext, ExplorerOptions};
+use crate::explorer::{self, ExplorerContext};
 use crate::mempool::{self, MempoolHandle, Policy};
 use crate::miner::{self, MinerConfig, MinerHandle, Payouts, StratumConfig, StratumHandle};
-use crate::network::{self, Controls, NetworkConfig, NetworkError, NetworkHandle};
-use crate::rpc::{self, ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext};
+use crate::network::{self, Controls, NetworkError, NetworkHandle};
+use crate::rpc::{
+    self, ActiveCalls, Cookie, LongPolls, NodeFile, Restart, RpcConfig, RpcContext, RpcUser,
+};
 use crate::wallet_service::WalletService;
 
 /// How long opening the database may continue after shutdown is requested. The attempt is then
@@ -79,282 +80,148 @@ pub enum StartError {
     Stopped,
 }
 
-/// The entry point for starting a node; see [`Node::start`].
-#[derive(Debug)]
-pub struct Node;
-
-impl Node {
-    /// Starts a node. Cancelling `stop` shuts it down, even during startup. Must be called inside a
-    /// tokio runtime. It may take seconds, because the database recovers after a crash.
-    ///
-    /// # Errors
-    /// [`StartError`]. All components already started have been stopped.
-    pub async fn start(
-        config: NodeConfig,
-        stop: CancellationToken,
-    ) -> Result<RunningNode, StartError> {
-        Self::start_with(config, &ExtendedSettings::default(), None, stop).await
-    }
-
-    /// Like [`Self::start`], with the settings that [`NodeConfig`] lacks. With a `handover`, the
-    /// node takes the place of one that stopped to restore a snapshot.
-    pub(crate) async fn start_with(
-        config: NodeConfig,
-        extended: &ExtendedSettings,
-        handover: Option<Handover>,
-        stop: CancellationToken,
-    ) -> Result<RunningNode, StartError> {
-        let started = Instant::now();
-        super::memory_limit::warn_if_low();
-        let files = FdLimit::raise(config.stratum.is_some())?;
-        let (presence, adjustable) = match handover {
-            Some(handover) => (Some(handover.presence), handover.adjustable),
-            None => (None, Adjustable::initial(extended)),
+/// Starts a node. Cancelling `stop` shuts it down, even during startup. With a `handover`, the node
+/// takes the place of one that stopped to restore a snapshot.
+///
+/// Must be called inside a tokio runtime. It may take seconds, because the database recovers after
+/// a crash.
+pub(crate) async fn start(
+    config: &Config,
+    handover: Option<Handover>,
+    stop: CancellationToken,
+) -> Result<RunningNode, StartError> {
+    let started = Instant::now();
+    super::memory_limit::warn_if_low();
+    let files = FdLimit::raise(config.stratum.is_some())?;
+    let (presence, adjustable) = match handover {
+        Some(handover) => (Some(handover.presence), handover.adjustable),
+        None => (None, Adjustable::initial(config)),
+    };
+    let time = adjustable.time.clone();
+    let (chain, writer) = {
+        let (dir, spec) = (config.network_dir(), config.spec.clone());
+        let options = ChainOptions {
+            clock: time.clock(),
+            ..ChainOptions::default()
         };
-        let time = adjustable.time.clone();
-        let dir = config.folder.network(&config.spec);
-        let (chain, writer) = {
-            let (dir, spec) = (dir.clone(), config.spec.clone());
-            let options = ChainOptions {
-                clock: time.clock(),
-                ..ChainOptions::default()
-            };
-            let ended = stop.clone();
-            let open = move || open::open_when_free(&dir, &spec, &options, &ended);
-            tokio::select! {
-                opened = blocking(open) => opened.map_err(system("the chain"))??,
-                () = after_cancel(&stop, OPEN_CANCEL_TIMEOUT) => return Err(StartError::Stopped),
-            }
-        };
-        let mut starting = Starting {
-            tasks: Tasks::default(),
-            cancel: stop,
-            files,
-            time,
-            chain: chain.clone(),
-            mempool: None,
-        };
-        starting.tasks.spawn_join("chain", move || writer.join());
-        match starting
-            .start_components(&config, extended, adjustable, presence, started)
-            .await
-        {
-            Ok(parts) => Ok(RunningNode::new(parts, starting.tasks, starting.cancel)),
-            Err(error) => {
-                starting.abandon().await;
-                Err(error)
-            }
+        let ended = stop.clone();
+        let open = move || open::open_when_free(&dir, &spec, &options, &ended);
+        tokio::select! {
+            opened = blocking(open) => opened.map_err(system("the chain"))??,
+            () = after_cancel(&stop, OPEN_CANCEL_TIMEOUT) => return Err(StartError::Stopped),
+        }
+    };
+    let mut starting = Starting {
+        config,
+        started,
+        tasks: Tasks::default(),
+        cancel: stop,
+        files,
+        time,
+        chain,
+        mempool: None,
+    };
+    starting.tasks.spawn_join("chain", move || writer.join());
+    match starting.start_components(adjustable, presence).await {
+        Ok(parts) => Ok(RunningNode::new(parts, starting.tasks, starting.cancel)),
+        Err(error) => {
+            starting.abandon().await;
+            Err(error)
         }
     }
 }
 
-/// The components started so far.
-struct Starting {
+/// A node whose chain is open, and whose other components are being started.
+struct Starting<'a> {
+    config: &'a Config,
+    started: Instant,
     tasks: Tasks,
     cancel: CancellationToken,
     files: FdLimit,
     time: SettableClock,
     chain: ChainHandle,
+    /// Set once the mempool runs, so that a failed start can stop it.
     mempool: Option<MempoolHandle>,
 }
 
-impl Starting {
+/// The components that the RPC server and the explorer give access to, besides the chain.
+struct Components {
+    mempool: MempoolHandle,
+    network: NetworkHandle,
+    miner: MinerHandle,
+    stratum: Option<StratumHandle>,
+    wallets: WalletService,
+}
+
+impl Starting<'_> {
+    /// Starts everything but the chain. A `presence` is given on the restart after a restore.
     async fn start_components(
         &mut self,
-        config: &NodeConfig,
-        extended: &ExtendedSettings,
         adjustable: Adjustable,
         presence: Option<Presence>,
-        started: Instant,
     ) -> Result<Parts, StartError> {
-        let dir = config.folder.network(&config.spec);
         self.check_cancelled()?;
         let is_restart = presence.is_some();
         let (servers, published) = match presence {
             Some(old) => (old.servers, Some(old.published)),
-            None => (Servers::bind(config, self.files.connections())?, None),
+            None => (Servers::bind(self.config, self.files.connections())?, None),
         };
-        let endpoints = &servers.endpoints;
-        let mut users = config.rpc_users.clone();
-        users.extend(extended.rpc_user().map_err(system("the RPC"))?);
-
-        if !is_restart && let Some(time) = mock_time::resume(&self.time, self.chain.reader()) {
-            tracing::warn!(
-                time,
-                "the chain is dated in the future, so the node starts with the time of its tip as the mock time; setmocktime changes it"
-            );
+        let users = self.rpc_users()?;
+        if !is_restart {
+            self.resume_mock_time();
+            // Before any request is handled, so that no client sees the accounts without coins.
+            self.fund_test_accounts().await?;
         }
 
-        // Before any request is handled, so that no client sees the accounts without their coins.
-        if !is_restart && let count @ 1.. = extended.test_accounts() {
-            let (chain, clock) = (self.chain.clone(), self.time.clock());
-            let funded = blocking(move || funding::fund(&chain, &clock, count)).await;
-            funded.flatten().map_err(system("with funded accounts"))?;
+        let mempool = self.start_mempool(adjustable.fee_estimate)?;
+        if is_restart {
+            // The first call after a restore must see the whole restored mempool.
+            self.wait_until_loaded(&mempool).await?;
         }
-
-        let (mempool, mempool_task) = mempool::spawn_with_file(
-            self.chain.clone(),
-            Policy::default(),
-            self.time.clock(),
-            dir.mempool_file(),
-        )
-        .map_err(system("the mempool"))?;
-        mempool.set_fixed_fee_estimate(adjustable.fee_estimate);
-        self.mempool = Some(mempool.clone());
-        self.tasks
-            .spawn_join("mempool", move || mempool_task.join());
-
-        // The first call after a restore must see the whole restored mempool.
-        while is_restart && mempool.info().await.is_some_and(|info| !info.is_loaded) {
-            self.check_cancelled()?;
-            sleep(LOAD_POLL_INTERVAL).await;
-        }
-
-        let (notices, _) = broadcast::channel(NOTICE_CAPACITY);
-        let reporter =
-            event_logger::report(self.chain.subscribe(), notices.clone(), self.cancel.clone());
-        self.tasks.spawn("notices", reporter);
-        let clock = clock_watch::watch(
-            self.chain.reader().clone(),
-            self.time.clone(),
-            self.cancel.clone(),
-        );
-        self.tasks.spawn("clock watch", clock);
+        let notices = self.start_event_logger();
+        self.start_clock_watch();
 
         self.check_cancelled()?;
         let listen = servers.p2p.addresses.clone();
-        let network = self.network(config, listen, &adjustable.controls, &mempool)?;
+        let network = self.start_network(listen, &adjustable.controls, &mempool)?;
 
         self.check_cancelled()?;
-        let miner = self.miner(config, &mempool)?;
-        miner.set_hash_rate(adjustable.hash_rate);
-        miner.set_auto_mining(adjustable.auto_mining);
+        let miner = self.start_miner(&adjustable, &mempool)?;
         let stop_miner = mining::StopOnDrop(miner.clone());
-        let stratum = match servers
-            .stratum_listener()
-            .map_err(system("the Stratum server"))?
-        {
-            None => None,
-            Some(listener) => Some(self.stratum(config, listener, &mempool)?),
-        };
-        let gate = mining::gate(
-            stop_miner,
-            stratum.clone(),
-            network.clone(),
-            ExpectedPeers {
-                configured: expects_peers(config),
-                mdns: config.mdns,
-                has_chain: self.chain.reader().tip().height > 0,
-            },
-            self.cancel.clone(),
-        );
-        self.tasks.spawn("mining gate", gate);
+        let stratum = self.start_stratum(&servers, &mempool)?;
+        self.start_mining_gate(stop_miner, stratum.clone(), network.clone());
 
-        let wallet =
-            WalletService::new(config.folder.path()).with_max_tx_fee(extended.max_tx_fee());
-        let loading = wallet.clone();
-        let load = move || load_wallets(&loading, &adjustable);
-        blocking(load).await.map_err(system("the wallets"))?;
-        self.check_cancelled()?;
-        let cookie = match &published {
-            Some(published) => published.cookie(),
-            None => Arc::new(Cookie::create(dir.path())?),
-        };
-        let context = Arc::new(RpcContext {
-            chain: self.chain.clone(),
-            mempool: mempool.clone(),
-            miner: Some(miner.clone()),
-            stratum: stratum.clone(),
-            network: Some(network.clone()),
-            expects_peers: expects_peers(config),
-            wallet: wallet.clone(),
-            long_polls: LongPolls::default(),
-            stop: self.cancel.clone(),
-            clock: self.time.clock(),
-            started,
-            // `setmocktime` is for tests, so it is available only on regtest.
-            mock_time: (config.spec == ChainSpec::regtest()).then(|| self.time.clone()),
-            active: ActiveCalls::default(),
-            database: dir.database(),
-            set_debug_log: telemetry::set_debug,
-        });
-        let follower = rpc::sync_wallets(Arc::clone(&context), self.cancel.clone());
-        self.tasks.spawn("wallets", follower);
-        let restart = servers.restart();
-        let rpc = rpc::router(
-            context,
-            Arc::clone(&cookie),
-            RpcConfig {
-                connections: Some(self.files.connections()),
-                allowed_hosts: config.allowed_hosts.clone(),
-                users,
-            },
-            rpc::NodeInfo {
-                name: extended.node_name.clone(),
-                p2p: Some(endpoints.p2p),
-                explorer: Some(endpoints.explorer),
-                controls: extended.controls(),
-                hash_rate: extended.hash_rate,
-                restart: restart.clone(),
-            },
-            self.cancel.clone(),
-        );
-
-        let (explorer, explorer_work) = explorer::application(
-            ExplorerContext {
-                chain: self.chain.clone(),
-                mempool: mempool.clone(),
-                miner: Some(miner.clone()),
-                stratum: stratum.clone(),
-                network: Some(network.status()),
-                started,
-            },
-            ExplorerConfig {
-                connections: Some(self.files.connections()),
-                allowed_hosts: config.allowed_hosts.clone(),
-                expects_peers: expects_peers(config),
-            },
-            ExplorerOptions {
-                index_dir: Some(dir.path().join("index")),
-                node_name: extended.node_name.clone(),
-                peer_id: Some(network.local_peer_id().to_string()),
-                network: Some(network.clone()),
-                cors_origins: extended.esplora_cors.clone().unwrap_or_default(),
-                broadcast: extended.esplora_broadcast.unwrap_or_default(),
-                test_accounts: funding::test_accounts(&config.spec),
-                time: self.time.clone(),
-            },
-            self.cancel.clone(),
-        );
-        self.tasks.spawn("explorer", async move {
-            explorer_work.await;
-            Ok::<(), Infallible>(())
-        });
-        // The explorer comes first: a restore, which the RPC may begin at once, must remove both.
-        servers.explorer.install(explorer, self.cancel.clone());
-        servers.rpc.install(rpc, self.cancel.clone());
-        self.tasks
-            .spawn("http", servers.supervise(self.cancel.clone()));
-
-        let node_file = NodeFile {
-            pid: std::process::id(),
-            rpc: Endpoints::local(endpoints.rpc),
-            explorer: Some(Endpoints::local(endpoints.explorer)),
-            p2p: vec![format!(
-                "/ip4/127.0.0.1/tcp/{}/p2p/{}",
-                endpoints.p2p.port(),
-                network.local_peer_id()
-            )],
-        };
-        node_file.write(dir.path()).map_err(system("node.json"))?;
-        Ok(Parts {
-            chain: self.chain.clone(),
+        let components = Components {
             mempool,
             network,
             miner,
             stratum,
+            wallets: self.open_wallets(adjustable).await?,
+        };
+
+        self.check_cancelled()?;
+        let dir = self.config.network_dir();
+        let cookie = match &published {
+            Some(published) => published.cookie(),
+            None => Arc::new(Cookie::create(dir.path())?),
+        };
+        let (endpoints, restart) = (&servers.endpoints, servers.restart());
+        let context = self.rpc_context(&components);
+        self.start_wallet_sync(Arc::clone(&context));
+        let rpc = self.rpc_router(context, &cookie, users, endpoints, &restart);
+        let explorer = self.start_explorer(&components);
+        self.serve_http(&servers, rpc, explorer);
+
+        let node_file = node_file(endpoints, &components.network);
+        node_file.write(dir.path()).map_err(system("node.json"))?;
+        Ok(Parts {
+            chain: self.chain.clone(),
+            mempool: components.mempool,
+            network: components.network,
+            miner: components.miner,
+            stratum: components.stratum,
             notices,
-            wallets: wallet,
+            wallets: components.wallets,
             time: self.time.clone(),
             servers,
             restart,
@@ -371,15 +238,80 @@ impl Starting {
         }
     }
 
+    /// Returns the users that the RPC server accepts besides the cookie.
+    fn rpc_users(&self) -> Result<Vec<RpcUser>, StartError> {
+        let mut users = self.config.rpc_users.clone();
+        users.extend(self.config.password_user().map_err(system("the RPC"))?);
+        Ok(users)
+    }
+
+    fn resume_mock_time(&self) {
+        if let Some(time) = mock_time::resume(&self.time, self.chain.reader()) {
+            tracing::warn!(
+                time,
+                "the chain is dated in the future, so the node starts with the time of its tip as \
+                 the mock time; setmocktime changes it"
+            );
+        }
+    }
+
+    async fn fund_test_accounts(&mut self) -> Result<(), StartError> {
+        let count = self.config.test_accounts;
+        if count == 0 {
+            return Ok(());
+        }
+        let (chain, clock) = (self.chain.clone(), self.time.clock());
+        let funded = blocking(move || funding::fund(&chain, &clock, count)).await;
+        funded.flatten().map_err(system("with funded accounts"))
+    }
+
+    /// Starts the mempool, which loads its saved transactions in the background.
+    fn start_mempool(&mut self, fee_estimate: Option<u64>) -> Result<MempoolHandle, StartError> {
+        let (mempool, task) = mempool::spawn_with_file(
+            self.chain.clone(),
+            Policy::default(),
+            self.time.clock(),
+            self.config.network_dir().mempool_file(),
+        )
+        .map_err(system("the mempool"))?;
+        mempool.set_fixed_fee_estimate(fee_estimate);
+        self.mempool = Some(mempool.clone());
+        self.tasks.spawn_join("mempool", move || task.join());
+        Ok(mempool)
+    }
+
+    async fn wait_until_loaded(&mut self, mempool: &MempoolHandle) -> Result<(), StartError> {
+        while mempool.info().await.is_some_and(|info| !info.is_loaded) {
+            self.check_cancelled()?;
+            sleep(LOAD_POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Starts logging node events. Returns the channel on which they are also published.
+    fn start_event_logger(&mut self) -> broadcast::Sender<Notice> {
+        let (notices, _) = broadcast::channel(NOTICE_CAPACITY);
+        let reporter =
+            event_logger::report(self.chain.subscribe(), notices.clone(), self.cancel.clone());
+        self.tasks.spawn("notices", reporter);
+        notices
+    }
+
+    fn start_clock_watch(&mut self) {
+        let reader = self.chain.reader().clone();
+        let watch = clock_watch::watch(reader, self.time.clone(), self.cancel.clone());
+        self.tasks.spawn("clock watch", watch);
+    }
+
     /// Starts the P2P network on the reserved addresses `listen`.
-    fn network(
+    fn start_network(
         &mut self,
-        config: &NodeConfig,
         listen: Vec<SocketAddr>,
         controls: &Controls,
         mempool: &MempoolHandle,
     ) -> Result<NetworkHandle, StartError> {
-        let settings = NetworkConfig {
+        let config = self.config;
+        let settings = network::Config {
             quic: config.quic,
             mdns: config.mdns,
             kademlia: config.kademlia,
@@ -388,15 +320,11 @@ impl Starting {
             bootnodes: config.bootnodes.clone(),
             network_key_file: config.network_key_file.clone(),
             minimum_work: config.minimum_work,
-            ..NetworkConfig::new(config.folder.network(&config.spec).path(), listen)
+            controls: controls.clone(),
+            ..network::Config::new(config.network_dir().path(), listen)
         };
-        let (handle, task) = network::spawn_with_controls(
-            settings,
-            self.chain.clone(),
-            mempool.clone(),
-            self.cancel.clone(),
-            controls.clone(),
-        )?;
+        let (chain, cancel) = (self.chain.clone(), self.cancel.clone());
+        let (handle, task) = network::start(settings, chain, mempool.clone(), cancel)?;
         self.tasks.spawn("network", async move {
             match task.await {
                 Ok(result) => result.map_err(TaskError::from),
@@ -407,17 +335,17 @@ impl Starting {
     }
 
     /// Starts the CPU miner, paused.
-    fn miner(
+    fn start_miner(
         &mut self,
-        config: &NodeConfig,
+        adjustable: &Adjustable,
         mempool: &MempoolHandle,
     ) -> Result<MinerHandle, StartError> {
         let settings = MinerConfig {
-            threads: config.threads,
-            kernel: config.miner_kernel,
-            share: config.cpu_share,
-            niceness: config.miner_nice,
-            payout: config.mine_to,
+            threads: self.config.threads,
+            kernel: self.config.miner_kernel,
+            share: self.config.cpu_share,
+            niceness: self.config.miner_nice,
+            payout: self.config.mine_to,
             // `mining::gate` enables it once the node is synced.
             enabled: false,
         };
@@ -429,20 +357,25 @@ impl Starting {
         )
         .map_err(system("the miner"))?;
         self.tasks.spawn_join("miner", move || task.join());
+        miner.set_hash_rate(adjustable.hash_rate);
+        miner.set_auto_mining(adjustable.auto_mining);
         Ok(miner)
     }
 
-    /// Starts the Stratum server, paused.
-    fn stratum(
+    /// Starts the Stratum server, paused, if it is enabled.
+    fn start_stratum(
         &mut self,
-        config: &NodeConfig,
-        listener: TcpListener,
+        servers: &Servers,
         mempool: &MempoolHandle,
-    ) -> Result<StratumHandle, StartError> {
+    ) -> Result<Option<StratumHandle>, StartError> {
+        let listener = servers.stratum_listener();
+        let Some(listener) = listener.map_err(system("the Stratum server"))? else {
+            return Ok(None);
+        };
         let settings = StratumConfig {
             payouts: Payouts {
-                address_version: config.spec.address_version,
-                node: config.stratum.and_then(|stratum| stratum.payout),
+                address_version: self.config.spec.address_version,
+                node: self.config.stratum.and_then(|stratum| stratum.payout),
             },
             connections: self.files.miners(),
         };
@@ -458,7 +391,123 @@ impl Starting {
         self.tasks.spawn("stratum", task);
         // `mining::gate` enables it together with the CPU miner.
         stratum.set_enabled(false);
-        Ok(stratum)
+        Ok(Some(stratum))
+    }
+
+    /// Starts the task that enables mining whenever the node is synced.
+    fn start_mining_gate(
+        &mut self,
+        miner: mining::StopOnDrop,
+        stratum: Option<StratumHandle>,
+        network: NetworkHandle,
+    ) {
+        let expected = ExpectedPeers {
+            configured: self.config.expects_peers(),
+            mdns: self.config.mdns,
+            has_chain: self.chain.reader().tip().height > 0,
+        };
+        let gate = mining::gate(miner, stratum, network, expected, self.cancel.clone());
+        self.tasks.spawn("mining gate", gate);
+    }
+
+    async fn open_wallets(&mut self, adjustable: Adjustable) -> Result<WalletService, StartError> {
+        let wallets =
+            WalletService::new(self.config.datadir.path()).with_max_tx_fee(self.config.max_tx_fee);
+        let loading = wallets.clone();
+        let load = move || load_wallets(&loading, &adjustable);
+        blocking(load).await.map_err(system("the wallets"))?;
+        Ok(wallets)
+    }
+
+    fn rpc_context(&self, components: &Components) -> Arc<RpcContext> {
+        Arc::new(RpcContext {
+            chain: self.chain.clone(),
+            mempool: components.mempool.clone(),
+            miner: Some(components.miner.clone()),
+            stratum: components.stratum.clone(),
+            network: Some(components.network.clone()),
+            expects_peers: self.config.expects_peers(),
+            wallet: components.wallets.clone(),
+            long_polls: LongPolls::default(),
+            stop: self.cancel.clone(),
+            clock: self.time.clock(),
+            started: self.started,
+            // `setmocktime` is for tests, so it is available only on regtest.
+            mock_time: (self.config.spec == ChainSpec::regtest()).then(|| self.time.clone()),
+            active: ActiveCalls::default(),
+            database: self.config.network_dir().database(),
+            set_debug_log: telemetry::set_debug,
+        })
+    }
+
+    fn start_wallet_sync(&mut self, context: Arc<RpcContext>) {
+        let sync = rpc::sync_wallets(context, self.cancel.clone());
+        self.tasks.spawn("wallets", sync);
+    }
+
+    fn rpc_router(
+        &self,
+        context: Arc<RpcContext>,
+        cookie: &Arc<Cookie>,
+        users: Vec<RpcUser>,
+        endpoints: &Endpoints,
+        restart: &Restart,
+    ) -> Router {
+        let settings = RpcConfig {
+            connections: Some(self.files.connections()),
+            allowed_hosts: self.config.allowed_hosts.clone(),
+            users,
+        };
+        let node = rpc::NodeInfo {
+            name: self.config.node_name.clone(),
+            p2p: Some(endpoints.p2p),
+            explorer: Some(endpoints.explorer),
+            controls: self.config.controls.clone(),
+            hash_rate: self.config.hash_rate,
+            restart: restart.clone(),
+        };
+        let cookie = Arc::clone(cookie);
+        rpc::router(context, cookie, settings, node, self.cancel.clone())
+    }
+
+    /// Starts the explorer's background work, and returns its routes.
+    fn start_explorer(&mut self, components: &Components) -> Router {
+        let (config, network) = (self.config, &components.network);
+        let context = ExplorerContext {
+            chain: self.chain.clone(),
+            mempool: components.mempool.clone(),
+            miner: Some(components.miner.clone()),
+            stratum: components.stratum.clone(),
+            network: Some(network.status()),
+            started: self.started,
+        };
+        let settings = explorer::Config {
+            allowed_hosts: config.allowed_hosts.clone(),
+            expects_peers: config.expects_peers(),
+            index_dir: Some(config.network_dir().path().join("index")),
+            node_name: config.node_name.clone(),
+            peer_id: Some(network.local_peer_id().to_string()),
+            network: Some(network.clone()),
+            cors_origins: config.esplora_cors.clone(),
+            broadcast: config.esplora_broadcast,
+            test_accounts: funding::test_accounts(&config.spec),
+            time: self.time.clone(),
+        };
+        let (router, background) = explorer::application(context, settings, self.cancel.clone());
+        self.tasks.spawn("explorer", async move {
+            background.await;
+            Ok::<(), Infallible>(())
+        });
+        router
+    }
+
+    /// Lets the HTTP servers handle requests, including those that have been waiting.
+    fn serve_http(&mut self, servers: &Servers, rpc: Router, explorer: Router) {
+        // The explorer comes first: a restore, which the RPC may begin at once, must remove both.
+        servers.explorer.install(explorer, self.cancel.clone());
+        servers.rpc.install(rpc, self.cancel.clone());
+        self.tasks
+            .spawn("http", servers.supervise(self.cancel.clone()));
     }
 
     /// Stops the components started so far.
@@ -496,9 +545,18 @@ fn load_wallets(service: &WalletService, before: &Adjustable) {
     }
 }
 
-/// Returns true if peers or bootnodes are configured, so that the node is not ready without a peer.
-const fn expects_peers(config: &NodeConfig) -> bool {
-    !config.peers.is_empty() || !config.bootnodes.is_empty()
+/// Returns the contents of `node.json`, by which commands find this node.
+fn node_file(endpoints: &Endpoints, network: &NetworkHandle) -> NodeFile {
+    NodeFile {
+        pid: std::process::id(),
+        rpc: Endpoints::local(endpoints.rpc),
+        explorer: Some(Endpoints::local(endpoints.explorer)),
+        p2p: vec![format!(
+            "/ip4/127.0.0.1/tcp/{}/p2p/{}",
+            endpoints.p2p.port(),
+            network.local_peer_id()
+        )],
+    }
 }
 
 /// Completes `delay` after `stop` is cancelled.

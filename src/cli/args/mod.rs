@@ -23,7 +23,7 @@ use std::time::Duration;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::miner::ThreadCount;
-use crate::node::{ExtendedSettings, LogFormat, Settings, chain_choice};
+use crate::node::{LogFormat, NodeSettings, chain_choice};
 use crate::primitives::{Amount, Txid};
 use crate::util::input::{clean, seconds};
 pub(crate) use network::{NetworkArgs, NetworkCommand};
@@ -252,9 +252,7 @@ pub(crate) struct UpArgs {
     #[arg(long)]
     pub(crate) ephemeral: bool,
     #[command(flatten)]
-    pub(crate) settings: Settings,
-    #[command(flatten)]
-    pub(crate) extended: ExtendedSettings,
+    pub(crate) settings: NodeSettings,
 }
 
 #[derive(Debug, clap::Args)]

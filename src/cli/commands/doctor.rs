@@ -7,7 +7,7 @@ use crate::cli::context::{datadir_of, quarry_command, selected_chain, selection_
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::output::Output;
 use crate::cli::term::progress;
-use crate::node::{self, Diagnosis, Level, Settings};
+use crate::node::{self, DoctorReport, Level, NodeSettings};
 use crate::util::input::escape_controls;
 use crate::wallet::wallet_file;
 
@@ -18,14 +18,14 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
     let datadir = datadir_of(global)?;
     let config = global.config.clone();
     let file = config.unwrap_or_else(|| datadir.settings_file());
-    let settings = Settings::read(&file).unwrap_or_default();
+    let settings = NodeSettings::read(&file).unwrap_or_default();
     let choice = selected_chain(global).or(settings.chain);
     let chosen = selection_flags(global);
     let wallet = global.wallet.as_deref();
     // An invalid wallet name is a usage error, not a finding.
     wallet_file(datadir.path(), wallet.unwrap_or_default()).or_bad("--wallet")?;
     let spinner = progress::spinner("Checking");
-    let diagnosis = node::diagnose(
+    let report = node::examine(
         &datadir,
         choice.as_deref(),
         wallet,
@@ -36,23 +36,23 @@ pub(super) fn run(global: &GlobalArgs) -> CliResult {
     spinner.finish_and_clear();
     let verify = quarry_command(&datadir, &chosen, "verify-chain --full");
     out.show(
-        || as_json(&diagnosis, &verify),
-        || escape_controls(&format_text(&diagnosis, &verify)),
+        || as_json(&report, &verify),
+        || escape_controls(&format_text(&report, &verify)),
     )?;
-    if diagnosis.is_healthy() {
+    if report.is_healthy() {
         Ok(())
     } else {
         Err(CliError::Reported)
     }
 }
 
-fn as_json(diagnosis: &Diagnosis, verify: &str) -> Value {
-    let facts: Map<_, _> = diagnosis
+fn as_json(report: &DoctorReport, verify: &str) -> Value {
+    let facts: Map<_, _> = report
         .facts
         .iter()
         .map(|(name, value)| (name.to_lowercase().replace(' ', "_"), json!(value)))
         .collect();
-    let findings: Vec<_> = diagnosis
+    let findings: Vec<_> = report
         .findings
         .iter()
         .map(|finding| {
@@ -60,15 +60,15 @@ fn as_json(diagnosis: &Diagnosis, verify: &str) -> Value {
                 "level": word(finding.level),
                 "what": finding.what,
                 "why": finding.why,
-                "mend": finding.mend,
+                "mend": finding.fix,
             })
         })
         .collect();
     json!({
-        "sound": diagnosis.is_healthy(),
+        "sound": report.is_healthy(),
         "facts": facts,
         "findings": findings,
-        "next": (diagnosis.is_healthy() && diagnosis.has_chain && !diagnosis.is_used).then_some(verify),
+        "next": (report.is_healthy() && report.has_chain && !report.is_used).then_some(verify),
     })
 }
 
@@ -79,8 +79,8 @@ const fn word(level: Level) -> &'static str {
     }
 }
 
-fn format_text(diagnosis: &Diagnosis, verify: &str) -> String {
-    let mut lines: Vec<_> = diagnosis
+fn format_text(report: &DoctorReport, verify: &str) -> String {
+    let mut lines: Vec<_> = report
         .facts
         .iter()
         .map(|(name, value)| {
@@ -92,7 +92,7 @@ fn format_text(diagnosis: &Diagnosis, verify: &str) -> String {
             format!("{label:<12} {value}")
         })
         .collect();
-    for finding in &diagnosis.findings {
+    for finding in &report.findings {
         lines.push(String::new());
         lines.push(format!(
             "{}: {}",
@@ -100,14 +100,14 @@ fn format_text(diagnosis: &Diagnosis, verify: &str) -> String {
             finding.what
         ));
         lines.push(format!("  why   {}", finding.why));
-        if let Some(fix) = &finding.mend {
+        if let Some(fix) = &finding.fix {
             lines.push(format!("  fix   {fix}"));
         }
     }
-    let next = match (diagnosis.is_healthy(), diagnosis.has_chain) {
+    let next = match (report.is_healthy(), report.has_chain) {
         (true, true) => Some(format!(
             "No problems found. To revalidate every block, {}run:\n  {verify}",
-            if diagnosis.is_used {
+            if report.is_used {
                 "stop the node and "
             } else {
                 ""

@@ -11,7 +11,7 @@ use crate::cli::term::output::Output;
 use crate::cli::term::progress;
 use crate::consensus::{ChainSpec, SpecError, check_network_name};
 use crate::keys::Address;
-use crate::node::{DataDir, OfflineChain, Settings};
+use crate::node::{DataDir, NodeSettings, OfflineChain};
 use crate::os::files::{create_private_dir, create_private_dir_all};
 use crate::primitives::{MAX_MONEY, unix_now};
 use crate::util::input;
@@ -19,7 +19,7 @@ use crate::util::input;
 /// Mines a genesis block, writes the chain spec to the data directory and creates the database.
 pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {
     let out = Output::new(global.json);
-    let (datadir, settings, _) = context::datadir_and_settings(global, Settings::default())?;
+    let (datadir, settings) = context::datadir_and_settings(global, NodeSettings::default())?;
     if let Some(chain) = settings.chain {
         return Err(CliError::Usage(format!(
             "init-blockchain creates a new network, but '{chain}' is selected by --chain, QUARRY_CHAIN or quarry.toml; remove that setting, and name the new network with --name"

@@ -17,7 +17,8 @@ use crate::cli::term::progress;
 use crate::cli::wallet_access;
 use crate::keys::Address;
 use crate::node::OfflineChain;
-use crate::primitives::{PubkeyHash, unix_now};
+use crate::primitives::{BlockHash, PubkeyHash, Txid, unix_now};
+use crate::rpc::results::SendFrom;
 use crate::rpc::{Client, ClientError, code};
 use crate::wallet::spend::tx_builder::{FeeTerms, anti_fee_sniping_lock_time};
 use crate::wallet::{Payment, PaymentError, Wallet, sign_prepared};
@@ -32,9 +33,11 @@ const UNLOCK_TRIES: u32 = 2;
 
 /// The result of a successful payment.
 struct Receipt {
-    txid: Value,
+    txid: Txid,
+    /// A number of coins. A node's number has eight decimals, and an offline payment's is not padded.
     fee: Value,
-    block: Value,
+    /// The block that an offline payment has mined.
+    block: Option<BlockHash>,
 }
 
 /// The reason a payment failed.
@@ -86,7 +89,7 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     match paid {
         Ok(Receipt { txid, fee, block }) => context.out.show(
             || json!({ "success": true, "txid": txid, "fee": fee, "block": block }),
-            || format!("Success!\n{}", txid.as_str().unwrap_or_default()),
+            || format!("Success!\n{txid}"),
         ),
         Err(SendError::Funds) => {
             context.out.show(
@@ -139,7 +142,7 @@ fn pay_online(
         coins(args.amount),
         format!("{}.{:03}", rate / 1000, rate % 1000)
     ]);
-    let pay = || client.call("sendfrom", params.clone());
+    let pay = || client.get::<SendFrom>("sendfrom", params.clone());
     let mut response = pay();
     if is_locked(&response) {
         let passphrase = context.passphrase.existing()?;
@@ -162,13 +165,13 @@ fn pay_online(
         error => SendError::Other(rpc_failure(error)),
     })?;
     Ok(Receipt {
-        txid: response["txid"].clone(),
-        fee: response["fee"].clone(),
-        block: Value::Null,
+        txid: response.txid,
+        fee: json!(response.fee),
+        block: None,
     })
 }
 
-fn is_locked(response: &Result<Value, ClientError>) -> bool {
+fn is_locked(response: &Result<SendFrom, ClientError>) -> bool {
     matches!(response, Err(error) if error.code() == Some(code::WALLET_UNLOCK_NEEDED))
 }
 
@@ -196,7 +199,7 @@ fn pay_offline(
         ..Payment::new(recipients, args.fee_rate, PubkeyHash::ZERO, spendable)
     };
     let terms = FeeTerms {
-        max_fee: context.extended.max_tx_fee(),
+        max_fee: context.settings.max_tx_fee(),
         ..FeeTerms::default()
     };
     let prepared = wallet.prepare_payment(spec, &payment, terms);
@@ -220,8 +223,8 @@ fn pay_offline(
     let mined = chain.mine_transaction(signed.tx, sender);
     spinner.finish_and_clear();
     Ok(Receipt {
-        txid: json!(signed.txid),
+        txid: signed.txid,
         fee: coins(signed.fee),
-        block: json!(mined.or_fail()?),
+        block: Some(mined.or_fail()?),
     })
 }

@@ -28,7 +28,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Reads the body of a request, if its sender may broadcast.
 pub(super) async fn body(site: &Site, request: Request) -> Result<Bytes, RequestError> {
-    site.options.broadcast.check(&request)?;
+    site.config.broadcast.check(&request)?;
     match timeout(BODY_TIMEOUT, to_bytes(request.into_body(), MAX_BODY_BYTES)).await {
         Ok(Ok(bytes)) => Ok(bytes),
         Ok(Err(_)) => Err(RequestError::new(

@@ -97,7 +97,7 @@ fn node(site: &Site, tip: &Tip) -> Markup {
     let body = html! {
         dl.facts {
             dt { "Name" } dd { (site.node_name()) }
-            @if let Some(peer_id) = &site.options.peer_id {
+            @if let Some(peer_id) = &site.config.peer_id {
                 dt { "Peer ID" } dd.mono { (peer_id) }
             }
             dt { "Network" } dd { (spec.name) }

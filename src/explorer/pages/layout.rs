@@ -36,7 +36,7 @@ pub(super) fn page(site: &Site, title: &str, body: &Markup) -> Html<String> {
             body {
                 header {
                     a.brand href="/" { img src="/icon.svg" alt="" width="22" height="22"; "Quarry" }
-                    span.node title=[&site.options.peer_id] { (node) }
+                    span.node title=[&site.config.peer_id] { (node) }
                     span.badge title="Network" { (site.reader().spec().name) }
                     span #auto-mining { (auto_mining(site)) }
                     nav {
@@ -66,7 +66,7 @@ fn auto_mining(site: &Site) -> Markup {
         @if let Some(time) = auto.block_time {
             span.badge.good { "block every " (format_duration(time)) }
         }
-        @if let Ok(time @ 1..) = u32::try_from(site.options.time.mock_time()) {
+        @if let Ok(time @ 1..) = u32::try_from(site.config.time.mock_time()) {
             span.badge.warn title=(utc(time)) { "mock time" }
         }
     }

@@ -192,9 +192,9 @@ fn fork_tree_shows_status_of_each_block() {
 fn side_branch_transaction_is_found_via_its_block() {
     // A file in the place of the index keeps it from opening.
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
-    let site = Site::with_options(ExplorerOptions {
+    let site = Site::with_config(Config {
         index_dir: Some(file.path().to_owned()),
-        ..ExplorerOptions::default()
+        ..Config::default()
     });
     let first = site.chain.extend(1).remove(0);
     let paid = |payee| pay(1, &[coinbase_coin(&first)], &[(payee, 50 * COIN)]);
@@ -270,9 +270,9 @@ fn block_page_shows_the_header_bytes_and_the_digit_that_meets_the_target() {
 
 #[test]
 fn every_page_names_its_node_as_text() {
-    let site = Site::with_options(ExplorerOptions {
+    let site = Site::with_config(Config {
         node_name: Some("<b>alice".to_owned()),
-        ..ExplorerOptions::default()
+        ..Config::default()
     });
     for path in ["/", "/block/0", "/nothing"] {
         let page = get(site.address, path).body;

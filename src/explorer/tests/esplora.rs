@@ -248,10 +248,10 @@ fn foreign_pages_and_proxied_clients_cannot_broadcast_by_default() {
 fn cors_opens_only_the_api_and_only_named_origins_broadcast() {
     let (named, other) = ("http://localhost:5173", "http://other.example");
     let site_with = |cors_origins: Vec<CorsOrigin>, broadcast| {
-        Site::with_options(ExplorerOptions {
+        Site::with_config(Config {
             cors_origins,
             broadcast,
-            ..ExplorerOptions::default()
+            ..Config::default()
         })
     };
     let status = |site: &Site, line: &str, origin: &str| {

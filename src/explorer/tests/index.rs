@@ -16,11 +16,11 @@ use crate::storage::IndexStore;
 fn site_in(dir: &Path, blocks: u32) -> Site {
     let chain = TestChain::new();
     chain.extend(blocks);
-    let options = ExplorerOptions {
+    let config = Config {
         index_dir: Some(dir.join("index")),
-        ..ExplorerOptions::default()
+        ..Config::default()
     };
-    Site::start(chain, None, options)
+    Site::start(chain, None, config)
 }
 
 /// Returns the confirmed transaction count and the received satoshis of a test key.

@@ -18,9 +18,10 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{ExplorerConfig, ExplorerContext, ExplorerOptions, serve_with};
+use super::{Config, ExplorerContext, application, limits};
 use crate::chain::testing::{TestChain, coinbase_coin, key_hash, pay};
 use crate::consensus::ChainSpec;
+use crate::http::serve_browsers;
 use crate::http::testing::{Response, allow_many_connections, exchange, get};
 use crate::keys::Address;
 use crate::mempool::TxSource;
@@ -50,17 +51,17 @@ impl Site {
     }
 
     fn with_network(network: Option<watch::Receiver<NetworkStatus>>) -> Self {
-        Self::start(TestChain::new(), network, ExplorerOptions::default())
+        Self::start(TestChain::new(), network, Config::default())
     }
 
-    fn with_options(options: ExplorerOptions) -> Self {
-        Self::start(TestChain::new(), None, options)
+    fn with_config(config: Config) -> Self {
+        Self::start(TestChain::new(), None, config)
     }
 
     fn start(
         chain: TestChain,
         network: Option<watch::Receiver<NetworkStatus>>,
-        options: ExplorerOptions,
+        config: Config,
     ) -> Self {
         let runtime = Runtime::new().expect("a runtime");
         let mempool = Running::over(&chain);
@@ -84,13 +85,12 @@ impl Site {
         let address = listener.local_addr().expect("the listener is bound");
         let server = {
             let _inside = runtime.enter();
-            serve_with(
-                listener,
-                context,
-                ExplorerConfig::default(),
-                options,
-                stop.clone(),
-            )
+            let (app, background) = application(context, config, stop.clone());
+            let serving = serve_browsers("explorer", listener, app, limits(None), stop.clone());
+            tokio::spawn(async move {
+                background.await;
+                serving.await.expect("the server does not panic");
+            })
         };
         Self {
             miner,

@@ -12,8 +12,8 @@ use crate::miner::{AutoMining, Regtest, ReorgChanges, faucet_payout};
 use crate::primitives::{Encode, OutPoint, Txid};
 
 impl Site {
-    fn regtest(options: ExplorerOptions) -> Self {
-        Self::start(TestChain::with_spec(ChainSpec::regtest()), None, options)
+    fn regtest(config: Config) -> Self {
+        Self::start(TestChain::with_spec(ChainSpec::regtest()), None, config)
     }
 
     fn miner(&self) -> &MinerHandle {
@@ -68,7 +68,7 @@ fn raw(tx: &Transaction) -> String {
 
 #[test]
 fn broadcasts_return_after_their_blocks_under_automine() {
-    let site = Site::regtest(ExplorerOptions::default());
+    let site = Site::regtest(Config::default());
     let mut last = site.fund();
     site.automine();
     for height in (102..132).step_by(3) {
@@ -89,7 +89,7 @@ fn broadcasts_return_after_their_blocks_under_automine() {
 
 #[test]
 fn broadcast_reports_a_failed_automatic_block() {
-    let site = Site::regtest(ExplorerOptions::default());
+    let site = Site::regtest(Config::default());
     let tx = spend(site.fund());
     site.automine();
     // No block can be dated a day before its parent.
@@ -110,7 +110,7 @@ fn broadcast_reports_a_failed_automatic_block() {
 
 #[test]
 fn faucet_pays_over_http_and_explains_bad_requests() {
-    let site = Site::regtest(ExplorerOptions::default());
+    let site = Site::regtest(Config::default());
     let address = address_of(3);
     let post = |rest: &str| site.post("/faucet", &format!(r#"{{"address": "{address}"{rest}}}"#));
     for (rest, value) in [
@@ -166,10 +166,10 @@ fn faucet_has_the_access_rule_of_broadcasts() {
         (BroadcastPolicy::All, Vec::new(), [400, 403, 403, 400]),
         (BroadcastPolicy::None, some, [403; 4]),
     ] {
-        let site = Site::regtest(ExplorerOptions {
+        let site = Site::regtest(Config {
             cors_origins,
             broadcast,
-            ..ExplorerOptions::default()
+            ..Config::default()
         });
         for line in ["POST /api/tx", "POST /api/faucet"] {
             let status = |headers: &String| request(&site, line, headers, "").status;
@@ -181,9 +181,9 @@ fn faucet_has_the_access_rule_of_broadcasts() {
 
 #[test]
 fn faucet_and_test_accounts_are_labelled_on_every_page() {
-    let site = Site::regtest(ExplorerOptions {
+    let site = Site::regtest(Config {
         test_accounts: vec![key_hash(5), key_hash(2)],
-        ..ExplorerOptions::default()
+        ..Config::default()
     });
     let tx = format!("/tx/{}", site.fund());
     let faucet = Address::new(faucet_payout(), 0x6f);
@@ -206,7 +206,7 @@ fn faucet_and_test_accounts_are_labelled_on_every_page() {
 
 #[test]
 fn dropped_transactions_are_listed_and_explained_until_they_return() {
-    let site = Site::regtest(ExplorerOptions::default());
+    let site = Site::regtest(Config::default());
     let mut family = vec![spend(site.fund())];
     for at in 0..11 {
         family.push(spend(family[at].txid()));
@@ -230,7 +230,7 @@ fn dropped_transactions_are_listed_and_explained_until_they_return() {
 
 #[test]
 fn page_says_why_automine_leaves_a_returned_transaction() {
-    let site = Site::regtest(ExplorerOptions::default());
+    let site = Site::regtest(Config::default());
     let txid = site.fund();
     site.automine();
     site.reorg(1, &[], &[txid]);

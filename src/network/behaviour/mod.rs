@@ -19,7 +19,7 @@ use super::limits::{
 use super::peers::ConnectionGate;
 use super::req_resp::{Codec, Version};
 use super::transport::{self, Bandwidth, NetworkKey, Shaper};
-use super::{NetworkConfig, NetworkError};
+use super::{Config, NetworkError};
 use crate::primitives::ChainId;
 use crate::wire::Protocol;
 
@@ -103,7 +103,7 @@ fn versioned_requests(
 }
 
 fn behaviour(
-    config: &NetworkConfig,
+    config: &Config,
     chain: &ChainId,
     key: &Keypair,
     mesh: MeshSize,
@@ -161,7 +161,7 @@ fn behaviour(
 
 /// Builds the swarm, without listeners. Must be called inside a tokio runtime.
 pub(crate) fn build(
-    config: &NetworkConfig,
+    config: &Config,
     chain: &ChainId,
     key: Keypair,
     network_key: Option<&NetworkKey>,

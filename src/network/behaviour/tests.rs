@@ -10,7 +10,7 @@ use libp2p::swarm::SwarmEvent;
 use libp2p::{PeerId, Swarm};
 
 use super::{Behaviour, BehaviourEvent, build};
-use crate::network::NetworkConfig;
+use crate::network::Config;
 use crate::network::gossip::MeshSize;
 use crate::network::limits::max_streams;
 use crate::network::req_resp::{Envelope, Version};
@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn swarm() -> Swarm<Behaviour> {
     let dir = tempfile::tempdir().unwrap();
-    let mut config = NetworkConfig::new(dir.path(), Vec::new());
+    let mut config = Config::new(dir.path(), Vec::new());
     config.mdns = false;
     let chain = ChainId::from_bytes([7; 32]);
     build(

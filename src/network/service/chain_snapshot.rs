@@ -6,8 +6,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use crate::chain::{ChainReader, HeaderInfo};
 use crate::network::limits::MISSING_WINDOW;
 use crate::network::sync::{
-    CandidateTips, ChainSnapshot, HeadersPresync, PeerStatus, PresyncError, PresyncOutcome,
-    check_headers_work, min_relay_height,
+    CandidateTips, ChainSnapshot, CheckedHeaders, HeadersPresync, PeerStatus, PresyncError,
+    check_work, min_relay_height,
 };
 use crate::primitives::{BlockHash, BlockHeader, Work};
 use crate::wire::limits::MAX_LOCATOR;
@@ -119,14 +119,11 @@ impl SnapshotSource {
         headers: Vec<BlockHeader>,
         min_work: Work,
         presync: Option<Box<HeadersPresync>>,
-    ) -> Result<PresyncOutcome, PresyncError> {
+    ) -> Result<CheckedHeaders, PresyncError> {
         if let Some(mut presync) = presync {
             let store = presync.process(&headers, now)?;
             let presync = Some(presync).filter(|presync| !presync.is_done());
-            return Ok(PresyncOutcome {
-                store,
-                weighing: presync,
-            });
+            return Ok(CheckedHeaders { store, presync });
         }
         let info = |hash: &BlockHash| reader.header_info(hash);
         let known = |header: &&BlockHeader| info(&header.hash()).is_some();
@@ -136,16 +133,16 @@ impl SnapshotSource {
         let Some(parent) = parent.filter(|parent| !is_invalid(*parent)) else {
             // The headers are all known or follow an invalid block. The chain will store none of
             // them, and reports which case applies.
-            return Ok(PresyncOutcome {
+            return Ok(CheckedHeaders {
                 store: headers,
-                weighing: None,
+                presync: None,
             });
         };
         let start = reader.header_chain(&parent);
         let start = start.ok_or(PresyncError::Unconnected)?;
         let min_work = min_work.max(self.minimum.saturating_sub(ONE_HASH));
         let new = headers[known..].to_vec();
-        check_headers_work(reader.spec(), self.salt, min_work, start, new, now)
+        check_work(reader.spec(), self.salt, min_work, start, new, now)
     }
 
     /// Whether a valid header's block should be relayed: its parent is not far behind our tip and

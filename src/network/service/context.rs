@@ -18,8 +18,8 @@ use crate::network::limits::UNTRUSTED_LOG_LINES;
 use crate::network::peers::{Misbehavior, Peer, PeerTable};
 use crate::network::progress::{Progress, ResponseMeter};
 use crate::network::req_resp::{Envelope, HEADER_BYTES, Reply, Version};
-use crate::network::sync::{Event as SyncEvent, PeerKey, RequestId};
-use crate::network::{Counters, NetworkConfig};
+use crate::network::sync::{PeerKey, RequestId, SyncEvent};
+use crate::network::{Config, Counters};
 use crate::primitives::{BlockHash, ChainId, Encode};
 use crate::util::{LogLimiter, millis};
 use crate::wire::{CompactBlock, HintedBlock, Protocol, Request, Response, Status};
@@ -86,7 +86,7 @@ impl NetworkId {
 
 /// The swarm, the connected peers and the node's other services, passed to each component call.
 pub(super) struct Context {
-    pub(super) config: NetworkConfig,
+    pub(super) config: Config,
     pub(super) network: NetworkId,
     pub(super) swarm: Swarm<Behaviour>,
     pub(super) peers: PeerTable,
@@ -106,7 +106,7 @@ pub(super) struct Context {
 
 impl Context {
     pub(super) fn new(
-        config: NetworkConfig,
+        config: Config,
         swarm: Swarm<Behaviour>,
         chain: ChainHandle,
         mempool: MempoolHandle,

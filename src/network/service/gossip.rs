@@ -18,7 +18,7 @@ use crate::network::gossip::{
 use crate::network::limits::{
     MAX_BLOCK_VALIDATIONS, MAX_TRANSACTION_BYTES, MIN_BATCH_COST, ignored_quota, side_blocks_quota,
 };
-use crate::network::sync::{BlockValidationResult, ChainSnapshot, Event as SyncEvent, PeerStatus};
+use crate::network::sync::{BlockValidationResult, ChainSnapshot, PeerStatus, SyncEvent};
 use crate::primitives::{Block, BlockHash, BlockHeader, ChainId, Encode, ShortId, Transaction};
 use crate::util::TokenBucket;
 use crate::wire::BlockGossip;
@@ -373,7 +373,7 @@ impl GossipRelay {
             let peer = peer.key;
             ctx.notify_sync(SyncEvent::PeerHas { peer, status });
         }
-        ctx.notify_sync(SyncEvent::Facts(snapshot));
+        ctx.notify_sync(SyncEvent::Snapshot(snapshot));
     }
 
     /// Handles a connected block. If it is the tip and no more blocks are being downloaded,

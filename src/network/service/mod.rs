@@ -68,7 +68,7 @@ use crate::network::gossip::{Delivery, drain_deliveries};
 use crate::network::handle::Command;
 use crate::network::peers::{Misbehavior, Peer, Source};
 use crate::network::req_resp::{Envelope, Query, Received, Reply, Version};
-use crate::network::sync::{Event as SyncEvent, RequestFailure};
+use crate::network::sync::{RequestFailure, SyncEvent};
 use crate::network::{AllowedPeer, NetworkError};
 use crate::wire::{Protocol, Request, Response};
 use allowed::AllowList;
@@ -89,8 +89,8 @@ use status_exchange::StatusExchange;
 use sync::SyncDriver;
 use task_result::TaskResult;
 
-pub(crate) use start::{canonical_peer_address, spawn_with_controls};
-pub use start::{check_external_address, check_free, check_peer_address, spawn};
+pub(crate) use start::{canonical_peer_address, start};
+pub use start::{check_external_address, check_free, check_peer_address};
 
 /// Interval of the timer tick, which is also the shortest delay of a transaction batch.
 const TICK: Duration = Duration::from_millis(100);
@@ -520,12 +520,12 @@ impl Service {
             } => {
                 let best = snapshot.best_header_height;
                 tracing::debug!(?peer, verdict = ?result, best, "headers validated");
-                let event = SyncEvent::HeadersJudged {
+                let event = SyncEvent::HeadersValidated {
                     peer,
-                    verdict: result,
-                    weighing: presync,
+                    result,
+                    presync,
                     has,
-                    facts: snapshot,
+                    snapshot,
                 };
                 self.sync.handle(ctx, event);
             }
@@ -533,10 +533,7 @@ impl Service {
             TaskResult::BlocksValidated { results, snapshot } => {
                 let (blocks, tip) = (results.len(), snapshot.tip_height);
                 tracing::debug!(blocks, tip, "blocks validated");
-                let event = SyncEvent::BlocksJudged {
-                    verdicts: results,
-                    facts: snapshot,
-                };
+                let event = SyncEvent::BlocksValidated { results, snapshot };
                 self.sync.handle(ctx, event);
             }
             TaskResult::ResponseBuilt {

@@ -39,41 +39,22 @@ use crate::network::peers::{Dialer, Source, load_or_create_identity};
 use crate::network::sync::SyncState;
 use crate::network::transport::{Bandwidth, NetworkKey, Shaper};
 use crate::network::{
-    AddressError, ControlError, Controls, Diagnosis, NetworkConfig, NetworkError, NetworkHandle,
+    AddressError, Config, ControlError, Controls, Diagnosis, NetworkError, NetworkHandle,
     NetworkMetrics, NetworkStatus, behaviour,
 };
 
-/// Starts the network task. Must be called inside a tokio runtime.
+/// Starts the network task. Must be called inside a tokio runtime. The caller must have reserved
+/// the listen ports, or checked them with [`check_free`].
 ///
 /// The task ends when `cancel` is cancelled. It fails if the chain stops or a background task
 /// panics; the caller should join it and stop the node on an error.
-///
-/// # Errors
-/// [`NetworkError`] if an address is invalid, a port is in use, or the identity or network key
-/// cannot be loaded.
-pub fn spawn(
-    config: NetworkConfig,
+pub(crate) fn start(
+    config: Config,
     chain: ChainHandle,
     mempool: MempoolHandle,
     cancel: CancellationToken,
 ) -> Result<(NetworkHandle, JoinHandle<Result<(), NetworkError>>), NetworkError> {
-    // Check all addresses before binding any, because 0.0.0.0 and [::] conflict in this check.
-    for address in &config.listen {
-        check_free(*address, config.quic)?;
-    }
-    spawn_with_controls(config, chain, mempool, cancel, Controls::default())
-}
-
-/// Like [`spawn`], with `controls` in effect before the first connection. The caller must have
-/// reserved the listen ports.
-pub(crate) fn spawn_with_controls(
-    config: NetworkConfig,
-    chain: ChainHandle,
-    mempool: MempoolHandle,
-    cancel: CancellationToken,
-    controls: Controls,
-) -> Result<(NetworkHandle, JoinHandle<Result<(), NetworkError>>), NetworkError> {
-    let Controls { allowed, links } = controls;
+    let Controls { allowed, links } = config.controls.clone();
     let invalid = |part, error: ControlError| NetworkError::Setup {
         part,
         reason: error.to_string(),

@@ -18,7 +18,7 @@ use crate::events::{Event as NodeEvent, PeerEvent};
 use crate::network::behaviour::protocol_id;
 use crate::network::peers::{Peer, StatusRequest};
 use crate::network::req_resp::Version;
-use crate::network::sync::{Event as SyncEvent, PeerStatus};
+use crate::network::sync::{PeerStatus, SyncEvent};
 use crate::util::TokenBucket;
 use crate::wire::{Protocol, Request, Status};
 

@@ -16,11 +16,10 @@ use crate::network::behaviour::protocol_id;
 use crate::network::peers::Misbehavior;
 use crate::network::req_resp::{Reply, Version};
 use crate::network::sync::{
-    Action, BlocksResponse, ChainSnapshot, Event as SyncEvent, PeerKey, Reconstructing,
-    RequestFailure, RequestId, Sync, SyncMisbehavior,
+    BlocksResponse, ChainSnapshot, PeerKey, Reconstructing, RequestFailure, RequestId, Sync,
+    SyncAction, SyncEvent, SyncMisbehavior,
 };
 use crate::primitives::{Block, BlockHash};
-use crate::util::millis;
 use crate::wire::{HeadersRequest, Protocol, Request, Response};
 
 /// Blocks at which a validation task is full. A task reports its results together, so a task with
@@ -69,7 +68,7 @@ impl SyncDriver {
     /// Feeds an event to the state machine and performs its actions.
     pub(super) fn handle(&mut self, ctx: &mut Context, event: SyncEvent) {
         self.check_validity_changes(ctx);
-        let actions = self.machine.handle(millis(ctx.now()), event);
+        let actions = self.machine.on_event(ctx.now(), event);
         self.apply(ctx, actions);
     }
 
@@ -95,7 +94,7 @@ impl SyncDriver {
     /// Runs the state machine's timers, and logs the peers whose hints have turned out wrong.
     pub(super) fn tick(&mut self, ctx: &mut Context) {
         self.check_validity_changes(ctx);
-        let actions = self.machine.tick(millis(ctx.now()));
+        let actions = self.machine.on_tick(ctx.now());
         self.apply(ctx, actions);
         for peer in self.hint_sources.take_failed() {
             if ctx.may_log() {
@@ -123,7 +122,7 @@ impl SyncDriver {
                 });
             }
             Reply::Message(Response::Headers(headers)) => {
-                self.handle(ctx, SyncEvent::HeadersAnswered { request, headers })
+                self.handle(ctx, SyncEvent::HeadersReceived { request, headers })
             }
             Reply::Message(Response::RateLimited) => {
                 self.on_request_failed(ctx, request, RequestFailure::RateLimited)
@@ -144,7 +143,8 @@ impl SyncDriver {
     ) {
         match result {
             Ok(response) => {
-                let actions = self.machine.handle_blocks(ctx.now(), request, response);
+                let event = SyncEvent::BlocksReceived { request, response };
+                let actions = self.machine.on_event(ctx.now(), event);
                 self.apply(ctx, actions);
             }
             Err(failure) => self.on_request_failed(ctx, request, failure),
@@ -173,14 +173,14 @@ impl SyncDriver {
     /// Handles a snapshot requested by [`Self::refresh_snapshot`].
     pub(super) fn on_snapshot(&mut self, ctx: &mut Context, snapshot: ChainSnapshot) {
         self.is_reading = false;
-        self.handle(ctx, SyncEvent::Facts(snapshot));
+        self.handle(ctx, SyncEvent::Snapshot(snapshot));
         if self.is_stale {
             self.refresh_snapshot(ctx);
         }
         ctx.emit(Effect::PublishStatus);
     }
 
-    fn apply(&mut self, ctx: &mut Context, actions: Vec<Action>) {
+    fn apply(&mut self, ctx: &mut Context, actions: Vec<SyncAction>) {
         self.perform(ctx, actions);
         // The sync target depends on which tips peers have.
         let tips = self.machine.candidate_tips();
@@ -193,10 +193,10 @@ impl SyncDriver {
         }
     }
 
-    fn perform(&mut self, ctx: &mut Context, actions: Vec<Action>) {
+    fn perform(&mut self, ctx: &mut Context, actions: Vec<SyncAction>) {
         for action in actions {
             match action {
-                Action::RequestHeaders {
+                SyncAction::RequestHeaders {
                     peer,
                     request,
                     locator,
@@ -207,7 +207,7 @@ impl SyncDriver {
                     });
                     send_request(ctx, peer, request, message, Version::V1);
                 }
-                Action::RequestBlocks {
+                SyncAction::RequestBlocks {
                     peer,
                     request,
                     hashes,
@@ -215,11 +215,11 @@ impl SyncDriver {
                     let version = self.blocks_version(ctx, peer);
                     send_request(ctx, peer, request, Request::Blocks(hashes), version);
                 }
-                Action::JudgeHeaders {
+                SyncAction::ValidateHeaders {
                     peer,
                     headers,
-                    least: min_work,
-                    weighing: presync,
+                    min_work,
+                    presync,
                 } => {
                     let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
                     let call = validation::validate_headers(
@@ -227,15 +227,12 @@ impl SyncDriver {
                     );
                     ctx.tasks.spawn(call);
                 }
-                Action::JudgeBlocks { blocks, more } => self.submit(ctx, blocks, more),
-                Action::Misbehaved {
+                SyncAction::ValidateBlocks { blocks, more } => self.submit(ctx, blocks, more),
+                SyncAction::Misbehaved {
                     peer,
-                    fault: SyncMisbehavior::Silent,
+                    misbehavior: SyncMisbehavior::Silent,
                 } if is_link_busy(ctx, peer) => {}
-                Action::Misbehaved {
-                    peer,
-                    fault: misbehavior,
-                } => {
+                SyncAction::Misbehaved { peer, misbehavior } => {
                     if let Some(peer) = ctx.peers.by_key_or_recent(peer) {
                         ctx.penalize(peer, Misbehavior::Sync(misbehavior));
                     }

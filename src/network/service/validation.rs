@@ -55,7 +55,7 @@ pub(super) async fn validate_headers(
     let ends_in_future = drop_future_headers(&reader, now, &mut headers);
     let check = move || source.check_headers_work(&reader, now, headers, min_work, presync);
     let (stored, presync) = match tokio::task::spawn_blocking(check).await {
-        Ok(Ok(outcome)) => (Ok(outcome.store), outcome.weighing),
+        Ok(Ok(outcome)) => (Ok(outcome.store), outcome.presync),
         Ok(Err(error)) => {
             tracing::debug!(?peer, %error, "headers rejected before storage");
             (Err(presync_result(error)), None)

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::downloads::{BlockSource, BlocksResponse};
 use super::machine::Sync;
 use super::peer::{NextHeaders, Peer};
-use super::types::{Action, BlockValidationResult, PeerKey, SyncMisbehavior};
+use super::types::{BlockValidationResult, PeerKey, SyncAction, SyncMisbehavior};
 use crate::network::limits::{STALL_TIMEOUT, blocks_request_cost};
 use crate::primitives::BlockHash;
 use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_BLOCKS};
@@ -49,11 +49,11 @@ impl Peer {
 }
 
 impl Sync {
-    pub(super) fn drive_blocks(&mut self, now: Duration, out: &mut Vec<Action>) {
+    pub(super) fn drive_blocks(&mut self, now: Duration, out: &mut Vec<SyncAction>) {
         self.assign_blocks(now, out);
         let (blocks, more) = self.downloads.take_ready();
         if !blocks.is_empty() {
-            out.push(Action::JudgeBlocks { blocks, more });
+            out.push(SyncAction::ValidateBlocks { blocks, more });
         }
         let awaited = self.downloads.awaited(&self.sources(now));
         self.unavailable.update(now, awaited);
@@ -70,7 +70,7 @@ impl Sync {
         sources.collect()
     }
 
-    fn assign_blocks(&mut self, now: Duration, out: &mut Vec<Action>) {
+    fn assign_blocks(&mut self, now: Duration, out: &mut Vec<SyncAction>) {
         if self.downloads.is_empty() {
             return;
         }
@@ -93,7 +93,13 @@ impl Sync {
         }
     }
 
-    fn request_blocks(&mut self, now: Duration, key: PeerKey, share: usize, out: &mut Vec<Action>) {
+    fn request_blocks(
+        &mut self,
+        now: Duration,
+        key: PeerKey,
+        share: usize,
+        out: &mut Vec<SyncAction>,
+    ) {
         if !self.may_request() {
             return;
         }
@@ -117,7 +123,7 @@ impl Sync {
         let request = self.request_id();
         let timeout = stall_timeout_for(hashes.len() * block);
         self.record_blocks_request(now, request, key, hashes.clone(), timeout);
-        out.push(Action::RequestBlocks {
+        out.push(SyncAction::RequestBlocks {
             peer: key,
             request,
             hashes,
@@ -131,7 +137,7 @@ impl Sync {
         requested: &[BlockHash],
         elapsed: Duration,
         response: BlocksResponse,
-        out: &mut Vec<Action>,
+        out: &mut Vec<SyncAction>,
     ) {
         let expected: HashSet<_> = requested.iter().copied().collect();
         let mut blocks = response.blocks;
@@ -166,9 +172,9 @@ impl Sync {
         }
         if unsolicited {
             peer.back_off(now);
-            out.push(Action::Misbehaved {
+            out.push(SyncAction::Misbehaved {
                 peer: key,
-                fault: SyncMisbehavior::UnsolicitedBlock,
+                misbehavior: SyncMisbehavior::UnsolicitedBlock,
             });
         }
     }
@@ -177,7 +183,7 @@ impl Sync {
         &mut self,
         now: Duration,
         results: &[(BlockHash, BlockValidationResult)],
-        out: &mut Vec<Action>,
+        out: &mut Vec<SyncAction>,
     ) {
         let mut failed = false;
         for (hash, result) in results {
@@ -194,7 +200,7 @@ impl Sync {
         now: Duration,
         hash: &BlockHash,
         result: BlockValidationResult,
-        out: &mut Vec<Action>,
+        out: &mut Vec<SyncAction>,
     ) {
         let retry_at = match result {
             BlockValidationResult::Accepted => None,
@@ -226,9 +232,6 @@ impl Sync {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.is_unreliable = true;
         }
-        out.push(Action::Misbehaved {
-            peer,
-            fault: misbehavior,
-        });
+        out.push(SyncAction::Misbehaved { peer, misbehavior });
     }
 }

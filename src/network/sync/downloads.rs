@@ -60,6 +60,16 @@ pub(crate) struct BlocksResponse {
     pub(crate) is_unmetered: bool,
 }
 
+impl BlocksResponse {
+    /// A metered response whose blocks have not been prepared for the chain.
+    pub(super) fn unprepared(blocks: Vec<Arc<Block>>) -> Self {
+        Self {
+            blocks: blocks.into_iter().map(Download::unprepared).collect(),
+            is_unmetered: false,
+        }
+    }
+}
+
 /// The download state of a block.
 #[derive(Debug)]
 enum Stage {

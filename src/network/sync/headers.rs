@@ -7,7 +7,7 @@ use super::constants::stall_timeout;
 use super::machine::Sync;
 use super::peer::{HeaderState, NextHeaders, Obstacle, Peer, RequestedClaim};
 use super::presync::HeadersPresync;
-use super::types::{Action, HeadersValidationResult, PeerKey, SyncMisbehavior};
+use super::types::{HeadersValidationResult, PeerKey, SyncAction, SyncMisbehavior};
 use crate::network::limits::REQUEST_COST;
 use crate::primitives::{BlockHeader, Decode};
 use crate::wire::limits::{MAX_HEADERS, MAX_LOCATOR};
@@ -40,7 +40,7 @@ impl Peer {
 }
 
 impl Sync {
-    pub(super) fn drive_headers(&mut self, now: Duration, out: &mut Vec<Action>) {
+    pub(super) fn drive_headers(&mut self, now: Duration, out: &mut Vec<SyncAction>) {
         let snapshot = &self.snapshot;
         if snapshot.goal_height.saturating_sub(snapshot.tip_height) >= MAX_AHEAD {
             return;
@@ -72,7 +72,7 @@ impl Sync {
         now: Duration,
         key: PeerKey,
         next: NextHeaders,
-        out: &mut Vec<Action>,
+        out: &mut Vec<SyncAction>,
     ) {
         let Some(peer) = self.peers.get(&key) else {
             return;
@@ -124,7 +124,7 @@ impl Sync {
             stalled: false,
         };
         self.record_headers_request(request, key);
-        out.push(Action::RequestHeaders {
+        out.push(SyncAction::RequestHeaders {
             peer: key,
             request,
             locator,
@@ -149,7 +149,7 @@ impl Sync {
         now: Duration,
         key: PeerKey,
         headers: Vec<BlockHeader>,
-        out: &mut Vec<Action>,
+        out: &mut Vec<SyncAction>,
     ) {
         let Some(peer) = self.peers.get_mut(&key) else {
             return;
@@ -174,9 +174,9 @@ impl Sync {
         if !continuous {
             peer.refute(now);
             peer.back_off(now);
-            out.push(Action::Misbehaved {
+            out.push(SyncAction::Misbehaved {
                 peer: key,
-                fault: SyncMisbehavior::DiscontinuousHeaders,
+                misbehavior: SyncMisbehavior::DiscontinuousHeaders,
             });
             return;
         }
@@ -185,11 +185,11 @@ impl Sync {
             full: headers.len() >= MAX_HEADERS,
             in_presync: peer.presync.is_some(),
         };
-        out.push(Action::JudgeHeaders {
+        out.push(SyncAction::ValidateHeaders {
             peer: key,
             headers,
-            least: self.snapshot.goal_work.max(peer.sent_work()),
-            weighing: peer.presync.take(),
+            min_work: self.snapshot.goal_work.max(peer.sent_work()),
+            presync: peer.presync.take(),
         });
     }
 
@@ -199,7 +199,7 @@ impl Sync {
         key: PeerKey,
         result: HeadersValidationResult,
         presync: Option<Box<HeadersPresync>>,
-        out: &mut Vec<Action>,
+        out: &mut Vec<SyncAction>,
     ) {
         let goes_on = presync.as_ref().is_none_or(|presync| {
             self.peers
@@ -267,9 +267,9 @@ impl Sync {
         };
         peer.refute(now);
         peer.back_off(now);
-        out.push(Action::Misbehaved {
+        out.push(SyncAction::Misbehaved {
             peer: key,
-            fault: misbehavior,
+            misbehavior,
         });
     }
 
@@ -287,7 +287,7 @@ impl Sync {
         key: PeerKey,
         presync: Option<&HeadersPresync>,
         was_long: bool,
-        out: &mut Vec<Action>,
+        out: &mut Vec<SyncAction>,
     ) {
         let is_open = self.peers.get(&key).is_some_and(|it| self.claims_more(it));
         let Some(peer) = self.peers.get_mut(&key).filter(|_| is_open) else {
@@ -309,9 +309,9 @@ impl Sync {
         } else {
             peer.refute_requested(now, false);
             peer.obstacle = Some(Obstacle::Undelivered);
-            out.push(Action::Misbehaved {
+            out.push(SyncAction::Misbehaved {
                 peer: key,
-                fault: SyncMisbehavior::FalseClaim,
+                misbehavior: SyncMisbehavior::FalseClaim,
             });
         }
     }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use super::downloads::{BlocksResponse, Download, Downloads, Reconstructing};
 use super::peer::{HeaderState, NextHeaders, Obstacle, Peer};
 use super::types::{
-    Action, CandidateTips, ChainSnapshot, Event, PeerKey, PeerStatus, RequestFailure, RequestId,
-    SyncMisbehavior, SyncState,
+    CandidateTips, ChainSnapshot, PeerKey, PeerStatus, RequestFailure, RequestId, SyncAction,
+    SyncEvent, SyncMisbehavior, SyncState,
 };
 use super::unavailable_blocks::UnavailableBlocks;
 use crate::chain::PreparedBlock;
@@ -89,38 +89,33 @@ impl Sync {
         }
     }
 
-    /// Handles one event at time `now`, in milliseconds, and returns the actions to perform.
-    pub fn handle(&mut self, now: u64, event: Event) -> Vec<Action> {
-        let now = Duration::from_millis(now);
+    /// Handles one event, and returns the actions to perform.
+    pub(crate) fn on_event(&mut self, now: Duration, event: SyncEvent) -> Vec<SyncAction> {
         let mut out = Vec::new();
         self.now = now;
         match event {
-            Event::PeerStatus { peer, status } => self.on_status(peer, status),
-            Event::PeerHas { peer, status } => self.on_has(peer, status),
-            Event::PeerGone { peer } => self.on_gone(peer),
-            Event::Facts(snapshot) => self.on_snapshot(snapshot),
-            Event::UnknownParent { peer } => self.on_unknown_parent(peer),
-            Event::HeadersAnswered { request, headers } => {
+            SyncEvent::PeerStatus { peer, status } => self.on_status(peer, status),
+            SyncEvent::PeerHas { peer, status } => self.on_has(peer, status),
+            SyncEvent::PeerGone { peer } => self.on_gone(peer),
+            SyncEvent::Snapshot(snapshot) => self.on_snapshot(snapshot),
+            SyncEvent::UnknownParent { peer } => self.on_unknown_parent(peer),
+            SyncEvent::HeadersReceived { request, headers } => {
                 if let Some(Pending::Headers(peer)) = self.pending.remove(&request) {
                     self.on_headers(now, peer, headers, &mut out);
                 }
             }
-            Event::BlocksAnswered { request, blocks } => {
-                let response = BlocksResponse {
-                    blocks: blocks.into_iter().map(Download::unprepared).collect(),
-                    is_unmetered: false,
-                };
+            SyncEvent::BlocksReceived { request, response } => {
                 self.on_blocks_response(now, request, response, &mut out);
             }
-            Event::RequestFailed { request, failure } => {
+            SyncEvent::RequestFailed { request, failure } => {
                 self.on_failed(now, request, failure, &mut out);
             }
-            Event::HeadersJudged {
+            SyncEvent::HeadersValidated {
                 peer,
-                verdict: result,
-                weighing: presync,
+                result,
+                presync,
                 has,
-                facts: snapshot,
+                snapshot,
             } => {
                 if let (Some(status), Some(peer)) = (has, self.peers.get_mut(&peer)) {
                     peer.has_sent(status);
@@ -128,10 +123,7 @@ impl Sync {
                 self.on_snapshot(snapshot);
                 self.on_headers_validated(now, peer, result, presync, &mut out);
             }
-            Event::BlocksJudged {
-                verdicts: results,
-                facts: snapshot,
-            } => {
+            SyncEvent::BlocksValidated { results, snapshot } => {
                 // Apply the results first, so that the snapshot decides what is still missing.
                 self.on_blocks_validated(now, &results, &mut out);
                 self.on_snapshot(snapshot);
@@ -141,22 +133,7 @@ impl Sync {
         out
     }
 
-    /// Like [`Self::handle`] with [`Event::BlocksAnswered`], for prepared blocks. The caller gets
-    /// them back from [`Self::take_prepared`].
-    pub(crate) fn handle_blocks(
-        &mut self,
-        now: Duration,
-        request: RequestId,
-        response: BlocksResponse,
-    ) -> Vec<Action> {
-        let mut out = Vec::new();
-        self.now = now;
-        self.on_blocks_response(now, request, response, &mut out);
-        self.drive(now, &mut out);
-        out
-    }
-
-    /// Returns the prepared form of a block in the latest [`Action::JudgeBlocks`].
+    /// Returns the prepared form of a block in the latest [`SyncAction::ValidateBlocks`].
     pub(crate) fn take_prepared(&mut self, block: Arc<Block>) -> PreparedBlock {
         let prepared = self.downloads.take_prepared(&block.hash());
         prepared.unwrap_or_else(|| PreparedBlock::received(block))
@@ -195,7 +172,7 @@ impl Sync {
         &mut self,
         now: Duration,
         list: Vec<Reconstructing>,
-    ) -> Vec<Action> {
+    ) -> Vec<SyncAction> {
         let mut out = Vec::new();
         if self.downloads.set_reconstructions(list) {
             self.now = now;
@@ -218,9 +195,8 @@ impl Sync {
         }
     }
 
-    /// Handles stalls and expired backoffs at time `now`, in milliseconds.
-    pub fn tick(&mut self, now: u64) -> Vec<Action> {
-        let now = Duration::from_millis(now);
+    /// Handles stalls and expired backoffs, and returns the actions to perform.
+    pub(crate) fn on_tick(&mut self, now: Duration) -> Vec<SyncAction> {
         let mut out = Vec::new();
         self.now = now;
         self.check_header_stalls(now);
@@ -433,7 +409,7 @@ impl Sync {
         now: Duration,
         request: RequestId,
         response: BlocksResponse,
-        out: &mut Vec<Action>,
+        out: &mut Vec<SyncAction>,
     ) {
         let Some(Pending::Blocks {
             peer,
@@ -465,7 +441,7 @@ impl Sync {
         now: Duration,
         request: RequestId,
         failure: RequestFailure,
-        out: &mut Vec<Action>,
+        out: &mut Vec<SyncAction>,
     ) {
         let Some(pending) = self.pending.remove(&request) else {
             return;
@@ -513,9 +489,9 @@ impl Sync {
             RequestFailure::Malformed => SyncMisbehavior::Malformed,
             RequestFailure::RateLimited | RequestFailure::Broken => return,
         };
-        out.push(Action::Misbehaved {
+        out.push(SyncAction::Misbehaved {
             peer: key,
-            fault: misbehavior,
+            misbehavior,
         });
     }
 
@@ -563,7 +539,7 @@ impl Sync {
     }
 
     /// Issues all requests and validations that are possible now.
-    fn drive(&mut self, now: Duration, out: &mut Vec<Action>) {
+    fn drive(&mut self, now: Duration, out: &mut Vec<SyncAction>) {
         self.check_claims(now);
         self.drive_headers(now, out);
         self.drive_blocks(now, out);

@@ -1,8 +1,8 @@
 //! Headers-first sync from several peers in parallel, as a state machine without I/O.
 //!
-//! [`Sync`] consumes [`Event`]s and returns [`Action`]s. The caller supplies the time, in monotonic
-//! milliseconds since any fixed instant. Peers are [`PeerKey`]s, and the chain is visible only
-//! through [`ChainSnapshot`]s and validation results, so the same code runs in the simulator.
+//! [`Sync`] consumes `SyncEvent`s and returns `SyncAction`s. The caller supplies the time, as a
+//! monotonic duration since any fixed instant. Peers are [`PeerKey`]s, and the chain is visible
+//! only through [`ChainSnapshot`]s and validation results, so the same code runs in the simulator.
 //!
 //! The *sync target* is the most-work chain that we have or that a connected peer can supply. It
 //! can have less work than the best header, whose blocks may be unavailable.
@@ -16,13 +16,14 @@
 //!   The timeout moves while the response is arriving.
 //! - `unavailable_blocks` excludes chains with a withheld block from being the sync target.
 //! - `mempool` is a separate state machine for mempool sync.
+//! - `compat` has the public [`Event`] and [`Action`], which [`Sync::handle`] converts.
 //!
 //! # Caller obligations
 //! - End every request action with exactly one response or failure event.
 //! - Follow every validation action with its result event.
 //! - Send a new [`ChainSnapshot`], with a higher stamp, whenever the chain or
 //!   [`Sync::candidate_tips`] changes.
-//! - Call [`Sync::tick`] a few times per second.
+//! - Call `Sync::on_tick`, or [`Sync::tick`], a few times per second.
 
 mod blocks;
 mod compat;
@@ -46,8 +47,10 @@ pub(super) use downloads::{BlocksResponse, Download, Reconstructing};
 pub use machine::{Sizes, Sync};
 pub(super) use mempool::MempoolSync;
 pub(super) use peer::Obstacle;
-pub use presync::{HeadersPresync, PresyncError, PresyncOutcome, check_headers_work};
+pub(super) use presync::{CheckedHeaders, check_work};
+pub use presync::{HeadersPresync, PresyncError};
 pub use types::{
-    Action, BlockValidationResult, CandidateTips, ChainSnapshot, Event, HeadersValidationResult,
-    PeerKey, PeerStatus, RequestFailure, RequestId, SyncMisbehavior, SyncState,
+    BlockValidationResult, CandidateTips, ChainSnapshot, HeadersValidationResult, PeerKey,
+    PeerStatus, RequestFailure, RequestId, SyncMisbehavior, SyncState,
 };
+pub(super) use types::{SyncAction, SyncEvent};

@@ -240,11 +240,11 @@ impl HeadersPresync {
 
 /// The outcome of checking a batch of headers for sufficient work.
 #[derive(Debug)]
-pub struct PresyncOutcome {
+pub(crate) struct CheckedHeaders {
     /// The headers that may be stored, in order.
-    pub store: Vec<BlockHeader>,
+    pub(crate) store: Vec<BlockHeader>,
     /// Presync state to use with the next response, if the chain has not been fully verified.
-    pub weighing: Option<Box<HeadersPresync>>,
+    pub(crate) presync: Option<Box<HeadersPresync>>,
 }
 
 /// Checks contiguous, unknown headers that follow `start`. If they bring the chain work above
@@ -252,14 +252,14 @@ pub struct PresyncOutcome {
 ///
 /// # Errors
 /// [`PresyncError`] if a header is invalid or does not connect.
-pub fn check_headers_work(
+pub(crate) fn check_work(
     spec: &Arc<ChainSpec>,
     salt: [u8; 32],
     min_work: Work,
     start: HeaderChain,
     headers: Vec<BlockHeader>,
     now: u64,
-) -> Result<PresyncOutcome, PresyncError> {
+) -> Result<CheckedHeaders, PresyncError> {
     let mut work = start.work();
     for header in &headers {
         // Verify proof of work first, or the last header could claim enough work for all the
@@ -270,15 +270,15 @@ pub fn check_headers_work(
         work = work.checked_add(own).unwrap_or(work);
     }
     if work > min_work {
-        return Ok(PresyncOutcome {
+        return Ok(CheckedHeaders {
             store: headers,
-            weighing: None,
+            presync: None,
         });
     }
     let mut presync = Box::new(HeadersPresync::new(Arc::clone(spec), salt, min_work, start));
     presync.process(&headers, now)?;
-    Ok(PresyncOutcome {
+    Ok(CheckedHeaders {
         store: Vec::new(),
-        weighing: Some(presync),
+        presync: Some(presync),
     })
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::downloads::BlocksResponse;
 use super::presync::HeadersPresync;
 use crate::primitives::{Block, BlockHash, BlockHeader, Work};
 
@@ -9,7 +10,7 @@ use crate::primitives::{Block, BlockHash, BlockHeader, Work};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerKey(pub u64);
 
-/// Links a request [`Action`] to the [`Event`] that completes it.
+/// Links a request action to the event that completes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
@@ -72,7 +73,7 @@ pub struct ChainSnapshot {
 
 /// An input to the sync state machine.
 #[derive(Debug)]
-pub enum Event {
+pub(crate) enum SyncEvent {
     /// A peer sent its status, in the handshake or a poll.
     PeerStatus {
         /// The peer.
@@ -95,25 +96,25 @@ pub enum Event {
         peer: PeerKey,
     },
     /// A new snapshot of the local chain.
-    Facts(ChainSnapshot),
+    Snapshot(ChainSnapshot),
     /// A peer sent a block or header with an unknown parent, or one that we dropped under load.
     UnknownParent {
         /// The peer.
         peer: PeerKey,
     },
     /// A headers response arrived.
-    HeadersAnswered {
+    HeadersReceived {
         /// The completed request.
         request: RequestId,
         /// The headers, up to the protocol's limit.
         headers: Vec<BlockHeader>,
     },
     /// A blocks response arrived.
-    BlocksAnswered {
+    BlocksReceived {
         /// The completed request.
         request: RequestId,
         /// The blocks that the peer sent.
-        blocks: Vec<Arc<Block>>,
+        response: BlocksResponse,
     },
     /// A request failed.
     RequestFailed {
@@ -123,24 +124,24 @@ pub enum Event {
         failure: RequestFailure,
     },
     /// Header validation has finished.
-    HeadersJudged {
+    HeadersValidated {
         /// The peer that sent the headers.
         peer: PeerKey,
         /// The validation result.
-        verdict: HeadersValidationResult,
+        result: HeadersValidationResult,
         /// Presync state to use with the next response, if the chain has not been fully verified.
-        weighing: Option<Box<HeadersPresync>>,
+        presync: Option<Box<HeadersPresync>>,
         /// The chain that the stored headers prove the peer to have.
         has: Option<PeerStatus>,
         /// The chain state after validation.
-        facts: ChainSnapshot,
+        snapshot: ChainSnapshot,
     },
     /// Block validation has finished, with a result for each block up to the first failure.
-    BlocksJudged {
+    BlocksValidated {
         /// The validation results by block hash.
-        verdicts: Vec<(BlockHash, BlockValidationResult)>,
+        results: Vec<(BlockHash, BlockValidationResult)>,
         /// The chain state after validation.
-        facts: ChainSnapshot,
+        snapshot: ChainSnapshot,
     },
 }
 
@@ -196,7 +197,7 @@ pub enum BlockValidationResult {
 
 /// An action that the caller must perform.
 #[derive(Debug)]
-pub enum Action {
+pub(crate) enum SyncAction {
     /// Request headers from a peer.
     RequestHeaders {
         /// The peer.
@@ -216,20 +217,20 @@ pub enum Action {
         hashes: Vec<BlockHash>,
     },
     /// Validate headers and store those with enough proven work (see
-    /// [`check_headers_work`](super::check_headers_work)).
-    JudgeHeaders {
+    /// [`check_work`](super::check_work)).
+    ValidateHeaders {
         /// The peer that sent the headers.
         peer: PeerKey,
         /// A non-empty, contiguous sequence of headers.
         headers: Vec<BlockHeader>,
         /// The chain work that must be exceeded: the greater of the sync target's work and that of
         /// the peer's earlier headers.
-        least: Work,
+        min_work: Work,
         /// Presync state from earlier responses for the same chain, if any.
-        weighing: Option<Box<HeadersPresync>>,
+        presync: Option<Box<HeadersPresync>>,
     },
     /// Submit blocks to the chain in order, after the blocks of all earlier actions.
-    JudgeBlocks {
+    ValidateBlocks {
         /// The blocks, in chain order.
         blocks: Vec<Arc<Block>>,
         /// Whether more blocks will follow, so that the chain can batch its writes.
@@ -240,7 +241,7 @@ pub enum Action {
         /// The peer.
         peer: PeerKey,
         /// The violation.
-        fault: SyncMisbehavior,
+        misbehavior: SyncMisbehavior,
     },
 }
 

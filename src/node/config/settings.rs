@@ -1,194 +1,210 @@
 //! Node settings. In decreasing priority, they come from flags, environment variables, the
 //! configuration file and defaults.
 //!
-//! Each field of [`Settings`] defines a flag, its environment variable, its help text and its key
-//! in the file. The key is the flag's name without the leading dashes.
+//! Each field of [`NodeSettings`] defines a flag, its environment variable, its help text and its
+//! key in the file. The key is the flag's name without the leading dashes. `quarry up --help` lists
+//! the flags in the order of the fields.
 
 use std::io;
-use std::net::IpAddr;
 use std::path::{self, Path, PathBuf};
 
+use clap::Args;
 use clap::builder::BoolishValueParser;
-use serde::{Deserialize, Deserializer};
-use toml::Spanned;
+use serde::Deserialize;
 use toml::de::DeTable;
 
-use super::extended::ExtendedSettings;
 use super::ports::ListenAt;
 use super::small_file::read_small_file;
-use super::values;
-use crate::miner::{CpuShare, Kernel, MinerConfigError, Niceness, ThreadCount};
-use crate::network::{check_external_address, check_peer_address};
+use super::values::{
+    self, AccountCount, BlockTime, cleaned, external_address, host_name, peer_address, texts,
+    thread_count,
+};
+use crate::explorer::{BroadcastPolicy, CorsOrigin};
+use crate::miner::{AutoMining, CpuShare, HashRate, Kernel, Niceness, ThreadCount};
+use crate::network::{AllowedPeer, Controls, LinkRule};
 use crate::node::datadir::chain_choice;
 use crate::node::telemetry::LogFormat;
-use crate::primitives::Work;
+use crate::primitives::{Amount, Work};
 use crate::util::input;
+use crate::wallet::ABSURD_FEE;
 
-pub(super) const MINING: &str = "Mining";
-pub(super) const PEERS: &str = "Peers";
-pub(super) const INTERFACES: &str = "Interfaces";
-pub(super) const WALLET: &str = "Wallet";
+const MINING: &str = "Mining";
+const PEERS: &str = "Peers";
+const INTERFACES: &str = "Interfaces";
+const WALLET: &str = "Wallet";
+const REGTEST: &str = "Regtest";
+
+/// The keys of the configuration file whose flags are global, and so are defined by the CLI.
+const GLOBAL_KEYS: [&str; 3] = ["chain", "log-level", "log-format"];
 
 /// The settings from one source. A field that is `None` falls through to the next source.
-#[derive(Debug, Clone, Default, PartialEq, Deserialize, clap::Args)]
+#[derive(Debug, Clone, Default, Deserialize, Args)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
-pub struct Settings {
+pub(crate) struct NodeSettings {
     /// `dev`, `regtest` or the path of a chain spec. This flag and the two log flags are global, so
     /// the CLI defines them.
     #[arg(skip)]
-    pub chain: Option<String>,
+    pub(crate) chain: Option<String>,
     /// A log level, or filter directives such as `info,quarry::network=debug`.
     #[arg(skip)]
-    pub log_level: Option<String>,
+    pub(crate) log_level: Option<String>,
     /// The log format.
     #[arg(skip)]
-    pub log_format: Option<LogFormat>,
+    pub(crate) log_format: Option<LogFormat>,
 
     /// Address that receives the block rewards [default: the wallet's first address; creates the
     /// wallet if necessary]
     #[arg(long, help_heading = MINING, env = "QUARRY_MINING_ADDRESS", value_name = "ADDRESS",
         visible_alias = "address")]
-    pub mining_address: Option<String>,
+    pub(crate) mining_address: Option<String>,
     /// Do not mine [default on regtest, unless --threads, --hash-rate or --mining-address is given]
     #[arg(long, help_heading = MINING, env = "QUARRY_NO_MINE", value_parser = BoolishValueParser::new(), value_name = "BOOL",
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
-    pub no_mine: Option<bool>,
+    pub(crate) no_mine: Option<bool>,
     /// Number of mining threads [default: all cores but one]
     #[arg(long, help_heading = MINING, env = "QUARRY_THREADS", value_name = "N", value_parser = thread_count)]
-    pub threads: Option<ThreadCount>,
+    pub(crate) threads: Option<ThreadCount>,
     /// Fraction of the time that each mining thread spends hashing, such as 0.25 [default: 1]
     #[arg(long, help_heading = MINING, env = "QUARRY_CPU_SHARE", value_name = "SHARE")]
-    pub cpu_share: Option<CpuShare>,
+    pub(crate) cpu_share: Option<CpuShare>,
     /// Niceness of the mining threads on Linux, from 0 to 19 (lowest priority) [default: 19]
     #[arg(long, help_heading = MINING, env = "QUARRY_MINER_NICE", value_name = "N")]
-    pub miner_nice: Option<Niceness>,
+    pub(crate) miner_nice: Option<Niceness>,
     /// Mining kernel, as listed by `quarry bench-miner` [default: the fastest]
     #[arg(long, help_heading = MINING, env = "QUARRY_MINER_KERNEL", value_name = "KERNEL")]
-    pub miner_kernel: Option<Kernel>,
+    pub(crate) miner_kernel: Option<Kernel>,
     /// Run a Stratum server for external miners on IP, PORT or IP:PORT [default: off; without a
     /// value: 127.0.0.1:3333]
     #[arg(long, help_heading = MINING, env = "QUARRY_STRATUM_LISTEN", value_name = "IP:PORT", num_args = 0..=1,
         default_missing_value = "127.0.0.1")]
-    pub stratum_listen: Option<ListenAt>,
+    pub(crate) stratum_listen: Option<ListenAt>,
+    /// Mine at this many hashes per second, also on regtest; 0 starts the miner paused [default: as
+    /// fast as possible]
+    #[arg(long, help_heading = MINING, env = "QUARRY_HASH_RATE", value_name = "RATE",
+        value_parser = cleaned::<HashRate>, allow_negative_numbers = true)]
+    #[serde(deserialize_with = "values::some")]
+    pub(crate) hash_rate: Option<HashRate>,
 
     /// Manual peer to stay connected to, as host:port or a multiaddr; may be repeated
     #[arg(long, help_heading = PEERS, env = "QUARRY_PEER", value_delimiter = ',', value_parser = peer_address,
         value_name = "ADDRESS")]
     #[serde(deserialize_with = "texts")]
-    pub peer: Option<Vec<String>>,
+    pub(crate) peer: Option<Vec<String>>,
     /// Node to discover other peers from; may be repeated
     #[arg(long, help_heading = PEERS, env = "QUARRY_BOOTNODE", value_delimiter = ',', value_parser = peer_address,
         value_name = "ADDRESS")]
     #[serde(deserialize_with = "texts")]
-    pub bootnode: Option<Vec<String>>,
+    pub(crate) bootnode: Option<Vec<String>>,
     /// Disable mDNS peer discovery on the local network [default on regtest]
     #[arg(long, help_heading = PEERS, env = "QUARRY_NO_MDNS", value_parser = BoolishValueParser::new(), value_name = "BOOL",
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
-    pub no_mdns: Option<bool>,
+    pub(crate) no_mdns: Option<bool>,
     /// P2P listen address: IP, PORT or IP:PORT; may be repeated, for example for IPv4 and IPv6
     /// [default: 0.0.0.0:7667]
     #[arg(long, help_heading = PEERS, env = "QUARRY_LISTEN", value_delimiter = ',', value_name = "IP:PORT")]
     #[serde(deserialize_with = "values::list::<',', _, _>")]
-    pub listen: Option<Vec<ListenAt>>,
+    pub(crate) listen: Option<Vec<ListenAt>>,
     /// Address to advertise to peers, for example behind NAT: IP:PORT or a multiaddr; may be
     /// repeated
     #[arg(long, help_heading = PEERS, env = "QUARRY_EXTERNAL_ADDRESS", value_delimiter = ',',
         value_parser = external_address, value_name = "ADDRESS")]
     #[serde(deserialize_with = "texts")]
-    pub external_address: Option<Vec<String>>,
+    pub(crate) external_address: Option<Vec<String>>,
     /// Enable QUIC on the same UDP port number as TCP; not available with a pre-shared key
     #[arg(long, help_heading = PEERS, env = "QUARRY_QUIC", value_parser = BoolishValueParser::new(), value_name = "BOOL",
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
-    pub quic: Option<bool>,
+    pub(crate) quic: Option<bool>,
     /// Enable Kademlia peer discovery; useful from about 50 nodes
     #[arg(long, help_heading = PEERS, env = "QUARRY_KADEMLIA", value_parser = BoolishValueParser::new(), value_name = "BOOL",
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
-    pub kademlia: Option<bool>,
+    pub(crate) kademlia: Option<bool>,
     /// Pre-shared key of a private network, from `quarry network-key new`; only nodes with the same
     /// key can connect
     #[arg(long, help_heading = PEERS, env = "QUARRY_NETWORK_KEY_FILE", value_name = "FILE")]
-    pub network_key_file: Option<PathBuf>,
+    pub(crate) network_key_file: Option<PathBuf>,
     /// Minimum total work, in hex, of a chain accepted from peers, such as the chainwork in another
     /// node's getblockchaininfo; protects a new node from storing fake low-work chains [default: 0]
     #[arg(long, help_heading = PEERS, env = "QUARRY_MINIMUM_CHAIN_WORK", value_name = "HEX")]
-    pub minimum_chain_work: Option<Work>,
+    pub(crate) minimum_chain_work: Option<Work>,
+    /// Connect only with these peers: a peer ID, or a multiaddr ending in /p2p/ID to also dial it;
+    /// `none` isolates the node; may be repeated
+    #[arg(long, help_heading = PEERS, env = "QUARRY_ALLOW_PEER", value_name = "ID|MULTIADDR|none",
+        value_delimiter = ',', value_parser = cleaned::<AllowedPeer>)]
+    #[serde(deserialize_with = "values::list::<',', _, _>")]
+    pub(crate) allow_peer: Option<Vec<AllowedPeer>>,
+    /// Delay or throttle what this node sends to a peer ID or to all (*), as in
+    /// '*,latency=200ms,jitter=10ms,bandwidth=1mbit'; may be repeated, or separated by ';'
+    #[arg(long, help_heading = PEERS, env = "QUARRY_LINK", value_name = "RULE",
+        value_delimiter = ';', value_parser = cleaned::<LinkRule>)]
+    #[serde(deserialize_with = "values::list::<';', _, _>")]
+    pub(crate) link: Option<Vec<LinkRule>>,
 
     /// JSON-RPC listen address [default: 127.0.0.1:7668]
     #[arg(long, help_heading = INTERFACES, env = "QUARRY_RPC_LISTEN", value_name = "IP:PORT")]
-    pub rpc_listen: Option<ListenAt>,
+    pub(crate) rpc_listen: Option<ListenAt>,
     /// RPC credentials from `quarry rpc-auth USER`, accepted in addition to the cookie; may be
     /// repeated
     #[arg(long, help_heading = INTERFACES, env = "QUARRY_RPC_AUTH", value_delimiter = ',', value_name = "USER:SALT$HASH",
-        hide_env_values = true, value_parser = values::cleaned::<String>)]
+        hide_env_values = true, value_parser = cleaned::<String>)]
     #[serde(deserialize_with = "texts")]
-    pub rpc_auth: Option<Vec<String>>,
+    pub(crate) rpc_auth: Option<Vec<String>>,
     /// Explorer listen address [default: 127.0.0.1:7669]
     #[arg(long, help_heading = INTERFACES, env = "QUARRY_EXPLORER_LISTEN", value_name = "IP:PORT")]
-    pub explorer_listen: Option<ListenAt>,
+    pub(crate) explorer_listen: Option<ListenAt>,
     /// Host name that the explorer (and, for browsers, the RPC server) accepts besides localhost
     /// and IP addresses; may be repeated
     #[arg(long, help_heading = INTERFACES, env = "QUARRY_ALLOW_HOST", value_delimiter = ',', value_parser = host_name,
         value_name = "NAME")]
     #[serde(deserialize_with = "texts")]
-    pub allow_host: Option<Vec<String>>,
+    pub(crate) allow_host: Option<Vec<String>>,
     /// Number to add to all default ports
     #[arg(long, help_heading = INTERFACES, env = "QUARRY_PORT_OFFSET", value_name = "N")]
-    pub port_offset: Option<u16>,
-}
+    pub(crate) port_offset: Option<u16>,
+    /// Name that the explorer shows for this node [default: the end of its peer ID]
+    #[arg(long, help_heading = INTERFACES, env = "QUARRY_NODE_NAME", value_name = "NAME")]
+    pub(crate) node_name: Option<String>,
+    /// Web origin, such as http://localhost:5173, whose pages may use the Esplora API; '*' lets
+    /// every page read it; may be repeated
+    #[allow(rustdoc::bare_urls, reason = "the comment is help text")]
+    #[arg(long, help_heading = INTERFACES, env = "QUARRY_ESPLORA_CORS", value_name = "ORIGIN",
+        value_delimiter = ',', value_parser = cleaned::<CorsOrigin>)]
+    #[serde(deserialize_with = "values::list::<',', _, _>")]
+    pub(crate) esplora_cors: Option<Vec<CorsOrigin>>,
+    /// Clients that may broadcast through the Esplora API: loopback, all or none [default:
+    /// loopback]
+    #[arg(long, help_heading = INTERFACES, env = "QUARRY_ESPLORA_BROADCAST", value_name = "WHO",
+        value_parser = cleaned::<BroadcastPolicy>)]
+    #[serde(deserialize_with = "values::some")]
+    pub(crate) esplora_broadcast: Option<BroadcastPolicy>,
 
-fn thread_count(text: &str) -> Result<ThreadCount, String> {
-    text.parse()
-        .map_err(|error: MinerConfigError| format!("{error}; --no-mine turns mining off"))
-}
+    /// Highest fee that a wallet transaction may pay [default: 0.1]
+    #[arg(long, help_heading = WALLET, env = "QUARRY_MAX_TX_FEE", value_name = "COINS",
+        value_parser = cleaned::<Amount>)]
+    #[serde(deserialize_with = "values::some")]
+    pub(crate) max_tx_fee: Option<Amount>,
 
-// The list parsers below accept empty entries, as `$ONE,$OTHER` can produce. `Settings::or` removes
-// them.
-
-fn peer_address(text: &str) -> Result<String, String> {
-    let text = input::clean(text);
-    if !text.is_empty() {
-        check_peer_address(text).map_err(|error| error.to_string())?;
-    }
-    Ok(text.to_owned())
-}
-
-fn external_address(text: &str) -> Result<String, String> {
-    let text = input::clean(text);
-    if !text.is_empty() {
-        check_external_address(text).map_err(|error| error.to_string())?;
-    }
-    Ok(text.to_owned())
-}
-
-fn host_name(text: &str) -> Result<String, String> {
-    let text = input::clean(text);
-    let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    if text.chars().all(allowed) || text.parse::<IpAddr>().is_ok() {
-        Ok(text.to_owned())
-    } else {
-        Err("expected a plain host name, such as node.example".to_owned())
-    }
-}
-
-/// A TOML value that is either one string or an array of strings.
-#[derive(Deserialize)]
-#[serde(
-    untagged,
-    expecting = "expected a string, or an array of strings such as [\"host:port\"]"
-)]
-enum Texts {
-    One(String),
-    Many(Vec<String>),
-}
-
-fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<String>>, D::Error> {
-    let texts = match Texts::deserialize(deserializer)? {
-        Texts::One(text) => vec![text],
-        Texts::Many(texts) => texts,
-    };
-    let entries = texts.iter().flat_map(|text| text.split(','));
-    let entries = entries.map(input::clean).filter(|entry| !entry.is_empty());
-    Ok(Some(entries.map(str::to_owned).collect()))
+    /// Give spendable coins to N accounts of a public test phrase, and print their addresses and
+    /// keys; with --ephemeral they are also the default wallet
+    #[arg(long, help_heading = REGTEST, env = "QUARRY_FUND", value_name = "N",
+        value_parser = cleaned::<AccountCount>)]
+    #[serde(deserialize_with = "values::some")]
+    pub(crate) fund: Option<AccountCount>,
+    /// Mine a block at this interval, such as 1s or 200ms; 0 turns it off
+    #[arg(long, help_heading = REGTEST, env = "QUARRY_BLOCK_TIME", value_name = "TIME",
+        value_parser = cleaned::<BlockTime>)]
+    #[serde(deserialize_with = "values::some")]
+    pub(crate) block_time: Option<BlockTime>,
+    /// Mine a block whenever a transaction enters the mempool
+    #[arg(long, help_heading = REGTEST, env = "QUARRY_AUTOMINE", value_parser = BoolishValueParser::new(), value_name = "BOOL",
+        num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
+    pub(crate) automine: Option<bool>,
+    /// Also accept this RPC user, with --rpc-password; other networks use --rpc-auth
+    #[arg(long, help_heading = REGTEST, env = "QUARRY_REGTEST_RPC_USER", value_name = "USER")]
+    pub(crate) rpc_user: Option<String>,
+    /// Password of --rpc-user; other users of this machine can read it in the process list
+    #[arg(long, help_heading = REGTEST, env = "QUARRY_REGTEST_RPC_PASSWORD", value_name = "PASSWORD",
+        hide_env_values = true, allow_hyphen_values = true)]
+    pub(crate) rpc_password: Option<String>,
 }
 
 /// The configuration file cannot be loaded.
@@ -212,22 +228,17 @@ pub enum SettingsError {
     },
 }
 
-impl Settings {
+impl NodeSettings {
     /// Reads a configuration file. Relative paths in it are resolved against the file's directory.
     ///
     /// # Errors
     /// [`SettingsError`] if the file is unreadable or invalid.
-    pub fn read(path: &Path) -> Result<Self, SettingsError> {
-        Self::read_all(path).map(|(settings, _)| settings)
-    }
-
-    /// Like [`Self::read`], but also returns the file's other settings.
-    pub(crate) fn read_all(path: &Path) -> Result<(Self, ExtendedSettings), SettingsError> {
+    pub(crate) fn read(path: &Path) -> Result<Self, SettingsError> {
         let text = read_small_file(path).map_err(|source| SettingsError::Unreadable {
             path: path.to_owned(),
             source,
         })?;
-        let (mut settings, extended) = parse(&text).map_err(|reason| SettingsError::Wrong {
+        let mut settings = parse(&text).map_err(|reason| SettingsError::Wrong {
             path: path.to_owned(),
             reason,
         })?;
@@ -244,12 +255,12 @@ impl Settings {
                 name if name == "dev" || name == "regtest" => name,
                 file => base.join(file).to_string_lossy().into_owned(),
             });
-        Ok((settings, extended))
+        Ok(settings)
     }
 
     /// Fills the unset fields of `self` from `other`.
     #[must_use]
-    pub fn or(self, other: Self) -> Self {
+    pub(crate) fn or(self, other: Self) -> Self {
         Self {
             chain: self.chain.or(other.chain),
             log_level: self.log_level.or(other.log_level),
@@ -261,6 +272,7 @@ impl Settings {
             miner_nice: self.miner_nice.or(other.miner_nice),
             miner_kernel: self.miner_kernel.or(other.miner_kernel),
             stratum_listen: self.stratum_listen.or(other.stratum_listen),
+            hash_rate: self.hash_rate.or(other.hash_rate),
             peer: non_empty(self.peer).or(other.peer),
             bootnode: non_empty(self.bootnode).or(other.bootnode),
             no_mdns: self.no_mdns.or(other.no_mdns),
@@ -270,51 +282,91 @@ impl Settings {
             kademlia: self.kademlia.or(other.kademlia),
             network_key_file: self.network_key_file.or(other.network_key_file),
             minimum_chain_work: self.minimum_chain_work.or(other.minimum_chain_work),
+            allow_peer: self.allow_peer.or(other.allow_peer),
+            link: self.link.or(other.link),
             rpc_listen: self.rpc_listen.or(other.rpc_listen),
             rpc_auth: non_empty(self.rpc_auth).or(other.rpc_auth),
             explorer_listen: self.explorer_listen.or(other.explorer_listen),
             allow_host: non_empty(self.allow_host).or(other.allow_host),
             port_offset: self.port_offset.or(other.port_offset),
+            node_name: self.node_name.or(other.node_name),
+            esplora_cors: self.esplora_cors.or(other.esplora_cors),
+            esplora_broadcast: self.esplora_broadcast.or(other.esplora_broadcast),
+            max_tx_fee: self.max_tx_fee.or(other.max_tx_fee),
+            fund: self.fund.or(other.fund),
+            block_time: self.block_time.or(other.block_time),
+            automine: self.automine.or(other.automine),
+            rpc_user: self.rpc_user.or(other.rpc_user),
+            rpc_password: self.rpc_password.or(other.rpc_password),
         }
     }
+
+    /// Returns the allowed peers and link shapes with which the network starts.
+    pub(crate) fn controls(&self) -> Controls {
+        Controls {
+            allowed: self.allow_peer.clone(),
+            links: self.link.clone().unwrap_or_default(),
+        }
+    }
+
+    /// Returns the number of test accounts to fund.
+    pub(crate) fn test_accounts(&self) -> u32 {
+        self.fund.map_or(0, |count| count.0)
+    }
+
+    /// Returns when the node mines blocks by itself, apart from the CPU miner.
+    pub(crate) fn auto_mining(&self) -> AutoMining {
+        AutoMining {
+            block_time: self.block_time.and_then(|time| time.0),
+            automine: self.automine.unwrap_or(false),
+            payout: None,
+        }
+    }
+
+    /// Returns a flag in use that works only on regtest.
+    pub(crate) fn regtest_flag(&self) -> Option<&'static str> {
+        let auto = self.auto_mining();
+        let flags = [
+            ("--fund", self.test_accounts() > 0),
+            ("--block-time", auto.block_time.is_some()),
+            ("--automine", auto.automine),
+            ("--rpc-user", self.rpc_user.is_some()),
+            ("--rpc-password", self.rpc_password.is_some()),
+        ];
+        flags
+            .into_iter()
+            .find_map(|(flag, is_used)| is_used.then_some(flag))
+    }
+
+    /// Returns the highest fee that a wallet transaction may pay.
+    pub(crate) fn max_tx_fee(&self) -> Amount {
+        let default = || Amount::from_units(ABSURD_FEE).expect("the default is below the supply");
+        self.max_tx_fee.unwrap_or_else(default)
+    }
 }
 
-/// Parses a configuration file, and gives each key to the struct that defines it.
-fn parse(text: &str) -> Result<(Settings, ExtendedSettings), String> {
+/// Parses the text of a configuration file.
+fn parse(text: &str) -> Result<NodeSettings, String> {
     let describe = |error| input::toml_error(text, &error);
     let document = DeTable::parse(text).map_err(describe)?;
-    let span = document.span();
-    let mut parts =
-        [keys_of::<Settings>(), keys_of::<ExtendedSettings>()].map(|keys| (keys, DeTable::new()));
-    parts[0]
-        .0
-        .extend(["chain", "log-level", "log-format"].map(str::to_owned));
-    for (key, value) in document.into_inner() {
-        let name: &str = key.get_ref();
-        let Some((_, table)) = parts
-            .iter_mut()
-            .find(|(keys, _)| keys.iter().any(|key| key == name))
-        else {
-            return Err(format!(
-                "{}: unknown key; keys are the flags of `quarry up` without the leading dashes, such as no-mine = true",
-                input::position(text, key.span().start)
-            ));
-        };
-        table.insert(key, value);
-    }
-    let [basic, extended] =
-        parts.map(|(_, table)| toml::de::Deserializer::from(Spanned::new(span.clone(), table)));
-    Ok((
-        Settings::deserialize(basic).map_err(describe)?,
-        ExtendedSettings::deserialize(extended).map_err(describe)?,
-    ))
+    check_keys(text, document.get_ref())?;
+    NodeSettings::deserialize(toml::de::Deserializer::from(document)).map_err(describe)
 }
 
-/// Returns the names of the flags that `A` defines.
-fn keys_of<A: clap::Args>() -> Vec<String> {
-    let command = A::augment_args(clap::Command::new("settings"));
+/// Rejects an unknown key with a short hint. Serde's own message would list every key.
+fn check_keys(text: &str, document: &DeTable<'_>) -> Result<(), String> {
+    let command = NodeSettings::augment_args(clap::Command::new("up"));
     let flags = command.get_arguments().filter_map(clap::Arg::get_long);
-    flags.map(str::to_owned).collect()
+    let known: Vec<&str> = flags.chain(GLOBAL_KEYS).collect();
+    let mut keys = document.keys();
+    match keys.find(|key| !known.contains(&&**key.get_ref())) {
+        None => Ok(()),
+        Some(key) => Err(format!(
+            "{}: unknown key; keys are the flags of `quarry up` without the leading dashes, such \
+             as no-mine = true",
+            input::position(text, key.span().start)
+        )),
+    }
 }
 
 /// Removes the empty strings from a list. Returns `None` if no entry remains.
@@ -331,11 +383,11 @@ mod tests {
 
     #[test]
     fn higher_priority_source_wins() {
-        let flags = Settings {
+        let flags = NodeSettings {
             port_offset: Some(10),
-            ..Settings::default()
+            ..NodeSettings::default()
         };
-        let file: Settings =
+        let file: NodeSettings =
             toml::from_str("port-offset = 5\nno-mine = true\nrpc-listen = \"0.0.0.0\"").unwrap();
         let both = flags.or(file);
         assert_eq!((both.port_offset, both.no_mine), (Some(10), Some(true)));
@@ -345,7 +397,7 @@ mod tests {
             ("listen = \"[::1]:5\"", vec!["[::1]:5"]),
             ("listen = [\"0.0.0.0:5\", \"::\"]", vec!["0.0.0.0:5", "::"]),
         ] {
-            let settings: Settings = toml::from_str(text).unwrap();
+            let settings: NodeSettings = toml::from_str(text).unwrap();
             let read: Vec<_> = settings
                 .listen
                 .unwrap()
@@ -355,20 +407,20 @@ mod tests {
             assert_eq!(read, addresses);
         }
         for text in ["peer = \"a:1\"", "peer = [\"a:1\"]"] {
-            let settings: Settings = toml::from_str(text).unwrap();
+            let settings: NodeSettings = toml::from_str(text).unwrap();
             assert_eq!(settings.peer.as_deref(), Some(&["a:1".to_owned()][..]));
         }
     }
 
     #[test]
     fn list_of_empty_strings_counts_as_unset() {
-        let empty = Settings {
+        let empty = NodeSettings {
             peer: Some(vec![String::new()]),
-            ..Settings::default()
+            ..NodeSettings::default()
         };
-        let file: Settings = toml::from_str("peer = \"a:1\"").unwrap();
-        assert_eq!(empty.clone().or(file.clone()), file);
-        assert_eq!(empty.or(Settings::default()), Settings::default());
+        let file: NodeSettings = toml::from_str("peer = \"a:1\"").unwrap();
+        assert_eq!(empty.clone().or(file).peer, Some(vec!["a:1".to_owned()]));
+        assert_eq!(empty.or(NodeSettings::default()).peer, None);
     }
 
     // The selected network must not depend on the working directory.
@@ -382,7 +434,7 @@ mod tests {
             ("chain = \"/own.toml\"", "/own.toml".into()),
         ] {
             fs::write(&path, format!("{text}\nnetwork-key-file = \"key\"")).unwrap();
-            let settings = Settings::read(&path).unwrap();
+            let settings = NodeSettings::read(&path).unwrap();
             assert_eq!(settings.chain.map(PathBuf::from), Some(chain));
             assert_eq!(settings.network_key_file, Some(tmp.path().join("key")));
         }
@@ -393,7 +445,10 @@ mod tests {
         let tmp = tempfile::tempdir().expect("create a directory");
         let path = tmp.path().join("quarry.toml");
         for (text, named) in [
-            ("prot-offset = 5", "prot-offset"),
+            (
+                "prot-offset = 5",
+                "(`prot-offset = 5`): unknown key; keys are",
+            ),
             ("threads = 0", "from 1 to 1024"),
             ("threads = 100000", "from 1 to 1024"),
             ("cpu-share = 25", "such as 0.25"),
@@ -408,7 +463,7 @@ mod tests {
             ("allow-peer = ['anyone']", "anyone"),
         ] {
             fs::write(&path, text).unwrap();
-            let error = Settings::read(&path).unwrap_err().to_string();
+            let error = NodeSettings::read(&path).unwrap_err().to_string();
             assert!(
                 error.contains("quarry.toml") && error.contains(named),
                 "{error}"
@@ -422,7 +477,7 @@ mod tests {
         let read = |text: &str| {
             let path = tmp.path().join("quarry.toml");
             fs::write(&path, text).unwrap();
-            Settings::read(&path).unwrap()
+            format!("{:?}", NodeSettings::read(&path).unwrap())
         };
         let key = std::env::home_dir().expect("a home directory").join("key");
         for (written, clean) in [
@@ -444,21 +499,16 @@ mod tests {
     }
 
     #[test]
-    fn one_file_holds_basic_and_extended_settings() {
+    fn file_sets_the_hash_rate_the_fee_limit_and_the_controls() {
         let text = "port-offset = 5\nhash-rate = 1000\nallow-peer = 'none'\nmax-tx-fee = 0.5\n\
             link = '*,latency=200ms,jitter=10ms'";
-        let (settings, extended) = parse(text).unwrap();
+        let settings = parse(text).unwrap();
         assert_eq!(settings.port_offset, Some(5));
-        assert_eq!(extended.hash_rate, Some("1000".parse().unwrap()));
-        assert_eq!(extended.max_tx_fee().to_string(), "0.5");
-        let controls = extended.controls();
-        assert_eq!(
-            (
-                controls.allowed.map(|list| list.len()),
-                controls.links.len()
-            ),
-            (Some(1), 1)
-        );
-        assert!(ExtendedSettings::default().controls().allowed.is_none());
+        assert_eq!(settings.hash_rate, Some("1000".parse().unwrap()));
+        assert_eq!(settings.max_tx_fee().to_string(), "0.5");
+        let controls = settings.controls();
+        assert_eq!(controls.allowed.map(|list| list.len()), Some(1));
+        assert_eq!(controls.links.len(), 1);
+        assert!(NodeSettings::default().controls().allowed.is_none());
     }
 }

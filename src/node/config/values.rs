@@ -1,14 +1,20 @@
-//! Reads values of the configuration file with the parsers of their flags, so that both accept the
-//! same forms.
+//! Parsers for the values of settings. The configuration file is read with the parsers of the
+//! flags, so that both accept the same forms.
 
 use std::fmt::Display;
+use std::net::IpAddr;
 use std::str::FromStr;
+use std::time::Duration;
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use toml::Value;
 
-use crate::util::input;
+use crate::miner::{AutoMining, MinerConfigError, ThreadCount};
+use crate::network::{check_external_address, check_peer_address};
+use crate::util::input::{self, seconds};
+use crate::util::units::format_duration;
+use crate::wallet::MAX_TEST_ACCOUNTS;
 
 /// Parses a flag's value, ignoring the spaces and quotation marks around it.
 pub(super) fn cleaned<T: FromStr<Err: Display>>(text: &str) -> Result<T, String> {
@@ -62,4 +68,102 @@ pub(super) fn list<'de, const DELIMITER: char, D: Deserializer<'de>, T: FromStr<
         }
     }
     Ok(Some(list))
+}
+
+pub(super) fn thread_count(text: &str) -> Result<ThreadCount, String> {
+    text.parse()
+        .map_err(|error: MinerConfigError| format!("{error}; --no-mine turns mining off"))
+}
+
+// The list parsers below accept empty entries, as `$ONE,$OTHER` can produce. `NodeSettings::or`
+// removes them.
+
+pub(super) fn peer_address(text: &str) -> Result<String, String> {
+    let text = input::clean(text);
+    if !text.is_empty() {
+        check_peer_address(text).map_err(|error| error.to_string())?;
+    }
+    Ok(text.to_owned())
+}
+
+pub(super) fn external_address(text: &str) -> Result<String, String> {
+    let text = input::clean(text);
+    if !text.is_empty() {
+        check_external_address(text).map_err(|error| error.to_string())?;
+    }
+    Ok(text.to_owned())
+}
+
+pub(super) fn host_name(text: &str) -> Result<String, String> {
+    let text = input::clean(text);
+    let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
+    if text.chars().all(allowed) || text.parse::<IpAddr>().is_ok() {
+        Ok(text.to_owned())
+    } else {
+        Err("expected a plain host name, such as node.example".to_owned())
+    }
+}
+
+/// A TOML value that is either one string or an array of strings.
+#[derive(Deserialize)]
+#[serde(
+    untagged,
+    expecting = "expected a string, or an array of strings such as [\"host:port\"]"
+)]
+enum Texts {
+    One(String),
+    Many(Vec<String>),
+}
+
+pub(super) fn texts<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Vec<String>>, D::Error> {
+    let texts = match Texts::deserialize(deserializer)? {
+        Texts::One(text) => vec![text],
+        Texts::Many(texts) => texts,
+    };
+    let entries = texts.iter().flat_map(|text| text.split(','));
+    let entries = entries.map(input::clean).filter(|entry| !entry.is_empty());
+    Ok(Some(entries.map(str::to_owned).collect()))
+}
+
+/// A value of `--fund`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct AccountCount(pub(super) u32);
+
+impl FromStr for AccountCount {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let count = text
+            .parse()
+            .ok()
+            .filter(|count| *count <= MAX_TEST_ACCOUNTS);
+        count
+            .map(Self)
+            .ok_or_else(|| format!("expected a number of accounts from 0 to {MAX_TEST_ACCOUNTS}"))
+    }
+}
+
+/// A value of `--block-time`; `None` is off.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct BlockTime(pub(super) Option<Duration>);
+
+impl FromStr for BlockTime {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match seconds(text)? {
+            Duration::ZERO => Ok(Self(None)),
+            time if AutoMining::BLOCK_TIMES.contains(&time) => Ok(Self(Some(time))),
+            _ => {
+                let (least, most) = AutoMining::BLOCK_TIMES.into_inner();
+                Err(format!(
+                    "expected 0, or {} to {}",
+                    format_duration(least),
+                    format_duration(most)
+                ))
+            }
+        }
+    }
 }

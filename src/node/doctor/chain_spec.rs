@@ -1,13 +1,13 @@
 //! Diagnoses a corrupt, edited or missing `network.toml`, the chain spec of a custom network. The
 //! database stores a copy from which the file can be restored.
 
-use super::{Diagnosis, move_aside_command, shell_word};
+use super::{DoctorReport, move_aside_command, shell_word};
 use crate::consensus::ChainSpec;
 use crate::node::datadir::{ChainChoiceError, DataDir, NetworkDir};
 
 /// Reports a chain spec that cannot be loaded. `choice` is the `--chain` value.
 pub(super) fn unknown(
-    found: &mut Diagnosis,
+    found: &mut DoctorReport,
     dir: &DataDir,
     choice: Option<&str>,
     error: &ChainChoiceError,
@@ -47,7 +47,7 @@ pub(super) fn unknown(
 /// Reports a `network.toml` that differs from the spec stored in the database, for example after a
 /// manual edit. Returns true if it differs.
 pub(super) fn contradicts_chain(
-    found: &mut Diagnosis,
+    found: &mut DoctorReport,
     dir: &DataDir,
     spec: &ChainSpec,
     quarry: &dyn Fn(&str) -> String,
@@ -78,7 +78,7 @@ pub(super) fn is_built_in(spec: &ChainSpec) -> bool {
 
 /// Reports chains of custom networks that commands do not find, because `network.toml` is missing
 /// or names another network.
-pub(super) fn forgotten(found: &mut Diagnosis, dir: &DataDir, quarry: &dyn Fn(&str) -> String) {
+pub(super) fn forgotten(found: &mut DoctorReport, dir: &DataDir, quarry: &dyn Fn(&str) -> String) {
     let (spec, chains) = (dir.spec_file(), dir.custom_networks());
     if chains.is_empty() {
         return;

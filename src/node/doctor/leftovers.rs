@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::{Diagnosis, shell_word};
+use super::{DoctorReport, shell_word};
 use crate::consensus::ChainSpec;
 use crate::node::datadir::reindex::{BACKUP_PREFIX, dir_size};
 use crate::node::datadir::{DataDir, NetworkDir};
@@ -15,14 +15,14 @@ const FORMER_ENDING: &str = ".json.tmp";
 
 /// Reports leftover temporary files in the top level of the data directory and in the directory of
 /// named wallets.
-pub(super) fn check_datadir(found: &mut Diagnosis, path: &Path) {
+pub(super) fn check_datadir(found: &mut DoctorReport, path: &Path) {
     unfinished_files(found, path);
     unfinished_files(found, &wallets_dir(path));
 }
 
 /// Reports an ephemeral node of network `spec` that has died.
 pub(super) fn check_ephemeral(
-    found: &mut Diagnosis,
+    found: &mut DoctorReport,
     dir: &DataDir,
     spec: &ChainSpec,
     quarry: &dyn Fn(&str) -> String,
@@ -34,7 +34,7 @@ pub(super) fn check_ephemeral(
 }
 
 /// Checks a network directory for temporary files and extra databases.
-pub(super) fn check_network_dir(found: &mut Diagnosis, dir: &NetworkDir) {
+pub(super) fn check_network_dir(found: &mut DoctorReport, dir: &NetworkDir) {
     // A running node may be writing a temporary file right now.
     if !found.is_used {
         unfinished_files(found, dir.path());
@@ -55,7 +55,7 @@ pub(super) fn entries(dir: &Path) -> Vec<PathBuf> {
 }
 
 /// Reports the temporary files of interrupted atomic writes.
-fn unfinished_files(found: &mut Diagnosis, dir: &Path) {
+fn unfinished_files(found: &mut DoctorReport, dir: &Path) {
     let is_former = |path: &PathBuf| path.to_string_lossy().ends_with(FORMER_ENDING);
     for path in entries(dir) {
         if is_temp_path(&path) || is_former(&path) {
@@ -67,7 +67,7 @@ fn unfinished_files(found: &mut Diagnosis, dir: &Path) {
 }
 
 /// Reports backup and scratch databases next to the active one.
-fn leftover_databases(found: &mut Diagnosis, dir: &NetworkDir) {
+fn leftover_databases(found: &mut DoctorReport, dir: &NetworkDir) {
     for path in entries(dir.path()) {
         let name = path
             .file_name()
@@ -90,7 +90,7 @@ fn leftover_databases(found: &mut Diagnosis, dir: &NetworkDir) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::diagnose;
+    use super::super::examine;
     use super::*;
     use crate::os::files::unfinished;
 
@@ -117,8 +117,8 @@ mod tests {
         let advice = || {
             let settings = dir.settings_file();
             let quarry = |command: &str| format!("quarry {command}");
-            let found = diagnose(&dir, Some("dev"), None, &settings, &quarry, &mut |_| {});
-            let fixes = found.findings.into_iter().map(|one| (one.what, one.mend));
+            let found = examine(&dir, Some("dev"), None, &settings, &quarry, &mut |_| {});
+            let fixes = found.findings.into_iter().map(|one| (one.what, one.fix));
             fixes.collect::<Vec<_>>()
         };
         let advised = advice();

@@ -2,6 +2,7 @@
 //! where possible, a shell command that fixes it.
 
 mod chain_spec;
+pub(super) mod compat;
 mod leftovers;
 mod optional_files;
 mod permissions;
@@ -14,8 +15,8 @@ use std::path::{Path, PathBuf};
 
 use crate::chain::{ChainError, inspect};
 use crate::consensus::ChainSpec;
-use crate::network::{NetworkConfig, NetworkError, check_identity, check_network_key};
-use crate::node::config::settings::Settings;
+use crate::network::{self, NetworkError, check_identity, check_network_key};
+use crate::node::config::settings::NodeSettings;
 use crate::node::datadir::lock::lock_holder;
 use crate::node::datadir::reindex::recorded_pid;
 use crate::node::datadir::{DataDir, NetworkDir};
@@ -41,33 +42,33 @@ pub enum Level {
 
 /// One problem or note.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finding {
+pub(crate) struct Finding {
     /// The severity.
-    pub level: Level,
+    pub(crate) level: Level,
     /// A description of the finding.
-    pub what: String,
+    pub(crate) what: String,
     /// Its consequence for the user.
-    pub why: String,
+    pub(crate) why: String,
     /// A shell command that fixes it, or `None` if no single command does.
-    pub mend: Option<String>,
+    pub(crate) fix: Option<String>,
 }
 
-/// The result of [`diagnose`].
+/// The result of [`examine`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Diagnosis {
+pub(crate) struct DoctorReport {
     /// General information about the data directory, as name and value.
-    pub facts: Vec<(&'static str, String)>,
+    pub(crate) facts: Vec<(&'static str, String)>,
     /// The problems and notes.
-    pub findings: Vec<Finding>,
+    pub(crate) findings: Vec<Finding>,
     /// True if a chain was found and inspected.
-    pub has_chain: bool,
+    pub(crate) has_chain: bool,
     /// True if a running node or another process has the database open.
-    pub is_used: bool,
+    pub(crate) is_used: bool,
 }
 
-impl Diagnosis {
+impl DoctorReport {
     /// Returns true if no finding is a problem.
-    pub fn is_healthy(&self) -> bool {
+    pub(crate) fn is_healthy(&self) -> bool {
         let mut findings = self.findings.iter();
         findings.all(|finding| finding.level == Level::Note)
     }
@@ -85,7 +86,7 @@ impl Diagnosis {
             level,
             what,
             why: why.to_owned(),
-            mend: fix,
+            fix,
         });
     }
 }
@@ -95,15 +96,15 @@ impl Diagnosis {
 /// `choice` is the `--chain` value, `wallet` the `--wallet` value and `settings` the configuration
 /// file. `quarry` expands a subcommand to a full command line for this data directory. `progress`
 /// receives the name of each column family as it is scanned.
-pub fn diagnose(
+pub(crate) fn examine(
     dir: &DataDir,
     choice: Option<&str>,
     wallet: Option<&str>,
     settings: &Path,
     quarry: &dyn Fn(&str) -> String,
     progress: &mut dyn FnMut(&str),
-) -> Diagnosis {
-    let mut found = Diagnosis::default();
+) -> DoctorReport {
+    let mut found = DoctorReport::default();
     let path = dir.path();
     found.facts.push((DATADIR_FACT, path.display().to_string()));
     match fs::metadata(path) {
@@ -161,7 +162,7 @@ pub fn diagnose(
 }
 
 #[cfg(unix)]
-fn check_mode(found: &mut Diagnosis, path: &Path, it: &fs::Metadata) {
+fn check_mode(found: &mut DoctorReport, path: &Path, it: &fs::Metadata) {
     use std::os::unix::fs::PermissionsExt;
 
     let mode = it.permissions().mode() & 0o777;
@@ -181,9 +182,9 @@ fn check_mode(found: &mut Diagnosis, path: &Path, it: &fs::Metadata) {
 }
 
 #[cfg(not(unix))]
-fn check_mode(_: &mut Diagnosis, _: &Path, _: &fs::Metadata) {}
+fn check_mode(_: &mut DoctorReport, _: &Path, _: &fs::Metadata) {}
 
-fn check_space(found: &mut Diagnosis, path: &Path) {
+fn check_space(found: &mut DoctorReport, path: &Path) {
     match fs4::available_space(path) {
         Ok(free) => {
             found
@@ -206,8 +207,8 @@ fn check_space(found: &mut Diagnosis, path: &Path) {
 }
 
 /// Checks the configuration file `file`. It may be absent if it is the default path, `usual`.
-fn check_settings(found: &mut Diagnosis, file: &Path, usual: &Path) {
-    match Settings::read(file) {
+fn check_settings(found: &mut DoctorReport, file: &Path, usual: &Path) {
+    match NodeSettings::read(file) {
         Ok(settings) => {
             let key = settings.network_key_file.as_deref();
             if let Some(Err(error)) = key.map(check_network_key) {
@@ -231,7 +232,7 @@ fn check_settings(found: &mut Diagnosis, file: &Path, usual: &Path) {
 }
 
 fn check_network(
-    found: &mut Diagnosis,
+    found: &mut DoctorReport,
     dir: &NetworkDir,
     spec: &ChainSpec,
     quarry: &dyn Fn(&str) -> String,
@@ -295,7 +296,7 @@ fn is_broken(dir: &NetworkDir, spec: &ChainSpec) -> bool {
 
 /// Reports whether a node is running. Returns true if a node or any other process is using the
 /// database.
-fn check_node(found: &mut Diagnosis, dir: &NetworkDir) -> bool {
+fn check_node(found: &mut DoctorReport, dir: &NetworkDir) -> bool {
     let holder = lock_holder(&dir.database());
     match Client::find(dir.path()) {
         Ok(client) => {
@@ -341,8 +342,8 @@ fn check_node(found: &mut Diagnosis, dir: &NetworkDir) -> bool {
 }
 
 /// Checks the libp2p identity key, from which the peer ID is derived.
-fn check_key(found: &mut Diagnosis, dir: &NetworkDir) {
-    let file = NetworkConfig::new(dir.path(), Vec::new()).identity_file;
+fn check_key(found: &mut DoctorReport, dir: &NetworkDir) {
+    let file = network::Config::new(dir.path(), Vec::new()).identity_file;
     let Err(error) = check_identity(&file) else {
         return;
     };
@@ -360,7 +361,7 @@ fn check_key(found: &mut Diagnosis, dir: &NetworkDir) {
 }
 
 fn check_database(
-    found: &mut Diagnosis,
+    found: &mut DoctorReport,
     dir: &NetworkDir,
     spec: &ChainSpec,
     quarry: &dyn Fn(&str) -> String,
@@ -522,7 +523,7 @@ mod tests {
         let dir = DataDir::new(tmp.path().join("mistyped"));
         let settings = dir.settings_file();
         let quarry = |command: &str| format!("quarry {command}");
-        let found = diagnose(&dir, None, None, &settings, &quarry, &mut |_| {});
+        let found = examine(&dir, None, None, &settings, &quarry, &mut |_| {});
         assert!(found.is_healthy() && !found.has_chain);
         assert!(found.findings[0].what.ends_with("is the path correct?"));
     }

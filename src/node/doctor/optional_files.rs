@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use super::{Diagnosis, move_aside_command};
+use super::{DoctorReport, move_aside_command};
 use crate::mempool::corrupt_files;
-use crate::network::{NetworkConfig, check_peers_file};
+use crate::network::{self, check_peers_file};
 use crate::node::datadir::NetworkDir;
 use crate::wallet_service::check_startup_wallets;
 
 /// Checks the list of wallets to load at startup.
-pub(super) fn check_datadir(found: &mut Diagnosis, dir: &Path) {
+pub(super) fn check_datadir(found: &mut DoctorReport, dir: &Path) {
     if let Err((path, error)) = check_startup_wallets(dir) {
         let what = error.to_string();
         let why = "named wallets are not loaded at startup, and none can be added to the list";
@@ -18,8 +18,8 @@ pub(super) fn check_datadir(found: &mut Diagnosis, dir: &Path) {
 }
 
 /// Checks the peers file, the saved mempool and the fee estimates.
-pub(super) fn check_network_dir(found: &mut Diagnosis, dir: &NetworkDir) {
-    let peers = NetworkConfig::new(dir.path(), Vec::new()).peers_file;
+pub(super) fn check_network_dir(found: &mut DoctorReport, dir: &NetworkDir) {
+    let peers = network::Config::new(dir.path(), Vec::new()).peers_file;
     if let Err(error) = check_peers_file(&peers) {
         let what = format!("{} is corrupt: {error}", peers.display());
         let why = "the node starts a new file: it must rediscover its peers, and its bans are lost";
@@ -41,7 +41,7 @@ pub(super) fn check_network_dir(found: &mut Diagnosis, dir: &NetworkDir) {
 mod tests {
     use std::fs;
 
-    use super::super::{Level, diagnose};
+    use super::super::{Level, examine};
     use super::*;
     use crate::consensus::ChainSpec;
     use crate::node::datadir::DataDir;
@@ -56,7 +56,7 @@ mod tests {
         Wallet::create(dir.wallet_file(), None).expect("the directory is writable");
         let settings = dir.settings_file();
         let quarry = |command: &str| format!("quarry {command}");
-        let look = || diagnose(&dir, Some("dev"), None, &settings, &quarry, &mut |_| {}).findings;
+        let look = || examine(&dir, Some("dev"), None, &settings, &quarry, &mut |_| {}).findings;
         let before = look();
         let in_network =
             ["peers.json", "mempool.dat", "fees.dat"].map(|name| network.path().join(name));
@@ -65,7 +65,7 @@ mod tests {
             fs::write(path, "{ no such thing").expect("the directory is writable");
             let fix = Some(move_aside_command(path));
             let found = look();
-            let of_file = found.iter().filter(|finding| finding.mend == fix);
+            let of_file = found.iter().filter(|finding| finding.fix == fix);
             let levels: Vec<Level> = of_file.map(|finding| finding.level).collect();
             assert_eq!(levels, [Level::Note], "{}: {found:?}", path.display());
             fs::remove_file(path).expect("the directory is writable");

@@ -3,12 +3,12 @@
 
 use std::path::Path;
 
-use super::Diagnosis;
+use super::DoctorReport;
 
 /// Reports the first inaccessible directory, or inaccessible file of another user. Returns false if
 /// permission was denied, because the other checks would then be misleading.
 #[cfg(unix)]
-pub(super) fn is_allowed(found: &mut Diagnosis, dir: &Path) -> bool {
+pub(super) fn is_allowed(found: &mut DoctorReport, dir: &Path) -> bool {
     use std::io::ErrorKind;
 
     use super::shell_word;
@@ -29,7 +29,7 @@ pub(super) fn is_allowed(found: &mut Diagnosis, dir: &Path) -> bool {
 }
 
 #[cfg(not(unix))]
-pub(super) fn is_allowed(_: &mut Diagnosis, _: &Path) -> bool {
+pub(super) fn is_allowed(_: &mut DoctorReport, _: &Path) -> bool {
     true
 }
 

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use super::leftovers::entries;
-use super::{Diagnosis, backup_path, move_aside_command, shell_word};
+use super::{DoctorReport, backup_path, move_aside_command, shell_word};
 use crate::consensus::ChainSpec;
 use crate::node::datadir::DataDir;
 use crate::wallet::{Wallet, WalletError, wallet_name, wallets_dir};
@@ -12,7 +12,7 @@ use crate::wallet::{Wallet, WalletError, wallet_name, wallets_dir};
 /// Checks the default wallet and all named wallets, without decrypting them. `asked` is the
 /// `--wallet` value, and `spec` the chain spec if it could be loaded.
 pub(super) fn check_all(
-    found: &mut Diagnosis,
+    found: &mut DoctorReport,
     dir: &DataDir,
     asked: Option<&str>,
     spec: Option<&ChainSpec>,
@@ -59,7 +59,7 @@ pub(super) fn check_all(
 /// restores it from its recovery phrase. If the wallet opens, returns a description of its
 /// encryption status.
 fn check_wallet(
-    found: &mut Diagnosis,
+    found: &mut DoctorReport,
     opened: Result<Wallet, WalletError>,
     file: &Path,
     spec: Option<&ChainSpec>,
@@ -163,18 +163,18 @@ fn fix_for(error: &WalletError, wallet: &Path, restore: &str) -> (String, Option
 mod tests {
     use std::fs;
 
-    use super::super::{Finding, Level, diagnose};
+    use super::super::{Finding, Level, examine};
     use super::*;
     use crate::wallet::wallet_file;
 
-    fn diagnose_chain(dir: &DataDir, chain: &str, asked: Option<&str>) -> Diagnosis {
+    fn diagnose_chain(dir: &DataDir, chain: &str, asked: Option<&str>) -> DoctorReport {
         let settings = dir.settings_file();
         let quarry = |command: &str| format!("quarry {command}");
-        diagnose(dir, Some(chain), asked, &settings, &quarry, &mut |_| {})
+        examine(dir, Some(chain), asked, &settings, &quarry, &mut |_| {})
     }
 
     /// Returns the findings that mention `file`.
-    fn of_file<'a>(found: &'a Diagnosis, file: &Path) -> Vec<&'a Finding> {
+    fn of_file<'a>(found: &'a DoctorReport, file: &Path) -> Vec<&'a Finding> {
         let name = file.display().to_string();
         let findings = found.findings.iter();
         findings.filter(|one| one.what.contains(&name)).collect()
@@ -207,7 +207,7 @@ mod tests {
             };
             assert_eq!(damaged.level, Level::Problem);
             let fix = format!("{} && {restore}", move_aside_command(file));
-            assert_eq!(damaged.mend, Some(fix));
+            assert_eq!(damaged.fix, Some(fix));
             assert!(damaged.why.contains("cp BACKUP"), "{}", damaged.why);
             fs::write(file, whole).expect("the directory is writable");
         }
@@ -219,7 +219,7 @@ mod tests {
         let tmp = tempfile::tempdir().expect("create a directory");
         let dir = DataDir::new(tmp.path());
         let found = diagnose_chain(&dir, "dev", Some("shop"));
-        let mut fixes = found.findings.iter().map(|one| one.mend.as_deref());
+        let mut fixes = found.findings.iter().map(|one| one.fix.as_deref());
         let create = "quarry --wallet shop create-wallet";
         assert!(!found.is_healthy() && fixes.any(|fix| fix == Some(create)));
 
@@ -253,7 +253,7 @@ mod tests {
         let found = diagnose_chain(&dir, "dev", None);
         let fix = of_file(&found, &file)
             .first()
-            .and_then(|one| one.mend.clone());
+            .and_then(|one| one.fix.clone());
         let fix = fix.expect("a command");
         let mut shell = std::process::Command::new("sh");
         let done = shell.args(["-c", &fix]).status().expect("run sh");

@@ -12,7 +12,7 @@ use crate::wallet::{Branch, TEST_PHRASE, Wallet, test_keys};
 /// Makes the test accounts the default wallet of an ephemeral node. A stored default wallet serves
 /// every network, so it must never get public keys.
 pub(super) fn create_wallet(context: &Context) -> CliResult {
-    let count = context.extended.test_accounts();
+    let count = context.settings.test_accounts();
     if count == 0 {
         return Ok(());
     }
@@ -47,7 +47,7 @@ struct Account {
 impl Accounts {
     /// Lists the accounts with their spendable coins, or returns `None` without `--fund`. Blocking.
     pub(super) fn read(context: &Context, view: &NodeView) -> CliResult<Option<Self>> {
-        let count = context.extended.test_accounts();
+        let count = context.settings.test_accounts();
         if count == 0 {
             return Ok(None);
         }

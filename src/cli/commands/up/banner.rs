@@ -8,7 +8,7 @@ use super::accounts::Accounts;
 use crate::cli::context::Context;
 use crate::cli::term::screen::Screen;
 use crate::consensus::ChainSpec;
-use crate::node::{Endpoints, NodeConfig};
+use crate::node::{Config, Endpoints};
 
 /// The startup summary. Its serialized fields are the output of `up --json`.
 #[derive(Debug, Serialize)]
@@ -56,7 +56,7 @@ impl Summary {
     /// Builds the summary of a node that has just started.
     pub(super) fn new(
         context: &Context,
-        config: &NodeConfig,
+        config: &Config,
         endpoints: &Endpoints,
         peer_addresses: Vec<String>,
     ) -> Self {
@@ -83,7 +83,7 @@ impl Summary {
             pid: std::process::id(),
             network: spec.name.clone(),
             chain_id: spec.chain_id().to_string(),
-            datadir: config.folder.path().to_owned(),
+            datadir: config.datadir.path().to_owned(),
             mining_address: config
                 .mine_to
                 .map(|hash| context.address_of(hash).to_string()),
@@ -99,7 +99,7 @@ impl Summary {
             stepped_over: stepped_over.collect(),
             funded: None,
             mocktime: None,
-            auto_mining: context.extended.auto_mining().describe(),
+            auto_mining: config.auto_mining.describe(),
             commands: commands.map(|words| context.command(words)).into(),
             start_another: match spec {
                 _ if is_custom => "quarry --chain NETWORK.toml up",

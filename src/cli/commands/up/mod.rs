@@ -25,9 +25,7 @@ use crate::cli::term::keyboard;
 use crate::cli::term::screen::Screen;
 use crate::cli::wallet_access;
 use crate::consensus::ChainSpec;
-use crate::node::{
-    Ephemeral, Handover, Node, NodeConfig, RunningNode, StartError, StratumSettings,
-};
+use crate::node::{self, Config, Ephemeral, Handover, RunningNode, StartError, StratumSettings};
 use crate::primitives::PubkeyHash;
 use crate::rpc::{Client, RpcUser};
 use accounts::Accounts;
@@ -70,7 +68,7 @@ pub(super) fn run(mut context: Context, args: &UpArgs, caller: Option<Caller>) -
 }
 
 fn check_regtest_flags(context: &Context) -> CliResult {
-    match context.extended.regtest_flag() {
+    match context.settings.regtest_flag() {
         Some(flag) if !is_on_regtest(context) => Err(CliError::Usage(format!(
             "{flag} works only on regtest, but the network is '{}': add --chain regtest",
             context.spec.name
@@ -188,14 +186,7 @@ async fn start_and_run(
     // The node starts again after each restore of a snapshot.
     let mut handover = None;
     loop {
-        let node = match Node::start_with(
-            config.clone(),
-            &context.extended,
-            handover,
-            stop.child_token(),
-        )
-        .await
-        {
+        let node = match node::start(&config, handover, stop.child_token()).await {
             Ok(node) => node,
             Err(StartError::Stopped) => return Ok(()),
             Err(error) => return Err(error).or_fail(),
@@ -217,7 +208,7 @@ fn open_log(context: &Context) -> CliResult<File> {
     opened.or_fail_to(format!("open the log {}", path.display()))
 }
 
-pub(super) fn config(context: &Context) -> CliResult<NodeConfig> {
+pub(super) fn config(context: &Context) -> CliResult<Config> {
     let settings = context.settings.clone();
     let mine_to = mine_to(context)?;
     let stratum = match settings.stratum_listen {
@@ -228,31 +219,11 @@ pub(super) fn config(context: &Context) -> CliResult<NodeConfig> {
             payout: mine_to.or(mining_address(context)?),
         }),
     };
-    Ok(NodeConfig {
-        folder: context.datadir.clone(),
-        spec: context.spec.clone(),
-        listen: settings.listen.unwrap_or_default(),
-        rpc_listen: settings.rpc_listen.unwrap_or_default(),
-        explorer_listen: settings.explorer_listen.unwrap_or_default(),
-        port_offset: settings.port_offset.unwrap_or(0),
-        allowed_hosts: settings.allow_host.unwrap_or_default(),
-        rpc_users: rpc_users(settings.rpc_auth.as_deref().unwrap_or_default())?,
-        quic: settings.quic.unwrap_or(false),
-        kademlia: settings.kademlia.unwrap_or(false),
-        external_addresses: settings.external_address.unwrap_or_default(),
-        // mDNS is off by default on regtest, so that a test does not reorganise to the longer chain
-        // of another test on the same LAN.
-        mdns: !settings.no_mdns.unwrap_or(is_on_regtest(context)),
-        peers: settings.peer.unwrap_or_default(),
-        bootnodes: settings.bootnode.unwrap_or_default(),
-        network_key_file: settings.network_key_file,
-        minimum_work: settings.minimum_chain_work.unwrap_or_default(),
+    Ok(Config {
         mine_to,
-        threads: settings.threads.unwrap_or_default(),
-        miner_kernel: settings.miner_kernel,
-        cpu_share: settings.cpu_share.unwrap_or_default(),
-        miner_nice: settings.miner_nice.unwrap_or_default(),
         stratum,
+        rpc_users: rpc_users(settings.rpc_auth.as_deref().unwrap_or_default())?,
+        ..Config::new(context.datadir.clone(), context.spec.clone(), settings)
     })
 }
 
@@ -278,7 +249,7 @@ fn mining_enabled(context: &Context) -> bool {
     let settings = &context.settings;
     let is_requested = settings.threads.is_some()
         || settings.mining_address.is_some()
-        || context.extended.hash_rate.is_some();
+        || settings.hash_rate.is_some();
     match settings.no_mine {
         Some(no_mine) => !no_mine,
         None => is_requested || !is_on_regtest(context),
@@ -302,7 +273,7 @@ fn mine_to(context: &Context) -> CliResult<Option<PubkeyHash>> {
 /// the node must start again.
 async fn run_node(
     context: &Context,
-    config: &NodeConfig,
+    config: &Config,
     node: RunningNode,
     report: &mut Report,
 ) -> CliResult<Option<Handover>> {
@@ -324,7 +295,7 @@ async fn run_node(
         }
         CliResult::Ok(())
     };
-    let (shown, ended) = tokio::join!(show, node.run_with_cause());
+    let (shown, ended) = tokio::join!(show, node.supervise());
     if let Some(screen) = &screen {
         screen.clear_status();
     }

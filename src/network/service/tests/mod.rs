@@ -14,7 +14,7 @@ use super::*;
 use crate::chain::testing::TestChain;
 use crate::mempool::testing::Running;
 use crate::network::testing::ms;
-use crate::network::{BanTarget, Controls, NetworkConfig, NetworkHandle, PeerInfo};
+use crate::network::{BanTarget, Config, Controls, NetworkHandle, PeerInfo};
 use crate::primitives::BlockHash;
 
 /// Upper bound on every wait, to turn a hang into a failure.
@@ -41,22 +41,22 @@ impl Node {
         })
     }
 
-    fn start(allowed: Option<Vec<AllowedPeer>>, change: impl FnOnce(&mut NetworkConfig)) -> Self {
+    fn start(allowed: Option<Vec<AllowedPeer>>, change: impl FnOnce(&mut Config)) -> Self {
         Self::over(TestChain::new(), allowed, change)
     }
 
     fn over(
         chain: TestChain,
         allowed: Option<Vec<AllowedPeer>>,
-        change: impl FnOnce(&mut NetworkConfig),
+        change: impl FnOnce(&mut Config),
     ) -> Self {
         let handle = chain.handle().clone();
         let mempool = Running::over(&chain);
         let dir = TempDir::new().unwrap();
-        let mut config = NetworkConfig::new(dir.path(), vec![([127, 0, 0, 1], 0).into()]);
+        let mut config = Config::new(dir.path(), vec![([127, 0, 0, 1], 0).into()]);
         config.mdns = false;
         change(&mut config);
-        let controls = Controls {
+        config.controls = Controls {
             allowed,
             links: Vec::new(),
         };
@@ -65,7 +65,7 @@ impl Node {
         let (network, _) = {
             let _entered = runtime.enter();
             let cancel = CancellationToken::new();
-            spawn_with_controls(config, handle, mempool.handle().clone(), cancel, controls).unwrap()
+            start(config, handle, mempool.handle().clone(), cancel).unwrap()
         };
         until("the node listens", || {
             !network.listen_addresses().is_empty()

@@ -74,7 +74,7 @@ fn peer_is_followed_after_each_reconsiderblock_that_leaves_the_tip_unchanged() {
 /// status.
 async fn respond_with_higher_tips(address: String, spec: ChainSpec) {
     let dir = TempDir::new().unwrap();
-    let mut config = NetworkConfig::new(dir.path(), Vec::new());
+    let mut config = Config::new(dir.path(), Vec::new());
     config.mdns = false;
     let (key, shaper) = (Keypair::generate_ed25519(), Shaper::new(false));
     let (chain_id, mesh, bandwidth) = (spec.chain_id(), MeshSize::Small, Bandwidth::default());

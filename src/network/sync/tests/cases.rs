@@ -3,8 +3,8 @@
 use super::node::{branch, work};
 use super::peer::Behavior;
 use super::simulation::Simulation;
-use crate::network::sync::downloads::MAX_VALIDATING;
-use crate::network::sync::{Event, PeerKey, PeerStatus, SyncMisbehavior, SyncState};
+use crate::network::sync::downloads::{BlocksResponse, MAX_VALIDATING};
+use crate::network::sync::{PeerKey, PeerStatus, SyncEvent, SyncMisbehavior, SyncState};
 use crate::primitives::BlockHash;
 
 #[test]
@@ -209,7 +209,7 @@ fn unconnecting_headers_are_retried_then_penalized() {
         best_height: 101,
         work: work(101),
     };
-    sim.event(Event::PeerStatus { peer: bad, status });
+    sim.event(SyncEvent::PeerStatus { peer: bad, status });
     sim.run(20_000);
     assert_eq!(sim.tip().0, 101);
 }
@@ -222,7 +222,7 @@ fn received_headers_override_an_outdated_status() {
     let peer = sim.connect(1, Vec::new(), Behavior::Honest);
     let chain = branch(&[], 0, 30);
     sim.peers.get_mut(&peer).unwrap().chain.clone_from(&chain);
-    sim.event(Event::UnknownParent { peer });
+    sim.event(SyncEvent::UnknownParent { peer });
     // A status response from before the burst.
     let status = PeerStatus {
         best_hash: sim.genesis(),
@@ -230,7 +230,7 @@ fn received_headers_override_an_outdated_status() {
         work: work(0),
     };
     sim.run(100);
-    sim.event(Event::PeerStatus { peer, status });
+    sim.event(SyncEvent::PeerStatus { peer, status });
     sim.run(2_000);
     assert_eq!(sim.tip().0, 30);
     assert!(sim.misbehaviors.is_empty());
@@ -280,13 +280,13 @@ fn responses_to_unknown_requests_are_ignored() {
     let chain = branch(&[], 0, 20);
     let request = crate::network::sync::RequestId(999);
     sim.connect(1, chain.clone(), Behavior::Honest);
-    sim.event(Event::HeadersAnswered {
+    sim.event(SyncEvent::HeadersReceived {
         request,
         headers: chain,
     });
-    sim.event(Event::BlocksAnswered {
+    sim.event(SyncEvent::BlocksReceived {
         request,
-        blocks: Vec::new(),
+        response: BlocksResponse::unprepared(Vec::new()),
     });
     sim.run(5_000);
     assert_eq!(sim.tip().0, 20);
@@ -303,11 +303,11 @@ fn late_and_duplicate_responses_are_ignored() {
     let silent = sim.connect(1, chain.clone(), Behavior::Silent);
     let request = *sim.in_flight.keys().next().unwrap();
     let failure = crate::network::sync::RequestFailure::Timeout;
-    sim.event(Event::RequestFailed { request, failure });
+    sim.event(SyncEvent::RequestFailed { request, failure });
     for _ in 0..2 {
         let headers = chain.clone();
-        sim.event(Event::HeadersAnswered { request, headers });
-        sim.event(Event::RequestFailed { request, failure });
+        sim.event(SyncEvent::HeadersReceived { request, headers });
+        sim.event(SyncEvent::RequestFailed { request, failure });
     }
     sim.run(1_000);
     assert_eq!(sim.header_count(), 0);
@@ -377,14 +377,14 @@ fn unknown_parent_triggers_a_headers_request() {
     sim.run(1_000);
     assert_eq!(sim.tip(), (5, ours[4].hash()), "equal work: the first wins");
     sim.peers.get_mut(&key).unwrap().chain.clone_from(&theirs);
-    sim.event(Event::UnknownParent { peer: key });
+    sim.event(SyncEvent::UnknownParent { peer: key });
     sim.run(1_100);
     let status = PeerStatus {
         best_hash: theirs[8].hash(),
         best_height: 9,
         work: work(9),
     };
-    sim.event(Event::PeerStatus { peer: key, status });
+    sim.event(SyncEvent::PeerStatus { peer: key, status });
     sim.run(1_500);
     assert_eq!(sim.tip(), (9, theirs[8].hash()));
 }
@@ -450,7 +450,7 @@ fn peer_relaying_a_withheld_block_still_serves_its_own_chain() {
         work: work(7),
     };
     let peer = honest;
-    sim.event(Event::PeerHas { peer, status });
+    sim.event(SyncEvent::PeerHas { peer, status });
     sim.run(60_000);
     assert_eq!(sim.tip(), (5, theirs[4].hash()));
     assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
@@ -462,7 +462,7 @@ fn peer_relaying_a_withheld_block_still_serves_its_own_chain() {
         best_height: 6,
         work: work(6),
     };
-    sim.event(Event::PeerStatus { peer, status });
+    sim.event(SyncEvent::PeerStatus { peer, status });
     sim.run(240_000);
     assert_eq!(sim.tip(), (6, longer[5].hash()));
 }
@@ -489,7 +489,7 @@ fn unproven_claim_expires() {
         best_height: 1_000,
         work: work(1_000),
     };
-    sim.event(Event::PeerStatus { peer: key, status });
+    sim.event(SyncEvent::PeerStatus { peer: key, status });
     assert_eq!(sim.sync.state(), SyncState::Synced { height: 10 });
 }
 
@@ -518,7 +518,7 @@ fn delayed_status_does_not_undo_proven_headers() {
         best_height: 0,
         work: work(0),
     };
-    sim.event(Event::PeerStatus { peer, status });
+    sim.event(SyncEvent::PeerStatus { peer, status });
     sim.run(20_000);
     assert_eq!(sim.tip().0, 2_000);
 }

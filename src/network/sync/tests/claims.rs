@@ -3,7 +3,7 @@
 use super::node::{branch, flat, work};
 use super::peer::Behavior;
 use super::simulation::Simulation;
-use crate::network::sync::{Event, PeerStatus, SyncMisbehavior};
+use crate::network::sync::{PeerStatus, SyncEvent, SyncMisbehavior};
 
 /// The response was built before the peer had the blocks of its next status, and arrives after it.
 #[test]
@@ -22,7 +22,7 @@ fn status_that_overtakes_a_headers_response_is_followed_at_once() {
 fn status_that_overtakes_an_empty_response_is_followed_at_once() {
     let mut sim = Simulation::new();
     let peer = sim.connect(1, Vec::new(), Behavior::Honest);
-    sim.event(Event::UnknownParent { peer });
+    sim.event(SyncEvent::UnknownParent { peer });
     sim.set_chain(peer, &branch(&[], 1, 26));
     sim.run(500);
     assert_eq!(sim.tip().0, 26);
@@ -41,7 +41,7 @@ fn claim_that_is_contradicted_once_is_checked_again_without_a_penalty() {
         best_height: 20,
         work: work(20),
     };
-    sim.event(Event::PeerStatus { peer, status });
+    sim.event(SyncEvent::PeerStatus { peer, status });
     sim.peers.get_mut(&peer).unwrap().chain = chain;
     sim.run(6_000);
     assert_eq!(sim.tip().0, 20);
@@ -58,7 +58,7 @@ fn false_claims_that_keep_changing_are_penalized() {
     let mut status = sim.peers[&liar].status(&flat());
     for header in branch(&[], 9, 20) {
         status.best_hash = header.hash();
-        sim.event(Event::PeerStatus { peer: liar, status });
+        sim.event(SyncEvent::PeerStatus { peer: liar, status });
         sim.run(sim.now + 30);
     }
     let penalty = (liar, SyncMisbehavior::FalseClaim);

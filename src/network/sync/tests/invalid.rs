@@ -3,7 +3,7 @@
 use super::node::{branch, flat};
 use super::peer::Behavior;
 use super::simulation::Simulation;
-use crate::network::sync::Event;
+use crate::network::sync::SyncEvent;
 
 /// A claim on an invalid chain is ignored for a minute. After `reconsiderblock`, the node must not
 /// wait that out.
@@ -23,7 +23,7 @@ fn reconsidered_chain_is_downloaded_promptly() {
         let sender = sim.peers.get_mut(&peer).unwrap();
         sender.chain.clone_from(&chain);
         let status = sender.status(&flat());
-        sim.event(Event::PeerStatus { peer, status });
+        sim.event(SyncEvent::PeerStatus { peer, status });
     }
     sim.run(sim.now + 1_000);
     assert_eq!(sim.tip(), (2, chain[1].hash()));
@@ -52,7 +52,7 @@ fn peer_on_an_invalid_chain_is_rarely_queried() {
         let sender = sim.peers.get_mut(&peer).unwrap();
         sender.chain = theirs[..next].to_vec();
         let status = sender.status(&flat());
-        sim.event(Event::PeerStatus { peer, status });
+        sim.event(SyncEvent::PeerStatus { peer, status });
     }
     assert_eq!(sim.tip().0, 40);
     let responses = sim.peers[&peer].headers_sent / 500;
@@ -80,11 +80,11 @@ fn peer_that_leaves_the_invalid_chain_is_followed_promptly() {
     let sender = sim.peers.get_mut(&peer).unwrap();
     sender.chain.clone_from(&new);
     let status = sender.status(&flat());
-    sim.event(Event::PeerStatus { peer, status });
+    sim.event(SyncEvent::PeerStatus { peer, status });
     sim.run(sim.now + 70_000);
     assert_eq!(sim.tip().0, 100, "the peer's new chain has less work");
     sim.invalidate(old[49].hash());
-    sim.event(Event::PeerStatus { peer, status });
+    sim.event(SyncEvent::PeerStatus { peer, status });
     sim.run(sim.now + 6_000);
     assert_eq!(sim.tip(), (59, new[58].hash()));
 }

@@ -173,7 +173,7 @@ fn block_announcements_do_not_restart_presync() {
     let peer = sim.connect(1, chain, Behavior::Honest);
     for _ in 0..50 {
         sim.run(sim.now + 100);
-        sim.event(crate::network::sync::Event::UnknownParent { peer });
+        sim.event(crate::network::sync::SyncEvent::UnknownParent { peer });
     }
     assert_eq!(sim.header_count(), 5_000);
 }
@@ -204,7 +204,7 @@ fn honest_peers_below_minimum_work_are_not_penalized() {
         let sender = sim.peers.get_mut(&peer).unwrap();
         sender.chain = chain.to_vec();
         let status = sender.status(&flat());
-        sim.event(crate::network::sync::Event::PeerStatus { peer, status });
+        sim.event(crate::network::sync::SyncEvent::PeerStatus { peer, status });
         sim.run(sim.now + 10_000);
     };
     for _ in 0..12 {

@@ -7,9 +7,9 @@ use super::node::{NOW, Node, branch, flat};
 use super::peer::{Behavior, SimPeer};
 use crate::consensus::ChainSpec;
 use crate::network::sync::{
-    Action, BlockValidationResult, CandidateTips, Event, HeadersPresync, HeadersValidationResult,
-    PeerKey, PeerStatus, PresyncError, PresyncOutcome, Reconstructing, RequestFailure, RequestId,
-    Sync, SyncMisbehavior, check_headers_work,
+    BlockValidationResult, BlocksResponse, CandidateTips, CheckedHeaders, HeadersPresync,
+    HeadersValidationResult, PeerKey, PeerStatus, PresyncError, Reconstructing, RequestFailure,
+    RequestId, Sync, SyncAction, SyncEvent, SyncMisbehavior, check_work,
 };
 use crate::network::testing::ms;
 use crate::primitives::{Block, BlockHash, BlockHeader, Work};
@@ -20,7 +20,7 @@ pub(super) struct Simulation {
     pub(super) sync: Sync,
     pub(super) peers: BTreeMap<PeerKey, SimPeer>,
     pub(super) now: u64,
-    pending: BTreeMap<(u64, u64), Event>,
+    pending: BTreeMap<(u64, u64), SyncEvent>,
     sequence: u64,
     pub(super) misbehaviors: Vec<(PeerKey, SyncMisbehavior)>,
     /// Number of blocks requested, per peer.
@@ -93,7 +93,7 @@ impl Simulation {
             self.node.take(header.hash());
         }
         let snapshot = self.node.snapshot(&self.tips);
-        self.event(Event::Facts(snapshot));
+        self.event(SyncEvent::Snapshot(snapshot));
     }
 
     /// Makes this block fail validation when it is downloaded.
@@ -107,7 +107,7 @@ impl Simulation {
         self.sync
             .on_validity_changed(|hash| self.node.is_invalid(hash));
         let snapshot = self.node.snapshot(&self.tips);
-        self.event(Event::Facts(snapshot));
+        self.event(SyncEvent::Snapshot(snapshot));
     }
 
     /// Simulates `reconsiderblock` for all invalid blocks.
@@ -116,7 +116,7 @@ impl Simulation {
         self.node.reconsider();
         self.sync.on_validity_changed(|_| false);
         let snapshot = self.node.snapshot(&self.tips);
-        self.event(Event::Facts(snapshot));
+        self.event(SyncEvent::Snapshot(snapshot));
     }
 
     pub(super) fn connect(
@@ -137,7 +137,7 @@ impl Simulation {
         };
         let status = peer.status(&self.node.spec);
         self.peers.insert(key, peer);
-        self.event(Event::PeerStatus { peer: key, status });
+        self.event(SyncEvent::PeerStatus { peer: key, status });
         key
     }
 
@@ -147,14 +147,14 @@ impl Simulation {
         sender.chain = chain.to_vec();
         sender.heights.clear();
         let status = sender.status(&self.node.spec);
-        self.event(Event::PeerStatus { peer, status });
+        self.event(SyncEvent::PeerStatus { peer, status });
     }
 
     /// Stores a header that a peer has gossiped.
     pub(super) fn relay_header(&mut self, peer: PeerKey, header: &BlockHeader) {
         assert!(self.node.add(header));
         let status = self.node.status_at(header.hash());
-        self.event(Event::PeerHas { peer, status });
+        self.event(SyncEvent::PeerHas { peer, status });
     }
 
     pub(super) fn set_reconstructions(&mut self, list: Vec<Reconstructing>) {
@@ -165,11 +165,11 @@ impl Simulation {
     pub(super) fn disconnect(&mut self, key: PeerKey) {
         self.peers.remove(&key);
         self.in_flight.retain(|_, peer| *peer != key);
-        self.event(Event::PeerGone { peer: key });
+        self.event(SyncEvent::PeerGone { peer: key });
     }
 
-    pub(super) fn event(&mut self, event: Event) {
-        let actions = self.sync.handle(self.now, event);
+    pub(super) fn event(&mut self, event: SyncEvent) {
+        let actions = self.sync.on_event(ms(self.now), event);
         self.act(actions);
         self.refresh_tips();
     }
@@ -178,7 +178,7 @@ impl Simulation {
         if self.sync.candidate_tips() != self.tips {
             self.tips = self.sync.candidate_tips();
             let snapshot = self.node.snapshot(&self.tips);
-            self.later(5, Event::Facts(snapshot));
+            self.later(5, SyncEvent::Snapshot(snapshot));
         }
     }
 
@@ -191,9 +191,9 @@ impl Simulation {
                     break;
                 }
                 let event = entry.remove();
-                if let Event::HeadersAnswered { request, .. }
-                | Event::BlocksAnswered { request, .. }
-                | Event::RequestFailed { request, .. } = &event
+                if let SyncEvent::HeadersReceived { request, .. }
+                | SyncEvent::BlocksReceived { request, .. }
+                | SyncEvent::RequestFailed { request, .. } = &event
                     && self.in_flight.remove(request).is_none()
                 {
                     continue; // its peer is gone
@@ -202,43 +202,41 @@ impl Simulation {
                 self.event(event);
             }
             if self.now.is_multiple_of(100) {
-                let actions = self.sync.tick(self.now);
+                let actions = self.sync.on_tick(ms(self.now));
                 self.act(actions);
                 self.refresh_tips();
             }
         }
     }
 
-    fn later(&mut self, delay: u64, event: Event) {
+    fn later(&mut self, delay: u64, event: SyncEvent) {
         self.sequence += 1;
         self.pending
             .insert((self.now + delay, self.sequence), event);
     }
 
     /// Refreshes an event's snapshot, which is taken when validation ends, not when it starts.
-    fn complete(&mut self, event: Event) -> Event {
+    fn complete(&mut self, event: SyncEvent) -> SyncEvent {
         match event {
-            Event::HeadersJudged {
+            SyncEvent::HeadersValidated {
                 peer,
-                verdict: result,
-                weighing: presync,
+                result,
+                presync,
                 has,
                 ..
             } => {
                 self.tips
                     .had
                     .extend(has.iter().map(|status: &PeerStatus| status.best_hash));
-                Event::HeadersJudged {
+                SyncEvent::HeadersValidated {
                     peer,
-                    verdict: result,
-                    weighing: presync,
+                    result,
+                    presync,
                     has,
-                    facts: self.node.snapshot(&self.tips),
+                    snapshot: self.node.snapshot(&self.tips),
                 }
             }
-            Event::BlocksJudged {
-                verdicts: results, ..
-            } => {
+            SyncEvent::BlocksValidated { results, .. } => {
                 let failed = |(_, result): &(BlockHash, BlockValidationResult)| {
                     *result != BlockValidationResult::Accepted
                 };
@@ -246,40 +244,39 @@ impl Simulation {
                     self.failed = false;
                 }
                 self.validating -= self.validation_batches.pop_front().unwrap();
-                Event::BlocksJudged {
-                    verdicts: results,
-                    facts: self.node.snapshot(&self.tips),
+                SyncEvent::BlocksValidated {
+                    results,
+                    snapshot: self.node.snapshot(&self.tips),
                 }
             }
-            Event::Facts(_) => Event::Facts(self.node.snapshot(&self.tips)),
+            SyncEvent::Snapshot(_) => SyncEvent::Snapshot(self.node.snapshot(&self.tips)),
             other => other,
         }
     }
 
-    fn act(&mut self, actions: Vec<Action>) {
+    fn act(&mut self, actions: Vec<SyncAction>) {
         for action in actions {
             match action {
-                Action::RequestHeaders {
+                SyncAction::RequestHeaders {
                     peer,
                     request,
                     locator,
                 } => self.respond_headers(peer, request, &locator),
-                Action::RequestBlocks {
+                SyncAction::RequestBlocks {
                     peer,
                     request,
                     hashes,
                 } => self.respond_blocks(peer, request, &hashes),
-                Action::JudgeHeaders {
+                SyncAction::ValidateHeaders {
                     peer,
                     headers,
-                    least: min_work,
-                    weighing: presync,
+                    min_work,
+                    presync,
                 } => self.validate_headers(peer, headers, min_work, presync),
-                Action::JudgeBlocks { blocks, .. } => self.validate_blocks(&blocks),
-                Action::Misbehaved {
-                    peer,
-                    fault: misbehavior,
-                } => self.misbehaviors.push((peer, misbehavior)),
+                SyncAction::ValidateBlocks { blocks, .. } => self.validate_blocks(&blocks),
+                SyncAction::Misbehaved { peer, misbehavior } => {
+                    self.misbehaviors.push((peer, misbehavior))
+                }
             }
         }
     }
@@ -292,10 +289,7 @@ impl Simulation {
         presync: Option<Box<HeadersPresync>>,
     ) {
         let (result, presync, has) = match self.check_headers_work(headers, min_work, presync) {
-            Ok(PresyncOutcome {
-                store,
-                weighing: presync,
-            }) => {
+            Ok(CheckedHeaders { store, presync }) => {
                 let held = presync.as_ref().map_or(0, |presync| presync.bytes());
                 self.peak_presync_bytes = self.peak_presync_bytes.max(held);
                 for header in &store {
@@ -309,12 +303,12 @@ impl Simulation {
         let snapshot = self.node.snapshot(&self.tips);
         self.later(
             5,
-            Event::HeadersJudged {
+            SyncEvent::HeadersValidated {
                 peer,
-                verdict: result,
-                weighing: presync,
+                result,
+                presync,
                 has,
-                facts: snapshot,
+                snapshot,
             },
         );
     }
@@ -324,7 +318,7 @@ impl Simulation {
         mut headers: Vec<BlockHeader>,
         min_work: Work,
         presync: Option<Box<HeadersPresync>>,
-    ) -> Result<PresyncOutcome, HeadersValidationResult> {
+    ) -> Result<CheckedHeaders, HeadersValidationResult> {
         let invalid = &self.node.invalid;
         if headers.iter().any(|h| invalid.contains(&h.hash())) {
             return Err(HeadersValidationResult::OnInvalid);
@@ -337,24 +331,21 @@ impl Simulation {
         if let Some(mut presync) = presync {
             let store = presync.process(&headers, NOW).map_err(result)?;
             let presync = Some(presync).filter(|presync| !presync.is_done());
-            return Ok(PresyncOutcome {
-                store,
-                weighing: presync,
-            });
+            return Ok(CheckedHeaders { store, presync });
         }
         let known = |header: &&BlockHeader| self.node.height(&header.hash()).is_some();
         let known = headers.iter().take_while(known).count();
         if known == headers.len() {
-            return Ok(PresyncOutcome {
+            return Ok(CheckedHeaders {
                 store: headers,
-                weighing: None,
+                presync: None,
             });
         }
         let new = headers.split_off(known);
         let start = self.node.chain_of(&new[0].prev_block);
         let start = start.ok_or(HeadersValidationResult::Unconnected)?.clone();
         let min_work = min_work.max(self.minimum);
-        check_headers_work(&self.node.spec, [7; 32], min_work, start, new, NOW).map_err(result)
+        check_work(&self.node.spec, [7; 32], min_work, start, new, NOW).map_err(result)
     }
 
     fn start(&mut self, peer: PeerKey, request: RequestId) -> Option<(Behavior, u64, u64)> {
@@ -379,7 +370,7 @@ impl Simulation {
                 let spec = Arc::clone(&self.node.spec);
                 let peer = self.peers.get_mut(&peer).unwrap();
                 let headers = peer.headers_after(&spec, locator);
-                self.later(delay, Event::HeadersAnswered { request, headers });
+                self.later(delay, SyncEvent::HeadersReceived { request, headers });
             }
         }
     }
@@ -432,11 +423,12 @@ impl Simulation {
                 })
             })
             .collect();
-        self.later(delay, Event::BlocksAnswered { request, blocks });
+        let response = BlocksResponse::unprepared(blocks);
+        self.later(delay, SyncEvent::BlocksReceived { request, response });
     }
 
     fn fail(&mut self, delay: u64, request: RequestId, failure: RequestFailure) {
-        self.later(delay, Event::RequestFailed { request, failure });
+        self.later(delay, SyncEvent::RequestFailed { request, failure });
     }
 
     /// Asserts that each block is submitted after its parent, unless the parent has just failed.
@@ -472,12 +464,6 @@ impl Simulation {
             }
         }
         let snapshot = self.node.snapshot(&self.tips);
-        self.later(
-            5,
-            Event::BlocksJudged {
-                verdicts: results,
-                facts: snapshot,
-            },
-        );
+        self.later(5, SyncEvent::BlocksValidated { results, snapshot });
     }
 }
