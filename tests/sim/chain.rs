@@ -18,7 +18,7 @@ pub const MISSING_WINDOW: usize = 2_048;
 /// Maximum headers per response.
 const MAX_HEADERS: usize = 2_000;
 /// Blocks up to this size in bytes are gossiped in full.
-const GOSSIPED_WHOLE: u64 = 64 << 10;
+const MAX_FULL_GOSSIP_BYTES: u64 = 64 << 10;
 
 /// A block that some host has mined.
 pub struct MinedBlock {
@@ -33,7 +33,7 @@ pub struct MinedBlock {
 pub struct BlockStore {
     pub spec: Arc<ChainSpec>,
     pub genesis: BlockHash,
-    made: HashMap<BlockHash, MinedBlock>,
+    blocks: HashMap<BlockHash, MinedBlock>,
 }
 
 impl BlockStore {
@@ -41,7 +41,7 @@ impl BlockStore {
         let spec = Arc::new(ChainSpec::regtest());
         let chain = HeaderChain::from_genesis(&spec);
         let genesis = chain.hash();
-        let first = MinedBlock {
+        let genesis_block = MinedBlock {
             header: spec.genesis_block().header,
             chain,
             bytes: 300,
@@ -49,16 +49,16 @@ impl BlockStore {
         Self {
             spec,
             genesis,
-            made: HashMap::from([(genesis, first)]),
+            blocks: HashMap::from([(genesis, genesis_block)]),
         }
     }
 
     pub fn get(&self, hash: &BlockHash) -> &MinedBlock {
-        &self.made[hash]
+        &self.blocks[hash]
     }
 
     pub fn len(&self) -> usize {
-        self.made.len()
+        self.blocks.len()
     }
 
     pub fn height(&self, hash: &BlockHash) -> u32 {
@@ -69,8 +69,8 @@ impl BlockStore {
         self.get(hash).chain.work()
     }
 
-    pub fn is_whole_in_gossip(&self, hash: &BlockHash) -> bool {
-        self.get(hash).bytes <= GOSSIPED_WHOLE
+    pub fn is_gossiped_in_full(&self, hash: &BlockHash) -> bool {
+        self.get(hash).bytes <= MAX_FULL_GOSSIP_BYTES
     }
 
     /// Returns the status that a peer with this tip would advertise.
@@ -84,7 +84,7 @@ impl BlockStore {
 
     /// Mines a child of `parent` with timestamp `time`, or the earliest valid timestamp if that is
     /// later.
-    pub fn make(&mut self, parent: &BlockHash, time: u64, salt: u64, bytes: u64) -> BlockHash {
+    pub fn mine(&mut self, parent: &BlockHash, time: u64, salt: u64, bytes: u64) -> BlockHash {
         let mut chain = self.get(parent).chain.clone();
         let earliest = chain.tip_context().median_time_past + 1;
         let mut root = [0; 32];
@@ -103,12 +103,12 @@ impl BlockStore {
         }
         let hash = header.hash();
         chain.extend(&self.spec, &header, &hash, u64::MAX).unwrap();
-        let made = MinedBlock {
+        let block = MinedBlock {
             header,
             chain,
             bytes,
         };
-        self.made.insert(hash, made);
+        self.blocks.insert(hash, block);
         hash
     }
 }
@@ -121,7 +121,7 @@ pub struct Chain {
     /// Blocks whose own and ancestors' bodies are all stored.
     linked: HashSet<BlockHash>,
     /// Stored bodies whose parent is not yet linked, keyed by parent.
-    waiting: HashMap<BlockHash, Vec<BlockHash>>,
+    unlinked: HashMap<BlockHash, Vec<BlockHash>>,
     best: BlockHash,
     active: Vec<BlockHash>,
 }
@@ -133,7 +133,7 @@ impl Chain {
             headers: only.clone(),
             bodies: only.clone(),
             linked: only,
-            waiting: HashMap::new(),
+            unlinked: HashMap::new(),
             best: genesis,
             active: vec![genesis],
         }
@@ -162,18 +162,18 @@ impl Chain {
         hash: &BlockHash,
         now: u64,
     ) -> Result<(), HeadersValidationResult> {
-        let made = block_store.get(hash);
+        let block = block_store.get(hash);
         if self.has_header(hash) {
             return Ok(());
         }
-        if !self.has_header(&made.header.prev_block) {
+        if !self.has_header(&block.header.prev_block) {
             return Err(HeadersValidationResult::Unconnected);
         }
-        if u64::from(made.header.time) > now + u64::from(block_store.spec.max_future_drift) {
+        if u64::from(block.header.time) > now + u64::from(block_store.spec.max_future_drift) {
             return Err(HeadersValidationResult::Future);
         }
         self.headers.insert(*hash);
-        if made.chain.work() > block_store.work(&self.best) {
+        if block.chain.work() > block_store.work(&self.best) {
             self.best = *hash;
         }
         Ok(())
@@ -194,13 +194,13 @@ impl Chain {
         self.bodies.insert(*hash);
         let parent = block_store.get(hash).header.prev_block;
         if !self.linked.contains(&parent) {
-            self.waiting.entry(parent).or_default().push(*hash);
+            self.unlinked.entry(parent).or_default().push(*hash);
             return BlockValidationResult::Accepted;
         }
         let mut queue = vec![*hash];
         while let Some(hash) = queue.pop() {
             self.linked.insert(hash);
-            queue.extend(self.waiting.remove(&hash).unwrap_or_default());
+            queue.extend(self.unlinked.remove(&hash).unwrap_or_default());
             if block_store.work(&hash) > block_store.work(&self.tip()) {
                 self.activate(block_store, hash);
             }
@@ -231,25 +231,26 @@ impl Chain {
         self.active.get(block_store.height(hash) as usize) == Some(hash)
     }
 
-    pub fn facts(
+    pub fn snapshot(
         &self,
         block_store: &BlockStore,
-        ends: &CandidateTips,
+        candidate_tips: &CandidateTips,
         stamp: u64,
     ) -> ChainSnapshot {
         let tip = self.tip();
         let tip_work = block_store.work(&tip);
-        let goal = ends
+        let target = candidate_tips
             .had
             .iter()
-            .filter(|end| self.has_header(end) && block_store.work(end) > tip_work)
-            .filter(|end| {
-                !ends.is_unavailable(|| self.missing(block_store, end).first().map(|at| at.1))
+            .filter(|last| self.has_header(last) && block_store.work(last) > tip_work)
+            .filter(|last| {
+                !candidate_tips
+                    .is_unavailable(|| self.missing(block_store, last).first().map(|at| at.1))
             })
-            .max_by_key(|end| (block_store.work(end), **end == self.best))
+            .max_by_key(|last| (block_store.work(last), **last == self.best))
             .copied()
             .unwrap_or(tip);
-        let mut missing = self.missing(block_store, &goal);
+        let mut missing = self.missing(block_store, &target);
         missing.truncate(MISSING_WINDOW);
         ChainSnapshot {
             stamp,
@@ -257,18 +258,18 @@ impl Chain {
             best_header: self.best,
             best_header_height: block_store.height(&self.best),
             best_header_work: block_store.work(&self.best),
-            goal,
-            goal_height: block_store.height(&goal),
-            goal_work: block_store.work(&goal),
+            goal: target,
+            goal_height: block_store.height(&target),
+            goal_work: block_store.work(&target),
             locator: self.locator(),
             missing,
         }
     }
 
-    /// Returns the blocks up to `end` whose bodies are missing, lowest first.
-    fn missing(&self, block_store: &BlockStore, end: &BlockHash) -> Vec<(u32, BlockHash)> {
+    /// Returns the blocks up to `last` whose bodies are missing, lowest first.
+    fn missing(&self, block_store: &BlockStore, last: &BlockHash) -> Vec<(u32, BlockHash)> {
         let mut missing = Vec::new();
-        let mut at = *end;
+        let mut at = *last;
         while !self.linked.contains(&at) {
             if !self.has_body(&at) {
                 missing.push((block_store.height(&at), at));
@@ -302,13 +303,13 @@ impl Chain {
         block_store: &BlockStore,
         locator: &[BlockHash],
     ) -> Vec<BlockHeader> {
-        let place = |hash: &BlockHash| {
+        let active_height = |hash: &BlockHash| {
             let known = self
                 .has_header(hash)
                 .then(|| block_store.height(hash) as usize);
             known.filter(|height| self.active.get(*height) == Some(hash))
         };
-        let start = locator.iter().find_map(place).unwrap_or(0) + 1;
+        let start = locator.iter().find_map(active_height).unwrap_or(0) + 1;
         self.active
             .iter()
             .skip(start)

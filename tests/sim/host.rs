@@ -27,12 +27,12 @@ pub struct Host {
     pub chain: Chain,
     pub sync: Sync,
     stamp: u64,
-    pub ends: CandidateTips,
+    pub candidate_tips: CandidateTips,
     /// The link index of each connected peer.
     pub peers: BTreeMap<PeerKey, usize>,
     /// Blocks sent or received by gossip, and whether in full.
     pub gossiped: HashSet<(BlockHash, bool)>,
-    pub facts_due: bool,
+    pub snapshot_due: bool,
     pub syncing: bool,
     pub scores: Scores,
     pub banned: BTreeSet<usize>,
@@ -58,13 +58,13 @@ impl Host {
             up: true,
             incarnation: 0,
             started: 0,
-            sync: Sync::new(chain.facts(block_store, &CandidateTips::default(), 0)),
+            sync: Sync::new(chain.snapshot(block_store, &CandidateTips::default(), 0)),
             chain,
             stamp: 0,
-            ends: CandidateTips::default(),
+            candidate_tips: CandidateTips::default(),
             peers: BTreeMap::new(),
             gossiped: HashSet::new(),
-            facts_due: false,
+            snapshot_due: false,
             syncing: false,
             scores: Scores::default(),
             banned: BTreeSet::new(),
@@ -92,17 +92,20 @@ impl Host {
         self.incarnation += 1;
         self.started = now;
         self.stamp = 0;
-        self.ends = CandidateTips::default();
+        self.candidate_tips = CandidateTips::default();
         self.gossiped.clear();
-        self.facts_due = false;
+        self.snapshot_due = false;
         self.syncing = false;
         self.scores = Scores::default();
         self.banned.clear();
-        self.sync = Sync::new(self.chain.facts(block_store, &CandidateTips::default(), 0));
+        self.sync = Sync::new(
+            self.chain
+                .snapshot(block_store, &CandidateTips::default(), 0),
+        );
     }
 
     /// Returns the host's uptime in milliseconds.
-    pub fn own_time(&self, now: u64) -> u64 {
+    pub fn uptime(&self, now: u64) -> u64 {
         now - self.started
     }
 
@@ -111,29 +114,34 @@ impl Host {
         (EPOCH + now / 1_000).saturating_add_signed(self.clock_error)
     }
 
-    /// Takes a chain snapshot for the sync state machine. `end` is a tip that a peer has just
+    /// Takes a chain snapshot for the sync state machine. `peer_tip` is a tip that a peer has just
     /// proved to have.
-    pub fn facts(&mut self, block_store: &BlockStore, end: Option<BlockHash>) -> ChainSnapshot {
+    pub fn snapshot(
+        &mut self,
+        block_store: &BlockStore,
+        peer_tip: Option<BlockHash>,
+    ) -> ChainSnapshot {
         self.stamp += 1;
-        self.ends.had.extend(end);
-        self.chain.facts(block_store, &self.ends, self.stamp)
+        self.candidate_tips.had.extend(peer_tip);
+        self.chain
+            .snapshot(block_store, &self.candidate_tips, self.stamp)
     }
 
-    pub fn facts_event(&mut self, block_store: &BlockStore) -> Event {
-        Event::Facts(self.facts(block_store, None))
+    pub fn snapshot_event(&mut self, block_store: &BlockStore) -> Event {
+        Event::Facts(self.snapshot(block_store, None))
     }
 
     /// Returns the status that the host advertises, which a malicious host may inflate.
-    pub fn claim(&self, block_store: &BlockStore) -> PeerStatus {
-        let truth = block_store.status(&self.chain.tip());
+    pub fn advertised_status(&self, block_store: &BlockStore) -> PeerStatus {
+        let actual = block_store.status(&self.chain.tip());
         match self.behaviour {
             Behaviour::InflatesWork | Behaviour::Floods => PeerStatus {
                 best_hash: BlockHash::from_bytes([self.number as u8; 32]),
-                best_height: truth.best_height + 3_000,
-                work: truth.work.checked_add(truth.work).unwrap_or(Work::ZERO),
+                best_height: actual.best_height + 3_000,
+                work: actual.work.checked_add(actual.work).unwrap_or(Work::ZERO),
             },
             Behaviour::Honest | Behaviour::Silent | Behaviour::Withholds | Behaviour::Mutates => {
-                truth
+                actual
             }
         }
     }

@@ -7,9 +7,12 @@ use quarry::primitives::{BlockHash, BlockHeader};
 #[derive(Debug, Clone)]
 pub enum Message {
     /// The status handshake, and each later status poll.
-    Status { claim: PeerStatus, answer: bool },
+    Status {
+        status: PeerStatus,
+        is_response: bool,
+    },
     /// A gossiped block: in full, or only its header.
-    Block { hash: BlockHash, whole: bool },
+    Block { hash: BlockHash, is_full: bool },
     GetHeaders {
         request: RequestId,
         locator: Vec<BlockHash>,

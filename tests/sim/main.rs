@@ -12,10 +12,10 @@
 //! `make sim SEEDS=…` runs more seeds; see `docs/dev/testing.md`.
 
 mod chain;
+mod driver;
 mod host;
 mod links;
 mod plan;
-mod work;
 mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -63,7 +63,7 @@ fn run(seed: u64, hosts: Option<usize>) -> World {
     world
 }
 
-/// P17: after any combination of failures, the network converges on one tip.
+/// After any combination of failures, the network converges on one tip.
 ///
 /// Covers scenario P17.
 #[test]

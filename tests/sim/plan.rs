@@ -33,8 +33,8 @@ impl SimRng {
         self.next() % end.max(1)
     }
 
-    pub fn between(&mut self, least: u64, most: u64) -> u64 {
-        least + self.below(most - least + 1)
+    pub fn between(&mut self, min: u64, max: u64) -> u64 {
+        min + self.below(max - min + 1)
     }
 
     pub fn one_in(&mut self, n: u64) -> bool {
@@ -42,7 +42,7 @@ impl SimRng {
     }
 
     /// Returns an exponentially distributed delay with the given mean.
-    pub fn wait(&mut self, mean: u64) -> u64 {
+    pub fn exponential_delay(&mut self, mean: u64) -> u64 {
         let unit = (self.next() >> 11) as f64 / (1_u64 << 53) as f64;
         // `libm` and rounding to milliseconds keep the result identical on every platform.
         (-libm::log(1.0 - unit) * mean as f64).round() as u64
@@ -67,9 +67,9 @@ pub enum Behaviour {
 
 /// A scheduled failure or recovery.
 #[derive(Debug, Clone)]
-pub enum Fault {
+pub enum ScheduledChange {
     /// Partitions the network. The flags give each host's side.
-    Split(Vec<bool>),
+    Partition(Vec<bool>),
     Heal,
     /// Crashes a host, which may also lose its stored chain.
     Crash {
@@ -92,11 +92,11 @@ pub struct Plan {
     /// Links as `(hosts, latency, bandwidth, loss)`.
     pub links: Vec<([usize; 2], u64, u64, u64)>,
     /// Scheduled failures, sorted by time.
-    pub faults: Vec<(u64, Fault)>,
+    pub schedule: Vec<(u64, ScheduledChange)>,
     /// Length of the initial chain, which all hosts except late joiners start with.
     pub history: u64,
     /// Whether the initial blocks are large: a few fill a response and take seconds on most links.
-    pub is_heavy: bool,
+    pub has_large_blocks: bool,
     /// Mean block interval, in milliseconds.
     pub spacing: u64,
 }
@@ -125,51 +125,55 @@ impl Plan {
             links: links(rng, &behaviours),
             behaviours,
             shares,
-            faults: Vec::new(),
+            schedule: Vec::new(),
             history: match rng.below(8) {
                 0 => rng.between(2_001, 4_500),
                 1..4 => rng.between(100, 600),
                 _ => rng.below(20),
             },
-            is_heavy: false,
+            has_large_blocks: false,
             spacing: rng.between(2, 12) * SECOND,
         };
-        plan.add_faults(rng);
+        plan.schedule_failures(rng);
         // A longer chain of large blocks could not sync over the slowest links before the deadline.
-        plan.is_heavy = plan.history < 20 && rng.clone().one_in(2);
+        plan.has_large_blocks = plan.history < 20 && rng.clone().one_in(2);
         plan
     }
 
-    fn add_faults(&mut self, rng: &mut SimRng) {
+    fn schedule_failures(&mut self, rng: &mut SimRng) {
         let count = self.behaviours.len() as u64;
         for _ in 0..rng.below(3) {
             let side = rng.between(2, 4);
             let sides = (0..count).map(|_| rng.one_in(side)).collect();
             let from = rng.between(20 * SECOND, FAILURES_END - 60 * SECOND);
-            self.faults.push((from, Fault::Split(sides)));
+            self.schedule
+                .push((from, ScheduledChange::Partition(sides)));
             let until = rng.between(from + SECOND, FAILURES_END);
-            self.faults.push((until, Fault::Heal));
+            self.schedule.push((until, ScheduledChange::Heal));
         }
         for host in 0..count as usize {
             if rng.one_in(4) {
                 let from = rng.between(5 * SECOND, FAILURES_END - 60 * SECOND);
                 let keeps_disk = !rng.one_in(3);
-                self.faults.push((from, Fault::Crash { host, keeps_disk }));
+                self.schedule
+                    .push((from, ScheduledChange::Crash { host, keeps_disk }));
                 let until = rng.between(from + 100, FAILURES_END);
-                self.faults.push((until, Fault::Start(host)));
+                self.schedule.push((until, ScheduledChange::Start(host)));
             }
             if rng.one_in(8) {
                 let from = rng.between(1, FAILURES_END - 60 * SECOND);
                 // Limit the positive offset: blocks beyond the future drift limit would be rejected
                 // for hours, correctly.
                 let error = rng.between(0, 17_000) as i64 - 10_000;
-                self.faults.push((from, Fault::Clock { host, error }));
+                self.schedule
+                    .push((from, ScheduledChange::Clock { host, error }));
                 let until = rng.between(from, FAILURES_END);
-                self.faults.push((until, Fault::Clock { host, error: 0 }));
+                self.schedule
+                    .push((until, ScheduledChange::Clock { host, error: 0 }));
             }
         }
         // The sort is stable, so simultaneous events keep their order.
-        self.faults.sort_by_key(|(time, _)| *time);
+        self.schedule.sort_by_key(|(time, _)| *time);
     }
 }
 

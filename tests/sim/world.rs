@@ -6,10 +6,12 @@ use quarry::network::sync::{Event as SyncEvent, PeerKey, RequestFailure, Request
 use quarry::primitives::BlockHash;
 
 use crate::chain::{BlockStore, Chain};
+use crate::driver::Task;
 use crate::host::Host;
 use crate::links::{Link, Message, Session};
-use crate::plan::{END, FAILURES_END, Fault, LAST_BLOCKS, Plan, SECOND, SimRng, TIE_BREAKER};
-use crate::work::Work;
+use crate::plan::{
+    END, FAILURES_END, LAST_BLOCKS, Plan, SECOND, ScheduledChange, SimRng, TIE_BREAKER,
+};
 
 /// Interval of a host's timer tick, in milliseconds.
 const TICK: u64 = 500;
@@ -25,7 +27,7 @@ pub enum SimEvent {
         message: Message,
     },
     Dial(usize),
-    Gone {
+    Disconnected {
         host: usize,
         key: PeerKey,
     },
@@ -36,17 +38,17 @@ pub enum SimEvent {
     },
     Tick(usize, u64),
     Poll(usize, u64),
-    Facts(usize, u64),
+    Snapshot(usize, u64),
     /// A host's background validation task completes.
-    Done(usize, u64, Work),
-    TimeOut {
+    TaskDone(usize, u64, Task),
+    RequestTimeout {
         host: usize,
         incarnation: u64,
         request: RequestId,
     },
-    Found,
+    BlockFound,
     TieBreaker,
-    Plan(Fault),
+    Scheduled(ScheduledChange),
 }
 
 /// The state of a running simulation.
@@ -60,7 +62,7 @@ pub struct World {
     sequence: u64,
     sides: Option<Vec<bool>>,
     spacing: u64,
-    next_name: u64,
+    last_peer_key: u64,
     pub trace: u64,
     /// Time since which all honest hosts have had the same tip, after the failures ended.
     pub converged_at: Option<u64>,
@@ -104,11 +106,11 @@ impl World {
         let mut full = Chain::new(block_store.genesis);
         for height in 0..plan.history {
             let tip = full.tip();
-            let bytes = match plan.is_heavy {
+            let bytes = match plan.has_large_blocks {
                 true => 100_000 + height * 7_919_000 % 900_000,
                 false => 300,
             };
-            let hash = block_store.make(&tip, 1_600_000_000 + height, 0, bytes);
+            let hash = block_store.mine(&tip, 1_600_000_000 + height, 0, bytes);
             full.accept_body(&block_store, &hash, u64::MAX / 2);
         }
         let hosts: Vec<_> = (plan.behaviours.iter().zip(&plan.shares))
@@ -147,7 +149,7 @@ impl World {
             sequence: 0,
             sides: None,
             spacing: plan.spacing,
-            next_name: 0,
+            last_peer_key: 0,
             trace: 0xcbf2_9ce4_8422_2325,
             converged_at: None,
             report: Report::default(),
@@ -158,10 +160,10 @@ impl World {
         for host in 0..world.hosts.len() {
             world.start_timers(host);
         }
-        for (time, fault) in plan.faults {
-            world.at(time, SimEvent::Plan(fault));
+        for (time, change) in plan.schedule {
+            world.at(time, SimEvent::Scheduled(change));
         }
-        world.at(0, SimEvent::Found);
+        world.at(0, SimEvent::BlockFound);
         world.at(TIE_BREAKER, SimEvent::TieBreaker);
         world
     }
@@ -203,7 +205,7 @@ impl World {
                 message,
             } => self.deliver(link, session, to, message),
             SimEvent::Dial(link) => self.dial(link),
-            SimEvent::Gone { host, key } => {
+            SimEvent::Disconnected { host, key } => {
                 if self.hosts[host].peers.remove(&key).is_some() {
                     self.record_trace(&[self.now, 1, host as u64]);
                     self.sync_event(host, SyncEvent::PeerGone { peer: key });
@@ -227,19 +229,19 @@ impl World {
                     self.after(POLL, SimEvent::Poll(host, incarnation));
                 }
             }
-            SimEvent::Facts(host, incarnation) => {
+            SimEvent::Snapshot(host, incarnation) => {
                 if self.hosts[host].incarnation == incarnation {
-                    self.hosts[host].facts_due = false;
-                    let event = self.hosts[host].facts_event(&self.block_store);
+                    self.hosts[host].snapshot_due = false;
+                    let event = self.hosts[host].snapshot_event(&self.block_store);
                     self.sync_event(host, event);
                 }
             }
-            SimEvent::Done(host, incarnation, work) => {
+            SimEvent::TaskDone(host, incarnation, task) => {
                 if self.hosts[host].incarnation == incarnation {
-                    self.do_work(host, work);
+                    self.complete_task(host, task);
                 }
             }
-            SimEvent::TimeOut {
+            SimEvent::RequestTimeout {
                 host,
                 incarnation,
                 request,
@@ -249,15 +251,15 @@ impl World {
                     self.sync_event(host, SyncEvent::RequestFailed { request, failure });
                 }
             }
-            SimEvent::Found => {
+            SimEvent::BlockFound => {
                 self.find_block();
-                let wait = self.rng.wait(self.spacing);
-                if self.now + wait < LAST_BLOCKS {
-                    self.after(wait, SimEvent::Found);
+                let delay = self.rng.exponential_delay(self.spacing);
+                if self.now + delay < LAST_BLOCKS {
+                    self.after(delay, SimEvent::BlockFound);
                 }
             }
             SimEvent::TieBreaker => self.break_tie(),
-            SimEvent::Plan(fault) => self.apply_fault(fault),
+            SimEvent::Scheduled(change) => self.apply_change(change),
         }
     }
 
@@ -269,10 +271,10 @@ impl World {
         self.after(poll, SimEvent::Poll(host, incarnation));
     }
 
-    fn apply_fault(&mut self, fault: Fault) {
+    fn apply_change(&mut self, change: ScheduledChange) {
         self.record_trace(&[self.now, 2]);
-        match fault {
-            Fault::Split(sides) => {
+        match change {
+            ScheduledChange::Partition(sides) => {
                 self.sides = Some(sides);
                 for link in 0..self.links.len() {
                     if let (true, Some(session)) = (self.is_cut(link), self.session(link)) {
@@ -281,8 +283,8 @@ impl World {
                     }
                 }
             }
-            Fault::Heal => self.sides = None,
-            Fault::Crash { host, keeps_disk } => {
+            ScheduledChange::Heal => self.sides = None,
+            ScheduledChange::Crash { host, keeps_disk } => {
                 self.hosts[host].crash(&self.block_store, keeps_disk);
                 for link in 0..self.links.len() {
                     if self.links[link].ends.contains(&host) {
@@ -290,11 +292,11 @@ impl World {
                     }
                 }
             }
-            Fault::Start(host) => {
+            ScheduledChange::Start(host) => {
                 self.hosts[host].start(&self.block_store, self.now);
                 self.start_timers(host);
             }
-            Fault::Clock { host, error } => self.hosts[host].clock_error = error,
+            ScheduledChange::Clock { host, error } => self.hosts[host].clock_error = error,
         }
     }
 
@@ -305,11 +307,11 @@ impl World {
     /// Returns whether a partition or a crashed host blocks the link.
     fn is_cut(&self, link: usize) -> bool {
         let [a, b] = self.links[link].ends;
-        let is_split = self
+        let is_partitioned = self
             .sides
             .as_ref()
             .is_some_and(|sides| sides[a] != sides[b]);
-        is_split || !self.hosts[a].up || !self.hosts[b].up
+        is_partitioned || !self.hosts[a].up || !self.hosts[b].up
     }
 
     fn dial_soon(&mut self, link: usize) {
@@ -331,18 +333,21 @@ impl World {
             return;
         }
         self.record_trace(&[self.now, 3, link as u64]);
-        let keys = [PeerKey(self.next_name + 1), PeerKey(self.next_name + 2)];
-        self.next_name += 2;
+        let keys = [
+            PeerKey(self.last_peer_key + 1),
+            PeerKey(self.last_peer_key + 2),
+        ];
+        self.last_peer_key += 2;
         self.links[link].session = Some(Session {
-            number: self.next_name,
+            number: self.last_peer_key,
             keys,
         });
         for (host, key) in [(a, keys[0]), (b, keys[1])] {
             self.hosts[host].peers.insert(key, link);
-            let claim = self.hosts[host].claim(&self.block_store);
+            let status = self.hosts[host].advertised_status(&self.block_store);
             let message = Message::Status {
-                claim,
-                answer: false,
+                status,
+                is_response: false,
             };
             self.send(host, link, message);
         }
@@ -355,7 +360,7 @@ impl World {
         };
         let latency = self.links[link].latency;
         for (host, key) in self.links[link].ends.into_iter().zip(session.keys) {
-            self.after(latency, SimEvent::Gone { host, key });
+            self.after(latency, SimEvent::Disconnected { host, key });
         }
         self.links[link].busy_until = [self.now; 2];
         self.dial_soon(link);
@@ -369,14 +374,14 @@ impl World {
         let bytes = size_of(&self.block_store, &message);
         let end = link.end(from);
         let mut sent = link.busy_until[end].max(self.now) + bytes / link.rate;
-        let mut again = 200;
+        let mut backoff = 200;
         while self.rng.below(1_000) < link.loss {
-            sent += again;
-            again *= 2;
+            sent += backoff;
+            backoff *= 2;
         }
         link.busy_until[end] = sent;
         let (to, latency) = (link.other(from), link.latency);
-        if again > 200 << 6 {
+        if backoff > 200 << 6 {
             self.disconnect(at);
             return;
         }
@@ -478,8 +483,11 @@ impl World {
 fn size_of(block_store: &BlockStore, message: &Message) -> u64 {
     match message {
         Message::Status { .. } => 200,
-        Message::Block { hash, whole: true } => 100 + block_store.get(hash).bytes,
-        Message::Block { whole: false, .. } => 150,
+        Message::Block {
+            hash,
+            is_full: true,
+        } => 100 + block_store.get(hash).bytes,
+        Message::Block { is_full: false, .. } => 150,
         Message::GetHeaders { locator, .. } => 50 + 32 * locator.len() as u64,
         Message::Headers { headers, .. } => 50 + 80 * headers.len() as u64,
         Message::GetBlocks { hashes, .. } => 50 + 32 * hashes.len() as u64,

@@ -1,4 +1,4 @@
-//! Host behaviour: executing sync actions, serving peers, relaying blocks and mining.
+//! Stands in for the network service: executes sync actions, serves peers, relays blocks and mines.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use quarry::network::sync::{
     min_relay_height,
 };
 use quarry::network::{BanAction, Misbehavior};
-use quarry::primitives::{Block, BlockHash, BlockHeader, Transaction, Work as ChainWork};
+use quarry::primitives::{Block, BlockHash, BlockHeader, Transaction, Work};
 use quarry::wire::limits::BLOCKS_SOFT_LIMIT;
 
 use crate::chain::MISSING_WINDOW;
@@ -20,53 +20,53 @@ use crate::world::{SimEvent, World};
 /// Duration of a background validation task, in milliseconds.
 const TASK_MILLIS: u64 = 5;
 /// A host stops mining while it is more than this many blocks behind.
-const MINES_BEHIND: u32 = 6;
+const MAX_MINING_LAG: u32 = 6;
 /// The salt of every headers presync.
 const SALT: [u8; 32] = [42; 32];
 
 /// A background validation task.
-pub enum Work {
+pub enum Task {
     Headers {
         peer: PeerKey,
         headers: Vec<BlockHeader>,
-        least: ChainWork,
-        weighing: Option<Box<HeadersPresync>>,
+        min_work: Work,
+        presync: Option<Box<HeadersPresync>>,
     },
     Blocks(Vec<Arc<Block>>),
     /// A gossiped block that has been relayed and awaits validation.
     Gossip {
         peer: PeerKey,
         hash: BlockHash,
-        whole: bool,
+        is_full: bool,
     },
 }
 
 impl World {
     /// Feeds an event to the host's sync state machine and executes the resulting actions.
     pub fn sync_event(&mut self, host: usize, event: Event) {
-        let time = self.hosts[host].own_time(self.now);
+        let time = self.hosts[host].uptime(self.now);
         let actions = self.hosts[host].sync.handle(time, event);
-        self.follow(host, actions);
+        self.execute_all(host, actions);
     }
 
     pub fn tick(&mut self, host: usize) {
-        let time = self.hosts[host].own_time(self.now);
+        let time = self.hosts[host].uptime(self.now);
         let actions = self.hosts[host].sync.tick(time);
-        self.follow(host, actions);
+        self.execute_all(host, actions);
         self.check_sizes(host);
         if host == 0 {
             self.check_convergence();
         }
     }
 
-    fn follow(&mut self, host: usize, actions: Vec<Action>) {
+    fn execute_all(&mut self, host: usize, actions: Vec<Action>) {
         for action in actions {
-            self.act(host, action);
+            self.execute(host, action);
         }
-        let ends = self.hosts[host].sync.candidate_tips();
-        if ends != self.hosts[host].ends {
-            self.hosts[host].ends = ends;
-            self.refresh_facts(host);
+        let candidate_tips = self.hosts[host].sync.candidate_tips();
+        if candidate_tips != self.hosts[host].candidate_tips {
+            self.hosts[host].candidate_tips = candidate_tips;
+            self.refresh_snapshot(host);
         }
         let behind = self.hosts[host].sync.blocks_behind();
         match behind {
@@ -79,7 +79,7 @@ impl World {
         }
     }
 
-    fn act(&mut self, host: usize, action: Action) {
+    fn execute(&mut self, host: usize, action: Action) {
         match action {
             Action::RequestHeaders {
                 peer,
@@ -106,25 +106,28 @@ impl World {
             Action::JudgeHeaders {
                 peer,
                 headers,
-                least,
-                weighing,
+                least: min_work,
+                weighing: presync,
             } => self.spawn_task(
                 host,
-                Work::Headers {
+                Task::Headers {
                     peer,
                     headers,
-                    least,
-                    weighing,
+                    min_work,
+                    presync,
                 },
             ),
-            Action::JudgeBlocks { blocks, .. } => self.spawn_task(host, Work::Blocks(blocks)),
-            Action::Misbehaved { peer, fault } => self.punish(host, peer, fault),
+            Action::JudgeBlocks { blocks, .. } => self.spawn_task(host, Task::Blocks(blocks)),
+            Action::Misbehaved {
+                peer,
+                fault: misbehavior,
+            } => self.penalize(host, peer, misbehavior),
         }
     }
 
-    fn spawn_task(&mut self, host: usize, work: Work) {
+    fn spawn_task(&mut self, host: usize, task: Task) {
         let incarnation = self.hosts[host].incarnation;
-        self.after(TASK_MILLIS, SimEvent::Done(host, incarnation, work));
+        self.after(TASK_MILLIS, SimEvent::TaskDone(host, incarnation, task));
     }
 
     fn send_request(
@@ -142,7 +145,7 @@ impl World {
         let incarnation = self.hosts[host].incarnation;
         self.after(
             seconds * SECOND,
-            SimEvent::TimeOut {
+            SimEvent::RequestTimeout {
                 host,
                 incarnation,
                 request,
@@ -150,29 +153,31 @@ impl World {
         );
     }
 
-    fn refresh_facts(&mut self, host: usize) {
-        if !self.hosts[host].facts_due {
-            self.hosts[host].facts_due = true;
+    fn refresh_snapshot(&mut self, host: usize) {
+        if !self.hosts[host].snapshot_due {
+            self.hosts[host].snapshot_due = true;
             let incarnation = self.hosts[host].incarnation;
-            self.after(2, SimEvent::Facts(host, incarnation));
+            self.after(2, SimEvent::Snapshot(host, incarnation));
         }
     }
 
     /// Penalizes a peer, and checks the invariant that no honest peer is banned.
-    fn punish(&mut self, host: usize, peer: PeerKey, fault: SyncMisbehavior) {
+    fn penalize(&mut self, host: usize, peer: PeerKey, misbehavior: SyncMisbehavior) {
         let Some(link) = self.hosts[host].peers.get(&peer).copied() else {
             return;
         };
         let other = self.links[link].other(host);
         self.record_trace(&[self.now, 5, host as u64, other as u64]);
-        let time = self.hosts[host].own_time(self.now);
-        let fault = Misbehavior::Sync(fault);
-        let verdict = self.hosts[host].scores.punish(time, peer_id(other), fault);
-        if verdict == BanAction::Ban {
+        let time = self.hosts[host].uptime(self.now);
+        let misbehavior = Misbehavior::Sync(misbehavior);
+        let action = self.hosts[host]
+            .scores
+            .punish(time, peer_id(other), misbehavior);
+        if action == BanAction::Ban {
             let is_honest = self.hosts[other].is_honest();
             assert!(
                 !is_honest,
-                "host {host} bans honest host {other} for {fault:?} at {}",
+                "host {host} bans honest host {other} for {misbehavior:?} at {}",
                 self.now
             );
             self.report.bans += 1;
@@ -203,16 +208,20 @@ impl World {
     }
 
     /// Completes a background validation task.
-    pub fn do_work(&mut self, host: usize, work: Work) {
-        match work {
-            Work::Headers {
+    pub fn complete_task(&mut self, host: usize, task: Task) {
+        match task {
+            Task::Headers {
                 peer,
                 headers,
-                least,
-                weighing,
-            } => self.validate_headers(host, peer, headers, least, weighing),
-            Work::Blocks(blocks) => self.validate_blocks(host, &blocks),
-            Work::Gossip { peer, hash, whole } => self.validate_gossip(host, peer, hash, whole),
+                min_work,
+                presync,
+            } => self.validate_headers(host, peer, headers, min_work, presync),
+            Task::Blocks(blocks) => self.validate_blocks(host, &blocks),
+            Task::Gossip {
+                peer,
+                hash,
+                is_full,
+            } => self.validate_gossip(host, peer, hash, is_full),
         }
     }
 
@@ -221,41 +230,44 @@ impl World {
         host: usize,
         peer: PeerKey,
         headers: Vec<BlockHeader>,
-        least: ChainWork,
-        weighing: Option<Box<HeadersPresync>>,
+        min_work: Work,
+        presync: Option<Box<HeadersPresync>>,
     ) {
         let now = self.hosts[host].unix(self.now);
-        let (mut verdict, mut end) = (HeadersValidationResult::Accepted, None);
-        let mut presync = None;
-        match self.check_headers_work(host, headers, least, weighing, now) {
-            Ok(PresyncOutcome { store, weighing }) => {
-                self.report.presyncs += u64::from(weighing.is_some());
-                presync = weighing;
+        let (mut result, mut last) = (HeadersValidationResult::Accepted, None);
+        let mut next_presync = None;
+        match self.check_headers_work(host, headers, min_work, presync, now) {
+            Ok(PresyncOutcome {
+                store,
+                weighing: presync,
+            }) => {
+                self.report.presyncs += u64::from(presync.is_some());
+                next_presync = presync;
                 for header in store {
                     let hash = header.hash();
                     let chain = &mut self.hosts[host].chain;
                     match chain.accept_header(&self.block_store, &hash, now) {
-                        Ok(()) => end = Some(hash),
+                        Ok(()) => last = Some(hash),
                         Err(error) => {
-                            verdict = error;
+                            result = error;
                             break;
                         }
                     }
                 }
             }
-            Err(PresyncError::Unconnected) => verdict = HeadersValidationResult::Unconnected,
+            Err(PresyncError::Unconnected) => result = HeadersValidationResult::Unconnected,
             Err(PresyncError::OtherChain | PresyncError::TooLong) => {
-                verdict = HeadersValidationResult::OtherChain;
+                result = HeadersValidationResult::OtherChain;
             }
             // Simulated headers can violate only the future timestamp rule.
-            Err(PresyncError::Rule(_)) => verdict = HeadersValidationResult::Future,
+            Err(PresyncError::Rule(_)) => result = HeadersValidationResult::Future,
         }
         let event = Event::HeadersJudged {
             peer,
-            verdict,
-            weighing: presync,
-            has: end.map(|hash| self.block_store.status(&hash)),
-            facts: self.hosts[host].facts(&self.block_store, end),
+            verdict: result,
+            weighing: next_presync,
+            has: last.map(|hash| self.block_store.status(&hash)),
+            facts: self.hosts[host].snapshot(&self.block_store, last),
         };
         self.sync_event(host, event);
     }
@@ -264,14 +276,17 @@ impl World {
         &self,
         host: usize,
         headers: Vec<BlockHeader>,
-        least: ChainWork,
-        weighing: Option<Box<HeadersPresync>>,
+        min_work: Work,
+        presync: Option<Box<HeadersPresync>>,
         now: u64,
     ) -> Result<PresyncOutcome, PresyncError> {
-        if let Some(mut weighing) = weighing {
-            let store = weighing.process(&headers, now)?;
-            let weighing = Some(weighing).filter(|weighing| !weighing.is_done());
-            return Ok(PresyncOutcome { store, weighing });
+        if let Some(mut presync) = presync {
+            let store = presync.process(&headers, now)?;
+            let presync = Some(presync).filter(|presync| !presync.is_done());
+            return Ok(PresyncOutcome {
+                store,
+                weighing: presync,
+            });
         }
         let chain = &self.hosts[host].chain;
         let known = headers
@@ -289,27 +304,33 @@ impl World {
         }
         let start = self.block_store.get(&first.prev_block).chain.clone();
         let new = headers[known..].to_vec();
-        check_headers_work(&self.block_store.spec, SALT, least, start, new, now)
+        check_headers_work(&self.block_store.spec, SALT, min_work, start, new, now)
     }
 
     fn validate_blocks(&mut self, host: usize, blocks: &[Arc<Block>]) {
         let now = self.hosts[host].unix(self.now);
-        let mut verdicts = Vec::new();
+        let mut results = Vec::new();
         let before = self.hosts[host].chain.tip();
         for block in blocks {
             let hash = block.header.hash();
             let chain = &mut self.hosts[host].chain;
-            let verdict = match block.transactions.is_empty() {
+            let result = match block.transactions.is_empty() {
                 true => chain.accept_body(&self.block_store, &hash, now),
                 false => BlockValidationResult::Mutated,
             };
-            verdicts.push((hash, verdict));
-            if verdict != BlockValidationResult::Accepted {
+            results.push((hash, result));
+            if result != BlockValidationResult::Accepted {
                 break;
             }
         }
-        let facts = self.hosts[host].facts(&self.block_store, None);
-        self.sync_event(host, Event::BlocksJudged { verdicts, facts });
+        let snapshot = self.hosts[host].snapshot(&self.block_store, None);
+        self.sync_event(
+            host,
+            Event::BlocksJudged {
+                verdicts: results,
+                facts: snapshot,
+            },
+        );
         self.after_blocks(host, before);
     }
 
@@ -326,18 +347,25 @@ impl World {
             host as u64,
             u64::from(self.block_store.height(&tip)),
         ]);
-        let mut shared = before;
-        while !self.hosts[host].chain.is_active(&self.block_store, &shared) {
-            shared = self.block_store.get(&shared).header.prev_block;
+        let mut fork_point = before;
+        while !self.hosts[host]
+            .chain
+            .is_active(&self.block_store, &fork_point)
+        {
+            fork_point = self.block_store.get(&fork_point).header.prev_block;
         }
-        let depth = self.block_store.height(&before) - self.block_store.height(&shared);
+        let depth = self.block_store.height(&before) - self.block_store.height(&fork_point);
         self.report.reorgs += u64::from(depth > 0);
         self.report.deepest_reorg = self.report.deepest_reorg.max(depth);
-        self.refresh_facts(host);
-        let facts = self.hosts[host]
-            .chain
-            .facts(&self.block_store, &CandidateTips::default(), 0);
-        let ahead = facts.best_header_height.saturating_sub(facts.tip_height) > 1;
+        self.refresh_snapshot(host);
+        let snapshot =
+            self.hosts[host]
+                .chain
+                .snapshot(&self.block_store, &CandidateTips::default(), 0);
+        let ahead = snapshot
+            .best_header_height
+            .saturating_sub(snapshot.tip_height)
+            > 1;
         let gossiped = &self.hosts[host].gossiped;
         let was_gossiped = gossiped.contains(&(tip, true)) || gossiped.contains(&(tip, false));
         let behind = ahead && self.hosts[host].sync.is_downloading();
@@ -352,28 +380,36 @@ impl World {
         if behaviour == Behaviour::Silent {
             return;
         }
-        let whole = self.block_store.is_whole_in_gossip(&hash) && behaviour != Behaviour::Withholds;
-        self.hosts[host].gossiped.insert((hash, whole));
+        let is_full =
+            self.block_store.is_gossiped_in_full(&hash) && behaviour != Behaviour::Withholds;
+        self.hosts[host].gossiped.insert((hash, is_full));
         let links: Vec<usize> = self.hosts[host].peers.values().copied().collect();
         for link in links.into_iter().filter(|link| Some(*link) != except) {
-            self.send(host, link, Message::Block { hash, whole });
+            self.send(host, link, Message::Block { hash, is_full });
         }
     }
 
     /// Sends the host's status to all peers, which respond with theirs.
     pub fn broadcast_status(&mut self, host: usize) {
-        let claim = self.hosts[host].claim(&self.block_store);
+        let status = self.hosts[host].advertised_status(&self.block_store);
         let links: Vec<usize> = self.hosts[host].peers.values().copied().collect();
         for link in links {
-            let answer = false;
-            self.send(host, link, Message::Status { claim, answer });
+            let is_response = false;
+            self.send(
+                host,
+                link,
+                Message::Status {
+                    status,
+                    is_response,
+                },
+            );
         }
     }
 
     /// Mines a block, unless the host is down or knows that it is behind. Returns whether it mined.
     pub fn mine(&mut self, host: usize) -> bool {
         let miner = &self.hosts[host];
-        if !miner.up || miner.sync.blocks_behind() > MINES_BEHIND {
+        if !miner.up || miner.sync.blocks_behind() > MAX_MINING_LAG {
             return false;
         }
         let (tip, now) = (miner.chain.tip(), miner.unix(self.now));
@@ -382,7 +418,7 @@ impl World {
             0 => 300 + salt / 10 % 300_000,
             _ => 300 + salt / 10 % 20_000,
         };
-        let hash = self.block_store.make(&tip, now, salt, bytes);
+        let hash = self.block_store.mine(&tip, now, salt, bytes);
         self.record_trace(&[self.now, 7, host as u64]);
         self.report.blocks += 1;
         self.hosts[host]
@@ -395,20 +431,31 @@ impl World {
     /// Handles a message from a peer.
     pub fn receive(&mut self, host: usize, peer: PeerKey, link: usize, message: Message) {
         match message {
-            Message::Status { claim, answer } => {
-                if !answer {
-                    let claim = self.hosts[host].claim(&self.block_store);
-                    let answer = true;
-                    self.send(host, link, Message::Status { claim, answer });
+            Message::Status {
+                status,
+                is_response,
+            } => {
+                if !is_response {
+                    let status = self.hosts[host].advertised_status(&self.block_store);
+                    let is_response = true;
+                    self.send(
+                        host,
+                        link,
+                        Message::Status {
+                            status,
+                            is_response,
+                        },
+                    );
                 }
-                if self.hosts[host].chain.has_header(&claim.best_hash) {
-                    let status = self.block_store.status(&claim.best_hash);
+                if self.hosts[host].chain.has_header(&status.best_hash) {
+                    let status = self.block_store.status(&status.best_hash);
                     self.sync_event(host, Event::PeerHas { peer, status });
                 }
-                let status = claim;
                 self.sync_event(host, Event::PeerStatus { peer, status });
             }
-            Message::Block { hash, whole } => self.on_gossiped_block(host, peer, link, hash, whole),
+            Message::Block { hash, is_full } => {
+                self.on_gossiped_block(host, peer, link, hash, is_full)
+            }
             Message::GetHeaders { request, locator } => {
                 if let Some(headers) = self.headers_for(host, &locator) {
                     self.send(host, link, Message::Headers { request, headers });
@@ -426,16 +473,16 @@ impl World {
                 let mut bytes = 0;
                 let hashes = hashes.into_iter().filter(|hash| chain.has_body(hash));
                 let hashes = hashes.take_while(|hash| {
-                    let has_room = bytes <= BLOCKS_SOFT_LIMIT as u64;
+                    let is_within_limit = bytes <= BLOCKS_SOFT_LIMIT as u64;
                     bytes += self.block_store.get(hash).bytes;
-                    has_room
+                    is_within_limit
                 });
-                let answer = Message::Blocks {
+                let response = Message::Blocks {
                     request,
                     hashes: hashes.collect(),
                     mutated: behaviour == Behaviour::Mutates,
                 };
-                self.send(host, link, answer);
+                self.send(host, link, response);
             }
             Message::Headers { request, headers } => {
                 self.sync_event(host, Event::HeadersAnswered { request, headers });
@@ -477,14 +524,14 @@ impl World {
     /// Returns the headers of one of five fabricated branches that fork at genesis.
     fn fake_headers(&mut self, host: usize) -> Vec<BlockHeader> {
         if self.hosts[host].fake_tips.len() < 5 {
-            let mut end = self.block_store.genesis;
+            let mut last = self.block_store.genesis;
             let salt = self.rng.next();
             for height in 0..self.rng.between(50, 2_000) {
-                end = self
+                last = self
                     .block_store
-                    .make(&end, 1_600_000_000 + height, salt, 300);
+                    .mine(&last, 1_600_000_000 + height, salt, 300);
             }
-            self.hosts[host].fake_tips.push(end);
+            self.hosts[host].fake_tips.push(last);
         }
         let flooder = &mut self.hosts[host];
         flooder.floods += 1;
@@ -506,54 +553,61 @@ impl World {
         peer: PeerKey,
         link: usize,
         hash: BlockHash,
-        whole: bool,
+        is_full: bool,
     ) {
-        if !self.hosts[host].gossiped.insert((hash, whole)) {
+        if !self.hosts[host].gossiped.insert((hash, is_full)) {
             return;
         }
         let header = self.block_store.get(&hash).header;
-        let listener = &self.hosts[host];
-        let limit = listener.unix(self.now) + u64::from(self.block_store.spec.max_future_drift);
+        let receiver = &self.hosts[host];
+        let limit = receiver.unix(self.now) + u64::from(self.block_store.spec.max_future_drift);
         if u64::from(header.time) > limit {
             return;
         }
-        if !listener.chain.has_header(&header.prev_block) {
+        if !receiver.chain.has_header(&header.prev_block) {
             self.sync_event(host, Event::UnknownParent { peer });
             return;
         }
-        let tip = self.block_store.height(&listener.chain.tip());
-        let oldest = listener.chain.active_at(min_relay_height(tip));
+        let tip = self.block_store.height(&receiver.chain.tip());
+        let oldest = receiver.chain.active_at(min_relay_height(tip));
         if self.block_store.work(&header.prev_block) < self.block_store.work(&oldest) {
             return;
         }
-        if whole {
+        if is_full {
             self.announce(host, hash, Some(link));
         } else {
-            let links: Vec<usize> = listener.peers.values().copied().collect();
+            let links: Vec<usize> = receiver.peers.values().copied().collect();
             for other in links.into_iter().filter(|other| *other != link) {
-                self.send(host, other, Message::Block { hash, whole });
+                self.send(host, other, Message::Block { hash, is_full });
             }
         }
-        self.spawn_task(host, Work::Gossip { peer, hash, whole });
+        self.spawn_task(
+            host,
+            Task::Gossip {
+                peer,
+                hash,
+                is_full,
+            },
+        );
     }
 
-    fn validate_gossip(&mut self, host: usize, peer: PeerKey, hash: BlockHash, whole: bool) {
+    fn validate_gossip(&mut self, host: usize, peer: PeerKey, hash: BlockHash, is_full: bool) {
         let now = self.hosts[host].unix(self.now);
         let before = self.hosts[host].chain.tip();
         let chain = &mut self.hosts[host].chain;
-        let taken = match whole {
+        let is_accepted = match is_full {
             true => {
                 chain.accept_body(&self.block_store, &hash, now) == BlockValidationResult::Accepted
             }
             false => chain.accept_header(&self.block_store, &hash, now).is_ok(),
         };
-        let end = taken.then_some(hash);
-        if taken && self.hosts[host].peers.contains_key(&peer) {
+        let last = is_accepted.then_some(hash);
+        if is_accepted && self.hosts[host].peers.contains_key(&peer) {
             let status = self.block_store.status(&hash);
             self.sync_event(host, Event::PeerHas { peer, status });
         }
-        let facts = self.hosts[host].facts(&self.block_store, end);
-        self.sync_event(host, Event::Facts(facts));
+        let snapshot = self.hosts[host].snapshot(&self.block_store, last);
+        self.sync_event(host, Event::Facts(snapshot));
         self.after_blocks(host, before);
     }
 }
