@@ -3,7 +3,10 @@
 //! Measures each command from its start to its exit, and prints the median, minimum and maximum of
 //! several runs.
 
-use std::process::{Command, Stdio};
+#[path = "../tests/shared/harness/mod.rs"]
+mod harness;
+
+use std::process::Command;
 use std::time::Instant;
 
 use tempfile::TempDir;
@@ -20,18 +23,15 @@ struct Chain(TempDir);
 
 impl Chain {
     fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quarry"));
+        let mut command = harness::quarry();
         command.args(["--chain", "regtest", "--datadir"]);
         command.arg(self.0.path()).args(line.split(' '));
-        command.stdin(Stdio::null());
         command
     }
 
     /// Runs a command and returns its output.
     fn run(&self, line: &str) -> String {
-        let output = self.command(line).output().expect("quarry starts");
-        assert!(output.status.success(), "{line}: {output:?}");
-        String::from_utf8_lossy(&output.stdout).trim().to_owned()
+        harness::stdout_of(&mut self.command(line))
     }
 
     /// Times `line`, and calls `after` following each run.
@@ -51,7 +51,7 @@ impl Chain {
 
 impl Drop for Chain {
     fn drop(&mut self) {
-        let _ = self.command("stop").output();
+        let _ = harness::output_of(&mut self.command("stop"));
     }
 }
 

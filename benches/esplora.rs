@@ -8,6 +8,8 @@
 mod chain;
 #[path = "shared/datadir.rs"]
 mod datadir;
+#[path = "../tests/shared/harness/mod.rs"]
+mod harness;
 #[allow(dead_code, reason = "other benches use the rest")]
 #[path = "shared/node.rs"]
 mod node;

@@ -4,14 +4,15 @@
 //! until the first block is mined, and the memory of an idle node. Prints the median, minimum and
 //! maximum of several runs.
 
+#[path = "../tests/shared/harness/mod.rs"]
+mod harness;
 #[path = "shared/node.rs"]
 mod node;
 
-use std::fs;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use node::Running;
+use harness::Process;
 use tempfile::TempDir;
 
 const CHAIN: &str = "dev";
@@ -37,27 +38,17 @@ fn main() {
     let (dir, node, _) = start(&["--no-mine"]);
     node::wait(|| node::height(dir.path(), CHAIN));
     sleep(IDLE);
-    let mut memory = vec![resident_mib(node.0.id())];
+    let kib = harness::resident_kib(node.pid()).expect("/proc is readable");
+    let mut memory = vec![kib as f64 / 1024.0];
     drop(node);
     report("memory of an idle node", "MiB", &mut memory);
 }
 
-fn start(flags: &[&str]) -> (TempDir, Running, Instant) {
+fn start(flags: &[&str]) -> (TempDir, Process, Instant) {
     let dir = TempDir::new().expect("a temporary directory");
     let begin = Instant::now();
     let node = node::start(dir.path(), CHAIN, flags);
     (dir, node, begin)
-}
-
-/// Returns a process's resident memory in MiB (`VmRSS` in `/proc/<pid>/status`).
-fn resident_mib(pid: u32) -> f64 {
-    let status =
-        fs::read_to_string(format!("/proc/{pid}/status")).expect("/proc/<pid>/status is readable");
-    let line = status.lines().find(|line| line.starts_with("VmRSS:"));
-    let kib = line
-        .and_then(|line| line.split_whitespace().nth(1))
-        .expect("a number of KiB");
-    kib.parse::<f64>().expect("a number of KiB") / 1024.0
 }
 
 fn report(what: &str, unit: &str, values: &mut [f64]) {

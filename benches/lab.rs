@@ -1,9 +1,11 @@
 //! Benchmark of the lab: `make bench-lab`. `QUARRY_BENCH` selects among the parts `start`, `large`,
 //! `ring`, `latency` and `shares`; the default is all of them, which takes about ten minutes.
 
+#[path = "../tests/shared/harness/mod.rs"]
+mod harness;
+
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader};
-use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use std::{env, fs};
@@ -60,21 +62,13 @@ impl Lab {
     }
 
     fn run(&self, words: &str) -> Value {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quarry"));
+        let mut command = harness::quarry();
         command
             .arg("--datadir")
             .arg(self.dir.path())
             .args(["--json", "network"]);
-        let output = command
-            .args(words.split_whitespace())
-            .output()
-            .expect("quarry runs");
-        assert!(
-            output.status.success(),
-            "{words}: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        serde_json::from_slice(&output.stdout).expect("JSON")
+        let output = harness::stdout_of(command.args(words.split_whitespace()));
+        serde_json::from_str(&output).expect("JSON")
     }
 
     fn get(&self, path: &str) -> ureq::Body {

@@ -9,6 +9,8 @@
 mod chain;
 #[path = "shared/datadir.rs"]
 mod datadir;
+#[path = "../tests/shared/harness/mod.rs"]
+mod harness;
 #[allow(dead_code, reason = "other benches use the rest")]
 #[path = "shared/http.rs"]
 mod http;
@@ -283,10 +285,7 @@ fn submit(pool: &Pool, tx: Transaction) {
 
 /// Returns this process's resident memory in bytes, or 0 if it is unavailable.
 fn resident() -> f64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status.lines().find(|line| line.starts_with("VmRSS:"));
-    let kib = line.and_then(|line| line.split_whitespace().nth(1)?.parse::<f64>().ok());
-    1024.0 * kib.unwrap_or_default()
+    1024.0 * harness::resident_kib("self").unwrap_or_default() as f64
 }
 
 /// Submits transactions and ignores the results, because a full mempool may reject or evict those

@@ -1,15 +1,15 @@
 //! Runs Bitcoin Core's `bitcoind` on regtest, with `-txindex` and without its self-checks.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Instant;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::node::{self, Running};
+use crate::harness::{self, Process};
+use crate::node;
 use crate::run::{Cost, children_cpu, peak_mib};
 
 /// Regtest checks the whole block index and the mempool after every block by default.
@@ -26,7 +26,7 @@ const FLAGS: [&str; 8] = [
 
 /// A `bitcoind` that listens on loopback only. Dropping it kills the process.
 pub struct Bitcoind {
-    pub process: Running,
+    pub process: Process,
     /// Its P2P address.
     pub address: String,
     rpc_port: u16,
@@ -38,21 +38,18 @@ impl Bitcoind {
     pub fn start(program: &Path, flag: &str) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
         // bitcoind does not accept port 0.
-        let [p2p_port, rpc_port] = [(); 2]
-            .map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"))
-            .map(|listener| listener.local_addr().expect("a bound socket").port());
+        let [p2p_port, rpc_port] = harness::free_ports();
         let address = format!("127.0.0.1:{p2p_port}");
-        let child = Command::new(program)
+        let mut command = harness::command(program);
+        command
             .args(FLAGS)
             .arg(format!("-datadir={}", dir.path().display()))
             .arg(format!("-bind={address}"))
             .arg(format!("-rpcport={rpc_port}"))
             .arg(flag)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .spawn();
+            .stdout(Stdio::null());
         Self {
-            process: Running(child.expect("QUARRY_BITCOIND names a program")),
+            process: Process::spawn(&mut command).without_watchdog(),
             address,
             rpc_port,
             dir,
@@ -102,8 +99,8 @@ pub fn import(program: &Path, file: &Path) -> Cost {
     core.call("stop").expect("bitcoind accepts `stop`");
     let mut peak = 0.0_f64;
     let status = node::wait(|| {
-        peak = peak.max(peak_mib(&core.process.0).unwrap_or_default());
-        core.process.0.try_wait().expect("a child process")
+        peak = peak.max(peak_mib(&core.process).unwrap_or_default());
+        core.process.exit_status()
     });
     assert!(status.success(), "bitcoind failed: {status}");
     Cost {

@@ -15,13 +15,13 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::thread::sleep;
 use std::time::Duration;
 
 use tempfile::TempDir;
 
 use crate::files::Files;
-use crate::run::{Cost, Importer, disk_reads, peak_mib, process_cpu, thread_cpu};
+use crate::harness;
+use crate::run::{Cost, Importer, TIME_LIMIT, disk_reads, peak_mib, process_cpu, thread_cpu};
 use crate::{median, node};
 
 /// UTXO set sizes, in coins.
@@ -114,7 +114,7 @@ impl Set {
             const CHAIN: &str = "regtest";
             let node = node::start(dir.path(), CHAIN, &["--no-mine"]);
             node::wait(|| node::height(dir.path(), CHAIN));
-            wait_until_idle(node.0.id(), COMPACTION_IDLE_POLLS);
+            wait_until_idle(node.pid(), COMPACTION_IDLE_POLLS);
         }
         Self {
             size,
@@ -158,21 +158,21 @@ impl Set {
         let mut input = File::create(&pipe).expect("the importer opens the pipe");
         let mut half = |blocks: &[u8]| {
             input.write_all(blocks).expect("the importer keeps reading");
-            wait_until_idle(importer.id(), IDLE_POLLS);
+            wait_until_idle(importer.pid(), IDLE_POLLS);
             [
-                process_cpu(importer.id()),
-                thread_cpu(importer.id(), "scripts"),
-                thread_cpu(importer.id(), "rocksdb:low"),
+                process_cpu(importer.pid()),
+                thread_cpu(importer.pid(), "scripts"),
+                thread_cpu(importer.pid(), "rocksdb:low"),
             ]
         };
         // The blocks are about equal in size. A block split by the midpoint completes in the second
         // half.
         let (first, second) = blocks.split_at(blocks.len() / 2);
-        let (before, read_before) = (half(first), disk_reads(importer.id()));
-        let (after, read_after) = (half(second), disk_reads(importer.id()));
+        let (before, read_before) = (half(first), disk_reads(importer.pid()));
+        let (after, read_after) = (half(second), disk_reads(importer.pid()));
         self.peak = self.peak.max(peak_mib(&importer).unwrap_or_default());
         drop(input);
-        assert!(importer.wait().expect("the importer exits").success());
+        assert!(importer.wait().success());
         let [all, signatures, compaction] =
             [0, 1, 2].map(|part| 1e3 * (after[part] - before[part]) / (BLOCKS / 2) as f64);
         let cost = BlockCost {
@@ -197,17 +197,18 @@ fn read_all(dir: &Path) {
 }
 
 fn system(program: &str, flags: &[&str], paths: &[&Path]) {
-    let status = Command::new(program).args(flags).args(paths).status();
-    assert!(status.is_ok_and(|status| status.success()), "{program}");
+    harness::stdout_of(Command::new(program).args(flags).args(paths));
 }
 
 /// Waits until a process has been idle for `polls` consecutive polls.
 fn wait_until_idle(pid: u32, polls: usize) {
-    let (mut quiet, mut now) = (0, process_cpu(pid));
-    while quiet < polls {
-        sleep(POLL_INTERVAL);
-        let before = std::mem::replace(&mut now, process_cpu(pid));
-        let is_quiet = now - before < POLL_INTERVAL.as_secs_f64() / 10.0;
+    let (mut quiet, mut before) = (0, None);
+    let idle = harness::poll(TIME_LIMIT, POLL_INTERVAL, || {
+        let now = process_cpu(pid);
+        let used = now - before.replace(now)?;
+        let is_quiet = used < POLL_INTERVAL.as_secs_f64() / 10.0;
         quiet = if is_quiet { quiet + 1 } else { 0 };
-    }
+        (quiet == polls).then_some(())
+    });
+    assert!(idle.is_some(), "process {pid} did not become idle");
 }

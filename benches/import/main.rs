@@ -19,6 +19,8 @@ mod block;
 mod coins;
 mod disk;
 mod files;
+#[path = "../../tests/shared/harness/mod.rs"]
+mod harness;
 mod height;
 #[path = "../shared/node.rs"]
 mod node;
@@ -125,7 +127,7 @@ fn main() {
 /// in that order.
 fn compare_syncs(what: &str, file: &Path, variants: &[(&str, Hints)], runs: usize) -> Vec<f64> {
     println!("\nsync of {what}, from one local peer; CPU time of both nodes");
-    let quarry = Path::new(node::PROGRAM);
+    let quarry = Path::new(harness::binary());
     let mut sources = vec![("quarry", Source::quarry(quarry, file, Hints::Stored))];
     for (name, hints) in variants {
         sources.push((name, Source::quarry(quarry, file, *hints)));
@@ -148,7 +150,7 @@ fn bitcoind() -> Option<PathBuf> {
 /// Returns the importers to compare. The first, the current Quarry, is the numerator of the printed
 /// ratios.
 fn importers() -> Vec<(&'static str, Importer)> {
-    let quarry = PathBuf::from(env!("CARGO_BIN_EXE_quarry"));
+    let quarry = PathBuf::from(harness::binary());
     let mut importers = vec![("quarry", Importer::Quarry(quarry))];
     match env::var_os("QUARRY_KERNEL_IMPORT") {
         Some(program) => importers.push(("kernel", Importer::Kernel(program.into()))),

@@ -2,10 +2,13 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use crate::harness::{self, Process};
+
+/// Time limit for an import or a compaction. It is far above what the largest file needs.
+pub const TIME_LIMIT: Duration = Duration::from_secs(24 * 3_600);
 /// Interval at which the child process is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Clock ticks per second in `/proc` (`USER_HZ`), the same on every Linux target that Rust
@@ -34,10 +37,10 @@ pub struct Cost {
 
 impl Importer {
     /// Spawns the process that imports `file` into `datadir`.
-    pub fn start(&self, datadir: &Path, file: &Path) -> Child {
+    pub fn start(&self, datadir: &Path, file: &Path) -> Process {
         let mut command = match self {
             Self::Quarry(program) => {
-                let mut command = Command::new(program);
+                let mut command = harness::command(program);
                 command.arg("--datadir").arg(datadir);
                 command
                     .args(["--chain", "regtest", "import-blocks"])
@@ -45,13 +48,12 @@ impl Importer {
                 command
             }
             Self::Kernel(program) => {
-                let mut command = Command::new(program);
+                let mut command = harness::command(program);
                 command.arg(file).arg(datadir);
                 command
             }
         };
-        command.stdin(Stdio::null()).stdout(Stdio::null());
-        command.spawn().expect("the importer starts")
+        Process::spawn(command.stdout(Stdio::null())).without_watchdog()
     }
 
     /// Imports `file` into `datadir` and returns the cost.
@@ -63,13 +65,11 @@ impl Importer {
         let start = Instant::now();
         let mut child = self.start(datadir, file);
         let mut peak = 0.0_f64;
-        let status = loop {
-            match child.try_wait().expect("a child can be waited for") {
-                Some(status) => break status,
-                None => peak = peak.max(peak_mib(&child).unwrap_or_default()),
-            }
-            sleep(POLL_INTERVAL);
-        };
+        let status = harness::poll(TIME_LIMIT, POLL_INTERVAL, || {
+            peak = peak.max(peak_mib(&child).unwrap_or_default());
+            child.exit_status()
+        });
+        let status = status.expect("the import ends within the time limit");
         let wall = start.elapsed().as_secs_f64();
         let what = file.display();
         assert!(status.success(), "importing {what} failed: {status}");
@@ -81,12 +81,9 @@ impl Importer {
     }
 }
 
-/// Returns a child's peak resident memory in MiB (`VmHWM` in `/proc/<pid>/status`).
-pub fn peak_mib(child: &Child) -> Option<f64> {
-    let status = fs::read_to_string(format!("/proc/{}/status", child.id())).ok()?;
-    let line = status.lines().find(|line| line.starts_with("VmHWM:"))?;
-    let kib: f64 = line.split_whitespace().nth(1)?.parse().ok()?;
-    Some(kib / 1024.0)
+/// Returns a running child's peak resident memory in MiB.
+pub fn peak_mib(child: &Process) -> Option<f64> {
+    harness::peak_resident_kib(child.pid()).map(|kib| kib as f64 / 1024.0)
 }
 
 /// Returns the CPU seconds of all reaped child processes (`cutime` + `cstime` in

@@ -12,7 +12,8 @@ use quarry::storage::Store;
 use tempfile::TempDir;
 
 use crate::bitcoind::Bitcoind;
-use crate::node::{self, Running};
+use crate::harness::Process;
+use crate::node;
 use crate::run::{Cost, Importer, children_cpu, peak_mib, process_cpu};
 
 const CHAIN: &str = "regtest";
@@ -36,7 +37,7 @@ pub struct Source {
 
 enum Peer {
     Quarry {
-        node: Running,
+        node: Process,
         address: String,
         _dir: TempDir,
     },
@@ -84,12 +85,12 @@ impl Source {
     /// Syncs a new node from this peer. The CPU time is that of both nodes.
     pub fn sync(&self) -> Cost {
         let serving = match &self.peer {
-            Peer::Quarry { node, .. } => node.0.id(),
-            Peer::Core(core) => core.process.0.id(),
+            Peer::Quarry { node, .. } => node.pid(),
+            Peer::Core(core) => core.process.pid(),
         };
         let cpu = || children_cpu() + process_cpu(serving);
         let (cpu_before, start) = (cpu(), Instant::now());
-        let finish = |node: &Running| (start.elapsed(), peak_mib(&node.0));
+        let finish = |node: &Process| (start.elapsed(), peak_mib(node));
         let (wall, peak) = match &self.peer {
             Peer::Quarry { address, .. } => {
                 let dir = TempDir::new().expect("a temporary directory");

@@ -21,6 +21,8 @@ use quarry::{
 };
 
 mod full_block_gossip;
+#[path = "../../tests/shared/harness/mod.rs"]
+mod harness;
 #[path = "../../tests/network/namespace.rs"]
 mod namespace;
 #[allow(dead_code, reason = "the tests use the rest")]
@@ -56,8 +58,10 @@ fn main() {
             command
         },
     );
-    let status = command.env(INSIDE, "1").status();
-    assert!(status.is_ok_and(|status| status.success()));
+    let status = harness::Process::spawn(command.env(INSIDE, "1"))
+        .without_watchdog()
+        .wait();
+    assert!(status.success());
 }
 
 async fn measure() {

@@ -8,6 +8,8 @@
 //!   part in their name, as in `QUARRY_BENCH="pair-1mbit-2s triangle 10mbit"`.
 //! - `QUARRY_BEFORE`: an older `quarry` binary, which is measured first.
 
+#[path = "../../tests/shared/harness/mod.rs"]
+mod harness;
 #[allow(dead_code, reason = "other benches use the rest")]
 #[path = "../shared/node.rs"]
 mod node;
@@ -129,7 +131,7 @@ fn main() {
 
     let before = env::var_os("QUARRY_BEFORE").map(PathBuf::from);
     let programs = before.into_iter().map(|path| ("before", path));
-    for (name, program) in programs.chain([("now", PathBuf::from(node::PROGRAM))]) {
+    for (name, program) in programs.chain([("now", PathBuf::from(harness::binary()))]) {
         println!("{name}: {}\n", program.display());
         print_table(&cases, &program);
     }
@@ -181,7 +183,7 @@ struct Setup<'a> {
     case: &'a Case,
     network: Network,
     /// Each process is killed before its directory is removed.
-    _nodes: Vec<(node::Running, TempDir)>,
+    _nodes: Vec<(harness::Process, TempDir)>,
 }
 
 impl<'a> Setup<'a> {

@@ -11,6 +11,8 @@
 mod chain;
 #[path = "../shared/datadir.rs"]
 mod datadir;
+#[path = "../../tests/shared/harness/mod.rs"]
+mod harness;
 #[path = "../shared/http.rs"]
 mod http;
 mod load;
@@ -42,7 +44,7 @@ fn main() {
     let prepared = Prepared::new();
     let before = env::var_os("QUARRY_BEFORE").map(PathBuf::from);
     let programs = before.into_iter().map(|path| ("before", path));
-    for (name, program) in programs.chain([("now", PathBuf::from(node::PROGRAM))]) {
+    for (name, program) in programs.chain([("now", PathBuf::from(harness::binary()))]) {
         println!("{name}: {}", program.display());
         measure(&prepared, &program);
     }

@@ -3,13 +3,12 @@
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
 use std::path::Path;
-use std::process::Command;
 
 use quarry::consensus::ChainSpec;
 use quarry::node::write_record;
 use quarry::primitives::{Block, Encode};
 
-use super::node;
+use crate::harness;
 
 /// Writes `spec` to `spec.toml` in `dir`, and imports `blocks` with `quarry import-blocks`.
 pub fn fill(dir: &Path, spec: &ChainSpec, blocks: &[Block]) {
@@ -22,15 +21,8 @@ pub fn fill(dir: &Path, spec: &ChainSpec, blocks: &[Block]) {
     }
     out.flush().expect("the write succeeds");
     drop(out);
-    let import = Command::new(node::PROGRAM)
-        .arg("--datadir")
-        .arg(dir)
-        .arg("--chain")
-        .arg(at)
-        .arg("import-blocks")
-        .arg(&file)
-        .output()
-        .expect("the program runs");
-    assert!(import.status.success(), "{import:?}");
+    let mut import = harness::quarry();
+    import.arg("--datadir").arg(dir).arg("--chain").arg(at);
+    harness::stdout_of(import.arg("import-blocks").arg(&file));
     fs::remove_file(file).expect("the directory is writable");
 }

@@ -2,68 +2,41 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::process::Stdio;
+use std::time::Duration;
 
 use serde_json::Value;
+
+use crate::harness::{self, FREE_PORTS, Process};
 
 /// Timeout for [`wait`].
 const LIMIT: Duration = Duration::from_secs(600);
 /// Polling interval of [`wait`].
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A node process that is killed on drop, including when a benchmark panics.
-pub struct Running(pub Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // The process may already have exited.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// Starts a node on `chain` that listens on free loopback ports, with mDNS disabled.
-pub fn start(datadir: &Path, chain: &str, flags: &[&str]) -> Running {
-    start_program(Path::new(PROGRAM), datadir, chain, flags)
+pub fn start(datadir: &Path, chain: &str, flags: &[&str]) -> Process {
+    start_program(Path::new(harness::binary()), datadir, chain, flags)
 }
-
-/// Path of the `quarry` binary under test.
-pub const PROGRAM: &str = env!("CARGO_BIN_EXE_quarry");
 
 /// Like [`start`], with a different `quarry` binary.
-pub fn start_program(program: &Path, datadir: &Path, chain: &str, flags: &[&str]) -> Running {
-    let listen = ["--listen", "--rpc-listen", "--explorer-listen"];
-    let child = Command::new(program)
-        .arg("--datadir")
-        .arg(datadir)
-        .args(["--chain", chain, "up", "--no-mdns"])
-        .args(listen.iter().flat_map(|flag| [flag, "127.0.0.1:0"]))
-        .args(flags)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn();
-    Running(child.expect("the node starts"))
+pub fn start_program(program: &Path, datadir: &Path, chain: &str, flags: &[&str]) -> Process {
+    let mut command = harness::command(program);
+    command.arg("--datadir").arg(datadir);
+    command.args(["--chain", chain, "up", "--no-mdns"]);
+    command.args(FREE_PORTS).args(flags);
+    Process::spawn(command.stdout(Stdio::null()).stderr(Stdio::null())).without_watchdog()
 }
 
 /// Polls `found` until it returns a value.
-pub fn wait<T>(mut found: impl FnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = found() {
-            return found;
-        }
-        assert!(start.elapsed() < LIMIT, "timed out after {LIMIT:?}");
-        sleep(POLL_INTERVAL);
-    }
+pub fn wait<T>(found: impl FnMut() -> Option<T>) -> T {
+    let found = harness::poll(LIMIT, POLL_INTERVAL, found);
+    found.unwrap_or_else(|| panic!("timed out after {LIMIT:?}"))
 }
 
 /// Returns the contents of `node.json`, or `None` if the node has not written it yet.
 pub fn file(datadir: &Path, chain: &str) -> Option<Value> {
-    let text = fs::read_to_string(datadir.join(chain).join("node.json")).ok()?;
-    serde_json::from_str(&text).ok()
+    harness::node_file(&datadir.join(chain))
 }
 
 /// Returns the result of `getblockcount`, or `None` if the RPC server does not respond.

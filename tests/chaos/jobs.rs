@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
@@ -17,6 +16,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::client::{number, text};
+use crate::harness::{self, Process, stdout_of};
 use crate::kept_alive::KeptAlive;
 use crate::{BINARY, JOBS, setting, variable};
 
@@ -40,10 +40,7 @@ fn recipe() -> &'static str {
 
 /// Prepares a command of the job in `dir`.
 fn command(dir: &Path, program: &Path) -> Command {
-    let mut command = Command::new(program);
-    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("QUARRY_")) {
-        command.env_remove(name);
-    }
+    let mut command = harness::command(program);
     if variable(COUNT.0).is_none() {
         command.env("QUARRY_PORT_OFFSET", SHORT_RUN_PORT_OFFSET);
     }
@@ -60,10 +57,8 @@ fn command(dir: &Path, program: &Path) -> Command {
 fn quarry(dir: &Path, line: &str) -> Value {
     let mut command = command(dir, &dir.join("quarry"));
     let command = command.args(["--chain", "regtest", "--json"]);
-    let output = command.args(line.split(' ')).output().expect("quarry runs");
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{line}: {errors}");
-    serde_json::from_slice(&output.stdout).expect("the output is JSON")
+    let output = stdout_of(command.args(line.split(' ')));
+    serde_json::from_str(&output).expect("the output is JSON")
 }
 
 /// Runs the tests of a job whose node is up, and returns the number of polled requests.
@@ -92,27 +87,29 @@ fn run_tests(dir: &Path) -> u64 {
 fn run_job() -> u64 {
     let temporary = TempDir::new().expect("a temporary directory");
     let dir = temporary.path();
-    let binary = variable(BINARY).unwrap_or(env!("CARGO_BIN_EXE_quarry").into());
+    let binary = variable(BINARY).unwrap_or(harness::binary().into());
     symlink(binary, dir.join("quarry")).expect("a link");
     // `sh` writes the script, because a file that this process has open for writing cannot be run
     // while another thread's child has inherited it.
     let mut write = Command::new("sh");
     write.args(["-c", "printf %s \"$0\" > run-your-tests", TESTS]);
-    assert!(write.current_dir(dir).status().expect("sh runs").success());
+    stdout_of(write.current_dir(dir));
     let executable = fs::Permissions::from_mode(0o700);
     fs::set_permissions(dir.join("run-your-tests"), executable).expect("the script exists");
 
     let mut job = command(dir, Path::new("sh"));
     let job = job.args(["-c", recipe()]).stdin(Stdio::piped());
-    let mut job = job.stdout(Stdio::piped()).spawn().expect("sh runs");
-    let output = BufReader::new(job.stdout.take().expect("the output is piped"));
-    let mut lines = output.lines().map_while(Result::ok);
+    let mut job = Process::spawn(job.stdout(Stdio::piped()));
+    let lines = job.stdout_lines();
     let tested = catch_unwind(AssertUnwindSafe(|| {
-        assert!(lines.any(|line| line == "run the tests"), "`up` failed");
+        assert!(
+            lines.iter().any(|line| line == "run the tests"),
+            "`up` failed"
+        );
         run_tests(dir)
     }));
     // Waiting closes the job's input, upon which it stops its node.
-    let status = job.wait().expect("the job ends");
+    let status = job.wait();
     let requests = tested.unwrap_or_else(|panic| resume_unwind(panic));
     assert!(status.success(), "the job ended with {status}");
     assert!(!dir.join("data").exists(), "the node left files");

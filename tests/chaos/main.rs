@@ -15,6 +15,8 @@
 
 mod client;
 mod convergence;
+#[path = "../shared/harness/mod.rs"]
+mod harness;
 mod health;
 mod jobs;
 #[path = "../shared/kept_alive.rs"]
@@ -65,10 +67,7 @@ fn network_walk_converges_without_polls_or_penalties() {
     let options = Options {
         steps: setting(STEPS) as usize,
         are_counters_optional: binary.is_some(),
-        binary: binary
-            .as_deref()
-            .unwrap_or(env!("CARGO_BIN_EXE_quarry"))
-            .into(),
+        binary: binary.as_deref().unwrap_or(harness::binary()).into(),
         log_filter: variable(LOG),
     };
     let seeds = setting(FIRST)..setting(FIRST) + setting(SEEDS);

@@ -1,23 +1,22 @@
 //! One Bash process that runs all commands of a walk, and the transcript that repeats them.
 
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, channel};
-use std::thread;
+use std::process::Stdio;
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
+use crate::harness::{self, Process};
 use crate::script::PRELUDE;
 
 /// Time limit for one command line. Most take well under a second.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub struct Shell {
-    bash: Child,
+    bash: Process,
     /// The exit status of each command line.
     statuses: Receiver<String>,
     /// The file that receives the commands' standard error.
@@ -32,28 +31,20 @@ impl Shell {
     /// Starts a shell whose nodes run `binary`, keep their files in `dir`, and log by `log_filter`.
     pub fn new(binary: &Path, dir: &Path, log_filter: Option<&str>) -> Self {
         let errors = dir.join("commands.log");
-        let mut command = Command::new("bash");
-        // Keep the host's `QUARRY_*` settings out of the test.
-        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("QUARRY_")) {
-            command.env_remove(name);
-        }
-        let mut bash = command
+        let mut command = harness::command("bash");
+        command
             .envs(log_filter.map(|filter| ("QUARRY_LOG_LEVEL", filter)))
             .env("Q", binary)
             .env("D", dir)
             .process_group(0)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            .stderr(File::create(&errors).expect("the directory is writable"))
-            .spawn()
-            .expect("bash is installed");
-        let output = BufReader::new(bash.stdout.take().expect("the output is piped"));
-        let (sender, statuses) = channel();
-        let mut lines = output.lines().map_while(Result::ok);
-        thread::spawn(move || lines.try_for_each(|line| sender.send(line)));
+            .stderr(File::create(&errors).expect("the directory is writable"));
+        // Each command line has its own time limit, and a walk can have any number of steps.
+        let mut bash = Process::spawn(&mut command).without_watchdog();
         let mut shell = Self {
+            statuses: bash.stdout_lines(),
             bash,
-            statuses,
             errors,
             transcript: format!("Q='{}' D=$(mktemp -d)\n{PRELUDE}\n", binary.display()),
         };
@@ -97,9 +88,8 @@ impl Shell {
     }
 
     fn send(&mut self, text: &str) {
-        let input = self.bash.stdin.as_mut().expect("the input is piped");
         // If the shell has exited, `run` reports the missing status.
-        let _ = writeln!(input, "{text}");
+        let _ = self.bash.write_input(&format!("{text}\n"));
     }
 
     fn error_output(&self) -> Vec<u8> {
@@ -110,7 +100,8 @@ impl Shell {
 impl Drop for Shell {
     fn drop(&mut self) {
         // The group consists of the shell and the processes that it started.
-        let _ = kill_process_group(Pid::from_child(&self.bash), Signal::KILL);
-        let _ = self.bash.wait();
+        if let Some(group) = Pid::from_raw(self.bash.pid().cast_signed()) {
+            let _ = kill_process_group(group, Signal::KILL);
+        }
     }
 }

@@ -3,14 +3,13 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 
 use quarry::consensus::ChainSpec;
 use quarry::storage::Store;
 use serde_json::Value;
 
+use super::harness;
 use super::support::DataDir;
-use super::watchdog::output_of;
 
 pub fn text(value: &Value) -> String {
     value.as_str().expect("a string").to_owned()
@@ -18,10 +17,9 @@ pub fn text(value: &Value) -> String {
 
 /// Runs a shell command that quarry suggested, and asserts that it succeeds.
 pub fn run_suggested(line: &str) {
-    let program = env!("CARGO_BIN_EXE_quarry");
+    let program = harness::binary();
     let line = line.replace("quarry --datadir", &format!("{program} --datadir"));
-    let output = output_of(Command::new("sh").args(["-c", &line])).expect("run sh");
-    assert!(output.status.success(), "{line}: {output:?}");
+    harness::stdout_of(harness::command("sh").args(["-c", &line]));
 }
 
 /// Returns the findings of `doctor --json`.

@@ -5,7 +5,8 @@ use std::fs;
 use serde_json::Value;
 
 use super::development::{RECIPIENT, Regtest};
-use super::support::{FREE_PORTS, has_exited, wait_until};
+use super::harness::has_exited;
+use super::support::{FREE_PORTS, wait_until};
 
 const LOG: &str = "regtest.ephemeral/regtest/node.log";
 const KEPT_LOG: &str = "regtest.ephemeral.log";

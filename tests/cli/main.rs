@@ -8,6 +8,8 @@ mod development;
 mod doctor;
 #[cfg(target_os = "linux")]
 mod ephemeral;
+#[path = "../shared/harness/mod.rs"]
+mod harness;
 #[path = "../shared/kept_alive.rs"]
 mod kept_alive;
 mod network;
@@ -35,5 +37,3 @@ mod support;
 #[cfg(target_os = "linux")]
 mod terminal;
 mod walk_through;
-#[path = "../shared/watchdog.rs"]
-mod watchdog;

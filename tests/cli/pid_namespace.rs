@@ -6,13 +6,13 @@ use std::process::Command;
 
 use rustix::fs::{FlockOperation, fcntl_lock};
 
+use super::harness::{self, output_of};
 use super::skipped::skipped;
 use super::support::DataDir;
-use super::watchdog::output_of;
 
 /// Returns a command that runs `program` in a new PID namespace.
 fn in_pid_namespace(program: &str) -> Command {
-    let mut command = Command::new("unshare");
+    let mut command = harness::command("unshare");
     command.args(["--pid", "--fork", "--mount-proc", program]);
     command
 }
@@ -35,7 +35,7 @@ fn a_database_that_another_container_has_open_is_not_reindexed() {
         .find(|path| path.is_dir() && path.join("db").exists())
         .expect("the network directory exists");
     let reindex = || {
-        let mut command = in_pid_namespace(env!("CARGO_BIN_EXE_quarry"));
+        let mut command = in_pid_namespace(harness::binary());
         command.env("QUARRY_DATADIR", datadir.path()).arg("reindex");
         let ran = output_of(&mut command).expect("run the command");
         let output = String::from_utf8_lossy(&ran.stderr).into_owned();

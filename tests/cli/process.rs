@@ -5,7 +5,8 @@ use std::fs::{self, File};
 use std::net::TcpListener;
 use std::ops::Deref;
 
-use super::support::{DataDir, Node, has_exited, process_state, wait_until};
+use super::harness::{has_exited, process_state};
+use super::support::{DataDir, Node, wait_until};
 
 /// A command that runs until it is stopped.
 struct Service {

@@ -7,13 +7,13 @@
 use std::collections::HashMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use serde_json::Value;
 
 use super::doctor::{advice, follow_advice, run_suggested, text};
+use super::harness::{self, Process};
 use super::support::{DataDir, Run};
-use super::watchdog::Watchdog;
 
 /// Approximate length of the test chain.
 const BLOCKS: u32 = 40;
@@ -406,25 +406,15 @@ fn schema_mismatch_is_reported_with_a_remedy() {
 /// Starts a reindex and kills it once it logs `percent` progress. Returns false if it finished
 /// first.
 fn reindex_killed_at(datadir: &DataDir, percent: u32) -> bool {
-    use std::io::{BufRead, BufReader};
-
-    let mut child = Command::new(env!("CARGO_BIN_EXE_quarry"))
-        .args(["--log-level", "info", "--log-format", "json", "reindex"])
-        .env("QUARRY_DATADIR", datadir.path())
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("startup succeeds");
-    let _watchdog = Watchdog::over(&child);
-    let lines = BufReader::new(child.stderr.take().expect("the stream is piped")).lines();
-    let reached = lines.map_while(Result::ok).any(|line| {
+    let mut command = harness::quarry();
+    command.args(["--log-level", "info", "--log-format", "json", "reindex"]);
+    command.env("QUARRY_DATADIR", datadir.path());
+    let mut reindex = Process::spawn(command.stdout(Stdio::null()).stderr(Stdio::piped()));
+    let reached = reindex.stderr_lines().any(|line| {
         let line: Value = serde_json::from_str(&line).unwrap_or_default();
         line["percent"].as_u64() >= Some(percent.into())
     });
-    // The process may have exited already.
-    let _ = child.kill();
-    let status = child.wait().expect("wait for the process");
+    let status = reindex.kill();
     reached && !status.success()
 }
 

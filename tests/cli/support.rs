@@ -1,31 +1,14 @@
-//! Test harness: a temporary data directory, and `quarry` processes that use it.
+//! A temporary data directory, and `quarry` processes that use it.
 
-use std::io::{BufRead, BufReader, Write};
 use std::iter;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc;
-use std::thread::{self, sleep};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
 
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::watchdog::Watchdog;
-
-/// Timeout for a node to start or stop. It is far above the node's own timeouts, to allow for a
-/// loaded machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Flags that bind every service to an ephemeral loopback port.
-pub const FREE_PORTS: [&str; 6] = [
-    "--listen",
-    "127.0.0.1:0",
-    "--rpc-listen",
-    "127.0.0.1:0",
-    "--explorer-listen",
-    "127.0.0.1:0",
-];
+use super::harness::{self, Process, TIMEOUT};
+pub use super::harness::{FREE_PORTS, wait_until};
 
 /// The exit code and output of a finished command.
 #[derive(Debug)]
@@ -97,18 +80,16 @@ impl DataDir {
 
     /// Prepares a `quarry` command for this data directory.
     fn command(&self, words: &[&str]) -> Command {
-        let mut command = self.other_program(env!("CARGO_BIN_EXE_quarry"));
+        let mut command = self.other_program(harness::binary());
         command.args(words);
         command
     }
 
-    /// Prepares any program with this data directory's environment. Inherited `QUARRY_*` variables
-    /// are removed.
+    /// Prepares any program with this data directory's environment, in which `$quarry` is the path
+    /// of the binary.
     fn other_program(&self, name: &str) -> Command {
-        let mut command = Command::new(name);
-        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("QUARRY_")) {
-            command.env_remove(name);
-        }
+        let mut command = harness::command(name);
+        command.env("quarry", harness::binary());
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
         command.env("QUARRY_DATADIR", self.path());
         command
@@ -116,9 +97,7 @@ impl DataDir {
 
     /// Runs a shell command line, in which `$quarry` is the path of the binary.
     pub fn shell(&self, line: &str) -> Run {
-        let mut shell = self.other_program("sh");
-        shell.env("quarry", env!("CARGO_BIN_EXE_quarry"));
-        run_to_completion(shell.args(["-c", line]), "")
+        run_to_completion(self.other_program("sh").args(["-c", line]), "")
     }
 
     /// Starts a shell command line on a new pseudo-terminal, which closes when the returned process
@@ -126,20 +105,9 @@ impl DataDir {
     #[cfg(target_os = "linux")]
     pub fn on_terminal(&self, line: &str) -> Node {
         let mut script = self.other_program("script");
-        script.env("quarry", env!("CARGO_BIN_EXE_quarry"));
         script.env("SHELL", "/bin/sh").args(["-qfec", line]);
-        let child = script
-            .arg(self.file("terminal.log"))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("script(1) starts");
-        Node {
-            _watchdog: Watchdog::over(&child),
-            child,
-            summary: Value::Null,
-        }
+        script.arg(self.file("terminal.log")).stdin(Stdio::piped());
+        Node::spawn(script.stdout(Stdio::null()).stderr(Stdio::null()))
     }
 
     pub fn run(&self, words: &[&str]) -> Run {
@@ -197,24 +165,12 @@ impl DataDir {
     /// Like `spawn`, for a command line as in `shell`.
     #[cfg(target_os = "linux")]
     pub fn spawn_shell(&self, line: &str) -> Node {
-        let mut shell = self.other_program("sh");
-        shell.env("quarry", env!("CARGO_BIN_EXE_quarry"));
-        self.spawn_command(shell.args(["-c", line]))
+        self.spawn_command(self.other_program("sh").args(["-c", line]))
     }
 
     fn spawn_command(&self, command: &mut Command) -> Node {
         let log = std::fs::File::create(self.file("test.log")).expect("create the log file");
-        let child = command
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(log)
-            .spawn()
-            .expect("the node starts");
-        Node {
-            _watchdog: Watchdog::over(&child),
-            child,
-            summary: Value::Null,
-        }
+        Node::spawn(command.stdout(Stdio::piped()).stderr(log))
     }
 
     /// Starts a node with the given flags and waits for its JSON startup summary.
@@ -255,18 +211,7 @@ impl DataDir {
 }
 
 fn run_to_completion(command: &mut Command, input: &str) -> Run {
-    let mut child = command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("the program starts");
-    let _watchdog = Watchdog::over(&child);
-    let mut stdin = child.stdin.take().expect("the stream is piped");
-    // A command that does not read its input may have exited already.
-    let _ = stdin.write_all(input.as_bytes());
-    drop(stdin);
-    let output = child.wait_with_output().expect("the program ends");
+    let output = harness::output_with_input(command, input);
     Run {
         status: output
             .status
@@ -279,14 +224,20 @@ fn run_to_completion(command: &mut Command, input: &str) -> Run {
 
 /// A running node; killed when dropped.
 pub struct Node {
-    child: Child,
-    _watchdog: Watchdog,
+    process: Process,
     pub summary: Value,
 }
 
 impl Node {
+    fn spawn(command: &mut Command) -> Self {
+        Self {
+            process: Process::spawn(command),
+            summary: Value::Null,
+        }
+    }
+
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.process.pid()
     }
 
     /// Fetches `path` from the node's explorer.
@@ -295,86 +246,32 @@ impl Node {
         let page = ureq::get(format!("{explorer}{path}"));
         // Ignore any proxy configured in the environment.
         let page = page.config().proxy(None).timeout_global(Some(TIMEOUT));
-        let mut answer = page.build().call().expect("the endpoint is available");
-        answer.body_mut().read_to_string().expect("valid UTF-8")
+        let mut response = page.build().call().expect("the endpoint is available");
+        response.body_mut().read_to_string().expect("valid UTF-8")
     }
 
     /// Streams the lines of standard output until it closes or stays silent for the timeout. Can be
     /// called only once.
     pub fn lines(&mut self) -> impl Iterator<Item = String> + use<> {
-        let stdout = self
-            .child
-            .stdout
-            .take()
-            .expect("lines() is called only once");
-        let (printed, lines) = mpsc::channel();
-        thread::spawn(move || {
-            for line in BufReader::new(stdout).lines() {
-                if printed.send(line.expect("stdout is UTF-8")).is_err() {
-                    return;
-                }
-            }
-        });
+        let lines = self.process.stdout_lines();
         iter::from_fn(move || lines.recv_timeout(TIMEOUT).ok())
     }
 
     /// Sends keystrokes to the process's pseudo-terminal.
     pub fn type_in(&mut self, keys: &str) {
-        let keyboard = self.child.stdin.as_mut().expect("stdin is piped");
-        keyboard
-            .write_all(keys.as_bytes())
+        self.process
+            .write_input(keys)
             .expect("write to the terminal");
     }
 
     /// Sends a signal, named as for kill(1), such as `-TERM`.
     pub fn signal(&self, name: &str) {
-        let sent = Command::new("kill")
-            .args([name, &self.pid().to_string()])
-            .status();
-        assert!(sent.expect("run kill").success());
+        self.process.signal(name);
     }
 
     /// Waits for the process to exit. Returns its exit code, or `None` if a signal killed it.
+    #[track_caller]
     pub fn wait(&mut self) -> Option<i32> {
-        let start = Instant::now();
-        loop {
-            if let Some(status) = self.child.try_wait().expect("poll the child process") {
-                return status.code();
-            }
-            assert!(start.elapsed() < TIMEOUT, "the node did not exit in time");
-            sleep(Duration::from_millis(20));
-        }
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        // Errors mean that the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// Returns the state of a process, such as `T` if it is suspended, or `None` if it does not exist.
-#[cfg(target_os = "linux")]
-pub fn process_state(pid: &str) -> Option<char> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    stat.rsplit_once(") ")?.1.chars().next()
-}
-
-/// Returns true once every thread of a process has exited, so that its files are closed.
-#[cfg(target_os = "linux")]
-pub fn has_exited(pid: &str) -> bool {
-    let threads = || std::fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
-    matches!(process_state(pid), None | Some('Z')) && threads() <= 1
-}
-
-/// Polls `done` until it returns true, and panics after the timeout.
-#[track_caller]
-pub fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !done() {
-        assert!(start.elapsed() < TIMEOUT, "timed out waiting until {what}");
-        sleep(Duration::from_millis(50));
+        self.process.wait_for_exit(TIMEOUT).code()
     }
 }

@@ -1,36 +1,32 @@
 //! Scenario H8: the wall clock jumps under a running node, by a day or a year in either direction,
 //! and to before the genesis block. The monotonic clock is not changed.
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quarry::rpc::NodeFile;
 use serde_json::json;
 
 use crate::fake_clock::FakeClock;
 use crate::fixtures::wallet_template;
-use crate::support::{DataDir, EXTERNAL_ADDRESS, Process, mine, tip};
+use crate::harness::{TIMEOUT, holds_within};
+use crate::support::{DataDir, EXTERNAL_ADDRESS, Quarry, mine, tip};
 
 const DAY: i64 = 86_400;
 /// Timeout for a clock jump to be logged. The node checks the clock every five seconds.
 const LOG_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits until the node has logged more than `logged` clock jumps, and returns the new count.
-fn await_logged_jump(node: &mut Process, logged: usize, offset: i64) -> usize {
-    let start = Instant::now();
-    loop {
-        let output_text = node.output_text();
-        let count = output_text.matches("system clock jumped").count();
-        if count > logged {
-            return count;
-        }
-        assert!(node.exit_status().is_none(), "{output_text}");
-        assert!(
-            start.elapsed() < LOG_TIMEOUT,
-            "the clock jump to offset {offset} was not logged:\n{output_text}"
-        );
-        sleep(Duration::from_millis(50));
-    }
+fn await_logged_jump(node: &mut Quarry, logged: usize, offset: i64) -> usize {
+    let count = |node: &Quarry| node.log().matches("system clock jumped").count();
+    let is_logged = holds_within(LOG_TIMEOUT, || {
+        assert!(node.exit_status().is_none(), "the node exited");
+        count(node) > logged
+    });
+    assert!(
+        is_logged,
+        "the clock jump to offset {offset} was not logged"
+    );
+    count(node)
 }
 
 /// Covers scenario H8.
@@ -101,16 +97,9 @@ fn clock_jumps_are_logged_and_survived() {
     // With the clock restored, a new block is accepted by both the node and its peer.
     mine(&client, EXTERNAL_ADDRESS).expect("the clock is right");
     let known = tip(&client);
-    let start = Instant::now();
-    while tip(&peer_client) != known {
-        assert!(
-            start.elapsed() < Duration::from_secs(60),
-            "{known:?} {:?}",
-            tip(&peer_client)
-        );
-        sleep(Duration::from_millis(50));
-    }
-    let output_text = node.output_text();
+    let has_synced = holds_within(TIMEOUT, || tip(&peer_client) == known);
+    assert!(has_synced, "{known:?} {:?}", tip(&peer_client));
+    let output_text = node.log();
     assert!(!output_text.contains("panicked"), "{output_text}");
     assert!(
         output_text.contains("is behind the chain tip"),

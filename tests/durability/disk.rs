@@ -5,10 +5,11 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tempfile::TempDir;
 
+use crate::harness::{holds_within, output_of};
 use crate::support::{has_program, is_root, system};
 
 /// Size of the ext4 image: enough for the journal and a few test chains.
@@ -31,7 +32,7 @@ pub fn unavailable() -> Option<String> {
     }
     let tried = TempDir::new().expect("a temporary directory can be created");
     let mounted = mount(&["-t", "tmpfs", "none"], tried.path());
-    let free = Command::new("losetup").arg("--find").output();
+    let free = output_of(Command::new("losetup").arg("--find"));
     match (mounted, free) {
         (Err(why), _) => Some(format!("cannot mount a file system: {why}")),
         (Ok(_), Ok(found)) if found.status.success() => None,
@@ -45,23 +46,17 @@ struct Mount(PathBuf);
 impl Drop for Mount {
     fn drop(&mut self) {
         // A process that is being killed may keep the mount busy for a moment.
-        let start = Instant::now();
-        loop {
-            let tried = Command::new("umount").arg(&self.0).output();
-            if tried.is_ok_and(|it| it.status.success()) {
-                return;
-            }
-            if start.elapsed() > Duration::from_secs(10) {
-                eprintln!("failed to unmount {}", self.0.display());
-                return;
-            }
-            std::thread::sleep(Duration::from_millis(20));
+        let is_unmounted = holds_within(Duration::from_secs(10), || {
+            output_of(Command::new("umount").arg(&self.0)).is_ok_and(|it| it.status.success())
+        });
+        if !is_unmounted {
+            eprintln!("failed to unmount {}", self.0.display());
         }
     }
 }
 
 fn mount(what: &[&str], at: &Path) -> Result<Mount, String> {
-    let output = Command::new("mount").args(what).arg(at).output();
+    let output = output_of(Command::new("mount").args(what).arg(at));
     let output = output.map_err(|error| error.to_string())?;
     match output.status.success() {
         true => Ok(Mount(at.to_owned())),
@@ -99,7 +94,7 @@ impl Loop {
 
 impl Drop for Loop {
     fn drop(&mut self) {
-        let _ = Command::new("losetup").args(["--detach", &self.0]).status();
+        let _ = output_of(Command::new("losetup").args(["--detach", &self.0]));
     }
 }
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use crate::disk::{self, SmallDisk};
 use crate::fixtures::{OLD_BLOCKS, old_chain, wallet_template};
+use crate::harness::{TIMEOUT, text_of};
 use crate::support::{
-    DataDir, EXTERNAL_ADDRESS, Random, TIMEOUT, copy_dir, mine, setting, skipped, text_of, tip,
-    watch_for,
+    DataDir, EXTERNAL_ADDRESS, Random, copy_dir, mine, setting, skipped, tip, watch_for,
 };
 use crate::work::{Job, Workload};
 
@@ -112,7 +112,7 @@ fn fill_during_node_run(disk: &SmallDisk, datadir: &DataDir, random: &mut Random
     sleep(random.moment(Duration::from_millis(100)));
     disk.fill(random.below(64 << 10));
     let status = node.wait_for_exit(TIMEOUT);
-    let output_text = node.output_text();
+    let output_text = node.log();
     assert!(!status.success(), "ended with {status}:\n{output_text}");
     assert!(output_text.contains(NO_SPACE), "{output_text}");
     assert!(output_text.contains(ADVICE), "{output_text}");
@@ -121,10 +121,10 @@ fn fill_during_node_run(disk: &SmallDisk, datadir: &DataDir, random: &mut Random
     // While the disk is still full, a restart either works or reports `ENOSPC`, without corruption.
     let mut again = datadir.up(&[]);
     if again.try_client().is_ok() {
-        again.signal("TERM");
+        again.signal("-TERM");
     }
     let status = again.wait_for_exit(TIMEOUT);
-    let output_text = again.output_text();
+    let output_text = again.log();
     assert!(
         status.success() || output_text.contains(NO_SPACE),
         "ended with {status}:\n{output_text}"
@@ -187,7 +187,7 @@ fn fill_during_import(disk: &SmallDisk, datadir: &DataDir, random: &mut Random) 
     sleep(random.moment(Duration::from_millis(20)));
     disk.fill(random.below(64 << 10));
     let status = import.wait_for_exit(TIMEOUT);
-    let output_text = import.output_text();
+    let output_text = import.log();
     assert!(
         status.success() || output_text.contains(NO_SPACE),
         "ended with {status}:\n{output_text}"

@@ -14,9 +14,8 @@ use quarry::wallet::GAP_LIMIT;
 use tempfile::TempDir;
 
 use crate::fixtures::{old_chain, wallet_template};
-use crate::support::{
-    DataDir, EXTERNAL_ADDRESS, has_program, mine, output_of, setting, skipped, text_of, tip,
-};
+use crate::harness::{output_of, text_of};
+use crate::support::{DataDir, EXTERNAL_ADDRESS, has_program, mine, setting, skipped, tip};
 
 /// The operating system's message for `EIO`, as both RocksDB and Rust print it.
 const IO_ERROR: &str = "Input/output error";
@@ -41,9 +40,7 @@ fn unavailable() -> Option<String> {
     if !has_program("strace") {
         return Some("strace is not installed".to_owned());
     }
-    let tried = std::process::Command::new("strace")
-        .args(["-o", "/dev/null", "true"])
-        .output();
+    let tried = output_of(std::process::Command::new("strace").args(["-o", "/dev/null", "true"]));
     match tried {
         Ok(output) if output.status.success() => None,
         _ => Some("strace is not permitted to trace processes".to_owned()),
@@ -139,7 +136,7 @@ fn failed_write_or_fsync_stops_the_node_without_retry() {
         };
         let start = Instant::now();
         let status = node.wait_for_exit(END);
-        let output_text = node.output_text();
+        let output_text = node.log();
         eprintln!(
             "{call} {error}: exited {:?} after the error",
             start.elapsed()

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use quarry::primitives::unix_now;
 use tempfile::TempDir;
 
-use crate::support::{DataDir, Process, has_program, skipped, system};
+use crate::support::{DataDir, Quarry, has_program, skipped, system};
 
 /// A fake clock, shared by all nodes started through it.
 pub struct FakeClock {
@@ -70,7 +70,7 @@ impl FakeClock {
     }
 
     /// Runs [`DataDir::up_wrapped`] under this clock.
-    pub fn up_wrapped(&self, datadir: &DataDir, wrapper: &[&str], more: &[&str]) -> Process {
+    pub fn up_wrapped(&self, datadir: &DataDir, wrapper: &[&str], more: &[&str]) -> Quarry {
         let library = format!("LD_PRELOAD={}", self.path("clock.so").display());
         let mut words = [wrapper, &["env", &library]].concat();
         words.extend(self.settings.iter().map(String::as_str));

@@ -13,7 +13,7 @@ use quarry::rpc::NodeFile;
 use crate::coverage::{Coverage, Hit, Phase};
 use crate::fixtures::{OLD_BLOCKS, old_chain, wallet_template};
 use crate::kills_wallet::WalletFixture;
-use crate::support::{DataDir, Process, Random, Tip, hash_at, setting, tip, watch_for};
+use crate::support::{DataDir, Quarry, Random, Tip, hash_at, setting, tip, watch_for};
 use crate::work::{Job, Workload};
 
 /// Default number of kills; override with `QUARRY_TEST_KILLS`.
@@ -252,7 +252,7 @@ struct InitialSync {
 /// A node that serves the old chain.
 struct Peer {
     address: String,
-    _running: (Process, DataDir),
+    _running: (Quarry, DataDir),
 }
 
 impl InitialSync {

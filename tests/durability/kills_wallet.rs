@@ -8,8 +8,9 @@ use quarry::os::files::unfinished;
 
 use crate::coverage::{Coverage, Hit, Phase};
 use crate::fixtures::wallet_template;
+use crate::harness::output_of;
 use crate::kills::kill_recoveries;
-use crate::support::{DataDir, EXTERNAL_ADDRESS, Process, Random, output_of, watch_for};
+use crate::support::{DataDir, EXTERNAL_ADDRESS, Quarry, Random, watch_for};
 
 /// Passphrase used while the wallet is encrypted.
 const PASSPHRASE: &str = "open sesame";
@@ -45,7 +46,7 @@ impl WalletFixture {
     }
 
     /// Starts a command that may need the passphrase.
-    fn start(&self, words: &[&str]) -> Process {
+    fn start(&self, words: &[&str]) -> Quarry {
         let passphrase = format!("QUARRY_PASSPHRASE={PASSPHRASE}");
         self.datadir.start(&["env", &passphrase], words)
     }
@@ -93,7 +94,7 @@ impl WalletFixture {
                 sleep(random.moment(WRITE));
             }
         }
-        let output_text = command.output_text();
+        let output_text = command.log();
         let ended = command.exit_status();
         assert!(ended.is_none_or(|status| status.success()), "{output_text}");
         let hit = match command.kill() {
@@ -138,7 +139,7 @@ impl WalletFixture {
             });
             sleep(random.moment(WRITE));
         }
-        let output_text = command.output_text();
+        let output_text = command.log();
         let ended = command.exit_status();
         assert!(ended.is_none_or(|status| status.success()), "{output_text}");
         let alive = command.kill();

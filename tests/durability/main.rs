@@ -13,6 +13,8 @@ mod disk_full;
 mod failing_disk;
 mod fake_clock;
 mod fixtures;
+#[path = "../shared/harness/mod.rs"]
+mod harness;
 mod kills;
 mod kills_wallet;
 mod power;
@@ -21,6 +23,4 @@ mod process;
 mod skipped;
 mod soak;
 mod support;
-#[path = "../shared/watchdog.rs"]
-mod watchdog;
 mod work;

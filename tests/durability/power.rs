@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use crate::disk::{self, Disk};
 use crate::fixtures::{OLD_BLOCKS, old_chain, wallet_template};
 use crate::support::{
-    DataDir, Process, Random, Tip, copy_dir, remove, setting, skipped, system, tip, watch_for,
+    DataDir, Quarry, Random, Tip, copy_dir, remove, setting, skipped, system, tip, watch_for,
 };
 use crate::work::{Job, Progress, Workload};
 
@@ -150,7 +150,7 @@ fn ibd_blocks_are_fsynced_when_idle() {
         sleep(Duration::from_millis(500));
         stop(&node);
         let copy = disk.copy();
-        node.signal("CONT");
+        node.signal("-CONT");
         copy.is_some_and(|copy| {
             let found = data(&copy);
             forget_the_stopped_node(&found);
@@ -196,7 +196,7 @@ fn power_loss_by_snapshot(disk: &Disk, job: Job, random: &mut Random, cuts: &mut
             let certain = Acknowledged::of(&progress);
             assert_recovers(&found, &progress, &certain, cuts);
         }
-        node.signal("CONT");
+        node.signal("-CONT");
     }
     node.kill();
     work.end();
@@ -214,7 +214,7 @@ fn power_loss_by_shutdown(disk: &mut Disk, job: Job, random: &mut Random, cuts: 
     let certain = Acknowledged::of(&work.progress());
     disk.cut();
     let status = node.wait_for_exit(Duration::from_secs(12));
-    let output_text = node.output_text();
+    let output_text = node.log();
     assert!(
         !status.success(),
         "the node must exit with an error after losing its disk:\n{output_text}"
@@ -303,9 +303,9 @@ fn power_loss_during_import(
         stop(&import);
         let written = datadir.wal_bytes();
         let copy = disk.copy();
-        import.signal("CONT");
+        import.signal("-CONT");
         let status = import.wait_for_exit(Duration::from_secs(60));
-        assert!(status.success(), "{}", import.output_text());
+        assert!(status.success(), "{}", import.log());
         cuts.finished_imports += 1;
         // The import reported success, so all of it must be durable.
         let done = disk.copy().expect("the disk is idle");
@@ -354,8 +354,8 @@ fn assert_is_prefix(datadir: &DataDir, least: u64) -> u64 {
 }
 
 /// Sends SIGSTOP and waits until every thread has stopped.
-fn stop(process: &Process) {
-    process.signal("STOP");
+fn stop(process: &Quarry) {
+    process.signal("-STOP");
     let tasks = format!("/proc/{}/task", process.pid());
     watch_for(Duration::from_secs(5), || all_stopped(Path::new(&tasks)));
 }

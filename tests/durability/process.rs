@@ -11,9 +11,10 @@ use quarry::rpc::NodeFile;
 
 use crate::disk::{self, SmallDisk};
 use crate::fixtures::{OLD_BLOCKS, old_chain, wallet_template};
+use crate::harness::{output_of, quarry_under, text_of};
 use crate::support::{
-    DataDir, EXTERNAL_ADDRESS, Process, Random, copy_dir, has_program, is_root, mine, setting,
-    skipped, system, text_of, tip, watch_for,
+    DataDir, EXTERNAL_ADDRESS, Quarry, Random, copy_dir, has_program, is_root, mine, setting,
+    skipped, system, tip, watch_for,
 };
 use crate::work::{Job, Workload};
 
@@ -26,7 +27,7 @@ const HANDLED: u64 = 1 << 1 | 1 << 14;
 
 /// Returns whether the process has installed its signal handlers. Until then, for a few
 /// milliseconds, either signal terminates it immediately.
-fn handles_signals(node: &Process) -> bool {
+fn handles_signals(node: &Quarry) -> bool {
     let status = fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
     let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
@@ -34,15 +35,11 @@ fn handles_signals(node: &Process) -> bool {
 }
 
 /// Sends SIGINT or SIGTERM and asserts a timely, successful exit. Returns the shutdown time.
-fn end(mut node: Process, random: &mut Random) -> Duration {
+fn end(mut node: Quarry, random: &mut Random) -> Duration {
     let start = Instant::now();
-    node.signal(if random.one_in(2) { "TERM" } else { "INT" });
+    node.signal(if random.one_in(2) { "-TERM" } else { "-INT" });
     let status = node.wait_for_exit(LIMIT);
-    assert!(
-        status.success(),
-        "ended with {status}:\n{}",
-        node.output_text()
-    );
+    assert!(status.success(), "ended with {status}:\n{}", node.log());
     start.elapsed()
 }
 
@@ -81,14 +78,10 @@ fn signal_during_first_startup_leaves_a_usable_datadir() {
         let datadir = DataDir::new();
         let mut node = datadir.up(&[]);
         sleep(random.moment(Duration::from_millis(20)));
-        node.signal("TERM");
+        node.signal("-TERM");
         let status = node.wait_for_exit(LIMIT);
         let unhandled = status.signal() == Some(15);
-        assert!(
-            status.success() || unhandled,
-            "{status}:\n{}",
-            node.output_text()
-        );
+        assert!(status.success() || unhandled, "{status}:\n{}", node.log());
         let mut node = datadir.up(&[]);
         assert_eq!(tip(&node.client()).height, 0);
         node.stop();
@@ -156,7 +149,7 @@ fn signal_under_load_loses_no_acknowledged_write() {
         }
     }
     eprintln!("signals under load: slowest shutdown {longest:?}");
-    assert!(peer.0.exit_status().is_none(), "{}", peer.0.output_text());
+    assert!(peer.0.exit_status().is_none(), "{}", peer.0.log());
 }
 
 /// Covers scenario D8.
@@ -168,7 +161,7 @@ fn second_process_on_a_datadir_is_rejected() {
     let mut second = datadir.up(&[]);
     let status = second.wait_for_exit(LIMIT);
     assert_eq!(status.code(), Some(1));
-    let output_text = second.output_text();
+    let output_text = second.log();
     let pid = format!("process {}", node.pid());
     assert!(
         output_text.contains("in use") && output_text.contains(&pid),
@@ -188,7 +181,7 @@ fn second_process_on_a_datadir_is_rejected() {
     let mut commands = [fresh.start(&[], &one), fresh.start(&[], &other)];
     for command in &mut commands {
         let status = command.wait_for_exit(Duration::from_secs(60));
-        let output_text = command.output_text();
+        let output_text = command.log();
         assert!(
             status.success() || output_text.contains("in use"),
             "{output_text}"
@@ -214,7 +207,7 @@ fn works_or_reports(datadir: &DataDir, wrapper: &[&str], words: &[&str]) -> bool
         Err(why) => eprintln!("{}: {why}", wrapper.join(" ")),
     }
     let status = node.wait_for_exit(LIMIT * 2);
-    let output_text = node.output_text();
+    let output_text = node.log();
     assert!(!status.success(), "{output_text}");
     assert!(
         words.iter().any(|word| output_text.contains(word)),
@@ -283,11 +276,7 @@ fn permission_and_read_only_errors_are_reported() {
         assert!(!rejected, "another user's data directory was opened");
         let mut doctor = theirs.start(&nobody, &["doctor"]);
         assert!(!doctor.wait_for_exit(LIMIT).success());
-        assert!(
-            doctor.output_text().contains("sudo chown"),
-            "{}",
-            doctor.output_text()
-        );
+        assert!(doctor.log().contains("sudo chown"), "{}", doctor.log());
         let own = DataDir::at(disk.path().join("own"));
         assert!(works_or_reports(&own, &nobody, &[]));
     } else {
@@ -311,15 +300,13 @@ fn permission_and_read_only_errors_are_reported() {
 
 /// Returns whether other users may execute the built binary.
 fn readable_by_all() -> bool {
-    let program = env!("CARGO_BIN_EXE_quarry");
-    let words = [
+    let as_nobody = [
+        "setpriv",
         "--reuid=65534",
         "--regid=65534",
         "--clear-groups",
-        program,
-        "--version",
     ];
-    let tried = std::process::Command::new("setpriv").args(words).output();
+    let tried = output_of(quarry_under(&as_nobody).arg("--version"));
     tried.is_ok_and(|output| output.status.success())
 }
 

@@ -27,7 +27,8 @@ use serde_json::{Value, json};
 
 use crate::fake_clock::FakeClock;
 use crate::fixtures::wallet_template;
-use crate::support::{DataDir, EXTERNAL_ADDRESS, TIMEOUT, Tip, mine, setting, tip};
+use crate::harness::{TIMEOUT, holds_within, resident_kib};
+use crate::support::{DataDir, EXTERNAL_ADDRESS, Tip, mine, setting, tip};
 
 /// Default duration in seconds; override with `QUARRY_TEST_SOAK_SECONDS`.
 const SECONDS: u64 = 12;
@@ -208,7 +209,7 @@ fn resource_usage_stays_bounded_under_sustained_load() {
         round(&mut work);
         rounds += 1;
         sleep(length.pause().saturating_sub(begun.elapsed()));
-        assert!(node.exit_status().is_none(), "{}", node.output_text());
+        assert!(node.exit_status().is_none(), "{}", node.log());
         let sample = take_sample(node.pid(), explorer, length.done(start, rounds));
         samples.push(sample);
         if let Some(record) = &mut record {
@@ -262,16 +263,12 @@ fn resource_usage_stays_bounded_under_sustained_load() {
 
 /// Waits until the permanent peer has the node's tip.
 fn await_tip(follower: &Client, wanted: &Tip) {
-    let start = Instant::now();
-    while tip(follower) != *wanted {
-        let is_early = start.elapsed() < TIMEOUT;
-        assert!(
-            is_early,
-            "the peer's tip is {:?}, expected {wanted:?}",
-            tip(follower)
-        );
-        sleep(Duration::from_millis(50));
-    }
+    let has_synced = holds_within(TIMEOUT, || tip(follower) == *wanted);
+    assert!(
+        has_synced,
+        "the peer's tip is {:?}, expected {wanted:?}",
+        tip(follower)
+    );
 }
 
 /// Returns the ID of the most recently connected peer.
@@ -365,12 +362,9 @@ fn take_sample(pid: u32, explorer: SocketAddr, done: Duration) -> Sample {
         explorer,
         ["quarry_runtime_tasks", "quarry_database_memory_bytes"],
     );
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let resident = resident.and_then(|text| text.trim().trim_end_matches(" kB").parse().ok());
     Sample {
         seconds: done.as_secs_f64(),
-        resident_kib: resident.expect("/proc is readable"),
+        resident_kib: resident_kib(pid).expect("/proc is readable"),
         database_kib: (database >> 10) as u64,
         tables: tables.len(),
         files: files.len(),

@@ -3,29 +3,22 @@
 
 use std::fs;
 use std::io;
+use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::process::{Command, Output};
+use std::time::Duration;
 
-use quarry::rpc::{Client, ClientError, NodeFile};
+use quarry::rpc::{Client, ClientError};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::harness::{self, FREE_PORTS, output_of, poll, stdout_of, text_of};
 pub use crate::skipped::skipped;
-use crate::watchdog::Watchdog;
-pub use crate::watchdog::output_of;
 
-/// Timeout for a node's RPC server to start, and for a command to exit.
-pub const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Arguments for an isolated node: loopback only, with no peer discovery.
-const ISOLATED_ARGS: [&str; 8] = [
+/// Arguments for a node that does not discover peers.
+const ISOLATED_ARGS: [&str; 5] = [
     "up",
     "--no-mdns",
-    "--listen=127.0.0.1:0",
-    "--rpc-listen=127.0.0.1:0",
-    "--explorer-listen=127.0.0.1:0",
     "--threads=1",
     "--log-level=info",
     "--log-format=text",
@@ -58,26 +51,7 @@ pub fn has_program(name: &str) -> bool {
 
 /// Runs a system command, asserts that it succeeds, and returns its standard output.
 pub fn system(program: &str, arguments: &[&str]) -> String {
-    let output = output_of(Command::new(program).args(arguments))
-        .unwrap_or_else(|error| panic!("{program} cannot be run: {error}"));
-    assert!(
-        output.status.success(),
-        "{program} {}: {}",
-        arguments.join(" "),
-        text_of(&output)
-    );
-    String::from_utf8_lossy(&output.stdout)
-        .trim_end()
-        .to_owned()
-}
-
-/// Returns a command's standard output and standard error, concatenated.
-pub fn text_of(output: &Output) -> String {
-    format!(
-        "{}{}",
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    )
+    stdout_of(Command::new(program).args(arguments))
 }
 
 /// A seeded xorshift64* generator, so that a run's random choices are reproducible.
@@ -148,7 +122,7 @@ impl DataDir {
     }
 
     /// Copies this data directory and starts a node on the copy.
-    pub fn copy_started(&self) -> (Process, Self) {
+    pub fn copy_started(&self) -> (Quarry, Self) {
         let copy = Self::copy_of(&self.path);
         let mut node = copy.up(&[]);
         node.client();
@@ -174,21 +148,9 @@ impl DataDir {
     /// Builds a Quarry command for this data directory. `wrapper` is a command prefix that must
     /// `exec` Quarry, so that the PID stays the same.
     pub fn command(&self, wrapper: &[&str]) -> Command {
-        let program = env!("CARGO_BIN_EXE_quarry");
-        let mut command = match wrapper.split_first() {
-            Some((first, rest)) => {
-                let mut command = Command::new(first);
-                command.args(rest).arg(program);
-                command
-            }
-            None => Command::new(program),
-        };
-        // Keep the host's `QUARRY_*` settings out of the test.
-        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("QUARRY_")) {
-            command.env_remove(name);
-        }
+        let mut command = harness::quarry_under(wrapper);
         command.arg("--datadir").arg(&self.path);
-        command.args(["--chain", "regtest"]).stdin(Stdio::null());
+        command.args(["--chain", "regtest"]);
         command
     }
 
@@ -198,16 +160,7 @@ impl DataDir {
 
     /// Runs a command, asserts that it succeeds, and returns its standard output.
     pub fn ok(&self, words: &[&str]) -> String {
-        let output = self.run(words);
-        assert!(
-            output.status.success(),
-            "quarry {}: {}",
-            words.join(" "),
-            text_of(&output)
-        );
-        String::from_utf8_lossy(&output.stdout)
-            .trim_end()
-            .to_owned()
+        stdout_of(self.command(&[]).args(words))
     }
 
     /// Runs `verify-chain`, which recomputes the UTXO set from the blocks, and returns the tip.
@@ -227,13 +180,13 @@ impl DataDir {
     }
 
     /// Starts a node. It mines only if `more` contains `--mine`.
-    pub fn up(&self, more: &[&str]) -> Process {
+    pub fn up(&self, more: &[&str]) -> Quarry {
         self.up_wrapped(&[], more)
     }
 
     /// Like [`Self::up`], under the command prefix `wrapper`.
-    pub fn up_wrapped(&self, wrapper: &[&str], more: &[&str]) -> Process {
-        let mut words = ISOLATED_ARGS.to_vec();
+    pub fn up_wrapped(&self, wrapper: &[&str], more: &[&str]) -> Quarry {
+        let mut words = [&ISOLATED_ARGS[..], &FREE_PORTS].concat();
         if !more.contains(&"--mine") {
             words.push("--no-mine");
         }
@@ -242,10 +195,11 @@ impl DataDir {
     }
 
     /// Spawns any Quarry command.
-    pub fn start(&self, wrapper: &[&str], words: &[&str]) -> Process {
-        let mut command = self.command(wrapper);
-        command.args(words);
-        Process::start(command, self.network())
+    pub fn start(&self, wrapper: &[&str], words: &[&str]) -> Quarry {
+        Quarry {
+            process: harness::Process::spawn_logged(self.command(wrapper).args(words)),
+            network: self.network(),
+        }
     }
 
     /// Returns the total size of RocksDB's write-ahead log files.
@@ -285,126 +239,56 @@ pub fn copy_dir(from: &Path, to: &Path) {
     system("cp", &["--archive", &from, &to.display().to_string()]);
 }
 
-/// A running Quarry process. Killed on drop.
-pub struct Process {
-    child: Child,
-    _watchdog: Watchdog,
+/// A Quarry process on a data directory: a node, or any other command. Killed on drop.
+pub struct Quarry {
+    process: harness::Process,
     network: PathBuf,
-    output: TempDir,
 }
 
-impl Process {
-    fn start(mut command: Command, network: PathBuf) -> Self {
-        let output = TempDir::new().expect("a temporary directory can be created");
-        let log = fs::File::create(output.path().join("log")).expect("a log");
-        let child = command
-            .stdout(log.try_clone().expect("a second handle of the log"))
-            .stderr(log)
-            .spawn()
-            .expect("the program starts");
-        Self {
-            _watchdog: Watchdog::over(&child),
-            child,
-            network,
-            output,
-        }
-    }
-
-    pub fn pid(&self) -> u32 {
-        self.child.id()
-    }
-
-    /// Returns the process's output so far.
-    pub fn output_text(&self) -> String {
-        fs::read_to_string(self.output.path().join("log")).unwrap_or_default()
-    }
-
-    /// Returns whether startup has finished. Writing `node.json` is its last step.
+impl Quarry {
+    /// Returns whether the node has finished its startup.
     pub fn is_up(&self) -> bool {
-        let pid = self.pid();
-        NodeFile::read(&self.network).is_ok_and(|file| file.is_some_and(|file| file.pid == pid))
+        self.process.node_file(&self.network).is_some()
     }
 
     /// Waits for startup to finish and returns an RPC client.
     pub fn client(&mut self) -> Client {
-        match self.try_client() {
-            Ok(client) => client,
-            Err(why) => panic!("the node did not start: {why}\n{}", self.output_text()),
-        }
+        let client = self.try_client();
+        client.unwrap_or_else(|why| panic!("the node did not start: {why}"))
     }
 
     /// Like [`Self::client`], but returns an error if the node fails to start.
     pub fn try_client(&mut self) -> Result<Client, String> {
-        let start = Instant::now();
-        while !self.is_up() {
-            if let Some(status) = self.exit_status() {
-                return Err(format!("exited with {status}"));
-            }
-            if start.elapsed() > TIMEOUT {
-                return Err(format!("timed out after {TIMEOUT:?}"));
-            }
-            sleep(Duration::from_millis(2));
-        }
+        self.process.wait_until_up(&self.network)?;
         Client::find(&self.network).map_err(|error| error.to_string())
-    }
-
-    pub fn exit_status(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().expect("a child")
-    }
-
-    /// Waits for the process to exit. Panics if that takes longer than `limit`.
-    pub fn wait_for_exit(&mut self, limit: Duration) -> ExitStatus {
-        let start = Instant::now();
-        loop {
-            if let Some(status) = self.exit_status() {
-                return status;
-            }
-            assert!(
-                start.elapsed() < limit,
-                "did not exit within {limit:?}:\n{}",
-                self.output_text()
-            );
-            sleep(Duration::from_millis(2));
-        }
     }
 
     /// Sends SIGKILL. Returns whether the process was still running.
     pub fn kill(mut self) -> bool {
-        let alive = self.exit_status().is_none();
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        alive
-    }
-
-    /// Sends the named signal.
-    pub fn signal(&self, name: &str) {
-        system("kill", &["-s", name, &self.pid().to_string()]);
+        let was_running = self.exit_status().is_none();
+        self.process.kill();
+        was_running
     }
 
     /// Sends SIGTERM and asserts a successful exit within the documented ten seconds.
     pub fn stop(mut self) {
-        self.signal("TERM");
+        self.signal("-TERM");
         let status = self.wait_for_exit(Duration::from_secs(10));
-        assert!(
-            status.success(),
-            "ended with {status}:\n{}",
-            self.output_text()
-        );
+        assert!(status.success(), "ended with {status}");
     }
 }
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if std::thread::panicking() {
-            let output_text = self.output_text();
-            let start = output_text.len().saturating_sub(3_000);
-            eprintln!(
-                "--- process output:\n{}",
-                &output_text[output_text.ceil_char_boundary(start)..]
-            );
-        }
+impl Deref for Quarry {
+    type Target = harness::Process;
+
+    fn deref(&self) -> &Self::Target {
+        &self.process
+    }
+}
+
+impl DerefMut for Quarry {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.process
     }
 }
 
@@ -434,14 +318,7 @@ pub fn mine(client: &Client, address: &str) -> Result<String, ClientError> {
 /// Polls `seen` every 20 µs, so that the caller can act right after an event. Returns false if
 /// `limit` passes first.
 pub fn watch_for(limit: Duration, mut seen: impl FnMut() -> bool) -> bool {
-    let start = Instant::now();
-    while !seen() {
-        if start.elapsed() > limit {
-            return false;
-        }
-        sleep(Duration::from_micros(20));
-    }
-    true
+    poll(limit, Duration::from_micros(20), || seen().then_some(())).is_some()
 }
 
 /// Removes a file, if it exists.

@@ -1,11 +1,11 @@
 //! The `quarry network` commands on a running lab.
 
 use std::fs;
-use std::process::Command;
 
 use serde_json::{Value, json};
 
 use super::cli::{DataDir, wait_until};
+use super::harness::signal;
 use super::support::Lab;
 
 #[test]
@@ -181,14 +181,7 @@ fn payment_funds_its_sender_first() {
 #[test]
 fn dead_node_is_shown_and_catches_up_after_a_restart() {
     let lab = Lab::start("--no-mine --block-time 1s");
-    let pid = lab.column("pid")[1].to_string();
-    assert!(
-        Command::new("kill")
-            .args(["-KILL", &pid])
-            .status()
-            .unwrap()
-            .success()
-    );
+    signal(&lab.column("pid")[1], "-KILL");
     wait_until("the lab shows the failure", || {
         lab.column("state")[1] == "failed"
     });

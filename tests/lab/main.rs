@@ -8,11 +8,10 @@ mod bad_input;
 mod cli;
 mod commands;
 mod files;
+#[path = "../shared/harness/mod.rs"]
+mod harness;
 mod off_script;
 mod results;
 mod scenarios;
 mod support;
 mod viewers;
-#[allow(dead_code)]
-#[path = "../shared/watchdog.rs"]
-mod watchdog;

@@ -1,17 +1,12 @@
 //! The lab when its user, or one of its nodes, does something else than the manual expects.
 
 use std::fs;
-use std::process::Command;
 
 use serde_json::{Value, json};
 
 use super::cli::{DataDir, wait_until};
+use super::harness::{self, signal, stdout_of};
 use super::support::Lab;
-
-fn signal(pid: &Value, name: &str) {
-    let status = Command::new("kill").args([name, &pid.to_string()]).status();
-    assert!(status.unwrap().success());
-}
 
 /// Resumes a frozen process when dropped, so that a failing test leaves none.
 struct Frozen(Value);
@@ -146,17 +141,11 @@ fn lab_starts_nodes_after_its_binary_was_replaced() {
     fs::create_dir_all(datadir.file("bin")).unwrap();
     let program = datadir.file("bin/quarry");
     // A file that this process had open for writing could still be open in another test's child.
-    let copied = Command::new("cp")
-        .arg(env!("CARGO_BIN_EXE_quarry"))
-        .arg(&program)
-        .status();
-    assert!(copied.unwrap().success());
-    let started = Command::new(&program)
-        .arg("--datadir")
-        .arg(datadir.file(""))
-        .args("network --nodes 1 --no-mine --detach --dashboard-listen 127.0.0.1:0".split(' '))
-        .output();
-    assert!(started.unwrap().status.success());
+    stdout_of(harness::command("cp").arg(harness::binary()).arg(&program));
+    let mut start = harness::command(&program);
+    start.arg("--datadir").arg(datadir.file(""));
+    let line = "network --nodes 1 --no-mine --detach --dashboard-listen 127.0.0.1:0";
+    stdout_of(start.args(line.split(' ')));
     fs::remove_file(&program).unwrap();
     fs::write(&program, "another version").unwrap();
     let added = datadir.run(&["network", "add"]);

@@ -5,6 +5,7 @@ use std::fs;
 
 use serde_json::Value;
 
+use super::harness::output_of;
 use super::scenarios::Workspace;
 
 const ONE_BLOCK: &str =
@@ -277,7 +278,7 @@ fn overwrite_replaces_only_results_and_only_with_results() {
 
     // The lab cannot start without a directory for its nodes.
     let mut command = workspace.command("run one.toml --out out --overwrite");
-    let output = command.env("TMPDIR", workspace.path("missing")).output();
+    let output = output_of(command.env("TMPDIR", workspace.path("missing")));
     let text = workspace.check(&output.unwrap(), 1);
     assert!(
         text.contains("the earlier results in out are unchanged"),

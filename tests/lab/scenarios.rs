@@ -7,12 +7,12 @@ use std::collections::{HashMap, HashSet};
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::cli::{DataDir, wait_until};
+use super::harness::{self, Process, holds_within, output_of, text_of};
 use super::support::Lab;
 
 /// A working directory, which also holds the data directory and the temporary files.
@@ -49,10 +49,7 @@ impl Workspace {
 
     /// Prepares `quarry network` with the words of `line`.
     pub(super) fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quarry"));
-        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("QUARRY_")) {
-            command.env_remove(name);
-        }
+        let mut command = harness::quarry();
         command
             .current_dir(self.0.path())
             .env("TMPDIR", self.path("tmp"));
@@ -65,9 +62,7 @@ impl Workspace {
     /// Checks the exit code, and that no lab is left behind. Returns standard output and error.
     #[track_caller]
     pub(super) fn check(&self, output: &Output, code: i32) -> String {
-        let text = [&output.stdout, &output.stderr]
-            .map(|bytes| String::from_utf8_lossy(bytes))
-            .concat();
+        let text = text_of(output);
         assert_eq!(output.status.code(), Some(code), "{text}");
         assert_eq!(fs::read_dir(self.path("tmp")).unwrap().count(), 0);
         assert!(!self.path("data/network").exists());
@@ -76,7 +71,7 @@ impl Workspace {
 
     #[track_caller]
     pub(super) fn network(&self, line: &str, code: i32) -> String {
-        self.check(&self.command(line).output().unwrap(), code)
+        self.check(&output_of(&mut self.command(line)).unwrap(), code)
     }
 
     /// Runs a scenario that must pass, and returns its summary and its blocks.
@@ -318,25 +313,15 @@ fn interrupted_run_stops_its_nodes_and_writes_what_it_has() {
     let mut command = workspace.command(
         "run stale-rate --out out --set nodes=1 --set blocks=100000 --set block_time=100ms",
     );
-    let child = command
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let begin = Instant::now();
+    let run = Process::spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped()));
     let events = || fs::read_to_string(workspace.path("out/events.jsonl")).unwrap_or_default();
-    while !events().contains(r#""mined":true"#) && begin.elapsed() < Duration::from_secs(240) {
-        sleep(Duration::from_millis(100));
-    }
-    let signalled = Command::new("kill")
-        .args(["-INT", &child.id().to_string()])
-        .status();
-    assert!(signalled.unwrap().success());
-    assert!(
-        workspace
-            .check(&child.wait_with_output().unwrap(), 1)
-            .contains("interrupted")
-    );
+    let has_mined = holds_within(Duration::from_secs(240), || {
+        events().contains(r#""mined":true"#)
+    });
+    // Interrupt the run in any case, so that it stops its nodes.
+    run.signal("-INT");
+    let text = workspace.check(&run.wait_with_output(), 1);
+    assert!(has_mined && text.contains("interrupted"), "{text}");
     let (summary, blocks) = workspace.results("out");
     assert_eq!(summary["status"], "interrupted");
     assert!(!blocks.is_empty());

@@ -2,8 +2,6 @@
 //! case the honest nodes keep their tip and their connection, memory stays flat, and the attacker
 //! is logged once.
 
-use std::time::Duration;
-
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::identity::Keypair;
 use quarry::mempool::TxSource;
@@ -15,7 +13,7 @@ use crate::isolated::isolated;
 use crate::mock_peer::{
     Control, Graft, Message, MockPeer, Prune, Rpc, Subscription, negotiate, protocol_id, secure,
 };
-use crate::node::{LIMIT, agree, all_hold, pay, solve, to_us, until};
+use crate::node::{LIMIT, agree, all_hold, holds_within, pay, solve, to_us, until};
 
 /// Three requests that are undecodable or have an illegal length get their sender banned.
 ///
@@ -143,18 +141,13 @@ fn invalid_transactions_are_not_relayed_and_their_sender_is_banned() {
             let batch = encode_transaction_batch(&[tx], 0);
             attacker.gossip(&Rpc::message(&txs, batch)).await;
             if number == 0 {
-                let validated = async {
-                    loop {
-                        let info = fixture.info(&attacker).await;
-                        if let Some(info) = info.filter(|info| info.score > 0.0) {
-                            return info;
-                        }
-                        tokio::time::sleep(Duration::from_millis(20)).await;
-                    }
-                };
-                let info = tokio::time::timeout(LIMIT, validated)
-                    .await
-                    .expect("the batch is validated");
+                let mut info = None;
+                let is_validated = holds_within(LIMIT, async || {
+                    info = fixture.info(&attacker).await;
+                    info.as_ref().is_some_and(|info| info.score > 0.0)
+                });
+                assert!(is_validated.await, "the batch was not validated");
+                let info = info.expect("the attacker is connected");
                 assert!(info.score > 30.0 && info.gossip_score < 0.0, "{info:?}");
             }
         }

@@ -10,7 +10,7 @@ use quarry::primitives::Block;
 
 use crate::isolated::{TestEnv, resident};
 use crate::mock_peer::{MockPeer, Rpc, honest};
-use crate::node::{LIMIT, Node, OwnCoin, agree, spec, to_us};
+use crate::node::{LIMIT, Node, OwnCoin, agree, holds_within, spec, to_us};
 
 /// Allowed memory growth under attack, in MiB: the node's bounded buffers plus memory that the
 /// allocator retains.
@@ -78,13 +78,8 @@ impl Fixture {
         for name in ["blocks", "txs"] {
             assert!(peer.gossip(&Rpc::join(&self.topic(name))).await);
         }
-        let handshake = async {
-            while self.info(&peer).await.is_none() {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        };
-        let handshake = tokio::time::timeout(LIMIT, handshake).await;
-        assert!(handshake.is_ok(), "the status handshake timed out");
+        let handshake = holds_within(LIMIT, async || self.info(&peer).await.is_some());
+        assert!(handshake.await, "the status handshake timed out");
         peer
     }
 
@@ -142,12 +137,7 @@ impl Fixture {
         let block_time = Duration::from_secs(self.victim.spec.target_spacing.into());
         for chance in 0..3 {
             miner.mine(salt + chance, 0).await;
-            let arrival = async {
-                while listener.tip() != miner.tip() {
-                    tokio::time::sleep(Duration::from_millis(5)).await;
-                }
-            };
-            if tokio::time::timeout(block_time, arrival).await.is_ok() {
+            if holds_within(block_time, async || listener.tip() == miner.tip()).await {
                 return;
             }
         }

@@ -5,18 +5,18 @@
 //! listen on a non-local address, which is needed to test bans: local peers are exempt.
 
 use std::collections::BTreeMap;
+use std::env;
 use std::future::Future;
 use std::io::{self, Write};
 use std::net::{IpAddr, Ipv4Addr};
 use std::process::{Command, exit};
 use std::sync::{Arc, Mutex};
-use std::{env, fs};
 
 use libp2p::PeerId;
 
+use crate::harness::{Process, resident_kib};
 use crate::namespace;
 use crate::skipped::skipped;
-use crate::watchdog::Watchdog;
 
 /// Set in the child process: `public` if it has the address [`PUBLIC`], otherwise `local`.
 const VARIABLE: &str = "QUARRY_TEST_ALONE";
@@ -140,12 +140,7 @@ fn outside(name: &str) {
             command
         }
     };
-    let mut test = command
-        .args([name, "--exact", "--nocapture"])
-        .spawn()
-        .expect("the test binary can be re-executed");
-    let _watchdog = Watchdog::over(&test);
-    let status = test.wait().expect("the child process exits");
+    let status = Process::spawn(command.args([name, "--exact", "--nocapture"])).wait();
     assert_eq!(
         status.code(),
         Some(PASSED),
@@ -155,8 +150,5 @@ fn outside(name: &str) {
 
 /// Returns this process's resident memory in MiB, or `None` if `/proc` does not report it.
 pub fn resident() -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find(|line| line.starts_with("VmRSS:"))?;
-    let kib: u64 = line.split_whitespace().nth(1)?.parse().ok()?;
-    Some(kib / 1024)
+    resident_kib("self").map(|kib| kib / 1024)
 }

@@ -18,7 +18,7 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::fixture::settle;
 use crate::isolated::isolated;
 use crate::mock_peer::{MockPeer, Responder, Rpc, Stream, accept, honest, secure, status};
-use crate::node::{LIMIT, Node, agree, pay, spec, until};
+use crate::node::{LIMIT, Node, agree, holds_within, pay, spec, until};
 
 fn topic(node: &Node, name: &str) -> String {
     format!("/quarry/{}/{name}/1", node.spec.chain_id().short())
@@ -67,14 +67,10 @@ async fn connection_with_stalled_gossip_is_closed() {
         // A status poll reveals the block, and sync downloads it.
         source.mine(salt, 0).await;
         salt += 1;
-        let observed = async {
-            while node.tip() != source.tip() && !mute.is_closed() {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        };
-        tokio::time::timeout(LIMIT, observed)
-            .await
-            .expect("sync works");
+        until("sync works", || {
+            node.tip() == source.tip() || mute.is_closed()
+        })
+        .await;
     }
     assert!(salt >= 3, "disconnected too early, after {salt} blocks");
     assert!(!quiet.is_closed());
@@ -220,13 +216,8 @@ async fn gossip_resumes_after_a_reconnect_with_a_half_open_connection() {
         let txid = tx.txid();
         let taken = from.mempool.submit(tx, TxSource::Local).await;
         taken.expect("the transaction is valid");
-        let arrived = async {
-            while !to.mempool.contains(txid).await {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        };
-        let arrived = tokio::time::timeout(LIMIT, arrived).await;
-        assert!(arrived.is_ok(), "transaction {number} never arrived");
+        let arrived = holds_within(LIMIT, async || to.mempool.contains(txid).await);
+        assert!(arrived.await, "transaction {number} never arrived");
     }
     node.stop().await;
     peer.stop().await;

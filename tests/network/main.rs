@@ -5,6 +5,8 @@ mod blocks_versions;
 mod compact_blocks;
 mod fixture;
 mod floods;
+#[path = "../shared/harness/mod.rs"]
+mod harness;
 mod isolated;
 mod libp2p_pitfalls;
 mod mock_peer;
@@ -17,9 +19,3 @@ mod responses;
 #[path = "../shared/skipped.rs"]
 mod skipped;
 mod transports;
-#[allow(
-    dead_code,
-    reason = "output goes to the terminal, so `output_of` is unused"
-)]
-#[path = "../shared/watchdog.rs"]
-mod watchdog;

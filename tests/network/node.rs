@@ -268,13 +268,23 @@ impl Node {
 /// Timeout for every wait. It is generous, for busy machines, and is not a performance target.
 pub const LIMIT: Duration = Duration::from_secs(60);
 
-/// Waits until `condition` holds.
+/// Waits until `condition` holds. Returns false after `limit`. This is the wait loop for tests on
+/// the async runtime, which must not block a thread as the one in `tests/shared/harness` does.
+#[must_use]
+pub async fn holds_within(limit: Duration, mut condition: impl AsyncFnMut() -> bool) -> bool {
+    let waiting = async {
+        while !condition().await {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(limit, waiting).await.is_ok()
+}
+
+/// Waits until `condition` holds, and returns the time that this took. Panics after [`LIMIT`].
 pub async fn until(what: &str, condition: impl Fn() -> bool) -> Duration {
     let start = Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < LIMIT, "timed out waiting for: {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    let holds = holds_within(LIMIT, async || condition()).await;
+    assert!(holds, "timed out waiting for: {what}");
     start.elapsed()
 }
 
@@ -351,16 +361,16 @@ pub fn spend(block: &Block, fee: u64) -> Transaction {
 
 /// Waits until the mempools of all nodes hold `count` transactions.
 pub async fn all_hold(what: &str, count: usize, nodes: &[&Node]) {
-    let start = Instant::now();
     for node in nodes {
-        while node
-            .mempool
-            .info()
-            .await
-            .is_none_or(|info| info.count != count)
-        {
-            assert!(start.elapsed() < LIMIT, "timed out waiting for: {what}");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        let is_full = async || {
+            node.mempool
+                .info()
+                .await
+                .is_some_and(|info| info.count == count)
+        };
+        assert!(
+            holds_within(LIMIT, is_full).await,
+            "timed out waiting for: {what}"
+        );
     }
 }

@@ -1,6 +1,6 @@
 //! Sync, relay and partition recovery between honest nodes.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quarry::consensus::ChainSpec;
 use quarry::mempool::TxSource;
@@ -10,7 +10,7 @@ use quarry::primitives::BlockHash;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
-use crate::node::{Node, agree, all_hold, pay, spec, spend, until};
+use crate::node::{Node, agree, all_hold, holds_within, pay, spec, spend, until};
 
 /// Upper bound on gossip latency, even on a busy machine.
 const SOON: Duration = Duration::from_secs(10);
@@ -60,15 +60,11 @@ async fn late_joiners_sync_and_gossip_reaches_all_nodes() {
         .submit_many(payments.clone(), TxSource::Local)
         .await;
     assert!(results.iter().all(Result::is_ok), "{results:?}");
-    let start = Instant::now();
-    loop {
+    let have_arrived = holds_within(SOON, async || {
         let there = a.mempool.ids().await;
-        if payments.iter().all(|tx| there.contains(&tx.txid())) {
-            break;
-        }
-        assert!(start.elapsed() < SOON, "the transactions did not propagate");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+        payments.iter().all(|tx| there.contains(&tx.txid()))
+    });
+    assert!(have_arrived.await, "the transactions did not propagate");
 
     for peer in b.network.peers().await {
         assert!(peer.score < 1.0 && peer.gossip_score >= 0.0, "{peer:?}");
@@ -187,11 +183,8 @@ async fn transaction_submitted_without_peers_is_relayed_later() {
     tokio::time::sleep(Duration::from_millis(500)).await;
     let b = Node::new(&[&a]).await;
     agree("blocks", &[&a, &b]).await;
-    let start = Instant::now();
-    while !b.mempool.contains(tx.txid()).await {
-        assert!(start.elapsed() < SOON, "the transaction did not propagate");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let has_arrived = holds_within(SOON, async || b.mempool.contains(tx.txid()).await);
+    assert!(has_arrived.await, "the transaction did not propagate");
     a.stop().await;
     b.stop().await;
 }

@@ -2,7 +2,6 @@
 //! is penalized, and the node keeps syncing from honest peers.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use libp2p::identity::Keypair;
 use quarry::primitives::{BlockHash, Work};
@@ -11,23 +10,18 @@ use quarry::wire::{HeadersRequest, Protocol, Request, Response, Status};
 use crate::fixture::Fixture;
 use crate::isolated::isolated;
 use crate::mock_peer::{MockPeer, Responder, honest, negotiate, protocol_id, status, write_frame};
-use crate::node::{LIMIT, Node, agree, until};
+use crate::node::{LIMIT, Node, agree, holds_within, until};
 
 /// Waits until the peer's misbehavior score at `node` exceeds `least`.
 async fn penalized(node: &Node, peer: &MockPeer, least: f64) {
     let id = peer.id.to_string();
-    let is_penalized = async {
-        loop {
-            let peers = node.network.peers().await;
-            let info = peers.into_iter().find(|info| info.peer_id == id);
-            if info.is_some_and(|info| info.score > least) {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    let penalized = tokio::time::timeout(LIMIT, is_penalized).await;
-    assert!(penalized.is_ok(), "the peer was not penalized");
+    let is_penalized = holds_within(LIMIT, async || {
+        let peers = node.network.peers().await;
+        peers
+            .iter()
+            .any(|info| info.peer_id == id && info.score > least)
+    });
+    assert!(is_penalized.await, "the peer was not penalized");
 }
 
 /// Returns a status for the right chain that claims far more work than exists.

@@ -4,8 +4,6 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use rustix::process::Signal;
-
 use crate::cable::LinkConditions;
 use crate::group::{
     Spec, agree, assert_links_live, assert_memory, assert_transaction_propagates, connected,
@@ -180,13 +178,13 @@ fn freeze(nodes: &[Node], lasts: u64, least: u64, report: &impl Fn(String)) {
     let frozen = &nodes[1];
     let before = nodes[0].height();
     let start = Instant::now();
-    frozen.signal(Signal::STOP);
+    frozen.process().signal("-STOP");
     sleep(Duration::from_secs(lasts));
     eventually(120, "the others mine on", || {
         nodes[0].height() >= before + 2
     });
     let (lasted, height) = (start.elapsed().as_secs_f64(), nodes[0].height());
-    frozen.signal(Signal::CONT);
+    frozen.process().signal("-CONT");
     let thawed = Instant::now();
     eventually(60, "the thawed node has the chain", || {
         frozen

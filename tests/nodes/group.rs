@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::process::Command;
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
+use crate::harness::{quarry, stdout_of};
 use crate::support::{Node, eventually};
 
 /// Limit on a node's resident memory, in kB.
@@ -21,12 +21,7 @@ pub struct Spec {
 impl Spec {
     pub fn with_spacing(chain: &str, spacing: u32) -> Self {
         let dir = TempDir::new().expect("a directory can be created");
-        let shown = Command::new(env!("CARGO_BIN_EXE_quarry"))
-            .args(["--chain", chain, "chain", "show"])
-            .output()
-            .expect("the program starts");
-        assert!(shown.status.success(), "chain show: {shown:?}");
-        let text = String::from_utf8(shown.stdout).expect("a spec is text");
+        let text = stdout_of(quarry().args(["--chain", chain, "chain", "show"]));
         let line = |line: &str| match line.split(" = ").next() {
             Some("name") => format!("name = \"{chain}-{spacing}\""),
             Some("target_spacing") => format!("target_spacing = {spacing}"),

@@ -5,6 +5,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::cable::Cable;
+use crate::harness::output_of;
 use crate::skipped::skipped;
 use crate::support::Node;
 
@@ -20,9 +21,7 @@ pub struct Lan {
 }
 
 fn ip(words: &str) -> Result<(), String> {
-    let output = Command::new("ip")
-        .args(words.split(' '))
-        .output()
+    let output = output_of(Command::new("ip").args(words.split(' ')))
         .map_err(|error| format!("cannot run 'ip': {error}"))?;
     if output.status.success() {
         return Ok(());

@@ -9,6 +9,8 @@ mod cable;
 mod faults;
 #[cfg(target_os = "linux")]
 mod group;
+#[path = "../shared/harness/mod.rs"]
+mod harness;
 mod hints;
 #[cfg(target_os = "linux")]
 mod lan;
@@ -27,5 +29,3 @@ mod slow_link;
 mod stratum;
 mod stratum_client;
 mod support;
-#[path = "../shared/watchdog.rs"]
-mod watchdog;

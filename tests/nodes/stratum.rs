@@ -1,12 +1,11 @@
 //! End-to-end Stratum tests: external miners find blocks, and a second node accepts them.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::stratum_client::Miner;
-use crate::support::{Node, eventually, wait_for};
+use crate::support::{Node, eventually};
 
 /// Payout addresses for `regtest` and `dev`.
 const ON_REGTEST: &str = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8";
@@ -219,10 +218,9 @@ fn floods_and_malformed_input_do_not_block_other_miners() {
     let mut flood = Miner::connect(address);
     flood.set_nonblocking();
     let pings = "{\"id\":1,\"method\":\"mining.ping\",\"params\":[]}\n".repeat(50_000);
-    let filled = wait_for(Duration::from_secs(30), || {
-        (!flood.send_raw(pings.as_bytes())).then_some(())
+    eventually(30, "the server applies backpressure", || {
+        !flood.send_raw(pings.as_bytes())
     });
-    assert!(filled.is_some(), "the server must apply backpressure");
     let job = honest.job.clone().expect("a job");
     let share = honest.solve_block(&job, 0);
     assert_eq!(honest.submit(&job, share)["result"], true);

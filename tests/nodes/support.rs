@@ -1,18 +1,19 @@
 //! Helpers to start, query and wait for node processes. Every wait has a timeout and a description.
 
 use std::path::PathBuf;
-use std::process::{Child, Command, Output, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::process::{Command, Output};
+use std::time::Duration;
 
 use quarry::rpc::Client;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::watchdog::{Watchdog, output_of};
+use crate::harness::{self, FREE_PORTS, Process, TIMEOUT, output_of, poll, stdout_of};
 
-/// Timeout for a node's RPC server to start.
-const START: Duration = Duration::from_secs(60);
+/// Pause between two attempts of a wait. It is long, because most attempts start a process.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Timeout for a node to exit after the `stop` RPC.
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A data directory, the command prefix that selects its network namespace, and the node process,
 /// if one is running.
@@ -21,23 +22,17 @@ pub struct Node {
     chain: String,
     dir: TempDir,
     flags: Vec<String>,
-    child: Option<Child>,
-    _watchdog: Option<Watchdog>,
+    process: Option<Process>,
 }
 
 impl Node {
     /// Creates a stopped node with an empty data directory, ephemeral loopback ports and no mDNS.
     pub fn on_loopback(chain: &str, flags: &[&str]) -> Self {
-        let mut all = vec![
-            "--no-mdns",
-            "--listen",
-            "127.0.0.1:0",
-            "--rpc-listen",
-            "127.0.0.1:0",
-        ];
-        all.extend(["--explorer-listen", "127.0.0.1:0"]);
-        all.extend(flags);
-        Self::new(&[], chain, &all)
+        Self::new(
+            &[],
+            chain,
+            &[&["--no-mdns"], &FREE_PORTS[..], flags].concat(),
+        )
     }
 
     /// Creates a stopped node with an empty data directory. Its commands run under `prefix`.
@@ -47,27 +42,15 @@ impl Node {
             chain: chain.to_owned(),
             dir: TempDir::new().expect("a data directory can be created"),
             flags: flags.iter().map(|&word| word.to_owned()).collect(),
-            child: None,
-            _watchdog: None,
+            process: None,
         }
     }
 
     fn command(&self) -> Command {
-        let program = env!("CARGO_BIN_EXE_quarry");
-        let mut command = match self.prefix.split_first() {
-            Some((first, rest)) => {
-                let mut command = Command::new(first);
-                command.args(rest).arg(program);
-                command
-            }
-            None => Command::new(program),
-        };
+        let prefix = Vec::from_iter(self.prefix.iter().map(String::as_str));
+        let mut command = harness::quarry_under(&prefix);
         command.arg("--datadir").arg(self.dir.path());
         command.args(["--chain", &self.chain]);
-        // Keep the host's `QUARRY_*` settings out of the test.
-        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("QUARRY_")) {
-            command.env_remove(name);
-        }
         command
     }
 
@@ -78,17 +61,7 @@ impl Node {
 
     /// Like [`Self::run`], but asserts success and returns the trimmed standard output.
     pub fn ok(&self, words: &[&str]) -> String {
-        let output = self.run(words);
-        assert!(
-            output.status.success(),
-            "quarry {} failed: {}{}",
-            words.join(" "),
-            String::from_utf8_lossy(&output.stdout),
-            String::from_utf8_lossy(&output.stderr)
-        );
-        String::from_utf8_lossy(&output.stdout)
-            .trim_end()
-            .to_owned()
+        stdout_of(self.command().args(words))
     }
 
     /// Runs `quarry up` to completion, for a node that is expected to fail at startup.
@@ -99,24 +72,11 @@ impl Node {
 
     /// Starts the node without waiting.
     pub fn spawn(&mut self, more: &[&str]) {
-        assert!(self.child.is_none(), "the node runs already");
-        let log = std::fs::File::options()
-            .create(true)
-            .append(true)
-            .open(self.dir.path().join("test.log"))
-            .expect("the log can be opened");
-        let child = self
-            .command()
-            .arg("up")
-            .args(&self.flags)
-            .args(more)
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("a second handle of the log"))
-            .stderr(log)
-            .spawn()
-            .expect("the node starts");
-        self._watchdog = Some(Watchdog::over(&child));
-        self.child = Some(child);
+        assert!(self.process.is_none(), "the node runs already");
+        let mut command = self.command();
+        command.arg("up").args(&self.flags).args(more);
+        harness::log_to(&self.dir.path().join("test.log"), &mut command);
+        self.process = Some(Process::spawn(&mut command));
     }
 
     /// Starts the node and waits until its RPC server responds.
@@ -127,7 +87,9 @@ impl Node {
 
     /// Waits until a spawned node's RPC server responds.
     pub fn await_ready(&self) {
-        let ready = wait_for(START, || self.rpc("getblockcount", &[]).ok());
+        let ready = poll(TIMEOUT, POLL_INTERVAL, || {
+            self.rpc("getblockcount", &[]).ok()
+        });
         assert!(
             ready.is_some(),
             "the node's RPC server did not start:\n{}",
@@ -152,68 +114,31 @@ impl Node {
         std::fs::copy(key(other), key(self)).expect("a key to copy");
     }
 
-    /// Sends a signal to the running node.
+    /// Returns the node's process. A prefix does not change its ID, because `ip netns exec` execs.
     #[cfg(target_os = "linux")]
-    pub fn signal(&self, signal: rustix::process::Signal) {
-        let id = i32::try_from(self.process_id()).expect("the system's ids are small");
-        let id = rustix::process::Pid::from_raw(id).expect("not zero");
-        rustix::process::kill_process(id, signal).expect("the node runs");
-    }
-
-    /// Returns the node's PID. It equals the child's even with a prefix, because `ip netns exec`
-    /// execs.
-    #[cfg(target_os = "linux")]
-    fn process_id(&self) -> u32 {
-        self.child.as_ref().expect("the node runs").id()
+    pub fn process(&self) -> &Process {
+        self.process.as_ref().expect("the node runs")
     }
 
     /// Returns the running node's current and peak resident memory, in KiB.
     #[cfg(target_os = "linux")]
     pub fn resident(&self) -> (u64, u64) {
-        let path = format!("/proc/{}/status", self.process_id());
-        let status = std::fs::read_to_string(path).expect("/proc is readable");
-        let field = |name: &str| {
-            let line = status.lines().find_map(|line| line.strip_prefix(name));
-            let number = line.and_then(|line| line.split_whitespace().next());
-            number
-                .and_then(|number| number.parse().ok())
-                .expect("a number")
-        };
-        (field("VmRSS:"), field("VmHWM:"))
+        let pid = self.process().pid();
+        let both = harness::resident_kib(pid).zip(harness::peak_resident_kib(pid));
+        both.expect("/proc is readable")
     }
 
     /// Kills the node with SIGKILL, if it runs.
     pub fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-        self._watchdog = None;
+        self.process = None;
     }
 
     /// Stops the node over RPC and asserts that it exits successfully.
     pub fn stop(&mut self) {
         self.ok(&["rpc", "stop"]);
-        self.await_end();
-    }
-
-    fn await_end(&mut self) {
-        let mut child = self.child.take().expect("the node runs");
-        let status = wait_for(Duration::from_secs(20), || {
-            child.try_wait().expect("a child")
-        });
-        self._watchdog = None;
-        match status {
-            Some(status) => assert!(
-                status.success(),
-                "the node ended with {status}:\n{}",
-                self.log()
-            ),
-            None => {
-                let _ = child.kill();
-                panic!("the node does not stop:\n{}", self.log());
-            }
-        }
+        let mut process = self.process.take().expect("the node runs");
+        let status = process.wait_for_exit(STOP_TIMEOUT);
+        assert!(status.success(), "the node ended with {status}");
     }
 
     /// Calls an RPC method through the CLI. The error is the CLI's output.
@@ -257,12 +182,10 @@ impl Node {
 
     /// Returns the contents of the running node's `node.json`.
     pub fn node_file(&self) -> Value {
-        let found = std::fs::read_dir(self.dir.path())
-            .expect("the data directory is readable")
-            .filter_map(|entry| std::fs::read_to_string(entry.ok()?.path().join("node.json")).ok())
-            .next()
-            .expect("a running node writes node.json");
-        serde_json::from_str(&found).expect("node.json is JSON")
+        let entries = std::fs::read_dir(self.dir.path()).expect("the data directory is readable");
+        let mut networks = entries.flatten().map(|entry| entry.path());
+        let found = networks.find_map(|network| harness::node_file(&network));
+        found.expect("a running node writes node.json")
     }
 
     /// Mines `count` blocks that pay to `address`.
@@ -290,23 +213,11 @@ fn text(value: &Value) -> String {
     value.as_str().expect("a text").to_owned()
 }
 
-/// Retries `attempt` until it returns a value or `limit` has passed.
-pub fn wait_for<T>(limit: Duration, mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = attempt() {
-            return Some(found);
-        }
-        if start.elapsed() > limit {
-            return None;
-        }
-        sleep(Duration::from_millis(100));
-    }
-}
-
 /// Waits until `condition` holds. Panics with `what` after `seconds`.
 pub fn eventually(seconds: u64, what: &str, mut condition: impl FnMut() -> bool) {
-    let met = wait_for(Duration::from_secs(seconds), || condition().then_some(()));
+    let met = poll(Duration::from_secs(seconds), POLL_INTERVAL, || {
+        condition().then_some(())
+    });
     assert!(
         met.is_some(),
         "timed out after {seconds} s waiting for: {what}"

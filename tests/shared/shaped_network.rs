@@ -2,7 +2,6 @@
 //!
 //! The caller owns the processes. Node 0 mines the block, whose transactions are in no mempool.
 
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use quarry::consensus::ChainSpec;
@@ -12,6 +11,8 @@ use quarry::primitives::{
 };
 use quarry::rpc::Client;
 use serde_json::{Value, json};
+
+use crate::harness::poll;
 
 /// Flags of `quarry up` for a node that is passed to [`Network::new`].
 pub const FLAGS: [&str; 3] = ["--no-mine", "--allow-peer", "none"];
@@ -161,19 +162,16 @@ impl Network {
     /// Like [`Self::allow`], but waits until the connections are established and quiet.
     pub fn connect(&self, edges: &[(usize, usize)]) {
         self.allow(edges);
-        let start = Instant::now();
-        loop {
+        let connected = poll(SETTLE_TIMEOUT, POLL_INTERVAL, || {
             let peers = (0..self.nodes.len()).flat_map(|node| self.peers(node));
-            if peers.filter(|peer| peer["pingtime"].is_number()).count() == 2 * edges.len() {
-                break;
-            }
-            assert!(
-                start.elapsed() < SETTLE_TIMEOUT,
-                "the nodes did not connect within {SETTLE_TIMEOUT:?} over {:?}",
-                self.link
-            );
-            sleep(POLL_INTERVAL);
-        }
+            let count = peers.filter(|peer| peer["pingtime"].is_number()).count();
+            (count == 2 * edges.len()).then_some(())
+        });
+        assert!(
+            connected.is_some(),
+            "the nodes did not connect within {SETTLE_TIMEOUT:?} over {:?}",
+            self.link
+        );
         // No RPC reports gossipsub's subscriptions, but they have arrived once the links are quiet.
         self.await_quiet();
     }
@@ -225,15 +223,14 @@ impl Network {
     fn await_quiet(&self) {
         // A request in flight needs up to two round trips: protocol negotiation, then the response.
         let period = QUIET_PERIOD + 2 * self.link.round_trip();
-        let start = Instant::now();
-        let (mut quiet_since, mut before) = (start, self.traffic());
-        while quiet_since.elapsed() < period && start.elapsed() < SETTLE_TIMEOUT {
-            sleep(POLL_INTERVAL);
+        let (mut quiet_since, mut before) = (Instant::now(), self.traffic());
+        poll(SETTLE_TIMEOUT, POLL_INTERVAL, || {
             let traffic = self.traffic_since(&before);
             if traffic.iter().any(|node| node.bytes() > QUIET_BYTES) {
                 (quiet_since, before) = (Instant::now(), self.traffic());
             }
-        }
+            (quiet_since.elapsed() >= period).then_some(())
+        });
     }
 
     fn traffic(&self) -> Vec<Traffic> {

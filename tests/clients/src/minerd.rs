@@ -1,13 +1,8 @@
 //! Runs pooler's cpuminer (`minerd`), if it is installed.
 
-use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 
-use tempfile::TempDir;
-
-use crate::combined_output;
-use crate::watchdog::{Watchdog, output_of};
+use crate::harness::{Process, command, output_of, text_of};
 
 /// A `minerd` executable.
 pub struct Minerd {
@@ -39,54 +34,16 @@ impl Minerd {
     ///
     /// # Panics
     /// If the process cannot be started.
-    pub fn mine(&self, arguments: &[&str]) -> Mining {
-        let directory = tempfile::tempdir().expect("a temporary directory can be created");
-        let log = File::create(directory.path().join("log")).expect("a log");
-        let child = Command::new(&self.program)
-            .args(["-a", "sha256d", "-t", "1", "-R", "1"])
-            .args(arguments)
-            // Ignore any proxy configured in the environment.
-            .env("no_proxy", "*")
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("a second handle of the log"))
-            .stderr(log)
-            .spawn()
-            .expect("minerd starts");
-        Mining {
-            _watchdog: Watchdog::over(&child),
-            child,
-            directory,
-        }
-    }
-}
-
-/// A running `minerd` process. Killed on drop.
-pub struct Mining {
-    child: Child,
-    _watchdog: Watchdog,
-    directory: TempDir,
-}
-
-impl Mining {
-    /// Returns the miner's output so far.
-    #[must_use]
-    pub fn output_text(&self) -> String {
-        fs::read_to_string(self.directory.path().join("log")).unwrap_or_default()
-    }
-}
-
-impl Drop for Mining {
-    fn drop(&mut self) {
-        // The process may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+    pub fn mine(&self, arguments: &[&str]) -> Process {
+        let mut minerd = command(&self.program);
+        minerd.args(["-a", "sha256d", "-t", "1", "-R", "1"]);
+        // Ignore any proxy configured in the environment.
+        Process::spawn_logged(minerd.args(arguments).env("no_proxy", "*"))
     }
 }
 
 /// Returns whether `program --version` identifies itself as cpuminer.
 fn works(program: &Path) -> bool {
-    let output = output_of(Command::new(program).arg("--version"));
-    output.is_ok_and(|output| {
-        output.status.success() && combined_output(&output).starts_with("cpuminer ")
-    })
+    let output = output_of(command(program).arg("--version"));
+    output.is_ok_and(|output| output.status.success() && text_of(&output).starts_with("cpuminer "))
 }

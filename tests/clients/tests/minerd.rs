@@ -3,11 +3,11 @@
 //!
 //! The test is skipped with a notice if `minerd` is not installed.
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bitcoincore_rpc::{Auth, Client, RpcApi};
-use quarry_clients::{Minerd, Mining, Node, skipped};
+use quarry_clients::harness::{Process, holds_within};
+use quarry_clients::{Minerd, Node, skipped};
 use serde_json::{Value, json};
 
 /// The coinbase payout address.
@@ -46,24 +46,13 @@ impl RpcNode {
     }
 }
 
-fn wait_until(condition: impl Fn() -> bool) -> bool {
-    let begun = Instant::now();
-    while begun.elapsed() < TIMEOUT {
-        if condition() {
-            return true;
-        }
-        sleep(Duration::from_millis(100));
-    }
-    false
-}
-
 /// Asserts that the miner finds a block, and that the other node syncs it with the right payout.
-fn assert_mines(mining: Mining, served: &RpcNode, other: &RpcNode) {
+fn assert_mines(mining: Process, served: &RpcNode, other: &RpcNode) {
     let before = served.height();
-    let found = wait_until(|| served.height() > before);
-    assert!(found, "minerd found no block:\n{}", mining.output_text());
+    let found = holds_within(TIMEOUT, || served.height() > before);
+    assert!(found, "minerd found no block");
     drop(mining);
-    let followed = wait_until(|| other.tip() == served.tip());
+    let followed = holds_within(TIMEOUT, || other.tip() == served.tip());
     assert!(followed, "the second node did not sync to the same tip");
     let block = other.call("getblock", &[other.tip(), json!(2)]);
     let payee = &block["tx"][0]["vout"][0]["scriptPubKey"]["address"];

@@ -6,13 +6,13 @@ mod bdk;
 #[path = "../../network/namespace.rs"]
 mod namespace;
 
-use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::{env, fs};
 
 use bitcoincore_rpc::{Auth, Client};
-use quarry_clients::{Node, Python, program, skipped};
+use quarry_clients::harness::{binary, free_ports, output_of, remove_settings, text_of};
+use quarry_clients::{Node, Python, skipped};
 use tempfile::TempDir;
 
 const PAGE: &str = include_str!("../../../docs/clients.md");
@@ -44,26 +44,22 @@ fn command_in(directory: &Path) -> Command {
         skipped("the recipe's network namespace", "it cannot be created");
         Command::new("env")
     });
-    for (name, _) in env::vars().filter(|(name, _)| name.starts_with("QUARRY_")) {
-        command.env_remove(name);
-    }
+    remove_settings(&mut command);
     let inherited = env::var_os("PATH").unwrap_or_default();
-    let binaries = program().parent().map(Path::to_path_buf);
+    let binaries = Path::new(binary()).parent().map(Path::to_path_buf);
     let path = env::join_paths(binaries.into_iter().chain(env::split_paths(&inherited)));
     command
         .args(["timeout", TIME_LIMIT])
         .env("PATH", path.expect("no directory's name has a colon"))
         .env("no_proxy", "*")
-        .current_dir(directory)
-        .stdin(Stdio::null());
+        .current_dir(directory);
     command
 }
 
 /// Returns whether the command succeeded, and all that it printed.
 fn run(command: &mut Command) -> (bool, String) {
-    let output = command.output().expect("the command starts");
-    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    (output.status.success(), text)
+    let output = output_of(command).expect("the command starts");
+    (output.status.success(), text_of(&output))
 }
 
 /// Runs the page's example and `scripts/test_fixture.py` on each of two workers, at the same time.
@@ -127,8 +123,7 @@ fn electrum_recipe_receives_sends_and_follows_reorgs_and_a_restore() {
     let [recipe, restore] = code_blocks("bash");
     let directory = directory_with(&[("recipe.sh", recipe), ("restore.sh", restore)]);
     // Without a namespace, the recipe's default port could belong to another server.
-    let free = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-    let port = free.expect("loopback has a free port").port();
+    let [port] = free_ports();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/electrum_wallet.sh");
     let (passed, output) = run(command_in(directory.path())
         .arg(script)

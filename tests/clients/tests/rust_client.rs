@@ -1,14 +1,12 @@
 //! Tests with the unmodified `bitcoincore-rpc` crate, which deserializes each result into its own
 //! types.
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
-
 use bitcoincore_rpc::bitcoin::address::NetworkUnchecked;
 use bitcoincore_rpc::bitcoin::{Address, Amount, Network};
 use bitcoincore_rpc::json::{GetBlockTemplateModes, GetBlockTemplateRules};
 use bitcoincore_rpc::{Auth, Client, RpcApi};
 use quarry_clients::Node;
+use quarry_clients::harness::{quarry, stdout_of, wait_until};
 
 /// Coinbase maturity, in blocks.
 const MATURITY: u64 = 100;
@@ -32,12 +30,9 @@ fn wallet_transaction_is_broadcast_and_confirmed() {
     let node = Node::start();
     let client = client(&node);
     // As in Bitcoin Core, the node has no wallet until one is created.
-    let mut words = std::process::Command::new(quarry_clients::program());
-    words
-        .arg("--datadir")
-        .arg(node.directory())
-        .args(["--chain", "regtest", "create-wallet"]);
-    assert!(words.output().expect("the program starts").status.success());
+    let mut command = quarry();
+    command.arg("--datadir").arg(node.directory());
+    stdout_of(command.args(["--chain", "regtest", "create-wallet"]));
     let mine = on_regtest(client.get_new_address(None, None).expect("getnewaddress"));
     client
         .generate_to_address(MATURITY + 1, &mine)
@@ -138,14 +133,9 @@ fn results_deserialize_into_client_types() {
         .get_block_template(GetBlockTemplateModes::Template, &rules, &[])
         .expect("getblocktemplate");
 
-    let begun = Instant::now();
-    while client.get_connection_count().expect("getconnectioncount") == 0 {
-        assert!(
-            begun.elapsed() < Duration::from_secs(60),
-            "no peer connected"
-        );
-        sleep(Duration::from_millis(50));
-    }
+    wait_until("a peer connects", || {
+        client.get_connection_count().expect("getconnectioncount") > 0
+    });
     let peers = client.get_peer_info().expect("getpeerinfo");
     assert!(peers[0].inbound && peers[0].addr.starts_with("127.0.0.1:"));
     client.get_network_info().expect("getnetworkinfo");
