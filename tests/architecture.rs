@@ -1,6 +1,7 @@
 //! Enforces the layers of `docs/dev/architecture.md`: which module may import which, where each
 //! external crate may be used, and how large a file may be.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -53,6 +54,23 @@ const LAYERS: [(&str, &str); 21] = [
     (
         "cli",
         "os util primitives keys consensus chain wallet miner network snapshot rpc node lab",
+    ),
+];
+
+/// Each module of `src/lab/` and the modules of the lab that it may import, lowest layer first.
+const LAB_LAYERS: [(&str, &str); 10] = [
+    ("error", ""),
+    ("statistics", ""),
+    ("model", "error statistics"),
+    ("directory", "error"),
+    ("nodes", "error model directory"),
+    ("scenario", "error statistics model"),
+    ("report", "error statistics model scenario"),
+    ("dashboard", "error model directory"),
+    ("experiment", "error model directory nodes scenario report"),
+    (
+        "session",
+        "error model directory nodes scenario report dashboard",
     ),
 ];
 
@@ -160,10 +178,120 @@ fn modules_import_only_what_their_row_lists() {
 
 #[test]
 fn layers_import_only_lower_layers() {
-    for (row, (module, allowed)) in LAYERS.iter().enumerate() {
-        for import in allowed.split_whitespace() {
-            let is_lower = LAYERS[..row].iter().any(|(lower, _)| *lower == import);
-            assert!(is_lower, "{module} may not import {import}");
+    for layers in [&LAYERS[..], &LAB_LAYERS] {
+        for (row, (module, allowed)) in layers.iter().enumerate() {
+            for import in allowed.split_whitespace() {
+                let is_lower = layers[..row].iter().any(|(lower, _)| *lower == import);
+                assert!(is_lower, "{module} may not import {import}");
+            }
+        }
+    }
+}
+
+/// Returns the paths that start with `self::`, `super::` or `crate::` in `code`, with groups expanded.
+fn relative_paths(code: &str) -> Vec<String> {
+    let is_path = |c: char| c.is_alphanumeric() || matches!(c, '_' | ':');
+    let mut paths = Vec::new();
+    for start in ["self::", "super::", "crate::"] {
+        for (at, _) in code.match_indices(start) {
+            if code[..at].ends_with(is_path) {
+                continue;
+            }
+            let rest = code[at..].trim_start_matches(is_path);
+            let path = &code[at..code.len() - rest.len()];
+            match rest.strip_prefix('{').and_then(|rest| rest.split_once('}')) {
+                Some((group, _)) => {
+                    let items = group
+                        .split(',')
+                        .filter_map(|item| item.split_whitespace().next());
+                    paths.extend(items.map(|item| format!("{path}{item}")));
+                }
+                None => paths.push(path.to_owned()),
+            }
+        }
+    }
+    paths
+}
+
+/// Maps each file of the lab, named as `lab::nodes::client`, to the files of the lab that it imports.
+fn lab_imports() -> BTreeMap<String, BTreeSet<String>> {
+    let src = root().join("src");
+    let module = |path: &Path| {
+        let relative = path.strip_prefix(&src).expect("it is in src");
+        let name = relative.with_extension("").to_string_lossy().into_owned();
+        name.trim_end_matches("/mod").replace('/', "::")
+    };
+    let files = sources(&src.join("lab")).into_iter();
+    let code: BTreeMap<_, _> = files
+        .map(|path| (module(&path), product_code(&path)))
+        .filter(|(_, code)| !code.is_empty())
+        .collect();
+    let imports_of = |file: &String| {
+        // A `mod.rs` re-exports from its children without `self::`.
+        let paths = relative_paths(&code[file].replace("use ", "use self::")).into_iter();
+        let resolve = |path: String| {
+            let mut parts = Vec::from_iter(file.split("::"));
+            for part in path.split("::") {
+                match part {
+                    "self" => {}
+                    "crate" => parts.clear(),
+                    "super" => drop(parts.pop()),
+                    name => parts.push(name),
+                }
+            }
+            let mut prefixes = (1..=parts.len()).rev().map(|len| parts[..len].join("::"));
+            prefixes.find(|prefix| code.contains_key(prefix))
+        };
+        paths
+            .filter_map(resolve)
+            .filter(|other| other != file)
+            .collect()
+    };
+    code.keys()
+        .map(|file| (file.clone(), imports_of(file)))
+        .collect()
+}
+
+#[test]
+fn lab_modules_import_only_what_their_row_lists() {
+    let layer = |file: &str| file.split("::").nth(1).unwrap_or("lab").to_owned();
+    let mut wrong = Vec::new();
+    for (file, imports) in lab_imports().iter().filter(|(file, _)| *file != "lab") {
+        let own = layer(file);
+        let row = LAB_LAYERS.iter().find(|(name, _)| *name == own);
+        let (_, allowed) = row.unwrap_or_else(|| panic!("src/lab/{own} is not in the table"));
+        for import in imports {
+            if layer(import) != own && !names(allowed, &layer(import)) {
+                wrong.push(format!("{file} imports {import}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn lab_files_have_no_import_cycle() {
+    let mut left = lab_imports();
+    assert!(left["lab::nodes::driver"].contains("lab::nodes::controller"));
+    assert!(left["lab::nodes"].contains("lab::nodes::driver"));
+    // Removing the files that import nothing, or that nothing imports, leaves only the cycles.
+    for _ in 0..left.len() {
+        let all = left.clone();
+        left.retain(|file, imports| {
+            imports.retain(|import| all.contains_key(import));
+            !imports.is_empty() && all.values().any(|others| others.contains(file))
+        });
+    }
+    assert!(left.is_empty(), "{left:#?}");
+}
+
+/// A scenario takes its time and its blocks from the back end, so that a simulator can play it.
+#[test]
+fn scenarios_use_no_rpc_no_wall_clock_and_no_thread() {
+    for path in sources(&root().join("src/lab/scenario")) {
+        let code = product_code(&path);
+        for word in ["rpc", "Instant", "SystemTime", "Log", "thread", "tokio"] {
+            assert!(!names(&code, word), "{} names {word}", path.display());
         }
     }
 }

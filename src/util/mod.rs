@@ -4,6 +4,7 @@ pub(crate) mod build;
 pub(crate) mod format;
 pub(crate) mod input;
 mod log_limiter;
+pub(crate) mod sync;
 mod time;
 mod token_bucket;
 pub(crate) mod units;

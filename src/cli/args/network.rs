@@ -9,10 +9,10 @@ use clap::Subcommand;
 use clap::builder::RangedU64ValueParser;
 
 use super::{UpArgs, one_or_more};
-use crate::lab::NODES;
-use crate::lab::attach::Target;
-use crate::lab::topology::Topology;
-use crate::lab::values::{Bandwidth, Coins, Delay, NodeRef, Percent, TrafficRate};
+use crate::lab::model::config::NODES;
+use crate::lab::model::topology::Topology;
+use crate::lab::model::values::{Bandwidth, Coins, Delay, NodeRef, Percent, TrafficRate};
+use crate::lab::nodes::Target;
 use crate::node::ListenAt;
 use crate::util::input::clean;
 use crate::util::units::parse_duration;

@@ -13,8 +13,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::http;
-use crate::lab::event::{Event, NodeState, Record};
-use crate::lab::status::{Status, explorer_url};
+use crate::lab::model::event::{Event, NodeState, Record};
+use crate::lab::model::status::{Status, explorer_url};
 
 const HIDDEN: &str = "[hidden]";
 

@@ -24,9 +24,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::audience::Audience;
-use super::{Site, error};
-use crate::lab::event::{Event, Record};
-use crate::lab::log::{Log, Reader};
+use super::response::error;
+use super::site::Site;
+use crate::lab::model::event::{Event, Record};
+use crate::lab::model::log::{Log, Reader};
 
 /// Maximum time between two messages, by which a page notices that the lab is gone.
 const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -118,7 +119,7 @@ pub(super) async fn events(
     let Ok(permit) = Arc::clone(&site.streams).try_acquire_owned() else {
         return error(StatusCode::SERVICE_UNAVAILABLE, "too many viewers");
     };
-    let log = site.controller.log().clone();
+    let log = site.network.log().clone();
     let viewer = spawn_blocking(move || Viewer {
         reader: start.reader(&log),
         log,
@@ -134,6 +135,6 @@ pub(super) async fn events(
     let messages = stream::unfold(viewer, async |mut viewer| {
         Some((viewer.next().await, viewer))
     });
-    let stopped = site.controller.stop_token().clone().cancelled_owned();
+    let stopped = site.network.stop_token().clone().cancelled_owned();
     Sse::new(messages.take_until(stopped)).into_response()
 }

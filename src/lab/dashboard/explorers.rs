@@ -18,8 +18,10 @@ use axum::response::{IntoResponse, Redirect, Response};
 use futures::StreamExt;
 use tokio::time::timeout;
 
-use super::{Site, error};
+use super::response::error;
+use super::site::Site;
 use crate::http;
+use crate::lab::error::LabError;
 
 /// Time that a node has for a response. It exceeds the explorer's own timeouts.
 const TIMEOUT: Duration = Duration::from_secs(25);
@@ -36,12 +38,15 @@ pub(super) async fn explorer(
 ) -> Response {
     let rest = uri.path().strip_prefix("/explorer/").unwrap_or_default();
     let (number, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    let member = number.parse::<usize>().ok();
-    let member = member.and_then(|n| site.controller.member(&n.into()).ok());
-    let Some(member) = member else {
-        return error(StatusCode::NOT_FOUND, "no such node");
+    let found = number
+        .parse()
+        .map(|number| (number, site.network.explorer(number)));
+    let (number, address) = match found {
+        Err(_) | Ok((_, Err(LabError::Invalid(_)))) => {
+            return error(StatusCode::NOT_FOUND, "no such node");
+        }
+        Ok(found) => found,
     };
-    let number = member.number;
     if path.is_empty() {
         return Redirect::to(&format!("{number}/")).into_response();
     }
@@ -49,13 +54,13 @@ pub(super) async fn explorer(
     if path == "/ready" {
         return error(StatusCode::NOT_FOUND, "no such page");
     }
-    let Ok(session) = member.session() else {
+    let Ok(address) = address else {
         return unavailable(&format!("Node {number} is not running"));
     };
     let Ok(_waiting) = site.waiting.try_acquire() else {
         return unavailable("The lab is busy");
     };
-    let response = relay(&site, session.explorer, path, uri.query(), &headers);
+    let response = relay(&site, address, path, uri.query(), &headers);
     match timeout(TIMEOUT, response).await {
         Ok(Ok(response)) => response,
         Ok(Err(_)) | Err(_) => unavailable(&format!("Node {number} does not respond")),
@@ -98,7 +103,7 @@ async fn relay(
         let Ok(permit) = Arc::clone(&site.streams).try_acquire_owned() else {
             return Ok(unavailable("The lab has too many viewers"));
         };
-        let stopped = site.controller.stop_token().clone().cancelled_owned();
+        let stopped = site.network.stop_token().clone().cancelled_owned();
         let chunks = body.into_data_stream().take_until(stopped);
         Body::from_stream(chunks.inspect(move |_| {
             let _held = &permit;

@@ -5,14 +5,14 @@ use std::collections::HashMap;
 use serde_json::{Value, json};
 
 use super::measurement::{Measurement, Unit};
-use super::statistics::{Level, Sample};
 use super::theory;
 use super::traffic::TrafficPeriods;
-use crate::lab::Action;
+use crate::lab::model::action::Action;
+use crate::lab::model::topology::Topology;
 use crate::lab::scenario::Scenario;
 use crate::lab::scenario::observations::{Find, Observations};
 use crate::lab::scenario::strategy::Kind;
-use crate::lab::topology::Topology;
+use crate::lab::statistics::{Level, Sample};
 
 /// Number of points on a curve of the theory.
 const CURVE_POINTS: u32 = 50;
@@ -103,10 +103,10 @@ pub(crate) struct Analysis {
 
 impl Analysis {
     pub(crate) fn new(scenario: &Scenario, seen: &Observations) -> Self {
-        let plan = &scenario.plan;
+        let config = &scenario.config;
         let actions = || scenario.steps.iter().flat_map(|step| &step.action);
-        let mines = plan.mining || actions().any(|action| *action == Action::Mining { on: true });
-        let Some(block_time) = plan.block_time.filter(|_| mines) else {
+        let mines = config.mining || actions().any(|action| *action == Action::Mining { on: true });
+        let Some(block_time) = config.block_time.filter(|_| mines) else {
             return Self::default();
         };
         let block_time = block_time.as_secs_f64();
@@ -118,7 +118,7 @@ impl Analysis {
             )
         });
         let is_steady = actions().all(|action| matches!(action, Action::Traffic { .. }));
-        let shares: Vec<_> = plan.nodes.iter().map(|node| node.share).collect();
+        let shares: Vec<_> = config.nodes.iter().map(|node| node.share).collect();
         let stale_rate = Measurement::fraction("stale_rate", "Stale rate", seen.stale_rate());
         let (mut measurements, theory) = match &scenario.attacker {
             Some(role) => {
@@ -133,12 +133,14 @@ impl Analysis {
                 (vec![result, stale_rate], Some(theory))
             }
             None => {
-                let is_mesh =
-                    plan.topology == Topology::Mesh && plan.links.is_empty() && shares.len() > 1;
+                let is_mesh = config.topology == Topology::Mesh
+                    && config.links.is_empty()
+                    && shares.len() > 1;
                 // The formula has one fixed delay. Jitter changes it, because data stays in order and
                 // the fastest path wins; with a bandwidth, it depends on the block.
-                let has_fixed_delay = plan.link.jitter.is_zero() && plan.link.bandwidth.is_none();
-                let latency = plan.link.latency.as_secs_f64();
+                let has_fixed_delay =
+                    config.link.jitter.is_zero() && config.link.bandwidth.is_none();
+                let latency = config.link.latency.as_secs_f64();
                 (
                     vec![stale_rate],
                     (is_mesh && has_fixed_delay).then(|| stale(seen, &shares, latency, block_time)),

@@ -8,7 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::files::{self, RUN_FILES, SWEEP_FILES, failed};
-use crate::lab::LabError;
+use crate::lab::error::LabError;
 
 const RUN_PREFIX: &str = "run-";
 

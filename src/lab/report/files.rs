@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::run::Run;
-use super::statistics::Level;
 use super::sweep::Sweep;
 use super::{page, sweep_page};
-use crate::lab::LabError;
-use crate::lab::event::{Event, Record};
+use crate::lab::error::LabError;
+use crate::lab::model::event::{Event, Record};
 use crate::lab::scenario::observations::Observations;
+use crate::lab::statistics::Level;
 
 const ARRIVALS: &str = "arrivals.csv";
 const BLOCKS: &str = "blocks.csv";

@@ -4,7 +4,7 @@ use std::fmt::{self, Display};
 
 use serde_json::{Value, json};
 
-use super::statistics::{Level, Sample};
+use crate::lab::statistics::{Level, Sample};
 
 /// What a report says in place of a comparison with the theory.
 pub(super) const TOO_FEW: &str = "too few samples";

@@ -8,9 +8,9 @@ use super::block_tree;
 use super::measurement::{Measurement, TOO_FEW, Unit, find};
 use super::plot::{Mark, Plot, Point};
 use super::run::{Results, Run, Status};
-use super::statistics::Level;
 use crate::lab::scenario::Scenario;
 use crate::lab::scenario::observations::Observations;
+use crate::lab::statistics::Level;
 use crate::util::format;
 use crate::util::units::format_duration;
 
@@ -347,10 +347,10 @@ fn problems(results: &Results) -> Markup {
 
 pub(super) fn run(run: &Run<'_>) -> Markup {
     let (scenario, seen, results) = (run.scenario, run.seen, &run.results);
-    let (analysis, plan) = (&results.analysis, &scenario.plan);
+    let (analysis, config) = (&results.analysis, &scenario.config);
     let mut facts = scenario.parameter_list();
-    facts.push(format::count(plan.nodes.len(), "node"));
-    let block_time = plan
+    facts.push(format::count(config.nodes.len(), "node"));
+    let block_time = config
         .block_time
         .filter(|_| !scenario.parameters.contains_key("block_time"));
     facts.extend(block_time.map(|time| format!("block time {}", format_duration(time))));
@@ -387,10 +387,10 @@ pub(super) fn run(run: &Run<'_>) -> Markup {
                 ul.plain { @for check in &results.checks { li { (verdict(check.passed, "passed", "failed")) " " (check) } } }
             }
         }
-        @if !run.story.0.is_empty() {
+        @if !run.highlights.0.is_empty() {
             section.card {
                 h2 { "What happened" }
-                ol.story { @for entry in &run.story.0 { li {
+                ol.highlights { @for entry in &run.highlights.0 { li {
                     span.muted { (format!("{:.1} s", entry.time)) }
                     div.muted[entry.title.is_empty()] {
                         @if entry.is_warning { strong.warn { "Warning: " } }

@@ -6,11 +6,11 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::analysis::Analysis;
-use super::load::Load;
 use super::measurement::Unit;
 use super::traffic::TrafficPeriods;
-use crate::lab::event::{Event, Level, NodeState, Record};
-use crate::lab::plan::format_groups;
+use crate::lab::model::event::{Event, Level, NodeState, Record};
+use crate::lab::model::load::Load;
+use crate::lab::model::names::format_groups;
 use crate::lab::scenario::Scenario;
 use crate::lab::scenario::condition::Check;
 use crate::lab::scenario::observations::Observations;
@@ -49,9 +49,9 @@ pub(super) struct Entry {
 
 /// The captions, warnings and changes of a run.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Story(pub(super) Vec<Entry>);
+pub(crate) struct Highlights(pub(super) Vec<Entry>);
 
-impl Story {
+impl Highlights {
     pub(crate) fn add(&mut self, record: &Record, seen: &Observations) {
         let (mut title, mut is_warning) = (String::new(), false);
         let text = match &record.event {
@@ -127,12 +127,12 @@ pub(super) fn warning_lines(warnings: &[impl std::fmt::Display]) -> impl Iterato
 pub(crate) fn warnings(
     scenario: &Scenario,
     seen: &Observations,
-    story: &Story,
+    highlights: &Highlights,
     traffic: &TrafficPeriods,
     varies_block_size: bool,
 ) -> Vec<String> {
     let mut known = HashSet::new();
-    let noted = (story.0.iter()).filter(|entry| entry.is_warning && known.insert(&entry.text));
+    let noted = (highlights.0.iter()).filter(|entry| entry.is_warning && known.insert(&entry.text));
     let mut warnings: Vec<_> = noted.map(|entry| entry.text.clone()).collect();
     warnings.extend(traffic.shortfall());
     let blocks = seen.finds.iter().map(|find| &seen.blocks[find.block]);
@@ -140,7 +140,7 @@ pub(crate) fn warnings(
         return warnings;
     };
     let is_empty = largest.transactions <= 1;
-    let limit = scenario.plan.chain.max_block_size as usize;
+    let limit = scenario.config.chain.max_block_size as usize;
     let is_set = (scenario.parameters.keys()).any(|key| key.ends_with("max_block_size"));
     if (is_set || varies_block_size) && (is_empty || largest.size + FULL_MARGIN < limit) {
         warnings.push(format!(
@@ -148,7 +148,7 @@ pub(crate) fn warnings(
             largest.size
         ));
     }
-    if is_empty && scenario.plan.link.bandwidth.is_some() {
+    if is_empty && scenario.config.link.bandwidth.is_some() {
         warnings.push(format!(
             "every block was empty, so the bandwidth delayed blocks of at most {} bytes; raise `traffic` to fill the blocks",
             largest.size
@@ -199,7 +199,7 @@ pub(crate) struct Run<'a> {
     pub(crate) scenario: &'a Scenario,
     pub(crate) seen: &'a Observations,
     pub(crate) load: &'a Load,
-    pub(crate) story: &'a Story,
+    pub(crate) highlights: &'a Highlights,
     pub(crate) traffic: &'a TrafficPeriods,
     /// Unix time of the lab's start, from which all times count.
     pub(crate) started_at: f64,
@@ -230,7 +230,7 @@ impl Run<'_> {
     /// The content of `summary.json`.
     pub(crate) fn summary(&self) -> Value {
         let (scenario, seen, results) = (self.scenario, self.seen, &self.results);
-        let plan = &scenario.plan;
+        let config = &scenario.config;
         let mut main_chain = vec![0_usize; seen.numbered().count() + 1];
         seen.main_chain()
             .for_each(|find| main_chain[find.miner] += 1);
@@ -246,7 +246,7 @@ impl Run<'_> {
             json!({
                 "node": number,
                 "name": node.name,
-                "hash_share": plan.nodes.get(number - 1).map(|node| node.share),
+                "hash_share": config.nodes.get(number - 1).map(|node| node.share),
                 "blocks_found": node.found,
                 "main_chain_blocks": main_chain[number],
                 "tip": node.tip.map(|tip| seen.blocks[tip].hash),
@@ -262,7 +262,7 @@ impl Run<'_> {
             "version": env!("CARGO_PKG_VERSION"),
             "seed": results.seed,
             "parameters": scenario.parameters,
-            "block_time": plan.block_time.map(|time| time.as_secs_f64()),
+            "block_time": config.block_time.map(|time| time.as_secs_f64()),
             "status": results.status.to_string(),
             "error": results.error,
             "started_at": self.started_at,

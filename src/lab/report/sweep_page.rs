@@ -68,7 +68,7 @@ impl Positions {
 
     /// If the key is the rate of the traffic, moves each point to the rate that it reached.
     fn move_to_achieved(&mut self, pooled: &[Pooled<'_>]) {
-        let set = pooled.iter().map(|(at, _)| at.scenario.plan.traffic);
+        let set = pooled.iter().map(|(at, _)| at.scenario.config.traffic);
         if self.categories.is_empty() && set.eq(self.xs.iter().copied()) {
             let achieved = pooled
                 .iter()
@@ -245,7 +245,7 @@ pub(super) fn render(sweep: &Sweep) -> Markup {
         }
         section.card {
             h2 { "Runs" }
-            ol.story { @for (at, directory, run) in sweep.runs() { li {
+            ol.highlights { @for (at, directory, run) in sweep.runs() { li {
                 a href={ (directory) "/" (REPORT) } { (directory) }
                 div {
                     strong { (sweep.label(at)) } " " span.muted { "seed " (run.seed) } " "

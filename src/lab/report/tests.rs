@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 
 use super::analysis::Analysis;
 use super::files::{self, RunFiles};
-use super::load::Load;
-use super::run::{self, Results, Run, Status, Story, Totals};
+use super::run::{self, Highlights, Results, Run, Status, Totals};
 use super::sweep::{Point, Sweep};
 use super::traffic::TrafficPeriods;
-use crate::lab::event::{Event, NodeState, Record};
+use crate::lab::model::event::{Event, NodeState, Record};
+use crate::lab::model::load::Load;
 use crate::lab::scenario::Scenario;
 use crate::lab::scenario::observations::Observations;
 use crate::primitives::BlockHash;
@@ -44,8 +44,8 @@ impl Script {
             traffic: TrafficPeriods::default(),
             heights: HashMap::new(),
         };
-        for (node, plan) in (1..).zip(script.scenario.plan().nodes) {
-            let (name, color, state) = (plan.name, "#3b82f6", NodeState::Up);
+        for (node, config) in (1..).zip(script.scenario.config().nodes) {
+            let (name, color, state) = (config.name, "#3b82f6", NodeState::Up);
             script.push(
                 0.0,
                 Event::Node {
@@ -93,7 +93,7 @@ impl Script {
         let block = self.heights.len();
         self.block(block, parent);
         let (hash, height) = (hash(block), self.heights[&block]);
-        let others = (1..=self.scenario.plan.nodes.len()).filter(|node| *node != miner);
+        let others = (1..=self.scenario.config.nodes.len()).filter(|node| *node != miner);
         for node in others.chain([miner]) {
             let t = block as f64 + if node == miner { 0.0 } else { 0.25 };
             self.push(
@@ -122,7 +122,7 @@ impl Script {
             checks: Vec::new(),
             overload: None,
             totals: Totals::new(seen),
-            warnings: run::warnings(scenario, seen, &Story::default(), traffic, false),
+            warnings: run::warnings(scenario, seen, &Highlights::default(), traffic, false),
         }
     }
 
@@ -133,7 +133,7 @@ impl Script {
             scenario: &self.scenario,
             seen: &self.seen,
             load: &Load::default(),
-            story: &Story::default(),
+            highlights: &Highlights::default(),
             traffic: &self.traffic,
             started_at: 0.0,
             ended: 10.0,

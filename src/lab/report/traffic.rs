@@ -1,7 +1,7 @@
 //! The background payments that a run has really sent, beside the rates that were set.
 
-use super::statistics::{Level, Sample};
-use crate::lab::event::{Event, Record};
+use crate::lab::model::event::{Event, Record};
+use crate::lab::statistics::{Level, Sample};
 
 /// The fraction of the set rate below which the traffic is reported as too low.
 const MIN_REACHED: f64 = 0.9;

@@ -1,14 +1,13 @@
-//! Runs a mining strategy on real nodes, by carrying blocks with `getblock` and `submitblock`.
+//! Runs a mining strategy, by having the back end carry blocks to and from the attacker's node.
 
 use std::collections::HashMap;
-
-use serde_json::json;
 
 use super::observations::Observations;
 use super::strategy::{Kind, Move, Strategy, Trial};
 use super::tree::BlockId;
-use crate::lab::event::Event;
-use crate::lab::{Controller, LabError};
+use crate::lab::error::LabError;
+use crate::lab::model::backend::Backend;
+use crate::lab::model::event::Event;
 
 /// The node that follows a strategy.
 #[derive(Debug, Clone)]
@@ -21,36 +20,32 @@ pub(crate) struct Role {
 
 pub(super) struct Attacker<'a> {
     role: &'a Role,
-    controller: &'a Controller,
     /// `None` until the run has started.
     strategy: Option<Strategy>,
     /// The last block carried to each node, which its events may not show yet.
     carried: HashMap<usize, BlockId>,
-    /// The lab's time at the end of the last transfer, until which events had to wait.
-    pub(super) busy_until: f64,
 }
 
 impl<'a> Attacker<'a> {
-    pub(super) fn new(role: &'a Role, controller: &'a Controller) -> Self {
+    pub(super) fn new(role: &'a Role) -> Self {
         Self {
             role,
-            controller,
             strategy: None,
             carried: HashMap::new(),
-            busy_until: 0.0,
         }
     }
 
     /// Reacts to an event that `seen` already includes. Returns the trial that it ended, if any.
     pub(super) fn on_event(
         &mut self,
+        backend: &mut dyn Backend,
         event: &Event,
         seen: &Observations,
     ) -> Result<Option<Trial>, LabError> {
         let own = self.role.node;
         let Some(strategy) = &mut self.strategy else {
             if let Event::Started = event {
-                self.start(seen)?;
+                self.start(backend, seen)?;
             }
             return Ok(None);
         };
@@ -73,15 +68,15 @@ impl<'a> Attacker<'a> {
         };
         let trial = strategy.take_trial();
         match next {
-            Some(Move::Publish(block)) => self.publish(block, seen)?,
-            Some(Move::Adopt(block)) => self.adopt(block, source, seen)?,
+            Some(Move::Publish(block)) => self.publish(backend, block, seen)?,
+            Some(Move::Adopt(block)) => self.adopt(backend, block, source, seen)?,
             None => {}
         }
         Ok(trial)
     }
 
     /// Hands the funding blocks to the attacker, which has no link over which to get them.
-    fn start(&mut self, seen: &Observations) -> Result<(), LabError> {
+    fn start(&mut self, backend: &mut dyn Backend, seen: &Observations) -> Result<(), LabError> {
         let tips = self
             .role
             .peers
@@ -91,25 +86,34 @@ impl<'a> Attacker<'a> {
         let tip =
             tip.ok_or_else(|| LabError::invalid("the attacker's peers have reported no tip"))?;
         self.strategy = Some(Strategy::new(self.role.kind, tip));
-        self.adopt(tip, None, seen)
+        self.adopt(backend, tip, None, seen)
     }
 
     /// Makes the strategy's last move, once mining has stopped.
-    pub(super) fn finish(&mut self, seen: &Observations) -> Result<(), LabError> {
+    pub(super) fn finish(
+        &mut self,
+        backend: &mut dyn Backend,
+        seen: &Observations,
+    ) -> Result<(), LabError> {
         match self
             .strategy
             .as_ref()
             .and_then(|strategy| strategy.finish(&seen.tree))
         {
-            Some(block) => self.publish(block, seen),
+            Some(block) => self.publish(backend, block, seen),
             None => Ok(()),
         }
     }
 
-    fn publish(&mut self, block: BlockId, seen: &Observations) -> Result<(), LabError> {
+    fn publish(
+        &mut self,
+        backend: &mut dyn Backend,
+        block: BlockId,
+        seen: &Observations,
+    ) -> Result<(), LabError> {
         let role = self.role;
         for peer in &role.peers {
-            tolerate_outage(self.carry(block, role.node, *peer, seen), *peer)?;
+            tolerate_outage(self.carry(backend, block, role.node, *peer, seen), *peer)?;
         }
         Ok(())
     }
@@ -117,6 +121,7 @@ impl<'a> Attacker<'a> {
     /// Fetches `block` from `source`, or from any peer that has it.
     fn adopt(
         &mut self,
+        backend: &mut dyn Backend,
         block: BlockId,
         source: Option<usize>,
         seen: &Observations,
@@ -126,14 +131,17 @@ impl<'a> Attacker<'a> {
             tip.is_some_and(|tip| seen.tree.contains(tip, block))
         };
         match source.or_else(|| self.role.peers.iter().copied().find(has_block)) {
-            Some(peer) => tolerate_outage(self.carry(block, peer, self.role.node, seen), peer),
+            Some(peer) => {
+                tolerate_outage(self.carry(backend, block, peer, self.role.node, seen), peer)
+            }
             None => Ok(()),
         }
     }
 
-    /// Submits `block` to node `to`, after the ancestors that the node is not known to have.
+    /// Hands `block` to node `to`, after the ancestors that the node is not known to have.
     fn carry(
         &mut self,
+        backend: &mut dyn Backend,
         block: BlockId,
         from: usize,
         to: usize,
@@ -148,21 +156,9 @@ impl<'a> Attacker<'a> {
             .iter()
             .rev()
         {
-            let hash = seen.blocks[*missing].hash;
-            let data = self.controller.rpc(from, "getblock", json!([hash, 0]))?;
-            let result = self.controller.rpc(to, "submitblock", json!([data]))?;
-            // BIP22: "inconclusive" means that the block is stored on a side branch.
-            if let Some(reason) = result
-                .as_str()
-                .filter(|reason| !matches!(*reason, "duplicate" | "inconclusive"))
-            {
-                return Err(LabError::invalid(format!(
-                    "node {to} rejected block {hash} from node {from}: {reason}"
-                )));
-            }
+            backend.carry(seen.blocks[*missing].hash, from, to)?;
         }
         self.carried.insert(to, block);
-        self.busy_until = self.controller.log().now();
         Ok(())
     }
 }

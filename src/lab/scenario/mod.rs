@@ -3,26 +3,27 @@
 //! | module | purpose |
 //! |---|---|
 //! | `document`, `syntax`, `network`, `timeline` | read and validate the file |
-//! | `player` | plays the timeline on a running lab |
-//! | `lesson` | what an audience sees: the captions, and why one is missing |
-//! | `observations`, `tree`, `condition` | what has happened so far, and conditions on it |
+//! | `player` | plays the timeline on a back end |
+//! | `lesson`, `wording`, `next_button` | what an audience sees: the captions, and why one is missing |
+//! | `observations`, `tree`, `cycles`, `condition` | what has happened so far, and conditions on it |
 //! | `strategy`, `attacker` | mining strategies, and the transfer of their blocks |
-//! | `experiment` | headless runs, sweeps and repeats |
 
 mod attacker;
 pub(super) mod condition;
+pub(super) mod cycles;
 mod document;
-pub(crate) mod experiment;
 mod lesson;
 mod network;
+pub(super) mod next_button;
 pub(super) mod observations;
-mod player;
+pub(super) mod player;
 pub(super) mod strategy;
 mod syntax;
 #[cfg(test)]
 mod tests;
 pub(super) mod timeline;
 pub(super) mod tree;
+mod wording;
 
 use std::io;
 use std::path::Path;
@@ -30,16 +31,13 @@ use std::sync::Arc;
 
 use serde_json::json;
 
-use super::event::Level;
-use super::plan::Plan;
-use super::report::analysis::Analysis;
-use super::{Controller, LabError};
 use crate::consensus::{ChainSpec, Retarget};
+use crate::lab::error::LabError;
+use crate::lab::model::config::LabConfig;
 use crate::util::input;
 use attacker::Role;
 use condition::Condition;
 use document::{Data, Origin, Parsed, Problem, Value};
-use player::Player;
 use timeline::{End, Step, Timeline};
 
 /// Maximum size of a scenario file: room for a thousand steps.
@@ -121,7 +119,7 @@ impl Source {
     }
 
     /// A built-in name takes precedence, since results are often in a directory of that name.
-    fn find(name_or_path: &str) -> Result<Self, ScenarioError> {
+    pub(super) fn find(name_or_path: &str) -> Result<Self, ScenarioError> {
         if let Some(source) = Self::built_in(name_or_path) {
             return Ok(source);
         }
@@ -163,7 +161,7 @@ pub(crate) struct Scenario {
     pub(crate) description: String,
     /// The file's parameters and the other keys that `--set` has changed, with their values.
     pub(crate) parameters: serde_json::Map<String, serde_json::Value>,
-    pub(super) plan: Plan,
+    pub(super) config: LabConfig,
     pub(super) attacker: Option<Role>,
     pub(super) steps: Vec<Step>,
     end: End,
@@ -179,7 +177,10 @@ impl Scenario {
         Self::from_source(&Source::find(name_or_path)?, overrides)
     }
 
-    fn from_source(source: &Source, overrides: &[(String, String)]) -> Result<Self, ScenarioError> {
+    pub(super) fn from_source(
+        source: &Source,
+        overrides: &[(String, String)],
+    ) -> Result<Self, ScenarioError> {
         Self::parse(source, overrides).map_err(|problem| source.error(problem))
     }
 
@@ -188,8 +189,8 @@ impl Scenario {
         document.table(&KEYS)?;
         let parameters = resolve_parameters(&mut document, overrides)?;
         let root = document.table(&KEYS)?;
-        let (mut plan, attacker) = network::read(root)?;
-        let timeline = Timeline::read(root, &mut plan, attacker.as_ref())?;
+        let (mut config, attacker) = network::read(root)?;
+        let timeline = Timeline::read(root, &mut config, attacker.as_ref())?;
         let title = root.read("title", Value::text)?;
         let title = title.filter(|title| !title.trim().is_empty());
         let description = root.read("description", Value::text)?;
@@ -198,7 +199,7 @@ impl Scenario {
             title: title.unwrap_or(&source.name).to_owned(),
             description: description.unwrap_or_default().to_owned(),
             parameters,
-            plan,
+            config,
             attacker,
             steps: timeline.steps,
             end: timeline.end,
@@ -216,8 +217,8 @@ impl Scenario {
     }
 
     /// The lab that the scenario needs.
-    pub(crate) fn plan(&self) -> Plan {
-        self.plan.clone()
+    pub(crate) fn config(&self) -> LabConfig {
+        self.config.clone()
     }
 
     /// Moves the scenario to the chain of attached nodes, or explains why it cannot run on them.
@@ -230,7 +231,7 @@ impl Scenario {
                 ("max_block_size", spec.max_block_size.to_string()),
             ]
         };
-        let mut pairs = parameters(&self.plan.chain)
+        let mut pairs = parameters(&self.config.chain)
             .into_iter()
             .zip(parameters(chain));
         let verb = (1..)
@@ -243,10 +244,10 @@ impl Scenario {
             format!("step {number} is '{verb}', which needs control of a node's process")
         } else if let Some(((key, wanted), (_, actual))) = pairs.find(|(a, b)| a != b) {
             format!("it needs a new chain with {key} = {wanted}, and '{name}' has {actual}")
-        } else if self.plan.block_time.is_some() && chain.retarget != Retarget::Fixed {
+        } else if self.config.block_time.is_some() && chain.retarget != Retarget::Fixed {
             format!("its block time needs a chain with a fixed difficulty, and '{name}' retargets")
         } else {
-            self.plan.chain = chain.clone();
+            self.config.chain = chain.clone();
             return Ok(());
         };
         Err(LabError::invalid(format!(
@@ -254,30 +255,9 @@ impl Scenario {
         )))
     }
 
-    /// Plays the scenario for an audience, on a lab that is up: each caption waits for Next, and
-    /// the results go to the log as notes. So does an error, since the lab itself can go on.
-    pub(crate) fn play(&self, controller: &Controller) {
-        let mut player = Player::new(self, controller, None);
-        let log = controller.log();
-        if self.steps.iter().all(|step| step.caption.is_none()) && !self.description.is_empty() {
-            log.note(Level::Info, format!("{}: {}", self.title, self.description));
-        }
-        if let Err(error) = player.play() {
-            if !controller.stop_token().is_cancelled() {
-                player.report_failure(&error);
-            }
-            return;
-        }
-        for check in player.checks.iter().filter(|check| !check.passed) {
-            log.note(Level::Warning, format!("assertion failed: {check}"));
-        }
-        let analysis = Analysis::new(self, &player.seen);
-        if let Some(result) = analysis.headline().filter(|found| found.theory.is_some()) {
-            log.note(Level::Info, result.to_string());
-        }
-        if self.end.is_set() {
-            log.note(Level::Info, "the scenario has ended, and mining is paused");
-        }
+    /// Returns true if the file has an `[end]`.
+    pub(crate) const fn has_end(&self) -> bool {
+        self.end.is_set()
     }
 }
 

@@ -6,12 +6,14 @@ use std::time::Duration;
 use super::attacker::Role;
 use super::document::{Data, Parsed, Table, Value};
 use super::strategy::Kind;
-use crate::lab::action::LinkChange;
-use crate::lab::layout::LinkShape;
-use crate::lab::plan::{self, ChainParameters, NodePlan, Plan, SCENARIO_CHAIN};
-use crate::lab::topology::{Topology, components};
-use crate::lab::values::{Bandwidth, Coins, Delay, NodeRef, TrafficRate};
-use crate::lab::{Action, layout};
+use crate::lab::model::action::{Action, LinkChange};
+use crate::lab::model::chain::{ChainParameters, SCENARIO_CHAIN};
+use crate::lab::model::chain::{check_block_time, lab_chain};
+use crate::lab::model::config::{self, LabConfig, LabNodeConfig};
+use crate::lab::model::desired::DesiredState;
+use crate::lab::model::names::{check_name, default_name, format_groups, resolve};
+use crate::lab::model::topology::{Topology, components};
+use crate::lab::model::values::{Bandwidth, Coins, Delay, LinkShape, NodeRef, TrafficRate};
 
 pub(super) const NETWORK_KEYS: [&str; 9] = [
     "nodes",
@@ -55,7 +57,7 @@ pub(super) struct Names<'a> {
 impl Names<'_> {
     pub(super) fn node(self, value: &Value) -> Parsed<usize> {
         let names = self.names.iter().map(String::as_str);
-        layout::resolve(&value.parsed()?, names).map_err(|error| value.invalid(error))
+        resolve(&value.parsed()?, names).map_err(|error| value.invalid(error))
     }
 
     /// A node that can have links.
@@ -80,8 +82,8 @@ impl Names<'_> {
     }
 }
 
-/// Returns the validated plan, and the node with a strategy if there is one.
-pub(super) fn read(root: Table<'_>) -> Parsed<(Plan, Option<Role>)> {
+/// Returns the validated configuration, and the node with a strategy if there is one.
+pub(super) fn read(root: Table<'_>) -> Parsed<(LabConfig, Option<Role>)> {
     let network = root.section("network", &NETWORK_KEYS)?;
     let tables = root.sections("node")?.iter();
     let tables: Vec<_> = tables
@@ -96,7 +98,7 @@ pub(super) fn read(root: Table<'_>) -> Parsed<(Plan, Option<Role>)> {
     };
     let block_time = network.read("block_time", |value| {
         let time = value.duration()?;
-        plan::check_block_time(time).map_err(|error| value.invalid(error))?;
+        check_block_time(time).map_err(|error| value.invalid(error))?;
         Ok(time)
     })?;
     let mining = network.read("mining", Value::flag)?.unwrap_or(true);
@@ -105,7 +107,7 @@ pub(super) fn read(root: Table<'_>) -> Parsed<(Plan, Option<Role>)> {
     let delay = |key| Ok((network.read(key, Value::parsed::<Delay>)?).map(|delay| delay.0));
     let bandwidth = network.read("bandwidth", Value::parsed::<Bandwidth>)?;
     let traffic = network.read("traffic", Value::parsed::<TrafficRate>)?;
-    let mut plan = Plan {
+    let mut config = LabConfig {
         nodes,
         topology: topology(network, names, seed)?,
         link: LinkShape {
@@ -125,27 +127,27 @@ pub(super) fn read(root: Table<'_>) -> Parsed<(Plan, Option<Role>)> {
     let origin = network
         .get("topology")
         .map_or(network.origin, |value| &value.origin);
-    let mut layout = plan.layout().map_err(|error| origin.problem(error))?;
+    let mut desired = DesiredState::initial(&config).map_err(|error| origin.problem(error))?;
     for link in root.sections("link")? {
         let change = names.link(link.table(&LINK_KEYS)?)?;
-        let changed = layout.change_link(&change);
+        let changed = desired.change_link(&change);
         changed.map_err(|error| link.origin.problem(error))?;
-        plan.links.push(Action::Link(change));
+        config.links.push(Action::Link(change));
     }
-    let public = (1..=plan.nodes.len()).filter(|node| Some(*node) != names.attacker);
-    let parts = components(public, layout.open_links().map(|(edge, _)| edge));
+    let public = (1..=config.nodes.len()).filter(|node| Some(*node) != names.attacker);
+    let parts = components(public, desired.open_links().map(|(edge, _)| edge));
     if parts.len() > 1 {
         return Err(origin.problem(format!(
             "the topology is disconnected: it falls into nodes {}; link them, and use a `cut` step for a partition",
-            plan::format_groups(&parts)
+            format_groups(&parts)
         )));
     }
-    plan.allow_disconnected = attacker.is_some();
-    Ok((plan, attacker))
+    config.allow_disconnected = attacker.is_some();
+    Ok((config, attacker))
 }
 
 /// The nodes without a share split what the others leave.
-fn nodes(network: Table<'_>, tables: &[Table<'_>]) -> Parsed<Vec<NodePlan>> {
+fn nodes(network: Table<'_>, tables: &[Table<'_>]) -> Parsed<Vec<LabNodeConfig>> {
     let count = network.read("nodes", |value| {
         let (least, most) = crate::lab::NODES.into_inner();
         match value.integer(least as usize..=most as usize)? {
@@ -157,7 +159,7 @@ fn nodes(network: Table<'_>, tables: &[Table<'_>]) -> Parsed<Vec<NodePlan>> {
         }
     })?;
     let listed = tables.last().map(|last| {
-        plan::check_node_count(tables.len()).map_err(|error| last.origin.problem(error))?;
+        config::check_node_count(tables.len()).map_err(|error| last.origin.problem(error))?;
         Ok(tables.len())
     });
     let count = count.or(listed.transpose()?).unwrap_or(DEFAULT_NODES);
@@ -166,16 +168,16 @@ fn nodes(network: Table<'_>, tables: &[Table<'_>]) -> Parsed<Vec<NodePlan>> {
     for index in 0..count {
         let value = |key| tables.get(index).and_then(|table| table.get(key));
         let name = value("name").map(Value::text).transpose()?;
-        let name = name.map_or_else(|| plan::default_name(index + 1), str::to_owned);
+        let name = name.map_or_else(|| default_name(index + 1), str::to_owned);
         let origin = value("name").map_or(network.origin, |name| &name.origin);
-        plan::check_name(&name, &nodes).map_err(|error| origin.problem(error))?;
+        check_name(&name, &nodes).map_err(|error| origin.problem(error))?;
         let share = value("share").map(Value::fraction).transpose()?;
         match share {
             Some(share) => (sum, last_share) = (sum + share, value("share")),
             None => open.push(index),
         }
         let share = share.unwrap_or_default();
-        nodes.push(NodePlan { name, share });
+        nodes.push(LabNodeConfig { name, share });
     }
     let is_wrong = sum > 1.0 + SHARES_TOLERANCE || open.is_empty() && sum < 1.0 - SHARES_TOLERANCE;
     if let Some(last) = last_share.filter(|_| is_wrong) {
@@ -193,7 +195,11 @@ fn nodes(network: Table<'_>, tables: &[Table<'_>]) -> Parsed<Vec<NodePlan>> {
     Ok(nodes)
 }
 
-fn attacker(tables: &[Table<'_>], nodes: &[NodePlan], names: &[String]) -> Parsed<Option<Role>> {
+fn attacker(
+    tables: &[Table<'_>],
+    nodes: &[LabNodeConfig],
+    names: &[String],
+) -> Parsed<Option<Role>> {
     let mut found = None;
     for (node, table) in (1..).zip(tables) {
         let Some((kind, value)) = strategy(*table)? else {
@@ -279,7 +285,7 @@ fn topology(network: Table<'_>, names: Names<'_>, seed: u64) -> Parsed<Topology>
 
 fn chain(root: Table<'_>, block_time: Duration) -> Parsed<crate::consensus::ChainSpec> {
     let table = root.section("chain", &CHAIN_KEYS)?;
-    let create = |parameters| plan::lab_chain(SCENARIO_CHAIN, block_time, parameters);
+    let create = |parameters| lab_chain(SCENARIO_CHAIN, block_time, parameters);
     let mut parameters = ChainParameters::default();
     let mut blamed = table.origin;
     for value in CHAIN_KEYS.iter().filter_map(|key| table.get(key)) {

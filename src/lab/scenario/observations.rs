@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use super::cycles::Cycles;
 use super::tree::{BlockId, Tree};
-use crate::lab::event::{Event, NodeState, Record};
-use crate::lab::model::Model;
-use crate::lab::report::cycles::Cycles;
-use crate::lab::report::statistics::{Histogram, Moments, Sample};
+use crate::lab::model::event::{Event, NodeState, Record};
+use crate::lab::model::observed::ObservedState;
+use crate::lab::statistics::{Histogram, Moments, Sample};
 use crate::primitives::{BlockHash, Txid};
 
 /// Maximum number of blocks in a run, which then holds about 60 MB.
@@ -77,7 +77,7 @@ pub(crate) struct Observations {
     pub(crate) finds: Vec<Find>,
     nodes: BTreeMap<usize, Node>,
     /// Which nodes are running and connected now.
-    pub(super) network: Model,
+    pub(super) network: ObservedState,
     /// The node that has a strategy. What it withholds says nothing about the network.
     attacker: Option<usize>,
     /// The time at which mining began.

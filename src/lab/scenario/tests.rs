@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use super::strategy::Kind;
 use super::{BUILT_IN, Scenario, Source};
-use crate::lab::topology::Topology;
+use crate::lab::model::desired::DesiredState;
+use crate::lab::model::topology::Topology;
 
 const END: &str = "\n[end]\nblocks = 5\n";
 
@@ -25,7 +26,7 @@ fn built_in(name: &str, overrides: &[(&str, &str)]) -> Result<Scenario, String> 
 
 fn shares(scenario: &Scenario) -> Vec<f64> {
     let rounded = scenario
-        .plan
+        .config
         .nodes
         .iter()
         .map(|node| (node.share * 1e6).round() / 1e6);
@@ -36,7 +37,7 @@ fn shares(scenario: &Scenario) -> Vec<f64> {
 fn built_in_scenarios_have_valid_plans() {
     for (name, _) in BUILT_IN {
         let scenario = Scenario::load(name, &[]).unwrap();
-        scenario.plan().validate().unwrap();
+        DesiredState::initial(&scenario.config()).unwrap();
         assert!(!scenario.description.is_empty(), "{name}");
     }
 }
@@ -55,7 +56,7 @@ fn nodes_without_a_share_split_the_rest() {
     let text = "[network]\nnodes = 4\n[[node]]\nshare = \"40%\"\n[[node]]\nname = \"b\"\n[[node]]\nshare = 0.1";
     let scenario = load(&format!("{text}{END}"), &[]).unwrap();
     assert_eq!(shares(&scenario), [0.4, 0.25, 0.1, 0.25]);
-    assert_eq!(scenario.plan.nodes[1].name, "b");
+    assert_eq!(scenario.config.nodes[1].name, "b");
 }
 
 #[test]
@@ -64,7 +65,7 @@ fn topology_is_laid_over_the_nodes_without_the_attacker() {
         "[network]\nnodes = 4\ntopology = \"line\"\n[[node]]\n[[node]]\nstrategy = \"selfish\"";
     let scenario = load(&format!("{text}{END}"), &[]).unwrap();
     assert_eq!(
-        scenario.plan.topology,
+        scenario.config.topology,
         Topology::Edges(vec![(1, 3), (3, 4)])
     );
     assert_eq!(scenario.attacker.unwrap().peers, [1, 3, 4]);
@@ -80,8 +81,8 @@ fn overrides_change_parameters_and_settings() {
     ];
     let scenario = built_in("race-attack", &overrides).unwrap();
     assert_eq!(shares(&scenario), [0.9, 0.1]);
-    assert_eq!(scenario.plan.block_time, Some(Duration::from_secs(2)));
-    assert_eq!(scenario.plan.seed, 7);
+    assert_eq!(scenario.config.block_time, Some(Duration::from_secs(2)));
+    assert_eq!(scenario.config.seed, 7);
     assert_eq!(
         scenario.parameter_list().join(" "),
         "q=0.1 n=1 give_up=6 trials=300 block_time=2s network.seed=7"
@@ -273,7 +274,7 @@ fn step_that_controls_the_miners_gives_the_nodes_miners() {
     let block_time = |step: &str| {
         load(&format!("[network]\nmining = false\n[[step]]\n{step}"), &[])
             .unwrap()
-            .plan
+            .config
             .block_time
     };
     assert_eq!(block_time("action = 'heal'"), None);
@@ -315,8 +316,8 @@ fn usual_ways_to_write_a_value_are_accepted() {
         [[node]]\n[[node]]\nstrategy = 'Selfish'\n[[step]]\naction = 'Mine'\nnode = 1\n\
         until = { metric = 'Tips', min = 1 }\n[[step]]\naction = 'shares'\nshares = [0.6, 0.3, 0.1]";
     let scenario = load(text, &[]).unwrap();
-    assert_eq!(scenario.plan.link.bandwidth, Some(10_000_000));
-    assert_eq!(scenario.plan.chain.max_block_size, 1_000_000);
+    assert_eq!(scenario.config.link.bandwidth, Some(10_000_000));
+    assert_eq!(scenario.config.chain.max_block_size, 1_000_000);
     assert_eq!(scenario.attacker.unwrap().kind, Kind::Selfish);
 }
 

@@ -1,6 +1,6 @@
 //! Reads what happens in a scenario: `[[step]]`, `[end]` and `[[assert]]`.
 //!
-//! A dry run applies the steps to the layout, so that a step which cannot work is rejected before
+//! A dry run applies the steps to the desired state, so that a step which cannot work is rejected before
 //! any node starts.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,12 +13,11 @@ use super::document::{Data, Parsed, Table, Value};
 use super::network::{DEFAULT_BLOCK_TIME, LINK_KEYS, Names};
 use super::observations::MAX_BLOCKS;
 use super::strategy::Kind;
-use crate::lab::action::Payment;
-use crate::lab::layout::Layout;
-use crate::lab::payments::check_label;
-use crate::lab::plan::{self, Plan};
-use crate::lab::values::NodeRef;
-use crate::lab::{Action, LabError};
+use crate::lab::error::LabError;
+use crate::lab::model::action::{Action, Payment, check_label};
+use crate::lab::model::config::{self, LabConfig};
+use crate::lab::model::desired::DesiredState;
+use crate::lab::model::values::NodeRef;
 
 pub(super) const END_KEYS: [&str; 4] = ["time", "height", "blocks", "trials"];
 const STEP_KEYS: [&str; 10] = [
@@ -93,11 +92,15 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    /// Gives `plan` a block time if it has none and a step controls the miners.
-    pub(super) fn read(root: Table<'_>, plan: &mut Plan, attacker: Option<&Role>) -> Parsed<Self> {
-        let layout = plan.layout().map_err(|error| root.origin.problem(error))?;
+    /// Gives `config` a block time if it has none and a step controls the miners.
+    pub(super) fn read(
+        root: Table<'_>,
+        config: &mut LabConfig,
+        attacker: Option<&Role>,
+    ) -> Parsed<Self> {
+        let desired = DesiredState::initial(config).map_err(|error| root.origin.problem(error))?;
         let mut dry_run = DryRun {
-            layout,
+            desired,
             attacker,
             labels: BTreeMap::new(),
             down: BTreeSet::new(),
@@ -112,7 +115,7 @@ impl Timeline {
         let has =
             |wanted: fn(&Action) -> bool| steps.iter().flat_map(|step| &step.action).any(wanted);
         if has(|action| matches!(action, Action::Mining { .. } | Action::Shares { .. })) {
-            plan.block_time.get_or_insert(DEFAULT_BLOCK_TIME);
+            config.block_time.get_or_insert(DEFAULT_BLOCK_TIME);
         }
         let origin = root.section("end", &END_KEYS)?.origin;
         if !end.is_set() && steps.is_empty() {
@@ -120,7 +123,7 @@ impl Timeline {
                 "the scenario has nothing to do; add a [[step]], or an [end] with a time, height, blocks or trials",
             ));
         }
-        let mines = plan.mining
+        let mines = config.mining
             || has(|action| matches!(action, Action::Mining { on: true } | Action::Mine { .. }));
         if end.time.is_none() && end.is_set() && !mines {
             return Err(origin.problem("the end is never reached, because mining is off"));
@@ -135,7 +138,7 @@ impl Timeline {
 
 /// The state of the lab after the steps read so far.
 struct DryRun<'a> {
-    layout: Layout,
+    desired: DesiredState,
     attacker: Option<&'a Role>,
     /// The sender of each labelled payment.
     labels: BTreeMap<String, usize>,
@@ -148,7 +151,7 @@ struct DryRun<'a> {
 impl DryRun<'_> {
     fn names(&self) -> Names<'_> {
         Names {
-            names: &self.layout.names,
+            names: &self.desired.names,
             attacker: self.attacker.map(|role| role.node),
         }
     }
@@ -267,19 +270,19 @@ impl DryRun<'_> {
                 } else {
                     &groups
                 };
-                self.layout.cut(checked).map_err(failed("groups"))?;
+                self.desired.cut(checked).map_err(failed("groups"))?;
                 Action::Cut { groups, fund: None }
             }
             "heal" => Action::Heal {},
             "link" => {
                 let change = self.names().link(step)?;
-                self.layout.change_link(&change).map_err(failed("b"))?;
+                self.desired.change_link(&change).map_err(failed("b"))?;
                 Action::Link(change)
             }
             "shares" => {
                 let shares = step.required("shares")?.list()?.iter();
                 let shares: Vec<_> = shares.map(Value::parsed).collect::<Parsed<_>>()?;
-                plan::fractions(&shares, self.layout.names.len()).map_err(failed("shares"))?;
+                config::fractions(&shares, self.desired.names.len()).map_err(failed("shares"))?;
                 Action::Shares { shares }
             }
             "mining" => Action::Mining {
@@ -305,7 +308,7 @@ impl DryRun<'_> {
                         "a new node is linked to node 1, so list the node with the strategy later",
                     ));
                 }
-                self.layout.add_node(None).map_err(failed("action"))?;
+                self.desired.add_node(None).map_err(failed("action"))?;
                 Action::Add {}
             }
             "start" => {
@@ -400,7 +403,7 @@ impl DryRun<'_> {
         };
         let named = |value: &Value| -> Parsed<_> {
             let node = self.names().node(value)?;
-            Ok((node, self.layout.names[node - 1].clone()))
+            Ok((node, self.desired.names[node - 1].clone()))
         };
         let node = argument("node", metric.node())?.map(named);
         let peer = argument("peer", metric.peer())?.map(named);

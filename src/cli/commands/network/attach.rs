@@ -3,7 +3,7 @@
 use std::env;
 use std::time::Duration;
 
-use super::start::{self, Nodes};
+use super::{start, terminal};
 use crate::cli::args::NetworkArgs;
 use crate::cli::args::network::{AttachArgs, Credentials, LabArgs};
 use crate::cli::context::Context;
@@ -11,8 +11,9 @@ use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::passphrase::rpc_password;
 use crate::consensus::{ChainSpec, Retarget};
-use crate::lab::attach::{Attachment, Target};
-use crate::lab::plan::{self, Plan};
+use crate::lab::model::chain::check_block_time;
+use crate::lab::model::config::LabConfig;
+use crate::lab::nodes::{Attachment, NodeSource, Target};
 use crate::util::input::clean;
 
 const TOKEN_VARIABLE: &str = "QUARRY_DASHBOARD_TOKEN";
@@ -50,30 +51,26 @@ pub(super) fn run(
     }
     let flags = &args.lab;
     let mut scenario = start::scenario(flags)?;
-    let plan = match &mut scenario {
+    let config = match &mut scenario {
         Some(scenario) => {
             scenario.attach(&context.spec).map_err(CliError::usage)?;
-            scenario.plan()
+            scenario.config()
         }
-        None => plan(context, flags, args.targets.len())?,
+        None => config(context, flags, args.targets.len())?,
     };
     let token = token()?;
     let attachment = Attachment {
         timeout: flags.detach.then_some(DETACH_TIMEOUT),
         is_scenario: scenario.is_some(),
         // Regtest has no difficulty to pace, so its miners stay as they are unless a flag says so.
-        paces_miners: scenario.is_some() || plan.mining || plan.block_time.is_some(),
+        paces_miners: scenario.is_some() || config.mining || config.block_time.is_some(),
         has_default_topology: flags.topology.is_none(),
         ..for_scenario(&args.targets, &args.credentials)?
     };
-    start::launch(
-        context,
-        flags,
-        plan,
-        scenario,
-        Nodes::Attached(attachment, token),
-        caller,
-    )
+    let mut session =
+        start::session_config(flags, config, NodeSource::Attached(attachment), scenario);
+    session.access.token = token;
+    terminal::run(context, flags, session, caller)
 }
 
 /// Reads the password, and describes the attachment of a headless scenario.
@@ -96,12 +93,12 @@ pub(super) fn for_scenario(targets: &[Target], credentials: &Credentials) -> Cli
     })
 }
 
-/// Returns the plan that the flags describe. Its nodes are those to wait for.
-fn plan(context: &Context, flags: &LabArgs, targets: usize) -> CliResult<Plan> {
+/// Returns the configuration that the flags describe. Its nodes are those to wait for.
+fn config(context: &Context, flags: &LabArgs, targets: usize) -> CliResult<LabConfig> {
     let chain = context.spec.clone();
     let spacing = Duration::from_secs(chain.target_spacing.into());
     if let Some(block_time) = flags.block_time {
-        plan::check_block_time(block_time).or_bad("--block-time")?;
+        check_block_time(block_time).or_bad("--block-time")?;
         if block_time != spacing && chain.retarget != Retarget::Fixed {
             return Err(CliError::usage(format!(
                 "--block-time needs a chain with a fixed difficulty, and '{}' retargets",
@@ -110,12 +107,12 @@ fn plan(context: &Context, flags: &LabArgs, targets: usize) -> CliResult<Plan> {
         }
     }
     let is_paced = chain != ChainSpec::regtest() || flags.block_time.is_some();
-    Ok(Plan {
+    Ok(LabConfig {
         // With a block time, `resume` can start the miners that --no-mine has paused.
         block_time: flags.block_time.or(flags.no_mine.then_some(spacing)),
         mining: is_paced && !flags.no_mine,
         traffic: flags.traffic.map_or(0.0, |rate| rate.0),
-        ..start::plan_on(chain, flags, targets)?
+        ..start::config_on(chain, flags, targets)?
     })
 }
 

@@ -13,12 +13,13 @@ use super::{explain, table};
 use crate::cli::args::NetworkCommand;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::lab::action::{LinkChange, Payment};
-use crate::lab::layout::resolve;
-use crate::lab::remote::Remote;
-use crate::lab::status::Status;
-use crate::lab::values::NodeRef;
-use crate::lab::{Action, LabError};
+use crate::lab::dashboard::Client;
+use crate::lab::directory::Endpoint;
+use crate::lab::error::LabError;
+use crate::lab::model::action::{Action, LinkChange, Payment};
+use crate::lab::model::names::resolve;
+use crate::lab::model::status::Status;
+use crate::lab::model::values::NodeRef;
 
 /// How long `down` and `restart` wait for the lab to exit. The lab kills its nodes sooner.
 const DOWN_TIMEOUT: Duration = Duration::from_secs(90);
@@ -30,20 +31,22 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
         .chain
         .as_ref()
         .map(|_| context.spec.name.as_str());
-    let remote = context.lab().find(chain);
+    let client = Client::find(&context.lab(), chain);
     if let NetworkCommand::Exec { node, words } = command {
-        return exec(context, remote, node, words);
+        return exec(context, client, node, words);
     }
-    let remote = remote.map_err(explain)?;
+    let client = client.map_err(explain)?;
     let Some(action) = action(command) else {
-        let status = remote.status().map_err(explain)?;
-        return context.out.line(format_status(context, &remote, &status));
+        let status = client.status().map_err(explain)?;
+        return context
+            .out
+            .line(format_status(context, &client.endpoint, &status));
     };
-    let outcome = remote.apply(&action).map_err(explain)?;
+    let outcome = client.apply(&action).map_err(explain)?;
     if action == (Action::Down {}) {
         wait_for_exit(context)?;
     } else if action == (Action::Restart {}) {
-        wait_until_ready(context, &remote)?;
+        wait_until_ready(context, &client)?;
     }
     context.out.show(
         || json!(outcome),
@@ -101,28 +104,28 @@ fn action(command: &NetworkCommand) -> Option<Action> {
 }
 
 /// Formats the table of the nodes and the dashboard's URL.
-pub(super) fn format_status(context: &Context, remote: &Remote, status: &Status) -> String {
+pub(super) fn format_status(context: &Context, endpoint: &Endpoint, status: &Status) -> String {
     let json = || {
         let mut json = json!(status);
-        json["control_url"] = remote.control_url().into();
-        json["share_url"] = remote.share_url().into();
+        json["control_url"] = endpoint.control_url().into();
+        json["share_url"] = endpoint.share_url().into();
         json
     };
     let text = || {
         let (nodes, summary) = (table::nodes(&status.nodes), table::summary(status));
-        let share = table::share_line(remote).map(|line| format!("\n{line}"));
-        let (url, share) = (remote.control_url(), share.unwrap_or_default());
+        let share = table::share_line(endpoint).map(|line| format!("\n{line}"));
+        let (url, share) = (endpoint.control_url(), share.unwrap_or_default());
         format!("{nodes}\n{summary}\nDashboard: {url}{share}")
     };
     context.out.format(json, text)
 }
 
 /// Waits for the lab that replaces a restarted one. The old one accepts no more requests.
-fn wait_until_ready(context: &Context, remote: &Remote) -> CliResult {
+fn wait_until_ready(context: &Context, client: &Client) -> CliResult {
     let mut last_response = Instant::now();
     // The lab exits if its nodes miss their timeouts, which ends this loop.
     loop {
-        match remote.status() {
+        match client.status() {
             Ok(status) if status.ready => return Ok(()),
             Ok(_) => last_response = Instant::now(),
             Err(error) if last_response.elapsed() > DOWN_TIMEOUT => {
@@ -159,7 +162,7 @@ fn wait_for_exit(context: &Context) -> CliResult {
 /// running, the node must be given by its number.
 fn exec(
     context: &Context,
-    remote: Result<Remote, LabError>,
+    client: Result<Client, LabError>,
     node: &NodeRef,
     words: &[OsString],
 ) -> CliResult {
@@ -168,10 +171,10 @@ fn exec(
         .parse::<usize>()
         .ok()
         .map(|number| context.lab().node_dir(number));
-    let datadir = match (remote, stored.filter(|datadir| datadir.path().exists())) {
+    let datadir = match (client, stored.filter(|datadir| datadir.path().exists())) {
         (Err(LabError::NotRunning(_)), Some(datadir)) => Ok(datadir.path().to_owned()),
-        (remote, _) => remote.and_then(|remote| {
-            let mut nodes = remote.status()?.nodes;
+        (client, _) => client.and_then(|client| {
+            let mut nodes = client.status()?.nodes;
             let number = resolve(node, nodes.iter().map(|node| node.name.as_str()))?;
             nodes
                 .swap_remove(number - 1)

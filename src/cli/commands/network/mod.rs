@@ -5,6 +5,7 @@ mod control;
 mod scenario;
 mod start;
 mod table;
+mod terminal;
 mod view;
 
 use super::up;
@@ -12,7 +13,7 @@ use crate::cli::args::{NetworkArgs, NetworkCommand};
 use crate::cli::context::Context;
 use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult};
-use crate::lab::LabError;
+use crate::lab::error::LabError;
 
 /// Runs a `network` subcommand or, without one, runs the network until it is stopped.
 pub(super) fn run(context: Context, args: &NetworkArgs, caller: Option<Caller>) -> CliResult {
@@ -39,4 +40,10 @@ fn explain(context: &Context, error: LabError) -> CliError {
         _ => String::new(),
     };
     CliError::failure(error).map_message(|message| format!("{message}{advice}"))
+}
+
+impl From<LabError> for CliError {
+    fn from(error: LabError) -> Self {
+        Self::failure(error)
+    }
 }

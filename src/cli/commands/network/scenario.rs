@@ -13,10 +13,11 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::foreground::run_until_stopped;
 use crate::cli::term::output::Output;
-use crate::lab::attach::Lease;
+use crate::lab::experiment::{Conclusion, Experiment, Progress, Settings};
+use crate::lab::nodes::ScenarioLock;
 use crate::lab::report::run::Status;
-use crate::lab::scenario::experiment::{Conclusion, Experiment, Progress, Settings};
-use crate::lab::scenario::{self, Scenario, Source};
+use crate::lab::scenario;
+use crate::lab::scenario::{Scenario, Source};
 use crate::util::format;
 use crate::util::input::escape_controls;
 
@@ -37,14 +38,14 @@ pub(super) fn run(context: Context, args: &RunArgs) -> CliResult {
     }
     let mut experiment =
         Experiment::load(&args.scenario, &args.set, args.repeat).map_err(CliError::usage)?;
-    let (attachment, _lease) = if args.attach.is_empty() {
+    let (attachment, _lock) = if args.attach.is_empty() {
         (None, None)
     } else {
         experiment.attach(&context.spec).map_err(CliError::usage)?;
         let attachment = attach::for_scenario(&args.attach, &args.credentials)?;
         (
             Some(attachment),
-            Some(Lease::take(&context.lab()).or_fail()?),
+            Some(ScenarioLock::acquire(&context.lab()).or_fail()?),
         )
     };
     context.start_logs()?;

@@ -2,9 +2,9 @@
 
 use std::collections::HashSet;
 
-use crate::lab::plan::format_groups;
-use crate::lab::remote::Remote;
-use crate::lab::status::{NodeStatus, Status};
+use crate::lab::directory::Endpoint;
+use crate::lab::model::names::format_groups;
+use crate::lab::model::status::{NodeStatus, Status};
 use crate::util::format;
 use crate::util::input::escape_controls;
 
@@ -71,8 +71,8 @@ fn rows(nodes: &[NodeStatus], gap: &str, has_explorers: bool) -> String {
 }
 
 /// Returns the line with the URL at which other machines can watch, if they can.
-pub(super) fn share_line(remote: &Remote) -> Option<String> {
-    Some(format!("Share (read-only): {}", remote.share_url()?))
+pub(super) fn share_line(endpoint: &Endpoint) -> Option<String> {
+    Some(format!("Share (read-only): {}", endpoint.share_url()?))
 }
 
 /// Describes the network in one line.

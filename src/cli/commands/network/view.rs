@@ -1,6 +1,7 @@
 //! Output of a running `quarry network`: a live table on a terminal, otherwise one line per change.
 
 use std::collections::HashMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use crossterm::style::Stylize;
@@ -10,23 +11,22 @@ use super::table;
 use crate::cli::context::Context;
 use crate::cli::error::CliResult;
 use crate::cli::term::screen::{self, Screen};
-use crate::lab::Controller;
-use crate::lab::event::{Event, LessonStatus, Level, NodeState, Record};
-use crate::lab::model::Model;
-use crate::lab::plan::format_groups;
-use crate::lab::remote::Remote;
-use crate::lab::status::Status;
-use crate::util::format;
+use crate::lab::directory::Endpoint;
+use crate::lab::model::event::{Event, LessonStatus, Level, NodeState, Record};
+use crate::lab::model::names::format_groups;
+use crate::lab::model::observed::ObservedState;
+use crate::lab::model::status::Status;
 use crate::util::input::escape_controls;
+use crate::util::{build, format};
 
 /// Displays the events of a lab.
 pub(super) struct View<'a> {
     context: &'a Context,
     screen: Option<&'a Screen>,
-    controller: &'a Controller,
-    remote: &'a Remote,
     /// The state after the events displayed so far.
-    model: Model,
+    observed: ObservedState,
+    /// Each node's data directory, unless the node is attached.
+    datadirs: Vec<Option<PathBuf>>,
     /// For each node, the blocks that reorgs have disconnected since its last tip.
     replaced: HashMap<usize, u32>,
     /// Whether a partition has ended, but the nodes do not have the same tip yet.
@@ -34,36 +34,40 @@ pub(super) struct View<'a> {
 }
 
 impl<'a> View<'a> {
-    pub(super) fn new(
-        context: &'a Context,
-        screen: Option<&'a Screen>,
-        controller: &'a Controller,
-        remote: &'a Remote,
-    ) -> Self {
+    pub(super) fn new(context: &'a Context, screen: Option<&'a Screen>) -> Self {
         Self {
             context,
             screen,
-            controller,
-            remote,
-            model: Model::default(),
+            observed: ObservedState::default(),
+            datadirs: Vec::new(),
             replaced: HashMap::new(),
             is_healing: false,
         }
     }
 
-    /// Displays the next events.
-    pub(super) fn show(&mut self, records: &[Arc<Record>]) -> CliResult {
+    /// Displays the next events. `status` is at least as recent as the last of them.
+    pub(super) fn show(
+        &mut self,
+        records: &[Arc<Record>],
+        status: &Status,
+        endpoint: &Endpoint,
+    ) -> CliResult {
+        self.datadirs = Vec::from_iter(status.nodes.iter().map(|node| node.datadir.clone()));
         for Record { event, .. } in records.iter().map(Arc::as_ref) {
-            self.model.apply(event);
+            self.observed.apply(event);
+            if *event == Event::Started {
+                self.print_banner(status, endpoint)?;
+            }
             self.show_event(event)?;
         }
-        if let Some(screen) = self.screen.filter(|_| !records.is_empty()) {
-            if self.is_healing && self.model.count_tips() == 1 && self.model.components().len() == 1
+        if let Some(screen) = self.screen {
+            if self.is_healing
+                && self.observed.count_tips() == 1
+                && self.observed.components().len() == 1
             {
                 self.is_healing = false;
                 screen.line("healed: all nodes are connected and have the same tip");
             }
-            let status = Status::of(self.controller, self.remote.url.clone());
             let keys = if status.partition.is_empty() {
                 "c cuts the network in two"
             } else {
@@ -77,7 +81,7 @@ impl<'a> View<'a> {
             screen.set_status(format!(
                 "{}\n{} | {keys}, {quit}",
                 table::nodes_within(&status.nodes, screen::width()),
-                table::summary(&status)
+                table::summary(status)
             ));
         }
         Ok(())
@@ -85,7 +89,6 @@ impl<'a> View<'a> {
 
     fn show_event(&mut self, event: &Event) -> CliResult {
         match event {
-            Event::Started => self.print_banner()?,
             Event::Node {
                 node,
                 state,
@@ -167,9 +170,9 @@ impl<'a> View<'a> {
         }
     }
 
-    fn print_banner(&self) -> CliResult {
-        let dashboard = format!("Dashboard: {}", self.remote.printed_url());
-        let share = table::share_line(self.remote);
+    fn print_banner(&self, status: &Status, endpoint: &Endpoint) -> CliResult {
+        let dashboard = format!("Dashboard: {}", endpoint.printed_url());
+        let share = table::share_line(endpoint);
         let Some(screen) = self.screen else {
             for line in [dashboard].into_iter().chain(share) {
                 // With --json, every line of standard output describes a node.
@@ -182,7 +185,7 @@ impl<'a> View<'a> {
             return Ok(());
         };
         let share = share.map(|line| format!("\n{line}")).unwrap_or_default();
-        let (place, example) = if self.controller.is_attached() {
+        let (place, example) = if status.attached {
             ("attached".to_owned(), "network status")
         } else {
             (
@@ -193,9 +196,9 @@ impl<'a> View<'a> {
         let lines = [
             format!(
                 "Quarry {}: {} on network {}, {place}",
-                env!("CARGO_PKG_VERSION"),
-                format::count(self.model.nodes.len(), "node"),
-                self.controller.plan().chain.name,
+                build::describe(),
+                format::count(self.observed.nodes.len(), "node"),
+                status.chain,
             ),
             String::new(),
             format!("{}{share}", dashboard.bold()),
@@ -211,7 +214,7 @@ impl<'a> View<'a> {
     }
 
     fn print_if_up(&self, number: usize, replaced: u32) -> CliResult {
-        match self.model.node(number) {
+        match self.observed.node(number) {
             Some(node) if node.state == NodeState::Up => self.print_node(number, replaced),
             _ => Ok(()),
         }
@@ -219,7 +222,7 @@ impl<'a> View<'a> {
 
     /// Prints a node's state as one line, if there is no table.
     fn print_node(&self, number: usize, replaced: u32) -> CliResult {
-        let Some(node) = self.model.node(number).filter(|_| self.screen.is_none()) else {
+        let Some(node) = self.observed.node(number).filter(|_| self.screen.is_none()) else {
             return Ok(());
         };
         let out = self.context.out;
@@ -248,7 +251,7 @@ impl<'a> View<'a> {
                 "peers": node.peers.len(),
                 "blocks_found": node.blocks_found,
                 "explorer": explorer,
-                "datadir": self.controller.datadir(number).map(|dir| dir.path().to_owned()),
+                "datadir": self.datadirs.get(number - 1),
             })
         };
         let text = || {

@@ -7,11 +7,11 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 
 use super::{Kind, Move, Strategy, Trial};
 use crate::lab::report::analysis::selfish_revenue;
-use crate::lab::report::cycles::Cycles;
-use crate::lab::report::statistics::{Level, Sample};
 use crate::lab::report::theory;
+use crate::lab::scenario::cycles::Cycles;
 use crate::lab::scenario::observations::Find;
 use crate::lab::scenario::tree::{BlockId, Tree};
+use crate::lab::statistics::{Level, Sample};
 
 /// The attacker's node number; the honest miner has 0.
 const ATTACKER: usize = 1;

@@ -1,0 +1,187 @@
+//! Connects a live lab to the user's terminal or, with `--detach`, to the waiting caller.
+
+use std::fs::File;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::thread;
+
+use tokio::sync::mpsc;
+
+use super::view::View;
+use super::{control, explain};
+use crate::cli::args::network::LabArgs;
+use crate::cli::context::Context;
+use crate::cli::detach::{self, Caller, WaitingCaller};
+use crate::cli::error::{CliError, CliResult, Context as _};
+use crate::cli::foreground::{run_until_stopped, start_output};
+use crate::cli::term::keyboard;
+use crate::cli::term::screen::Screen;
+use crate::lab::directory::Endpoint;
+use crate::lab::model::action::Action;
+use crate::lab::model::backend::LiveNetwork;
+use crate::lab::model::event::Record;
+use crate::lab::model::status::Status;
+use crate::lab::session::{Frontend, Session, SessionConfig};
+use crate::os::files::{Readers, write_atomic};
+use crate::os::signals::spawn_in_own_group;
+use crate::util::format;
+
+/// Keys that may wait to be handled. Further ones are dropped.
+const MAX_WAITING_KEYS: usize = 16;
+
+/// Runs a lab until it is stopped.
+pub(super) fn run(
+    context: &Context,
+    args: &LabArgs,
+    config: SessionConfig,
+    caller: Option<Caller>,
+) -> CliResult {
+    run_until_stopped(|stop| async move {
+        let screen = start_output(context, caller.is_some())?;
+        if let Some(name) = context.named_wallet() {
+            let why = "each node uses its own default wallet";
+            let out = context.out;
+            out.note(format_args!("note: the wallet '{name}' is not used: {why}"));
+        }
+        let configured_nodes = config.config.nodes.len();
+        let session = Session::open(context.lab(), config, stop.clone()).await;
+        let session = session.map_err(|error| explain(context, error))?;
+        // The lab is locked by now, so no other one is writing to the log.
+        let caller = caller.map(|caller| caller.leave(&create_log(context)?));
+        let (pressed, actions) = mpsc::channel(MAX_WAITING_KEYS);
+        let _keys = screen.as_ref().and_then(|screen| {
+            keyboard::watch(screen, stop, move |key| {
+                if let Some(action) = action_of(key) {
+                    let _ = pressed.try_send(action);
+                }
+            })
+        });
+        let screen = screen.as_deref();
+        let mut terminal = Terminal {
+            context,
+            args,
+            screen,
+            view: View::new(context, screen),
+            caller: caller.transpose()?,
+            configured_nodes,
+        };
+        let result = session.run(&mut terminal, actions).await;
+        if let Some(screen) = screen {
+            screen.clear_status();
+        }
+        result
+    })
+}
+
+fn action_of(key: char) -> Option<Action> {
+    Some(match key {
+        'c' => Action::Cut {
+            groups: Vec::new(),
+            fund: None,
+        },
+        'h' => Action::Heal {},
+        'n' => Action::Next {},
+        'r' => Action::Restart {},
+        _ => return None,
+    })
+}
+
+struct Terminal<'a> {
+    context: &'a Context,
+    args: &'a LabArgs,
+    screen: Option<&'a Screen>,
+    view: View<'a>,
+    /// The caller of `--detach`, until the network is ready.
+    caller: Option<WaitingCaller>,
+    /// The number of nodes that the flags or the scenario ask for.
+    configured_nodes: usize,
+}
+
+impl Frontend for Terminal<'_> {
+    type Error = CliError;
+
+    fn serving(&mut self, endpoint: &Endpoint) {
+        if self.args.open && !self.args.detach {
+            open_browser(endpoint, |text| self.context.out.note(text));
+        }
+    }
+
+    fn show(
+        &mut self,
+        records: &[Arc<Record>],
+        network: &dyn LiveNetwork,
+        endpoint: &Endpoint,
+    ) -> CliResult {
+        if records.is_empty() {
+            return Ok(());
+        }
+        let status = network.status(&endpoint.url);
+        self.view.show(records, &status, endpoint)?;
+        match self.caller.take_if(|_| status.ready) {
+            Some(caller) => self.announce(caller, &status, endpoint),
+            None => Ok(()),
+        }
+    }
+
+    fn stopping(&mut self) {
+        if let Some(screen) = self.screen {
+            screen.set_status("Stopping…".to_owned());
+        }
+        // A lesson that restarts begins with new nodes.
+        self.view = View::new(self.context, self.screen);
+    }
+}
+
+impl Terminal<'_> {
+    /// Reports to the caller of `--detach` that the network is ready.
+    fn announce(&self, caller: WaitingCaller, status: &Status, endpoint: &Endpoint) -> CliResult {
+        let note = |text: &str| {
+            if !self.context.out.is_json() {
+                caller.note(text);
+            }
+        };
+        if self.args.open {
+            open_browser(endpoint, note);
+        }
+        let added = status.nodes.len().saturating_sub(self.configured_nodes);
+        if added > 0 && !status.attached {
+            let added = format::count(added, "node");
+            note(&format!(
+                "note: the network includes {added} that `network add` created earlier; \
+                 --fresh starts without"
+            ));
+        }
+        caller.release(&control::format_status(self.context, endpoint, status))
+    }
+}
+
+/// Creates the empty log of a detached lab.
+fn create_log(context: &Context) -> CliResult<File> {
+    let path = context.lab().log_file();
+    // Only the user may read the log, because it can hold the token.
+    write_atomic(&path, b"", Readers::Owner)
+        .and_then(|()| File::options().append(true).open(&path))
+        .or_fail_to(format_args!("write {}", path.display()))
+}
+
+fn open_browser(endpoint: &Endpoint, note: impl Fn(&str)) {
+    let program = if cfg!(target_os = "macos") {
+        "open"
+    } else {
+        "xdg-open"
+    };
+    let mut command = Command::new(program);
+    command
+        .arg(endpoint.control_url())
+        .env_remove(detach::MARK)
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    match spawn_in_own_group(&mut command) {
+        // The program may run as long as the browser does.
+        Ok(mut child) => drop(thread::spawn(move || child.wait())),
+        Err(error) => note(&format!(
+            "note: cannot open a browser with {program}: {error}"
+        )),
+    }
+}

@@ -1,0 +1,127 @@
+//! Controls a running lab from another process, through the dashboard's HTTP API.
+
+use std::time::Duration;
+use std::{fs, io};
+
+use serde::de::DeserializeOwned;
+use ureq::http::{Response, StatusCode};
+
+use super::response::ErrorBody;
+use crate::lab::directory::{Endpoint, Lab};
+use crate::lab::error::LabError;
+use crate::lab::model::action::{Action, Outcome};
+use crate::lab::model::status::Status;
+
+/// Timeout for connecting, and for requests that the lab answers from memory.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A connection to a running lab.
+pub(crate) struct Client {
+    pub(crate) endpoint: Endpoint,
+}
+
+/// Returns an HTTP client that ignores proxy variables and does not treat a status as an error.
+fn agent() -> ureq::Agent {
+    let config = ureq::Agent::config_builder()
+        .proxy(None)
+        .http_status_as_error(false);
+    config
+        .max_redirects(0)
+        .timeout_connect(Some(TIMEOUT))
+        .build()
+        .into()
+}
+
+impl Client {
+    /// Finds the running lab. With `chain`, the lab must run on the chain of that name.
+    pub(crate) fn find(lab: &Lab, chain: Option<&str>) -> Result<Self, LabError> {
+        let datadir = lab.datadir().to_owned();
+        let not_running = || LabError::NotRunning(datadir.clone());
+        let path = lab.endpoint_file();
+        let bytes = match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(not_running()),
+            read => read.map_err(LabError::io(format!("read {}", path.display())))?,
+        };
+        let endpoint: Endpoint = serde_json::from_slice(&bytes).map_err(|_| not_running())?;
+        // A killed lab leaves its file, and a copied data directory has one. Neither is locked.
+        if !lab.is_locked().unwrap_or(false) {
+            return Err(not_running());
+        }
+        // The process that holds the lock may not have replaced the file yet.
+        let access = agent()
+            .get(format!("{}api/access", endpoint.url))
+            .header("Authorization", endpoint.bearer());
+        let silent = |why: &str| {
+            LabError::Remote(format!(
+                "the network at {} (process {}) is running, but does not respond: {why}",
+                endpoint.url, endpoint.pid
+            ))
+        };
+        match access.config().timeout_global(Some(TIMEOUT)).build().call() {
+            Ok(response) if response.status() == StatusCode::NO_CONTENT => {}
+            Ok(response) if response.status() == StatusCode::SERVICE_UNAVAILABLE => {
+                return Err(silent("it has too many connections; try again"));
+            }
+            Err(ureq::Error::Timeout(_)) => return Err(silent("the request timed out")),
+            Err(ureq::Error::Io(error)) if error.kind() != io::ErrorKind::ConnectionRefused => {
+                return Err(silent(&error.to_string()));
+            }
+            Ok(_) | Err(_) => return Err(not_running()),
+        }
+        match chain {
+            Some(chain) if chain != endpoint.chain => Err(LabError::OtherChain {
+                datadir,
+                chain: chain.to_owned(),
+            }),
+            _ => Ok(Self { endpoint }),
+        }
+    }
+
+    pub(crate) fn status(&self) -> Result<Status, LabError> {
+        let request = agent().get(format!("{}api/status", self.endpoint.url));
+        self.read(
+            request
+                .header("Authorization", self.endpoint.bearer())
+                .config()
+                .timeout_global(Some(TIMEOUT))
+                .build()
+                .call(),
+        )
+    }
+
+    /// Applies an action. The lab bounds the time that it takes.
+    pub(crate) fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
+        let body =
+            serde_json::to_string(action).map_err(|error| LabError::invalid(error.to_string()))?;
+        let request = agent().post(format!("{}api/action", self.endpoint.url));
+        self.read(
+            request
+                .header("Authorization", self.endpoint.bearer())
+                .content_type("application/json")
+                .send(body),
+        )
+    }
+
+    fn read<T: DeserializeOwned>(
+        &self,
+        response: Result<Response<ureq::Body>, ureq::Error>,
+    ) -> Result<T, LabError> {
+        let failed = |error: io::Error| {
+            LabError::io(format!("reach the network at {}", self.endpoint.url))(error)
+        };
+        let mut response = response.map_err(|error| failed(error.into_io()))?;
+        let text = response
+            .body_mut()
+            .read_to_string()
+            .map_err(|error| failed(error.into_io()))?;
+        if response.status().is_success() {
+            return serde_json::from_str(&text).map_err(|error| failed(error.into()));
+        }
+        let body = serde_json::from_str::<ErrorBody>(&text);
+        let message = body.map_or_else(|_| text.trim().to_owned(), |body| body.error);
+        Err(match response.status() {
+            StatusCode::BAD_REQUEST => LabError::Invalid(message),
+            _ => LabError::Remote(message),
+        })
+    }
+}

@@ -1,0 +1,101 @@
+//! Binds, starts and stops the dashboard's HTTP server.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::{fs, io, process};
+
+use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
+
+use super::routes::router;
+use super::site::Site;
+use crate::http::{self, Limits};
+use crate::lab::directory::{Endpoint, Lab, reachable};
+use crate::lab::error::LabError;
+use crate::lab::model::backend::LiveNetwork;
+use crate::node::ListenAt;
+
+/// The default port. If it is in use, the OS chooses one.
+const DEFAULT_PORT: u16 = 7660;
+/// Maximum open connections.
+const MAX_CONNECTIONS: usize = 512;
+
+/// Who may use a dashboard.
+#[derive(Clone, Default)]
+pub(crate) struct Access {
+    /// The token that enables the controls. The default is a random one.
+    pub(crate) token: Option<String>,
+    /// The host names that are accepted besides `localhost` and IP addresses.
+    pub(crate) hosts: Vec<String>,
+}
+
+/// The running server. It stops with the lab.
+pub(crate) struct Dashboard {
+    pub(crate) endpoint: Endpoint,
+    lab: Lab,
+    task: JoinHandle<()>,
+}
+
+impl Dashboard {
+    /// Binds the dashboard's port. This comes first, so that a busy port changes nothing.
+    pub(crate) async fn bind(at: ListenAt) -> Result<TcpListener, LabError> {
+        let ip = at.ip.unwrap_or(Ipv4Addr::LOCALHOST.into());
+        let address = SocketAddr::new(ip, at.port.unwrap_or(DEFAULT_PORT));
+        match TcpListener::bind(address).await {
+            Err(error) if at.port.is_none() && error.kind() == io::ErrorKind::AddrInUse => {
+                TcpListener::bind((ip, 0)).await
+            }
+            bound => bound,
+        }
+        .map_err(LabError::io(format!(
+            "listen on {address} for the dashboard (--dashboard-listen)"
+        )))
+    }
+
+    /// Starts the server, and writes `lab.json` for the CLI.
+    pub(crate) fn serve(
+        lab: &Lab,
+        network: Arc<dyn LiveNetwork>,
+        listener: TcpListener,
+        access: Access,
+    ) -> Result<Self, LabError> {
+        let address = listener
+            .local_addr()
+            .map_err(LabError::io("read the dashboard's address"))?;
+        let mut token = [0; 16];
+        getrandom::fill(&mut token)
+            .map_err(io::Error::other)
+            .map_err(LabError::io("generate a token"))?;
+        let url = format!("http://{}/", reachable(address));
+        let endpoint = Endpoint {
+            pid: process::id(),
+            chain: network.status(&url).chain,
+            url,
+            listen: Some(address),
+            is_token_given: access.token.is_some(),
+            token: access.token.unwrap_or_else(|| hex::encode(token)),
+        };
+        endpoint.publish(&lab.endpoint_file())?;
+        let stop = network.stop_token().clone();
+        let site = Site::new(lab.clone(), network, endpoint.clone(), access.hosts);
+        let limits = Limits {
+            connections: MAX_CONNECTIONS,
+        };
+        let task =
+            http::serve_browsers("dashboard", listener, router(Arc::new(site)), limits, stop);
+        Ok(Self {
+            endpoint,
+            lab: lab.clone(),
+            task,
+        })
+    }
+
+    /// Waits for the last responses once the lab is stopping, and removes `lab.json`.
+    pub(crate) async fn close(self) {
+        if let Err(error) = self.task.await {
+            tracing::error!(%error, "the dashboard server failed");
+        }
+        // A file that stays is recognised as stale.
+        let _ = fs::remove_file(self.lab.endpoint_file());
+    }
+}

@@ -1,0 +1,121 @@
+//! `lab.json`: the URL and the token of a running lab.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::lab::error::LabError;
+use crate::os::files::{Readers, write_atomic};
+
+/// The contents of `lab.json`: how to reach a running lab.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Endpoint {
+    pub(crate) pid: u32,
+    pub(crate) chain: String,
+    /// The dashboard's URL, with a trailing slash.
+    pub(crate) url: String,
+    pub(crate) token: String,
+    /// The address on which the dashboard listens.
+    #[serde(default)]
+    pub(crate) listen: Option<SocketAddr>,
+    /// Whether the token outlasts this lab, and must therefore stay out of its output.
+    #[serde(skip)]
+    pub(crate) is_token_given: bool,
+}
+
+/// Returns the address at which this machine reaches a server that listens on `address`.
+pub(crate) fn reachable(mut address: SocketAddr) -> SocketAddr {
+    match address.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
+        IpAddr::V4(_) | IpAddr::V6(_) => {}
+    }
+    address
+}
+
+/// Returns this machine's address on its default route.
+fn own_address(listen: IpAddr) -> Option<IpAddr> {
+    // Connecting a UDP socket selects a route and sends nothing. Both addresses are reserved for
+    // documentation, so only a default route leads to them.
+    let source = |any: &str, outside: &str| {
+        let socket = UdpSocket::bind(any).ok()?;
+        socket.connect(outside).ok()?;
+        Some(socket.local_addr().ok()?.ip()).filter(|ip| !ip.is_unspecified() && !ip.is_loopback())
+    };
+    match source("0.0.0.0:0", "203.0.113.1:9") {
+        None if listen.is_ipv6() => source("[::]:0", "[2001:db8::1]:9"),
+        found => found,
+    }
+}
+
+impl Endpoint {
+    /// Writes `lab.json`, which only the user can read because it holds the token.
+    pub(crate) fn publish(&self, path: &Path) -> Result<(), LabError> {
+        let written = serde_json::to_vec_pretty(self).map_err(io::Error::other);
+        let written = written.and_then(|bytes| write_atomic(path, &bytes, Readers::Owner));
+        written.map_err(LabError::io(format!("write {}", path.display())))
+    }
+
+    /// Returns the URL that enables the dashboard's controls. Browsers send a fragment to no server.
+    pub(crate) fn control_url(&self) -> String {
+        format!("{}#token={}", self.url, self.token)
+    }
+
+    /// Returns the URL that the lab itself prints, which may end up in a log.
+    pub(crate) fn printed_url(&self) -> String {
+        if self.is_token_given {
+            self.url.clone()
+        } else {
+            self.control_url()
+        }
+    }
+
+    /// Returns the URL at which other machines can watch, unless the dashboard listens on loopback.
+    /// If this machine has no default route, the URL has a placeholder for the address.
+    pub(crate) fn share_url(&self) -> Option<String> {
+        let listen = self.listen.filter(|listen| !listen.ip().is_loopback())?;
+        let (ip, port) = (listen.ip(), listen.port());
+        if !ip.is_unspecified() {
+            return Some(self.url.clone());
+        }
+        Some(match own_address(ip) {
+            Some(ip) => format!("http://{}/", SocketAddr::new(ip, port)),
+            None => format!("http://YOUR-IP:{port}/"),
+        })
+    }
+
+    pub(crate) fn bearer(&self) -> String {
+        format!("Bearer {}", self.token)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_dashboard_that_others_can_reach_has_a_url_to_share() {
+        let share_url = |listen: &str| {
+            let listen = listen.parse().unwrap();
+            let endpoint = Endpoint {
+                pid: 1,
+                chain: String::new(),
+                url: format!("http://{}/", reachable(listen)),
+                token: "secret".to_owned(),
+                listen: Some(listen),
+                is_token_given: false,
+            };
+            endpoint.share_url()
+        };
+        assert_eq!(share_url("127.0.0.1:7660"), None);
+        assert_eq!(
+            share_url("192.0.2.7:7660").unwrap(),
+            "http://192.0.2.7:7660/"
+        );
+        let url = share_url("0.0.0.0:7660").unwrap();
+        assert!(url.ends_with(":7660/"), "{url}");
+        assert!(!url.contains("//127.") && !url.contains("//0."), "{url}");
+    }
+}

@@ -1,0 +1,132 @@
+//! A lab's directory, its lock, and the check that the files in it are Quarry's.
+//!
+//! A mistyped `--datadir` can name another program's directory, so a file is replaced only if its
+//! content, or that of a file beside it, shows that Quarry wrote it.
+
+use std::fmt::Display;
+use std::fs::{File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use super::endpoint::Endpoint;
+use super::error_log::fatal_error;
+use crate::lab::error::LabError;
+use crate::node::{DataDir, read_small_file};
+use crate::os::files::create_private_dir_all;
+
+/// How long to wait for the lab's lock, which a lab that has just shut down may still hold.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A lab on disk: the `network` subdirectory of a data directory. It may or may not be running.
+///
+/// ```text
+/// lock            held while the lab runs
+/// lab.json        the running lab's URL and token
+/// lab.log         standard error of a detached lab
+/// scenario.lock   held while a scenario controls the nodes of an attached lab
+/// node-N/         a node's data directory, with its node.log
+/// scenario/       the nodes of a scenario, deleted when the next one starts
+/// ```
+#[derive(Debug, Clone)]
+pub(crate) struct Lab {
+    datadir: DataDir,
+}
+
+impl Lab {
+    /// Refers to the lab inside `datadir`.
+    pub(crate) const fn new(datadir: DataDir) -> Self {
+        Self { datadir }
+    }
+
+    /// Returns the directory that contains the nodes' data directories.
+    pub(crate) fn path(&self) -> PathBuf {
+        self.datadir.path().join("network")
+    }
+
+    /// Returns the data directory of a node outside a scenario. Node numbers start at 1.
+    pub(crate) fn node_dir(&self, number: impl Display) -> DataDir {
+        DataDir::new(self.path().join(format!("node-{number}")))
+    }
+
+    /// Returns the data directory that contains the lab.
+    pub(crate) fn datadir(&self) -> &Path {
+        self.datadir.path()
+    }
+
+    /// Returns the path of the file that holds the running lab's [`Endpoint`].
+    pub(crate) fn endpoint_file(&self) -> PathBuf {
+        self.path().join("lab.json")
+    }
+
+    /// Returns the path of a detached lab's log.
+    pub(crate) fn log_file(&self) -> PathBuf {
+        self.path().join("lab.log")
+    }
+
+    fn lock_file(&self) -> PathBuf {
+        self.path().join("lock")
+    }
+
+    /// Creates the lab's directory and opens its lock file, unless the files that the lab would
+    /// replace there are another program's.
+    pub(crate) fn claim(&self) -> Result<File, LabError> {
+        let (dir, lock, endpoint, log) = (
+            self.path(),
+            self.lock_file(),
+            self.endpoint_file(),
+            self.log_file(),
+        );
+        // Every lab leaves an empty lock file.
+        let has_own_lock =
+            (lock.symlink_metadata()).is_ok_and(|found| found.is_file() && found.len() == 0);
+        let has_own_endpoint = read_small_file(&endpoint)
+            .is_ok_and(|text| serde_json::from_str::<Endpoint>(&text).is_ok());
+        let has_own_log = has_own_lock || has_own_endpoint || fatal_error(&log).is_some();
+        for (path, is_own) in [
+            (&lock, has_own_lock),
+            (&endpoint, has_own_endpoint || has_own_lock),
+            (&log, has_own_log),
+        ] {
+            if path.symlink_metadata().is_ok() && !is_own {
+                return Err(LabError::Foreign(path.clone()));
+            }
+        }
+        create_private_dir_all(&dir)
+            .map_err(LabError::io(format!("create directory {}", dir.display())))?;
+        let file = File::options().create(true).append(true).open(&lock);
+        file.map_err(LabError::io(format!("write {}", lock.display())))
+    }
+
+    /// Locks the lab against a second process. The OS releases the lock when this process exits.
+    pub(crate) fn lock(&self) -> Result<File, LabError> {
+        let file = self.claim()?;
+        let begin = Instant::now();
+        loop {
+            match file.try_lock() {
+                Ok(()) => return Ok(file),
+                Err(TryLockError::WouldBlock) if begin.elapsed() < LOCK_TIMEOUT => {
+                    sleep(POLL_INTERVAL);
+                }
+                Err(TryLockError::WouldBlock) => {
+                    return Err(LabError::AlreadyRunning(self.datadir().to_owned()));
+                }
+                Err(TryLockError::Error(source)) => {
+                    let action = format!("lock {}", self.lock_file().display());
+                    return Err(LabError::io(action)(source));
+                }
+            }
+        }
+    }
+
+    /// Returns true while a lab process holds the lock, which it does until its nodes have exited.
+    pub(crate) fn is_locked(&self) -> io::Result<bool> {
+        match File::open(self.lock_file())?.try_lock_shared() {
+            Ok(()) => Ok(false),
+            Err(TryLockError::WouldBlock) => Ok(true),
+            Err(TryLockError::Error(error)) => Err(error),
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! The actions that the CLI, the dashboard and scenarios send to a back end.
+
+use std::num::NonZeroU32;
+
+use serde::{Deserialize, Serialize};
+
+use super::values::{Bandwidth, Coins, Delay, NodeRef, Percent, TrafficRate};
+use crate::lab::error::LabError;
+use crate::primitives::{BlockHash, Txid};
+use crate::util::input;
+
+/// A change to a running lab.
+// The variants without fields keep their braces: serde accepts unknown keys beside a unit variant.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "action", rename_all = "snake_case", deny_unknown_fields)]
+pub(crate) enum Action {
+    /// Partitions the network. The nodes not listed form one more group. Without groups, splits the
+    /// running nodes into halves.
+    Cut {
+        #[serde(default)]
+        groups: Vec<Vec<NodeRef>>,
+        /// Whether nodes without coins first get a block reward, which every side then knows. The
+        /// default is true while a lab without a scenario is mining.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        fund: Option<bool>,
+    },
+    /// Ends the partition, and brings up the topology's links that are down.
+    Heal {},
+    /// Changes or creates a link.
+    Link(LinkChange),
+    /// Sets each node's share of the hash rate.
+    Shares { shares: Vec<Percent> },
+    /// Pauses or resumes continuous mining.
+    Mining { on: bool },
+    /// Sets the rate of background payments.
+    Traffic { rate: TrafficRate },
+    /// Mines blocks at once.
+    Mine {
+        node: NodeRef,
+        #[serde(default = "one")]
+        count: NonZeroU32,
+    },
+    /// Pays from one node's default wallet to another's.
+    Pay(Payment),
+    /// Mines until the node's default wallet has a spendable block reward.
+    Fund { node: NodeRef },
+    /// Adds a node.
+    Add {},
+    /// Shuts a node down.
+    Stop { node: NodeRef },
+    /// Kills a node's process, as a crash would.
+    Kill { node: NodeRef },
+    /// Restarts a node that is down.
+    Start { node: NodeRef },
+    /// Continues a lesson that waits at a caption.
+    Next {},
+    /// Plays the lab's scenario again from its start.
+    Restart {},
+    /// Shuts the lab down.
+    Down {},
+}
+
+impl Action {
+    /// Returns the action's name if it needs control of a node's process.
+    pub(crate) const fn process_verb(&self) -> Option<&'static str> {
+        match self {
+            Self::Add {} => Some("add"),
+            Self::Stop { .. } => Some("stop"),
+            Self::Kill { .. } => Some("kill"),
+            Self::Start { .. } => Some("start"),
+            _ => None,
+        }
+    }
+}
+
+const fn one() -> NonZeroU32 {
+    NonZeroU32::MIN
+}
+
+/// A change to the link between two nodes. A field that is `None` keeps its value.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct LinkChange {
+    pub(crate) a: NodeRef,
+    pub(crate) b: NodeRef,
+    pub(crate) latency: Option<Delay>,
+    pub(crate) jitter: Option<Delay>,
+    pub(crate) bandwidth: Option<Bandwidth>,
+    pub(crate) up: Option<bool>,
+}
+
+/// A payment between the default wallets of two nodes.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Payment {
+    pub(crate) from: NodeRef,
+    pub(crate) to: NodeRef,
+    pub(crate) amount: Coins,
+    /// A name by which the dashboard shows the payment and later actions refer to it.
+    pub(crate) label: Option<String>,
+    /// The node to which the transaction is submitted, if not the sender.
+    pub(crate) via: Option<NodeRef>,
+    /// The txid or label of an earlier payment whose coins this one spends again.
+    pub(crate) double_spend: Option<String>,
+}
+
+/// Maximum length of a payment's label, in characters.
+const MAX_LABEL_LENGTH: usize = 80;
+
+/// Rejects a label that cannot be shown beside other text.
+pub(crate) fn check_label(label: &str) -> Result<(), LabError> {
+    if label.chars().count() > MAX_LABEL_LENGTH {
+        return Err(LabError::invalid(format!(
+            "a label has at most {MAX_LABEL_LENGTH} characters"
+        )));
+    }
+    if label.chars().any(input::is_direction_mark) {
+        return Err(LabError::invalid(
+            "a label must have no character that changes the direction of text",
+        ));
+    }
+    Ok(())
+}
+
+/// The result of an action.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Outcome {
+    /// What happened, as one line for the user.
+    pub(crate) done: String,
+    /// The transaction of a payment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) txid: Option<Txid>,
+    /// The node that was added.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) node: Option<usize>,
+    /// The blocks that were mined.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) blocks: Vec<BlockHash>,
+}
+
+impl Outcome {
+    pub(crate) fn done(text: impl Into<String>) -> Self {
+        Self {
+            done: text.into(),
+            ..Self::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn actions_accept_numbers_and_names_and_round_trip() {
+        for text in [
+            r#"{"action":"cut","groups":[[1,"marble"],[3]]}"#,
+            r#"{"action":"shares","shares":[33.50,"66.5%"]}"#,
+            r#"{"action":"pay","from":1,"to":"slate","amount":1.50}"#,
+            r#"{"action":"link","a":1,"b":2,"latency":"200ms","bandwidth":"unlimited"}"#,
+            r#"{"action":"mine","node":1,"count":3}"#,
+        ] {
+            let action: Action = serde_json::from_str(text).unwrap();
+            let again = serde_json::to_string(&action).unwrap();
+            assert_eq!(serde_json::from_str::<Action>(&again).unwrap(), action);
+        }
+    }
+
+    #[test]
+    fn unknown_keys_and_impossible_values_are_rejected() {
+        for (text, cause) in [
+            (r#"{"action":"heal","now":true}"#, "unknown field `now`"),
+            (
+                r#"{"action":"link","a":1,"b":2,"loss":1}"#,
+                "unknown field `loss`",
+            ),
+            (
+                r#"{"action":"link","a":1,"b":2,"latency":"1h"}"#,
+                "at most 2s",
+            ),
+            (
+                r#"{"action":"traffic","rate":"NaN"}"#,
+                "transactions per second",
+            ),
+            (
+                r#"{"action":"pay","from":1,"to":2,"amount":0}"#,
+                "must be positive",
+            ),
+        ] {
+            let error = serde_json::from_str::<Action>(text).unwrap_err();
+            assert!(error.to_string().contains(cause), "{error}");
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! The boundary between a back end, which runs a network, and the code that uses that network.
+//!
+//! A scenario's player drives a [`Backend`] from one thread. It takes all times from the back end
+//! and blocks only in [`Backend::next`], so a back end can run in virtual time, without threads. The
+//! dashboard and the terminal share a [`LiveNetwork`], which runs by itself.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use serde_json::Value;
+use tokio_util::sync::CancellationToken;
+
+use super::action::{Action, Outcome};
+use super::event::{Event, Level, Record};
+use super::log::Log;
+use super::status::Status;
+use super::values::NodeRef;
+use crate::lab::error::LabError;
+use crate::primitives::{BlockHash, Txid};
+
+/// Work that takes time, during which the network goes on producing records.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Operation {
+    Apply(Action),
+    /// Waits until the blocks in flight have arrived.
+    Settle,
+}
+
+/// The result of [`Backend::next`].
+#[derive(Debug, Clone)]
+pub(crate) enum Update {
+    Record(Arc<Record>),
+    /// The operation has taken effect, and the records that show this have been returned.
+    Finished,
+    /// Nothing has happened. A back end may return this before the deadline.
+    Idle,
+}
+
+/// A network as a scenario's player sees it.
+pub(crate) trait Backend {
+    /// Returns the seconds since the lab started, on the clock of [`Record::t`].
+    fn now(&self) -> f64;
+
+    /// Returns the next update, and lets time pass until `deadline` at most if none is ready. The
+    /// first record is [`Event::Lab`]. Fails if the operation has failed, or the lab is stopping.
+    fn next(&mut self, deadline: f64) -> Result<Update, LabError>;
+
+    /// Begins an operation, whose end [`Self::next`] reports. Only one runs at a time.
+    fn begin(&mut self, operation: Operation);
+
+    /// Hands a block from one node to another at once, without using a link. The receiver must have
+    /// the block's parent.
+    fn carry(&mut self, block: BlockHash, from: usize, to: usize) -> Result<(), LabError>;
+
+    /// Appends an event to the log, from where [`Self::next`] returns it.
+    fn emit(&mut self, event: Event);
+
+    /// Fails if the network that has started cannot play the scenario.
+    fn check(&mut self) -> Result<(), LabError> {
+        Ok(())
+    }
+
+    /// Appends a message for the user.
+    fn note(&mut self, level: Level, text: String) {
+        self.emit(Event::Note { level, text });
+    }
+}
+
+/// Something that a viewer has selected, and about which the log does not say enough.
+#[derive(Debug, Clone)]
+pub(crate) enum Query {
+    Node(NodeRef),
+    Block(BlockHash),
+    Transaction(Txid),
+}
+
+/// A running network as the dashboard and the terminal see it. Any thread may call it.
+pub(crate) trait LiveNetwork: Send + Sync {
+    fn log(&self) -> &Log;
+
+    /// Returns the token that is cancelled when the lab stops.
+    fn stop_token(&self) -> &CancellationToken;
+
+    /// Applies an action, and blocks until it has taken effect.
+    fn apply(&self, action: &Action) -> Result<Outcome, LabError>;
+
+    /// Takes a snapshot without blocking. `dashboard` is the dashboard's URL.
+    fn status(&self, dashboard: &str) -> Status;
+
+    /// Looks up details, and blocks while it does.
+    fn details(&self, query: &Query) -> Result<Value, LabError>;
+
+    /// Returns the address of a node's explorer. [`LabError::Invalid`] means that there is no such
+    /// node.
+    fn explorer(&self, node: usize) -> Result<SocketAddr, LabError>;
+}

@@ -1,0 +1,85 @@
+//! The chains that a lab creates, whose difficulty is fixed.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use crate::consensus::{ChainSpec, Retarget};
+use crate::lab::error::LabError;
+use crate::primitives::{Amount, CompactTarget};
+use crate::util::units::format_duration;
+
+/// The name of the chain on which scenarios run. Its data is deleted at each start.
+pub(crate) const SCENARIO_CHAIN: &str = "scenario";
+
+/// The allowed block times. A node needs a few milliseconds for each block.
+const BLOCK_TIMES: RangeInclusive<Duration> = Duration::from_millis(20)..=Duration::from_secs(3600);
+/// The fixed target of a chain that a lab creates: 65,537 hashes per block. That is enough for block
+/// intervals to be exponential, and leaves the cores to the nodes at any block time.
+const TARGET: CompactTarget = CompactTarget(0x1f00_ffff);
+
+/// Rejects a block time that is too short or too long.
+pub(crate) fn check_block_time(block_time: Duration) -> Result<(), LabError> {
+    if BLOCK_TIMES.contains(&block_time) {
+        return Ok(());
+    }
+    let [least, most, given] =
+        [*BLOCK_TIMES.start(), *BLOCK_TIMES.end(), block_time].map(format_duration);
+    Err(LabError::invalid(format!(
+        "the block time must be from {least} to {most}, not {given}"
+    )))
+}
+
+/// The consensus parameters that a scenario can choose.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ChainParameters {
+    pub(crate) subsidy: Amount,
+    pub(crate) halving_interval: u32,
+    pub(crate) maturity: u32,
+    pub(crate) max_block_size: u32,
+}
+
+impl Default for ChainParameters {
+    fn default() -> Self {
+        let dev = ChainSpec::dev();
+        Self {
+            subsidy: dev.subsidy,
+            halving_interval: dev.halving_interval,
+            maturity: dev.coinbase_maturity,
+            max_block_size: dev.max_block_size,
+        }
+    }
+}
+
+/// Creates a chain with a fixed difficulty. The same arguments give the same chain.
+pub(crate) fn lab_chain(
+    name: &str,
+    block_time: Duration,
+    parameters: ChainParameters,
+) -> Result<ChainSpec, LabError> {
+    check_block_time(block_time)?;
+    let mut spec = ChainSpec {
+        name: name.to_owned(),
+        pow_limit: TARGET,
+        target_spacing: block_time.as_secs_f64().ceil() as u32,
+        retarget: Retarget::Fixed,
+        subsidy: parameters.subsidy,
+        halving_interval: parameters.halving_interval,
+        coinbase_maturity: parameters.maturity,
+        max_block_size: parameters.max_block_size,
+        // Above six blocks a second, the median-time-past rule pushes timestamps ahead of the clock.
+        max_future_drift: 86_400,
+        ..ChainSpec::dev()
+    };
+    spec.genesis.bits = TARGET;
+    spec.genesis.message = "Quarry lab".to_owned();
+    let target = spec.pow_limit_target();
+    let mut header = spec.genesis_block().header;
+    let nonce = (0..=u32::MAX).find(|nonce| {
+        header.nonce = *nonce;
+        target.is_met_by(&header.hash())
+    });
+    spec.genesis.nonce = nonce.unwrap_or_default();
+    // Reading the spec back applies the checks that every node will apply.
+    ChainSpec::from_toml(&spec.to_toml())
+        .map_err(|error| LabError::invalid(format!("invalid chain parameters: {error}")))
+}

@@ -1,0 +1,86 @@
+//! What a lab starts with: its nodes, links, chain, hash rates and traffic.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use super::action::Action;
+use super::topology::Topology;
+use super::values::{LinkShape, Percent};
+use crate::consensus::ChainSpec;
+use crate::lab::error::LabError;
+use crate::util::format;
+
+/// The allowed node counts, which are also the possible node numbers.
+pub(crate) const NODES: RangeInclusive<u64> = 1..=256;
+/// How far from 100 the sum of the shares may be, so that 33.3,33.3,33.3 is accepted.
+const SHARES_TOLERANCE: f64 = 0.5;
+
+/// One node of a configuration.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct LabNodeConfig {
+    pub(crate) name: String,
+    /// Its fraction of the hash rate. The fractions of a configuration add up to 1.
+    pub(crate) share: f64,
+}
+
+/// The initial state of a lab.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct LabConfig {
+    pub(crate) nodes: Vec<LabNodeConfig>,
+    pub(crate) topology: Topology,
+    /// The shape of every link, unless `links` changes it.
+    pub(crate) link: LinkShape,
+    /// [`Action::Link`]s that are applied before the start. A heal returns to their result.
+    pub(crate) links: Vec<Action>,
+    pub(crate) chain: ChainSpec,
+    /// The mean block interval. The default is the chain's target spacing.
+    pub(crate) block_time: Option<Duration>,
+    /// Whether mining starts at once. Without it and without a block time, nodes have no miners.
+    pub(crate) mining: bool,
+    /// Background payments per second.
+    pub(crate) traffic: f64,
+    /// Fixes a random topology and the random choices of the traffic.
+    pub(crate) seed: u64,
+    /// Whether some nodes may be unable to reach others, as a strategy's private node is.
+    pub(crate) allow_disconnected: bool,
+}
+
+impl LabConfig {
+    /// Returns the mean block interval, or `None` if the nodes have no miners.
+    pub(crate) fn interval(&self) -> Option<Duration> {
+        let spacing = Duration::from_secs(self.chain.target_spacing.into());
+        self.block_time.or(self.mining.then_some(spacing))
+    }
+}
+
+/// Rejects a number of nodes that a lab cannot have.
+pub(crate) fn check_node_count(count: usize) -> Result<(), LabError> {
+    if NODES.contains(&(count as u64)) {
+        return Ok(());
+    }
+    let (least, most) = NODES.into_inner();
+    Err(LabError::invalid(format!(
+        "a network has {least} to {most} nodes, not {count}"
+    )))
+}
+
+/// Converts one share per node to fractions that add up to 1. The shares are percentages, or
+/// fractions already.
+pub(crate) fn fractions(shares: &[Percent], nodes: usize) -> Result<Vec<f64>, LabError> {
+    if shares.len() != nodes {
+        return Err(LabError::invalid(format!(
+            "expected one hash share for each of the {}, but got {}",
+            format::count(nodes, "node"),
+            shares.len()
+        )));
+    }
+    let sum: f64 = shares.iter().map(|share| share.0).sum();
+    let is_whole = |percent: f64| (percent - 100.0).abs() <= SHARES_TOLERANCE;
+    if (is_whole(sum) || is_whole(100.0 * sum)) && shares.iter().all(|share| share.0 >= 0.0) {
+        return Ok(shares.iter().map(|share| share.0 / sum).collect());
+    }
+    let sum = (sum * 100.0).round() / 100.0;
+    Err(LabError::invalid(format!(
+        "the hash shares add up to {sum}, not 100"
+    )))
+}

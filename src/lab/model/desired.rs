@@ -1,0 +1,414 @@
+//! The desired state of a lab: its links, partition and hash shares. A back end makes the nodes follow
+//! it. A method that fails changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::action::{Action, LinkChange};
+use super::chain::check_block_time;
+use super::config::{LabConfig, LabNodeConfig, check_node_count, fractions};
+use super::event::Event;
+use super::names::{check_name, format_groups, free_name, resolve};
+use super::topology::{Edge, Topology, components, edge};
+use super::values::{Delay, LinkShape, MAX_DELAY, NodeRef, Percent};
+use crate::lab::error::LabError;
+
+/// Maximum number of links. Each is a TCP connection with buffers at both ends.
+const MAX_LINKS: usize = 2_500;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Link {
+    pub(crate) shape: LinkShape,
+    pub(crate) up: bool,
+    /// Whether a heal brings it up.
+    in_topology: bool,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct DesiredState {
+    /// Node 1's name comes first.
+    pub(crate) names: Vec<String>,
+    pub(crate) links: BTreeMap<Edge, Link>,
+    /// The groups of the partition, which together hold every node; empty without a partition.
+    pub(crate) groups: Vec<Vec<usize>>,
+    pub(crate) shares: Vec<f64>,
+    pub(crate) mining: bool,
+    /// The rule by which an added node is linked.
+    pub(crate) topology: Topology,
+    /// The shape of a new link.
+    shape: LinkShape,
+    seed: u64,
+}
+
+/// Converts a duration to fractional milliseconds.
+pub(crate) fn millis(duration: Duration) -> f64 {
+    duration.as_micros() as f64 / 1e3
+}
+
+fn check_shape(shape: LinkShape) -> Result<(), LabError> {
+    if shape.latency + shape.jitter <= MAX_DELAY {
+        return Ok(());
+    }
+    let most = Delay(MAX_DELAY);
+    Err(LabError::invalid(format!(
+        "a link's latency and jitter can add up to at most {most}"
+    )))
+}
+
+fn check_link_count(count: usize) -> Result<(), LabError> {
+    if count <= MAX_LINKS {
+        return Ok(());
+    }
+    Err(LabError::invalid(format!(
+        "the topology would have {count} links, and the limit is {MAX_LINKS}; choose a sparser one, such as random:8"
+    )))
+}
+
+impl DesiredState {
+    /// Returns the initial desired state for the nodes that an attached lab has found, with the names that
+    /// they have. If the configuration expects another number of nodes, their shares are equal.
+    pub(crate) fn for_found_nodes(
+        config: &LabConfig,
+        found: &[Option<&str>],
+        topology: Topology,
+    ) -> Result<Self, LabError> {
+        let mut names = Vec::new();
+        for name in found {
+            names.push(free_name(*name, &names));
+        }
+        let count = names.len();
+        let node = |(index, name): (usize, String)| LabNodeConfig {
+            name,
+            share: if count == config.nodes.len() {
+                config.nodes[index].share
+            } else {
+                1.0 / count as f64
+            },
+        };
+        let adapted = LabConfig {
+            nodes: names.into_iter().enumerate().map(node).collect(),
+            topology: match &topology {
+                Topology::Random(degree) if *degree >= count => Topology::Mesh,
+                other => other.clone(),
+            },
+            links: Vec::new(),
+            ..config.clone()
+        };
+        let mut desired = Self::initial(&adapted)?;
+        desired.topology = topology;
+        Ok(desired)
+    }
+
+    /// Validates the configuration and returns its initial desired state.
+    pub(crate) fn initial(config: &LabConfig) -> Result<Self, LabError> {
+        check_node_count(config.nodes.len())?;
+        for (index, node) in config.nodes.iter().enumerate() {
+            check_name(&node.name, &config.nodes[..index])?;
+        }
+        if let Some(block_time) = config.block_time {
+            check_block_time(block_time)?;
+        }
+        let percents: Vec<_> = config
+            .nodes
+            .iter()
+            .map(|node| Percent(node.share * 100.0))
+            .collect();
+        let mut desired = Self::new(config, fractions(&percents, config.nodes.len())?)?;
+        for action in &config.links {
+            let Action::Link(change) = action else {
+                return Err(LabError::invalid(
+                    "only links can be changed before the start",
+                ));
+            };
+            desired.change_link(change)?;
+        }
+        desired.keep_as_topology();
+        match &desired.components(1..=config.nodes.len())[..] {
+            parts @ [_, _, ..] if !config.allow_disconnected => Err(LabError::invalid(format!(
+                "topology {} is disconnected: it falls into nodes {}",
+                config.topology,
+                format_groups(parts)
+            ))),
+            _ => Ok(desired),
+        }
+    }
+
+    fn new(config: &LabConfig, shares: Vec<f64>) -> Result<Self, LabError> {
+        let edges = config
+            .topology
+            .edges(config.nodes.len(), config.seed)
+            .map_err(LabError::invalid)?;
+        check_link_count(edges.len())?;
+        check_shape(config.link)?;
+        let link = Link {
+            shape: config.link,
+            up: true,
+            in_topology: true,
+        };
+        Ok(Self {
+            names: config.nodes.iter().map(|node| node.name.clone()).collect(),
+            links: edges.into_iter().map(|edge| (edge, link)).collect(),
+            groups: Vec::new(),
+            shares,
+            mining: false,
+            topology: config.topology.clone(),
+            shape: config.link,
+            seed: config.seed,
+        })
+    }
+
+    /// Returns the number of the node with this number or name.
+    pub(crate) fn resolve(&self, node: &NodeRef) -> Result<usize, LabError> {
+        resolve(node, self.names.iter().map(String::as_str))
+    }
+
+    /// Makes the links that are up now the ones that a heal restores.
+    fn keep_as_topology(&mut self) {
+        for link in self.links.values_mut() {
+            link.in_topology = link.up;
+        }
+    }
+
+    /// Returns the links that carry data: those that are up and do not cross the partition.
+    pub(crate) fn open_links(&self) -> impl Iterator<Item = (Edge, LinkShape)> {
+        let group_of = |node: &usize| {
+            self.groups
+                .iter()
+                .position(|group| group.binary_search(node).is_ok())
+        };
+        let open = self
+            .links
+            .iter()
+            .filter(move |((a, b), link)| link.up && group_of(a) == group_of(b));
+        open.map(|(edge, link)| (*edge, link.shape))
+    }
+
+    /// Returns the sets of `nodes` that can reach each other without passing other nodes.
+    pub(crate) fn components(&self, nodes: impl IntoIterator<Item = usize>) -> Vec<Vec<usize>> {
+        components(nodes, self.open_links().map(|(edge, _)| edge))
+    }
+
+    /// Applies a change, and returns the link that it concerns.
+    pub(crate) fn change_link(&mut self, change: &LinkChange) -> Result<(Edge, Link), LabError> {
+        let (a, b) = edge(self.resolve(&change.a)?, self.resolve(&change.b)?);
+        if a == b {
+            return Err(LabError::invalid(format!("cannot link node {a} to itself")));
+        }
+        let mut link = match self.links.get(&(a, b)) {
+            Some(link) => *link,
+            None if change.up == Some(true) => {
+                check_link_count(self.links.len() + 1)?;
+                Link {
+                    shape: self.shape,
+                    up: true,
+                    in_topology: false,
+                }
+            }
+            None => {
+                return Err(LabError::invalid(format!(
+                    "there is no link between nodes {a} and {b}; set it up to create one"
+                )));
+            }
+        };
+        let shape = &mut link.shape;
+        shape.latency = change.latency.map_or(shape.latency, |delay| delay.0);
+        shape.jitter = change.jitter.map_or(shape.jitter, |delay| delay.0);
+        shape.bandwidth = change.bandwidth.map_or(shape.bandwidth, |bits| bits.0);
+        check_shape(*shape)?;
+        link.up = change.up.unwrap_or(link.up);
+        self.links.insert((a, b), link);
+        Ok(((a, b), link))
+    }
+
+    /// Partitions the network. The nodes that are in no group form one more.
+    pub(crate) fn cut(&mut self, groups: &[Vec<NodeRef>]) -> Result<(), LabError> {
+        let mut rest: BTreeSet<usize> = (1..=self.names.len()).collect();
+        let mut resolved = Vec::new();
+        for group in groups {
+            let mut numbers = Vec::new();
+            for node in group {
+                let number = self.resolve(node)?;
+                if !rest.remove(&number) {
+                    return Err(LabError::invalid(format!("node {number} is listed twice")));
+                }
+                numbers.push(number);
+            }
+            numbers.sort_unstable();
+            resolved.push(numbers);
+        }
+        resolved.push(rest.into_iter().collect());
+        resolved.retain(|group| !group.is_empty());
+        if resolved.len() < 2 {
+            return Err(LabError::invalid(
+                "a partition needs two groups, but all nodes are in one",
+            ));
+        }
+        self.groups = resolved;
+        Ok(())
+    }
+
+    /// Partitions the network so that each side has half of the `running` nodes.
+    pub(crate) fn cut_in_halves(&mut self, running: &[usize]) -> Result<(), LabError> {
+        if running.len() > 1 {
+            let half = running[..running.len().div_ceil(2)].iter();
+            return self.cut(&[half.map(|node| NodeRef::from(*node)).collect()]);
+        }
+        let stopped = Vec::from_iter((1..=self.names.len()).filter(|node| !running.contains(node)));
+        let detail = match &stopped[..] {
+            [] => String::new(),
+            [other] => format!(": node {other} is stopped"),
+            _ => format!(": nodes {} are stopped", format_groups(&[stopped])),
+        };
+        let count = if running.is_empty() { "no" } else { "only one" };
+        Err(LabError::invalid(format!(
+            "cannot partition a network with {count} running node{detail}"
+        )))
+    }
+
+    /// Restores the topology. Returns false if it was intact.
+    pub(crate) fn heal(&mut self) -> bool {
+        let before = self.clone();
+        self.groups.clear();
+        for link in self.links.values_mut() {
+            link.up |= link.in_topology;
+        }
+        *self != before
+    }
+
+    /// Adds a node with an average share, on the first side of a partition. Returns its number.
+    /// It gets a default name unless `name` is valid and free.
+    pub(crate) fn add_node(&mut self, name: Option<&str>) -> Result<usize, LabError> {
+        let number = self.names.len() + 1;
+        check_node_count(number)?;
+        let neighbours = self.topology.neighbours_of_new(number, self.seed);
+        check_link_count(self.links.len() + neighbours.len())?;
+        // The new node goes between the last and the first. In a ring of two they stay neighbours.
+        if self.topology == Topology::Ring
+            && number > 3
+            && let Some(link) = self.links.get_mut(&(1, number - 1))
+        {
+            (link.up, link.in_topology) = (false, false);
+        }
+        let link = Link {
+            shape: self.shape,
+            up: true,
+            in_topology: true,
+        };
+        self.links
+            .extend(neighbours.into_iter().map(|other| ((other, number), link)));
+        self.names.push(free_name(name, &self.names));
+        let share = 1.0 / number as f64;
+        self.shares = self
+            .shares
+            .iter()
+            .map(|old| old * (1.0 - share))
+            .chain([share])
+            .collect();
+        if let Some(first) = self.groups.first_mut() {
+            first.push(number);
+        }
+        Ok(number)
+    }
+
+    /// Returns the events that lead from `before` to this desired state, or that describe all of it.
+    pub(crate) fn events_since(&self, before: Option<&Self>) -> Vec<Event> {
+        let is_new = |(edge, link): &(&Edge, &Link)| {
+            before.is_none_or(|before| before.links.get(edge) != Some(link))
+        };
+        let links = self
+            .links
+            .iter()
+            .filter(is_new)
+            .map(|(&(a, b), link)| Event::Link {
+                a,
+                b,
+                latency_ms: millis(link.shape.latency),
+                jitter_ms: millis(link.shape.jitter),
+                bandwidth: link.shape.bandwidth,
+                up: link.up,
+            });
+        let mut events: Vec<_> = links.collect();
+        if before.is_some_and(|before| before.groups != self.groups) {
+            events.push(Event::Partition {
+                groups: self.groups.clone(),
+            });
+        }
+        if before
+            .is_none_or(|before| (&before.shares, before.mining) != (&self.shares, self.mining))
+        {
+            events.push(Event::Shares {
+                shares: self.shares.clone(),
+                mining: self.mining,
+            });
+        }
+        events
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::consensus::ChainSpec;
+    use crate::lab::model::names::default_name;
+
+    fn ring(nodes: usize) -> DesiredState {
+        let node = |number| LabNodeConfig {
+            name: default_name(number),
+            share: 1.0 / nodes as f64,
+        };
+        let config = LabConfig {
+            nodes: (1..=nodes).map(node).collect(),
+            topology: Topology::Ring,
+            link: LinkShape::default(),
+            links: Vec::new(),
+            chain: ChainSpec::dev(),
+            block_time: None,
+            mining: false,
+            traffic: 0.0,
+            seed: 1,
+            allow_disconnected: false,
+        };
+        DesiredState::initial(&config).unwrap()
+    }
+
+    fn open(desired: &DesiredState) -> Vec<Edge> {
+        desired.open_links().map(|(edge, _)| edge).collect()
+    }
+
+    #[test]
+    fn heal_restores_the_topology_after_a_cut_and_a_link_failure() {
+        let mut desired = ring(4);
+        let intact = desired.clone();
+        desired
+            .cut(&[vec![NodeRef("Marble".into()), 1.into()]])
+            .unwrap();
+        assert_eq!(desired.groups, [[1, 2], [3, 4]]);
+        let down = LinkChange {
+            a: 4.into(),
+            b: 3.into(),
+            latency: None,
+            jitter: None,
+            bandwidth: None,
+            up: Some(false),
+        };
+        desired.change_link(&down).unwrap();
+        assert_eq!(open(&desired), [(1, 2)]);
+        assert!(desired.heal());
+        assert_eq!(desired, intact);
+        assert!(!desired.heal());
+    }
+
+    #[test]
+    fn added_node_joins_the_ring_with_an_average_share() {
+        let mut desired = ring(3);
+        assert_eq!(desired.add_node(None).unwrap(), 4);
+        desired.heal();
+        assert_eq!(open(&desired), [(1, 2), (1, 4), (2, 3), (3, 4)]);
+        assert!(
+            desired
+                .shares
+                .iter()
+                .all(|share| (share - 0.25).abs() < 1e-9)
+        );
+    }
+}

@@ -1,0 +1,21 @@
+//! The data that all parts of the lab share. Nothing here calls a node or reads a file.
+//!
+//! Three types describe the network. A [`config::LabConfig`] is what the user asked for at the
+//! start. The [`desired::DesiredState`] begins with that, and actions change it. The
+//! [`observed::ObservedState`] is what the events show, which is how a back end knows that an action
+//! has taken effect.
+
+pub(crate) mod action;
+pub(crate) mod backend;
+pub(crate) mod chain;
+pub(crate) mod config;
+pub(crate) mod desired;
+pub(crate) mod event;
+pub(crate) mod load;
+pub(crate) mod log;
+pub(crate) mod names;
+pub(crate) mod observed;
+pub(crate) mod random;
+pub(crate) mod status;
+pub(crate) mod topology;
+pub(crate) mod values;

@@ -1,0 +1,135 @@
+//! The current state of a lab, derived from its events.
+
+use std::collections::BTreeSet;
+
+use super::event::{Event, NodeState};
+use super::topology::components;
+use crate::primitives::BlockHash;
+
+/// What the events say about one node.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct ObservedNode {
+    pub(crate) name: String,
+    pub(crate) color: &'static str,
+    pub(crate) state: NodeState,
+    pub(crate) explorer: Option<String>,
+    /// Why the node has failed.
+    pub(crate) reason: Option<String>,
+    pub(crate) height: u32,
+    pub(crate) tip: BlockHash,
+    /// The nodes to which it is connected.
+    pub(crate) peers: BTreeSet<usize>,
+    /// Blocks that it has mined since the lab started, stale ones included.
+    pub(crate) blocks_found: u64,
+}
+
+/// What the events say about the whole lab.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct ObservedState {
+    /// Node 1 comes first.
+    pub(crate) nodes: Vec<ObservedNode>,
+    /// The groups of the partition, if there is one.
+    pub(crate) groups: Vec<Vec<usize>>,
+    pub(crate) shares: Vec<f64>,
+    pub(crate) mining: bool,
+    pub(crate) traffic: f64,
+    pub(crate) started: bool,
+    /// Whether the nodes run without the lab.
+    pub(crate) attached: bool,
+}
+
+impl ObservedState {
+    /// Returns a node by its number.
+    pub(crate) fn node(&self, number: usize) -> Option<&ObservedNode> {
+        self.nodes.get(number.checked_sub(1)?)
+    }
+
+    /// Returns the nodes that are up, with their numbers.
+    pub(crate) fn running(&self) -> impl Iterator<Item = (usize, &ObservedNode)> {
+        (1..)
+            .zip(&self.nodes)
+            .filter(|(_, node)| node.state == NodeState::Up)
+    }
+
+    /// Returns the sets of running nodes that can reach each other.
+    pub(crate) fn components(&self) -> Vec<Vec<usize>> {
+        let edges = self
+            .running()
+            .flat_map(|(a, node)| node.peers.iter().map(move |b| (a, *b)));
+        components(self.running().map(|(number, _)| number), edges)
+    }
+
+    /// Returns the number of distinct tips among the running nodes.
+    pub(crate) fn count_tips(&self) -> usize {
+        let tips: BTreeSet<_> = self.running().map(|(_, node)| node.tip).collect();
+        tips.len()
+    }
+
+    fn update(&mut self, number: usize, change: impl FnOnce(&mut ObservedNode)) {
+        if let Some(node) = number.checked_sub(1).and_then(|at| self.nodes.get_mut(at)) {
+            change(node);
+        }
+    }
+
+    /// Applies the next event.
+    pub(crate) fn apply(&mut self, event: &Event) {
+        match event {
+            Event::Lab { attached, .. } => self.attached = *attached,
+            Event::Node {
+                node,
+                name,
+                color,
+                state,
+                explorer,
+                reason,
+            } => {
+                // A reader that has missed events may meet a node before lower-numbered ones.
+                while self.nodes.len() < *node {
+                    self.nodes.push(ObservedNode {
+                        name: String::new(),
+                        color,
+                        state: NodeState::Starting,
+                        explorer: None,
+                        reason: None,
+                        height: 0,
+                        tip: BlockHash::ZERO,
+                        peers: BTreeSet::new(),
+                        blocks_found: 0,
+                    });
+                }
+                self.update(*node, |node| {
+                    node.name.clone_from(name);
+                    node.color = color;
+                    node.state = *state;
+                    node.explorer.clone_from(explorer);
+                    node.reason.clone_from(reason);
+                });
+            }
+            Event::Connection { a, b, connected } => {
+                for (node, peer) in [(*a, *b), (*b, *a)] {
+                    self.update(node, |node| {
+                        if *connected {
+                            node.peers.insert(peer);
+                        } else {
+                            node.peers.remove(&peer);
+                        }
+                    });
+                }
+            }
+            Event::Tip { node, hash, height } => {
+                self.update(*node, |node| (node.tip, node.height) = (*hash, *height));
+            }
+            Event::BlockSeen {
+                node, mined: true, ..
+            } => self.update(*node, |node| node.blocks_found += 1),
+            Event::Partition { groups } => self.groups.clone_from(groups),
+            Event::Shares { shares, mining } => {
+                self.shares.clone_from(shares);
+                self.mining = *mining;
+            }
+            Event::Traffic { rate } => self.traffic = *rate,
+            Event::Started => self.started = true,
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! The values that users give to the lab. Each is parsed and range-checked the same way in a flag,
+//! a JSON request and a scenario file.
+
+use std::fmt::{self, Display};
+use std::str::FromStr;
+use std::time::Duration;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde_json::Value;
+
+use crate::primitives::Amount;
+use crate::util::units::{format_bandwidth, format_duration, parse_bandwidth, parse_duration};
+
+/// Maximum latency plus jitter that a node accepts for a link.
+pub(crate) const MAX_DELAY: Duration = Duration::from_secs(2);
+/// Minimum bandwidth that a node accepts, in bits per second.
+const MIN_BANDWIDTH: u64 = 10_000;
+/// Maximum background traffic in transactions per second.
+const MAX_TRAFFIC: f64 = 1_000.0;
+
+/// Implements serde's traits through `FromStr` and `Display`. A number is read like its text.
+macro_rules! serde_as_text {
+    ($($name:ident),*) => {$(
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                match Value::deserialize(deserializer)? {
+                    Value::String(text) => text.parse(),
+                    Value::Number(number) => number.to_string().parse(),
+                    _ => Err("expected a number or a string".to_owned()),
+                }
+                .map_err(de::Error::custom)
+            }
+        }
+
+        impl Serialize for $name {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.collect_str(self)
+            }
+        }
+    )*};
+}
+
+serde_as_text!(NodeRef, Delay, Bandwidth, Coins, Percent, TrafficRate);
+
+/// A node's number or name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct NodeRef(pub(crate) String);
+
+impl From<usize> for NodeRef {
+    fn from(number: usize) -> Self {
+        Self(number.to_string())
+    }
+}
+
+impl FromStr for NodeRef {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.trim() {
+            "" => Err("expected a node's number or name".to_owned()),
+            text => Ok(Self(text.chars().take(80).collect())),
+        }
+    }
+}
+
+impl Display for NodeRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// A link's one-way latency or jitter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Delay(pub(crate) Duration);
+
+impl FromStr for Delay {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match parse_duration(text)? {
+            delay if delay <= MAX_DELAY => Ok(Self(delay)),
+            _ => Err(format!("a link's delay can be at most {}", Self(MAX_DELAY))),
+        }
+    }
+}
+
+impl Display for Delay {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&format_duration(self.0))
+    }
+}
+
+/// A link's bandwidth in bits per second; `None` is unlimited.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Bandwidth(pub(crate) Option<u64>);
+
+impl FromStr for Bandwidth {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text.trim().eq_ignore_ascii_case("unlimited") {
+            return Ok(Self(None));
+        }
+        match parse_bandwidth(text)? {
+            bits if bits >= MIN_BANDWIDTH => Ok(Self(Some(bits))),
+            _ => Err(format!(
+                "a link's bandwidth must be at least {}",
+                format_bandwidth(MIN_BANDWIDTH)
+            )),
+        }
+    }
+}
+
+impl Display for Bandwidth {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(
+            &self
+                .0
+                .map_or_else(|| "unlimited".to_owned(), format_bandwidth),
+        )
+    }
+}
+
+/// How a link treats data, in each direction.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct LinkShape {
+    pub(crate) latency: Duration,
+    pub(crate) jitter: Duration,
+    /// Bits per second; `None` is unlimited.
+    pub(crate) bandwidth: Option<u64>,
+}
+
+/// A positive amount, written in coins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Coins(pub(crate) Amount);
+
+impl FromStr for Coins {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.trim().parse() {
+            Ok(Amount::ZERO) => Err("the amount must be positive".to_owned()),
+            Ok(amount) => Ok(Self(amount)),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+}
+
+impl Display for Coins {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// A node's share of the hash rate, from 0 to 100.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Percent(pub(crate) f64);
+
+impl FromStr for Percent {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let share = text.trim().trim_end_matches('%').trim_end().parse().ok();
+        let share = share.filter(|share| (0.0..=100.0).contains(share));
+        share
+            .map(Self)
+            .ok_or_else(|| "expected a percentage from 0 to 100".to_owned())
+    }
+}
+
+impl Display for Percent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// Background payments per second in the whole network.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct TrafficRate(pub(crate) f64);
+
+impl FromStr for TrafficRate {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let rate = text.trim().parse().ok();
+        let rate = rate.filter(|rate| (0.0..=MAX_TRAFFIC).contains(rate));
+        rate.map(Self)
+            .ok_or_else(|| format!("expected transactions per second, from 0 to {MAX_TRAFFIC}"))
+    }
+}
+
+impl Display for TrafficRate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}

@@ -1,0 +1,206 @@
+//! One run of a node that the lab has not started: checks that the lab can use it, and restores its
+//! settings when the lab detaches.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::attachment::Attachment;
+use super::clock::Clock;
+use crate::consensus::ChainSpec;
+use crate::lab::model::log::unix_time;
+use crate::rpc::{Client, ClientError, code};
+use crate::util::sync::lock;
+
+/// A node that does not respond within this time counts as down.
+const TIMEOUT: Duration = Duration::from_secs(15);
+/// Timeout of each call that restores a node. A container has 30 s to stop.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Number of round trips from which the clock offset is first estimated.
+const CLOCK_SAMPLES: usize = 4;
+
+/// The result of `getnodeinfo`.
+#[derive(Deserialize)]
+struct Info {
+    name: Option<String>,
+    peerid: String,
+    chain: String,
+    chainid: String,
+    p2p: SocketAddr,
+    explorer: SocketAddr,
+    time: f64,
+    uptime: f64,
+    configured: Value,
+}
+
+/// Why there is no usable node at an address.
+pub(crate) enum ConnectError {
+    /// The node may be starting, stopping or gone.
+    Absent(String),
+    /// The user must change the settings of the node or of the lab.
+    Unusable(String),
+}
+
+/// One run of a node, which has accepted the credentials and is on the lab's chain.
+pub(crate) struct RunningNode {
+    pub(crate) rpc: Client,
+    pub(crate) peer_id: String,
+    pub(crate) name: Option<String>,
+    /// The multiaddr at which other nodes dial it, with its peer ID.
+    pub(crate) address: String,
+    pub(crate) explorer: SocketAddr,
+    /// The payout address of its miner, if the lab paces that.
+    pub(crate) payout: Option<String>,
+    /// The peers that it had when the lab found it.
+    pub(crate) earlier_peers: Vec<String>,
+    pub(crate) clock: Mutex<Clock>,
+    uptime: Mutex<f64>,
+    configured: Value,
+}
+
+/// Calls `getnodeinfo`, and adds the round trip to `clock`.
+fn node_info(client: &Client, clock: &Mutex<Clock>) -> Result<Info, ClientError> {
+    let sent = unix_time();
+    let result = client.call_within("getnodeinfo", json!([]), TIMEOUT)?;
+    let received = unix_time();
+    let info: Info = serde_json::from_value(result).map_err(|error| ClientError::BadAnswer {
+        address: client.node().rpc,
+        reason: format!("getnodeinfo: {error}"),
+    })?;
+    lock(clock).add(sent, info.time, received);
+    Ok(info)
+}
+
+/// Returns the address of a service that listens on `listen`, on the host whose RPC is at `rpc`.
+fn locate(rpc: SocketAddr, listen: SocketAddr, flag: &str) -> Result<SocketAddr, ConnectError> {
+    match listen.ip() {
+        ip if ip.is_unspecified() => Ok(SocketAddr::new(rpc.ip(), listen.port())),
+        ip if ip.is_loopback() && !rpc.ip().is_loopback() => Err(ConnectError::Unusable(format!(
+            "the node at {rpc} listens on {listen}, which other hosts cannot reach; start it with {flag} 0.0.0.0"
+        ))),
+        _ => Ok(listen),
+    }
+}
+
+impl RunningNode {
+    /// Connects to the node at `rpc`, without changing anything.
+    pub(crate) fn open(
+        rpc: SocketAddr,
+        attachment: &Attachment,
+        chain: &ChainSpec,
+    ) -> Result<Self, ConnectError> {
+        let classify = |error: ClientError| match error {
+            ClientError::UnknownUser(_) => ConnectError::Unusable(error.to_string()),
+            _ if error.code() == Some(code::METHOD_NOT_FOUND) => ConnectError::Unusable(format!(
+                "the node at {rpc} has no getnodeinfo method; upgrade it to the lab's version"
+            )),
+            _ => ConnectError::Absent(error.to_string()),
+        };
+        let client = Client::remote(&rpc.to_string(), &attachment.user, &attachment.password);
+        let client = client.map_err(classify)?.for_wallet("");
+        let clock = Mutex::default();
+        let mut info = node_info(&client, &clock).map_err(classify)?;
+        if info.chainid != chain.chain_id().to_string() {
+            let (theirs, ours) = (&info.chain, &chain.name);
+            let other = if theirs == ours { "another" } else { "the" };
+            return Err(ConnectError::Unusable(format!(
+                "the node at {rpc} is on {other} chain '{theirs}', but the lab is on '{ours}'; give the lab and all nodes the same --chain"
+            )));
+        }
+        for _ in 1..CLOCK_SAMPLES {
+            info = node_info(&client, &clock).map_err(classify)?;
+        }
+        let p2p = locate(rpc, info.p2p, "--listen")?;
+        let family = match p2p.ip() {
+            IpAddr::V4(_) => "ip4",
+            IpAddr::V6(_) => "ip6",
+        };
+        let call = |method| {
+            client
+                .call_within(method, json!([]), TIMEOUT)
+                .map_err(classify)
+        };
+        let (miner, peers) = (call("getminingstatus")?, call("getpeerinfo")?);
+        let payout = miner["address"]
+            .as_str()
+            .filter(|_| attachment.paces_miners);
+        let peers = peers.as_array().into_iter().flatten();
+        Ok(Self {
+            address: format!(
+                "/{family}/{}/tcp/{}/p2p/{}",
+                p2p.ip(),
+                p2p.port(),
+                info.peerid
+            ),
+            explorer: locate(rpc, info.explorer, "--explorer-listen")?,
+            payout: payout.map(str::to_owned),
+            earlier_peers: peers
+                .filter(|_| !attachment.is_scenario)
+                .filter_map(|peer| peer["peerid"].as_str().map(str::to_owned))
+                .collect(),
+            peer_id: info.peerid,
+            name: info.name,
+            uptime: Mutex::new(info.uptime),
+            configured: info.configured,
+            clock,
+            rpc: client,
+        })
+    }
+
+    pub(crate) fn rpc_address(&self) -> SocketAddr {
+        self.rpc.node().rpc
+    }
+
+    /// Returns true if the same run of the node still responds. Also measures its clock.
+    pub(crate) fn is_alive(&self) -> bool {
+        node_info(&self.rpc, &self.clock).is_ok_and(|info| {
+            let mut uptime = lock(&self.uptime);
+            let is_same_run = info.peerid == self.peer_id && info.uptime >= *uptime;
+            *uptime = info.uptime;
+            is_same_run
+        })
+    }
+
+    /// Pauses the node's miner, if it has one.
+    pub(crate) fn pause(&self) -> Result<(), ClientError> {
+        if self.payout.is_some() {
+            self.rpc.call_within("sethashrate", json!([0]), TIMEOUT)?;
+        }
+        Ok(())
+    }
+
+    /// Restores the allowed peers, link shapes and hash rate with which the node was started.
+    pub(crate) fn restore_settings(&self) -> Result<(), ClientError> {
+        let controls = [("setallowedpeers", "allowedpeers"), ("setlinks", "links")];
+        let rate = self.payout.is_some().then_some(("sethashrate", "hashrate"));
+        for (method, key) in controls.into_iter().chain(rate) {
+            let params = json!([self.configured[key]]);
+            self.rpc.call_within(method, params, RESTORE_TIMEOUT)?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn service_is_reached_on_the_host_of_the_rpc() {
+        let at = |rpc: &str, listen: &str| match locate(
+            rpc.parse().unwrap(),
+            listen.parse().unwrap(),
+            "--listen",
+        ) {
+            Ok(address) => address.to_string(),
+            Err(ConnectError::Absent(reason) | ConnectError::Unusable(reason)) => reason,
+        };
+        assert_eq!(at("192.0.2.7:1", "0.0.0.0:2"), "192.0.2.7:2");
+        assert_eq!(at("192.0.2.7:1", "192.0.2.8:2"), "192.0.2.8:2");
+        assert_eq!(at("127.0.0.1:1", "127.0.0.1:2"), "127.0.0.1:2");
+        assert!(at("192.0.2.7:1", "127.0.0.1:2").ends_with("--listen 0.0.0.0"));
+    }
+}

@@ -1,0 +1,225 @@
+//! Adds the nodes that an attached lab finds, and gives them their own settings back at the end.
+
+use std::sync::{Arc, Mutex};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use super::attachment::Attachment;
+use super::discovery::{Discovery, SEARCH_INTERVAL, skips_a_number};
+use super::follower::Follower;
+use super::running_node::RunningNode;
+use crate::lab::error::LabError;
+use crate::lab::model::desired::DesiredState;
+use crate::lab::model::event::Level;
+use crate::lab::model::topology::Topology;
+use crate::lab::nodes::cluster::{Cluster, START_TIMEOUT};
+use crate::lab::nodes::parallel::for_each;
+use crate::lab::nodes::reconciler::{POLL_INTERVAL, Reconciler, SETTLE_TIMEOUT};
+use crate::util::sync::lock;
+
+/// How long a new node waits for those before it, so that `node-7` does not become node 6.
+const TURN_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(crate) struct AttachSupervisor {
+    discovery: Discovery,
+    /// Node 1 comes first. Held while a follower starts, so that a shutdown either sees its
+    /// connection or prevents it.
+    followers: Mutex<Vec<Arc<Follower>>>,
+    /// The nodes for which a scenario has no role. Their miners are paused.
+    spares: Mutex<Vec<Arc<RunningNode>>>,
+}
+
+impl AttachSupervisor {
+    pub(crate) fn new(attachment: Attachment) -> Self {
+        Self {
+            discovery: Discovery::new(attachment),
+            followers: Mutex::default(),
+            spares: Mutex::default(),
+        }
+    }
+
+    pub(crate) const fn attachment(&self) -> &Attachment {
+        &self.discovery.attachment
+    }
+
+    /// Waits for the first nodes, and replaces the desired state by one for them.
+    pub(crate) fn attach_first_nodes(&self, reconciler: &Reconciler) -> Result<(), LabError> {
+        let cluster = &reconciler.cluster;
+        let (config, attachment) = (&cluster.config, self.attachment());
+        let mut found = self.discovery.wait_for_nodes(cluster)?;
+        if attachment.is_scenario {
+            for spare in found.split_off(config.nodes.len()) {
+                self.pause_spare(cluster, spare);
+            }
+        }
+        let mut names = Vec::from_iter(found.iter().map(|node| node.name.as_deref()));
+        let desired = if attachment.is_scenario {
+            DesiredState::initial(config)?
+        } else if attachment.has_default_topology {
+            DesiredState::for_found_nodes(config, &names, Topology::default_for(names.len()))?
+        } else {
+            DesiredState::for_found_nodes(config, &names, config.topology.clone())?
+        };
+        for (name, running) in desired.names.iter().zip(&found) {
+            self.follow_new(cluster, name, running)?;
+        }
+        // A strategy's node has no links, so it must get the others' chain before the start.
+        if config.allow_disconnected {
+            names.fill(None);
+            *reconciler.desired() = DesiredState::for_found_nodes(config, &names, Topology::Star)?;
+            cluster.wait_until_all_up()?;
+            reconciler.send_controls()?;
+            reconciler.wait_for_convergence(START_TIMEOUT)?;
+        }
+        *reconciler.desired() = desired;
+        Ok(())
+    }
+
+    /// Adds a node to the cluster, and starts to follow it.
+    fn follow_new(
+        &self,
+        cluster: &Cluster,
+        name: &str,
+        running: &Arc<RunningNode>,
+    ) -> Result<Arc<Follower>, LabError> {
+        let mut followers = lock(&self.followers);
+        let follower = Arc::new(Follower::new(cluster.add_node(name, |_| None)));
+        followers.push(Arc::clone(&follower));
+        cluster.check_running()?;
+        follower.start(Arc::clone(running), &cluster.observer)?;
+        Ok(follower)
+    }
+
+    /// Pauses a node that has no role, so that its blocks cannot replace the scenario's.
+    fn pause_spare(&self, cluster: &Cluster, spare: Arc<RunningNode>) {
+        let mut spares = lock(&self.spares);
+        // `shutdown` takes this lock too, so it either sees the node or prevents the pause.
+        if !cluster.stop.is_cancelled() {
+            if let Err(error) = spare.pause() {
+                tracing::warn!(%error, "cannot pause a node that has no role in the scenario");
+            }
+            spares.push(spare);
+        }
+    }
+
+    fn followers(&self) -> Vec<Arc<Follower>> {
+        lock(&self.followers).clone()
+    }
+
+    /// Returns the nodes that the lab follows or has paused.
+    fn in_use(&self) -> Vec<Arc<RunningNode>> {
+        let followers = self.followers();
+        let mut in_use = Vec::from_iter(followers.iter().filter_map(|follower| follower.running()));
+        in_use.extend(lock(&self.spares).iter().cloned());
+        in_use
+    }
+
+    /// Adds the nodes that appear or return, until the lab stops.
+    pub(crate) fn watch(&self, reconciler: &Reconciler) {
+        let cluster = &reconciler.cluster;
+        let mut waiting_since = None;
+        while cluster.sleep(SEARCH_INTERVAL).is_ok() {
+            let in_use = self.in_use();
+            let known = in_use.iter().map(|known| known.rpc_address()).collect();
+            let mut found = self.discovery.search(cluster, &known);
+            let mut is_waiting = false;
+            for running in found.nodes {
+                if in_use.iter().any(|known| known.peer_id == running.peer_id) {
+                    continue;
+                }
+                let nodes = cluster.nodes();
+                let names = nodes.iter().map(|node| node.name.as_str());
+                if (running.name.as_ref()).is_some_and(|name| skips_a_number(name, names))
+                    && waiting_since.get_or_insert_with(Instant::now).elapsed() < TURN_TIMEOUT
+                {
+                    is_waiting = true;
+                } else if let Err(error) = self.attach(reconciler, &running) {
+                    let address = running.rpc_address();
+                    let text = format!("cannot attach the node at {address}: {error}");
+                    found.unusable.push(text);
+                }
+            }
+            waiting_since = waiting_since.filter(|_| is_waiting);
+            if cluster.stop.is_cancelled() {
+                return;
+            }
+            self.discovery
+                .report(cluster, Level::Warning, found.unusable);
+        }
+    }
+
+    fn attach(&self, reconciler: &Reconciler, running: &Arc<RunningNode>) -> Result<(), LabError> {
+        let followers = self.followers();
+        let by_id = (followers.iter()).find(|follower| follower.has_peer_id(&running.peer_id));
+        // A pod without a persistent volume returns with its name and a new peer ID.
+        let by_name = || {
+            let mut down = followers
+                .iter()
+                .filter(|follower| follower.running().is_none());
+            down.find(|follower| running.name.as_ref() == Some(&follower.node.name))
+        };
+        match by_id.or_else(by_name) {
+            Some(follower) => self.attach_again(reconciler, follower, running),
+            None if self.attachment().is_scenario => {
+                self.pause_spare(&reconciler.cluster, Arc::clone(running));
+                Ok(())
+            }
+            None => self.attach_new(reconciler, running),
+        }
+    }
+
+    /// Adds a node that has appeared, and links it.
+    fn attach_new(
+        &self,
+        reconciler: &Reconciler,
+        running: &Arc<RunningNode>,
+    ) -> Result<(), LabError> {
+        let cluster = &reconciler.cluster;
+        let follower = reconciler.change(|desired| {
+            if self.attachment().has_default_topology {
+                desired.topology = Topology::default_for(desired.names.len() + 1);
+            }
+            let number = desired.add_node(running.name.as_deref())?;
+            self.follow_new(cluster, &desired.names[number - 1], running)
+        })?;
+        cluster.wait_until_up(&follower.node)?;
+        reconciler.send_controls()
+    }
+
+    /// Gives a node that has returned its links, its side of a partition and its share.
+    fn attach_again(
+        &self,
+        reconciler: &Reconciler,
+        follower: &Arc<Follower>,
+        running: &Arc<RunningNode>,
+    ) -> Result<(), LabError> {
+        let cluster = &reconciler.cluster;
+        let followers = lock(&self.followers);
+        cluster.check_running()?;
+        follower.start(Arc::clone(running), &cluster.observer)?;
+        drop(followers);
+        // A stream that fails again logs no event, so this polls.
+        let begin = Instant::now();
+        while follower.node.client().is_err()
+            && follower.running().is_some()
+            && begin.elapsed() < SETTLE_TIMEOUT
+        {
+            sleep(POLL_INTERVAL);
+        }
+        reconciler.send_controls()
+    }
+
+    /// Detaches a lab that is stopping. The nodes get their own settings back, and keep running.
+    pub(crate) fn shutdown(&self, reconciler: &Reconciler) {
+        // Under this lock no controls are being sent.
+        let _desired = reconciler.desired();
+        // A scenario that controls the nodes restores them when it ends.
+        if !reconciler.is_scenario_running() {
+            let results = for_each(&self.in_use(), RunningNode::restore_settings);
+            for error in results.into_iter().filter_map(Result::err) {
+                tracing::warn!(%error, "cannot restore a node's settings; a restart of the node does");
+            }
+        }
+        self.followers().iter().for_each(|follower| follower.stop());
+    }
+}

@@ -1,0 +1,182 @@
+//! The lab's connection to one run of a node: its RPC and its event stream.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::attach::running_node::RunningNode;
+use crate::lab::directory::reachable;
+use crate::lab::error::LabError;
+use crate::node::NetworkDir;
+use crate::rpc::{Client, ClientError};
+use crate::util::sync::lock;
+
+/// Timeout of an RPC call, so that a frozen node cannot block the lab.
+const RPC_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The socket of an event stream, by which another thread can end it.
+#[derive(Default)]
+struct Stream {
+    socket: Option<TcpStream>,
+    is_closed: bool,
+}
+
+/// The lab's connection to one run of a node.
+pub(super) struct NodeClient {
+    pub(super) number: usize,
+    /// Its wallet methods use the default wallet.
+    pub(super) rpc: Client,
+    /// The multiaddr at which other nodes dial it, with its peer ID.
+    pub(super) address: String,
+    pub(super) peer_id: String,
+    /// The payout address of its miner, if it has one.
+    pub(super) payout: Option<String>,
+    /// The parameters of the last successful call of each control method.
+    pub(super) applied: Mutex<BTreeMap<&'static str, Value>>,
+    /// Whether its event stream is open. A node closes it as soon as it begins to shut down.
+    pub(super) is_streaming: AtomicBool,
+    /// Set if the lab has not started the node.
+    pub(super) attached: Option<Arc<RunningNode>>,
+    /// Where the lab reaches its explorer.
+    pub(super) explorer: SocketAddr,
+    stream: Mutex<Stream>,
+}
+
+impl NodeClient {
+    /// Connects to the node with process ID `pid`. Returns `None` if it is not ready yet.
+    pub(super) fn open(number: usize, dir: &NetworkDir, pid: u32) -> Option<Self> {
+        let rpc = Client::find(dir.path()).ok()?.for_wallet("");
+        // `node.json` may be left over from an earlier process.
+        let node = Some(rpc.node()).filter(|node| node.pid == pid)?;
+        let address = node.p2p.first()?.clone();
+        let (_, peer_id) = address.rsplit_once("/p2p/")?;
+        let miner = rpc.call_within("getminingstatus", json!([]), RPC_TIMEOUT);
+        Some(Self {
+            number,
+            peer_id: peer_id.to_owned(),
+            payout: miner
+                .ok()
+                .and_then(|miner| miner["address"].as_str().map(str::to_owned)),
+            address,
+            explorer: reachable(node.explorer?),
+            rpc,
+            attached: None,
+            stream: Mutex::default(),
+            applied: Mutex::default(),
+            is_streaming: AtomicBool::new(false),
+        })
+    }
+
+    /// Connects to a node that the lab has not started.
+    pub(super) fn attached(number: usize, node: Arc<RunningNode>) -> Self {
+        Self {
+            number,
+            rpc: node.rpc.clone(),
+            address: node.address.clone(),
+            peer_id: node.peer_id.clone(),
+            payout: node.payout.clone(),
+            applied: Mutex::default(),
+            is_streaming: AtomicBool::new(false),
+            explorer: node.explorer,
+            stream: Mutex::default(),
+            attached: Some(node),
+        }
+    }
+
+    /// Returns the seconds by which the node's clock is ahead of the lab's.
+    pub(super) fn clock_offset(&self) -> f64 {
+        let node = self.attached.as_ref();
+        node.map_or(0.0, |node| lock(&node.clock).offset())
+    }
+
+    /// Opens `/events`, and returns what follows the status line.
+    ///
+    /// The lab owns the socket, because it must end the stream of a host that has vanished without
+    /// closing it. With HTTP/1.0 the response is not chunked.
+    pub(super) fn open_events(&self) -> io::Result<BufReader<TcpStream>> {
+        let mut socket = TcpStream::connect_timeout(&self.explorer, RPC_TIMEOUT)?;
+        let mut stream = lock(&self.stream);
+        if stream.is_closed {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+        stream.socket = Some(socket.try_clone()?);
+        drop(stream);
+        let request = format!("GET /events HTTP/1.0\r\nHost: {}\r\n\r\n", self.explorer);
+        socket.write_all(request.as_bytes())?;
+        let (mut reader, mut status) = (BufReader::new(socket), String::new());
+        reader.read_line(&mut status)?;
+        match status.trim().split_once(' ') {
+            Some((_, "200 OK")) => Ok(reader),
+            Some((_, other)) => Err(io::Error::other(other.to_owned())),
+            None => Err(io::ErrorKind::UnexpectedEof.into()),
+        }
+    }
+
+    /// Ends the event stream for good.
+    pub(super) fn close(&self) {
+        let mut stream = lock(&self.stream);
+        stream.is_closed = true;
+        if let Some(socket) = stream.socket.take() {
+            // An error means that the connection has ended already.
+            let _ = socket.shutdown(Shutdown::Both);
+        }
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        lock(&self.stream).is_closed
+    }
+
+    /// Calls an RPC method.
+    pub(super) fn call(&self, method: &str, params: Value) -> Result<Value, LabError> {
+        self.call_within(method, params, RPC_TIMEOUT)
+    }
+
+    pub(super) fn call_within(
+        &self,
+        method: &str,
+        params: Value,
+        timeout: Duration,
+    ) -> Result<Value, LabError> {
+        let result = self.rpc.call_within(method, params, timeout);
+        result.map_err(|source| LabError::Rpc {
+            node: self.number,
+            source,
+        })
+    }
+
+    /// Calls an RPC method and deserializes its result.
+    pub(super) fn get<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        params: Value,
+    ) -> Result<T, LabError> {
+        self.parse(method, self.call(method, params)?)
+    }
+
+    pub(super) fn parse<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        result: Value,
+    ) -> Result<T, LabError> {
+        serde_json::from_value(result).map_err(|error| LabError::Rpc {
+            node: self.number,
+            source: ClientError::BadAnswer {
+                address: self.rpc.node().rpc,
+                reason: format!("{method}: {error}"),
+            },
+        })
+    }
+
+    /// Returns the URL of the node's explorer, if it is on this machine. The dashboard relays the
+    /// explorers of all nodes.
+    pub(super) fn explorer(&self) -> Option<String> {
+        let is_local = self.attached.is_none() || self.explorer.ip().is_loopback();
+        is_local.then(|| format!("http://{}/", self.explorer))
+    }
+}

@@ -1,0 +1,184 @@
+//! The nodes of a lab, with its configuration and its log, and waits for their observed state.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use tokio_util::sync::CancellationToken;
+
+use super::client::NodeClient;
+use super::node::Node;
+use super::observer::Observer;
+use super::traffic::keys;
+use crate::lab::error::LabError;
+use crate::lab::model::config::LabConfig;
+use crate::lab::model::event::{Event, NodeState};
+use crate::lab::model::log::Log;
+use crate::lab::model::names;
+use crate::lab::model::observed::ObservedState;
+use crate::lab::model::values::NodeRef;
+use crate::node::DataDir;
+use crate::util::build;
+use crate::util::sync::lock;
+
+/// How long the nodes may take to start and to connect, on a loaded machine.
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(180);
+/// Interval at which a wait checks whether the lab is stopping.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(super) struct Cluster {
+    pub(super) config: LabConfig,
+    pub(super) log: Log,
+    pub(super) observer: Arc<Observer>,
+    /// Cancelled when the lab stops.
+    pub(super) stop: CancellationToken,
+    /// Whether the nodes run without the lab.
+    pub(super) is_attached: bool,
+    /// Whether the lab plays a scenario, which must get exactly the blocks that it asks for.
+    pub(super) has_scenario: bool,
+    /// Node 1 comes first.
+    nodes: Mutex<Vec<Arc<Node>>>,
+}
+
+impl Cluster {
+    /// Creates a cluster without nodes, and starts its log.
+    pub(super) fn new(
+        config: LabConfig,
+        is_attached: bool,
+        has_scenario: bool,
+        stop: CancellationToken,
+    ) -> Self {
+        let log = Log::new();
+        log.push(Event::Lab {
+            chain: config.chain.name.clone(),
+            block_time: config.interval().map(|interval| interval.as_secs_f64()),
+            seed: config.seed,
+            topology: config.topology.to_string(),
+            started_at: log.started_at(),
+            version: build::VERSION,
+            attached: is_attached,
+        });
+        Self {
+            config,
+            observer: Arc::new(Observer::new(log.clone())),
+            log,
+            stop,
+            is_attached,
+            has_scenario,
+            nodes: Mutex::default(),
+        }
+    }
+
+    /// Adds the next node, which the caller starts or attaches. `datadir` maps its number to its
+    /// data directory.
+    pub(super) fn add_node(
+        &self,
+        name: &str,
+        datadir: impl FnOnce(usize) -> Option<DataDir>,
+    ) -> Arc<Node> {
+        let mut nodes = lock(&self.nodes);
+        let number = nodes.len() + 1;
+        let (_, address) = keys::derive(number, &self.config.chain);
+        self.observer.add_address(address.to_string(), number, true);
+        let node = Node::new(number, name.to_owned(), datadir(number), self.log.clone());
+        Arc::clone(nodes.push_mut(Arc::new(node)))
+    }
+
+    pub(super) fn nodes(&self) -> Vec<Arc<Node>> {
+        lock(&self.nodes).clone()
+    }
+
+    pub(super) fn count(&self) -> usize {
+        lock(&self.nodes).len()
+    }
+
+    pub(super) fn node(&self, node: &NodeRef) -> Result<Arc<Node>, LabError> {
+        let nodes = lock(&self.nodes);
+        let number = names::resolve(node, nodes.iter().map(|node| node.name.as_str()))?;
+        Ok(Arc::clone(&nodes[number - 1]))
+    }
+
+    /// Returns the connection to a node, if that node is up.
+    pub(super) fn client(&self, node: &NodeRef) -> Result<Arc<NodeClient>, LabError> {
+        self.node(node)?.client()
+    }
+
+    /// Returns the connections to the running nodes.
+    pub(super) fn clients(&self) -> Vec<Arc<NodeClient>> {
+        let nodes = self.nodes();
+        nodes.iter().filter_map(|node| node.client().ok()).collect()
+    }
+
+    /// Returns true if attached nodes are up, and none has a miner that the lab paces.
+    pub(super) fn lacks_miners(&self) -> bool {
+        let clients = self.clients();
+        self.is_attached && !clients.is_empty() && clients.iter().all(|node| node.payout.is_none())
+    }
+
+    /// Fails if the lab is stopping.
+    pub(super) fn check_running(&self) -> Result<(), LabError> {
+        if self.stop.is_cancelled() {
+            return Err(LabError::Stopping);
+        }
+        Ok(())
+    }
+
+    /// Waits until the observed state meets `condition`. Returns false on timeout.
+    pub(super) fn wait_until(
+        &self,
+        timeout: Duration,
+        mut condition: impl FnMut(&ObservedState) -> bool,
+    ) -> Result<bool, LabError> {
+        let begin = Instant::now();
+        let left = || timeout.saturating_sub(begin.elapsed());
+        while !self
+            .log
+            .wait_until(left().min(STOP_CHECK_INTERVAL), &mut condition)
+        {
+            self.check_running()?;
+            if left().is_zero() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Lets `duration` pass. Fails if the lab stops meanwhile.
+    pub(super) fn sleep(&self, duration: Duration) -> Result<(), LabError> {
+        self.wait_until(duration, |_| false).map(drop)
+    }
+
+    pub(super) fn wait_until_up(&self, node: &Node) -> Result<(), LabError> {
+        let number = node.number;
+        let state = |observed: &ObservedState| observed.node(number).map(|node| node.state);
+        self.wait_until(START_TIMEOUT, |observed| {
+            state(observed) != Some(NodeState::Starting)
+        })?;
+        match self.log.observed(state) {
+            Some(NodeState::Up) => Ok(()),
+            _ if self.stop.is_cancelled() => Err(LabError::Stopping),
+            Some(NodeState::Starting) => Err(LabError::Timeout(format!("node {number} to start"))),
+            // An attached node may come and go at any time.
+            Some(NodeState::Stopped) if self.is_attached => Ok(()),
+            _ => Err(node.exit_error()),
+        }
+    }
+
+    pub(super) fn wait_until_all_up(&self) -> Result<(), LabError> {
+        self.nodes()
+            .iter()
+            .try_for_each(|node| self.wait_until_up(node))
+    }
+
+    /// Replaces the RPC error of a node that is stopping, has exited or is frozen by one that says
+    /// so.
+    pub(super) fn explain_rpc_error(&self, error: LabError) -> LabError {
+        let LabError::Rpc { node, .. } = error else {
+            return error;
+        };
+        let gone = self
+            .node(&node.into())
+            .ok()
+            .filter(|node| !node.is_running());
+        gone.and_then(|node| node.client().err()).unwrap_or(error)
+    }
+}

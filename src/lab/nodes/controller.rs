@@ -1,0 +1,312 @@
+//! Composes the parts of the back end, brings them up, and passes each action to the part that
+//! applies it.
+//!
+//! Every method blocks, and any thread may call it.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio_util::sync::CancellationToken;
+
+use super::attach::attachment::Attachment;
+use super::attach::scenario_lock::AttachedLabLocks;
+use super::attach::supervisor::AttachSupervisor;
+use super::cluster::{Cluster, START_TIMEOUT};
+use super::convergence::Convergence;
+use super::node::Node;
+use super::parallel::for_each;
+use super::payments::history::History;
+use super::payments::wallets::Wallets;
+use super::process::launcher::{Launcher, ProcessOptions};
+use super::process::supervisor::ProcessSupervisor;
+use super::reconciler::Reconciler;
+use super::traffic::pacing::Traffic;
+use super::{details, maintenance, network_actions, status};
+use crate::lab::directory::Lab;
+use crate::lab::error::LabError;
+use crate::lab::model::action::{Action, Outcome};
+use crate::lab::model::backend::{LiveNetwork, Query};
+use crate::lab::model::chain::SCENARIO_CHAIN;
+use crate::lab::model::config::LabConfig;
+use crate::lab::model::desired::DesiredState;
+use crate::lab::model::event::Level;
+use crate::lab::model::log::Log;
+use crate::lab::model::status::Status;
+use crate::lab::model::topology::Topology;
+use crate::node::raise_fd_limit;
+use crate::util::format;
+
+/// How long the start waits for the stored chains of the nodes to converge.
+const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(10);
+/// File descriptors to ask for: a pipe and a few sockets per node, and the dashboard's connections.
+const FILE_DESCRIPTORS: u64 = 4_096;
+
+/// Where a lab's nodes come from.
+pub(crate) enum NodeSource {
+    /// The lab starts them in its directory.
+    Processes(ProcessOptions),
+    /// They are running already.
+    Attached(Attachment),
+}
+
+enum Supervisor {
+    Processes(Box<ProcessSupervisor>),
+    Attached(Box<AttachSupervisor>),
+}
+
+/// A lab of real nodes.
+pub(crate) struct Controller {
+    pub(super) reconciler: Reconciler,
+    supervisor: Supervisor,
+    traffic: Traffic,
+    payments: Mutex<History>,
+}
+
+impl Controller {
+    /// Validates the configuration and locks the lab. [`Self::bring_up`] starts the nodes. The
+    /// caller must call [`Self::shutdown`], at the latest when `stop` is cancelled.
+    pub(crate) fn open(
+        lab: &Lab,
+        config: LabConfig,
+        source: NodeSource,
+        stop: CancellationToken,
+    ) -> Result<Arc<Self>, LabError> {
+        match source {
+            NodeSource::Processes(options) => {
+                let mut desired = DesiredState::initial(&config)?;
+                let supervisor = ProcessSupervisor::new(Launcher::new(lab, &config, &options)?);
+                supervisor.include_added_nodes(&mut desired);
+                let supervisor = Supervisor::Processes(Box::new(supervisor));
+                Ok(Self::new(config, desired, supervisor, None, stop))
+            }
+            NodeSource::Attached(attachment) => Self::attach(Some(lab), config, attachment, stop),
+        }
+    }
+
+    /// Like [`Self::open`], for attached nodes. Without `lab`, nothing is locked, and the caller
+    /// must hold a [`ScenarioLock`](super::ScenarioLock).
+    pub(crate) fn attach(
+        lab: Option<&Lab>,
+        config: LabConfig,
+        attachment: Attachment,
+        stop: CancellationToken,
+    ) -> Result<Arc<Self>, LabError> {
+        let desired = DesiredState::for_found_nodes(&config, &[None], Topology::Mesh)?;
+        let locks = lab.map(AttachedLabLocks::new).transpose()?.map(Arc::new);
+        let supervisor = Supervisor::Attached(Box::new(AttachSupervisor::new(attachment)));
+        Ok(Self::new(config, desired, supervisor, locks, stop))
+    }
+
+    /// Returns a lab that starts again from the configuration of this one, which has been shut
+    /// down. The lab's directory stays locked in between.
+    pub(crate) fn successor(&self, stop: CancellationToken) -> Result<Arc<Self>, LabError> {
+        let supervisor = match &self.supervisor {
+            Supervisor::Processes(old) => {
+                old.launcher.prepare(false)?;
+                Supervisor::Processes(Box::new(ProcessSupervisor::new(old.launcher.clone())))
+            }
+            Supervisor::Attached(old) => {
+                Supervisor::Attached(Box::new(AttachSupervisor::new(old.attachment().clone())))
+            }
+        };
+        let (config, locks) = (self.config().clone(), self.reconciler.locks.clone());
+        let desired = DesiredState::initial(&config)?;
+        Ok(Self::new(config, desired, supervisor, locks, stop))
+    }
+
+    fn new(
+        config: LabConfig,
+        desired: DesiredState,
+        supervisor: Supervisor,
+        locks: Option<Arc<AttachedLabLocks>>,
+        stop: CancellationToken,
+    ) -> Arc<Self> {
+        raise_fd_limit(FILE_DESCRIPTORS);
+        let (is_attached, has_scenario) = match &supervisor {
+            Supervisor::Processes(_) => (false, config.chain.name == SCENARIO_CHAIN),
+            Supervisor::Attached(attached) => (true, attached.attachment().is_scenario),
+        };
+        let traffic = Traffic::new(&config);
+        let cluster = Cluster::new(config, is_attached, has_scenario, stop);
+        Arc::new(Self {
+            reconciler: Reconciler::new(cluster, desired, locks),
+            supervisor,
+            traffic,
+            payments: Mutex::default(),
+        })
+    }
+
+    pub(super) const fn cluster(&self) -> &Cluster {
+        &self.reconciler.cluster
+    }
+
+    pub(crate) const fn config(&self) -> &LabConfig {
+        &self.cluster().config
+    }
+
+    /// Returns the number of background payments that nodes have accepted.
+    pub(crate) fn payments_sent(&self) -> u64 {
+        self.traffic.sent()
+    }
+
+    /// Starts or finds the nodes, links them, funds the traffic and starts mining.
+    pub(crate) fn bring_up(self: &Arc<Self>) -> Result<(), LabError> {
+        let (reconciler, cluster) = (&self.reconciler, self.cluster());
+        match &self.supervisor {
+            Supervisor::Processes(processes) => processes.start_all(reconciler)?,
+            Supervisor::Attached(attached) => attached.attach_first_nodes(reconciler)?,
+        }
+        for event in reconciler.desired().events_since(None) {
+            cluster.log.push(event);
+        }
+        cluster.wait_until_all_up()?;
+        reconciler.send_controls()?;
+        reconciler.wait_for_links(START_TIMEOUT)?;
+        // A node may have a stored reason to stay behind, such as an invalidated block.
+        if reconciler.wait_for_convergence(INITIAL_SYNC_TIMEOUT)? == Convergence::Pending {
+            let text = "some nodes have less work than others: they are still syncing, \
+                        or reject the best chain";
+            cluster.log.note(Level::Warning, text);
+        }
+        self.traffic.set_rate(reconciler, cluster.config.traffic)?;
+        reconciler.start_mining()?;
+        self.spawn("maintenance", |lab| maintenance::run(&lab.reconciler))?;
+        self.spawn("traffic", |lab| lab.traffic.run(&lab.reconciler))?;
+        self.spawn("supervisor", |lab| match &lab.supervisor {
+            Supervisor::Processes(_) => ProcessSupervisor::watch(lab.cluster()),
+            Supervisor::Attached(attached) => attached.watch(&lab.reconciler),
+        })
+    }
+
+    /// Starts a thread that works until the lab stops.
+    fn spawn(self: &Arc<Self>, name: &str, work: fn(&Self)) -> Result<(), LabError> {
+        let controller = Arc::clone(self);
+        let thread = thread::Builder::new().name(name.to_owned());
+        let spawned = thread.spawn(move || work(&controller));
+        spawned.map(drop).map_err(LabError::io("start a thread"))
+    }
+
+    /// Shuts down all nodes gracefully or, with `kill`, at once. Attached nodes get their own
+    /// settings back instead, and keep running.
+    pub(crate) fn shutdown(&self, kill: bool) -> Result<(), LabError> {
+        self.cluster().stop.cancel();
+        match &self.supervisor {
+            Supervisor::Processes(processes) => processes.shutdown(self.cluster(), kill),
+            Supervisor::Attached(attached) => {
+                attached.shutdown(&self.reconciler);
+                Ok(())
+            }
+        }
+    }
+
+    /// If every node process has exited without an action of the lab, returns the first node's
+    /// failure, or `Ok` if all were shut down.
+    pub(crate) fn has_ended(&self) -> Option<Result<(), LabError>> {
+        self.processes()?.has_ended(self.cluster())
+    }
+
+    fn processes(&self) -> Option<&ProcessSupervisor> {
+        match &self.supervisor {
+            Supervisor::Processes(processes) => Some(processes),
+            Supervisor::Attached(_) => None,
+        }
+    }
+
+    /// Waits until the lab can take an action, or says why it cannot.
+    pub(crate) fn wait_until_ready(&self) -> Result<(), LabError> {
+        let cluster = self.cluster();
+        if self.reconciler.is_scenario_running() {
+            return Err(LabError::ScenarioRunning);
+        }
+        if cluster.is_attached && cluster.count() == 0 {
+            return Err(LabError::invalid("the lab is still waiting for its nodes"));
+        }
+        if !cluster.wait_until(START_TIMEOUT, |observed| observed.started)? {
+            return Err(LabError::Timeout("the network to start".to_owned()));
+        }
+        // The action must not rely on a node that received `stop` just before it.
+        for_each(&cluster.nodes(), Node::is_running);
+        Ok(())
+    }
+
+    fn dispatch(&self, action: &Action) -> Result<Outcome, LabError> {
+        let (reconciler, cluster) = (&self.reconciler, self.cluster());
+        let wallets = Wallets::new(reconciler);
+        let processes = |verb| self.processes().ok_or(LabError::Unavailable(verb));
+        match action {
+            Action::Cut { groups, fund } => network_actions::cut(reconciler, groups, *fund),
+            Action::Heal {} => network_actions::heal(reconciler),
+            Action::Link(change) => network_actions::link(reconciler, change),
+            Action::Shares { shares } => network_actions::set_shares(reconciler, shares),
+            Action::Mining { on } => network_actions::set_mining(reconciler, *on),
+            Action::Traffic { rate } => {
+                self.traffic.set_rate(reconciler, rate.0)?;
+                let rate = format::count(rate, "transaction");
+                Ok(Outcome::done(format!("traffic: {rate} per second")))
+            }
+            Action::Mine { node, count } => wallets.mine(&*cluster.client(node)?, count.get()),
+            Action::Fund { node } => wallets.fund(&*cluster.client(node)?),
+            Action::Pay(payment) => wallets.pay(payment, &self.payments),
+            Action::Add {} => processes("add")?.add(reconciler),
+            Action::Start { node } => processes("start")?.start(reconciler, node),
+            Action::Stop { node } => processes("stop")?.stop(cluster, node, false),
+            Action::Kill { node } => processes("kill")?.stop(cluster, node, true),
+            // A session that plays a scenario handles these two itself.
+            Action::Next {} => Err(LabError::no_lesson_waiting()),
+            Action::Restart {} => Err(LabError::invalid(
+                "there is no lesson to restart: the network was started without --scenario",
+            )),
+            Action::Down {} => {
+                cluster.stop.cancel();
+                Ok(Outcome::done(if cluster.is_attached {
+                    "the lab has stopped; the nodes keep running"
+                } else {
+                    "the network has stopped"
+                }))
+            }
+        }
+    }
+}
+
+impl LiveNetwork for Controller {
+    fn log(&self) -> &Log {
+        &self.cluster().log
+    }
+
+    fn stop_token(&self) -> &CancellationToken {
+        &self.cluster().stop
+    }
+
+    fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
+        let cluster = self.cluster();
+        if let Some(verb) = action.process_verb().filter(|_| cluster.is_attached) {
+            return Err(LabError::Unavailable(verb));
+        }
+        if !matches!(action, Action::Down {} | Action::Restart {}) {
+            self.wait_until_ready()?;
+        }
+        self.dispatch(action)
+            .map_err(|error| cluster.explain_rpc_error(error))
+    }
+
+    fn status(&self, dashboard: &str) -> Status {
+        status::snapshot(self.cluster(), dashboard, |number| {
+            self.processes()?.pid(number)
+        })
+    }
+
+    fn details(&self, query: &Query) -> Result<Value, LabError> {
+        match query {
+            Query::Node(node) => details::node(self.cluster(), node),
+            Query::Block(hash) => details::block(self.cluster(), *hash),
+            Query::Transaction(txid) => details::transaction(self.cluster(), *txid),
+        }
+    }
+
+    fn explorer(&self, node: usize) -> Result<SocketAddr, LabError> {
+        Ok(self.cluster().client(&node.into())?.explorer)
+    }
+}

@@ -1,0 +1,226 @@
+//! Presents a lab of real nodes to a scenario's player as a [`Backend`].
+//!
+//! An operation blocks on RPC, so it runs on a second thread while the player reads records. A
+//! strategy therefore never waits for a step.
+
+use std::panic::resume_unwind;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use super::cluster::Cluster;
+use super::controller::Controller;
+use super::convergence::Convergence;
+use super::maintenance::keeps_rate;
+use crate::lab::error::LabError;
+use crate::lab::model::action::Action;
+use crate::lab::model::backend::{Backend, LiveNetwork, Operation, Update};
+use crate::lab::model::event::{Event, Level, NodeState, Record};
+use crate::lab::model::load::Load;
+use crate::lab::model::log::Reader;
+use crate::lab::model::observed::ObservedState;
+use crate::primitives::BlockHash;
+
+/// The longest wait for a record, and so the delay with which the end of an operation is noticed.
+const TICK: Duration = Duration::from_millis(10);
+/// Interval at which one miner is asked whether it keeps its hash rate.
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+/// How long the nodes may take to agree, and the log to show it, on a loaded machine.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
+/// What a reader must know about a run on attached nodes.
+const ATTACHED: &str = "This run is on attached nodes and their existing chain. Times are \
+    corrected for each node's clock offset, to within half an RPC round trip. Delays include the \
+    real network.";
+
+pub(crate) struct Driver {
+    controller: Arc<Controller>,
+    reader: Reader,
+    /// The thread of the current operation.
+    worker: Option<JoinHandle<Result<(), LabError>>>,
+    /// Whether an operation has succeeded, but some of its records have not been returned yet.
+    is_finishing: bool,
+    /// Whether [`Event::Started`] has been returned.
+    has_started: bool,
+    /// The time at which the last [`Backend::carry`] ended, until which records had to wait.
+    carried_at: f64,
+    last_probe: Instant,
+    probes: usize,
+    load: Load,
+}
+
+impl Driver {
+    pub(crate) fn new(controller: &Arc<Controller>) -> Self {
+        Self {
+            controller: Arc::clone(controller),
+            reader: controller.log().subscribe(),
+            worker: None,
+            is_finishing: false,
+            has_started: false,
+            carried_at: 0.0,
+            last_probe: Instant::now(),
+            probes: 0,
+            load: Load::default(),
+        }
+    }
+
+    /// Waits for an operation that the player has abandoned, and returns the signs of overload.
+    pub(crate) fn finish(mut self) -> Load {
+        self.join_abandoned();
+        self.load
+    }
+
+    fn join_abandoned(&mut self) {
+        if let Some(worker) = self.worker.take() {
+            // The player has left the operation because of another error, which it reports.
+            let _ = worker.join().unwrap_or_else(|panic| resume_unwind(panic));
+        }
+        self.is_finishing = false;
+    }
+
+    /// Measures how late a block's record is read.
+    fn measure_lag(&mut self, record: &Record) {
+        self.has_started |= record.event == Event::Started;
+        if self.has_started && matches!(record.event, Event::BlockSeen { .. }) {
+            // Waiting for a strategy's own transfers is no sign of load.
+            self.load
+                .add_lag(self.now() - record.t.max(self.carried_at));
+        }
+    }
+
+    /// Asks the next miner whether it keeps its hash rate.
+    fn probe_miner(&mut self) {
+        let cluster = self.controller.cluster();
+        let miners: Vec<usize> = cluster.log.observed(|observed| {
+            let shares = (1..).zip(&observed.shares);
+            let miners = shares.filter(|(_, share)| observed.mining && **share > 0.0);
+            miners.map(|(node, _)| node).collect()
+        });
+        if miners.is_empty() {
+            return;
+        }
+        self.probes += 1;
+        let client = cluster.client(&miners[self.probes % miners.len()].into());
+        if let Some(keeps_rate) = client.ok().and_then(|client| keeps_rate(&client)) {
+            self.load.add_probe(keeps_rate);
+        }
+    }
+}
+
+impl Backend for Driver {
+    fn now(&self) -> f64 {
+        self.controller.log().now()
+    }
+
+    fn next(&mut self, deadline: f64) -> Result<Update, LabError> {
+        self.controller.cluster().check_running()?;
+        if let Some(worker) = self.worker.take_if(|worker| worker.is_finished()) {
+            worker.join().unwrap_or_else(|panic| resume_unwind(panic))?;
+            self.is_finishing = true;
+        }
+        if self.last_probe.elapsed() >= PROBE_INTERVAL {
+            self.last_probe = Instant::now();
+            self.probe_miner();
+        }
+        let left = (deadline - self.now()).clamp(0.0, TICK.as_secs_f64());
+        let timeout = Duration::from_secs_f64(if self.is_finishing { 0.0 } else { left });
+        Ok(match self.reader.recv_timeout(timeout) {
+            Some(record) => {
+                self.measure_lag(&record);
+                Update::Record(record)
+            }
+            None if self.is_finishing => {
+                self.is_finishing = false;
+                Update::Finished
+            }
+            None => Update::Idle,
+        })
+    }
+
+    fn begin(&mut self, operation: Operation) {
+        self.join_abandoned();
+        let controller = Arc::clone(&self.controller);
+        self.worker = Some(thread::spawn(move || perform(&controller, &operation)));
+    }
+
+    fn carry(&mut self, block: BlockHash, from: usize, to: usize) -> Result<(), LabError> {
+        let cluster = self.controller.cluster();
+        let data = cluster
+            .client(&from.into())?
+            .call("getblock", json!([block, 0]))?;
+        let rejection: Option<String> = cluster
+            .client(&to.into())?
+            .get("submitblock", json!([data]))?;
+        self.carried_at = self.now();
+        match rejection.as_deref() {
+            // BIP22: "inconclusive" means that the block is stored on a side branch.
+            None | Some("duplicate" | "inconclusive") => Ok(()),
+            Some(reason) => Err(LabError::invalid(format!(
+                "node {to} rejected block {block} from node {from}: {reason}"
+            ))),
+        }
+    }
+
+    fn emit(&mut self, event: Event) {
+        self.controller.log().push(event);
+    }
+
+    fn check(&mut self) -> Result<(), LabError> {
+        let cluster = self.controller.cluster();
+        if !cluster.is_attached {
+            return Ok(());
+        }
+        cluster.log.note(Level::Info, ATTACHED);
+        // Without a miner the run would wait for its blocks for ever.
+        let config = &cluster.config;
+        for (number, node) in (1..).zip(&config.nodes) {
+            let must_mine = config.block_time.is_some() && node.share > 0.0;
+            if must_mine && cluster.client(&number.into())?.payout.is_none() {
+                let name = &node.name;
+                return Err(LabError::invalid(format!(
+                    "node {number} ({name}) has no miner; start it with --hash-rate instead of \
+                     --no-mine"
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Performs an operation, and waits until the log shows the blocks that it has moved.
+fn perform(controller: &Controller, operation: &Operation) -> Result<(), LabError> {
+    match operation {
+        Operation::Apply(action) => {
+            let outcome = controller.apply(action)?;
+            if outcome.blocks.is_empty() && !matches!(action, Action::Heal {}) {
+                return Ok(());
+            }
+        }
+        Operation::Settle => {
+            if controller.reconciler.wait_for_convergence(SETTLE_TIMEOUT)? == Convergence::Pending {
+                return Err(LabError::Timeout("the last blocks to arrive".to_owned()));
+            }
+        }
+    }
+    wait_for_logged_tips(controller.cluster())
+}
+
+/// Waits until the log shows each running node at the height that it has now, or higher.
+fn wait_for_logged_tips(cluster: &Cluster) -> Result<(), LabError> {
+    let begin = Instant::now();
+    for client in cluster.clients() {
+        let number = client.number;
+        let Ok(height) = client.get::<u32>("getblockcount", json!([])) else {
+            continue;
+        };
+        let is_logged = |observed: &ObservedState| {
+            let node = observed.node(number);
+            node.is_none_or(|node| node.state != NodeState::Up || node.height >= height)
+        };
+        if !cluster.wait_until(SETTLE_TIMEOUT.saturating_sub(begin.elapsed()), is_logged)? {
+            return Err(LabError::Timeout(format!("the events of node {number}")));
+        }
+    }
+    Ok(())
+}

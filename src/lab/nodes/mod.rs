@@ -1,0 +1,43 @@
+//! The back end of real nodes. They are ordinary `quarry` nodes, controlled over RPC and followed
+//! through `/events`.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `client`, `parallel` | calls one node; calls many at once |
+//! | `observer` | turns the nodes' event streams into the lab's events |
+//! | `node`, `cluster` | one node, whether it runs or not; all of them, with the log |
+//! | `controls`, `convergence` | sends links and hash rates; compares the nodes' tips |
+//! | `reconciler` | owns the desired state, and makes the nodes follow it |
+//! | `process` | starts and stops node processes |
+//! | `attach` | finds and follows nodes that run without the lab |
+//! | `payments`, `traffic` | mining and payments on request; payments in the background |
+//! | `network_actions` | partitions, links and hash shares |
+//! | `maintenance`, `status`, `details` | periodic checks; what viewers ask for |
+//! | `controller` | composes all of these, and dispatches actions |
+//! | `driver` | presents the controller to a scenario's player |
+
+mod attach;
+mod client;
+mod cluster;
+mod controller;
+mod controls;
+mod convergence;
+mod details;
+mod driver;
+mod maintenance;
+mod network_actions;
+mod node;
+mod observer;
+mod parallel;
+mod payments;
+mod process;
+mod reconciler;
+mod status;
+mod traffic;
+
+pub(crate) use attach::attachment::Attachment;
+pub(crate) use attach::scenario_lock::ScenarioLock;
+pub(crate) use attach::target::Target;
+pub(crate) use controller::{Controller, NodeSource};
+pub(crate) use driver::Driver;
+pub(crate) use process::launcher::ProcessOptions;

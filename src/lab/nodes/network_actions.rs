@@ -1,0 +1,129 @@
+//! The actions that change the desired state: partitions, links, hash shares and mining.
+
+use super::cluster::Cluster;
+use super::convergence::Convergence;
+use super::payments::wallets::Wallets;
+use super::reconciler::{Reconciler, SETTLE_TIMEOUT};
+use crate::lab::error::LabError;
+use crate::lab::model::action::{LinkChange, Outcome};
+use crate::lab::model::config::fractions;
+use crate::lab::model::desired::DesiredState;
+use crate::lab::model::event::Level;
+use crate::lab::model::names::format_groups;
+use crate::lab::model::observed::ObservedState;
+use crate::lab::model::values::{Bandwidth, Delay, NodeRef, Percent};
+
+pub(super) fn cut(
+    reconciler: &Reconciler,
+    groups: &[Vec<NodeRef>],
+    fund: Option<bool>,
+) -> Result<Outcome, LabError> {
+    let cluster = &reconciler.cluster;
+    let running = Vec::from_iter(cluster.clients().iter().map(|client| client.number));
+    let partition = |desired: &mut DesiredState| {
+        if groups.is_empty() {
+            desired.cut_in_halves(&running)?;
+        } else {
+            desired.cut(groups)?;
+        }
+        Ok(desired.groups.clone())
+    };
+    // A partition that is impossible must not mine anything.
+    let mut trial = reconciler.desired().clone();
+    partition(&mut trial)?;
+    let funded = if fund.unwrap_or(trial.mining && !cluster.has_scenario) {
+        Wallets::new(reconciler).fund_before_split()?
+    } else {
+        Vec::new()
+    };
+    let mut groups = reconciler.change(partition)?;
+    reconciler.wait_for_links(SETTLE_TIMEOUT)?;
+    for group in &mut groups {
+        if group.iter().any(|node| running.contains(node)) {
+            group.retain(|node| running.contains(node));
+        }
+    }
+    if !funded.is_empty() {
+        let nodes = format_groups(&[funded]);
+        let text = format!(
+            "before the split, each node without coins mined a block, so that every side knows \
+             its reward: {nodes}"
+        );
+        cluster.log.note(Level::Info, text);
+    }
+    let groups = format_groups(&groups);
+    Ok(Outcome::done(format!("cut: nodes {groups}")))
+}
+
+/// Waits until the nodes converge, so that the user's next command sees the reorg.
+pub(super) fn heal(reconciler: &Reconciler) -> Result<Outcome, LabError> {
+    // Send every control again, which also undoes what the user has changed over RPC.
+    reconciler.forget_controls();
+    let outcome = if reconciler.change(|desired| Ok(desired.heal()))? {
+        "healed"
+    } else {
+        "not cut"
+    };
+    let convergence = reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
+    let parts = reconciler.cluster.log.observed(ObservedState::components);
+    let state = match (convergence, &parts[..]) {
+        (_, []) => "no node is running",
+        (Convergence::Pending, _) => "the nodes are still connecting or syncing",
+        (_, [_, _, ..]) => &format!(
+            "no running node or link joins nodes {}",
+            format_groups(&parts)
+        ),
+        (Convergence::Tie, _) => {
+            "all nodes are connected, and their branches have equal work: the next block decides"
+        }
+        (Convergence::CaughtUp, _) => "all nodes are connected and have caught up",
+        (Convergence::Agreed, _) => "all nodes are connected and have the same tip",
+    };
+    Ok(Outcome::done(format!("{outcome}: {state}")))
+}
+
+pub(super) fn link(reconciler: &Reconciler, change: &LinkChange) -> Result<Outcome, LabError> {
+    let ((a, b), link) = reconciler.change(|desired| desired.change_link(change))?;
+    reconciler.wait_for_links(SETTLE_TIMEOUT)?;
+    Ok(Outcome::done(format!(
+        "link {a}-{b}: {}, latency {}, jitter {}, bandwidth {}",
+        if link.up { "up" } else { "down" },
+        Delay(link.shape.latency),
+        Delay(link.shape.jitter),
+        Bandwidth(link.shape.bandwidth)
+    )))
+}
+
+pub(super) fn set_shares(reconciler: &Reconciler, shares: &[Percent]) -> Result<Outcome, LabError> {
+    require_miners(&reconciler.cluster)?;
+    let fractions = reconciler.change(|desired| {
+        desired.shares = fractions(shares, desired.names.len())?;
+        Ok(desired.shares.clone())
+    })?;
+    let percent = |fraction: &f64| format!("{} %", (fraction * 1e4).round() / 100.0);
+    let shares: Vec<_> = fractions.iter().map(percent).collect();
+    Ok(Outcome::done(format!("hash shares: {}", shares.join(", "))))
+}
+
+pub(super) fn set_mining(reconciler: &Reconciler, on: bool) -> Result<Outcome, LabError> {
+    require_miners(&reconciler.cluster)?;
+    reconciler.change(|desired| {
+        desired.mining = on;
+        Ok(Outcome::done(if on {
+            "mining is on"
+        } else {
+            "mining is paused"
+        }))
+    })
+}
+
+fn require_miners(cluster: &Cluster) -> Result<(), LabError> {
+    let problem = if cluster.config.interval().is_none() {
+        "these nodes mine only on request; start the network with --block-time to give them miners"
+    } else if cluster.lacks_miners() {
+        "no node has a miner; start the nodes with --hash-rate instead of --no-mine"
+    } else {
+        return Ok(());
+    };
+    Err(LabError::invalid(problem))
+}

@@ -1,0 +1,73 @@
+//! Logs a connection between two nodes once both of them report it.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Mutex;
+
+use crate::lab::model::event::Event;
+use crate::lab::model::log::Log;
+use crate::lab::model::topology::edge;
+use crate::lab::nodes::client::NodeClient;
+use crate::util::sync::lock;
+
+/// The peers that each node has reported.
+pub(crate) struct Connections {
+    log: Log,
+    /// The node number of each peer ID.
+    numbers: Mutex<HashMap<String, usize>>,
+    /// The IDs of the peers that each node reports, by its own ID. An attached lab may find a peer
+    /// long after it has connected.
+    peers: Mutex<HashMap<String, HashSet<String>>>,
+}
+
+impl Connections {
+    pub(super) fn new(log: Log) -> Self {
+        Self {
+            log,
+            numbers: Mutex::default(),
+            peers: Mutex::default(),
+        }
+    }
+
+    /// Records which node has this client's peer ID.
+    pub(super) fn add_node(&self, client: &NodeClient) {
+        lock(&self.numbers).insert(client.peer_id.clone(), client.number);
+    }
+
+    pub(super) fn set_peer(&self, client: &NodeClient, peer: &str, connected: bool) {
+        let mut peers = lock(&self.peers);
+        let own = peers.entry(client.peer_id.clone()).or_default();
+        let has_changed = if connected {
+            own.insert(peer.to_owned())
+        } else {
+            own.remove(peer)
+        };
+        if has_changed
+            && peers
+                .get(peer)
+                .is_some_and(|theirs| theirs.contains(&client.peer_id))
+            && let Some(peer) = lock(&self.numbers).get(peer)
+        {
+            let (a, b) = edge(client.number, *peer);
+            self.log.push(Event::Connection { a, b, connected });
+        }
+    }
+
+    pub(super) fn set_peers(&self, client: &NodeClient, peers: &HashSet<&str>) {
+        let known = lock(&self.peers).get(&client.peer_id).cloned();
+        for peer in known
+            .iter()
+            .flatten()
+            .filter(|peer| !peers.contains(peer.as_str()))
+        {
+            self.set_peer(client, peer, false);
+        }
+        for peer in peers {
+            self.set_peer(client, peer, true);
+        }
+    }
+
+    /// Ends the connections of a node that has exited.
+    pub(crate) fn forget_peers(&self, client: &NodeClient) {
+        self.set_peers(client, &HashSet::new());
+    }
+}

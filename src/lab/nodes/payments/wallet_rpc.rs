@@ -1,0 +1,55 @@
+//! The calls to a node's default wallet and to its block generation.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::transaction::Utxo;
+use crate::lab::error::LabError;
+use crate::lab::nodes::client::NodeClient;
+use crate::primitives::BlockHash;
+use crate::rpc::code;
+
+/// Maximum number of blocks that one action mines.
+const MAX_BLOCKS: u32 = 10_000;
+/// Timeout for mining them.
+const MINING_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Returns the first address of a node's default wallet, and creates the wallet if necessary.
+pub(crate) fn wallet_address(client: &NodeClient) -> Result<String, LabError> {
+    let addresses: Vec<String> = match client.get("listaddresses", json!([])) {
+        Err(LabError::Rpc { source, .. }) if source.code() == Some(code::WALLET_NOT_FOUND) => {
+            client.call("createwallet", json!([""]))?;
+            client.get("listaddresses", json!([]))?
+        }
+        listed => listed?,
+    };
+    match addresses.into_iter().next() {
+        Some(first) => Ok(first),
+        None => client.get("getnewaddress", json!([])),
+    }
+}
+
+/// Mines `count` blocks that pay `address`.
+pub(crate) fn mine(
+    client: &NodeClient,
+    count: u32,
+    address: &str,
+) -> Result<Vec<BlockHash>, LabError> {
+    if count > MAX_BLOCKS {
+        return Err(LabError::invalid(format!(
+            "cannot mine {count} blocks at once: the limit is {MAX_BLOCKS}"
+        )));
+    }
+    let hashes =
+        client.call_within("generatetoaddress", json!([count, address]), MINING_TIMEOUT)?;
+    client.parse("generatetoaddress", hashes)
+}
+
+/// Returns the coins that a node's default wallet can spend, the oldest first.
+pub(crate) fn spendable(client: &NodeClient) -> Result<Vec<Utxo>, LabError> {
+    let mut unspent: Vec<Value> = client.get("listunspent", json!([0]))?;
+    unspent.retain(|entry| entry["spendable"] != false);
+    unspent.sort_by_key(|entry| std::cmp::Reverse(entry["confirmations"].as_u64()));
+    Ok(unspent.iter().filter_map(Utxo::from_rpc).collect())
+}

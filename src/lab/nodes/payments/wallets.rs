@@ -1,0 +1,292 @@
+//! The actions `mine`, `fund` and `pay`.
+//!
+//! A double spend across a partition needs a coin that both sides know. Payments prefer such a
+//! coin, and the lab provides one where it can.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::funding::Funding;
+use super::history::History;
+use super::transaction::Utxo;
+use super::{rejection, wallet_rpc};
+use crate::lab::error::LabError;
+use crate::lab::model::action::{Outcome, Payment, check_label};
+use crate::lab::model::event::{Event, Level};
+use crate::lab::model::observed::ObservedState;
+use crate::lab::nodes::client::NodeClient;
+use crate::lab::nodes::cluster::Cluster;
+use crate::lab::nodes::parallel::for_each;
+use crate::lab::nodes::reconciler::{Reconciler, SETTLE_TIMEOUT};
+use crate::primitives::{Amount, BlockHash};
+use crate::util::format;
+use crate::util::sync::lock;
+
+/// Maximum number of nodes that get a block before a split. More would distort the charts.
+const MAX_FUNDED: usize = 8;
+/// On a chain with a longer coinbase maturity, funding a split would take too many blocks.
+const MAX_MATURITY_FOR_SPLIT: u32 = 10;
+/// How often funding is tried, because a miner can make its block stale.
+const FUNDING_ATTEMPTS: usize = 5;
+/// Maximum number of a sender's coins that are looked up on the other sides of a partition.
+const MAX_LOOKUPS: usize = 200;
+
+/// The actions that use the wallets of a lab's nodes.
+pub(crate) struct Wallets<'a> {
+    reconciler: &'a Reconciler,
+    cluster: &'a Cluster,
+}
+
+impl<'a> Wallets<'a> {
+    pub(crate) const fn new(reconciler: &'a Reconciler) -> Self {
+        Self {
+            reconciler,
+            cluster: &reconciler.cluster,
+        }
+    }
+
+    fn address(&self, client: &NodeClient) -> Result<String, LabError> {
+        let address = wallet_rpc::wallet_address(client)?;
+        let observer = &self.cluster.observer;
+        observer.add_address(address.clone(), client.number, false);
+        Ok(address)
+    }
+
+    /// The number of blocks after which the reward of the first can be spent.
+    fn maturity(&self) -> u32 {
+        self.cluster.config.chain.coinbase_maturity.max(1)
+    }
+
+    fn next_subsidy(&self, client: &NodeClient) -> Result<Amount, LabError> {
+        let height: u32 = client.get("getblockcount", json!([]))?;
+        Ok(self.cluster.config.chain.subsidy_at(height + 1))
+    }
+
+    /// Mines blocks at once, to the node's own wallet.
+    pub(crate) fn mine(&self, client: &NodeClient, count: u32) -> Result<Outcome, LabError> {
+        let node = client.number;
+        let found =
+            |observed: &ObservedState| observed.node(node).map_or(0, |node| node.blocks_found);
+        let before = self.cluster.log.observed(found);
+        let blocks = wallet_rpc::mine(client, count, &self.address(client)?)?;
+        // The user's next status shows these blocks, unless the lab has missed their events.
+        let logged = before + blocks.len() as u64;
+        let is_at_tip = |observed: &ObservedState| {
+            observed.mining || observed.node(node).map(|node| &node.tip) == blocks.last()
+        };
+        self.cluster
+            .wait_until(Duration::from_secs(2), |observed| {
+                found(observed) >= logged && is_at_tip(observed)
+            })?;
+        let tip = blocks.last().map(BlockHash::to_string).unwrap_or_default();
+        let done = format!(
+            "node {node} mined {}, tip {}",
+            format::count(blocks.len(), "block"),
+            format::tail(&tip)
+        );
+        Ok(Outcome {
+            blocks,
+            ..Outcome::done(done)
+        })
+    }
+
+    /// Mines until the node has a spendable block reward, and waits until the others have it too.
+    pub(crate) fn fund(&self, client: &NodeClient) -> Result<Outcome, LabError> {
+        let outcome = self.mine(client, self.maturity())?;
+        self.reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
+        Ok(outcome)
+    }
+
+    /// Gives the first nodes that have less than half a block reward a whole one, while the network
+    /// is still connected. Returns their numbers.
+    pub(crate) fn fund_before_split(&self) -> Result<Vec<usize>, LabError> {
+        let nodes = self.cluster.clients();
+        let mut funded = Vec::new();
+        if self.reconciler.sides().len() != 1 || self.maturity() > MAX_MATURITY_FOR_SPLIT {
+            return Ok(funded);
+        }
+        for _ in 0..FUNDING_ATTEMPTS {
+            self.reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
+            let mut poor = Vec::new();
+            for node in nodes.iter().take(MAX_FUNDED) {
+                let (address, enough) = (self.address(node)?, self.next_subsidy(node)?.units() / 2);
+                // While the nodes mine, a reward can be on its way, or on a branch that will lose.
+                let (coins, mut total) = (wallet_rpc::spendable(node)?, 0);
+                let has_enough = self.shared(&coins, &nodes).any(|coin| {
+                    total += coin.amount.units();
+                    total >= enough
+                });
+                if !has_enough && enough > 0 {
+                    poor.push((node, address));
+                }
+            }
+            let Some((last, last_address)) = poor.last() else {
+                break;
+            };
+            // Each node gets the blocks of those before it at once, so that they do not compete.
+            let (mut blocks, mut raw) = (Vec::new(), Vec::new());
+            for (node, address) in &poor {
+                for block in &raw {
+                    // This fails if the node lacks a miner's new block. The next attempt sees that.
+                    let _ = node.call("submitblock", json!([block]));
+                }
+                for hash in wallet_rpc::mine(node, 1, address)? {
+                    raw.push(node.call("getblock", json!([hash, 0]))?);
+                    blocks.push(hash);
+                }
+                funded.push(node.number);
+            }
+            if self.maturity() > 1 {
+                blocks.extend(wallet_rpc::mine(last, self.maturity() - 1, last_address)?);
+            }
+            self.cluster.log.push(Event::Funding { blocks });
+        }
+        self.reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
+        funded.sort_unstable();
+        funded.dedup();
+        Ok(funded)
+    }
+
+    /// Returns one node of each side of a partition that `node` cannot reach.
+    fn other_sides(&self, node: usize) -> Vec<Arc<NodeClient>> {
+        let sides = self.reconciler.sides();
+        let others = sides.iter().filter(|side| !side.contains(&node));
+        let client = |side: &Vec<usize>| self.cluster.client(&side[0].into());
+        others.filter_map(|side| client(side).ok()).collect()
+    }
+
+    /// Returns those of the oldest `coins` that all of `nodes` would let their owner spend.
+    fn shared<'c>(
+        &self,
+        coins: &'c [Utxo],
+        nodes: &[Arc<NodeClient>],
+    ) -> impl Iterator<Item = &'c Utxo> {
+        let maturity = u64::from(self.maturity());
+        let is_spendable_at = move |coin: &Utxo, node: &NodeClient| {
+            let params = json!([coin.outpoint.txid, coin.outpoint.vout]);
+            let output = node.call("gettxout", params).unwrap_or_default();
+            let is_mature =
+                output["coinbase"] != true || output["confirmations"].as_u64() >= Some(maturity);
+            output.is_object() && is_mature
+        };
+        let oldest = coins.iter().take(MAX_LOOKUPS);
+        oldest.filter(move |coin| nodes.iter().all(|node| is_spendable_at(coin, node)))
+    }
+
+    /// Selects coins that the other sides of a partition can spend too, if those suffice.
+    fn select(
+        &self,
+        sender: &NodeClient,
+        amount: Amount,
+    ) -> Result<Result<Funding, Amount>, LabError> {
+        let coins = wallet_rpc::spendable(sender)?;
+        let others = self.other_sides(sender.number);
+        if !others.is_empty() {
+            let shared = self.shared(&coins, &others);
+            if let Ok(funding) = Funding::select(shared.cloned().collect(), amount) {
+                return Ok(Ok(funding));
+            }
+        }
+        Ok(Funding::select(coins, amount))
+    }
+
+    /// Returns true if every running node has the same tip.
+    fn has_one_tip(&self) -> bool {
+        let tips = for_each(&self.cluster.clients(), |node| {
+            node.call("getbestblockhash", json!([])).ok()
+        });
+        tips.windows(2).all(|pair| pair[0] == pair[1])
+    }
+
+    /// Mines a reward for `sender` and hands the blocks to `others`, as if that had happened before
+    /// the split. They are empty, so that no transaction crosses the partition with them.
+    fn fund_on_all_sides(
+        &self,
+        sender: &NodeClient,
+        others: &[Arc<NodeClient>],
+    ) -> Result<(), LabError> {
+        let address = self.address(sender)?;
+        for _ in 0..self.maturity() {
+            let mined = sender.call("generateblock", json!([address, []]))?;
+            let block: Value = sender.call("getblock", json!([mined["hash"], 0]))?;
+            for node in others {
+                node.call("submitblock", json!([block]))?;
+            }
+        }
+        self.reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
+        Ok(())
+    }
+
+    /// Selects coins for a payment. A sender that one block reward would help mines it first.
+    fn funding(&self, sender: &NodeClient, amount: Amount) -> Result<Funding, LabError> {
+        let node = sender.number;
+        let too_poor = |balance: Amount| {
+            LabError::invalid(format!(
+                "node {node} has {balance} coins and cannot pay {amount}; let it mine more blocks first"
+            ))
+        };
+        let balance = match self.select(sender, amount)? {
+            Ok(funding) => return Ok(funding),
+            Err(balance) => balance,
+        };
+        let with_reward = balance.checked_add(self.next_subsidy(sender)?);
+        if with_reward.is_some_and(|sum| sum < amount) {
+            return Err(too_poor(balance));
+        }
+        let others = self.other_sides(node);
+        let is_shared = !others.is_empty() && !self.cluster.has_scenario && self.has_one_tip();
+        let detail = if is_shared {
+            self.fund_on_all_sides(sender, &others)?;
+            "; the lab has passed that on to every side, as if it had been mined before the split"
+        } else {
+            self.fund(sender)?;
+            ""
+        };
+        let blocks = format::count(self.maturity(), "block");
+        let text =
+            format!("node {node} had too few coins for a payment, and mined {blocks}{detail}");
+        self.cluster.log.note(Level::Info, text);
+        self.select(sender, amount)?.map_err(too_poor)
+    }
+
+    /// Pays from one node's wallet to another's. `history` is locked meanwhile, so that two
+    /// payments do not select the same coin.
+    pub(crate) fn pay(
+        &self,
+        payment: &Payment,
+        history: &Mutex<History>,
+    ) -> Result<Outcome, LabError> {
+        let client = |node| self.cluster.client(node);
+        let (sender, recipient) = (client(&payment.from)?, client(&payment.to)?);
+        let relay = client(payment.via.as_ref().unwrap_or(&payment.from))?;
+        let (from, to, amount) = (sender.number, recipient.number, payment.amount.0);
+        let label = &payment.label;
+        label.as_deref().map_or(Ok(()), check_label)?;
+        let mut history = lock(history);
+        let rival = (payment.double_spend.as_ref())
+            .map(|earlier| history.funding_of_rival(earlier, from, amount))
+            .transpose()?;
+        let is_rival = rival.is_some();
+        let addresses = [self.address(&sender)?, self.address(&recipient)?];
+        let funding = rival.map_or_else(|| self.funding(&sender, amount), Ok)?;
+        let chain = &self.cluster.config.chain;
+        let hex = funding.sign(&sender, chain, [&addresses[0], &addresses[1]], amount)?;
+        let txid = relay
+            .get("sendrawtransaction", json!([hex]))
+            .map_err(|error| rejection::explain(error, &relay, &hex, &funding, is_rival))?;
+        history.add(txid, label.clone(), from, funding);
+        self.cluster.log.push(Event::Payment {
+            txid,
+            from,
+            to,
+            amount: amount.to_decimal_string8(),
+            label: label.clone(),
+        });
+        Ok(Outcome {
+            txid: Some(txid),
+            ..Outcome::done(format!("node {from} paid {amount} to node {to}"))
+        })
+    }
+}

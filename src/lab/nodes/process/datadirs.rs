@@ -1,0 +1,91 @@
+//! The data directories of the nodes that a lab starts: which files it may replace or delete, and
+//! which nodes it has added.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::lab::directory::Lab;
+use crate::lab::error::LabError;
+use crate::node::{DataDir, NetworkDir};
+
+/// An empty file beside the database of a node that `add` has created.
+const ADDED: &str = "added";
+
+fn exists(path: &Path) -> bool {
+    path.symlink_metadata().is_ok()
+}
+
+/// Returns the path of the file that receives a node's standard error.
+pub(crate) fn log_file(node: &DataDir) -> PathBuf {
+    node.path().join("node.log")
+}
+
+/// Deletes the chains, wallets and logs of these nodes. Their settings and all else stay.
+pub(super) fn erase_nodes(lab: &Lab, nodes: &[&DataDir]) -> Result<(), LabError> {
+    let root = lab.path();
+    let mut below_root =
+        (nodes.iter()).flat_map(|node| node.path().ancestors().take_while(|dir| **dir != root));
+    if let Some(link) = below_root.find(|dir| dir.is_symlink()) {
+        return Err(LabError::invalid(format!(
+            "{} is a symbolic link, and Quarry deletes nothing through one; remove the link",
+            link.display()
+        )));
+    }
+    nodes.iter().try_for_each(|node| {
+        let action = format!("delete the data in {}", node.path().display());
+        erase_node(node).map_err(LabError::io(action))
+    })
+}
+
+fn erase_node(node: &DataDir) -> io::Result<()> {
+    node.erase(&[ADDED])?;
+    if node.has_own_spec() {
+        for path in [log_file(node), node.spec_file()] {
+            if exists(&path) {
+                fs::remove_file(path)?;
+            }
+        }
+        // This fails if the user has files there, which is the intended result.
+        let _ = fs::remove_dir(node.path());
+    }
+    Ok(())
+}
+
+/// Fails if starting a node in this directory would replace a file that Quarry did not write.
+pub(super) fn check_node(node: &DataDir) -> Result<(), LabError> {
+    let (spec, log) = (node.spec_file(), log_file(node));
+    let has_own_spec = node.has_own_spec();
+    if exists(&spec) && !has_own_spec {
+        return Err(LabError::Foreign(spec));
+    }
+    if log.is_symlink() || exists(&log) && !has_own_spec {
+        return Err(LabError::Foreign(log));
+    }
+    Ok(())
+}
+
+/// Returns the `node-N` directories in `root`, with their numbers.
+pub(super) fn node_dirs(root: &Path) -> Vec<(usize, DataDir)> {
+    let entries = fs::read_dir(root).into_iter().flatten().flatten();
+    let dirs = entries.filter_map(|entry| {
+        let name = entry.file_name();
+        let number: usize = name.to_str()?.strip_prefix("node-")?.parse().ok()?;
+        // The lab never writes `node-01` or `node-+1`.
+        (name == format!("node-{number}").as_str()).then(|| (number, DataDir::new(entry.path())))
+    });
+    dirs.collect()
+}
+
+/// Returns true if `add` has created the node with this chain.
+pub(super) fn is_added(chain: &NetworkDir) -> bool {
+    chain.path().join(ADDED).is_file()
+}
+
+/// Records that `add` has created the node with this chain, so that it returns with the lab.
+pub(super) fn mark_added(chain: &NetworkDir) -> Result<(), LabError> {
+    let path = chain.path().join(ADDED);
+    let file = File::options().create(true).append(true).open(&path);
+    file.map(drop)
+        .map_err(LabError::io(format!("write {}", path.display())))
+}

@@ -1,0 +1,215 @@
+//! Builds the command line of a node process, and spawns it.
+//!
+//! Each node's standard input is a pipe from the lab, and the node shuts down when that pipe
+//! closes. So no node outlives the lab, even if the lab is killed.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+use std::{env, io};
+
+use super::datadirs::{self, log_file, node_dirs};
+use crate::consensus::ChainSpec;
+use crate::lab::directory::Lab;
+use crate::lab::error::LabError;
+use crate::lab::model::chain::SCENARIO_CHAIN;
+use crate::lab::model::config::LabConfig;
+use crate::node::{DataDir, NetworkDir, read_small_file};
+use crate::os::signals::spawn_in_own_group;
+
+/// Difference between the port offsets of consecutive nodes.
+const PORT_STRIDE: usize = 10;
+/// How long to wait for the nodes' databases to be unlocked. The nodes of a lab that was just
+/// killed need a moment to exit.
+const UNLOCK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Polling interval while waiting for a lock.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Settings that the lab must control, and that a node's own `quarry.toml` therefore cannot set.
+const CONTROLLED: [&str; 5] = ["allow-peer", "link", "hash-rate", "peer", "bootnode"];
+
+/// How a lab runs its nodes.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ProcessOptions {
+    /// Lets the OS choose the ports, instead of adding ten to the default ports for each node.
+    pub(crate) free_ports: bool,
+    /// Deletes the nodes of earlier labs first.
+    pub(crate) fresh: bool,
+    /// The `--log-level` of the nodes.
+    pub(crate) log_level: Option<String>,
+}
+
+/// Starts the nodes of one lab, whose lock it holds.
+#[derive(Clone)]
+pub(crate) struct Launcher {
+    lab: Lab,
+    /// The directory that contains the nodes' data directories.
+    root: PathBuf,
+    spec: ChainSpec,
+    has_miners: bool,
+    options: ProcessOptions,
+    _lock: Arc<File>,
+}
+
+impl Launcher {
+    /// Locks the lab, and deletes the data that `options` or a scenario asks to delete.
+    pub(crate) fn new(
+        lab: &Lab,
+        config: &LabConfig,
+        options: &ProcessOptions,
+    ) -> Result<Self, LabError> {
+        let is_scenario = config.chain.name == SCENARIO_CHAIN;
+        let scenario_dir = lab.path().join(SCENARIO_CHAIN);
+        let launcher = Self {
+            _lock: Arc::new(lab.lock()?),
+            lab: lab.clone(),
+            root: if is_scenario {
+                scenario_dir
+            } else {
+                lab.path()
+            },
+            spec: config.chain.clone(),
+            has_miners: config.interval().is_some(),
+            options: options.clone(),
+        };
+        launcher.prepare(options.fresh)?;
+        for number in 1..=config.nodes.len() {
+            datadirs::check_node(&launcher.datadir(number))?;
+        }
+        Ok(launcher)
+    }
+
+    /// Deletes the chains and wallets of the last scenario if this is one, and with `fresh` all.
+    pub(crate) fn prepare(&self, fresh: bool) -> Result<(), LabError> {
+        let scenario_dir = self.lab.path().join(SCENARIO_CHAIN);
+        let (own, of_scenario) = (node_dirs(&self.lab.path()), node_dirs(&scenario_dir));
+        let begin = Instant::now();
+        for (number, dir) in own.iter().chain(&of_scenario) {
+            self.wait_until_unlocked(*number, dir, begin)?;
+        }
+        let own = own.iter().filter(|_| fresh);
+        let of_scenario = (of_scenario.iter()).filter(|_| fresh || self.root == scenario_dir);
+        let erased = Vec::from_iter(own.chain(of_scenario).map(|(_, dir)| dir));
+        datadirs::erase_nodes(&self.lab, &erased)
+    }
+
+    /// Returns a node's data directory.
+    pub(super) fn datadir(&self, number: usize) -> DataDir {
+        DataDir::new(self.root.join(format!("node-{number}")))
+    }
+
+    /// Returns the directory of a node's chain.
+    pub(super) fn network_dir(&self, number: usize) -> NetworkDir {
+        self.datadir(number).network(&self.spec)
+    }
+
+    fn wait_until_unlocked(
+        &self,
+        number: usize,
+        dir: &DataDir,
+        begin: Instant,
+    ) -> Result<(), LabError> {
+        // The directory stores the spec of the chain on which it ran last.
+        let Ok(spec) = dir.chain(None) else {
+            return Ok(());
+        };
+        while let Some(pid) = dir.network(&spec).lock_holder_pid() {
+            if begin.elapsed() > UNLOCK_TIMEOUT {
+                let datadir = self.lab.datadir().to_owned();
+                return Err(LabError::NodeInUse {
+                    datadir,
+                    number,
+                    pid,
+                });
+            }
+            sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Starts a node with no peers and a paused miner. Also returns the keys of its `quarry.toml`
+    /// that have no effect.
+    ///
+    /// The node does not inherit `QUARRY_*` variables, because they may hold settings meant for a
+    /// single node.
+    pub(super) fn spawn(
+        &self,
+        number: usize,
+        name: &str,
+    ) -> Result<(Child, Vec<&'static str>), LabError> {
+        let datadir = self.datadir(number);
+        datadirs::check_node(&datadir)?;
+        let action = format!("create directory {}", datadir.path().display());
+        datadir
+            .network(&self.spec)
+            .create()
+            .map_err(LabError::io(action))?;
+        // With the spec stored there, commands for this data directory need no --chain.
+        let action = format!("write {}", datadir.spec_file().display());
+        datadir
+            .write_spec(&self.spec)
+            .map_err(LabError::io(action))?;
+        let path = log_file(&datadir);
+        let log = File::create(&path).map_err(LabError::io(format!("write {}", path.display())))?;
+        let mut command = own_program().map_err(LabError::io("find the quarry executable"))?;
+        for (name, _) in env::vars_os() {
+            if name.as_encoded_bytes().starts_with(b"QUARRY_") {
+                command.env_remove(name);
+            }
+        }
+        command.args(["network", "node", "--no-mdns", "--allow-peer", "none"]);
+        command.arg("--datadir").arg(datadir.path());
+        if self.has_miners {
+            command.args(["--hash-rate", "0"]);
+        } else {
+            command.arg("--no-mine");
+        }
+        if let Some(level) = &self.options.log_level {
+            command.args(["--log-level", level]);
+        }
+        // A flag would override the node's own file. The node reports a file that is invalid.
+        let own = read_small_file(&datadir.settings_file()).unwrap_or_default();
+        let own: toml::Table = own.parse().unwrap_or_default();
+        let listen = if self.options.free_ports {
+            "127.0.0.1:0"
+        } else {
+            "127.0.0.1"
+        };
+        for (key, value) in [
+            ("listen", listen),
+            ("rpc-listen", listen),
+            ("explorer-listen", listen),
+            ("port-offset", &(PORT_STRIDE * number).to_string()),
+            ("threads", "1"),
+            ("node-name", name),
+        ] {
+            if !own.contains_key(key) {
+                command.arg(format!("--{key}={value}"));
+            }
+        }
+        // Ctrl-C must not reach the node. The lab stops it instead.
+        let child = spawn_in_own_group(
+            command
+                .stdin(Stdio::piped())
+                .stdout(Stdio::null())
+                .stderr(log),
+        );
+        let ignored = CONTROLLED.into_iter().filter(|key| own.contains_key(*key));
+        Ok((
+            child.map_err(LabError::io(format!("start node {number}")))?,
+            ignored.collect(),
+        ))
+    }
+}
+
+/// Returns a command that runs this very program, even if its file has been replaced since it
+/// started.
+fn own_program() -> io::Result<Command> {
+    let path = env::current_exe()?;
+    // A process that is started through this link is named `exe`, so it is the second choice.
+    let image = Path::new("/proc/self/exe");
+    let is_replaced = !path.exists() && image.exists();
+    Ok(Command::new(if is_replaced { image } else { &path }))
+}

@@ -1,0 +1,205 @@
+//! Starts, watches and stops the node processes of a lab.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use super::child::NodeProcess;
+use super::datadirs;
+use super::launcher::Launcher;
+use crate::lab::error::LabError;
+use crate::lab::model::action::Outcome;
+use crate::lab::model::config::NODES;
+use crate::lab::model::desired::DesiredState;
+use crate::lab::model::event::{Level, NodeState};
+use crate::lab::model::names::format_groups;
+use crate::lab::model::observed::ObservedState;
+use crate::lab::model::values::NodeRef;
+use crate::lab::nodes::cluster::Cluster;
+use crate::lab::nodes::node::Node;
+use crate::lab::nodes::parallel::for_each;
+use crate::lab::nodes::reconciler::{Reconciler, SETTLE_TIMEOUT};
+use crate::util::sync::lock;
+
+/// How long the nodes may take to stop before they are killed. Each node enforces its own, shorter
+/// shutdown timeout.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+/// Interval between two checks of whether the nodes respond.
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+
+pub(crate) struct ProcessSupervisor {
+    pub(crate) launcher: Launcher,
+    /// Node 1 comes first. Held while a process starts, so that a shutdown either sees that process
+    /// or prevents it.
+    processes: Mutex<Vec<Arc<NodeProcess>>>,
+}
+
+impl ProcessSupervisor {
+    pub(crate) fn new(launcher: Launcher) -> Self {
+        Self {
+            launcher,
+            processes: Mutex::default(),
+        }
+    }
+
+    fn is_added(&self, number: usize) -> bool {
+        datadirs::is_added(&self.launcher.network_dir(number))
+    }
+
+    /// Extends `desired` by the nodes that `add` created in an earlier lab.
+    pub(crate) fn include_added_nodes(&self, desired: &mut DesiredState) {
+        while self.is_added(desired.names.len() + 1) && desired.add_node(None).is_ok() {}
+    }
+
+    /// Starts the first nodes, without waiting until they are up.
+    pub(crate) fn start_all(&self, reconciler: &Reconciler) -> Result<(), LabError> {
+        let cluster = &reconciler.cluster;
+        let names = reconciler.desired().names.clone();
+        self.report_added_nodes(cluster, names.len());
+        (names.iter()).try_for_each(|name| self.start_new(cluster, name).map(drop))
+    }
+
+    /// Says which nodes that an earlier lab added are among the `count` that start, and which not.
+    fn report_added_nodes(&self, cluster: &Cluster, count: usize) {
+        let beyond_config = cluster.config.nodes.len() + 1..=*NODES.end() as usize;
+        let (returned, absent): (Vec<_>, Vec<_>) = beyond_config
+            .filter(|number| self.is_added(*number))
+            .partition(|number| *number <= count);
+        if !returned.is_empty() {
+            let nodes = format_groups(&[returned]);
+            let text = format!("nodes that were added earlier start too: {nodes}");
+            cluster.log.note(Level::Info, text);
+        }
+        if let Some(&last) = absent.last() {
+            let nodes = format_groups(&[absent]);
+            let text =
+                format!("nodes that were added earlier start only with --nodes {last}: {nodes}");
+            cluster.log.note(Level::Info, text);
+        }
+    }
+
+    /// Adds a node to the cluster, and starts its process.
+    fn start_new(&self, cluster: &Cluster, name: &str) -> Result<Arc<Node>, LabError> {
+        let mut processes = lock(&self.processes);
+        let node = cluster.add_node(name, |number| Some(self.launcher.datadir(number)));
+        let process = processes.push_mut(Arc::new(NodeProcess::new(Arc::clone(&node))));
+        cluster.check_running()?;
+        process.start(&self.launcher, &cluster.observer)?;
+        Ok(node)
+    }
+
+    fn process(&self, cluster: &Cluster, node: &NodeRef) -> Result<Arc<NodeProcess>, LabError> {
+        let number = cluster.node(node)?.number;
+        Ok(Arc::clone(&lock(&self.processes)[number - 1]))
+    }
+
+    /// Returns the ID of a node's process, if it has one.
+    pub(crate) fn pid(&self, number: usize) -> Option<u32> {
+        lock(&self.processes).get(number - 1)?.pid()
+    }
+
+    /// Adds a node to the running lab.
+    pub(crate) fn add(&self, reconciler: &Reconciler) -> Result<Outcome, LabError> {
+        let cluster = &reconciler.cluster;
+        let node = reconciler.change(|desired| {
+            let number = desired.add_node(None)?;
+            self.start_new(cluster, &desired.names[number - 1])
+        })?;
+        if !cluster.has_scenario {
+            datadirs::mark_added(&self.launcher.network_dir(node.number))?;
+        }
+        link_and_sync(reconciler, &node, "added")
+    }
+
+    /// Restarts a node that is down.
+    pub(crate) fn start(
+        &self,
+        reconciler: &Reconciler,
+        node: &NodeRef,
+    ) -> Result<Outcome, LabError> {
+        let cluster = &reconciler.cluster;
+        let process = self.process(cluster, node)?;
+        let processes = lock(&self.processes);
+        cluster.check_running()?;
+        process.start(&self.launcher, &cluster.observer)?;
+        drop(processes);
+        link_and_sync(reconciler, &process.node, "started")
+    }
+
+    /// Shuts a node down or kills it, and waits until it has exited.
+    pub(crate) fn stop(
+        &self,
+        cluster: &Cluster,
+        node: &NodeRef,
+        kill: bool,
+    ) -> Result<Outcome, LabError> {
+        let process = self.process(cluster, node)?;
+        let Node { number, name, .. } = &*process.node;
+        let is_killed = process.terminate(kill)?;
+        let is_down = |observed: &ObservedState| {
+            observed
+                .node(*number)
+                .is_some_and(|node| node.state.is_down())
+        };
+        if !cluster.wait_until(STOP_TIMEOUT, is_down)? {
+            return Err(LabError::Timeout(format!("node {number} to exit")));
+        }
+        let verb = if is_killed { "killed" } else { "stopped" };
+        Ok(Outcome::done(format!("{verb} node {number} ({name})")))
+    }
+
+    /// Reports nodes that freeze or respond again, until the lab stops.
+    pub(crate) fn watch(cluster: &Cluster) {
+        while cluster.sleep(PROBE_INTERVAL).is_ok() {
+            for_each(&cluster.nodes(), Node::check_responsiveness);
+        }
+    }
+
+    /// If every node has exited without an action of the lab, returns the first node's failure, or
+    /// `Ok` if all were shut down.
+    pub(crate) fn has_ended(&self, cluster: &Cluster) -> Option<Result<(), LabError>> {
+        let states: Vec<_> = (cluster.log)
+            .observed(|observed| observed.nodes.iter().map(|node| node.state).collect());
+        let processes = lock(&self.processes).clone();
+        if !states.iter().all(|state| state.is_down())
+            || processes.iter().any(|process| process.is_terminated())
+        {
+            return None;
+        }
+        let mut ended = processes.iter().zip(states);
+        let failed = ended.find(|(_, state)| *state == NodeState::Failed);
+        Some(failed.map_or(Ok(()), |(process, _)| Err(process.node.exit_error())))
+    }
+
+    /// Shuts down all nodes of a lab that is stopping, or kills them. Nodes that miss the timeout
+    /// are killed in any case.
+    pub(crate) fn shutdown(&self, cluster: &Cluster, kill: bool) -> Result<(), LabError> {
+        let terminate_all = |kill| {
+            for process in lock(&self.processes).iter() {
+                // An error means that the node has exited already.
+                let _ = process.terminate(kill);
+            }
+            cluster.log.wait_until(STOP_TIMEOUT, |observed| {
+                observed.nodes.iter().all(|node| node.state.is_down())
+            })
+        };
+        if terminate_all(kill) {
+            return Ok(());
+        }
+        terminate_all(true);
+        Err(LabError::Killed {
+            seconds: STOP_TIMEOUT.as_secs(),
+        })
+    }
+}
+
+/// Links a node that is starting, and waits until it has synced.
+fn link_and_sync(reconciler: &Reconciler, node: &Node, verb: &str) -> Result<Outcome, LabError> {
+    reconciler.cluster.wait_until_up(node)?;
+    reconciler.send_controls()?;
+    reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
+    let done = format!("{verb} node {} ({})", node.number, node.name);
+    Ok(Outcome {
+        node: Some(node.number),
+        ..Outcome::done(done)
+    })
+}

@@ -1,0 +1,182 @@
+//! Owns the desired state, and makes the running nodes follow it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use super::attach::scenario_lock::AttachedLabLocks;
+use super::cluster::Cluster;
+use super::controls;
+use super::convergence::{Convergence, convergence};
+use crate::lab::error::LabError;
+use crate::lab::model::desired::DesiredState;
+use crate::lab::model::event::Event;
+use crate::util::sync::lock;
+
+/// How long an action waits for its effect on connections and tips.
+pub(super) const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Interval at which a wait checks the nodes.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// Expected hashes per block at difficulty 1: 2^48 / 0xffff.
+const HASHES_PER_DIFFICULTY: f64 = 4_295_032_833.0;
+/// Maximum total hash rate, about that of one core, whatever the chain's difficulty asks for.
+const MAX_HASH_RATE: f64 = 50e6;
+
+pub(super) struct Reconciler {
+    pub(super) cluster: Cluster,
+    /// Set for an attached lab, whose nodes a scenario in another process can take over.
+    pub(super) locks: Option<Arc<AttachedLabLocks>>,
+    desired: Mutex<DesiredState>,
+    /// The total hash rate that gives the configured block time.
+    hash_rate: OnceLock<f64>,
+}
+
+impl Reconciler {
+    pub(super) const fn new(
+        cluster: Cluster,
+        desired: DesiredState,
+        locks: Option<Arc<AttachedLabLocks>>,
+    ) -> Self {
+        Self {
+            cluster,
+            locks,
+            desired: Mutex::new(desired),
+            hash_rate: OnceLock::new(),
+        }
+    }
+
+    /// Locks the desired state. No controls are sent while the lock is held, so the nodes receive
+    /// changes in order.
+    pub(super) fn desired(&self) -> MutexGuard<'_, DesiredState> {
+        lock(&self.desired)
+    }
+
+    /// Returns true while a scenario in another process controls the nodes.
+    pub(super) fn is_scenario_running(&self) -> bool {
+        let held = self
+            .locks
+            .as_deref()
+            .map(AttachedLabLocks::exclude_scenarios);
+        matches!(held, Some(Err(LabError::ScenarioRunning)))
+    }
+
+    /// Returns the sets of running nodes that the links let reach each other.
+    pub(super) fn sides(&self) -> Vec<Vec<usize>> {
+        let running = self.cluster.clients();
+        self.desired()
+            .components(running.iter().map(|client| client.number))
+    }
+
+    /// Changes the desired state, logs the difference, and makes the running nodes follow.
+    pub(super) fn change<T>(
+        &self,
+        change: impl FnOnce(&mut DesiredState) -> Result<T, LabError>,
+    ) -> Result<T, LabError> {
+        let cluster = &self.cluster;
+        let mut desired = self.desired();
+        let before = desired.clone();
+        let result = change(&mut desired);
+        for event in desired.events_since(Some(&before)) {
+            cluster.log.push(event);
+        }
+        let result = result?;
+        // Nothing may follow the calls that restore an attached node.
+        cluster.check_running()?;
+        let locks = self.locks.as_deref();
+        let _excluded = match locks.map(AttachedLabLocks::exclude_scenarios).transpose() {
+            Err(LabError::ScenarioRunning) => return Ok(result),
+            excluded => excluded?,
+        };
+        if locks.is_some_and(AttachedLabLocks::has_scenario_run) {
+            self.forget_controls();
+        }
+        let hash_rate = self.hash_rate.get().copied().unwrap_or(0.0);
+        let errors = controls::follow(&desired, &cluster.clients(), hash_rate, cluster.config.seed);
+        // A node that has gone gets its controls when it returns.
+        errors
+            .into_iter()
+            .map(|error| cluster.explain_rpc_error(error))
+            .find(|error| !matches!(error, LabError::NodeDown(_) | LabError::NodeUnresponsive(_)))
+            .map_or(Ok(result), Err)
+    }
+
+    /// Sends the running nodes the controls that they lack.
+    pub(super) fn send_controls(&self) -> Result<(), LabError> {
+        self.change(|_| Ok(()))
+    }
+
+    /// Makes the next change send every control again.
+    pub(super) fn forget_controls(&self) {
+        for client in self.cluster.clients() {
+            lock(&client.applied).clear();
+        }
+    }
+
+    /// Derives the total hash rate from the chain's difficulty, logs [`Event::Started`], and starts
+    /// the miners if the configuration says so.
+    pub(super) fn start_mining(&self) -> Result<(), LabError> {
+        let cluster = &self.cluster;
+        let first = cluster.clients().first().map_or(1, |client| client.number);
+        let chain = cluster
+            .client(&first.into())?
+            .call("getblockchaininfo", json!([]))?;
+        let work = chain["difficulty"].as_f64().unwrap_or(0.0) * HASHES_PER_DIFFICULTY;
+        let interval = cluster.config.interval();
+        let rate = interval.map_or(0.0, |interval| work / interval.as_secs_f64());
+        // Attached nodes have reached their difficulty with cores of their own.
+        let limit = if cluster.is_attached {
+            rate
+        } else {
+            MAX_HASH_RATE
+        };
+        self.hash_rate.get_or_init(|| rate.min(limit));
+        self.change(|desired| {
+            desired.mining = cluster.config.mining;
+            cluster.log.push(Event::Started);
+            Ok(())
+        })
+    }
+
+    /// Polls until the nodes have the desired connections and `check` returns a value. Returns
+    /// `None` on timeout.
+    fn poll<T>(
+        &self,
+        timeout: Duration,
+        mut check: impl FnMut(&DesiredState) -> Option<T>,
+    ) -> Result<Option<T>, LabError> {
+        let (begin, log) = (Instant::now(), &self.cluster.log);
+        loop {
+            self.cluster.check_running()?;
+            let desired = self.desired().clone();
+            let is_linked = log.observed(|observed| controls::is_followed(&desired, observed));
+            let found = is_linked.then(|| check(&desired)).flatten();
+            if found.is_some() || begin.elapsed() > timeout {
+                return Ok(found);
+            }
+            sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Waits until the nodes have exactly the desired connections.
+    pub(super) fn wait_for_links(&self, timeout: Duration) -> Result<(), LabError> {
+        let linked = self.poll(timeout, |_| Some(()))?;
+        linked.ok_or_else(|| LabError::Timeout("the nodes to change their connections".to_owned()))
+    }
+
+    /// Waits until the nodes have the desired connections, and no node has less work than one that
+    /// it can reach. Returns [`Convergence::Pending`] on timeout.
+    pub(super) fn wait_for_convergence(&self, timeout: Duration) -> Result<Convergence, LabError> {
+        let mut targets = BTreeMap::new();
+        let found = self.poll(timeout, |desired| {
+            let clients = self.cluster.clients();
+            let components = desired.components(clients.iter().map(|client| client.number));
+            let targets = desired.mining.then_some(&mut targets);
+            Some(convergence(&clients, &components, targets))
+                .filter(|found| *found != Convergence::Pending)
+        })?;
+        Ok(found.unwrap_or(Convergence::Pending))
+    }
+}

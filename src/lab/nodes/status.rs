@@ -1,0 +1,58 @@
+//! Takes the snapshot that `quarry network status` shows, without calling any node.
+
+use super::cluster::Cluster;
+use crate::lab::model::event::NodeState;
+use crate::lab::model::observed::ObservedState;
+use crate::lab::model::status::{NodeStatus, Status, explorer_url};
+
+/// `dashboard` is the dashboard's URL, and `pid` maps a node's number to its process ID.
+pub(super) fn snapshot(
+    cluster: &Cluster,
+    dashboard: &str,
+    pid: impl Fn(usize) -> Option<u32>,
+) -> Status {
+    let observed = cluster.log.observed(ObservedState::clone);
+    let nodes = cluster
+        .nodes()
+        .into_iter()
+        .zip(observed.nodes)
+        .map(|(node, seen)| {
+            let (number, client) = (node.number, node.client().ok());
+            let is_up = seen.state == NodeState::Up;
+            NodeStatus {
+                node: number,
+                name: seen.name,
+                up: is_up,
+                state: seen.state,
+                reason: seen.reason,
+                height: seen.height,
+                tip: seen.tip,
+                peers: seen.peers.into_iter().collect(),
+                hash_share: observed.shares.get(number - 1).copied().unwrap_or(0.0),
+                blocks_found: seen.blocks_found,
+                color: seen.color.to_owned(),
+                datadir: node.datadir.as_ref().map(|dir| dir.path().to_owned()),
+                pid: pid(number),
+                rpc: client.as_ref().map(|client| client.rpc.node().rpc),
+                explorer: seen
+                    .explorer
+                    .or_else(|| is_up.then(|| explorer_url(dashboard, number))),
+                clock_offset: client.map(|client| client.clock_offset()),
+            }
+        });
+    let interval = cluster
+        .config
+        .interval()
+        .filter(|_| !cluster.lacks_miners());
+    Status {
+        nodes: nodes.collect(),
+        dashboard: dashboard.to_owned(),
+        ready: observed.started,
+        attached: cluster.is_attached,
+        chain: cluster.config.chain.name.clone(),
+        block_time: interval.map(|interval| interval.as_secs_f64()),
+        mining: observed.mining,
+        traffic: observed.traffic,
+        partition: observed.groups,
+    }
+}

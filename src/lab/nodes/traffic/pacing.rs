@@ -1,0 +1,115 @@
+//! Sends background payments at the rate that the user has set.
+
+use std::mem;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use super::wallets::{Choices, TrafficWallets};
+use crate::lab::error::LabError;
+use crate::lab::model::config::LabConfig;
+use crate::lab::model::event::{Event, Level};
+use crate::lab::model::observed::ObservedState;
+use crate::lab::nodes::cluster::Cluster;
+use crate::lab::nodes::reconciler::{Reconciler, SETTLE_TIMEOUT};
+use crate::primitives::BlockHash;
+use crate::util::sync::lock;
+
+/// Number of payments over which a shortfall of traffic is measured.
+const WINDOW: u32 = 200;
+/// A payment that is this late is skipped, so that a stall is not followed by a burst.
+const MAX_LATENESS: Duration = Duration::from_secs(1);
+
+pub(crate) struct Traffic {
+    wallets: Mutex<TrafficWallets>,
+    sent: AtomicU64,
+}
+
+impl Traffic {
+    pub(crate) fn new(config: &LabConfig) -> Self {
+        Self {
+            wallets: Mutex::new(TrafficWallets::new(config.chain.clone(), config.seed)),
+            sent: AtomicU64::new(0),
+        }
+    }
+
+    /// Returns the number of payments that nodes have accepted, without waiting for one that is in
+    /// progress.
+    pub(crate) fn sent(&self) -> u64 {
+        self.sent.load(Ordering::Relaxed)
+    }
+
+    /// Locks the wallets, of which there is then one for each node.
+    fn wallets(&self, cluster: &Cluster) -> MutexGuard<'_, TrafficWallets> {
+        let mut wallets = lock(&self.wallets);
+        wallets.grow_to(cluster.count());
+        wallets
+    }
+
+    /// Sets the payments per second, and first funds the wallets if they need coins.
+    pub(crate) fn set_rate(&self, reconciler: &Reconciler, rate: f64) -> Result<(), LabError> {
+        let cluster = &reconciler.cluster;
+        if rate > 0.0 {
+            let clients = cluster.clients();
+            let funder = clients.first().ok_or(LabError::NodeDown(1))?;
+            self.wallets(cluster).fund(funder)?;
+            reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
+        }
+        cluster.log.push(Event::Traffic { rate });
+        Ok(())
+    }
+
+    /// Sends payments until the lab stops.
+    pub(crate) fn run(&self, reconciler: &Reconciler) {
+        while self.send_at_one_rate(reconciler).is_ok() {}
+    }
+
+    /// Sends payments until the rate changes, and warns once if it falls short.
+    fn send_at_one_rate(&self, reconciler: &Reconciler) -> Result<(), LabError> {
+        let cluster = &reconciler.cluster;
+        let rate = cluster.log.observed(|observed| observed.traffic);
+        let has_changed = |observed: &ObservedState| observed.traffic != rate;
+        if rate == 0.0 {
+            return cluster.wait_until(Duration::MAX, has_changed).map(drop);
+        }
+        let (mut due, mut tried, mut missed, mut has_warned) = (Instant::now(), 0, 0, false);
+        loop {
+            let choices = self.wallets(cluster).draw(rate);
+            due += choices.interval;
+            if cluster.wait_until(due.saturating_duration_since(Instant::now()), has_changed)? {
+                return Ok(());
+            }
+            let is_sent = due.elapsed() < MAX_LATENESS && self.send(reconciler, &choices);
+            (tried, missed) = (tried + 1, missed + u32::from(!is_sent));
+            if tried == WINDOW {
+                if missed > WINDOW / 5 && !mem::replace(&mut has_warned, true) {
+                    let text = format!(
+                        "traffic is below {rate} per second: {missed} of {tried} payments lacked \
+                         a running node, confirmed coins or CPU time"
+                    );
+                    cluster.log.note(Level::Warning, text);
+                }
+                (tried, missed) = (0, 0);
+            }
+        }
+    }
+
+    /// Sends one payment. Returns false if the traffic falls short by it.
+    fn send(&self, reconciler: &Reconciler, choices: &Choices) -> bool {
+        if reconciler.is_scenario_running() {
+            return true;
+        }
+        let (cluster, sender) = (&reconciler.cluster, choices.sender);
+        let mut wallets = self.wallets(cluster);
+        let tip = cluster
+            .log
+            .observed(|observed| observed.node(sender).map(|node| node.tip));
+        let tip = tip.unwrap_or(BlockHash::ZERO);
+        let sent =
+            (cluster.client(&sender.into())).and_then(|client| wallets.pay(&client, tip, choices));
+        let sent = sent.inspect_err(|error| tracing::debug!(%error, "a background payment failed"));
+        let is_sent = sent.unwrap_or(false);
+        self.sent.fetch_add(is_sent.into(), Ordering::Relaxed);
+        is_sent
+    }
+}

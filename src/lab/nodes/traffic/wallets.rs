@@ -1,0 +1,248 @@
+//! The wallets that make the background payments, and the random choices of each payment.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::keys;
+use crate::consensus::ChainSpec;
+use crate::keys::{Address, SecretKey, sign_input};
+use crate::lab::error::LabError;
+use crate::lab::model::random::Random;
+use crate::lab::nodes::client::NodeClient;
+use crate::lab::nodes::payments::transaction::{Utxo, size, total, unsigned};
+use crate::lab::nodes::payments::wallet_rpc::mine;
+use crate::primitives::{Amount, BlockHash, Encode, OutPoint, PubkeyHash, Transaction};
+
+/// A wallet with more coins than this merges three in a payment, which bounds the UTXO set.
+const MAX_COINS: usize = 32;
+/// Maximum number of coins that a wallet keeps track of.
+const TRACKED_COINS: usize = 1_000;
+/// Coins below this many satoshis are merged rather than split.
+const SMALL: u64 = 100_000;
+/// Maximum inputs of a payment.
+const MAX_INPUTS: usize = 4;
+/// Fee rates are drawn from 1 up to this many satoshis per byte.
+const MAX_FEE_RATE: usize = 10;
+/// Number of descriptors that `scantxoutset` accepts at once.
+const SCAN_LIMIT: usize = 100;
+
+struct Wallet {
+    key: SecretKey,
+    address: Address,
+    /// Its confirmed coins, and the change of its payments since.
+    coins: VecDeque<Utxo>,
+    /// The node's tip when `coins` was read.
+    read_at: Option<BlockHash>,
+}
+
+impl Wallet {
+    fn new(node: usize, spec: &ChainSpec) -> Self {
+        let (key, address) = keys::derive(node, spec);
+        Self {
+            key,
+            address,
+            coins: VecDeque::new(),
+            read_at: None,
+        }
+    }
+
+    /// Reads the confirmed coins that no mempool transaction spends.
+    fn read_coins(&mut self, client: &NodeClient, maturity: u32) -> Result<(), LabError> {
+        let coins = confirmed(client, &[self.address], maturity)?;
+        let outpoints = coins
+            .iter()
+            .map(|coin| json!({ "txid": coin.outpoint.txid, "vout": coin.outpoint.vout }));
+        let outpoints: Vec<_> = outpoints.take(TRACKED_COINS).collect();
+        let spenders: Vec<Value> = match outpoints[..] {
+            [] => Vec::new(),
+            _ => client.get("gettxspendingprevout", json!([outpoints]))?,
+        };
+        let unspent = coins
+            .into_iter()
+            .zip(spenders)
+            .filter(|(_, spender)| spender["spendingtxid"].is_null());
+        self.coins = unspent.map(|(coin, _)| coin).collect();
+        Ok(())
+    }
+
+    fn send(
+        &self,
+        client: &NodeClient,
+        inputs: &[Utxo],
+        outputs: &[(PubkeyHash, u64)],
+    ) -> Result<Transaction, LabError> {
+        let mut tx = unsigned(inputs, outputs);
+        for input in 0..inputs.len() {
+            sign_input(&mut tx, input, &self.key);
+        }
+        client.call("sendrawtransaction", json!([hex::encode(tx.to_bytes())]))?;
+        Ok(tx)
+    }
+}
+
+/// Returns the confirmed, mature coins of `addresses`.
+fn confirmed(
+    client: &NodeClient,
+    addresses: &[Address],
+    maturity: u32,
+) -> Result<Vec<Utxo>, LabError> {
+    let mut coins = Vec::new();
+    for chunk in addresses.chunks(SCAN_LIMIT) {
+        let descriptors: Vec<_> = chunk
+            .iter()
+            .map(|address| format!("addr({address})"))
+            .collect();
+        let scan = client.call("scantxoutset", json!(["start", descriptors]))?;
+        let is_mature = |entry: &&Value| {
+            entry["coinbase"] != true || entry["confirmations"].as_u64() >= Some(maturity.into())
+        };
+        coins.extend(
+            scan["unspents"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter(is_mature)
+                .filter_map(Utxo::from_rpc),
+        );
+    }
+    Ok(coins)
+}
+
+/// The random choices of one payment. They are drawn together, so that a payment that is skipped
+/// does not change the later ones.
+#[derive(Debug)]
+pub(super) struct Choices {
+    /// The time since the previous payment.
+    pub(super) interval: Duration,
+    /// The number of the paying node.
+    pub(super) sender: usize,
+    recipient: PubkeyHash,
+    /// The fraction of the inputs that the recipient gets.
+    part: f64,
+    fee_rate: u64,
+}
+
+/// The traffic wallets, and the random choices of the traffic.
+pub(super) struct TrafficWallets {
+    spec: ChainSpec,
+    /// Node 1's wallet comes first.
+    wallets: Vec<Wallet>,
+    random: Random,
+}
+
+impl TrafficWallets {
+    pub(super) fn new(spec: ChainSpec, seed: u64) -> Self {
+        Self {
+            spec,
+            wallets: Vec::new(),
+            random: Random::new(seed, "traffic"),
+        }
+    }
+
+    /// Adds wallets until each of `nodes` nodes has one.
+    pub(super) fn grow_to(&mut self, nodes: usize) {
+        let added = (self.wallets.len() + 1..=nodes).map(|node| Wallet::new(node, &self.spec));
+        self.wallets.extend(added);
+    }
+
+    /// Mines a block reward and divides it among the wallets, unless they have coins.
+    pub(super) fn fund(&mut self, client: &NodeClient) -> Result<(), LabError> {
+        let maturity = self.spec.coinbase_maturity;
+        let addresses: Vec<_> = self.wallets.iter().map(|wallet| wallet.address).collect();
+        if total(&confirmed(client, &addresses, maturity)?) >= SMALL * addresses.len() as u64 {
+            return Ok(());
+        }
+        let wallet = &mut self.wallets[client.number - 1];
+        let payout = wallet.address.to_string();
+        mine(client, maturity, &payout)?;
+        wallet.read_coins(client, maturity)?;
+        let inputs = Vec::from_iter(wallet.coins.drain(..).max_by_key(|coin| coin.amount));
+        let each = total(&inputs).saturating_sub(size(1, addresses.len())) / addresses.len() as u64;
+        if each < SMALL {
+            return Err(LabError::invalid(
+                "the block subsidy is too small to fund the traffic wallets",
+            ));
+        }
+        let outputs: Vec<_> = addresses
+            .iter()
+            .map(|address| (address.pubkey_hash(), each))
+            .collect();
+        wallet.send(client, &inputs, &outputs)?;
+        mine(client, 1, &payout).map(drop)
+    }
+
+    /// Draws the next payment of a Poisson process. Its interval is at most an hour.
+    pub(super) fn draw(&mut self, rate: f64) -> Choices {
+        let (count, random) = (self.wallets.len(), &mut self.random);
+        let seconds = -(1.0 - random.fraction()).ln() / rate;
+        let sender = random.below(count) + 1;
+        let recipient = &self.wallets[(sender + random.below(count - 1)) % count];
+        Choices {
+            interval: Duration::from_secs_f64(seconds.min(3600.0)),
+            sender,
+            recipient: recipient.address.pubkey_hash(),
+            part: 0.1 + 0.8 * random.fraction(),
+            fee_rate: 1 + random.below(MAX_FEE_RATE) as u64,
+        }
+    }
+
+    /// Pays from the wallet of `client`, whose tip is `tip`. Returns false if the wallet has no
+    /// coins left until the next block.
+    pub(super) fn pay(
+        &mut self,
+        client: &NodeClient,
+        tip: BlockHash,
+        choices: &Choices,
+    ) -> Result<bool, LabError> {
+        let Choices {
+            recipient,
+            part,
+            fee_rate,
+            ..
+        } = *choices;
+        let wallet = &mut self.wallets[client.number - 1];
+        if wallet.read_at.replace(tip) != Some(tip) {
+            wallet.read_coins(client, self.spec.coinbase_maturity)?;
+        }
+        let least = if wallet.coins.len() > MAX_COINS { 3 } else { 1 };
+        let mut inputs = Vec::new();
+        while inputs.len() < MAX_INPUTS && (inputs.len() < least || total(&inputs) < SMALL) {
+            let Some(coin) = wallet.coins.pop_front() else {
+                break;
+            };
+            inputs.push(coin);
+        }
+        let Some(value) = total(&inputs)
+            .checked_sub(fee_rate * size(inputs.len(), 2))
+            .filter(|value| *value > 0)
+        else {
+            return Ok(false);
+        };
+        let paid = if value < SMALL {
+            value
+        } else {
+            (value as f64 * part) as u64
+        };
+        let outputs = [
+            (recipient, paid),
+            (wallet.address.pubkey_hash(), value - paid),
+        ];
+        // If the mempool refuses, as at its ancestor limit, the next block brings the coins back.
+        let tx = wallet.send(client, &inputs, &outputs)?;
+        if let Some(change) = Amount::from_units(value - paid)
+            .ok()
+            .filter(|change| *change > Amount::ZERO)
+        {
+            wallet.coins.push_back(Utxo::new(
+                OutPoint {
+                    txid: tx.txid(),
+                    vout: 1,
+                },
+                change,
+            ));
+        }
+        Ok(true)
+    }
+}

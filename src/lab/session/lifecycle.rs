@@ -1,0 +1,177 @@
+//! The order in which a live lab starts, restarts its lesson, and stops.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{net, thread};
+
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio::task::{JoinError, spawn_blocking};
+use tokio_util::sync::CancellationToken;
+
+use super::playback::Playback;
+use crate::lab::dashboard::{Access, Dashboard};
+use crate::lab::directory::{Endpoint, Lab};
+use crate::lab::error::LabError;
+use crate::lab::model::action::Action;
+use crate::lab::model::backend::LiveNetwork;
+use crate::lab::model::config::LabConfig;
+use crate::lab::model::event::{Level, Record};
+use crate::lab::nodes::{Controller, NodeSource};
+use crate::lab::scenario::Scenario;
+use crate::node::ListenAt;
+
+/// Minimum time between two calls of [`Frontend::show`].
+const REFRESH: Duration = Duration::from_millis(50);
+/// Maximum time between two calls of [`Frontend::show`].
+const IDLE_REFRESH: Duration = Duration::from_secs(1);
+const KEEP_PORT: &str = "keep the dashboard's port";
+
+/// What a live lab consists of.
+pub(crate) struct SessionConfig {
+    pub(crate) config: LabConfig,
+    pub(crate) nodes: NodeSource,
+    pub(crate) scenario: Option<Scenario>,
+    /// The dashboard's address.
+    pub(crate) listen: ListenAt,
+    pub(crate) access: Access,
+}
+
+/// Displays a session to the user who started it.
+pub(crate) trait Frontend {
+    type Error: From<LabError>;
+
+    /// The dashboard has begun to serve requests. The nodes have not started yet.
+    fn serving(&mut self, endpoint: &Endpoint);
+
+    /// Displays the next records, of which there may be none. They start with a `lab` record again
+    /// when a lesson has restarted.
+    fn show(
+        &mut self,
+        records: &[Arc<Record>],
+        network: &dyn LiveNetwork,
+        endpoint: &Endpoint,
+    ) -> Result<(), Self::Error>;
+
+    /// The nodes are about to be shut down.
+    fn stopping(&mut self);
+}
+
+/// A lab that holds its lock and its port, and has not started its nodes yet.
+pub(crate) struct Session {
+    lab: Lab,
+    /// It stays bound while a lesson restarts, so that pages and commands wait for it.
+    listener: net::TcpListener,
+    access: Access,
+    playback: Arc<Playback>,
+    stop: CancellationToken,
+}
+
+impl Session {
+    /// Binds the dashboard's port and locks the lab. Cancelling `stop` ends the session.
+    pub(crate) async fn open(
+        lab: Lab,
+        settings: SessionConfig,
+        stop: CancellationToken,
+    ) -> Result<Self, LabError> {
+        let listener = Dashboard::bind(settings.listen).await?;
+        let listener = listener.into_std().map_err(LabError::io(KEEP_PORT))?;
+        let controller =
+            Controller::open(&lab, settings.config, settings.nodes, stop.child_token())?;
+        Ok(Self {
+            lab,
+            listener,
+            access: settings.access,
+            playback: Playback::new(controller, settings.scenario),
+            stop,
+        })
+    }
+
+    /// Runs the lab until it is stopped or all of its nodes have exited. `actions` are the user's,
+    /// and their errors are logged as notes.
+    pub(crate) async fn run<F: Frontend>(
+        mut self,
+        frontend: &mut F,
+        mut actions: mpsc::Receiver<Action>,
+    ) -> Result<(), F::Error> {
+        let mut dashboard = self.serve()?;
+        let endpoint = dashboard.endpoint.clone();
+        frontend.serving(&endpoint);
+        self.access.token = Some(endpoint.token.clone());
+        loop {
+            let result = supervise(&self.playback, frontend, &endpoint, &mut actions).await;
+            frontend.stopping();
+            let (playback, stop) = (Arc::clone(&self.playback), self.stop.child_token());
+            let ended = spawn_blocking(move || playback.end(stop)).await;
+            match (result, ended.map_err(panicked("wait for the nodes"))?) {
+                (Ok(()), Ok(Some(successor))) => {
+                    self.playback = successor;
+                    dashboard = self.serve()?;
+                }
+                (result, ended) => {
+                    // The lab stays locked until `self.playback` is dropped, after the dashboard
+                    // has closed.
+                    drop(self.listener);
+                    dashboard.close().await;
+                    return result.and(ended.map(drop).map_err(F::Error::from));
+                }
+            }
+        }
+    }
+
+    fn serve(&self) -> Result<Dashboard, LabError> {
+        let listener = self.listener.try_clone().and_then(TcpListener::from_std);
+        let listener = listener.map_err(LabError::io(KEEP_PORT))?;
+        let network = Arc::clone(&self.playback);
+        Dashboard::serve(&self.lab, network, listener, self.access.clone())
+    }
+}
+
+/// Runs one pass and displays it, until it is stopped or all of its nodes have exited.
+async fn supervise<F: Frontend>(
+    playback: &Arc<Playback>,
+    frontend: &mut F,
+    endpoint: &Endpoint,
+    actions: &mut mpsc::Receiver<Action>,
+) -> Result<(), F::Error> {
+    let running = Arc::clone(playback);
+    let mut work = spawn_blocking(move || running.run());
+    let mut is_working = true;
+    let mut reader = playback.log().subscribe();
+    loop {
+        tokio::select! {
+            biased;
+            () = playback.stop_token().cancelled() => return Ok(()),
+            result = &mut work, if is_working => {
+                is_working = false;
+                result.map_err(panicked("start the network"))??;
+            }
+            Some(action) = actions.recv() => apply_in_background(playback, action),
+            records = reader.batch(IDLE_REFRESH) => {
+                frontend.show(&records, &**playback, endpoint)?;
+                let is_idle = records.is_empty() && !is_working;
+                if let Some(result) = playback.controller.has_ended().filter(|_| is_idle) {
+                    return Ok(result?);
+                }
+                tokio::time::sleep(REFRESH).await;
+            }
+        }
+    }
+}
+
+/// Applies an action on its own thread, so that the user can still stop the lab while it runs.
+fn apply_in_background(playback: &Arc<Playback>, action: Action) {
+    let playback = Arc::clone(playback);
+    // Success needs no note: the frontend shows the action's events.
+    thread::spawn(move || {
+        if let Err(error) = playback.apply(&action) {
+            playback.log().note(Level::Info, error.to_string());
+        }
+    });
+}
+
+/// Returns a function that reports the panic of the thread that had to do `action`.
+fn panicked(action: &str) -> impl FnOnce(JoinError) -> LabError {
+    move |error| LabError::io(action)(io::Error::other(error))
+}
