@@ -1,31 +1,29 @@
 //! Deployment tests. Most need Docker and take minutes, so `make test` runs only those in
 //! `without_docker`, and `make test-all` runs all. The scripts in `tests/containers` do the work.
 
-#[allow(dead_code, reason = "the scripts' output is not captured")]
-#[path = "shared/watchdog.rs"]
-mod watchdog;
+#[path = "shared/harness/mod.rs"]
+mod harness;
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use watchdog::Watchdog;
+use harness::Process;
 
 /// Exit status of a script that cannot run on this machine. It prints `SKIPPED:` and the reason.
 const SKIPPED: i32 = 77;
 
 fn run_script(path: &str) {
-    let release_dir = Path::new(env!("CARGO_BIN_EXE_quarry"))
+    let release_dir = Path::new(harness::binary())
         .parent()
         .expect("the binary is in a directory");
-    let mut script = Command::new("bash")
+    // The scripts read `QUARRY_TEST_*` variables, so they inherit the environment.
+    let mut script = Command::new("bash");
+    script
         .arg(path)
         .arg(release_dir)
         .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .stdin(Stdio::null())
-        .spawn()
-        .expect("bash starts");
-    let _watchdog = Watchdog::over(&script);
-    let status = script.wait().expect("bash exits");
+        .stdin(Stdio::null());
+    let status = Process::spawn(&mut script).wait();
     assert!(
         status.success() || status.code() == Some(SKIPPED),
         "{path} failed; its output is above"

@@ -1,6 +1,6 @@
 //! Keeps documentation and code consistent in both directions: `docs/reference/consensus.md` with
 //! the consensus rules, `tests/faults.md` with the test names, and `docs/rpc.md` with the RPC
-//! table.
+//! table. Also checks the conventions for tests that `docs/dev/testing.md` states.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -172,25 +172,51 @@ fn documented_restrictions_are_rules() {
     }
 }
 
-/// Returns the text of every Rust file in `src` and `tests`.
-fn sources() -> Vec<String> {
-    let mut pending = vec![root().join("src"), root().join("tests")];
-    let mut texts = Vec::new();
+/// Returns the path and the text of every Rust file in some directories.
+fn sources(dirs: [&str; 2]) -> Vec<(PathBuf, String)> {
+    let mut pending = Vec::from(dirs.map(|dir| root().join(dir)));
+    let mut files = Vec::new();
     while let Some(path) = pending.pop() {
         if path.is_dir() && !path.ends_with("target") {
             let entries = fs::read_dir(&path).expect("a source directory is readable");
             pending.extend(entries.map(|entry| entry.expect("an entry is readable").path()));
         } else if path.extension().is_some_and(|ending| ending == "rs") {
-            texts.push(fs::read_to_string(&path).expect("a source is readable"));
+            let text = fs::read_to_string(&path).expect("a source is readable");
+            files.push((path, text));
         }
     }
-    texts
+    files
+}
+
+/// A process that another file starts could inherit the host's settings, hang or outlive its test.
+#[test]
+fn only_the_harness_locates_the_binary_and_spawns_processes() {
+    // The pieces are joined here, so that this file does not contain the patterns.
+    let patterns = [
+        ["CARGO_BIN", "_EXE_"],
+        [".spawn", "()"],
+        ["Command:", ":spawn"],
+    ];
+    let patterns = patterns.map(|pieces| pieces.concat());
+    let mut files = sources(["tests", "benches"]);
+    files.retain(|(_, text)| patterns.iter().any(|pattern| text.contains(pattern)));
+    let relative = files
+        .iter()
+        .filter_map(|(path, _)| path.strip_prefix(root()).ok()?.to_str());
+    let expected = [
+        // The oracle is a program, which runs copies of itself as workers.
+        "tests/oracle/src/run.rs",
+        "tests/shared/harness/command.rs",
+        "tests/shared/harness/process.rs",
+    ];
+    let hint = "start processes with tests/shared/harness, as in docs/dev/testing.md";
+    assert_eq!(BTreeSet::from_iter(relative), expected.into(), "{hint}");
 }
 
 #[test]
 fn no_test_name_starts_with_a_scenario_id() {
     let mut names = Vec::new();
-    for text in sources() {
+    for (_, text) in sources(["src", "tests"]) {
         let tests = text.split("test]\n").skip(1);
         let declarations = tests.filter_map(|test| test.split_once("fn ")?.1.split_once('('));
         names.extend(declarations.map(|(name, _)| name.to_owned()));
@@ -207,7 +233,7 @@ fn no_test_name_starts_with_a_scenario_id() {
 #[test]
 fn scenario_index_matches_the_doc_comments_of_tests() {
     let mut tested = BTreeSet::new();
-    for text in sources() {
+    for (_, text) in sources(["src", "tests"]) {
         let comments = text.lines().map(str::trim_start);
         for ids in comments.filter_map(|line| line.strip_prefix("/// Covers scenario ")) {
             tested.extend(ids.trim_end_matches('.').split(", ").map(str::to_owned));
