@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU32;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::values::{Bandwidth, Coins, Delay, NodeRef, Percent, TrafficRate};
@@ -11,12 +12,13 @@ use crate::util::input;
 
 /// A change to a running lab.
 // The variants without fields keep their braces: serde accepts unknown keys beside a unit variant.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "action", rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum Action {
-    /// Partitions the network. The nodes not listed form one more group. Without groups, splits the
-    /// running nodes into halves.
+    /// Partitions the network.
     Cut {
+        /// The nodes on each side, such as `[[1, 2], [3]]`. The nodes that are not listed form one
+        /// more group. Without groups, the running nodes are split into halves.
         #[serde(default)]
         groups: Vec<Vec<NodeRef>>,
         /// Whether nodes without coins first get a block reward, which every side then knows. The
@@ -26,32 +28,56 @@ pub(crate) enum Action {
     },
     /// Ends the partition, and brings up the topology's links that are down.
     Heal {},
-    /// Changes or creates a link.
+    /// Changes or creates the link between two nodes. A setting that is omitted keeps its value.
     Link(LinkChange),
     /// Sets each node's share of the hash rate.
-    Shares { shares: Vec<Percent> },
+    Shares {
+        /// One share for each node, in the order of the nodes' numbers. Give percentages that add up
+        /// to 100, or fractions that add up to 1.
+        shares: Vec<Percent>,
+    },
     /// Pauses or resumes continuous mining.
-    Mining { on: bool },
+    Mining {
+        /// `true` resumes mining, and `false` pauses it.
+        on: bool,
+    },
     /// Sets the rate of background payments.
-    Traffic { rate: TrafficRate },
+    Traffic {
+        /// The number of payments per second in the whole network. 0 stops them.
+        rate: TrafficRate,
+    },
     /// Mines blocks at once.
     Mine {
+        /// The node that mines.
         node: NodeRef,
+        /// The number of blocks. A step of a scenario can mine at most 1,000.
         #[serde(default = "one")]
         count: NonZeroU32,
     },
     /// Pays from one node's default wallet to another's.
     Pay(Payment),
     /// Mines until the node's default wallet has a spendable block reward.
-    Fund { node: NodeRef },
+    Fund {
+        /// The node that gets the block reward.
+        node: NodeRef,
+    },
     /// Adds a node.
     Add {},
     /// Shuts a node down.
-    Stop { node: NodeRef },
+    Stop {
+        /// The node to shut down.
+        node: NodeRef,
+    },
     /// Kills a node's process, as a crash would.
-    Kill { node: NodeRef },
+    Kill {
+        /// The node to kill.
+        node: NodeRef,
+    },
     /// Restarts a node that is down.
-    Start { node: NodeRef },
+    Start {
+        /// The node to restart.
+        node: NodeRef,
+    },
     /// Continues a lesson that waits at a caption.
     Next {},
     /// Plays the lab's scenario again from its start.
@@ -77,30 +103,41 @@ const fn one() -> NonZeroU32 {
     NonZeroU32::MIN
 }
 
-/// A change to the link between two nodes. A field that is `None` keeps its value.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// A change to the link between two nodes. A setting that is omitted keeps its value.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct LinkChange {
+    /// The node at one end of the link.
     pub(crate) a: NodeRef,
+    /// The node at the other end of the link.
     pub(crate) b: NodeRef,
+    /// The one-way delay.
     pub(crate) latency: Option<Delay>,
+    /// How much the delay varies at random, in either direction.
     pub(crate) jitter: Option<Delay>,
+    /// The rate at which the link carries data in each direction.
     pub(crate) bandwidth: Option<Bandwidth>,
+    /// `true` brings the link up, and creates it if the topology does not have it. `false` takes
+    /// the link down.
     pub(crate) up: Option<bool>,
 }
 
 /// A payment between the default wallets of two nodes.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Payment {
+    /// The node that pays.
     pub(crate) from: NodeRef,
+    /// The node that is paid.
     pub(crate) to: NodeRef,
+    /// The amount in coins, without the fee.
     pub(crate) amount: Coins,
     /// A name by which the dashboard shows the payment and later actions refer to it.
     pub(crate) label: Option<String>,
     /// The node to which the transaction is submitted, if not the sender.
     pub(crate) via: Option<NodeRef>,
-    /// The txid or label of an earlier payment whose coins this one spends again.
+    /// The label of an earlier payment whose coins this one spends again. Outside a scenario file,
+    /// the txid works too.
     pub(crate) double_spend: Option<String>,
 }
 
@@ -123,17 +160,17 @@ pub(crate) fn check_label(label: &str) -> Result<(), LabError> {
 }
 
 /// The result of an action.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Outcome {
     /// What happened, as one line for the user.
     pub(crate) done: String,
-    /// The transaction of a payment.
+    /// The txid of the payment that was made.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) txid: Option<Txid>,
-    /// The node that was added.
+    /// The number of the node that was added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) node: Option<usize>,
-    /// The blocks that were mined.
+    /// The hashes of the blocks that were mined.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) blocks: Vec<BlockHash>,
 }

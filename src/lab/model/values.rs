@@ -1,10 +1,12 @@
 //! The values that users give to the lab. Each is parsed and range-checked the same way in a flag,
 //! a JSON request and a scenario file.
 
+use std::borrow::Cow;
 use std::fmt::{self, Display};
 use std::str::FromStr;
 use std::time::Duration;
 
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value;
 
@@ -17,6 +19,23 @@ pub(crate) const MAX_DELAY: Duration = Duration::from_secs(2);
 const MIN_BANDWIDTH: u64 = 10_000;
 /// Maximum background traffic in transactions per second.
 const MAX_TRAFFIC: f64 = 1_000.0;
+
+/// The JSON Schema of a value that is read from its text.
+pub(crate) struct NumberOrString;
+
+impl JsonSchema for NumberOrString {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        "NumberOrString".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "type": ["number", "string"] })
+    }
+}
 
 /// Implements serde's traits through `FromStr` and `Display`. A number is read like its text.
 macro_rules! serde_as_text {
@@ -42,9 +61,9 @@ macro_rules! serde_as_text {
 
 serde_as_text!(NodeRef, Delay, Bandwidth, Coins, Percent, TrafficRate);
 
-/// A node's number or name.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct NodeRef(pub(crate) String);
+/// A node's number, counted from 1, or its name.
+#[derive(Debug, Clone, PartialEq, Eq, JsonSchema)]
+pub(crate) struct NodeRef(#[schemars(with = "NumberOrString")] pub(crate) String);
 
 impl From<usize> for NodeRef {
     fn from(number: usize) -> Self {
@@ -69,9 +88,9 @@ impl Display for NodeRef {
     }
 }
 
-/// A link's one-way latency or jitter.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Delay(pub(crate) Duration);
+/// A delay of at most two seconds, with its unit, such as `"200ms"`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, JsonSchema)]
+pub(crate) struct Delay(#[schemars(with = "NumberOrString")] pub(crate) Duration);
 
 impl FromStr for Delay {
     type Err = String;
@@ -90,9 +109,11 @@ impl Display for Delay {
     }
 }
 
-/// A link's bandwidth in bits per second; `None` is unlimited.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Bandwidth(pub(crate) Option<u64>);
+/// A bandwidth of at least 10 kbit/s, such as `"1mbit"`, `"10 Mbps"` or `"1MB/s"`, or
+/// `"unlimited"`.
+// The field is in bits per second, and `None` is unlimited.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, JsonSchema)]
+pub(crate) struct Bandwidth(#[schemars(with = "NumberOrString")] pub(crate) Option<u64>);
 
 impl FromStr for Bandwidth {
     type Err = String;
@@ -130,9 +151,9 @@ pub(crate) struct LinkShape {
     pub(crate) bandwidth: Option<u64>,
 }
 
-/// A positive amount, written in coins.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Coins(pub(crate) Amount);
+/// A positive amount of coins, such as `1.5`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, JsonSchema)]
+pub(crate) struct Coins(#[schemars(with = "NumberOrString")] pub(crate) Amount);
 
 impl FromStr for Coins {
     type Err = String;
@@ -152,9 +173,9 @@ impl Display for Coins {
     }
 }
 
-/// A node's share of the hash rate, from 0 to 100.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct Percent(pub(crate) f64);
+/// A node's share of the hash rate, from 0 to 100, such as `30` or `"30%"`.
+#[derive(Debug, Clone, Copy, PartialEq, JsonSchema)]
+pub(crate) struct Percent(#[schemars(with = "NumberOrString")] pub(crate) f64);
 
 impl FromStr for Percent {
     type Err = String;
@@ -174,9 +195,9 @@ impl Display for Percent {
     }
 }
 
-/// Background payments per second in the whole network.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct TrafficRate(pub(crate) f64);
+/// The number of background payments per second in the whole network, from 0 to 1,000.
+#[derive(Debug, Clone, Copy, PartialEq, JsonSchema)]
+pub(crate) struct TrafficRate(#[schemars(with = "NumberOrString")] pub(crate) f64);
 
 impl FromStr for TrafficRate {
     type Err = String;
