@@ -197,11 +197,14 @@ impl Display for Condition {
 }
 
 /// The result of an assertion.
-#[derive(Debug, Clone, serde::Serialize)]
+#[derive(Debug, Clone, serde::Serialize, schemars::JsonSchema)]
 pub(crate) struct Check {
+    /// The asserted condition, such as `deepest_reorg >= 3`.
     pub(crate) condition: String,
-    /// `None` if there was no data, or if the run ended before the assertion's step.
+    /// The value of the condition's metric. It is null if there was no data, or if the run ended
+    /// before the assertion's step.
     pub(crate) value: Option<f64>,
+    /// Whether the condition held.
     pub(crate) passed: bool,
 }
 
