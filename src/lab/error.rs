@@ -45,7 +45,8 @@ pub(crate) enum LabError {
     NodeUnresponsive(usize),
     /// An action needs a process or a data directory, which an attached lab does not have.
     #[error(
-        "'{0}' is unavailable, because the lab is attached to nodes that it did not start; use Docker, Kubernetes or whatever runs them"
+        "'{0}' is unavailable, because the lab is attached to nodes that it did not start; use \
+         Docker, Kubernetes or whatever runs them"
     )]
     Unavailable(&'static str),
     /// A scenario in another process controls the attached nodes.

@@ -6,7 +6,11 @@ use std::sync::LazyLock;
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The abbreviated git commit of the sources, or `None` if the build could not determine it.
-pub(crate) const COMMIT: Option<&str> = option_env!("QUARRY_COMMIT");
+pub(crate) const COMMIT: Option<&str> = match option_env!("QUARRY_COMMIT") {
+    // A build script cannot unset a variable that it has inherited.
+    Some(commit) if !commit.is_empty() => Some(commit),
+    _ => None,
+};
 
 /// Returns the version as people read it: `0.2.0 (1a2b3c4)`, or `0.2.0` without a known commit.
 pub(crate) fn describe() -> &'static str {

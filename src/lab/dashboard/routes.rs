@@ -21,7 +21,7 @@ use super::site::Site;
 use super::{assets, events, explorers};
 use crate::http;
 use crate::lab::model::action::Action;
-use crate::lab::model::backend::Query;
+use crate::lab::model::details::Query;
 
 /// Maximum size of an action in bytes.
 const MAX_BODY: usize = 64 << 10;

@@ -7,16 +7,15 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
 use super::action::{Action, Outcome};
+use super::details::{Details, Query};
 use super::event::{Event, Level, Record};
 use super::log::Log;
 use super::status::Status;
-use super::values::NodeRef;
 use crate::lab::error::LabError;
-use crate::primitives::{BlockHash, Txid};
+use crate::primitives::BlockHash;
 
 /// Work that takes time, during which the network goes on producing records.
 #[derive(Debug, Clone, PartialEq)]
@@ -66,14 +65,6 @@ pub(crate) trait Backend {
     }
 }
 
-/// Something that a viewer has selected, and about which the log does not say enough.
-#[derive(Debug, Clone)]
-pub(crate) enum Query {
-    Node(NodeRef),
-    Block(BlockHash),
-    Transaction(Txid),
-}
-
 /// A running network as the dashboard and the terminal see it. Any thread may call it.
 pub(crate) trait LiveNetwork: Send + Sync {
     fn log(&self) -> &Log;
@@ -88,7 +79,7 @@ pub(crate) trait LiveNetwork: Send + Sync {
     fn status(&self, dashboard: &str) -> Status;
 
     /// Looks up details, and blocks while it does.
-    fn details(&self, query: &Query) -> Result<Value, LabError>;
+    fn details(&self, query: &Query) -> Result<Details, LabError>;
 
     /// Returns the address of a node's explorer. [`LabError::Invalid`] means that there is no such
     /// node.

@@ -60,7 +60,8 @@ fn check_link_count(count: usize) -> Result<(), LabError> {
         return Ok(());
     }
     Err(LabError::invalid(format!(
-        "the topology would have {count} links, and the limit is {MAX_LINKS}; choose a sparser one, such as random:8"
+        "the topology would have {count} links, and the limit is {MAX_LINKS}; choose a sparser \
+         one, such as random:8"
     )))
 }
 

@@ -10,6 +10,7 @@ pub(crate) mod backend;
 pub(crate) mod chain;
 pub(crate) mod config;
 pub(crate) mod desired;
+pub(crate) mod details;
 pub(crate) mod event;
 pub(crate) mod load;
 pub(crate) mod log;

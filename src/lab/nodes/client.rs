@@ -7,14 +7,16 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
 use super::attach::running_node::RunningNode;
 use crate::lab::directory::reachable;
 use crate::lab::error::LabError;
 use crate::node::NetworkDir;
-use crate::rpc::{Client, ClientError};
+use crate::primitives::BlockHash;
+use crate::rpc::Client;
+use crate::rpc::results::GetMiningStatus;
 use crate::util::sync::lock;
 
 /// Timeout of an RPC call, so that a frozen node cannot block the lab.
@@ -56,13 +58,11 @@ impl NodeClient {
         let node = Some(rpc.node()).filter(|node| node.pid == pid)?;
         let address = node.p2p.first()?.clone();
         let (_, peer_id) = address.rsplit_once("/p2p/")?;
-        let miner = rpc.call_within("getminingstatus", json!([]), RPC_TIMEOUT);
+        let miner = rpc.get_within::<GetMiningStatus>("getminingstatus", json!([]), RPC_TIMEOUT);
         Some(Self {
             number,
             peer_id: peer_id.to_owned(),
-            payout: miner
-                .ok()
-                .and_then(|miner| miner["address"].as_str().map(str::to_owned)),
+            payout: miner.ok().and_then(|miner| miner.address),
             address,
             explorer: reachable(node.explorer?),
             rpc,
@@ -132,22 +132,9 @@ impl NodeClient {
         lock(&self.stream).is_closed
     }
 
-    /// Calls an RPC method.
-    pub(super) fn call(&self, method: &str, params: Value) -> Result<Value, LabError> {
-        self.call_within(method, params, RPC_TIMEOUT)
-    }
-
-    pub(super) fn call_within(
-        &self,
-        method: &str,
-        params: Value,
-        timeout: Duration,
-    ) -> Result<Value, LabError> {
-        let result = self.rpc.call_within(method, params, timeout);
-        result.map_err(|source| LabError::Rpc {
-            node: self.number,
-            source,
-        })
+    /// Calls an RPC method whose result does not matter.
+    pub(super) fn call(&self, method: &str, params: Value) -> Result<(), LabError> {
+        self.get::<IgnoredAny>(method, params).map(drop)
     }
 
     /// Calls an RPC method and deserializes its result.
@@ -156,21 +143,25 @@ impl NodeClient {
         method: &str,
         params: Value,
     ) -> Result<T, LabError> {
-        self.parse(method, self.call(method, params)?)
+        self.get_within(method, params, RPC_TIMEOUT)
     }
 
-    pub(super) fn parse<T: DeserializeOwned>(
+    pub(super) fn get_within<T: DeserializeOwned>(
         &self,
         method: &str,
-        result: Value,
+        params: Value,
+        timeout: Duration,
     ) -> Result<T, LabError> {
-        serde_json::from_value(result).map_err(|error| LabError::Rpc {
+        let result = self.rpc.get_within(method, params, timeout);
+        result.map_err(|source| LabError::Rpc {
             node: self.number,
-            source: ClientError::BadAnswer {
-                address: self.rpc.node().rpc,
-                reason: format!("{method}: {error}"),
-            },
+            source,
         })
+    }
+
+    /// Returns a block in hex, as `submitblock` takes it.
+    pub(super) fn raw_block(&self, hash: BlockHash) -> Result<String, LabError> {
+        self.get("getblock", json!([hash, 0]))
     }
 
     /// Returns the URL of the node's explorer, if it is on this machine. The dashboard relays the

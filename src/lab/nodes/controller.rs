@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
 use super::attach::attachment::Attachment;
@@ -28,10 +27,11 @@ use super::{details, maintenance, network_actions, status};
 use crate::lab::directory::Lab;
 use crate::lab::error::LabError;
 use crate::lab::model::action::{Action, Outcome};
-use crate::lab::model::backend::{LiveNetwork, Query};
+use crate::lab::model::backend::LiveNetwork;
 use crate::lab::model::chain::SCENARIO_CHAIN;
 use crate::lab::model::config::LabConfig;
 use crate::lab::model::desired::DesiredState;
+use crate::lab::model::details::{Details, Query};
 use crate::lab::model::event::Level;
 use crate::lab::model::log::Log;
 use crate::lab::model::status::Status;
@@ -298,11 +298,11 @@ impl LiveNetwork for Controller {
         })
     }
 
-    fn details(&self, query: &Query) -> Result<Value, LabError> {
+    fn details(&self, query: &Query) -> Result<Details, LabError> {
         match query {
             Query::Node(node) => details::node(self.cluster(), node),
             Query::Block(hash) => details::block(self.cluster(), *hash),
-            Query::Transaction(txid) => details::transaction(self.cluster(), *txid),
+            Query::Transaction(txid) => Ok(details::transaction(self.cluster(), *txid)),
         }
     }
 

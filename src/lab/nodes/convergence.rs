@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::Deserialize;
 use serde_json::json;
 
 use super::client::NodeClient;
 use super::parallel::for_each;
+use crate::primitives::Work;
+use crate::rpc::results::GetBlockchainInfo;
 
 /// How far the nodes that can reach each other agree, from worst to best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,25 +24,19 @@ pub(super) enum Convergence {
     Agreed,
 }
 
-#[derive(Deserialize)]
-struct ChainInfo {
-    bestblockhash: String,
-    chainwork: String,
-}
-
 /// Asks the nodes for their tips, and compares those within each of `components`. While the nodes
 /// mine, `targets` keeps the most work that each component had in the first call, by its first node.
 pub(super) fn convergence(
     clients: &[Arc<NodeClient>],
     components: &[Vec<usize>],
-    mut targets: Option<&mut BTreeMap<usize, String>>,
+    mut targets: Option<&mut BTreeMap<usize, Work>>,
 ) -> Convergence {
     // Query the nodes at the same time, because a mining network changes its tip often.
     let chains = for_each(clients, |client| {
         Some((
             client.number,
             client
-                .get::<ChainInfo>("getblockchaininfo", json!([]))
+                .get::<GetBlockchainInfo>("getblockchaininfo", json!([]))
                 .ok()?,
         ))
     });
@@ -51,7 +46,6 @@ pub(super) fn convergence(
         let Some([first, others @ ..]) = chains.as_deref() else {
             return Convergence::Pending;
         };
-        // Hex numbers of one length compare as their values do.
         let works = others.iter().chain([first]).map(|chain| &chain.chainwork);
         let has_caught_up = targets.as_mut().is_some_and(|targets| {
             let most = works.clone().max().cloned().unwrap_or_default();

@@ -146,9 +146,7 @@ impl Backend for Driver {
 
     fn carry(&mut self, block: BlockHash, from: usize, to: usize) -> Result<(), LabError> {
         let cluster = self.controller.cluster();
-        let data = cluster
-            .client(&from.into())?
-            .call("getblock", json!([block, 0]))?;
+        let data = cluster.client(&from.into())?.raw_block(block)?;
         let rejection: Option<String> = cluster
             .client(&to.into())?
             .get("submitblock", json!([data]))?;

@@ -10,12 +10,14 @@ use super::parallel::for_each;
 use super::reconciler::Reconciler;
 use crate::lab::model::event::Level;
 use crate::lab::model::names::format_groups;
+use crate::rpc::results::GetMiningStatus;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Returns whether a node's miner keeps its hash rate, if the node says so.
 pub(super) fn keeps_rate(client: &NodeClient) -> Option<bool> {
-    client.call("getminingstatus", json!([])).ok()?["keeps_rate"].as_bool()
+    let status: GetMiningStatus = client.get("getminingstatus", json!([])).ok()?;
+    status.keeps_rate
 }
 
 /// Until the lab stops, repeats controls that a node has missed, stops the dialling of nodes that

@@ -106,7 +106,8 @@ impl Node {
                 self.report(NodeState::Unresponsive, None, Some(reason));
                 let (number, name) = (self.number, &self.name);
                 let text = format!(
-                    "node {number} ({name}) is not responding; the lab goes on without it until it does"
+                    "node {number} ({name}) is not responding; the lab goes on without it until \
+                     it does"
                 );
                 self.log.note(Level::Warning, text);
             } else {

@@ -14,6 +14,7 @@ use super::convergence::{Convergence, convergence};
 use crate::lab::error::LabError;
 use crate::lab::model::desired::DesiredState;
 use crate::lab::model::event::Event;
+use crate::rpc::results::GetBlockchainInfo;
 use crate::util::sync::lock;
 
 /// How long an action waits for its effect on connections and tips.
@@ -120,10 +121,10 @@ impl Reconciler {
     pub(super) fn start_mining(&self) -> Result<(), LabError> {
         let cluster = &self.cluster;
         let first = cluster.clients().first().map_or(1, |client| client.number);
-        let chain = cluster
+        let chain: GetBlockchainInfo = cluster
             .client(&first.into())?
-            .call("getblockchaininfo", json!([]))?;
-        let work = chain["difficulty"].as_f64().unwrap_or(0.0) * HASHES_PER_DIFFICULTY;
+            .get("getblockchaininfo", json!([]))?;
+        let work = chain.difficulty * HASHES_PER_DIFFICULTY;
         let interval = cluster.config.interval();
         let rate = interval.map_or(0.0, |interval| work / interval.as_secs_f64());
         // Attached nodes have reached their difficulty with cores of their own.

@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
 use crate::lab::error::LabError;
 use crate::lab::model::action::{Action, Outcome};
-use crate::lab::model::backend::{LiveNetwork, Query};
+use crate::lab::model::backend::LiveNetwork;
+use crate::lab::model::details::{Details, Query};
 use crate::lab::model::event::{Event, LessonStatus, Level};
 use crate::lab::model::log::Log;
 use crate::lab::model::status::Status;
@@ -144,7 +144,7 @@ impl LiveNetwork for Playback {
         self.controller.status(dashboard)
     }
 
-    fn details(&self, query: &Query) -> Result<Value, LabError> {
+    fn details(&self, query: &Query) -> Result<Details, LabError> {
         self.controller.details(query)
     }
 

@@ -5,13 +5,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::attachment::Attachment;
 use super::clock::Clock;
 use crate::consensus::ChainSpec;
 use crate::lab::model::log::unix_time;
+use crate::rpc::results::{ConfiguredControls, GetMiningStatus, GetNodeInfo, PeerEntry};
 use crate::rpc::{Client, ClientError, code};
 use crate::util::sync::lock;
 
@@ -21,20 +21,6 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of round trips from which the clock offset is first estimated.
 const CLOCK_SAMPLES: usize = 4;
-
-/// The result of `getnodeinfo`.
-#[derive(Deserialize)]
-struct Info {
-    name: Option<String>,
-    peerid: String,
-    chain: String,
-    chainid: String,
-    p2p: SocketAddr,
-    explorer: SocketAddr,
-    time: f64,
-    uptime: f64,
-    configured: Value,
-}
 
 /// Why there is no usable node at an address.
 pub(crate) enum ConnectError {
@@ -58,19 +44,14 @@ pub(crate) struct RunningNode {
     pub(crate) earlier_peers: Vec<String>,
     pub(crate) clock: Mutex<Clock>,
     uptime: Mutex<f64>,
-    configured: Value,
+    configured: ConfiguredControls,
 }
 
 /// Calls `getnodeinfo`, and adds the round trip to `clock`.
-fn node_info(client: &Client, clock: &Mutex<Clock>) -> Result<Info, ClientError> {
+fn node_info(client: &Client, clock: &Mutex<Clock>) -> Result<GetNodeInfo, ClientError> {
     let sent = unix_time();
-    let result = client.call_within("getnodeinfo", json!([]), TIMEOUT)?;
-    let received = unix_time();
-    let info: Info = serde_json::from_value(result).map_err(|error| ClientError::BadAnswer {
-        address: client.node().rpc,
-        reason: format!("getnodeinfo: {error}"),
-    })?;
-    lock(clock).add(sent, info.time, received);
+    let info: GetNodeInfo = client.get_within("getnodeinfo", json!([]), TIMEOUT)?;
+    lock(clock).add(sent, info.time, unix_time());
     Ok(info)
 }
 
@@ -79,7 +60,8 @@ fn locate(rpc: SocketAddr, listen: SocketAddr, flag: &str) -> Result<SocketAddr,
     match listen.ip() {
         ip if ip.is_unspecified() => Ok(SocketAddr::new(rpc.ip(), listen.port())),
         ip if ip.is_loopback() && !rpc.ip().is_loopback() => Err(ConnectError::Unusable(format!(
-            "the node at {rpc} listens on {listen}, which other hosts cannot reach; start it with {flag} 0.0.0.0"
+            "the node at {rpc} listens on {listen}, which other hosts cannot reach; \
+             start it with {flag} 0.0.0.0"
         ))),
         _ => Ok(listen),
     }
@@ -103,31 +85,31 @@ impl RunningNode {
         let client = client.map_err(classify)?.for_wallet("");
         let clock = Mutex::default();
         let mut info = node_info(&client, &clock).map_err(classify)?;
-        if info.chainid != chain.chain_id().to_string() {
+        if info.chainid != chain.chain_id() {
             let (theirs, ours) = (&info.chain, &chain.name);
             let other = if theirs == ours { "another" } else { "the" };
             return Err(ConnectError::Unusable(format!(
-                "the node at {rpc} is on {other} chain '{theirs}', but the lab is on '{ours}'; give the lab and all nodes the same --chain"
+                "the node at {rpc} is on {other} chain '{theirs}', but the lab is on \
+                 '{ours}'; give the lab and all nodes the same --chain"
             )));
         }
         for _ in 1..CLOCK_SAMPLES {
             info = node_info(&client, &clock).map_err(classify)?;
         }
-        let p2p = locate(rpc, info.p2p, "--listen")?;
+        let (Some(p2p), Some(explorer)) = (info.p2p, info.explorer) else {
+            let reason =
+                format!("the node at {rpc} does not listen for peers and its explorer yet");
+            return Err(ConnectError::Absent(reason));
+        };
+        let p2p = locate(rpc, p2p, "--listen")?;
         let family = match p2p.ip() {
             IpAddr::V4(_) => "ip4",
             IpAddr::V6(_) => "ip6",
         };
-        let call = |method| {
-            client
-                .call_within(method, json!([]), TIMEOUT)
-                .map_err(classify)
-        };
-        let (miner, peers) = (call("getminingstatus")?, call("getpeerinfo")?);
-        let payout = miner["address"]
-            .as_str()
-            .filter(|_| attachment.paces_miners);
-        let peers = peers.as_array().into_iter().flatten();
+        let miner = client.get_within::<GetMiningStatus>("getminingstatus", json!([]), TIMEOUT);
+        let payout = miner.map_err(classify)?.address;
+        let peers = client.get_within::<Vec<PeerEntry>>("getpeerinfo", json!([]), TIMEOUT);
+        let peers = peers.map_err(classify)?.into_iter();
         Ok(Self {
             address: format!(
                 "/{family}/{}/tcp/{}/p2p/{}",
@@ -135,11 +117,11 @@ impl RunningNode {
                 p2p.port(),
                 info.peerid
             ),
-            explorer: locate(rpc, info.explorer, "--explorer-listen")?,
-            payout: payout.map(str::to_owned),
+            explorer: locate(rpc, explorer, "--explorer-listen")?,
+            payout: payout.filter(|_| attachment.paces_miners),
             earlier_peers: peers
                 .filter(|_| !attachment.is_scenario)
-                .filter_map(|peer| peer["peerid"].as_str().map(str::to_owned))
+                .map(|peer| peer.peerid)
                 .collect(),
             peer_id: info.peerid,
             name: info.name,
@@ -174,10 +156,16 @@ impl RunningNode {
 
     /// Restores the allowed peers, link shapes and hash rate with which the node was started.
     pub(crate) fn restore_settings(&self) -> Result<(), ClientError> {
-        let controls = [("setallowedpeers", "allowedpeers"), ("setlinks", "links")];
-        let rate = self.payout.is_some().then_some(("sethashrate", "hashrate"));
-        for (method, key) in controls.into_iter().chain(rate) {
-            let params = json!([self.configured[key]]);
+        let own = &self.configured;
+        let controls = [
+            ("setallowedpeers", json!([own.allowedpeers])),
+            ("setlinks", json!([own.links])),
+        ];
+        let rate = self
+            .payout
+            .is_some()
+            .then(|| ("sethashrate", json!([own.hashrate])));
+        for (method, params) in controls.into_iter().chain(rate) {
             self.rpc.call_within(method, params, RESTORE_TIMEOUT)?;
         }
         Ok(())

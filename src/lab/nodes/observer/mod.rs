@@ -7,20 +7,23 @@ mod connections;
 mod recent;
 
 use std::collections::{HashMap, HashSet};
-use std::io::BufRead;
+use std::io::{self, BufRead};
 use std::sync::Mutex;
 
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::connections::Connections;
 use self::recent::Recent;
 use super::client::NodeClient;
-use super::payments::transaction::coins;
+use crate::explorer::{StreamEvent, StreamRecord};
 use crate::lab::error::LabError;
 use crate::lab::model::event::{Event, Level, Output};
 use crate::lab::model::log::Log;
 use crate::primitives::{Amount, BlockHash, Txid};
+use crate::rpc::results::{
+    DecodedInput, DecodedTransaction, GetBlock, GetBlockchainInfo, GetRawTransaction, OutputValue,
+    PeerEntry,
+};
 use crate::util::sync::lock;
 
 /// Maximum number of a node's stored blocks that are logged when the lab connects to it.
@@ -36,15 +39,6 @@ const LOST: &str = "lost";
 struct Owner {
     node: usize,
     is_traffic: bool,
-}
-
-#[derive(Deserialize)]
-struct BlockInfo {
-    #[serde(rename = "previousblockhash")]
-    parent: Option<BlockHash>,
-    height: u32,
-    size: usize,
-    tx: Vec<Txid>,
 }
 
 /// The state that the streams of all nodes share.
@@ -96,9 +90,12 @@ impl Observer {
             if let Some(event) = line.strip_prefix("event:") {
                 event.trim().clone_into(&mut name);
             } else if let Some(data) = line.strip_prefix("data:") {
-                let data = serde_json::from_str(data).unwrap_or_default();
+                let record = StreamRecord::parse(&name, data).map_err(io::Error::from);
+                let handled = record
+                    .map_err(failed())
+                    .and_then(|record| record.map_or(Ok(()), |record| self.handle(client, record)));
                 // A node that is shutting down, or a transaction that is gone, loses one event.
-                if let Err(error) = self.handle(client, &name, &data) {
+                if let Err(error) = handled {
                     tracing::debug!(%error, event = name, "cannot describe an event");
                 }
             }
@@ -106,59 +103,54 @@ impl Observer {
         Ok(())
     }
 
-    fn handle(&self, client: &NodeClient, name: &str, data: &Value) -> Result<(), LabError> {
+    fn handle(&self, client: &NodeClient, record: StreamRecord) -> Result<(), LabError> {
         let node = client.number;
-        let t = data["timestamp"].as_f64().map_or_else(
-            || self.log.now(),
-            |time| self.log.time_of(time - client.clock_offset()),
-        );
-        let hash = |key: &str| client.parse::<BlockHash>(name, data[key].clone());
-        let number = |key: &str| client.parse::<u32>(name, data[key].clone());
-        let txid = || client.parse::<Txid>(name, data["txid"].clone());
-        let event = match name {
-            "block_seen" => {
-                let hash = hash("hash")?;
+        let t = self.log.time_of(record.timestamp - client.clock_offset());
+        let event = match record.event {
+            StreamEvent::BlockSeen { hash, mined, .. } => {
                 self.describe_block(client, hash, t)?;
-                Event::BlockSeen {
-                    hash,
-                    node,
-                    mined: data["mined"] == true,
-                }
+                Event::BlockSeen { hash, node, mined }
             }
-            "tip" => {
-                let hash = hash("hash")?;
+            StreamEvent::Tip { hash, height } => {
                 self.describe_block(client, hash, t)?;
-                Event::Tip {
-                    node,
-                    hash,
-                    height: number("height")?,
-                }
+                Event::Tip { node, hash, height }
             }
-            "reorg" => Event::Reorg {
+            StreamEvent::Reorg {
+                fork_height,
+                old_tip,
+                new_tip,
+                disconnected,
+                connected,
+                ..
+            } => Event::Reorg {
                 node,
-                fork_height: number("fork_height")?,
-                old_tip: hash("old_tip")?,
-                new_tip: hash("new_tip")?,
-                disconnected: number("disconnected")?,
-                connected: number("connected")?,
+                fork_height,
+                old_tip,
+                new_tip,
+                disconnected,
+                connected,
             },
-            "tx_added" if self.describe_transaction(client, txid()?, None, t)? => {
-                self.log_mempool(t, node, txid()?, ADDED);
+            StreamEvent::TxAdded { txid, .. }
+                if self.describe_transaction(client, txid, None, t)? =>
+            {
+                self.log_mempool(t, node, txid, ADDED);
                 return Ok(());
             }
-            "tx_removed" if self.transactions.get(txid()?) == Some(true) => {
-                let reason: String = client.parse(name, data["reason"].clone())?;
-                self.log_mempool(t, node, txid()?, &reason);
+            StreamEvent::TxRemoved { txid, reason }
+                if self.transactions.get(txid) == Some(true) =>
+            {
+                self.log_mempool(t, node, txid, &reason);
                 return Ok(());
             }
-            "peer_connected" | "peer_disconnected" => {
-                if let Some(peer) = data["peer"].as_str() {
-                    self.connections
-                        .set_peer(client, peer, name == "peer_connected");
-                }
+            StreamEvent::PeerConnected { peer, .. } => {
+                self.connections.set_peer(client, &peer, true);
                 return Ok(());
             }
-            "gap" => {
+            StreamEvent::PeerDisconnected { peer, .. } => {
+                self.connections.set_peer(client, &peer, false);
+                return Ok(());
+            }
+            StreamEvent::Gap { .. } => {
                 let text = format!("the lab fell behind node {node} and missed some of its events");
                 self.log.note(Level::Warning, text);
                 return self.log_state(client);
@@ -199,14 +191,13 @@ impl Observer {
     /// Logs a node's tip, the blocks that lead to it, its mempool and its peers.
     fn log_state(&self, client: &NodeClient) -> Result<(), LabError> {
         let node = client.number;
-        let chain = client.call("getblockchaininfo", json!([]))?;
-        let hash = client.parse("getblockchaininfo", chain["bestblockhash"].clone())?;
-        let height = client.parse("getblockchaininfo", chain["blocks"].clone())?;
+        let chain: GetBlockchainInfo = client.get("getblockchaininfo", json!([]))?;
+        let (hash, height) = (chain.bestblockhash, chain.blocks);
         self.log_history(client, hash)?;
         self.log.push(Event::Tip { node, hash, height });
         self.log_mempool_changes(client)?;
-        let peers: Vec<Value> = client.get("getpeerinfo", json!([]))?;
-        let peers = peers.iter().filter_map(|peer| peer["peerid"].as_str());
+        let peers: Vec<PeerEntry> = client.get("getpeerinfo", json!([]))?;
+        let peers = peers.iter().map(|peer| peer.peerid.as_str());
         self.connections.set_peers(client, &peers.collect());
         Ok(())
     }
@@ -218,8 +209,8 @@ impl Observer {
         while let Some(hash) =
             next.filter(|hash| unknown.len() < HISTORY && self.blocks.get(*hash).is_none())
         {
-            let block: BlockInfo = client.get("getblock", json!([hash]))?;
-            next = block.parent;
+            let block: GetBlock = client.get("getblock", json!([hash]))?;
+            next = block.header.previousblockhash;
             unknown.push((hash, block));
         }
         for (hash, block) in unknown.into_iter().rev() {
@@ -236,7 +227,7 @@ impl Observer {
     /// Logs a block and its transactions, unless that has been done.
     fn describe_block(&self, client: &NodeClient, hash: BlockHash, t: f64) -> Result<(), LabError> {
         self.blocks.get_or_try(hash, || {
-            let block: BlockInfo = client.get("getblock", json!([hash]))?;
+            let block: GetBlock = client.get("getblock", json!([hash]))?;
             let is_logged = |txid: &&Txid| {
                 self.describe_transaction(client, **txid, Some(hash), t)
                     .unwrap_or(false)
@@ -256,8 +247,8 @@ impl Observer {
         t: f64,
     ) -> Result<bool, LabError> {
         self.transactions.get_or_try(txid, || {
-            let tx = client.call("getrawtransaction", json!([txid, 1, block]))?;
-            let (inputs, outputs) = (inputs(&tx), self.outputs(&tx));
+            let tx: GetRawTransaction = client.get("getrawtransaction", json!([txid, 1, block]))?;
+            let (inputs, outputs) = (inputs(&tx.decoded), self.outputs(&tx.decoded));
             let owners = lock(&self.owners);
             let is_traffic = |output: &Output| {
                 let owner = output
@@ -282,18 +273,20 @@ impl Observer {
     }
 
     /// Returns the outputs of a decoded transaction.
-    pub(super) fn outputs(&self, tx: &Value) -> Vec<Output> {
+    pub(super) fn outputs(&self, tx: &DecodedTransaction) -> Vec<Output> {
         let owners = lock(&self.owners);
-        let outputs = tx["vout"].as_array().into_iter().flatten().map(|output| {
-            let address = output["scriptPubKey"]["address"].as_str();
+        let outputs = tx.vout.iter().map(|output| {
+            let address = output.script_pubkey.address.clone();
+            let owner = address.as_ref().and_then(|address| owners.get(address));
+            let amount = match &output.value {
+                OutputValue::Valid(amount) => amount.0,
+                // No node accepts such a transaction.
+                OutputValue::TooLarge(_) => Amount::ZERO,
+            };
             Output {
-                address: address.map(str::to_owned),
-                amount: coins(&output["value"])
-                    .unwrap_or(Amount::ZERO)
-                    .to_decimal_string8(),
-                node: address
-                    .and_then(|address| owners.get(address))
-                    .map(|owner| owner.node),
+                address,
+                amount: amount.to_decimal_string8(),
+                node: owner.map(|owner| owner.node),
             }
         });
         outputs.collect()
@@ -301,18 +294,19 @@ impl Observer {
 }
 
 /// Returns the outpoints that a decoded transaction spends, as `txid:vout`.
-pub(super) fn inputs(tx: &Value) -> Vec<String> {
-    let inputs = tx["vin"].as_array().into_iter().flatten();
-    inputs
-        .filter_map(|input| Some(format!("{}:{}", input["txid"].as_str()?, input["vout"])))
-        .collect()
+pub(super) fn inputs(tx: &DecodedTransaction) -> Vec<String> {
+    let outpoint = |input: &DecodedInput| match input {
+        DecodedInput::Spend { txid, vout, .. } => Some(format!("{txid}:{vout}")),
+        DecodedInput::Coinbase { .. } => None,
+    };
+    tx.vin.iter().filter_map(outpoint).collect()
 }
 
-fn block_event(hash: BlockHash, block: &BlockInfo, payments: Vec<Txid>) -> Event {
+fn block_event(hash: BlockHash, block: &GetBlock, payments: Vec<Txid>) -> Event {
     Event::Block {
         hash,
-        parent: block.parent.unwrap_or(BlockHash::ZERO),
-        height: block.height,
+        parent: block.header.previousblockhash.unwrap_or(BlockHash::ZERO),
+        height: block.header.height,
         transactions: block.tx.len(),
         size: block.size,
         payments,

@@ -8,6 +8,7 @@ use crate::keys::Address;
 use crate::lab::error::LabError;
 use crate::lab::nodes::client::NodeClient;
 use crate::primitives::{Amount, Encode, OutPoint};
+use crate::rpc::results::SignRawTransaction;
 
 /// Fee rate of a payment in satoshis per byte. A double spend pays twice its rival's fee, which
 /// lets it replace the rival in a mempool.
@@ -58,16 +59,18 @@ impl Funding {
         // The coins of a double spend may be spent in the sender's chain, so they are described.
         let previous = self.inputs.iter().map(|utxo| {
             let OutPoint { txid, vout } = utxo.outpoint;
-            json!({ "txid": txid, "vout": vout, "scriptPubKey": utxo.script, "amount": utxo.amount.to_string() })
+            let amount = utxo.amount.to_string();
+            json!({ "txid": txid, "vout": vout, "scriptPubKey": utxo.script, "amount": amount })
         });
         let params = json!([hex::encode(tx.to_bytes()), Vec::from_iter(previous)]);
-        let signed = sender.call("signrawtransactionwithwallet", params)?;
-        match signed["hex"].as_str() {
-            Some(hex) if signed["complete"] == true => Ok(hex.to_owned()),
-            _ => Err(LabError::invalid(format!(
-                "node {} cannot sign the payment: {}",
-                sender.number, signed["errors"][0]["error"]
-            ))),
+        let signed: SignRawTransaction = sender.get("signrawtransactionwithwallet", params)?;
+        if signed.complete {
+            return Ok(signed.hex);
         }
+        let reason = signed.errors.first().map_or("", |first| &first.error);
+        Err(LabError::invalid(format!(
+            "node {} cannot sign the payment: {reason:?}",
+            sender.number
+        )))
     }
 }

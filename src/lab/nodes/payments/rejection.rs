@@ -6,6 +6,7 @@ use super::funding::Funding;
 use crate::lab::error::LabError;
 use crate::lab::nodes::client::NodeClient;
 use crate::rpc::ClientError;
+use crate::rpc::results::{GetRawTransaction, MempoolAcceptEntry};
 
 /// Replaces the error with which `relay` has rejected the transaction `hex`. The node's reject
 /// reason stays at the end, for those who want to look it up.
@@ -23,33 +24,41 @@ pub(super) fn explain(
     else {
         return error;
     };
-    let tested = relay.call("testmempoolaccept", json!([[hex]]));
-    let tested = tested.unwrap_or_default();
-    let why = match tested[0]["reject-reason"].as_str().unwrap_or_default() {
+    let tested = relay.get::<Vec<MempoolAcceptEntry>>("testmempoolaccept", json!([[hex]]));
+    let reject_reason = tested
+        .ok()
+        .and_then(|mut entries| entries.pop()?.reject_reason);
+    let why = match reject_reason.as_deref().unwrap_or_default() {
         "missing-inputs" | "txn-already-known" if has_funding(relay, funding) => {
             if is_rival {
-                "a block of its chain has spent these coins already. Split the network before you pay, and spend again through a node on the other side"
+                "a block of its chain has spent these coins already. Split the network before \
+                 you pay, and spend again through a node on the other side"
             } else {
                 "a block of its chain has spent these coins already"
             }
         }
         "missing-inputs" if is_rival => {
-            "it does not know these coins, because it has not received the block or the payment that created them. Heal the network, let the sender mine a block, and then split and pay again"
+            "it does not know these coins, because it has not received the block or the payment \
+             that created them. Heal the network, let the sender mine a block, and then split \
+             and pay again"
         }
         "missing-inputs" => {
-            "it does not know the sender's coins, because it has not received the block or the payment that created them"
+            "it does not know the sender's coins, because it has not received the block or the \
+             payment that created them"
         }
         "insufficient fee"
         | "txn-mempool-conflict"
         | "replacement-adds-unconfirmed"
         | "too many potential replacements" => {
-            "it already has a transaction that spends these coins, and the new one does not pay enough more to replace it. Choose a node that has not seen that transaction"
+            "it already has a transaction that spends these coins, and the new one does not pay \
+             enough more to replace it. Choose a node that has not seen that transaction"
         }
         "too-long-mempool-chain" => {
             "too many unconfirmed payments build on each other. Mine a block first"
         }
         "bad-txns-premature-spend-of-coinbase" => {
-            "in its chain, the block reward that it spends is too recent to be spent. Mine more blocks on its side first"
+            "in its chain, the block reward that it spends is too recent to be spent. Mine more \
+             blocks on its side first"
         }
         "dust" => "the amount or the change is too small to be relayed. Choose another amount",
         "tx-size" => "it needs too many coins for one transaction. Pay a smaller amount",
@@ -70,7 +79,7 @@ pub(super) fn explain(
 /// Returns true if the node's chain or mempool has the transactions that created the coins.
 fn has_funding(node: &NodeClient, funding: &Funding) -> bool {
     funding.inputs.iter().all(|coin| {
-        let tx = node.call("getrawtransaction", json!([coin.outpoint.txid, 1]));
-        tx.is_ok_and(|tx| tx["blockhash"].is_null() || tx["confirmations"].as_i64() > Some(0))
+        let tx = node.get::<GetRawTransaction>("getrawtransaction", json!([coin.outpoint.txid, 1]));
+        tx.is_ok_and(|tx| tx.blockhash.is_none() || tx.confirmations > Some(0))
     })
 }

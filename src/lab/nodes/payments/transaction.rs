@@ -1,15 +1,9 @@
 //! Unspent outputs, and the unsigned P2PKH transactions that the lab builds from them.
 
-use serde_json::Value;
-
 use crate::primitives::{
     Amount, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut, UncheckedAmount,
 };
-
-/// Reads an amount from an RPC result.
-pub(crate) fn coins(value: &Value) -> Option<Amount> {
-    value.as_number()?.to_string().parse().ok()
-}
+use crate::rpc::results::{ScannedUtxo, UnspentEntry};
 
 /// An unspent output.
 #[derive(Debug, Clone)]
@@ -19,19 +13,29 @@ pub(crate) struct Utxo {
     pub(super) script: String,
 }
 
-impl Utxo {
-    /// Reads an entry of `listunspent` or `scantxoutset`.
-    pub(crate) fn from_rpc(entry: &Value) -> Option<Self> {
-        Some(Self {
-            outpoint: OutPoint {
-                txid: entry["txid"].as_str()?.parse().ok()?,
-                vout: entry["vout"].as_u64()?.try_into().ok()?,
-            },
-            amount: coins(&entry["amount"])?,
-            script: entry["scriptPubKey"].as_str()?.to_owned(),
-        })
+impl From<UnspentEntry> for Utxo {
+    fn from(entry: UnspentEntry) -> Self {
+        let (txid, vout) = (entry.txid, entry.vout);
+        Self {
+            outpoint: OutPoint { txid, vout },
+            amount: entry.amount.0,
+            script: entry.script_pubkey,
+        }
     }
+}
 
+impl From<ScannedUtxo> for Utxo {
+    fn from(entry: ScannedUtxo) -> Self {
+        let (txid, vout) = (entry.txid, entry.vout);
+        Self {
+            outpoint: OutPoint { txid, vout },
+            amount: entry.amount.0,
+            script: entry.script_pubkey,
+        }
+    }
+}
+
+impl Utxo {
     /// Describes an output of a transaction that the lab has built.
     pub(crate) fn new(outpoint: OutPoint, amount: Amount) -> Self {
         Self {

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::transaction::Utxo;
 use crate::lab::error::LabError;
 use crate::lab::nodes::client::NodeClient;
 use crate::primitives::BlockHash;
 use crate::rpc::code;
+use crate::rpc::results::UnspentEntry;
 
 /// Maximum number of blocks that one action mines.
 const MAX_BLOCKS: u32 = 10_000;
@@ -41,15 +42,13 @@ pub(crate) fn mine(
             "cannot mine {count} blocks at once: the limit is {MAX_BLOCKS}"
         )));
     }
-    let hashes =
-        client.call_within("generatetoaddress", json!([count, address]), MINING_TIMEOUT)?;
-    client.parse("generatetoaddress", hashes)
+    client.get_within("generatetoaddress", json!([count, address]), MINING_TIMEOUT)
 }
 
 /// Returns the coins that a node's default wallet can spend, the oldest first.
 pub(crate) fn spendable(client: &NodeClient) -> Result<Vec<Utxo>, LabError> {
-    let mut unspent: Vec<Value> = client.get("listunspent", json!([0]))?;
-    unspent.retain(|entry| entry["spendable"] != false);
-    unspent.sort_by_key(|entry| std::cmp::Reverse(entry["confirmations"].as_u64()));
-    Ok(unspent.iter().filter_map(Utxo::from_rpc).collect())
+    let mut unspent: Vec<UnspentEntry> = client.get("listunspent", json!([0]))?;
+    unspent.retain(|entry| entry.spendable);
+    unspent.sort_by_key(|entry| std::cmp::Reverse(entry.confirmations));
+    Ok(unspent.into_iter().map(Utxo::from).collect())
 }

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::funding::Funding;
 use super::history::History;
@@ -21,6 +21,7 @@ use crate::lab::nodes::cluster::Cluster;
 use crate::lab::nodes::parallel::for_each;
 use crate::lab::nodes::reconciler::{Reconciler, SETTLE_TIMEOUT};
 use crate::primitives::{Amount, BlockHash};
+use crate::rpc::results::{GenerateBlock, GetTxOut};
 use crate::util::format;
 use crate::util::sync::lock;
 
@@ -133,7 +134,7 @@ impl<'a> Wallets<'a> {
                     let _ = node.call("submitblock", json!([block]));
                 }
                 for hash in wallet_rpc::mine(node, 1, address)? {
-                    raw.push(node.call("getblock", json!([hash, 0]))?);
+                    raw.push(node.raw_block(hash)?);
                     blocks.push(hash);
                 }
                 funded.push(node.number);
@@ -166,10 +167,8 @@ impl<'a> Wallets<'a> {
         let maturity = u64::from(self.maturity());
         let is_spendable_at = move |coin: &Utxo, node: &NodeClient| {
             let params = json!([coin.outpoint.txid, coin.outpoint.vout]);
-            let output = node.call("gettxout", params).unwrap_or_default();
-            let is_mature =
-                output["coinbase"] != true || output["confirmations"].as_u64() >= Some(maturity);
-            output.is_object() && is_mature
+            let output: Option<GetTxOut> = node.get("gettxout", params).unwrap_or_default();
+            output.is_some_and(|output| !output.coinbase || output.confirmations >= maturity)
         };
         let oldest = coins.iter().take(MAX_LOOKUPS);
         oldest.filter(move |coin| nodes.iter().all(|node| is_spendable_at(coin, node)))
@@ -195,7 +194,7 @@ impl<'a> Wallets<'a> {
     /// Returns true if every running node has the same tip.
     fn has_one_tip(&self) -> bool {
         let tips = for_each(&self.cluster.clients(), |node| {
-            node.call("getbestblockhash", json!([])).ok()
+            node.get::<BlockHash>("getbestblockhash", json!([])).ok()
         });
         tips.windows(2).all(|pair| pair[0] == pair[1])
     }
@@ -209,8 +208,8 @@ impl<'a> Wallets<'a> {
     ) -> Result<(), LabError> {
         let address = self.address(sender)?;
         for _ in 0..self.maturity() {
-            let mined = sender.call("generateblock", json!([address, []]))?;
-            let block: Value = sender.call("getblock", json!([mined["hash"], 0]))?;
+            let mined: GenerateBlock = sender.get("generateblock", json!([address, []]))?;
+            let block = sender.raw_block(mined.hash)?;
             for node in others {
                 node.call("submitblock", json!([block]))?;
             }
@@ -224,7 +223,8 @@ impl<'a> Wallets<'a> {
         let node = sender.number;
         let too_poor = |balance: Amount| {
             LabError::invalid(format!(
-                "node {node} has {balance} coins and cannot pay {amount}; let it mine more blocks first"
+                "node {node} has {balance} coins and cannot pay {amount}; let it mine more \
+                 blocks first"
             ))
         };
         let balance = match self.select(sender, amount)? {

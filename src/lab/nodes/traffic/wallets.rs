@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::keys;
 use crate::consensus::ChainSpec;
@@ -14,6 +14,7 @@ use crate::lab::nodes::client::NodeClient;
 use crate::lab::nodes::payments::transaction::{Utxo, size, total, unsigned};
 use crate::lab::nodes::payments::wallet_rpc::mine;
 use crate::primitives::{Amount, BlockHash, Encode, OutPoint, PubkeyHash, Transaction};
+use crate::rpc::results::{ScanTxOutSet, SpenderEntry};
 
 /// A wallet with more coins than this merges three in a payment, which bounds the UTXO set.
 const MAX_COINS: usize = 32;
@@ -55,14 +56,14 @@ impl Wallet {
             .iter()
             .map(|coin| json!({ "txid": coin.outpoint.txid, "vout": coin.outpoint.vout }));
         let outpoints: Vec<_> = outpoints.take(TRACKED_COINS).collect();
-        let spenders: Vec<Value> = match outpoints[..] {
+        let spenders: Vec<SpenderEntry> = match outpoints[..] {
             [] => Vec::new(),
             _ => client.get("gettxspendingprevout", json!([outpoints]))?,
         };
         let unspent = coins
             .into_iter()
             .zip(spenders)
-            .filter(|(_, spender)| spender["spendingtxid"].is_null());
+            .filter(|(_, spender)| spender.spendingtxid.is_none());
         self.coins = unspent.map(|(coin, _)| coin).collect();
         Ok(())
     }
@@ -94,18 +95,10 @@ fn confirmed(
             .iter()
             .map(|address| format!("addr({address})"))
             .collect();
-        let scan = client.call("scantxoutset", json!(["start", descriptors]))?;
-        let is_mature = |entry: &&Value| {
-            entry["coinbase"] != true || entry["confirmations"].as_u64() >= Some(maturity.into())
-        };
-        coins.extend(
-            scan["unspents"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .filter(is_mature)
-                .filter_map(Utxo::from_rpc),
-        );
+        let scan: ScanTxOutSet = client.get("scantxoutset", json!(["start", descriptors]))?;
+        let mature = (scan.unspents.into_iter())
+            .filter(|coin| !coin.coinbase || coin.confirmations >= maturity.into());
+        coins.extend(mature.map(Utxo::from));
     }
     Ok(coins)
 }
