@@ -28,6 +28,8 @@ pub(crate) mod report;
 pub(crate) mod scenario;
 pub(crate) mod session;
 mod statistics;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use directory::{ERROR_PREFIX, Lab};
 pub(crate) use model::config::NODES;

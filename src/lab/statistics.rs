@@ -281,6 +281,11 @@ impl Histogram {
         self.count += 1;
     }
 
+    #[cfg(test)]
+    pub(crate) const fn count(&self) -> u64 {
+        self.count
+    }
+
     /// The value below which `fraction` of the values lie, or `None` if there are none.
     pub(crate) fn quantile(&self, fraction: f64) -> Option<f64> {
         let mut steps = self.cumulative();

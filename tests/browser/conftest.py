@@ -3,6 +3,7 @@
 from urllib.parse import urlsplit
 
 import pytest
+from fake_log import FAKE_STREAM, Log
 from harness import PROJECTOR, TIMEOUT_SECONDS, Quarry, chromium
 
 REPORT_VIOLATIONS = """addEventListener("securitypolicyviolation", (event) => {
@@ -44,3 +45,11 @@ def quarry():
 @pytest.fixture
 def start_lab(quarry):
     return quarry.start_lab
+
+
+@pytest.fixture
+def log(page, start_lab):
+    """Opens the dashboard, which then shows the records that the test sends."""
+    page.add_init_script(FAKE_STREAM)
+    page.goto(start_lab("--nodes", 1, "--no-mine", "--traffic", 0).control_url)
+    return Log(page)

@@ -2,16 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
-use serde_json::Value;
-
 use super::settings::{Progress, Settings};
 use super::single_run::run_once;
 use crate::consensus::ChainSpec;
 use crate::lab::error::LabError;
 use crate::lab::report::directory::{OutputDirectory, run_directory};
-use crate::lab::report::files;
-use crate::lab::report::run::{Results, Status};
+use crate::lab::report::files::REPORT;
+use crate::lab::report::run::Results;
+use crate::lab::report::status::Status;
+use crate::lab::report::summary::{Summary, SweepSummary};
 use crate::lab::report::sweep::{Point, Sweep};
+use crate::lab::report::sweep_files::write_sweep;
+use crate::lab::report::terminal::sweep_lines;
 use crate::lab::scenario::{Scenario, ScenarioError, Source};
 
 /// Maximum number of runs in one experiment.
@@ -23,7 +25,7 @@ pub(crate) struct Conclusion {
     /// Why the last run could not go on.
     pub(crate) error: Option<String>,
     /// The content of `summary.json`.
-    pub(crate) summary: Value,
+    pub(crate) summary: Summary,
     /// For several runs, the main result of each combination of values.
     pub(crate) lines: Vec<String>,
     pub(crate) report: PathBuf,
@@ -130,7 +132,7 @@ impl Experiment {
     ) -> Result<Conclusion, LabError> {
         let Self { mut sweep, repeat } = self;
         let runs = sweep.points.len() * repeat;
-        let report = settings.out.join(files::REPORT);
+        let report = settings.out.join(REPORT);
         let limit = |point: &Point| point.scenario.config.chain.max_block_size;
         let varies_block_size =
             (sweep.points.iter()).any(|point| limit(point) != limit(&sweep.points[0]));
@@ -143,7 +145,7 @@ impl Experiment {
                 has_results: is_worth_keeping(&results),
                 status: results.status,
                 error: results.error,
-                summary,
+                summary: Summary::Run(Box::new(summary)),
                 lines: Vec::new(),
                 report,
             });
@@ -183,12 +185,12 @@ impl Experiment {
                 break;
             }
         }
-        files::write_sweep(out, &sweep)?;
+        write_sweep(out, &sweep)?;
         Ok(Conclusion {
             status: sweep.status,
             error,
-            summary: sweep.summary(),
-            lines: sweep.lines(),
+            summary: Summary::Sweep(Box::new(SweepSummary::new(&sweep))),
+            lines: sweep_lines(&sweep),
             report,
             has_results,
         })

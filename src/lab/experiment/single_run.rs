@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use serde_json::Value;
-
 use super::scratch::Scratch;
 use super::settings::{Progress, Settings};
 use crate::lab::directory::Lab;
@@ -12,9 +10,14 @@ use crate::lab::model::backend::LiveNetwork;
 use crate::lab::model::event::Record;
 use crate::lab::nodes::{Controller, Driver, NodeSource, ProcessOptions};
 use crate::lab::report::analysis::Analysis;
-use crate::lab::report::files::RunFiles;
-use crate::lab::report::run::{self, Highlights, Results, Run, Status, Totals};
+use crate::lab::report::highlights::Highlights;
+use crate::lab::report::run::{Results, Run, Totals};
+use crate::lab::report::run_files::RunFiles;
+use crate::lab::report::status::Status;
+use crate::lab::report::summary::RunSummary;
+use crate::lab::report::terminal::run_lines;
 use crate::lab::report::traffic::TrafficPeriods;
+use crate::lab::report::warnings::warnings;
 use crate::lab::scenario::Scenario;
 use crate::lab::scenario::observations::Observations;
 use crate::lab::scenario::player::{Mode, Played, Recorder, play};
@@ -48,7 +51,7 @@ pub(super) fn run_once(
     directory: &Path,
     settings: &Settings,
     progress: &mut dyn Progress,
-) -> Result<(Results, Value), LabError> {
+) -> Result<(Results, RunSummary), LabError> {
     let files = RunFiles::create(directory)?;
     // The controller cancels its token when it shuts down, which must not end a sweep.
     let (config, stop) = (scenario.config(), settings.stop.child_token());
@@ -110,7 +113,7 @@ pub(super) fn run_once(
         checks,
         overload: load.overload(scenario.config.block_time),
         totals: Totals::new(&seen),
-        warnings: run::warnings(scenario, &seen, highlights, traffic, varies_block_size),
+        warnings: warnings(scenario, &seen, highlights, traffic, varies_block_size),
     };
     let run = Run {
         scenario,
@@ -123,7 +126,7 @@ pub(super) fn run_once(
         results,
     };
     recording.files.finish(&run)?;
-    recording.progress.finish(&run.lines());
-    let summary = run.summary();
+    recording.progress.finish(&run_lines(&run));
+    let summary = RunSummary::new(&run);
     Ok((run.results, summary))
 }

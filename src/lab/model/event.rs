@@ -1,155 +1,236 @@
 //! The events of a lab. They feed the terminal table, the dashboard and the report.
+//!
+//! The doc comments of these types are the text of `docs/reference/lab.md`.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::primitives::{BlockHash, Txid};
 
 /// An event with its time.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 pub(crate) struct Record {
-    /// Seconds since the lab started. The time of a node's event is taken by that node, so records
-    /// are not sorted by it.
+    /// The time of the event, in seconds since the lab started. Each node takes the time of its own
+    /// events, so the records are not strictly in the order of their times.
     pub(crate) t: f64,
     #[serde(flatten)]
     pub(crate) event: Event,
 }
 
-/// Something that happened in the lab. Nodes are numbered from 1, and `a < b` in a pair.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+/// Something that happened in the lab. Nodes are numbered from 1.
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(crate) enum Event {
-    /// The lab's parameters; always the first event.
+    /// The lab's parameters. This is always the first record.
     Lab {
+        /// The name of the chain.
         chain: String,
-        /// The intended block interval in seconds, if the nodes have miners.
+        /// The intended block interval, in seconds. It is null if the nodes have no miners.
         block_time: Option<f64>,
+        /// The seed of a random topology and of the background payments.
         seed: u64,
+        /// The topology: `mesh`, `ring`, `line`, `star`, `random:DEGREE` or `custom`.
         topology: String,
-        /// Unix time in seconds.
+        /// When the lab started, as Unix time in seconds.
         started_at: f64,
+        /// The version of Quarry, such as `0.2.0`.
         version: &'static str,
-        /// Whether the nodes run without the lab, which then cannot start or stop them.
+        /// Whether the lab is attached to nodes that it did not start.
         attached: bool,
     },
-    /// The current time. It ends each batch that is sent to the dashboard, and is not stored.
+    /// The current time. Only `/api/events` sends this record, and `events.jsonl` never has it.
     Clock,
-    /// Earlier events were dropped, except those that describe the current state.
+    /// Earlier records were dropped, except those that describe the current state. This happens
+    /// when the lab's log is full, or when a client has requested only the recent records.
     Truncated,
-    /// A node was added or changed its state.
+    /// A node was added, or its state changed.
     Node {
+        /// The node's number.
         node: usize,
+        /// The node's name.
         name: String,
+        /// The node's colour in the dashboard and the report, as `#rrggbb`.
         color: &'static str,
+        /// The node's new state.
         state: NodeState,
+        /// The URL of the node's block explorer, if it has one that the reader can reach.
         explorer: Option<String>,
         /// Why the node has failed or is unresponsive.
         reason: Option<String>,
     },
-    /// A link was configured.
+    /// A link was created or changed. A `connection` record says whether its nodes are connected.
     Link {
+        /// The lower of the two node numbers.
         a: usize,
+        /// The higher of the two node numbers.
         b: usize,
+        /// The one-way latency, in milliseconds.
         latency_ms: f64,
+        /// How much the latency varies at random in either direction, in milliseconds.
         jitter_ms: f64,
-        /// Bits per second; `None` is unlimited.
+        /// The bandwidth in each direction, in bits per second. It is null if there is no limit.
         bandwidth: Option<u64>,
+        /// Whether the link is switched on. A partition does not change this value.
         up: bool,
     },
-    /// Two nodes both report a connection, or one of them has lost it.
-    Connection { a: usize, b: usize, connected: bool },
-    /// The network was partitioned or, with no groups, healed.
-    Partition { groups: Vec<Vec<usize>> },
-    /// Each node's fraction of the hash rate, and whether the miners run.
-    Shares { shares: Vec<f64>, mining: bool },
-    /// Background payments per second.
-    Traffic { rate: f64 },
-    /// All nodes are linked and funded. Earlier blocks are setup or stored history.
+    /// Two nodes have connected or disconnected.
+    Connection {
+        /// The lower of the two node numbers.
+        a: usize,
+        /// The higher of the two node numbers.
+        b: usize,
+        /// Whether both nodes report the connection.
+        connected: bool,
+    },
+    /// The network was partitioned or healed.
+    Partition {
+        /// The node numbers of each group. The array is empty if the network was healed.
+        groups: Vec<Vec<usize>>,
+    },
+    /// The shares of the hash rate changed, or mining was paused or resumed.
+    Shares {
+        /// Each node's fraction of the hash rate, from 0 to 1, in the order of the node numbers.
+        shares: Vec<f64>,
+        /// Whether the miners run.
+        mining: bool,
+    },
+    /// The rate of the background payments was set.
+    Traffic {
+        /// The payments per second in the whole network.
+        rate: f64,
+    },
+    /// The setup has ended: all nodes are linked, and have the coins for the background payments.
+    /// Blocks before this record belong to the setup or to a stored chain.
     Started,
-    /// A block, before any other event names it.
+    /// The lab has learned of a block. This record comes before the block's `block_seen` and `tip`
+    /// records.
     Block {
+        /// The block's hash.
         hash: BlockHash,
+        /// The hash of the block that it builds on. It is all zeros for the genesis block.
         parent: BlockHash,
+        /// The block's height.
         height: u32,
-        /// Number of transactions, with the coinbase.
+        /// The number of transactions in the block, including the coinbase.
         transactions: usize,
+        /// The block's size, in bytes.
         size: usize,
-        /// Its transactions that have a [`Event::Transaction`].
+        /// The txids of those transactions in the block that have a `transaction` record.
         payments: Vec<Txid>,
     },
-    /// A node received a block or, with `mined`, found it.
+    /// A node has received or found a block.
     BlockSeen {
+        /// The block's hash.
         hash: BlockHash,
+        /// The node's number.
         node: usize,
+        /// Whether this node found the block.
         mined: bool,
     },
-    /// The lab has had these blocks mined to give nodes coins, so they say nothing about the miners.
-    Funding { blocks: Vec<BlockHash> },
-    /// A node's tip changed.
+    /// The lab had blocks mined before a partition, to give coins to the nodes. These blocks say
+    /// nothing about the miners' hash rates.
+    Funding {
+        /// The hashes of the blocks.
+        blocks: Vec<BlockHash>,
+    },
+    /// A node's tip has changed.
     Tip {
+        /// The node's number.
         node: usize,
+        /// The hash of the new tip.
         hash: BlockHash,
+        /// The height of the new tip.
         height: u32,
     },
-    /// A node switched to another branch. Its [`Event::Tip`] follows.
+    /// A node has switched to another branch. Its `tip` record follows.
     Reorg {
+        /// The node's number.
         node: usize,
+        /// The height of the last block that both branches share.
         fork_height: u32,
+        /// The hash of the tip before the reorg.
         old_tip: BlockHash,
+        /// The hash of the tip after the reorg.
         new_tip: BlockHash,
+        /// The number of blocks of the old branch that the node disconnected.
         disconnected: u32,
+        /// The number of blocks of the new branch that the node connected.
         connected: u32,
     },
-    /// A transaction that is neither a coinbase nor background traffic.
+    /// The lab has learned of a transaction. Coinbases and background payments have no such record.
     Transaction {
+        /// The transaction's ID.
         txid: Txid,
-        /// The spent outpoints, as `txid:vout`.
+        /// The outpoints that the transaction spends, each as `txid:vout`.
         inputs: Vec<String>,
+        /// The transaction's outputs, in their order.
         outputs: Vec<Output>,
     },
-    /// A payment made by an action.
+    /// A `pay` action has made a payment.
     Payment {
+        /// The ID of the payment's transaction.
         txid: Txid,
+        /// The number of the node that pays.
         from: usize,
+        /// The number of the node that is paid.
         to: usize,
+        /// The amount in coins, with eight decimals.
         amount: String,
+        /// The label that the action gave the payment, if any.
         label: Option<String>,
     },
-    /// A transaction entered a node's mempool (`added`), or left it for the reason in `state`.
+    /// A transaction that has a `transaction` record has entered or left a node's mempool.
     Mempool {
+        /// The transaction's ID.
         txid: Txid,
+        /// The node's number.
         node: usize,
+        /// `added`, or the reason why the transaction left: `confirmed`, `conflict`, `replaced`,
+        /// `evicted`, `expired` or `reorg`. It is `lost` if the lab missed the reason, for example
+        /// because the node crashed.
         state: String,
     },
-    /// A step of a lesson.
+    /// A scenario shows a caption, or a lesson reports on its own progress.
     Caption {
+        /// The caption's title.
         title: String,
+        /// The caption's text.
         text: String,
+        /// The caption's number, counted from 1. It is 0 if no caption has been reached.
         step: usize,
+        /// The number of captions in the scenario. It is 0 while the lesson restarts.
         steps: usize,
-        /// Whether the lesson waits for [`Action::Next`](super::action::Action::Next).
+        /// Whether the lesson waits for the `next` action.
         waiting: bool,
-        /// The transaction to show.
+        /// The txid of the transaction that the dashboard should show, if any.
         focus: Option<Txid>,
-        /// Set if the lesson reports on itself, instead of showing the scenario's text.
+        /// Present if the title and the text come from the lab, and not from the scenario.
         #[serde(skip_serializing_if = "Option::is_none")]
         status: Option<LessonStatus>,
     },
     /// A message for the user.
-    Note { level: Level, text: String },
+    Note {
+        /// The severity of the message.
+        level: Level,
+        /// The message.
+        text: String,
+    },
 }
 
 /// The state of a node's process.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub(crate) enum NodeState {
+    /// The node is not ready yet.
     Starting,
+    /// The node is running, and the lab follows its events.
     Up,
-    /// It has shut down, the lab has killed it, or an attached lab has lost contact with it.
+    /// The node has shut down, the lab has killed it, or an attached lab has lost contact with it.
     Stopped,
-    /// It has exited with an error, or an attached lab cannot read its events.
+    /// The node has exited with an error, or an attached lab cannot read its events.
     Failed,
-    /// Its process exists, but does not respond. The lab goes on without it until it does.
+    /// The process exists, but does not respond. The lab continues without it until it does.
     Unresponsive,
 }
 
@@ -161,10 +242,10 @@ impl NodeState {
 }
 
 /// Why a lesson does not show the scenario's text.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum LessonStatus {
-    /// It waits for a condition, a time or an action.
+    /// The lesson waits for a condition, a time or an action.
     Pending,
     /// What the step says is not true of the network.
     Differs,
@@ -175,19 +256,22 @@ pub(crate) enum LessonStatus {
 }
 
 /// The severity of a note.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Level {
+    /// The note reports something that the lab or a scenario has done.
     Info,
+    /// The note reports a problem. A run lists these notes among its warnings.
     Warning,
 }
 
 /// A transaction output.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 pub(crate) struct Output {
+    /// The address that the output pays. It is null if the script has no address.
     pub(crate) address: Option<String>,
-    /// Coins, with eight decimals.
+    /// The amount in coins, with eight decimals.
     pub(crate) amount: String,
-    /// The node that owns the address, if the lab knows it.
+    /// The number of the node that owns the address. It is null if the lab does not know the owner.
     pub(crate) node: Option<usize>,
 }

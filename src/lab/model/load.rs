@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::lab::statistics::Histogram;
 
@@ -45,20 +46,35 @@ impl Load {
             .quantile(0.95)
             .filter(|lag| *lag > MAX_LAG * block_time)?;
         Some(format!(
-            "one event in twenty took over {:.0} ms to reach the lab, which is {:.0} % of the block time",
+            "one event in twenty took over {:.0} ms to reach the lab, which is {:.0} % of the \
+             block time",
             lag * 1e3,
             lag / block_time * 100.0
         ))
     }
 
-    pub(crate) fn to_json(&self) -> Value {
-        json!({
-            "event_lag_median": self.lags.quantile(0.5),
-            "event_lag_p95": self.lags.quantile(0.95),
-            "hash_rate_checks": self.probes,
-            "hash_rate_checks_failed": self.slow_probes,
-        })
+    pub(crate) fn summary(&self) -> LoadSummary {
+        LoadSummary {
+            event_lag_median: self.lags.quantile(0.5),
+            event_lag_p95: self.lags.quantile(0.95),
+            hash_rate_checks: self.probes,
+            hash_rate_checks_failed: self.slow_probes,
+        }
     }
+}
+
+/// How busy the machine was during a run.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+pub(crate) struct LoadSummary {
+    /// The median time from a node's receipt of a block until the lab had read that event, in
+    /// seconds. It is null if there was no such event.
+    event_lag_median: Option<f64>,
+    /// The 95th percentile of the same times, in seconds.
+    event_lag_p95: Option<f64>,
+    /// How often the lab checked whether a miner kept its hash rate.
+    hash_rate_checks: u32,
+    /// The number of those checks in which the miner was behind.
+    hash_rate_checks_failed: u32,
 }
 
 #[cfg(test)]

@@ -1,56 +1,77 @@
-//! A snapshot of a lab, as `quarry network status --json` prints it.
+//! A snapshot of a lab, as `/api/status` returns it and `quarry network status --json` prints it.
+//!
+//! The doc comments of the fields are the text of `docs/reference/lab.md`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::event::NodeState;
 use crate::primitives::BlockHash;
 
 /// The state of the whole lab.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Status {
     /// The URL of the dashboard, without the token.
     pub(crate) dashboard: String,
     /// Whether all nodes have been started and linked.
     pub(crate) ready: bool,
-    /// Whether the nodes run without the lab.
+    /// Whether the lab is attached to nodes that it did not start.
     #[serde(default)]
     pub(crate) attached: bool,
+    /// The name of the chain.
     pub(crate) chain: String,
-    /// The intended block interval in seconds, if the nodes have miners.
+    /// The intended block interval, in seconds. It is null if the nodes have no miners.
     pub(crate) block_time: Option<f64>,
+    /// Whether the miners run.
     pub(crate) mining: bool,
-    /// Background payments per second.
+    /// The rate that is set for the background payments, in payments per second.
     pub(crate) traffic: f64,
-    /// The groups of the partition; empty without one.
+    /// The node numbers of each group of the partition. The array is empty without a partition.
     pub(crate) partition: Vec<Vec<usize>>,
+    /// The nodes, in the order of their numbers.
     pub(crate) nodes: Vec<NodeStatus>,
 }
 
 /// The state of one node. A node that is down keeps its last height and tip.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct NodeStatus {
+    /// The node's number.
     pub(crate) node: usize,
+    /// The node's name.
     pub(crate) name: String,
+    /// Whether `state` is `up`.
     pub(crate) up: bool,
+    /// The state of the node's process.
     pub(crate) state: NodeState,
-    /// Why the node has failed.
+    /// Why the node has failed or is unresponsive.
     pub(crate) reason: Option<String>,
+    /// The height of the node's tip.
     pub(crate) height: u32,
+    /// The hash of the node's tip.
     pub(crate) tip: BlockHash,
+    /// The numbers of the nodes to which this node is connected.
     pub(crate) peers: Vec<usize>,
+    /// The node's fraction of the hash rate, from 0 to 1.
     pub(crate) hash_share: f64,
+    /// The number of blocks that the node has found since the lab started, including stale blocks.
     pub(crate) blocks_found: u64,
+    /// The node's colour in the dashboard, as `#rrggbb`.
     pub(crate) color: String,
-    /// `None` for an attached node.
+    /// The node's data directory. It is null for an attached node, and for a guest.
     pub(crate) datadir: Option<PathBuf>,
+    /// The node's process ID. It is null if the lab runs no process for the node, and for a guest.
     pub(crate) pid: Option<u32>,
+    /// The IP address and port of the node's RPC server. It is null while the node is down, and
+    /// for a guest.
     pub(crate) rpc: Option<SocketAddr>,
-    /// The node's own URL if it is on this machine, and otherwise the dashboard's relay.
+    /// The URL of the node's block explorer. A guest, or a client of an attached lab, may get the
+    /// dashboard's route `/explorer/N/` instead of the node's own URL.
     pub(crate) explorer: Option<String>,
-    /// Seconds by which the node's clock is ahead of the lab's. Its events are corrected by this.
+    /// How far the node's clock is ahead of the lab's, in seconds. The lab subtracts this from the
+    /// times of the node's events. It is null while the node is down.
     pub(crate) clock_offset: Option<f64>,
 }
 

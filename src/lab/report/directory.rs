@@ -7,7 +7,9 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::files::{self, RUN_FILES, SWEEP_FILES, failed};
+use super::files::{RUN_FILES, SWEEP_FILES};
+use super::output::failed;
+use super::recognition::results_in;
 use crate::lab::error::LabError;
 
 const RUN_PREFIX: &str = "run-";
@@ -43,7 +45,8 @@ impl OutputDirectory {
         };
         if !overwrite {
             return Err(LabError::invalid(format!(
-                "{} exists already; choose another --out, or add --overwrite to replace the earlier results",
+                "{} exists already; choose another --out, or add --overwrite to replace the \
+                 earlier results",
                 earlier.display()
             )));
         }
@@ -77,7 +80,8 @@ impl OutputDirectory {
             return false;
         };
         if let Err(error) = fs::remove_dir_all(staging) {
-            tracing::warn!(%error, path = %staging.display(), "cannot delete the unfinished results");
+            let path = staging.display();
+            tracing::warn!(%error, %path, "cannot delete the unfinished results");
         }
         true
     }
@@ -126,7 +130,7 @@ impl OutputDirectory {
     /// this experiment's files.
     fn earlier_results(&self) -> Result<Vec<PathBuf>, LabError> {
         let out = &self.out;
-        let mut earlier = files::results_in(out);
+        let mut earlier = results_in(out);
         for entry in fs::read_dir(out).map_err(failed("list", out))? {
             let entry = entry.map_err(failed("list", out))?;
             let name = entry.file_name();
@@ -135,7 +139,7 @@ impl OutputDirectory {
             if number.is_some_and(|number| number.parse::<usize>().is_ok())
                 && entry.file_type().is_ok_and(|kind| kind.is_dir())
             {
-                earlier.extend(files::results_in(&entry.path()));
+                earlier.extend(results_in(&entry.path()));
             }
         }
         earlier.sort();
@@ -168,6 +172,26 @@ mod tests {
     use super::*;
 
     const OLD_BLOCKS: &str = "hash,parent,height,miner,found_at,stale,transactions\n";
+    const OLD_EVENTS: &str = concat!(
+        r#"{"t":0.0,"type":"lab","chain":"scenario","block_time":0.4,"seed":1,"topology":"mesh","#,
+        r#""started_at":1.5,"version":"0.1.0","attached":false}"#,
+        "\n{\"t\":"
+    );
+    const OLD_REPORT: &str = concat!(
+        r#"<!DOCTYPE html><html lang="en"><head><meta charset="utf-8">"#,
+        r#"<meta name="viewport" content="width=device-width, initial-scale=1">"#,
+        r#"<meta http-equiv="Content-Security-Policy" "#,
+        r#"content="default-src 'none'; style-src 'unsafe-inline'">"#,
+        "<title>A · Quarry</title><style>"
+    );
+    const OLD_RESULTS: &str =
+        "run,q,run_seed,status,overloaded,measurement,value,low_95,high_95,samples,theory\n";
+    const OLD_RUN_SUMMARY: &str = r#"{"scenario": "a", "title": "A", "version": "0.1.0", "seed": 1,
+        "parameters": {}, "block_time": 0.4, "status": "passed", "error": null, "started_at": 1.5,
+        "mining_started": 0.5, "duration": 2.0, "nodes": [], "results": {}, "measurements": {},
+        "comparison": null, "assertions": [], "overloaded": false, "load": {}, "warnings": []}"#;
+    const OLD_SWEEP_SUMMARY: &str = r#"{"scenario": "a", "title": "A", "version": "0.1.0",
+        "status": "passed", "overloaded": false, "swept": ["q"], "points": []}"#;
     const FOREIGN: &str = "{\"accuracy\": 0.9}\n";
 
     struct Out(tempfile::TempDir);
@@ -204,33 +228,22 @@ mod tests {
         }
     }
 
+    /// The files have the columns and keys of release 538b58e, whose summaries lack `commit`.
     #[test]
     fn results_of_released_versions_are_replaced_only_on_request_and_at_the_end() {
         let out = Out::with(&[
             ("notes.txt", "mine"),
-            (
-                "results.csv",
-                "run,q,run_seed,status,overloaded,measurement,value,low_95,high_95,samples,theory\n",
-            ),
-            (
-                "summary.json",
-                r#"{"scenario": "a", "title": "A", "version": "0.1.0", "status": "passed",
-                    "overloaded": false, "swept": ["q"], "points": []}"#,
-            ),
-            (
-                "report.html",
-                "<!DOCTYPE html><html lang=\"en\"><head><meta charset=\"utf-8\">\
-                 <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
-                 <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'\">\
-                 <title>A · Quarry</title><style>",
-            ),
+            ("results.csv", OLD_RESULTS),
+            ("summary.json", OLD_SWEEP_SUMMARY),
+            ("report.html", OLD_REPORT),
+            ("run-01/arrivals.csv", "hash,node,seen_at\n"),
             ("run-01/blocks.csv", OLD_BLOCKS),
+            ("run-01/events.jsonl", OLD_EVENTS),
+            ("run-01/report.html", OLD_REPORT),
+            ("run-01/summary.json", OLD_RUN_SUMMARY),
             // A run that was killed before it had flushed its arrivals.
             ("run-02/arrivals.csv", ""),
-            (
-                "run-02/events.jsonl",
-                "{\"t\":0.0,\"type\":\"lab\",\"chain\":\"scenario\",\"seed\":1,\"topology\":\"mesh\",\"started_at\":1.5}\n{\"t\":",
-            ),
+            ("run-02/events.jsonl", OLD_EVENTS),
         ]);
         let before = out.names();
         assert!(out.prepare(1, false).unwrap_err().contains("--overwrite"));

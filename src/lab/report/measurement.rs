@@ -2,12 +2,17 @@
 
 use std::fmt::{self, Display};
 
-use serde_json::{Value, json};
-
 use crate::lab::statistics::{Level, Sample};
 
 /// What a report says in place of a comparison with the theory.
 pub(super) const TOO_FEW: &str = "too few samples";
+
+/// The keys of the measurements that the pages look for.
+pub(super) const GAMMA: &str = "gamma";
+pub(super) const MEAN_INTERVAL: &str = "mean_interval";
+pub(super) const REVENUE: &str = "revenue";
+pub(super) const SHARE_PREFIX: &str = "share.";
+pub(super) const TRAFFIC_RATE: &str = "traffic_rate";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unit {
@@ -113,23 +118,6 @@ impl Measurement {
 
     pub(super) fn size(&self) -> String {
         crate::util::format::count(self.sample.size(), self.counts)
-    }
-
-    pub(super) fn to_json(&self) -> Value {
-        let value = self.sample.value();
-        let theory = self.theory.filter(|theory| *theory > 0.0);
-        let is_inside = |level| self.sample.contains(self.theory?, level);
-        json!({
-            "value": value,
-            "samples": self.sample.size(),
-            "interval_95": self.sample.interval(Level::P95),
-            "interval_99": self.sample.interval(Level::P99),
-            "theory": self.theory,
-            "theory_in_interval_99": is_inside(Level::P99),
-            "relative_error": value.zip(theory).map(|(value, theory)| value / theory - 1.0),
-            "theory_in_interval_95": is_inside(Level::P95),
-            "too_few_samples": self.too_few_samples().is_some(),
-        })
     }
 }
 

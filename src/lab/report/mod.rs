@@ -3,23 +3,42 @@
 //! | module | purpose |
 //! |---|---|
 //! | `theory` | the published formulas |
-//! | `measurement`, `analysis` | a measured value; a run's measurements beside their theory |
-//! | `traffic` | whether a run kept its rate of payments |
-//! | `run`, `sweep` | the results of one run and of several, with their JSON form |
-//! | `directory`, `files` | the output directory, and the CSV and JSON files |
-//! | `page`, `sweep_page`, `plot`, `block_tree` | `report.html` |
+//! | `measurement`, `analysis` | a measured value; the measurements of a run |
+//! | `comparison`, `contests` | a theory with the measured inputs; a selfish miner's ties |
+//! | `traffic`, `highlights`, `warnings` | the rate of payments; notable events; warnings |
+//! | `status`, `run`, `sweep` | the results of one run, and of several |
+//! | `summary`, `terminal` | those results as `summary.json`, and as lines of text |
+//! | `files`, `output`, `run_files`, `sweep_files` | the names of the files, and their writers |
+//! | `directory`, `recognition` | the output directory, and the earlier results in it |
+//! | `page`, `run_page`, `sweep_page` | `report.html` |
+//! | `plot`, `theory_plot`, `run_plots`, `sweep_plots`, `block_tree` | its figures |
 
 pub(super) mod analysis;
 mod block_tree;
+mod comparison;
+mod contests;
 pub(super) mod directory;
 pub(super) mod files;
+pub(super) mod highlights;
 pub(super) mod measurement;
+mod output;
 mod page;
 mod plot;
-pub(crate) mod run;
-pub(crate) mod sweep;
+mod recognition;
+pub(super) mod run;
+pub(super) mod run_files;
+mod run_page;
+mod run_plots;
+pub(crate) mod status;
+pub(super) mod summary;
+pub(super) mod sweep;
+pub(super) mod sweep_files;
 mod sweep_page;
+mod sweep_plots;
+pub(super) mod terminal;
 #[cfg(test)]
 mod tests;
 pub(super) mod theory;
+mod theory_plot;
 pub(super) mod traffic;
+pub(super) mod warnings;

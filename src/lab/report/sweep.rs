@@ -1,9 +1,8 @@
 //! The results of several runs: a sweep over `--set` values, repeats, or both.
 
-use serde_json::{Value, json};
-
 use super::measurement::Measurement;
-use super::run::{Results, Status, warning_lines};
+use super::run::Results;
+use super::status::Status;
 use crate::lab::scenario::Scenario;
 
 /// One combination of the swept values.
@@ -71,59 +70,8 @@ impl Sweep {
         })
     }
 
-    /// The content of `summary.json`.
-    pub(crate) fn summary(&self) -> Value {
-        let points = self.points.iter().map(|point| {
-            let runs = point.runs.iter().map(|(directory, run)| {
-                json!({
-                    "directory": directory,
-                    "seed": run.seed,
-                    "status": run.status.to_string(),
-                    "error": run.error,
-                    "overloaded": run.overload.is_some(),
-                    "comparison": run.analysis.comparison_json(),
-                    "results": run.totals,
-                    "warnings": run.warnings,
-                })
-            });
-            let pooled = point
-                .pooled()
-                .into_iter()
-                .map(|found| (found.key.clone(), found.to_json()));
-            json!({
-                "parameters": point.scenario.parameters,
-                "measurements": serde_json::Map::from_iter(pooled),
-                "runs": Vec::from_iter(runs),
-            })
-        });
-        let first = &self.points[0].scenario;
-        json!({
-            "scenario": first.source.name,
-            "title": first.title,
-            "version": env!("CARGO_PKG_VERSION"),
-            "status": self.status.to_string(),
-            "overloaded": self.runs().any(|(_, _, run)| run.overload.is_some()),
-            "swept": self.keys,
-            "points": Vec::from_iter(points),
-            "warnings": Vec::from_iter(self.points.iter().flat_map(Point::warnings)),
-        })
-    }
-
-    /// The main result of each point and its warnings, as lines of text.
-    pub(crate) fn lines(&self) -> Vec<String> {
-        let line = |point: &Point| {
-            let label = if self.keys.is_empty() {
-                "all runs".to_owned()
-            } else {
-                self.label(point)
-            };
-            Some(format!("{label}  {}", point.pooled().first()?))
-        };
-        let mut lines = Vec::new();
-        for point in &self.points {
-            lines.extend(line(point));
-            lines.extend(warning_lines(&point.warnings()));
-        }
-        lines
+    /// The warnings of all points.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        self.points.iter().flat_map(Point::warnings).collect()
     }
 }

@@ -15,7 +15,7 @@ use crate::cli::foreground::run_until_stopped;
 use crate::cli::term::output::Output;
 use crate::lab::experiment::{Conclusion, Experiment, Progress, Settings};
 use crate::lab::nodes::ScenarioLock;
-use crate::lab::report::run::Status;
+use crate::lab::report::status::Status;
 use crate::lab::scenario;
 use crate::lab::scenario::{Scenario, Source};
 use crate::util::format;
@@ -74,7 +74,7 @@ fn conclude(out: Output, conclusion: Conclusion) -> CliResult {
         ..
     } = conclusion;
     lines.push(format!("report: {}", report.display()));
-    match out.show(|| summary, || escape_controls(&lines.join("\n"))) {
+    match out.show(|| json!(summary), || escape_controls(&lines.join("\n"))) {
         // The exit code must show a failed assertion even if nobody reads the output.
         Ok(()) | Err(CliError::PipeClosed) => {}
         Err(error) => return Err(error),

@@ -5,16 +5,24 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use super::analysis::Analysis;
-use super::files::{self, RunFiles};
-use super::run::{self, Highlights, Results, Run, Status, Totals};
-use super::sweep::{Point, Sweep};
-use super::traffic::TrafficPeriods;
 use crate::lab::model::event::{Event, NodeState, Record};
 use crate::lab::model::load::Load;
+use crate::lab::report::analysis::Analysis;
+use crate::lab::report::files::{RUN_FILES, SWEEP_FILES};
+use crate::lab::report::highlights::Highlights;
+use crate::lab::report::output::cell;
+use crate::lab::report::recognition::results_in;
+use crate::lab::report::run::{Results, Run, Totals};
+use crate::lab::report::run_files::RunFiles;
+use crate::lab::report::status::Status;
+use crate::lab::report::sweep::{Point, Sweep};
+use crate::lab::report::sweep_files;
+use crate::lab::report::traffic::TrafficPeriods;
+use crate::lab::report::warnings::warnings;
 use crate::lab::scenario::Scenario;
 use crate::lab::scenario::observations::Observations;
 use crate::primitives::BlockHash;
+use crate::util::build;
 
 fn hash(block: usize) -> BlockHash {
     format!("{:064x}", block + 1).parse().unwrap()
@@ -122,7 +130,7 @@ impl Script {
             checks: Vec::new(),
             overload: None,
             totals: Totals::new(seen),
-            warnings: run::warnings(scenario, seen, &Highlights::default(), traffic, false),
+            warnings: warnings(scenario, seen, &Highlights::default(), traffic, false),
         }
     }
 
@@ -142,8 +150,8 @@ impl Script {
         self.files.finish(&run).unwrap();
         let directory = self.directory;
         assert_eq!(
-            files::results_in(directory.path()).len() + 1,
-            files::RUN_FILES.len(),
+            results_in(directory.path()).len() + 1,
+            RUN_FILES.len(),
             "all but the events, which lack the lab's record, are recognised"
         );
         move |name| fs::read_to_string(directory.path().join(name)).unwrap()
@@ -271,7 +279,7 @@ fn cells_that_look_like_formulas_stay_text() {
         ("@a", "\"'@a\""),
         ("a;=b", "\"a;=b\""),
     ] {
-        assert_eq!(files::cell(text), expected);
+        assert_eq!(cell(text), expected);
     }
 }
 
@@ -369,11 +377,8 @@ fn write_sweep(keys: &[&str], runs: Vec<(Vec<String>, Script)>) -> impl Fn(&str)
         status: Status::Passed,
     };
     let out = tempfile::tempdir().unwrap();
-    files::write_sweep(out.path(), &sweep).unwrap();
-    assert_eq!(
-        files::results_in(out.path()).len(),
-        files::SWEEP_FILES.len()
-    );
+    sweep_files::write_sweep(out.path(), &sweep).unwrap();
+    assert_eq!(results_in(out.path()).len(), SWEEP_FILES.len());
     move |name| fs::read_to_string(out.path().join(name)).unwrap()
 }
 
@@ -387,7 +392,7 @@ fn sweep_shows_the_traffic_that_was_reached_and_warns_in_every_file() {
         (vec![rate.to_string()], script)
     });
     let read = write_sweep(&["traffic"], runs.into());
-    for name in files::SWEEP_FILES {
+    for name in SWEEP_FILES {
         let text = read(name);
         assert!(text.contains("reached 108.0 payments per second"), "{name}");
         assert!(!text.contains("reached 50.0"), "{name}");
@@ -425,4 +430,98 @@ fn series_of_a_two_key_sweep_have_their_own_colours_and_theory() {
         }))
     });
     assert_eq!(Vec::from_iter(series), ["3210", "0"]);
+}
+
+/// The keys of an object, in their order.
+fn keys(object: &Value) -> String {
+    Vec::from_iter(object.as_object().unwrap().keys().map(String::as_str)).join(" ")
+}
+
+/// A run of one block, whose stale rate has a theory.
+fn run_of_one_block() -> Script {
+    let mut script = Script::new("[network]\nnodes = 2\nlatency = '50ms'");
+    script.find(1, 0);
+    script
+}
+
+#[test]
+fn run_summary_keeps_its_keys_their_order_and_its_number_formats() {
+    let text = run_of_one_block().finish()("summary.json");
+    for part in [
+        "\n  \"seed\": 1,\n",
+        "\n  \"duration\": 10.0,\n",
+        "\"status\": \"passed\"",
+    ] {
+        assert!(text.contains(part), "{part} is not in {text}");
+    }
+    let summary: Value = serde_json::from_str(&text).unwrap();
+    for (pointer, expected) in [
+        (
+            "",
+            "scenario title version commit seed parameters block_time status error started_at \
+             mining_started duration nodes results measurements comparison assertions overloaded \
+             load warnings",
+        ),
+        (
+            "/nodes/0",
+            "node name hash_share blocks_found main_chain_blocks tip height strategy",
+        ),
+        (
+            "/results",
+            "blocks stale_blocks height reorgs deepest_reorg median_delay p95_delay largest_block",
+        ),
+        (
+            "/measurements",
+            "stale_rate mean_interval share.Granite share.Marble",
+        ),
+        (
+            "/measurements/stale_rate",
+            "value samples interval_95 interval_99 theory theory_in_interval_99 relative_error \
+             theory_in_interval_95 too_few_samples",
+        ),
+        (
+            "/comparison",
+            "measurement factors adjusted_theory adjusted_theory_in_interval_99 explanation \
+             adjusted_theory_in_interval_95",
+        ),
+        ("/comparison/factors/delay", "measured assumed"),
+        (
+            "/load",
+            "event_lag_median event_lag_p95 hash_rate_checks hash_rate_checks_failed",
+        ),
+    ] {
+        assert_eq!(keys(summary.pointer(pointer).unwrap()), expected);
+    }
+}
+
+#[test]
+fn sweep_summary_keeps_its_keys_and_their_order() {
+    let text = write_sweep(&[], vec![(Vec::new(), run_of_one_block())])("summary.json");
+    let summary: Value = serde_json::from_str(&text).unwrap();
+    for (pointer, expected) in [
+        (
+            "",
+            "scenario title version commit status overloaded swept points warnings",
+        ),
+        ("/points/0", "parameters measurements runs"),
+        (
+            "/points/0/runs/0",
+            "directory seed status error overloaded comparison results warnings",
+        ),
+    ] {
+        assert_eq!(keys(summary.pointer(pointer).unwrap()), expected);
+    }
+}
+
+#[test]
+fn summaries_and_reports_name_the_version_and_the_commit() {
+    let run = run_of_one_block().finish();
+    let sweep = write_sweep(&[], vec![(Vec::new(), run_of_one_block())]);
+    for read in [&run as &dyn Fn(&str) -> String, &sweep] {
+        let summary: Value = serde_json::from_str(&read("summary.json")).unwrap();
+        assert_eq!(summary["version"], env!("CARGO_PKG_VERSION"));
+        assert_eq!(summary.get("commit"), Some(&json!(build::COMMIT)));
+        let heading = format!("Quarry {} · scenario", build::describe());
+        assert!(read("report.html").contains(&heading));
+    }
 }

@@ -1,0 +1,243 @@
+//! The theory of a run's main result, evaluated with the assumed and with the measured inputs.
+
+use super::contests::Contests;
+use super::measurement::{GAMMA, Unit};
+use super::theory;
+use crate::lab::scenario::observations::Observations;
+use crate::lab::statistics::Sample;
+
+/// Number of points on a curve of the theory.
+const CURVE_POINTS: u32 = 50;
+
+/// A measured quantity that the theory takes as given.
+#[derive(Debug, Clone)]
+pub(super) struct Factor {
+    pub(super) key: &'static str,
+    pub(super) label: String,
+    pub(super) unit: Unit,
+    pub(super) measured: Option<f64>,
+    pub(super) assumed: Option<f64>,
+}
+
+impl Factor {
+    fn fraction(
+        key: &'static str,
+        label: impl Into<String>,
+        measured: Option<f64>,
+        assumed: Option<f64>,
+    ) -> Self {
+        Self {
+            key,
+            label: label.into(),
+            unit: Unit::Fraction,
+            measured,
+            assumed,
+        }
+    }
+}
+
+/// The theory of the main result, and how this run departed from its assumptions.
+#[derive(Debug, Clone)]
+pub(super) struct Comparison {
+    /// Where the formula comes from, and what it assumes.
+    pub(super) source: &'static str,
+    pub(super) factors: Vec<Factor>,
+    /// The formula's value for the measured factors.
+    pub(super) adjusted: Option<f64>,
+    /// The measured factors that went into `adjusted`, in words.
+    pub(super) inputs: String,
+    /// A measured cause that the formula has no place for.
+    pub(super) remark: Option<String>,
+    /// The horizontal axis of the theory's plot, and this run's position on it.
+    pub(super) axis: (&'static str, Unit, f64),
+    /// Named curves. The first is the theory, and the others are for orientation.
+    curves: Vec<(&'static str, Curve)>,
+}
+
+type Curve = Vec<(f64, f64)>;
+
+impl Comparison {
+    /// The named curves to plot, the theory first. `gamma` is the measured γ of a selfish miner.
+    pub(super) fn curves(&self, gamma: Option<f64>) -> Vec<(String, Curve)> {
+        let measured = gamma.filter(|gamma| *gamma > 0.0).map(|gamma| {
+            let alphas = self.curves[0].1.iter().map(|(alpha, _)| *alpha);
+            let points = alphas.map(|alpha| (alpha, theory::selfish_revenue(alpha, gamma)));
+            let name = format!(
+                "Theory at the measured γ = {}",
+                Unit::Fraction.format(gamma)
+            );
+            (name, points.collect())
+        });
+        let assumed =
+            (self.curves.iter()).map(|(name, points)| ((*name).to_owned(), points.clone()));
+        measured.into_iter().chain(assumed).collect()
+    }
+}
+
+fn curve(end: f64, formula: impl Fn(f64) -> f64) -> Curve {
+    let xs = (0..=CURVE_POINTS).map(|index| end * f64::from(index) / f64::from(CURVE_POINTS));
+    xs.map(|x| (x, formula(x))).collect()
+}
+
+/// Returns the theoretical stale rate of a mesh, and its comparison with the run.
+pub(super) fn stale(
+    seen: &Observations,
+    shares: &[f64],
+    latency: f64,
+    block_time: f64,
+) -> (f64, Comparison) {
+    let (delay, interval) = (seen.switch_delays.mean(), seen.mean_interval().value());
+    let seconds = |key, label: &str, measured, assumed| Factor {
+        unit: Unit::Seconds,
+        ..Factor::fraction(key, label, measured, Some(assumed))
+    };
+    let formula = |delay| theory::stale_rate(shares, delay, block_time);
+    let comparison = Comparison {
+        source: "The stale rate is about x/(1+x), with x = (1 − Σ share²) · delay/interval. \
+                 The formula takes the link's latency as the delay, and holds in a mesh while \
+                 x is small.",
+        factors: vec![
+            seconds(
+                "delay",
+                "Mean delay until another node mines on a new block",
+                delay,
+                latency,
+            ),
+            seconds("interval", "Mean block interval", interval, block_time),
+        ],
+        adjusted: delay
+            .zip(interval)
+            .map(|(delay, interval)| theory::stale_rate(shares, delay, interval)),
+        inputs: format!(
+            "the measured delay of {}, which includes validation, and the measured interval of {}",
+            Unit::Seconds.format(delay),
+            Unit::Seconds.format(interval)
+        ),
+        remark: delay
+            .zip(interval)
+            .filter(|(delay, interval)| *delay > interval / 3.0)
+            .map(|(delay, interval)| {
+                let part = Unit::Fraction.format(delay / interval);
+                format!("The delay is {part} of the interval, too much for this approximation.")
+            }),
+        axis: ("Link latency", Unit::Seconds, latency),
+        curves: vec![(
+            "Theory",
+            curve((2.0 * latency).max(block_time / 4.0), formula),
+        )],
+    };
+    (formula(latency), comparison)
+}
+
+/// Returns the theoretical success rate of a race attacker, and its comparison with the run.
+pub(super) fn race(
+    seen: &Observations,
+    node: usize,
+    q: f64,
+    confirmations: u32,
+    give_up: u32,
+) -> (f64, Comparison) {
+    let measured = seen.share(node).value();
+    let formula = |q| theory::race_success(q, confirmations, None);
+    let limited = |q| theory::race_success(q, confirmations, Some(give_up));
+    let loss = format!("Success lost by giving up {give_up} blocks behind (calculated)");
+    let comparison = Comparison {
+        source: "Rosenfeld, “Analysis of hashrate-based double-spending” (2014). The attacker \
+                 starts with one pre-mined block, must get ahead of the public chain, and \
+                 never gives up.",
+        factors: vec![
+            Factor::fraction(
+                "q",
+                "The attacker's share of the blocks found, q",
+                measured,
+                Some(q),
+            ),
+            Factor::fraction(
+                "give_up_loss",
+                loss,
+                Some(formula(q) - limited(q)),
+                Some(0.0),
+            ),
+        ],
+        adjusted: measured.map(limited),
+        inputs: format!(
+            "the measured share of {} and a give-up depth of {give_up} blocks",
+            Unit::Fraction.format(measured)
+        ),
+        remark: None,
+        axis: ("The attacker's share, q", Unit::Fraction, q),
+        curves: vec![("Theory", curve(q.max(0.5), formula))],
+    };
+    (formula(q), comparison)
+}
+
+/// Returns the theoretical revenue of a selfish miner, and its comparison with the run.
+pub(super) fn selfish(seen: &Observations, node: usize, alpha: f64) -> (f64, Comparison) {
+    let contests = Contests::count(seen, node);
+    let measured = seen.share(node).value();
+    let gamma = contests.gamma().value();
+    let finders = seen.finds.iter().map(|find| find.miner == node);
+    let replayed = theory::selfish_replay(finders, gamma.unwrap_or(0.0));
+    let own = seen.node(node).map_or(0, |node| node.found);
+    let natural = Sample::proportion(contests.late_honest, seen.finds.len() - own).value();
+    let late = Sample::proportion(contests.late_own, own).value();
+    let percent = |value| Unit::Fraction.format(value);
+    let ties = format!(
+        "Ties in which honest miners built on the selfish block, γ ({} of {})",
+        contests.ties_won, contests.ties
+    );
+    let end = alpha.max(0.5);
+    let comparison = Comparison {
+        source: "Eyal and Sirer, “Majority is not enough” (2014), with γ = 0. Revenue is the \
+                 selfish miner's fraction of the main chain. The model has no delays.",
+        factors: vec![
+            Factor::fraction(
+                "alpha",
+                "The selfish miner's share of the blocks found, α",
+                measured,
+                Some(alpha),
+            ),
+            Factor::fraction(GAMMA, ties, gamma, Some(0.0)),
+            Factor::fraction(
+                "natural_stale_rate",
+                "Honest blocks found after an honest rival (natural stale rate)",
+                natural,
+                Some(0.0),
+            ),
+            Factor::fraction(
+                "late_blocks",
+                "Selfish blocks found after an honest rival",
+                late,
+                Some(0.0),
+            ),
+            Factor::fraction(
+                "revenue_without_delays",
+                "Revenue of the same sequence of finds without delays (calculated)",
+                replayed,
+                None,
+            ),
+        ],
+        adjusted: measured.map(|alpha| theory::selfish_revenue(alpha, gamma.unwrap_or(0.0))),
+        inputs: format!(
+            "the measured α of {} and γ of {}",
+            percent(measured),
+            percent(gamma.or(Some(0.0)))
+        ),
+        remark: Some(format!(
+            "Because of delays, {} of the honest and {} of the selfish blocks were found after \
+             an honest rival. Without delays, the same sequence of finds would have earned {}.",
+            percent(natural),
+            percent(late),
+            percent(replayed)
+        )),
+        axis: ("The selfish miner's share, α", Unit::Fraction, alpha),
+        curves: vec![
+            (
+                "Theory, γ = 0",
+                curve(end, |alpha| theory::selfish_revenue(alpha, 0.0)),
+            ),
+            ("Honest mining", curve(end, |alpha| alpha)),
+        ],
+    };
+    (theory::selfish_revenue(alpha, 0.0), comparison)
+}

@@ -1,0 +1,73 @@
+//! Writes result files. It never replaces a file, and its errors name the file.
+
+use std::borrow::Cow;
+use std::fmt::Display;
+use std::fs::File;
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+
+use super::files::SUMMARY;
+use crate::lab::error::LabError;
+
+pub(super) fn failed(action: &str, path: &Path) -> impl FnOnce(io::Error) -> LabError + use<> {
+    LabError::io(format!("{action} {}", path.display()))
+}
+
+/// Quotes a CSV cell if it needs that, and keeps a spreadsheet from reading it as a formula.
+pub(super) fn cell(text: &str) -> Cow<'_, str> {
+    let is_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r']);
+    // Spreadsheets in many locales split at semicolons, where a formula could start as well.
+    if !is_formula && !text.contains([',', ';', '"', '\n', '\r', '\t']) {
+        return Cow::Borrowed(text);
+    }
+    let guard = if is_formula { "'" } else { "" };
+    Cow::Owned(format!("\"{guard}{}\"", text.replace('"', "\"\"")))
+}
+
+/// A buffered file whose errors name it.
+pub(super) struct Output {
+    path: PathBuf,
+    file: BufWriter<File>,
+}
+
+impl Output {
+    /// Fails if anything has this name, even a symlink.
+    pub(super) fn create(directory: &Path, name: &str) -> Result<Self, LabError> {
+        let path = directory.join(name);
+        let file = BufWriter::new(File::create_new(&path).map_err(failed("create", &path))?);
+        Ok(Self { path, file })
+    }
+
+    /// The header is written at once, so that the file is recognised even if the run is killed.
+    pub(super) fn csv(
+        directory: &Path,
+        name: &str,
+        header: impl Display,
+    ) -> Result<Self, LabError> {
+        let mut output = Self::create(directory, name)?;
+        output.line(header)?;
+        output.flush()?;
+        Ok(output)
+    }
+
+    pub(super) fn line(&mut self, line: impl Display) -> Result<(), LabError> {
+        writeln!(self.file, "{line}").map_err(|error| failed("write", &self.path)(error))
+    }
+
+    pub(super) fn flush(&mut self) -> Result<(), LabError> {
+        self.file.flush().map_err(failed("write", &self.path))
+    }
+}
+
+pub(super) fn write(directory: &Path, name: &str, content: impl Display) -> Result<(), LabError> {
+    let mut output = Output::create(directory, name)?;
+    output.line(content)?;
+    output.flush()
+}
+
+pub(super) fn write_summary(directory: &Path, summary: &impl Serialize) -> Result<(), LabError> {
+    let text = serde_json::to_string_pretty(summary).expect("a summary has only text keys");
+    write(directory, SUMMARY, text)
+}

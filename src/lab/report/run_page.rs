@@ -1,0 +1,124 @@
+//! `report.html` of one run.
+
+use maud::{Markup, html};
+
+use super::analysis::Analysis;
+use super::block_tree;
+use super::measurement::{GAMMA, MEAN_INTERVAL, Unit, find};
+use super::page::{agreement, document, measurements, verdict, warnings};
+use super::run::{Results, Run};
+use super::run_plots::{delay_plot, growth_plot, interval_plot, share_plot};
+use super::theory_plot::theory_plot;
+use crate::util::format;
+use crate::util::units::format_duration;
+
+fn comparison(analysis: &Analysis) -> Option<Markup> {
+    let (result, comparison) = (analysis.headline()?, analysis.comparison.as_ref()?);
+    let gamma = find(&analysis.measurements, GAMMA).and_then(|gamma| gamma.sample.value());
+    Some(html! {
+        .grid {
+            (theory_plot(comparison, result, &[(comparison.axis.2, result)], gamma).render())
+            section.card {
+                h2 { "What the theory assumes" }
+                p.muted { (comparison.source) }
+                table.wrap {
+                    thead { tr { th {} th { "Assumed" } th { "This run" } } }
+                    tbody {
+                        @for factor in &comparison.factors { tr {
+                            th scope="row" { (factor.label) }
+                            td { (factor.unit.format(factor.assumed)) }
+                            td { (factor.unit.format(factor.measured)) }
+                        } }
+                        tr {
+                            th scope="row" { strong { "The formula's result" } }
+                            td { strong { (result.unit.format(result.theory)) } }
+                            td { strong { (result.unit.format(comparison.adjusted)) } }
+                        }
+                    }
+                }
+            }
+        }
+    })
+}
+
+fn problems(results: &Results) -> Markup {
+    html! {
+        @if let Some(error) = &results.error { p.banner.bad { (error) } }
+        @if let Some(why) = &results.overload {
+            p.banner.warn {
+                strong { "The machine was overloaded: " } (why) ". "
+                "Delays and stale rates include the wait for a CPU. Use fewer nodes or a longer block time."
+            }
+        }
+        (warnings(&results.warnings))
+    }
+}
+
+pub(super) fn render(run: &Run<'_>) -> Markup {
+    let (scenario, seen, results) = (run.scenario, run.seen, &run.results);
+    let (analysis, config) = (&results.analysis, &scenario.config);
+    let mut facts = scenario.parameter_list();
+    facts.push(format::count(config.nodes.len(), "node"));
+    let block_time = config
+        .block_time
+        .filter(|_| !scenario.parameters.contains_key("block_time"));
+    facts.extend(block_time.map(|time| format!("block time {}", format_duration(time))));
+    facts.extend([
+        format!("seed {}", results.seed),
+        format!("ran {}", format::duration(run.duration() as u64)),
+    ]);
+    let totals = &results.totals;
+    let interval = find(&analysis.measurements, MEAN_INTERVAL);
+    let body = html! {
+        (problems(results))
+        .tiles {
+            @if let Some(result) = analysis.headline() {
+                .card.main {
+                    span { (result.label) } strong { (result.value()) } span { "95 % interval " (result.interval()) ", " (result.size()) }
+                    @if result.theory.is_none() && result.too_few_samples().is_some() { (agreement(result, "")) }
+                }
+                @if let Some(theory) = result.theory {
+                    .card { span { "Theory" } strong { (result.unit.format(theory)) } (agreement(result, " the 95 % interval")) }
+                }
+            }
+            .card { span { "Blocks found" } strong { (totals.blocks) } span { (totals.stale_blocks) " stale" } }
+            .card { span { "Reorgs" } strong { (totals.reorgs) } span { "deepest: " (format::count(totals.deepest_reorg, "block")) } }
+            @if totals.median_delay.is_some() {
+                .card { span { "Median delay" } strong { (Unit::Seconds.format(totals.median_delay)) } span { "95th percentile " (Unit::Seconds.format(totals.p95_delay)) } }
+            }
+        }
+        @if let Some(explanation) = analysis.explanation() { p.banner { (explanation) } }
+        @if let Some(comparison) = comparison(analysis) { (comparison) }
+        @if !seen.finds.is_empty() { (block_tree::render(seen)) }
+        @if !results.checks.is_empty() {
+            section.card {
+                h2 { "Assertions" }
+                ul.plain { @for check in &results.checks { li { (verdict(check.passed, "passed", "failed")) " " (check) } } }
+            }
+        }
+        @if !run.highlights.0.is_empty() {
+            section.card {
+                h2 { "What happened" }
+                ol.highlights { @for entry in &run.highlights.0 { li {
+                    span.muted { (format!("{:.1} s", entry.time)) }
+                    div.muted[entry.title.is_empty()] {
+                        @if entry.is_warning { strong.warn { "Warning: " } }
+                        @if !entry.title.is_empty() { strong { (entry.title) } br; }
+                        (entry.text)
+                    }
+                } } }
+            }
+        }
+        @if analysis.measurements.iter().any(|found| found.sample.size() > 0) {
+            (measurements("Measurements", "", analysis.measurements.iter().map(|found| (found.label.clone(), found))))
+        }
+        @if let Some(interval) = interval.filter(|_| !seen.finds.is_empty()) {
+            .grid {
+                (growth_plot(seen).render())
+                (share_plot(seen, analysis).render())
+                @for plot in interval_plot(seen, interval.theory).into_iter().chain(delay_plot(seen)) { (plot.render()) }
+            }
+        }
+    };
+    document(scenario, &facts, results.status, &body)
+}

@@ -1,0 +1,126 @@
+//! The plots of one run: its block intervals, delays, shares and growth.
+
+use super::analysis::Analysis;
+use super::measurement::SHARE_PREFIX;
+use super::plot::{Mark, Plot};
+use super::theory_plot::{MEASURED, point};
+use crate::lab::scenario::observations::Observations;
+
+/// Number of bars in the histogram of block intervals, and their width in mean intervals.
+const BARS: usize = 20;
+const BAR_WIDTH: f64 = 0.25;
+/// Maximum number of points on a line.
+const LINE_POINTS: usize = 400;
+/// The fraction of the delays that is plotted. The slowest would squeeze the rest into a corner.
+const PLOTTED_DELAYS: f64 = 0.99;
+
+pub(super) fn interval_plot(seen: &Observations, expected: Option<f64>) -> Option<Plot> {
+    let mean = expected
+        .or(seen.mean_interval().value())
+        .filter(|mean| *mean > 0.0)?;
+    let (width, each) = (mean * BAR_WIDTH, 100.0 / seen.finds.len() as f64);
+    let mut bars: Vec<_> = (0..BARS)
+        .map(|bar| ((bar as f64 + 0.5) * width * 1e3, 0.0))
+        .collect();
+    for interval in seen.intervals() {
+        if let Some((_, height)) = bars.get_mut((interval / width) as usize) {
+            *height += each;
+        }
+    }
+    // The chance that an exponential interval falls into each bar.
+    let chance = |bar: usize| (-(bar as f64) * BAR_WIDTH).exp() * (1.0 - (-BAR_WIDTH).exp());
+    let theory = bars
+        .iter()
+        .enumerate()
+        .map(|(bar, (x, _))| (*x, 100.0 * chance(bar)))
+        .collect();
+    let mut marks = vec![("Measured".to_owned(), Mark::Bars(width * 1e3, bars))];
+    marks.extend(expected.map(|_| ("Exponential distribution".to_owned(), Mark::Theory(theory))));
+    Some(Plot {
+        title: "Block intervals".to_owned(),
+        x_label: "Time since the previous find (ms)".to_owned(),
+        y_label: "Blocks (%)".to_owned(),
+        marks,
+        ..Plot::default()
+    })
+}
+
+pub(super) fn delay_plot(seen: &Observations) -> Option<Plot> {
+    let end = seen.arrival_delays.quantile(PLOTTED_DELAYS)?;
+    let mut points = vec![(0.0, 0.0)];
+    for (delay, below) in seen
+        .arrival_delays
+        .cumulative()
+        .take_while(|(delay, _)| *delay <= end)
+    {
+        points.extend([
+            (delay * 1e3, points.last()?.1),
+            (delay * 1e3, below * 100.0),
+        ]);
+    }
+    Some(Plot {
+        title: "Propagation".to_owned(),
+        x_label: "Time from the find to the arrival at a node (ms)".to_owned(),
+        y_label: "Arrivals by then (%)".to_owned(),
+        marks: vec![(
+            "Measured, without the slowest 1 %".to_owned(),
+            Mark::Line(points),
+        )],
+        ..Plot::default()
+    })
+}
+
+pub(super) fn share_plot(seen: &Observations, analysis: &Analysis) -> Plot {
+    let shares = || {
+        let all = analysis.measurements.iter();
+        (0..)
+            .map(f64::from)
+            .zip(all.filter(|found| found.key.starts_with(SHARE_PREFIX)))
+    };
+    let expected: Vec<_> = shares()
+        .filter_map(|(x, found)| Some((x, found.theory? * 100.0)))
+        .collect();
+    let expected = (!expected.is_empty()).then(|| {
+        (
+            "Share of the hash rate".to_owned(),
+            Mark::Expected(expected),
+        )
+    });
+    let points = Mark::Points(shares().filter_map(|(x, found)| point(x, found)).collect());
+    Plot {
+        title: "Blocks found against share".to_owned(),
+        x_label: "Miner".to_owned(),
+        y_label: "Blocks found (%)".to_owned(),
+        categories: seen.numbered().map(|(_, node)| node.name.clone()).collect(),
+        marks: expected
+            .into_iter()
+            .chain([(MEASURED.to_owned(), points)])
+            .collect(),
+    }
+}
+
+/// The main-chain blocks and the stale blocks found up to each moment.
+pub(super) fn growth_plot(seen: &Observations) -> Plot {
+    let is_stale = seen.stale_flags();
+    let every = seen.finds.len().div_ceil(LINE_POINTS).max(1);
+    let mut counts = [0.0; 2];
+    let mut lines = [(); 2].map(|()| vec![(seen.started.unwrap_or_default(), 0.0)]);
+    for finds in seen.finds.chunks(every) {
+        let (before, mut time) = (counts, 0.0);
+        for find in finds {
+            counts[usize::from(is_stale[find.block])] += 1.0;
+            time = find.time;
+        }
+        for ((line, before), count) in lines.iter_mut().zip(before).zip(counts) {
+            line.extend([(time, before), (time, count)]);
+        }
+    }
+    let [main, stale] = lines.map(Mark::Line);
+    Plot {
+        title: "Blocks over time".to_owned(),
+        x_label: "Time (s)".to_owned(),
+        y_label: "Blocks found".to_owned(),
+        marks: vec![("Main chain".to_owned(), main), ("Stale".to_owned(), stale)],
+        ..Plot::default()
+    }
+}

@@ -1,0 +1,22 @@
+//! How a run or a sweep ended.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+/// How a run or a sweep ended. The values are ordered from best to worst.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema, strum::Display,
+)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+#[schemars(rename = "RunStatus")]
+pub(crate) enum Status {
+    /// The run reached its end, and every assertion held.
+    Passed,
+    /// An assertion failed.
+    Failed,
+    /// The user stopped the run.
+    Interrupted,
+    /// The run could not continue, for example because a node exited.
+    Error,
+}

@@ -1,0 +1,86 @@
+//! Writes the files that cover all runs of a sweep.
+
+use std::fmt::Display;
+use std::path::Path;
+
+use super::files::{REPORT, RESULT_COLUMNS, RESULTS, RUN_COLUMNS, RUNS};
+use super::output::{Output, cell, write, write_summary};
+use super::summary::SweepSummary;
+use super::sweep::Sweep;
+use super::sweep_page;
+use crate::lab::error::LabError;
+use crate::lab::statistics::Level;
+
+/// A number with six decimals, or an empty cell.
+fn number(value: Option<f64>) -> String {
+    value.map(|value| format!("{value:.6}")).unwrap_or_default()
+}
+
+fn integer(value: Option<impl Display>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
+}
+
+/// Writes `results.csv`, `runs.csv`, the summary and the report into `out`.
+pub(crate) fn write_sweep(out: &Path, sweep: &Sweep) -> Result<(), LabError> {
+    let cells =
+        |texts: &[String]| String::from_iter(texts.iter().map(|text| format!("{},", cell(text))));
+    let comparisons = (sweep.runs()).filter_map(|(_, _, run)| run.analysis.comparison.as_ref());
+    let mut factors = Vec::new();
+    for factor in comparisons.flat_map(|comparison| &comparison.factors) {
+        if !factors.contains(&factor.key) {
+            factors.push(factor.key);
+        }
+    }
+    let keys = cells(&sweep.keys);
+    let measured: String = factors.iter().flat_map(|key| [",measured_", key]).collect();
+    let mut results = Output::csv(out, RESULTS, format_args!("run,{keys}{RESULT_COLUMNS}"))?;
+    let mut runs = Output::csv(out, RUNS, format_args!("run,{keys}{RUN_COLUMNS}{measured}"))?;
+    for (point, directory, run) in sweep.runs() {
+        let (values, is_overloaded) = (cells(&point.values), run.overload.is_some());
+        let start = format!(
+            "{directory},{values}{},{},{is_overloaded}",
+            run.seed, run.status
+        );
+        let warnings = cell(&run.warnings.join(" | ")).into_owned();
+        for found in &run.analysis.measurements {
+            let interval = found.sample.interval(Level::P95);
+            results.line(format_args!(
+                "{start},{},{},{},{},{},{},{},{warnings}",
+                cell(&found.key),
+                number(found.sample.value()),
+                number(interval.map(|[low, _]| low)),
+                number(interval.map(|[_, high]| high)),
+                found.sample.size(),
+                number(found.theory),
+                found.too_few_samples().is_some()
+            ))?;
+        }
+        let (totals, comparison) = (&run.totals, run.analysis.comparison.as_ref());
+        let mut row = vec![
+            start,
+            totals.blocks.to_string(),
+            totals.stale_blocks.to_string(),
+            integer(totals.height),
+            totals.reorgs.to_string(),
+            totals.deepest_reorg.to_string(),
+            number(totals.median_delay),
+            number(totals.p95_delay),
+            integer(totals.largest_block),
+            warnings,
+            number(comparison.and_then(|comparison| comparison.adjusted)),
+        ];
+        let measured = |key: &str| {
+            comparison?
+                .factors
+                .iter()
+                .find(|factor| factor.key == key)?
+                .measured
+        };
+        row.extend(factors.iter().map(|key| number(measured(key))));
+        runs.line(row.join(","))?;
+    }
+    results.flush()?;
+    runs.flush()?;
+    write_summary(out, &SweepSummary::new(sweep))?;
+    write(out, REPORT, sweep_page::render(sweep).into_string())
+}

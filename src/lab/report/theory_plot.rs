@@ -1,0 +1,67 @@
+//! Plots measurements, with their intervals, on the curves of a theory.
+
+use super::comparison::Comparison;
+use super::measurement::{Measurement, Unit};
+use super::plot::{Mark, Plot, Point};
+use crate::lab::statistics::Level;
+
+pub(super) fn point(x: f64, found: &Measurement) -> Option<Point> {
+    let (factor, _) = found.unit.shown();
+    Some(Point {
+        x,
+        y: found.sample.value()? * factor,
+        interval: found
+            .sample
+            .interval(Level::P95)
+            .map(|ends| ends.map(|end| end * factor)),
+    })
+}
+
+pub(super) fn axis_label(label: &str, unit: Unit) -> String {
+    format!("{label} ({})", unit.shown().1)
+}
+
+pub(super) const MEASURED: &str = "Measured, with 95 % interval";
+
+/// The theory's curves, with the measured points on them.
+pub(super) fn theory_plot(
+    comparison: &Comparison,
+    result: &Measurement,
+    measured: &[(f64, &Measurement)],
+    gamma: Option<f64>,
+) -> Plot {
+    let (label, unit, _) = comparison.axis;
+    let (x_factor, y_factor) = (unit.shown().0, result.unit.shown().0);
+    let curves =
+        comparison
+            .curves(gamma)
+            .into_iter()
+            .enumerate()
+            .rev()
+            .map(|(index, (name, points))| {
+                let points = points
+                    .iter()
+                    .map(|(x, y)| (x * x_factor, y * y_factor))
+                    .collect();
+                (
+                    name,
+                    if index == 0 {
+                        Mark::Theory(points)
+                    } else {
+                        Mark::Reference(points)
+                    },
+                )
+            });
+    let points = measured
+        .iter()
+        .filter_map(|(x, found)| point(x * x_factor, found));
+    Plot {
+        title: "Measurement and theory".to_owned(),
+        x_label: axis_label(label, unit),
+        y_label: axis_label(&result.label, result.unit),
+        marks: curves
+            .chain([(MEASURED.to_owned(), Mark::Points(points.collect()))])
+            .collect(),
+        ..Plot::default()
+    }
+}
