@@ -31,7 +31,12 @@ pub(super) fn faucet(context: &Context, args: &FaucetArgs) -> CliResult {
 /// Reorganises the chain and prints what changed.
 pub(super) fn reorg(context: &Context, args: &ReorgArgs) -> CliResult {
     let client = regtest_node(context, "reorg")?;
-    let params = json!([args.depth, args.drop, args.double_spend, args.unconfirm]);
+    // A node of release 538b58e rejects the fourth parameter.
+    let params = if args.unconfirm.is_empty() {
+        json!([args.depth, args.drop, args.double_spend])
+    } else {
+        json!([args.depth, args.drop, args.double_spend, args.unconfirm])
+    };
     let done = client.call("reorg", params).map_err(rpc_failure)?;
     if context.out.is_json() {
         return context.out.json(&done);
