@@ -213,6 +213,7 @@ format: ## Check formatting with rustfmt
 	@deploy/setup checks
 	cargo fmt --check --all
 	cargo fmt --check $(CLIENTS)
+	.ci/rustfmt-skips
 
 clippy: ## Run Clippy; warnings are errors
 	@deploy/setup tests checks

@@ -112,7 +112,8 @@ impl Context {
             return Ok(());
         };
         Err(CliError::Failure(format!(
-            "{death}\nstart a new one with `{}`, or return to the stored chain and wallets with `{}`",
+            "{death}\nstart a new one with `{}`, or return to the stored chain and wallets with \
+             `{}`",
             self.command("up --ephemeral"),
             self.command("stop")
         )))
@@ -236,7 +237,8 @@ pub(crate) fn datadir_of(global: &GlobalArgs) -> CliResult<DataDir> {
     check_utf8(&path).or_bad("--datadir")?;
     if given.starts_with("~") {
         Output::new(global.json).note(format_args!(
-            "warning: using {}, in a directory that is really named '~'; move it to your home directory to use it from anywhere",
+            "warning: using {}, in a directory that is really named '~'; move it to your home \
+             directory to use it from anywhere",
             path.display()
         ));
     }

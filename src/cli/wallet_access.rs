@@ -56,7 +56,8 @@ pub(crate) fn load_in_node(context: &Context, client: Client) -> CliResult<Clien
         // `loadwallet` also succeeds for a default wallet that was already loaded.
         Ok(_) if name.is_empty() => {}
         Ok(_) => context.out.note(format_args!(
-            "note: the node has loaded the wallet '{name}'; while several wallets are loaded, RPC clients must specify one; to unload it, run `{}`",
+            "note: the node has loaded the wallet '{name}'; while several wallets are loaded, \
+             RPC clients must specify one; to unload it, run `{}`",
             context.command(&format!("rpc unloadwallet {}", shell_word(Path::new(name))))
         )),
         Err(error) if error.code() == Some(code::WALLET_ALREADY_LOADED) => {}
@@ -77,7 +78,9 @@ pub(crate) fn note_if_default_joins(context: &Context, client: &Client) {
         && !only.is_empty()
     {
         context.out.note(format_args!(
-            "note: this command uses the default wallet, which the node now loads beside '{only}', so RPC clients must specify a wallet; to undo that, run `{}`, and select '{only}' with --wallet or QUARRY_WALLET",
+            "note: this command uses the default wallet, which the node now loads beside \
+             '{only}', so RPC clients must specify a wallet; to undo that, run `{}`, and select \
+             '{only}' with --wallet or QUARRY_WALLET",
             context.command("rpc unloadwallet ''")
         ));
     }

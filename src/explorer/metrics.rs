@@ -96,7 +96,8 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
     if let Some(network) = &site.config.network {
         page.counter(
             "quarry_network_poll_discoveries_total",
-            "Times since startup that only the periodic status poll revealed a peer's better chain.",
+            "Times since startup that only the periodic status poll revealed a peer's better \
+             chain.",
             count(&network.counters().poll_discoveries),
         );
         page.counter(
@@ -130,7 +131,8 @@ pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
         if let Some(time) = status.expected_time {
             page.gauge(
                 "quarry_miner_expected_block_seconds",
-                "Expected seconds for the CPU miner to find a block at the current hash rate and target.",
+                "Expected seconds for the CPU miner to find a block at the current hash rate \
+                 and target.",
                 time.as_secs_f64(),
             );
         }

@@ -51,7 +51,8 @@ const CHECKPOINT_TRIES: u32 = 20;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SnapshotError {
     #[error(
-        "invalid snapshot name: use 1 to {MAX_NAME} letters, digits, '.', '_' and '-', starting with a letter or digit"
+        "invalid snapshot name: use 1 to {MAX_NAME} letters, digits, '.', '_' and '-', starting \
+         with a letter or digit"
     )]
     Name,
     #[error("there is no snapshot named '{0}'")]
@@ -61,7 +62,8 @@ pub(crate) enum SnapshotError {
     #[error("snapshot '{name}' cannot be used: {reason}")]
     Unusable { name: String, reason: String },
     #[error(
-        "snapshot '{0}' has no clock, because an older version saved it: restore it without the clock and call setmocktime, or save it again"
+        "snapshot '{0}' has no clock, because an older version saved it: restore it without the \
+         clock and call setmocktime, or save it again"
     )]
     NoClock(String),
     #[error("snapshot '{0}' is still being restored")]
@@ -118,7 +120,8 @@ impl Snapshot {
                 .mocktime
                 .map_or("an unknown clock".to_owned(), describe);
             self.warnings.push(format!(
-                "the node uses {}, but the snapshot was saved under {saved}, so time locks and the mempool's expiry may differ: {remedy}",
+                "the node uses {}, but the snapshot was saved under {saved}, so time locks and \
+                 the mempool's expiry may differ: {remedy}",
                 describe(mock_time)
             ));
         }

@@ -74,7 +74,8 @@ pub(crate) fn parse_bandwidth(text: &str) -> Result<u64, String> {
     let bits = bits.filter(|bits| (1.0..1e15).contains(bits));
     bits.map(|bits| bits.round() as u64).ok_or_else(|| {
         format!(
-            "invalid bandwidth '{}': expected a positive number and a unit, such as 56kbit, 10Mbps or 1MB/s",
+            "invalid bandwidth '{}': expected a positive number and a unit, such as 56kbit, \
+             10Mbps or 1MB/s",
             shortened(text)
         )
     })

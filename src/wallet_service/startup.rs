@@ -38,7 +38,8 @@ pub(crate) fn names(data_dir: &Path) -> io::Result<Vec<String>> {
     match fs::read(&path) {
         Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
             let what = format!(
-                "is corrupt ({error}). It only lists the wallets to load at startup and can be deleted"
+                "is corrupt ({error}). It only lists the wallets to load at startup and can be \
+                 deleted"
             );
             with_path(io::ErrorKind::InvalidData, what)
         }),

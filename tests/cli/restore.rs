@@ -122,7 +122,8 @@ fn unloaded_wallet_stays_unloaded_and_the_chosen_user_keeps_working() {
     let rpc = node_file(&datadir)["rpc"].take();
     let as_user = |password: &str| {
         datadir.shell(&format!(
-            "QUARRY_RPC_PASSWORD='{password}' \"$quarry\" --json rpc --connect {rpc} --user ci listwallets"
+            "QUARRY_RPC_PASSWORD='{password}' \"$quarry\" --json rpc --connect {rpc} --user ci \
+             listwallets"
         ))
     };
     let wallets: Value = serde_json::from_str(&as_user("-pass: word").ok()).expect("JSON");

@@ -225,7 +225,8 @@ fn resource_usage_stays_bounded_under_sustained_load() {
             let (height, queries_sent) = (tip(&work).height, queries_sent.load(Ordering::Relaxed));
             writeln!(
                 record,
-                "{seconds:.0},{resident_kib},{database_kib},{tables},{files},{threads},{tasks},{height},{queries_sent}"
+                "{seconds:.0},{resident_kib},{database_kib},{tables},{files},{threads},{tasks},\
+                 {height},{queries_sent}"
             )
             .expect("the write succeeds");
         }
@@ -248,7 +249,8 @@ fn resource_usage_stays_bounded_under_sustained_load() {
     }
     assert_eq!(datadir.assert_consistent("after the soak"), known);
     eprintln!(
-        "soak: {rounds} rounds with a reorg each, {peers} peers, {} queries, height {}, {uptime} s by the node's clock",
+        "soak: {rounds} rounds with a reorg each, {peers} peers, {} queries, height {}, \
+         {uptime} s by the node's clock",
         queries_sent.load(Ordering::Relaxed),
         known.height
     );
@@ -384,7 +386,9 @@ fn assert_bounded(samples: &[Sample], seconds: u64) {
     let whole = slope(second, |it| it.resident_kib);
     let slope = slope(second, |it| it.resident_kib.saturating_sub(it.database_kib));
     eprintln!(
-        "soak: {} samples; peaks per half: files {files:?}, threads {threads:?}, tasks {tasks:?}; memory {} to {} KiB, second half {whole:+.1} MB/h, {slope:+.1} excluding RocksDB",
+        "soak: {} samples; peaks per half: files {files:?}, threads {threads:?}, tasks \
+         {tasks:?}; memory {} to {} KiB, second half {whole:+.1} MB/h, {slope:+.1} excluding \
+         RocksDB",
         samples.len(),
         samples.first().map_or(0, |it| it.resident_kib),
         samples.last().map_or(0, |it| it.resident_kib),

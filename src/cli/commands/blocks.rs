@@ -90,13 +90,27 @@ pub(super) fn import(context: &Context, args: &ImportArgs) -> CliResult {
     backend.close()?;
     let Count { new, known } = count;
     context.out.show(
-        || json!({ "new": new, "known": known, "without_parent": orphans, "height": height, "tip": tip }),
-        || format!("Imported {new} blocks ({known} already known). The tip is {tip} at height {height}."),
+        || {
+            json!({
+                "new": new,
+                "known": known,
+                "without_parent": orphans,
+                "height": height,
+                "tip": tip,
+            })
+        },
+        || {
+            format!(
+                "Imported {new} blocks ({known} already known). The tip is {tip} at height \
+                 {height}."
+            )
+        },
     )?;
     match orphans {
         0 => Ok(()),
         _ => Err(CliError::Failure(format!(
-            "{orphans} blocks in {shown} were skipped: their parents are neither in the file nor in the chain"
+            "{orphans} blocks in {shown} were skipped: their parents are neither in the file \
+             nor in the chain"
         ))),
     }
 }
@@ -157,7 +171,8 @@ impl Import<'_> {
                 self.out_of_order.entry(parent).or_default().push(offset);
             } else {
                 return Err(CliError::Failure(format!(
-                    "more than {MAX_MISSING_PARENTS} blocks have an unknown parent, most recently {hash}"
+                    "more than {MAX_MISSING_PARENTS} blocks have an unknown parent, most \
+                     recently {hash}"
                 )));
             }
             next = match ready.pop() {

@@ -73,7 +73,8 @@ fn remote_client(context: &Context, args: &RpcArgs) -> CliResult<Option<Client>>
     let client = Client::remote(host, user, &password).or_bad("--connect")?;
     if !client.is_loopback() {
         context.out.note(format!(
-            "warning: the password and responses are exchanged with {host} unencrypted; on an untrusted network, use an `ssh -L` tunnel"
+            "warning: the password and responses are exchanged with {host} unencrypted; on an \
+             untrusted network, use an `ssh -L` tunnel"
         ));
     }
     Ok(Some(client))

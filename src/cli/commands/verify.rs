@@ -105,60 +105,66 @@ fn compare(context: &Context, chain: &OfflineChain, full: bool) -> CliResult<boo
             "full": full,
         })
     };
-    let text = || {
-        let account = |name: &str, it: &CoinStats| {
-            let total = Amount::from_units(it.total)
-                .map_or_else(|_| format!("{} satoshis", it.total), |it| it.to_string());
-            format!(
-                "{name:<11} {} UTXOs, total value {total}, digest {}",
-                it.coins,
-                it.accumulator.to_hex()
-            )
-        };
-        let summary = if consistent {
-            "The database is consistent"
-        } else {
-            "THE DATABASE IS CORRUPT"
-        };
-        let mut lines = vec![
-            format!(
-                "{summary} at height {}, block {}",
-                audit.recorded.height, audit.recorded.tip
-            ),
-            account("recorded", &audit.recorded),
-            account("stored", &audit.stored),
-            account("recomputed", &audit.recomputed),
-        ];
-        lines.extend(
+    let text =
+        || {
+            let account = |name: &str, it: &CoinStats| {
+                let total = Amount::from_units(it.total)
+                    .map_or_else(|_| format!("{} satoshis", it.total), |it| it.to_string());
+                format!(
+                    "{name:<11} {} UTXOs, total value {total}, digest {}",
+                    it.coins,
+                    it.accumulator.to_hex()
+                )
+            };
+            let summary = if consistent {
+                "The database is consistent"
+            } else {
+                "THE DATABASE IS CORRUPT"
+            };
+            let mut lines = vec![
+                format!(
+                    "{summary} at height {}, block {}",
+                    audit.recorded.height, audit.recorded.tip
+                ),
+                account("recorded", &audit.recorded),
+                account("stored", &audit.stored),
+                account("recomputed", &audit.recomputed),
+            ];
+            lines.extend(
             columns
                 .iter()
                 .map(|(name, consistent, stored, recomputed)| if *consistent {
 format!("{name:<15} {stored} entries, ok")
 } else {
 format!(
-                        "{name:<15} MISMATCH: {stored} entries stored, {recomputed} expected from the blocks; their contents differ"
+                        "{name:<15} MISMATCH: {stored} entries stored, {recomputed} expected \
+                         from the blocks; their contents differ"
                     )
 }),
         );
-        lines.extend(format_list(&audit.faults, audit.fault_count));
-        if let Some(full) = &revalidation {
-            lines.push(if full.is_consistent() {
-format!("All blocks up to height {} are valid", full.validated.height)
-} else {
-format!(
-                    "VALID UP TO HEIGHT {} ONLY: {} blocks are invalid, {} are missing or descend from a missing block, {} entries differ",
-                    full.validated.height, full.invalid, full.missing, full.difference_count
-                )
-});
-            let rows: Vec<_> = full
-                .differences
-                .iter()
-                .map(|row| format!("{}/{} {}", row.column, row.key, row.what))
-                .collect();
-            lines.extend(format_list(&rows, full.difference_count));
-        }
-        lines.join("\n")
-    };
+            lines.extend(format_list(&audit.faults, audit.fault_count));
+            if let Some(full) = &revalidation {
+                lines.push(if full.is_consistent() {
+                    format!(
+                        "All blocks up to height {} are valid",
+                        full.validated.height
+                    )
+                } else {
+                    format!(
+                        "VALID UP TO HEIGHT {} ONLY: {} blocks are invalid, {} are missing or \
+                     descend from a missing block, {} entries differ",
+                        full.validated.height, full.invalid, full.missing, full.difference_count
+                    )
+                });
+                let rows: Vec<_> = full
+                    .differences
+                    .iter()
+                    .map(|row| format!("{}/{} {}", row.column, row.key, row.what))
+                    .collect();
+                lines.extend(format_list(&rows, full.difference_count));
+            }
+            lines.join("\n")
+        };
     context.out.show(json, text)?;
     Ok(consistent)
 }

@@ -99,7 +99,8 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     passphrase::expect_secret();
     if context.passphrase.is_stdin() && !io::stdin().is_terminal() {
         return Err(CliError::usage(
-            "standard input carries the recovery phrase, so it cannot also be the --passphrase-file",
+            "standard input carries the recovery phrase, so it cannot also be the \
+             --passphrase-file",
         ));
     }
     context.note_if_ephemeral();
@@ -125,7 +126,8 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
     }
     let found = found.map_err(|error| {
         error.map_message(|reason| format!(
-"the wallet is restored, but the scan for its used addresses failed (a running node will repeat it): {reason}"
+"the wallet is restored, but the scan for its used addresses failed (a running node will repeat \
+ it): {reason}"
 ))
     })?;
     let addresses = wallet.addresses(context.spec.coin_type);
@@ -137,7 +139,9 @@ pub(super) fn restore(context: &Context, args: &RestoreArgs) -> CliResult {
         || {
             let first = first.clone().unwrap_or_default();
             let found = match found {
-                None => "Wallet restored. There is no local chain yet: the node will find used addresses as it syncs".to_owned(),
+                None => "Wallet restored. There is no local chain yet: the node will find used \
+                    addresses as it syncs"
+                    .to_owned(),
                 Some(1) => "Wallet restored: 1 used address found".to_owned(),
                 Some(count) => format!("Wallet restored: {count} used addresses found"),
             };
@@ -177,7 +181,9 @@ pub(super) fn secrets(context: &Context, command: &WalletCommand) -> CliResult {
                 (false, true) => {
                     let change = context.wallet_command("rpc --stdin walletpassphrasechange");
                     Some(context.passphrase.prompt_new(&format!(
-                        "run this command in a terminal or, with a running node, use `{change}`, which reads the old and the new passphrase on separate lines"
+                        "run this command in a terminal or, with a running node, use \
+                         `{change}`, which reads the old and the new passphrase on separate \
+                         lines"
                     ))?)
                 }
                 (false, false) => Some(context.passphrase.new_passphrase()?),

@@ -112,7 +112,8 @@ impl Limits {
         // Such a value is probably in sat/vB, and would turn the limit off.
         if rate >= COIN {
             return Err(RequestError::bad_request(
-                "Invalid maxfeerate: fee rates of 1 coin/kvB or more are not accepted. The unit is coins/kvB, so 10 sat/vB is 0.0001.",
+                "Invalid maxfeerate: fee rates of 1 coin/kvB or more are not accepted. The unit \
+                 is coins/kvB, so 10 sat/vB is 0.0001.",
             ));
         }
         Ok((rate > 0).then_some(rate))
@@ -152,12 +153,15 @@ pub(super) async fn package(
                 Policy::MAX_PACKAGE_COUNT
             ))
         })?;
-        let package = list.iter().map(|digits| decode(digits.as_bytes(), max_fee_rate));
+        let package = list
+            .iter()
+            .map(|digits| decode(digits.as_bytes(), max_fee_rate));
         let package = package.collect::<Result<Vec<_>, _>>()?;
         let txids: Vec<Txid> = package.iter().map(|item| item.tx.txid()).collect();
         if !Policy::is_child_with_parents(&package, &txids) {
             return Err(RequestError::bad_request(
-                "package topology disallowed: expected independent parents, followed by their child",
+                "package topology disallowed: expected independent parents, followed by their \
+                 child",
             ));
         }
         if let Some(error) = Policy::package_error(&package, &txids) {

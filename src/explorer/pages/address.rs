@@ -69,17 +69,28 @@ pub(super) async fn address(
         let path = format!("/address/{address}");
         let history = html! {
             @if listed.is_empty() {
-                p.muted { @if before.is_some() { "No older transactions." } @else { "No confirmed transactions." } }
+                p.muted {
+                    @if before.is_some() { "No older transactions." } @else {
+                        "No confirmed transactions."
+                    }
+                }
             }
             @if !rows.is_empty() {
                 table {
-                    tr { th { "Height" } th.wide { "Time" } th { "Transaction" } th.number { "Amount" } }
+                    tr {
+                        th { "Height" }
+                        th.wide { "Time" }
+                        th { "Transaction" }
+                        th.number { "Amount" }
+                    }
                     @for row in &rows {
                         tr id={ "tx-" (row.txid) } {
                             td { a href={ "/block/" (row.height) } { (row.height) } }
                             td.wide { (utc(row.time)) }
                             td { (tx_link(&row.txid)) }
-                            td.number { (row.sign()) (coins_text(row.received.abs_diff(row.spent))) }
+                            td.number {
+                                (row.sign()) (coins_text(row.received.abs_diff(row.spent)))
+                            }
                         }
                     }
                 }
@@ -96,7 +107,10 @@ pub(super) async fn address(
             }
         };
         let body = html! {
-            h1 { "Address" @if let Some(label) = regtest::label(site, owner) { " " span.badge { (label) } } }
+            h1 {
+                "Address"
+                @if let Some(label) = regtest::label(site, owner) { " " span.badge { (label) } }
+            }
             section.card #summary { (summary(&address, coins, &delta)) }
             (unconfirmed(&delta.txids))
             (card("history", "Transactions", history))

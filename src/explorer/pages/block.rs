@@ -35,7 +35,9 @@ pub(super) async fn block(
         let title = format!("Block {}", info.height);
         let transactions = match &block {
             Some(block) => transactions(site, &info, block, &paging)?,
-            None => html! { p.muted { "Only the header is known; the block has not been downloaded yet." } },
+            None => html! {
+                p.muted { "Only the header is known; the block has not been downloaded yet." }
+            },
         };
         let body = html! {
             h1 { (title) " " (BlockState::of(&info).badge()) }
@@ -86,7 +88,8 @@ fn summary(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Ma
             dl.facts {
                 dt { "Hash" } dd.mono { (info.hash) }
                 @if info.in_active_chain {
-                    dt { "Confirmations" } dd { (reader.tip().height.saturating_sub(*height).saturating_add(1)) }
+                    dt { "Confirmations" }
+                    dd { (reader.tip().height.saturating_sub(*height).saturating_add(1)) }
                 } @else {
                     dt { "Confirmations" } dd { "None: the block is on a side branch" }
                 }
@@ -100,7 +103,11 @@ fn summary(reader: &ChainReader, info: &HeaderInfo, block: Option<&Block>) -> Ma
                 dt { "Merkle root" } dd.mono { (header.merkle_root) }
                 dt { "Chain work" } dd.mono { (info.chainwork) }
                 @if let Some(block) = block {
-                    dt { "Size" } dd { (block.encoded_len()) " bytes, " (count(block.transactions.len(), "transaction")) }
+                    dt { "Size" }
+                    dd {
+                        (block.encoded_len()) " bytes, "
+                        (count(block.transactions.len(), "transaction"))
+                    }
                 }
                 @if let Some(coinbase) = coinbase {
                     dt { "Coinbase" } dd.mono { (readable(coinbase.script_sig.as_bytes())) }
@@ -128,7 +135,12 @@ fn rivals(reader: &ChainReader, info: &HeaderInfo) -> Markup {
         @if !rivals.is_empty() {
             (card("rivals", "Rival blocks at this height", html! {
                 table {
-                    tr { th { "Block" } th { "Status" } th.wide { "Time" } th.number { "Transactions" } }
+                    tr {
+                        th { "Block" }
+                        th { "Status" }
+                        th.wide { "Time" }
+                        th.number { "Transactions" }
+                    }
                     @for rival in &rivals {
                         tr {
                             td { (short_block_link(&rival.hash)) }
@@ -161,9 +173,11 @@ fn proof_of_work(info: &HeaderInfo) -> Markup {
     let bits = info.header.bits.0;
     let body = html! {
         p {
-            "The hash is the double SHA-256 of the 80 header bytes. Read as a number, it must not exceed the target. "
+            "The hash is the double SHA-256 of the 80 header bytes. Read as a number, it must \
+             not exceed the target. "
             @if let Some((at, (hash, target))) = deciding {
-                "The two first differ at digit " (at + 1) ", where " strong { (hash) " < " (target) } ", so the hash meets the target."
+                "The two first differ at digit " (at + 1) ", where "
+                strong { (hash) " < " (target) } ", so the hash meets the target."
             }
         }
         dl.facts {
@@ -172,10 +186,12 @@ fn proof_of_work(info: &HeaderInfo) -> Markup {
             dt { "Bits" }
             dd {
                 span.mono { (info.header.bits) } ", which encodes the target "
-                span.mono { (format!("{:#08x}", bits & 0x00ff_ffff)) } " × 256" sup { (i64::from(bits >> 24) - 3) }
+                span.mono { (format!("{:#08x}", bits & 0x00ff_ffff)) } " × 256"
+                sup { (i64::from(bits >> 24) - 3) }
             }
             dt { "Difficulty" } dd { (difficulty(target.difficulty())) }
-            dt { "Chance" } dd { "1 in " (format!("{:.0}", target.work().to_f64())) " hashes meets this target" }
+            dt { "Chance" }
+            dd { "1 in " (format!("{:.0}", target.work().to_f64())) " hashes meets this target" }
             dt { "Nonce" } dd { (info.header.nonce) }
         }
     };
@@ -233,7 +249,10 @@ fn transactions(
             tr { th { "Transaction" } th { "Outputs" } }
             @for tx in listed {
                 tr {
-                    td { (link(info, &tx.txid())) @if tx.is_coinbase() { " " span.badge { "coinbase" } } }
+                    td {
+                        (link(info, &tx.txid()))
+                        @if tx.is_coinbase() { " " span.badge { "coinbase" } }
+                    }
                     td { (first_outputs(site, tx)) }
                 }
             }

@@ -33,7 +33,9 @@ pub(super) async fn blocks(
         let tip = site.reader().tip().height;
         let highest = before.unwrap_or(u32::MAX).checked_sub(1);
         let highest = highest
-            .ok_or_else(|| RequestError::not_found("There are no blocks before the genesis block."))?
+            .ok_or_else(|| {
+                RequestError::not_found("There are no blocks before the genesis block.")
+            })?
             .min(tip);
         let body = html! {
             h1 { "Blocks" }
@@ -41,7 +43,9 @@ pub(super) async fn blocks(
                 (list(site, highest, PAGE_SIZE)?)
                 nav.pages {
                     @if highest < tip {
-                        a href={ "/blocks?before=" (highest.saturating_add(PAGE_SIZE + 1)) } { "← newer" }
+                        a href={ "/blocks?before=" (highest.saturating_add(PAGE_SIZE + 1)) } {
+                            "← newer"
+                        }
                     }
                     (older(highest, PAGE_SIZE))
                 }
@@ -74,7 +78,13 @@ pub(super) fn list(site: &Site, highest: u32, count: u32) -> Result<Markup, Requ
         .collect::<Result<_, RequestError>>()?;
     Ok(html! {
         table {
-            tr { th { "Height" } th { "Hash" } th.wide { "Miner" } th.number title="Transactions" { "Txs" } th.number { "Age" } }
+            tr {
+                th { "Height" }
+                th { "Hash" }
+                th.wide { "Miner" }
+                th.number title="Transactions" { "Txs" }
+                th.number { "Age" }
+            }
             @for (block, miner) in &blocks {
                 tr id={ "block-" (block.hash) } {
                     td { (block.height) }

@@ -40,13 +40,23 @@ fn branches(reader: &ChainReader, tips: &[ChainTip]) -> Markup {
             p.muted { "This node knows no block outside the active chain." }
         } @else {
             table {
-                tr { th { "Height" } th { "Tip" } th { "Status" } th.number { "Blocks" } th.number.wide { "Forks from" } }
+                tr {
+                    th { "Height" }
+                    th { "Tip" }
+                    th { "Status" }
+                    th.number { "Blocks" }
+                    th.number.wide { "Forks from" }
+                }
                 @for tip in tips {
                     @let fork = tip.height.saturating_sub(tip.branch_len);
                     tr {
                         td { (tip.height) }
                         td { (short_block_link(&tip.hash)) }
-                        td { @if let Some(info) = reader.header_info(&tip.hash) { (BlockState::of(&info).badge()) } }
+                        td {
+                            @if let Some(info) = reader.header_info(&tip.hash) {
+                                (BlockState::of(&info).badge())
+                            }
+                        }
                         td.number { (tip.branch_len) }
                         td.number.wide { a href={ "/block/" (fork) } { (fork) } }
                     }
@@ -64,7 +74,10 @@ pub(super) fn reorganisations(reorgs: &[Reorg]) -> Markup {
         } @else {
             table {
                 tr {
-                    th.wide { "Age" } th { "Old tip" } th.wide { "New tip" } th.wide { "Fork point" }
+                    th.wide { "Age" }
+                    th { "Old tip" }
+                    th.wide { "New tip" }
+                    th.wide { "Fork point" }
                     th.number { "Disconnected" } th.number { "Connected" }
                 }
                 @for reorg in reorgs {

@@ -120,7 +120,8 @@ pub(super) async fn search(
                 format!("{}.", input::escape_controls(&address_error.to_string()))
             } else {
                 format!(
-                    "Invalid search '{}': expected a height, an address of this network, or a hash or at least {MIN_DIGITS} of its first or last digits.",
+                    "Invalid search '{}': expected a height, an address of this network, or a \
+                     hash or at least {MIN_DIGITS} of its first or last digits.",
                     shown(&text)
                 )
             })

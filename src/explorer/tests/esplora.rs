@@ -299,7 +299,9 @@ fn recent_lists_the_last_ten_arrivals_even_after_their_block() {
     site.mine(&Vec::from_iter(&sent));
     assert_eq!(site.api("/mempool/txids"), json!([]));
     let expected = sent[1..].iter().rev().map(|tx| {
-        json!({ "txid": tx.txid(), "fee": 700, "vsize": tx.encoded_len(), "value": 50 * COIN - 700 })
+        json!({
+            "txid": tx.txid(), "fee": 700, "vsize": tx.encoded_len(), "value": 50 * COIN - 700,
+        })
     });
     assert_eq!(site.api("/mempool/recent"), Value::from_iter(expected));
 }

@@ -595,7 +595,10 @@ impl MempoolHandle {
         if options.apply_fee_deltas {
             for (txid, delta) in contents.fee_deltas {
                 self.prioritise_blocking(txid, delta).map_err(|error| {
-                    format!("stopped at the fee delta of {txid}, after applying those before it: {error}")
+                    format!(
+                        "stopped at the fee delta of {txid}, after applying those before \
+                        it: {error}"
+                    )
                 })?;
             }
         }

@@ -183,7 +183,10 @@ impl Loader {
         let fees = fees_path(path);
         let warning = pool.estimator.save(&fees).err().map(|error| {
             let file = fees.display();
-            format!("cannot save fee estimates to {file}; the next start will use the previous file: {error}")
+            format!(
+                "cannot save fee estimates to {file}; the next start will use the previous \
+                file: {error}"
+            )
         });
         if let Some(warning) = &warning {
             tracing::warn!("{warning}");

@@ -174,14 +174,16 @@ fn call(method: &str, params: &[Value]) -> Result<Call, Rejection> {
             password: text(params, 1).unwrap_or_default().to_owned(),
         },
         "mining.submit" => Call::Submit(submission(params).ok_or_else(|| {
-            let form = "[worker, job, extranonce2, ntime, nonce, optional version bits], the last four as 8 hex digits";
+            let form = "[worker, job, extranonce2, ntime, nonce, optional version bits], the \
+                last four as 8 hex digits";
             expects(method, form)
         })?),
-        "mining.configure" => {
-            Call::Configure(extensions(params).ok_or_else(|| {
-                expects(method, "[[extension, ...], {\"extension.parameter\": value, ...}]")
-            })?)
-        }
+        "mining.configure" => Call::Configure(extensions(params).ok_or_else(|| {
+            expects(
+                method,
+                "[[extension, ...], {\"extension.parameter\": value, ...}]",
+            )
+        })?),
         "mining.suggest_difficulty" => {
             let given = params.first().and_then(Value::as_f64);
             let difficulty = given.and_then(Difficulty::new);

@@ -417,7 +417,9 @@ impl Account {
     fn add(&mut self, name: &Arc<str>, payout: PubkeyHash) -> Result<(), String> {
         if payout != self.payout {
             return Err(
-                "this connection already mines to another address; open a separate connection for each address".to_owned(),
+                "this connection already mines to another address; open a separate connection \
+                 for each address"
+                    .to_owned(),
             );
         }
         if self.names.contains(name) {

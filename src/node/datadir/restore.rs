@@ -26,7 +26,10 @@ impl NetworkDir {
         }
         let snapshot = snapshots.begin_restore(&lock, name, spec)?;
         snapshots.finish_restore(&lock, spec).map_err(|error| {
-            format!("the restore is unfinished, and the next command that opens the chain resumes it: {error}")
+            format!(
+                "the restore is unfinished, and the next command that opens the chain \
+                resumes it: {error}"
+            )
         })?;
         Ok(snapshot)
     }
@@ -43,7 +46,8 @@ impl NetworkDir {
                 other => OpenError::Folder {
                     path: self.database(),
                     source: io::Error::other(format!(
-                        "the restore of a snapshot is unfinished: {other}; fix that, or restore another snapshot"
+                        "the restore of a snapshot is unfinished: {other}; fix that, or restore \
+                         another snapshot"
                     )),
                 },
             })

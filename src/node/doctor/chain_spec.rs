@@ -26,16 +26,22 @@ pub(super) fn unknown(
     };
     let (why, fix) = match write_spec(dir, &chains, quarry) {
         _ if chains.is_empty() => (
-            "the network is unknown without its chain spec; get a copy by running `quarry chain show` on another node".to_owned(),
+            "the network is unknown without its chain spec; get a copy by running `quarry chain \
+             show` on another node"
+                .to_owned(),
             backup_path,
         ),
         Some(write) => (
-            format!("every command needs the chain spec; the database in {} has a copy", names(&chains)),
+            format!(
+                "every command needs the chain spec; the database in {} has a copy",
+                names(&chains)
+            ),
             Some(write),
         ),
         None => (
             format!(
-                "the chain in {} needs this spec: replace the file with the output of `quarry chain show` on another node",
+                "the chain in {} needs this spec: replace the file with the output of `quarry \
+                 chain show` on another node",
                 names(&chains)
             ),
             None,

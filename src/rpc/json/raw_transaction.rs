@@ -45,7 +45,8 @@ pub(crate) const INPUTS: Param = required(
 pub(crate) const REPLACEABLE: Param = optional(
     "replaceable",
     Kind::Boolean,
-    "Signal BIP125 replaceability in the sequence numbers. Mempool transactions are replaceable regardless",
+    "Signal BIP125 replaceability in the sequence numbers. Mempool transactions are replaceable \
+     regardless",
 )
 .with_default("true");
 
@@ -285,7 +286,8 @@ pub(crate) fn check_size(tx: &Transaction, spec: &ChainSpec) -> Result<(), RpcEr
     Err(RpcError::new(
         code::VERIFY_REJECTED,
         format!(
-            "bad-txns-oversize, the signed transaction would be at least {size} bytes; the maximum is {most}"
+            "bad-txns-oversize, the signed transaction would be at least {size} bytes; the \
+             maximum is {most}"
         ),
     ))
 }

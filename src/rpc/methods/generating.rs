@@ -20,13 +20,15 @@ use crate::wallet::Descriptor;
 const MAXTRIES: Param = optional(
     "maxtries",
     Kind::Integer,
-    "Maximum number of nonces to try across all blocks; the blocks found so far are returned (default: unlimited until the client disconnects; Bitcoin Core uses 1000000)",
+    "Maximum number of nonces to try across all blocks; the blocks found so far are returned \
+     (default: unlimited until the client disconnects; Bitcoin Core uses 1000000)",
 );
 
 const MORE: Param = optional(
     "more",
     Kind::Integer,
-    "Number of blocks that later calls will generate. Timestamps are backdated so that the last of those blocks has the current time, unless a mock time is set",
+    "Number of blocks that later calls will generate. Timestamps are backdated so that the last \
+     of those blocks has the current time, unless a mock time is set",
 )
 .with_default("0");
 
@@ -43,7 +45,8 @@ pub(crate) static METHODS: &[Method] = &[
             required(
                 "transactions",
                 Kind::List,
-                "Mempool txids or hex-encoded transactions, in block order. Their fees are not claimed",
+                "Mempool txids or hex-encoded transactions, in block order. Their fees are not \
+                 claimed",
             ),
             optional(
                 "submit",
@@ -69,7 +72,8 @@ pub(crate) static METHODS: &[Method] = &[
             MORE,
         ],
         description: "Mines blocks to an address immediately, on one thread.",
-        result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if mining stopped early",
+        result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if \
+            mining stopped early",
         run: generatetoaddress,
     },
     Method {
@@ -86,7 +90,8 @@ pub(crate) static METHODS: &[Method] = &[
             MORE,
         ],
         description: "Mines blocks to a descriptor immediately, on one thread.",
-        result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if mining stopped early",
+        result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if \
+            mining stopped early",
         run: generatetodescriptor,
     },
 ];
@@ -195,7 +200,8 @@ fn transaction(call: &Call<'_>, text: &str) -> Result<Arc<Transaction>, RpcError
         RpcError::new(
             code::DESERIALIZATION_ERROR,
             format!(
-                "Transaction decode failed for {rendered}. Make sure the tx has at least one input. ({error})"
+                "Transaction decode failed for {rendered}. Make sure the tx has at least one \
+                 input. ({error})"
             ),
         )
     };

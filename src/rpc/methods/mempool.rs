@@ -63,21 +63,23 @@ pub(crate) static METHODS: &[Method] = &[
         name: "getprioritisedtransactions",
         params: &[],
         description: "Returns the fee deltas set by prioritisetransaction, in satoshis.",
-        result: "{\"<txid>\": {\"fee_delta\": n, \"in_mempool\": true|false, \"modified_fee\"?: n}, ...} (object)",
+        result: "{\"<txid>\": {\"fee_delta\": n, \"in_mempool\": true|false, \"modified_fee\"?: \
+            n}, ...} (object)",
         run: getprioritisedtransactions,
     },
     Method {
         name: "getorphantxs",
-        params: &[
-            optional(
-                "verbosity",
-                Kind::Integer,
-                "0 for txids, 1 to add sizes and source peers, 2 to add the transaction hex",
-            )
-            .with_default("0"),
-        ],
-        description: "Returns the orphan transactions, whose parents are unknown. `from` holds the sender's `id` in `getpeerinfo`, and is empty once that peer has disconnected.",
-        result: "[\"txid\", ...] (array), or [{\"txid\": \"hex\", \"wtxid\": \"hex\", \"bytes\": n, \"vsize\": n, \"weight\": n, \"from\": [n, ...], \"hex\"?: \"hex\"}, ...] (array)",
+        params: &[optional(
+            "verbosity",
+            Kind::Integer,
+            "0 for txids, 1 to add sizes and source peers, 2 to add the transaction hex",
+        )
+        .with_default("0")],
+        description: "Returns the orphan transactions, whose parents are unknown. `from` holds \
+            the sender's `id` in `getpeerinfo`, and is empty once that peer has disconnected.",
+        result: "[\"txid\", ...] (array), or [{\"txid\": \"hex\", \"wtxid\": \"hex\", \
+            \"bytes\": n, \"vsize\": n, \"weight\": n, \"from\": [n, ...], \"hex\"?: \"hex\"}, \
+            ...] (array)",
         run: getorphantxs,
     },
     Method {
@@ -91,8 +93,10 @@ pub(crate) static METHODS: &[Method] = &[
             )
             .with_default("false"),
         ],
-        description: "Returns all transactions in the mempool, in the order of their priority for block inclusion.",
-        result: "[\"txid\", ...] (array), or {\"<txid>\": {...}, ...} (object), or {\"txids\": [\"txid\", ...], \"mempool_sequence\": n} (object)",
+        description: "Returns all transactions in the mempool, in the order of their priority \
+            for block inclusion.",
+        result: "[\"txid\", ...] (array), or {\"<txid>\": {...}, ...} (object), or {\"txids\": \
+            [\"txid\", ...], \"mempool_sequence\": n} (object)",
         run: getrawmempool,
     },
     Method {
@@ -104,7 +108,9 @@ pub(crate) static METHODS: &[Method] = &[
                 "The outputs to check, each as {\"txid\": \"hex\", \"vout\": n}",
             )
             .with_example(
-                "[{\"txid\": \"0000000000000000000000000000000000000000000000000000000000000001\", \"vout\": 0}]",
+                "[{\"txid\": \
+                 \"0000000000000000000000000000000000000000000000000000000000000001\", \
+                 \"vout\": 0}]",
             ),
             optional("options", Kind::Object, "Lookup options").with_options(&[&[
                 optional(
@@ -121,8 +127,12 @@ pub(crate) static METHODS: &[Method] = &[
                 .with_default("false"),
             ]]),
         ],
-        description: "Returns the transactions that spend the given outputs: those in the mempool and, with mempool_only=false, those in the active chain. `blockhash` is present if the spender is confirmed. Finding a confirmed spender reads each block that uses the output's address, from the output's block to the spender's.",
-        result: "[{\"txid\": \"hex\", \"vout\": n, \"spendingtxid\"?: \"hex\", \"spendingtx\"?: \"hex\", \"blockhash\"?: \"hex\"}, ...] (array)",
+        description: "Returns the transactions that spend the given outputs: those in the \
+            mempool and, with mempool_only=false, those in the active chain. `blockhash` is \
+            present if the spender is confirmed. Finding a confirmed spender reads each block \
+            that uses the output's address, from the output's block to the spender's.",
+        result: "[{\"txid\": \"hex\", \"vout\": n, \"spendingtxid\"?: \"hex\", \"spendingtx\"?: \
+            \"hex\", \"blockhash\"?: \"hex\"}, ...] (array)",
         run: gettxspendingprevout,
     },
     Method {
@@ -133,12 +143,7 @@ pub(crate) static METHODS: &[Method] = &[
                 Kind::Text,
                 "Path on the node's host of a file written by savemempool",
             ),
-            optional(
-                "options",
-                Kind::Object,
-                "Import options",
-            )
-            .with_options(&[&[
+            optional("options", Kind::Object, "Import options").with_options(&[&[
                 optional(
                     "use_current_time",
                     Kind::Boolean,
@@ -154,12 +159,15 @@ pub(crate) static METHODS: &[Method] = &[
                 optional(
                     "apply_unbroadcast_set",
                     Kind::Boolean,
-                    "Broadcast the transactions that were submitted locally to the node that wrote the file",
+                    "Broadcast the transactions that were submitted locally to the node that \
+                     wrote the file",
                 )
                 .with_default("true"),
             ]]),
         ],
-        description: "Imports the transactions from a mempool file that are still valid. The format is Quarry's, not Bitcoin Core's mempool.dat. Quarry: `warnings` is present if any transaction was not accepted.",
+        description: "Imports the transactions from a mempool file that are still valid. The \
+            format is Quarry's, not Bitcoin Core's mempool.dat. Quarry: `warnings` is present \
+            if any transaction was not accepted.",
         result: "{\"warnings\"?: [\"str\", ...]} (object)",
         run: importmempool,
     },
@@ -174,14 +182,18 @@ pub(crate) static METHODS: &[Method] = &[
                 "Satoshis to add to the fee (negative to subtract), on top of any earlier delta",
             ),
         ],
-        description: "Treats a transaction as if it paid a higher or lower fee, for block assembly and mempool eviction. It need not be in the mempool yet. The delta is saved with the mempool, and lasts until the transaction confirms.",
+        description: "Treats a transaction as if it paid a higher or lower fee, for block \
+            assembly and mempool eviction. It need not be in the mempool yet. The delta is \
+            saved with the mempool, and lasts until the transaction confirms.",
         result: "true (boolean)",
         run: prioritisetransaction,
     },
     Method {
         name: "savemempool",
         params: &[],
-        description: "Writes the mempool to disk, to be loaded at the next start. This also happens at shutdown. Quarry: `warnings` is present if the fee estimates could not be saved with it.",
+        description: "Writes the mempool to disk, to be loaded at the next start. This also \
+            happens at shutdown. Quarry: `warnings` is present if the fee estimates could not \
+            be saved with it.",
         result: "{\"filename\": \"path\", \"warnings\"?: [\"str\", ...]} (object)",
         run: savemempool,
     },
@@ -356,7 +368,8 @@ fn outpoint(value: &Value) -> Result<OutPoint, RpcError> {
         },
         None => Err(RpcError::new(
             code::TYPE_ERROR,
-            "JSON value of type null is not of expected type number: each output must be {\"txid\": \"hex\", \"vout\": n}",
+            "JSON value of type null is not of expected type number: each output must be \
+             {\"txid\": \"hex\", \"vout\": n}",
         )),
     }
 }
@@ -421,7 +434,8 @@ fn importmempool(call: &Call<'_>) -> RpcResult {
     match call.context.mempool.import_with_blocking(&path, options) {
         Ok(0) => Ok(json!({})),
         Ok(skipped) => Ok(json!({ "warnings": [format!(
-            "{skipped} of the file's transactions did not enter the mempool, because they are confirmed, expired or rejected"
+            "{skipped} of the file's transactions did not enter the mempool, because they are \
+             confirmed, expired or rejected"
         )] })),
         Err(error) => Err(RpcError::new(
             code::MISC_ERROR,

@@ -218,7 +218,11 @@ mod tests {
         ] {
             assert_eq!(schema(with_words), Some(json!({ "type": "number" })));
         }
-        let nested = schema(r#"{"a": n, "b"?: [{"<txid>": "hex", ...}], "c": {...} (of it), "d": "x"|null, ...} (object)"#).expect("valid notation");
+        let text = concat!(
+            r#"{"a": n, "b"?: [{"<txid>": "hex", ...}], "#,
+            r#""c": {...} (of it), "d": "x"|null, ...} (object)"#
+        );
+        let nested = schema(text).expect("valid notation");
         assert_eq!(nested["required"], json!(["a", "c", "d"]));
         assert_eq!(nested["additionalProperties"], json!(true));
         assert_eq!(

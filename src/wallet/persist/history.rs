@@ -83,7 +83,8 @@ impl History {
             if matches!(line, Ok(None)) && !std::mem::replace(&mut has_warned, true) {
                 tracing::warn!(
                     file = %self.path.display(),
-                    "skipping wallet history lines that are corrupt or belong to another wallet; transactions outside the chain may be missing"
+                    "skipping wallet history lines that are corrupt or belong to another \
+                     wallet; transactions outside the chain may be missing"
                 );
             }
             line.map_err(|source| io::io_error("read", &self.path, source))

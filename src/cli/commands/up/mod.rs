@@ -81,7 +81,8 @@ fn create_ephemeral(context: &Context) -> CliResult<Ephemeral> {
     // Commands could reach only one of the two nodes.
     if Client::find(context.selected.network(&context.spec).path()).is_ok() {
         return Err(CliError::Failure(format!(
-            "a node of network '{}' is running in {}: stop it with `{}`, or choose another --datadir",
+            "a node of network '{}' is running in {}: stop it with `{}`, or choose another \
+             --datadir",
             context.spec.name,
             context.selected.path().display(),
             context.command("stop")
@@ -115,7 +116,8 @@ fn leave_ephemeral(context: &mut Context) -> CliResult {
         let cleared = context.clear_ephemeral().map_err(|error| {
             if context.selected.runs_ephemeral(&context.spec) {
                 CliError::Failure(format!(
-                    "{} is in use by a running node, which is ephemeral: stop it with `{}`, or choose another --datadir",
+                    "{} is in use by a running node, which is ephemeral: stop it with `{}`, or \
+                     choose another --datadir",
                     context.selected.path().display(),
                     context.command("stop")
                 ))

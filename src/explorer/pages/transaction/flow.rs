@@ -63,7 +63,10 @@ pub(super) fn render(site: &Site, found: &Found, spends: &[Spend]) -> Markup {
                                 Some(spent) => (coin(spent)),
                                 None => div.muted { "unknown coin" },
                             }
-                            div.muted { "output " (input.previous_output.vout) " of " (tx_link(&input.previous_output.txid)) }
+                            div.muted {
+                                "output " (input.previous_output.vout) " of "
+                                (tx_link(&input.previous_output.txid))
+                            }
                         }
                     }
                 }
@@ -72,7 +75,9 @@ pub(super) fn render(site: &Site, found: &Found, spends: &[Spend]) -> Markup {
             (diagram(&inputs, &outputs, total, fee.is_some()))
             div.outputs {
                 @for (index, (output, spend)) in tx.outputs.iter().zip(spends).enumerate() {
-                    div.coin { (coin(output)) div.muted { "output " (index) ": " (describe(spend)) } }
+                    div.coin {
+                        (coin(output)) div.muted { "output " (index) ": " (describe(spend)) }
+                    }
                 }
                 @if let Some(fee) = found.fee() {
                     div.coin.fee {
@@ -115,7 +120,8 @@ fn diagram(inputs: &[f64], outputs: &[f64], total: f64, has_fee: bool) -> Markup
             top += share;
             let (outer_end, inner_end) = (outer + thickness, inner + thickness);
             let path = format!(
-                "M{edge} {outer:.1}C{bend} {outer:.1} {bend} {inner:.1} {middle} {inner:.1}V{inner_end:.1}\
+                "M{edge} {outer:.1}C{bend} {outer:.1} {bend} {inner:.1} {middle} {inner:.1}\
+                 V{inner_end:.1}\
                  C{bend} {inner_end:.1} {bend} {outer_end:.1} {edge} {outer_end:.1}Z"
             );
             html! { path.fee[has_fee && row + 1 == values.len()] d=(path) {} }

@@ -58,12 +58,15 @@ pub(super) async fn transaction(
         let body = html! {
             h1 { "Transaction " (badge(&found.status, has_lost)) }
             @if let Err(error) = &index {
-                p.notice #incomplete { "Rivals and spending transactions are not shown. " (error.message) }
+                p.notice #incomplete {
+                    "Rivals and spending transactions are not shown. " (error.message)
+                }
             }
             @if !has_lost { (reorg_notice(site, &found)) }
             (summary(&found, site.reader().tip().height))
             (conflicts(&found, &rivals))
-            (card("flow", "Inputs and outputs", flow::render(site, &found, &lookup.spends(&found)?)))
+            @let spends = lookup.spends(&found)?;
+            (card("flow", "Inputs and outputs", flow::render(site, &found, &spends)))
             (card("scripts", "Scripts and signatures", scripts::render(&found)))
             (card("bytes", "Raw bytes", serialization::render(site, &found.tx)))
         };
@@ -110,7 +113,8 @@ fn reorg_notice(site: &Site, found: &Found) -> Markup {
             }
         } @else if is_held && matches!(found.status, Status::Unconfirmed) {
             p.notice #held {
-                code { "quarry reorg" } " returned this transaction, or one that it spends from, to the mempool. "
+                code { "quarry reorg" }
+                " returned this transaction, or one that it spends from, to the mempool. "
                 "Automatic blocks leave it there; " code { "quarry mine 1" } " confirms it."
             }
         }
@@ -129,18 +133,27 @@ fn summary(found: &Found, tip_height: u32) -> Markup {
                 dt { "Transaction ID" } dd.mono { (found.txid) }
                 @match &found.status {
                     Status::Confirmed(block) => {
-                        @let confirmations = tip_height.saturating_sub(block.height).saturating_add(1);
+                        @let confirmations =
+                            tip_height.saturating_sub(block.height).saturating_add(1);
                         dt { "Block" }
-                        dd { (block.height) " " (short_block_link(&block.hash)) " (" (count(confirmations, "confirmation")) ")" }
+                        dd {
+                            (block.height) " " (short_block_link(&block.hash)) " ("
+                            (count(confirmations, "confirmation")) ")"
+                        }
                     },
-                    Status::Unconfirmed => { dt { "Status" } dd { "unconfirmed (in the mempool)" } },
+                    Status::Unconfirmed => {
+                        dt { "Status" } dd { "unconfirmed (in the mempool)" }
+                    },
                     Status::Removed(_) | Status::Dropped | Status::Stale => {
                         dt { "Status" } dd { "in neither the active chain nor the mempool" }
                     },
                 }
                 @for block in &found.side_blocks {
                     dt { "Side branch" }
-                    dd { (block.height) " " (short_block_link(&block.hash)) " " (BlockState::of(block).badge()) }
+                    dd {
+                        (block.height) " " (short_block_link(&block.hash)) " "
+                        (BlockState::of(block).badge())
+                    }
                 }
                 @if let (Some(fee), Some(text)) = (found.fee(), fee_of(found)) {
                     dt { "Fee" } dd { (text) }
@@ -156,9 +169,12 @@ fn summary(found: &Found, tip_height: u32) -> Markup {
 
 fn conflicts(found: &Found, rivals: &[Rival]) -> Markup {
     let table = html! {
-        p { "These spend a coin that this transaction spends too, so a chain can contain only one of them." }
+        p { "These spend a coin that this transaction spends too, so a chain can contain only \
+            one of them." }
         table {
-            tr { th { "Transaction" } th { "Status" } th.wide { "Shared coin" } th.number { "Fee" } }
+            tr {
+                th { "Transaction" } th { "Status" } th.wide { "Shared coin" } th.number { "Fee" }
+            }
             @for Rival { found: rival, coin } in rivals {
                 tr {
                     td { (tx_link(&rival.txid)) }

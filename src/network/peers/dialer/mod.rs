@@ -195,9 +195,12 @@ impl Dialer {
         when: Duration,
     ) {
         let others = self.targets.values_mut();
-        let known = others.filter(|target| target.source != Source::Allowed).find(
-            |target| matches!(&target.route, Route::Addresses { peer: p, .. } if *p == Some(peer)),
-        );
+        let known = others
+            .filter(|target| target.source != Source::Allowed)
+            .find(|target| {
+                matches!(&target.route, Route::Addresses { peer: p, .. }
+                if *p == Some(peer))
+            });
         let Some(target) = known else {
             let route = Route::Addresses {
                 addresses: vec![address],

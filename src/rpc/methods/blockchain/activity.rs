@@ -23,7 +23,8 @@ pub(crate) static METHODS: &[Method] = &[Method {
         required(
             "scanobjects",
             Kind::List,
-            "Up to 100 descriptors (pkh(KEY), addr(ADDRESS), raw(HEX)) or objects {\"desc\": \"str\", \"range\": n or [n, n]}, each with up to 20000 indexes",
+            "Up to 100 descriptors (pkh(KEY), addr(ADDRESS), raw(HEX)) or objects {\"desc\": \
+             \"str\", \"range\": n or [n, n]}, each with up to 20000 indexes",
         )
         .with_example(r#"["addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)"]"#),
         optional(
@@ -33,8 +34,13 @@ pub(crate) static METHODS: &[Method] = &[Method {
         )
         .with_default("true"),
     ],
-    description: "Returns the spend and receive events of the given descriptors, in order of block height and then from the mempool.",
-    result: "{\"activity\": [{\"type\": \"spend\", \"amount\": n, \"blockhash\"?: \"hex\", \"height\"?: n, \"spend_txid\": \"hex\", \"spend_vin\": n, \"prevout_txid\": \"hex\", \"prevout_vout\": n, \"prevout_spk\": {...}}, {\"type\": \"receive\", \"amount\": n, \"blockhash\"?: \"hex\", \"height\"?: n, \"txid\": \"hex\", \"vout\": n, \"output_spk\": {...}}, ...]} (object)",
+    description: "Returns the spend and receive events of the given descriptors, in order of \
+        block height and then from the mempool.",
+    result: "{\"activity\": [{\"type\": \"spend\", \"amount\": n, \"blockhash\"?: \"hex\", \
+        \"height\"?: n, \"spend_txid\": \"hex\", \"spend_vin\": n, \"prevout_txid\": \"hex\", \
+        \"prevout_vout\": n, \"prevout_spk\": {...}}, {\"type\": \"receive\", \"amount\": n, \
+        \"blockhash\"?: \"hex\", \"height\"?: n, \"txid\": \"hex\", \"vout\": n, \
+        \"output_spk\": {...}}, ...]} (object)",
     run: getdescriptoractivity,
 }];
 

@@ -22,18 +22,21 @@ pub(crate) static METHODS: &[Method] = &[
             optional(
                 "verbosity",
                 Kind::Verbosity,
-                "0 for hex-encoded data, 1 for an object with txids, 2 to add decoded transactions, 3 to add the prevout of each input",
+                "0 for hex-encoded data, 1 for an object with txids, 2 to add decoded \
+                 transactions, 3 to add the prevout of each input",
             )
             .with_default("1")
             .with_alias("verbose"),
         ],
         description: "Returns a block from the active chain or a fork.",
-        result: "\"hex\" (string) with verbosity 0
-{\"hash\": \"hex\", \"confirmations\": n (-1 if not on the active chain), \"size\": n, \"strippedsize\": n, \"weight\": n, \
-\"coinbase_tx\": {\"version\": n, \"locktime\": n, \"sequence\": n, \"coinbase\": \"hex\"}, \
-\"height\": n, \"version\": n, \"versionHex\": \"hex\", \"merkleroot\": \"hex\", \"tx\": [\"txid\"|{...}, ...], \"time\": n, \
-\"mediantime\": n, \"nonce\": n, \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \"chainwork\": \"hex\", \"nTx\": n, \
-\"previousblockhash\"?: \"hex\", \"nextblockhash\"?: \"hex\"} (object)",
+        result: "\"hex\" (string) with verbosity 0\n{\"hash\": \"hex\", \"confirmations\": n \
+            (-1 if not on the active chain), \"size\": n, \"strippedsize\": n, \"weight\": n, \
+            \"coinbase_tx\": {\"version\": n, \"locktime\": n, \"sequence\": n, \"coinbase\": \
+            \"hex\"}, \"height\": n, \"version\": n, \"versionHex\": \"hex\", \"merkleroot\": \
+            \"hex\", \"tx\": [\"txid\"|{...}, ...], \"time\": n, \"mediantime\": n, \"nonce\": \
+            n, \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \"chainwork\": \
+            \"hex\", \"nTx\": n, \"previousblockhash\"?: \"hex\", \"nextblockhash\"?: \"hex\"} \
+            (object)",
         run: getblock,
     },
     Method {
@@ -48,10 +51,11 @@ pub(crate) static METHODS: &[Method] = &[
             .with_default("true"),
         ],
         description: "Returns a block header from the active chain or a fork.",
-        result: "\"hex\" (string) if verbose is false
-{\"hash\": \"hex\", \"confirmations\": n (-1 if not on the active chain), \"height\": n, \"version\": n, \"versionHex\": \"hex\", \
-\"merkleroot\": \"hex\", \"time\": n, \"mediantime\": n, \"nonce\": n, \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \
-\"chainwork\": \"hex\", \"nTx\": n, \"previousblockhash\"?: \"hex\", \"nextblockhash\"?: \"hex\"} (object)",
+        result: "\"hex\" (string) if verbose is false\n{\"hash\": \"hex\", \"confirmations\": n \
+            (-1 if not on the active chain), \"height\": n, \"version\": n, \"versionHex\": \
+            \"hex\", \"merkleroot\": \"hex\", \"time\": n, \"mediantime\": n, \"nonce\": n, \
+            \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \"chainwork\": \"hex\", \
+            \"nTx\": n, \"previousblockhash\"?: \"hex\", \"nextblockhash\"?: \"hex\"} (object)",
         run: getblockheader,
     },
     Method {
@@ -63,15 +67,24 @@ pub(crate) static METHODS: &[Method] = &[
                 "The hash or height of a block on the active chain",
             )
             .with_example("0"),
-            optional("stats", Kind::List, "The statistics to return (default: all)"),
+            optional(
+                "stats",
+                Kind::List,
+                "The statistics to return (default: all)",
+            ),
         ],
-        description: "Returns statistics for a block. Amounts are in satoshis and fee rates in sat/vB. The coinbase counts only towards `outs`, `txs`, `subsidy` and the UTXO set changes.",
-        result: "{\"avgfee\"?: n, \"avgfeerate\"?: n, \"avgtxsize\"?: n, \"blockhash\"?: \"hex\", \
-\"feerate_percentiles\"?: [n, ...] (10th, 25th, 50th, 75th, 90th by size), \"height\"?: n, \"ins\"?: n, \"maxfee\"?: n, \
-\"maxfeerate\"?: n, \"maxtxsize\"?: n, \"medianfee\"?: n, \"mediantime\"?: n, \"mediantxsize\"?: n, \"minfee\"?: n, \
-\"minfeerate\"?: n, \"mintxsize\"?: n, \"outs\"?: n, \"subsidy\"?: n, \"swtotal_size\"?: n, \"swtotal_weight\"?: n, \"swtxs\"?: n, \
-\"time\"?: n, \"total_out\"?: n, \"total_size\"?: n, \"total_weight\"?: n, \"totalfee\"?: n, \"txs\"?: n, \"utxo_increase\"?: n, \
-\"utxo_size_inc\"?: n, \"utxo_increase_actual\"?: n, \"utxo_size_inc_actual\"?: n} (object)",
+        description: "Returns statistics for a block. Amounts are in satoshis and fee rates in \
+            sat/vB. The coinbase counts only towards `outs`, `txs`, `subsidy` and the UTXO set \
+            changes.",
+        result: "{\"avgfee\"?: n, \"avgfeerate\"?: n, \"avgtxsize\"?: n, \"blockhash\"?: \
+            \"hex\", \"feerate_percentiles\"?: [n, ...] (10th, 25th, 50th, 75th, 90th by size), \
+            \"height\"?: n, \"ins\"?: n, \"maxfee\"?: n, \"maxfeerate\"?: n, \"maxtxsize\"?: n, \
+            \"medianfee\"?: n, \"mediantime\"?: n, \"mediantxsize\"?: n, \"minfee\"?: n, \
+            \"minfeerate\"?: n, \"mintxsize\"?: n, \"outs\"?: n, \"subsidy\"?: n, \
+            \"swtotal_size\"?: n, \"swtotal_weight\"?: n, \"swtxs\"?: n, \"time\"?: n, \
+            \"total_out\"?: n, \"total_size\"?: n, \"total_weight\"?: n, \"totalfee\"?: n, \
+            \"txs\"?: n, \"utxo_increase\"?: n, \"utxo_size_inc\"?: n, \
+            \"utxo_increase_actual\"?: n, \"utxo_size_inc_actual\"?: n} (object)",
         run: getblockstats,
     },
     Method {
@@ -89,9 +102,11 @@ pub(crate) static METHODS: &[Method] = &[
             )
             .with_example(SAMPLE_BLOCK),
         ],
-        description: "Returns the total number of transactions in the chain and their rate over a window of blocks.",
-        result: "{\"time\": n, \"txcount\": n, \"window_final_block_hash\": \"hex\", \"window_final_block_height\": n, \
-\"window_block_count\": n, \"window_interval\"?: n (seconds), \"window_tx_count\"?: n, \"txrate\"?: n (per second)} (object)",
+        description: "Returns the total number of transactions in the chain and their rate over \
+            a window of blocks.",
+        result: "{\"time\": n, \"txcount\": n, \"window_final_block_hash\": \"hex\", \
+            \"window_final_block_height\": n, \"window_block_count\": n, \"window_interval\"?: \
+            n (seconds), \"window_tx_count\"?: n, \"txrate\"?: n (per second)} (object)",
         run: getchaintxstats,
     },
 ];

@@ -19,18 +19,25 @@ pub(crate) static METHODS: &[Method] = &[Method {
         required(
             "action",
             Kind::Text,
-            "\"start\" to scan. \"abort\" and \"status\" never find a scan in progress, because results come from the address index",
+            "\"start\" to scan. \"abort\" and \"status\" never find a scan in progress, because \
+             results come from the address index",
         )
         .with_example("\"start\""),
         optional(
             "scanobjects",
             Kind::List,
-            "Required for \"start\": up to 100 descriptors (pkh(KEY), addr(ADDRESS), raw(HEX)) or objects {\"desc\": \"str\", \"range\": n or [n, n]}, each with up to 20000 indexes",
+            "Required for \"start\": up to 100 descriptors (pkh(KEY), addr(ADDRESS), raw(HEX)) \
+             or objects {\"desc\": \"str\", \"range\": n or [n, n]}, each with up to 20000 \
+             indexes",
         )
         .with_example(r#"["addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)"]"#),
     ],
     description: "Returns the UTXOs that match the given descriptors. The mempool is ignored.",
-    result: "{\"success\": true|false, \"txouts\": n (size of the UTXO set), \"height\": n, \"bestblock\": \"hex\", \"unspents\": [{\"txid\": \"hex\", \"vout\": n, \"scriptPubKey\": \"hex\", \"desc\": \"str\", \"amount\": n, \"coinbase\": true|false, \"height\": n, \"blockhash\": \"hex\", \"confirmations\": n}, ...], \"total_amount\": n} (object), or true|false for \"abort\", or null for \"status\"",
+    result: "{\"success\": true|false, \"txouts\": n (size of the UTXO set), \"height\": n, \
+        \"bestblock\": \"hex\", \"unspents\": [{\"txid\": \"hex\", \"vout\": n, \
+        \"scriptPubKey\": \"hex\", \"desc\": \"str\", \"amount\": n, \"coinbase\": true|false, \
+        \"height\": n, \"blockhash\": \"hex\", \"confirmations\": n}, ...], \"total_amount\": \
+        n} (object), or true|false for \"abort\", or null for \"status\"",
     run: scantxoutset,
 }];
 

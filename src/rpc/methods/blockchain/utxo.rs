@@ -27,23 +27,31 @@ pub(crate) static METHODS: &[Method] = &[
             optional(
                 "include_mempool",
                 Kind::Boolean,
-                "Include outputs created by mempool transactions, and exclude outputs spent by them",
+                "Include outputs created by mempool transactions, and exclude outputs spent by \
+                 them",
             )
             .with_default("true"),
         ],
         description: "Returns details of an unspent transaction output.",
-        result: "null if the output is spent or unknown
-{\"bestblock\": \"hex\", \"confirmations\": n, \"value\": n, \"scriptPubKey\": {...}, \"coinbase\": true|false} (object)",
+        result: "null if the output is spent or unknown\n{\"bestblock\": \"hex\", \
+            \"confirmations\": n, \"value\": n, \"scriptPubKey\": {...}, \"coinbase\": \
+            true|false} (object)",
         run: gettxout,
     },
     Method {
         name: "gettxoutproof",
         params: &[
-            required("txids", Kind::List, "The transaction ids")
-                .with_example(r#"["4a5e1e4baab89f3a32518a88c31bc87f618f76673e2cc77ab2127b7afdeda33b"]"#),
-            optional("blockhash", Kind::Text, "The block to search, on the active chain or a fork"),
+            required("txids", Kind::List, "The transaction ids").with_example(
+                r#"["4a5e1e4baab89f3a32518a88c31bc87f618f76673e2cc77ab2127b7afdeda33b"]"#,
+            ),
+            optional(
+                "blockhash",
+                Kind::Text,
+                "The block to search, on the active chain or a fork",
+            ),
         ],
-        description: "Returns a Merkle proof that the given transactions are included in one block.",
+        description: "Returns a Merkle proof that the given transactions are included in one \
+            block.",
         result: "\"hex\" (string) the proof",
         run: gettxoutproof,
     },
@@ -53,15 +61,24 @@ pub(crate) static METHODS: &[Method] = &[
             optional(
                 "hash_type",
                 Kind::Text,
-                "The UTXO set hash to compute: \"hash_serialized_3\", \"muhash\" or \"none\". Both hashes match Bitcoin Core's. muhash takes microseconds per UTXO, or minutes for 100 million",
+                "The UTXO set hash to compute: \"hash_serialized_3\", \"muhash\" or \"none\". \
+                 Both hashes match Bitcoin Core's. muhash takes microseconds per UTXO, or \
+                 minutes for 100 million",
             )
             .with_default(r#""hash_serialized_3""#),
-            optional("hash_or_height", Kind::IntegerOrText, "Not supported: only the UTXO set at the tip is available"),
+            optional(
+                "hash_or_height",
+                Kind::IntegerOrText,
+                "Not supported: only the UTXO set at the tip is available",
+            ),
             optional("use_index", Kind::Boolean, "Ignored").with_default("true"),
         ],
-        description: "Returns statistics about the UTXO set. Scans the entire set. Quarry: `accumulator` is the incrementally updated digest that `quarry verify-chain` checks against the set.",
-        result: "{\"height\": n, \"bestblock\": \"hex\", \"txouts\": n, \"bogosize\": n, \"hash_serialized_3\"?: \"hex\", \"muhash\"?: \"hex\", \
-\"total_amount\": n, \"transactions\": n, \"disk_size\": n, \"accumulator\": \"hex\"} (object)",
+        description: "Returns statistics about the UTXO set. Scans the entire set. Quarry: \
+            `accumulator` is the incrementally updated digest that `quarry verify-chain` checks \
+            against the set.",
+        result: "{\"height\": n, \"bestblock\": \"hex\", \"txouts\": n, \"bogosize\": n, \
+            \"hash_serialized_3\"?: \"hex\", \"muhash\"?: \"hex\", \"total_amount\": n, \
+            \"transactions\": n, \"disk_size\": n, \"accumulator\": \"hex\"} (object)",
         run: gettxoutsetinfo,
     },
     Method {

@@ -24,12 +24,20 @@ pub(crate) static METHODS: &[Method] = &[Method {
         optional(
             "checklevel",
             Kind::Integer,
-            "How thorough the check is; each level includes the previous ones. 0: read the blocks; 1: context-free checks; 2: read the undo data; 3: contextual checks and reconnection against the undo data; 4: signatures",
+            "How thorough the check is; each level includes the previous ones. 0: read the \
+             blocks; 1: context-free checks; 2: read the undo data; 3: contextual checks and \
+             reconnection against the undo data; 4: signatures",
         )
         .with_default("3"),
-        optional("nblocks", Kind::Integer, "The number of most recent blocks to check, or 0 for all").with_default("6"),
+        optional(
+            "nblocks",
+            Kind::Integer,
+            "The number of most recent blocks to check, or 0 for all",
+        )
+        .with_default("6"),
     ],
-    description: "Revalidates the most recent blocks of the active chain. For a full database check, stop the node and run `quarry verify-chain`.",
+    description: "Revalidates the most recent blocks of the active chain. For a full database \
+        check, stop the node and run `quarry verify-chain`.",
     result: "true|false whether verification succeeded; failures are detailed in the node's log",
     run: verifychain,
 }];

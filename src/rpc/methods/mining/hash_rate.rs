@@ -18,12 +18,19 @@ pub(crate) static METHODS: &[Method] = &[Method {
         optional(
             "nblocks",
             Kind::Integer,
-            "The number of blocks to average over, or -1 for the blocks since the last multiple of 144",
+            "The number of blocks to average over, or -1 for the blocks since the last multiple \
+             of 144",
         )
         .with_default("120"),
-        optional("height", Kind::Integer, "The height at which to estimate, or -1 for the tip").with_default("-1"),
+        optional(
+            "height",
+            Kind::Integer,
+            "The height at which to estimate, or -1 for the tip",
+        )
+        .with_default("-1"),
     ],
-    description: "Returns the estimated network hash rate: the work of the last blocks divided by their time span.",
+    description: "Returns the estimated network hash rate: the work of the last blocks divided \
+        by their time span.",
     result: "n (numeric) hashes per second",
     run: getnetworkhashps,
 }];

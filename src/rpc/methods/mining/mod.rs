@@ -30,16 +30,22 @@ pub(crate) static METHODS: &[Method] = &[
         params: &[optional(
             "template_request",
             Kind::Object,
-            "{\"mode\": \"template\" or \"proposal\", \"longpollid\": \"str\", \"data\": \"hex of a proposed block\", \"rules\": [...], \"capabilities\": [...]}",
+            "{\"mode\": \"template\" or \"proposal\", \"longpollid\": \"str\", \"data\": \"hex \
+             of a proposed block\", \"rules\": [...], \"capabilities\": [...]}",
         )],
-        description: "Returns the data needed to build a block (BIP22, BIP23). With a longpollid, waits until the template is outdated. In proposal mode, validates a block except for its proof of work. Quarry: `rules` is not required, and `mintime` and `maxtime` bound the timestamps for which `bits` is valid.",
-        result: "{...} (object) the template, or null for a valid proposal, or \"str\" (string) the BIP22 reject reason of a proposal",
+        description: "Returns the data needed to build a block (BIP22, BIP23). With a \
+            longpollid, waits until the template is outdated. In proposal mode, validates a \
+            block except for its proof of work. Quarry: `rules` is not required, and `mintime` \
+            and `maxtime` bound the timestamps for which `bits` is valid.",
+        result: "{...} (object) the template, or null for a valid proposal, or \"str\" (string) \
+            the BIP22 reject reason of a proposal",
         run: getblocktemplate,
     },
     Method {
         name: "getmininginfo",
         params: &[],
-        description: "Returns the current and next difficulty and the estimated network hash rate. Quarry: `miner` holds the result of getminingstatus.",
+        description: "Returns the current and next difficulty and the estimated network hash \
+            rate. Quarry: `miner` holds the result of getminingstatus.",
         result: "{\"blocks\": n, \"bits\": \"hex\", \"difficulty\": n, \"target\": \"hex\", \
 \"networkhashps\": n, \"miner\": {...}, \"pooledtx\": n, \"blockmintxfee\": n, \"chain\": \
 \"str\", \"next\": {\"height\": n, \"bits\": \"hex\", \"difficulty\": n, \"target\": \"hex\"}, \
@@ -51,14 +57,22 @@ pub(crate) static METHODS: &[Method] = &[
         name: "getminingstatus",
         params: &[],
         description: "Quarry: returns the status of the built-in CPU miner.",
-        result: "{\"running\": true|false, \"threads\": n, \"hashrate\": n, \"blocks_found\": n, \"stale_blocks\": n, \"expected_seconds\": n|null (mean time to find a block), \"address\": \"str\"|null, \"target_hashrate\": n|null (the rate set by sethashrate), \"keeps_rate\": true|false (false while the miner falls clearly behind that rate)} (object)",
+        result: "{\"running\": true|false, \"threads\": n, \"hashrate\": n, \"blocks_found\": \
+            n, \"stale_blocks\": n, \"expected_seconds\": n|null (mean time to find a block), \
+            \"address\": \"str\"|null, \"target_hashrate\": n|null (the rate set by \
+            sethashrate), \"keeps_rate\": true|false (false while the miner falls clearly \
+            behind that rate)} (object)",
         run: getminingstatus,
     },
     Method {
         name: "getstratuminfo",
         params: &[],
-        description: "Quarry: returns Stratum server statistics, in total and per worker. Hash rates are estimated from the shares of the last few minutes.",
-        result: "{\"enabled\": true|false, \"listening\"?: \"str\", \"connections\"?: n, \"active_workers\"?: n, \"hashrate\"?: n, \"accepted\"?: n, \"stale\"?: n, \"rejected\"?: n, \"blocks_found\"?: n, \"stale_blocks\"?: n, \"workers\": [{...}, ...]} (object)",
+        description: "Quarry: returns Stratum server statistics, in total and per worker. Hash \
+            rates are estimated from the shares of the last few minutes.",
+        result: "{\"enabled\": true|false, \"listening\"?: \"str\", \"connections\"?: n, \
+            \"active_workers\"?: n, \"hashrate\"?: n, \"accepted\"?: n, \"stale\"?: n, \
+            \"rejected\"?: n, \"blocks_found\"?: n, \"stale_blocks\"?: n, \"workers\": [{...}, \
+            ...]} (object)",
         run: getstratuminfo,
     },
     Method {
@@ -66,10 +80,13 @@ pub(crate) static METHODS: &[Method] = &[
         params: &[optional(
             "rate",
             Kind::Amount,
-            "Hashes per second, such as 5000 or \"1.5M\". 0 pauses the miner, and null removes pacing",
+            "Hashes per second, such as 5000 or \"1.5M\". 0 pauses the miner, and null removes \
+             pacing",
         )
         .with_example("250000")],
-        description: "Quarry: paces the CPU miner, so that the mean time to a block is the block's work divided by the rate. A pause returns once the miner's last block has been submitted.",
+        description: "Quarry: paces the CPU miner, so that the mean time to a block is the \
+            block's work divided by the rate. A pause returns once the miner's last block has \
+            been submitted.",
         result: "null",
         run: sethashrate,
     },
@@ -80,7 +97,8 @@ pub(crate) static METHODS: &[Method] = &[
             optional("dummy", Kind::Text, "Ignored; reserved by BIP22"),
         ],
         description: "Submits a new block.",
-        result: "null if the block was accepted, or \"str\" (string) the BIP22 result, such as \"duplicate\", \"inconclusive\" or \"high-hash\"",
+        result: "null if the block was accepted, or \"str\" (string) the BIP22 result, such as \
+            \"duplicate\", \"inconclusive\" or \"high-hash\"",
         run: submitblock,
     },
     Method {
@@ -91,7 +109,8 @@ pub(crate) static METHODS: &[Method] = &[
             "The hex-encoded 80-byte block header",
         )
         .with_example("\"00\"")],
-        description: "Submits a block header whose parent is known. The block is then downloaded from peers that have it.",
+        description: "Submits a block header whose parent is known. The block is then \
+            downloaded from peers that have it.",
         result: "null",
         run: submitheader,
     },

@@ -24,9 +24,13 @@ pub(super) const SET_ALLOWED_PEERS: Method = Method {
     params: &[optional(
         "peers",
         Kind::List,
-        "Peer IDs, which may connect, and multiaddresses ending in /p2p/ID, which are also dialed. [] isolates the node, and null lifts the restriction",
+        "Peer IDs, which may connect, and multiaddresses ending in /p2p/ID, which are also \
+         dialed. [] isolates the node, and null lifts the restriction",
     )],
-    description: "Quarry: replaces the list of the only peers that may connect, and disconnects all others. Allowed peers are exempt from limits and bans, and each gets every block and transaction directly. The list lasts until shutdown; use `--allow-peer` to start with one.",
+    description: "Quarry: replaces the list of the only peers that may connect, and disconnects \
+        all others. Allowed peers are exempt from limits and bans, and each gets every block \
+        and transaction directly. The list lasts until shutdown; use `--allow-peer` to start \
+        with one.",
     result: "null",
     run: setallowedpeers,
 };
@@ -35,7 +39,8 @@ pub(super) const GET_LINKS: Method = Method {
     name: "getlinks",
     params: &[],
     description: "Quarry: returns the link shapes set by `setlinks` or `--link`.",
-    result: "[{\"peer\": \"str\", \"latency\": n (ms), \"jitter\": n (ms), \"bandwidth\"?: n (bits per second)}, ...] (array)",
+    result: "[{\"peer\": \"str\", \"latency\": n (ms), \"jitter\": n (ms), \"bandwidth\"?: n \
+        (bits per second)}, ...] (array)",
     run: getlinks,
 };
 
@@ -45,12 +50,19 @@ pub(super) const SET_LINKS: Method = Method {
         required(
             "links",
             Kind::List,
-            "Objects with `peer` (a peer ID, or * for all other peers) and optionally `latency` and `jitter` in milliseconds and `bandwidth` in bits per second",
+            "Objects with `peer` (a peer ID, or * for all other peers) and optionally `latency` \
+             and `jitter` in milliseconds and `bandwidth` in bits per second",
         )
         .with_example(r#"[{"peer":"*","latency":200}]"#),
-        optional("seed", Kind::Integer, "Seeds the jitter; delays still differ between runs (default: random)"),
+        optional(
+            "seed",
+            Kind::Integer,
+            "Seeds the jitter; delays still differ between runs (default: random)",
+        ),
     ],
-    description: "Quarry: replaces all link shapes, also on open connections. A shape delays what this node sends, so set it on both ends for a symmetric link. Latency plus jitter can be up to 2,000 ms. Not available with `--quic`.",
+    description: "Quarry: replaces all link shapes, also on open connections. A shape delays \
+        what this node sends, so set it on both ends for a symmetric link. Latency plus jitter \
+        can be up to 2,000 ms. Not available with `--quic`.",
     result: "null",
     run: setlinks,
 };

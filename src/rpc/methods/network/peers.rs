@@ -19,7 +19,8 @@ pub(crate) static METHODS: &[Method] = &[
             required(
                 "node",
                 Kind::Text,
-                "host, host:port, or a multiaddress such as /ip4/10.0.0.7/tcp/7667 or /ip4/10.0.0.7/udp/7667/quic-v1",
+                "host, host:port, or a multiaddress such as /ip4/10.0.0.7/tcp/7667 or \
+                 /ip4/10.0.0.7/udp/7667/quic-v1",
             )
             .with_example(r#""10.0.0.7:7667""#),
             required(
@@ -34,7 +35,9 @@ pub(crate) static METHODS: &[Method] = &[
                 "Ignored: all connections are encrypted",
             ),
         ],
-        description: "Adds or removes a manual peer, which is always kept connected, or tries one connection. Added peers last until shutdown; use `--peer` to keep one across restarts.",
+        description: "Adds or removes a manual peer, which is always kept connected, or tries \
+            one connection. Added peers last until shutdown; use `--peer` to keep one across \
+            restarts.",
         result: "null",
         run: addnode,
     },
@@ -55,7 +58,8 @@ pub(crate) static METHODS: &[Method] = &[
             ),
             optional("nodeid", Kind::Integer, "The peer's `id` from getpeerinfo"),
         ],
-        description: "Disconnects the peer given by either address or nodeid. The peer may reconnect, and a manual peer is redialed; use `setban` to keep it away.",
+        description: "Disconnects the peer given by either address or nodeid. The peer may \
+            reconnect, and a manual peer is redialed; use `setban` to keep it away.",
         result: "null",
         run: disconnectnode,
     },
@@ -85,11 +89,22 @@ pub(crate) static METHODS: &[Method] = &[
             required(
                 "subnet",
                 Kind::Text,
-                "An IP address, a subnet such as 10.0.0.0/8 or 10.0.0.0/255.0.0.0, or (Quarry) a peer ID",
+                "An IP address, a subnet such as 10.0.0.0/8 or 10.0.0.0/255.0.0.0, or (Quarry) \
+                 a peer ID",
             )
             .with_example(r#""10.0.0.7""#),
-            required("command", Kind::Text, "'add' to ban, 'remove' to lift the ban").with_example(r#""add""#),
-            optional("bantime", Kind::Integer, "The ban duration in seconds; 0 means 24 hours").with_default("0"),
+            required(
+                "command",
+                Kind::Text,
+                "'add' to ban, 'remove' to lift the ban",
+            )
+            .with_example(r#""add""#),
+            optional(
+                "bantime",
+                Kind::Integer,
+                "The ban duration in seconds; 0 means 24 hours",
+            )
+            .with_default("0"),
             optional(
                 "absolute",
                 Kind::Boolean,
@@ -97,7 +112,8 @@ pub(crate) static METHODS: &[Method] = &[
             )
             .with_default("false"),
         ],
-        description: "Adds or removes a ban. Bans persist across restarts. A manual peer must be removed with `addnode` before it can be banned.",
+        description: "Adds or removes a ban. Bans persist across restarts. A manual peer must \
+            be removed with `addnode` before it can be banned.",
         result: "null",
         run: setban,
     },
@@ -214,13 +230,15 @@ fn setban(call: &Call<'_>) -> RpcResult {
                 return Err(RpcError::new(code::CLIENT_NODE_ALREADY_ADDED, message));
             }
             if !call.runtime.block_on(network.ban(target, until)) {
-                let message = "Cannot ban a manual peer or an allowed peer: remove it first (addnode, `quarry peers remove` or setallowedpeers), then ban it by peer ID";
+                let message = "Cannot ban a manual peer or an allowed peer: remove it first \
+                    (addnode, `quarry peers remove` or setallowedpeers), then ban it by peer ID";
                 return Err(RpcError::invalid_parameter(message));
             }
         }
         "remove" => {
             if !call.runtime.block_on(network.unban(target)) {
-                let message = "Error: Unban failed. Requested address/subnet was not previously manually banned.";
+                let message = "Error: Unban failed. Requested address/subnet was not previously \
+                    manually banned.";
                 return Err(invalid(message.into()));
             }
         }
@@ -232,7 +250,8 @@ fn setban(call: &Call<'_>) -> RpcResult {
 fn no_ban_target(text: &str) -> String {
     let rendered = truncated(text);
     format!(
-        "Error: Invalid IP/Subnet: '{rendered}'; expected an IP such as 10.0.0.7, a subnet such as 10.0.0.0/8, or a peer ID"
+        "Error: Invalid IP/Subnet: '{rendered}'; expected an IP such as 10.0.0.7, a subnet such \
+         as 10.0.0.0/8, or a peer ID"
     )
 }
 

@@ -43,7 +43,8 @@ pub(crate) static METHODS: &[Method] = &[
                 "The block to search, on the active chain or a fork",
             ),
         ],
-        description: "Returns a transaction from the mempool, the active chain or the given block. Quarry: unlike Bitcoin Core, also returns the genesis coinbase.",
+        description: "Returns a transaction from the mempool, the active chain or the given \
+            block. Quarry: unlike Bitcoin Core, also returns the genesis coinbase.",
         result: "\"hex\" (string), or {\"txid\": \"hex\", \"hash\": \"hex\", \"version\": n, \
 \"size\": n, \"vsize\": n, \"weight\": n, \"locktime\": n, \"vin\": [{...}, ...], \"vout\": \
 [{...}, ...], \"fee\"?: n, \"hex\": \"hex\", \"in_active_chain\"?: true|false (present if \
@@ -124,8 +125,12 @@ fn find(call: &Call<'_>, txid: &Txid) -> Result<Found, RpcError> {
         let tx = (*tx).clone();
         return Ok(Found { tx, location: None });
     }
-    find_in_chain(call, txid)?
-        .ok_or_else(|| RpcError::not_found("No such mempool or blockchain transaction. Use gettransaction for wallet transactions."))
+    find_in_chain(call, txid)?.ok_or_else(|| {
+        RpcError::not_found(
+            "No such mempool or blockchain transaction. Use \
+            gettransaction for wallet transactions.",
+        )
+    })
 }
 
 fn find_in_chain(call: &Call<'_>, txid: &Txid) -> Result<Option<Found>, RpcError> {

@@ -15,13 +15,18 @@ const WALLET_VERSION: u32 = 169_900;
 const LOAD_ON_STARTUP: Param = optional(
     "load_on_startup",
     Kind::Boolean,
-    "Add the wallet to the startup list (true) or remove it (false); omit to leave it unchanged. The default wallet, whose name is empty, is always loaded",
+    "Add the wallet to the startup list (true) or remove it (false); omit to leave it \
+     unchanged. The default wallet, whose name is empty, is always loaded",
 );
 
 pub(crate) const CREATEWALLET: Method = Method {
     name: "createwallet",
     params: &[
-        required("wallet_name", Kind::Text, "The name of the new wallet. It may contain '/', but is never a path"),
+        required(
+            "wallet_name",
+            Kind::Text,
+            "The name of the new wallet. It may contain '/', but is never a path",
+        ),
         optional(
             "disable_private_keys",
             Kind::Boolean,
@@ -30,7 +35,9 @@ pub(crate) const CREATEWALLET: Method = Method {
         optional(
             "blank",
             Kind::Boolean,
-            "Derive no addresses until one is requested. A wallet with private keys still gets a recovery phrase, and the result has a warning; a watch-only wallet is always blank (default: false)",
+            "Derive no addresses until one is requested. A wallet with private keys still gets \
+             a recovery phrase, and the result has a warning; a watch-only wallet is always \
+             blank (default: false)",
         ),
         optional(
             "passphrase",
@@ -40,14 +47,16 @@ pub(crate) const CREATEWALLET: Method = Method {
         optional(
             "avoid_reuse",
             Kind::Boolean,
-            "Not supported: must be false for a wallet with private keys, and is ignored for a watch-only wallet",
+            "Not supported: must be false for a wallet with private keys, and is ignored for a \
+             watch-only wallet",
         )
         .with_default("false"),
         optional("descriptors", Kind::Boolean, "Must be true"),
         LOAD_ON_STARTUP,
         optional("external_signer", Kind::Boolean, "Must be false"),
     ],
-    description: "Creates and loads a new wallet. Use `quarry wallet phrase` to show its recovery phrase.",
+    description: "Creates and loads a new wallet. Use `quarry wallet phrase` to show its \
+        recovery phrase.",
     result: "{\"name\": \"str\", \"warnings\"?: [\"str\", ...]} (object)",
     run: createwallet,
 };
@@ -110,7 +119,13 @@ pub(crate) const GETWALLETINFO: Method = Method {
     name: "getwalletinfo",
     params: &[],
     description: "Returns the state of the wallet, including its balances.",
-    result: "{\"walletname\": \"str\", \"walletversion\": n, \"format\": \"str\", \"balance\": n, \"unconfirmed_balance\": n, \"immature_balance\": n, \"txcount\": n, \"keypoolsize\": n, \"keypoolsize_hd_internal\": n, \"unlocked_until\"?: n, \"paytxfee\": n, \"private_keys_enabled\": true|false, \"avoid_reuse\": false, \"scanning\": false, \"descriptors\": true, \"external_signer\": false, \"blank\": true|false, \"birthtime\": n, \"flags\": [\"str\", ...], \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} (object)",
+    result: "{\"walletname\": \"str\", \"walletversion\": n, \"format\": \"str\", \"balance\": \
+        n, \"unconfirmed_balance\": n, \"immature_balance\": n, \"txcount\": n, \
+        \"keypoolsize\": n, \"keypoolsize_hd_internal\": n, \"unlocked_until\"?: n, \
+        \"paytxfee\": n, \"private_keys_enabled\": true|false, \"avoid_reuse\": false, \
+        \"scanning\": false, \"descriptors\": true, \"external_signer\": false, \"blank\": \
+        true|false, \"birthtime\": n, \"flags\": [\"str\", ...], \"lastprocessedblock\": \
+        {\"hash\": \"hex\", \"height\": n}} (object)",
     run: getwalletinfo,
 };
 
@@ -119,10 +134,12 @@ pub(crate) const BACKUPWALLET: Method = Method {
     params: &[required(
         "destination",
         Kind::Text,
-        "The absolute path of the destination file or directory. An existing file is not overwritten",
+        "The absolute path of the destination file or directory. An existing file is not \
+         overwritten",
     )
     .with_example(r#""/backups/wallet.json""#)],
-    description: "Copies the wallet file, with its journal and history beside it. Protect the backup like the wallet itself.",
+    description: "Copies the wallet file, with its journal and history beside it. Protect the \
+        backup like the wallet itself.",
     result: "null",
     run: backupwallet,
 };
@@ -149,7 +166,8 @@ fn createwallet(call: &Call<'_>) -> RpcResult {
     if call.args.boolean("descriptors") == Some(false) {
         return Err(RpcError::new(
             code::WALLET_ERROR,
-            "descriptors argument must be set to \"true\"; it is no longer possible to create a legacy wallet.",
+            "descriptors argument must be set to \"true\"; it is no longer possible to create a \
+             legacy wallet.",
         ));
     }
     if call.args.boolean("external_signer").unwrap_or(false) {
@@ -169,7 +187,9 @@ fn createwallet(call: &Call<'_>) -> RpcResult {
         (true, Some(_)) => {
             return Err(RpcError::new(
                 code::WALLET_ERROR,
-                "Passphrase provided but private keys are disabled. A passphrase is only used to encrypt private keys, so cannot be used for wallets with private keys disabled.",
+                "Passphrase provided but private keys are disabled. A passphrase is only used \
+                 to encrypt private keys, so cannot be used for wallets with private keys \
+                 disabled.",
             ));
         }
         (true, None) => Wallet::create_watch_only_at(&path, call.context.now()),
@@ -179,7 +199,8 @@ fn createwallet(call: &Call<'_>) -> RpcResult {
         WalletError::AlreadyExists { path } => RpcError::new(
             code::WALLET_ERROR,
             format!(
-                "Wallet file verification failed. Failed to create database path '{}'. Database already exists.",
+                "Wallet file verification failed. Failed to create database path '{}'. Database \
+                 already exists.",
                 path.display()
             ),
         ),
@@ -198,7 +219,8 @@ fn createwallet(call: &Call<'_>) -> RpcResult {
     }
     if is_blank && !watches {
         warnings.push(
-            "The wallet is not blank: it has a recovery phrase, from which it derives new addresses unless an active descriptor is imported.",
+            "The wallet is not blank: it has a recovery phrase, from which it derives new \
+             addresses unless an active descriptor is imported.",
         );
     }
     if avoids_reuse {
@@ -223,7 +245,8 @@ fn begin_addresses(call: &Call<'_>, wallet: &mut Wallet) -> Result<(), RpcError>
 fn check_startup(call: &Call<'_>, name: &str) -> Result<(), RpcError> {
     match call.args.boolean(LOAD_ON_STARTUP.name) {
         Some(false) if name.is_empty() => Err(RpcError::invalid_parameter(
-            "load_on_startup=false is not supported for the default wallet, which is loaded whenever its file exists",
+            "load_on_startup=false is not supported for the default wallet, which is loaded \
+             whenever its file exists",
         )),
         Some(_) if !name.is_empty() => Ok(call.context.wallet.check_startup_list()?),
         Some(_) | None => Ok(()),

@@ -36,8 +36,12 @@ pub(crate) const GETBALANCE: Method = Method {
 pub(crate) const GETBALANCES: Method = Method {
     name: "getbalances",
     params: &[],
-    description: "Returns the wallet's trusted, untrusted pending and immature balances. They already omit the coins that wallet transactions outside the mempool spend, so the correction `nonmempool` is 0.",
-    result: "{\"mine\": {\"trusted\": n, \"untrusted_pending\": n, \"immature\": n, \"nonmempool\": n}, \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} (object)",
+    description: "Returns the wallet's trusted, untrusted pending and immature balances. They \
+        already omit the coins that wallet transactions outside the mempool spend, so the \
+        correction `nonmempool` is 0.",
+    result: "{\"mine\": {\"trusted\": n, \"untrusted_pending\": n, \"immature\": n, \
+        \"nonmempool\": n}, \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} \
+        (object)",
     run: getbalances,
 };
 
@@ -57,11 +61,13 @@ pub(crate) const LOCKUNSPENT: Method = Method {
         optional(
             "persistent",
             Kind::Boolean,
-            "Store the lock in the wallet file so that it survives a restart. Unlocking always removes a stored lock",
+            "Store the lock in the wallet file so that it survives a restart. Unlocking always \
+             removes a stored lock",
         )
         .with_default("false"),
     ],
-    description: "Locks or unlocks unspent outputs. Locked outputs are excluded from automatic coin selection.",
+    description: "Locks or unlocks unspent outputs. Locked outputs are excluded from automatic \
+        coin selection.",
     result: "true (boolean)",
     run: lockunspent,
 };

@@ -29,19 +29,22 @@ const REPLACEMENT: &[Param] = &[
     optional(
         "outputs",
         Kind::ListOrObject,
-        "New outputs that replace the original ones, as [{\"address\": n}, ...] or {\"address\": n, ...}",
+        "New outputs that replace the original ones, as [{\"address\": n}, ...] or \
+         {\"address\": n, ...}",
     ),
     optional(
         "original_change_index",
         Kind::Integer,
-        "The 0-based index of the output that pays the increase (default: the output to a change address, or back to an address that is spent from)",
+        "The 0-based index of the output that pays the increase (default: the output to a \
+         change address, or back to an address that is spent from)",
     ),
 ];
 
 pub(crate) const BUMPFEE: Method = Method {
     name: "bumpfee",
     params: &[TXID, OPTIONS.with_options(&[FEES, REPLACEMENT])],
-    description: "Replaces an unconfirmed transaction with one that pays a higher fee. The fee comes from the change, and inputs are added if necessary.",
+    description: "Replaces an unconfirmed transaction with one that pays a higher fee. The fee \
+        comes from the change, and inputs are added if necessary.",
     result: "{\"txid\": \"hex\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
     run: bumpfee,
 };
@@ -52,7 +55,8 @@ pub(crate) const PSBTBUMPFEE: Method = Method {
         TXID,
         OPTIONS.with_options(&[FEES, REPLACEMENT, &[PSBT_VERSION]]),
     ],
-    description: "Like bumpfee, but returns the replacement as an unsigned PSBT. Its inputs may belong to others.",
+    description: "Like bumpfee, but returns the replacement as an unsigned PSBT. Its inputs may \
+        belong to others.",
     result: "{\"psbt\": \"str\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
     run: psbtbumpfee,
 };
@@ -71,7 +75,9 @@ pub(crate) const BUMPFEEBYCHILD: Method = Method {
             "The target fee rate of parent and child together, in sat/vB",
         ),
     ],
-    description: "Quarry: bumps a transaction's fee by child-pays-for-parent, spending its wallet outputs back to the wallet. Use it for incoming transactions, or when a replacement is not wanted.",
+    description: "Quarry: bumps a transaction's fee by child-pays-for-parent, spending its \
+        wallet outputs back to the wallet. Use it for incoming transactions, or when a \
+        replacement is not wanted.",
     result: "{\"txid\": \"hex\", \"fee\": n} (object)",
     run: bumpfeebychild,
 };
@@ -82,7 +88,8 @@ fn bumpfee(call: &Call<'_>) -> RpcResult {
         if !open.wallet.has_private_keys() {
             return Err(RpcError::new(
                 code::WALLET_ERROR,
-                "bumpfee is not available with wallets that have private keys disabled. Use psbtbumpfee instead.",
+                "bumpfee is not available with wallets that have private keys disabled. Use \
+                 psbtbumpfee instead.",
             ));
         }
         let request = bump_request(call)?;
@@ -151,7 +158,8 @@ fn bump_request(call: &Call<'_>) -> Result<BumpRequest, RpcError> {
         change_index.map_err(|_| RpcError::new(code::MISC_ERROR, "JSON integer out of range"))?;
     if outputs.is_some() && change_index.is_some() {
         return Err(RpcError::invalid_parameter(
-            "The options 'outputs' and 'original_change_index' are incompatible. You can only either specify a new set of outputs, or designate a change output to be recycled.",
+            "The options 'outputs' and 'original_change_index' are incompatible. You can only \
+             either specify a new set of outputs, or designate a change output to be recycled.",
         ));
     }
     Ok(BumpRequest {

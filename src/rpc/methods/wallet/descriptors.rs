@@ -23,10 +23,17 @@ pub(crate) const IMPORTDESCRIPTORS: Method = Method {
     params: &[required(
         "requests",
         Kind::List,
-        "Objects with `desc` (pkh(KEY), addr(ADDRESS) or raw(HEX), with checksum) and `timestamp` (Unix time or \"now\"), and optionally `active`, `range` (end or [begin, end], adding up to 20000 indexes), `next_index`, `internal` (for change) and `label`. `watchonly` and `keypool` are accepted and ignored, as in Bitcoin Core",
+        "Objects with `desc` (pkh(KEY), addr(ADDRESS) or raw(HEX), with checksum) and \
+         `timestamp` (Unix time or \"now\"), and optionally `active`, `range` (end or [begin, \
+         end], adding up to 20000 indexes), `next_index`, `internal` (for change) and `label`. \
+         `watchonly` and `keypool` are accepted and ignored, as in Bitcoin Core",
     )],
-    description: "Imports descriptors. A wallet with private keys accepts only private descriptors, and a watch-only wallet only public ones. Their history is found immediately through the address index. Imports cannot be restored from the recovery phrase.",
-    result: "[{\"success\": true|false, \"warnings\"?: [\"str\", ...], \"error\"?: {...}}, ...] (array) one result per request",
+    description: "Imports descriptors. A wallet with private keys accepts only private \
+        descriptors, and a watch-only wallet only public ones. Their history is found \
+        immediately through the address index. Imports cannot be restored from the recovery \
+        phrase.",
+    result: "[{\"success\": true|false, \"warnings\"?: [\"str\", ...], \"error\"?: {...}}, ...] \
+        (array) one result per request",
     run: importdescriptors,
 };
 
@@ -37,8 +44,11 @@ pub(crate) const LISTDESCRIPTORS: Method = Method {
         Kind::Boolean,
         "Include private keys, which give full control of the funds (default: false)",
     )],
-    description: "Lists the wallet's descriptors on this network: the receive and change descriptors of its recovery phrase, and any imported ones.",
-    result: "{\"wallet_name\": \"str\", \"descriptors\": [{\"desc\": \"str\", \"timestamp\": n, \"active\": true|false, \"internal\"?: true|false, \"range\"?: [n, n], \"next\"?: n, \"next_index\"?: n}, ...]} (object)",
+    description: "Lists the wallet's descriptors on this network: the receive and change \
+        descriptors of its recovery phrase, and any imported ones.",
+    result: "{\"wallet_name\": \"str\", \"descriptors\": [{\"desc\": \"str\", \"timestamp\": n, \
+        \"active\": true|false, \"internal\"?: true|false, \"range\"?: [n, n], \"next\"?: n, \
+        \"next_index\"?: n}, ...]} (object)",
     run: listdescriptors,
 };
 
@@ -83,7 +93,8 @@ fn importdescriptors(call: &Call<'_>) -> RpcResult {
                 wallet.import(coin_type, &imports)?;
                 if imports.iter().any(|it| wallet.is_past_next(coin_type, it)) {
                     warnings.push(
-                        "next_index was not applied: the wallet has already revealed later addresses of this descriptor",
+                        "next_index was not applied: the wallet has already revealed later \
+                         addresses of this descriptor",
                     );
                 }
                 if let Some(label) = label {
@@ -142,7 +153,8 @@ fn parse_import(
     let descriptors = descriptors.map_err(|error| match error {
         DescriptorError::Hardened => RpcError::new(
             code::WALLET_ERROR,
-            "Cannot expand descriptor. Probably because of hardened derivations without private keys provided",
+            "Cannot expand descriptor. Probably because of hardened derivations without private \
+             keys provided",
         ),
         other => other.into(),
     })?;
@@ -308,8 +320,11 @@ pub(crate) const GETHDKEYS: Method = Method {
             .with_default("false"),
         ]]),
     ],
-    description: "Lists the wallet's BIP32 keys on this network and the descriptors that use them. For the recovery phrase, the account key is listed, below which derivation is unhardened.",
-    result: "[{\"xpub\": \"str\", \"has_private\": true|false, \"xprv\"?: \"str\", \"descriptors\": [{\"desc\": \"str\", \"active\": true|false}, ...]}, ...] (array)",
+    description: "Lists the wallet's BIP32 keys on this network and the descriptors that use \
+        them. For the recovery phrase, the account key is listed, below which derivation is \
+        unhardened.",
+    result: "[{\"xpub\": \"str\", \"has_private\": true|false, \"xprv\"?: \"str\", \
+        \"descriptors\": [{\"desc\": \"str\", \"active\": true|false}, ...]}, ...] (array)",
     run: gethdkeys,
 };
 

@@ -19,7 +19,8 @@ use super::addresses::address_of;
 pub(crate) const INCLUDE_WATCHONLY: Param = optional(
     "include_watchonly",
     Kind::Boolean,
-    "Ignored, as in Bitcoin Core 30 and later: a wallet is either entirely watch-only or has all its keys",
+    "Ignored, as in Bitcoin Core 30 and later: a wallet is either entirely watch-only or has \
+     all its keys",
 );
 pub(crate) const AVOID_REUSE: Param =
     optional("avoid_reuse", Kind::Boolean, "Not supported: must be false").with_default("false");
@@ -40,7 +41,8 @@ pub(crate) const CONFIRMATIONS: &[Param] = &[
     optional(
         "minconf",
         Kind::Integer,
-        "Only select coins with at least this many confirmations; does not apply to preselected inputs",
+        "Only select coins with at least this many confirmations; does not apply to preselected \
+         inputs",
     )
     .with_default("0"),
     optional(
@@ -55,7 +57,8 @@ pub(crate) const FUNDING: &[Param] = &[
     optional(
         "add_inputs",
         Kind::Boolean,
-        "Allow adding wallet coins to the preselected inputs (default: true for fundrawtransaction, otherwise true only if no inputs are given)",
+        "Allow adding wallet coins to the preselected inputs (default: true for \
+         fundrawtransaction, otherwise true only if no inputs are given)",
     ),
     optional(
         "include_unsafe",
@@ -106,7 +109,8 @@ pub(crate) const TX_OPTIONS: &[Param] = &[
     optional(
         "locktime",
         Kind::Integer,
-        "The block height or Unix time before which the transaction cannot be mined (default for send and sendall: the current height). The wallet keeps the transaction until then",
+        "The block height or Unix time before which the transaction cannot be mined (default \
+         for send and sendall: the current height). The wallet keeps the transaction until then",
     )
     .with_alias("lock_time"),
     REPLACEABLE,
@@ -119,7 +123,8 @@ pub(crate) const TX_OPTIONS: &[Param] = &[
     optional(
         "solving_data",
         Kind::Object,
-        "The public keys of preselected inputs that are not the wallet's, as {\"pubkeys\": [\"hex\", ...], \"descriptors\": [\"str\", ...]}",
+        "The public keys of preselected inputs that are not the wallet's, as {\"pubkeys\": \
+         [\"hex\", ...], \"descriptors\": [\"str\", ...]}",
     ),
 ];
 
@@ -231,7 +236,8 @@ pub(crate) fn check_solvable<'a>(
     };
     let (txid, vout) = (coin.outpoint.txid.to_string(), coin.outpoint.vout);
     let message = format!(
-        "Not solvable pre-selected input COutPoint({txid:.10}, {vout}): it is not the wallet's; give its public key in solving_data"
+        "Not solvable pre-selected input COutPoint({txid:.10}, {vout}): it is not the wallet's; \
+         give its public key in solving_data"
     );
     Err(RpcError::new(code::WALLET_ERROR, message))
 }

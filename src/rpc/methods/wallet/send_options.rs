@@ -40,7 +40,9 @@ const BROADCAST_OPTIONS: &[Param] = &[
     )
     .with_default("false"),
 ];
-const SEND_RESULT: &str = "{\"txid\"?: \"hex\", \"complete\": true|false, \"fee\": n, \"hex\"?: \"hex\", \"psbt\"?: \"str\"} (object) \"psbt\" is present if the transaction was not broadcast, and is incomplete if the wallet lacks a key";
+const SEND_RESULT: &str = "{\"txid\"?: \"hex\", \"complete\": true|false, \"fee\": n, \"hex\"?: \
+    \"hex\", \"psbt\"?: \"str\"} (object) \"psbt\" is present if the transaction was not \
+    broadcast, and is incomplete if the wallet lacks a key";
 
 pub(crate) const SENDALL: Method = Method {
     name: "sendall",
@@ -48,7 +50,8 @@ pub(crate) const SENDALL: Method = Method {
         required(
             "recipients",
             Kind::List,
-            "Addresses, which share the remainder equally, and {\"address\": n} objects for fixed amounts",
+            "Addresses, which share the remainder equally, and {\"address\": n} objects for \
+             fixed amounts",
         ),
         CONF_TARGET,
         ESTIMATE_MODE,
@@ -58,7 +61,8 @@ pub(crate) const SENDALL: Method = Method {
                 optional(
                     INPUTS,
                     Kind::List,
-                    "Spend exactly these coins, each as {\"txid\": \"hex\", \"vout\": n, \"sequence\": n} (default: all)",
+                    "Spend exactly these coins, each as {\"txid\": \"hex\", \"vout\": n, \
+                     \"sequence\": n} (default: all)",
                 ),
                 optional(
                     "send_max",
@@ -90,16 +94,12 @@ pub(crate) const SEND: Method = Method {
         CONF_TARGET,
         ESTIMATE_MODE,
         FEE_RATE,
-        optional(
-            "options",
-            Kind::Object,
-            "Funding and broadcast options",
-        )
-        .with_options(&[
+        optional("options", Kind::Object, "Funding and broadcast options").with_options(&[
             &[optional(
                 INPUTS,
                 Kind::List,
-                "Coins that must be spent, each as {\"txid\": \"hex\", \"vout\": n, \"sequence\": n}. A mempool transaction that spends one of them is replaced",
+                "Coins that must be spent, each as {\"txid\": \"hex\", \"vout\": n, \
+                 \"sequence\": n}. A mempool transaction that spends one of them is replaced",
             )],
             FUNDING,
             CONFIRMATIONS,
@@ -200,7 +200,8 @@ fn sweep_error(error: PaymentError, recipients: &[(PubkeyHash, Option<Amount>)])
     let assigned = Amount::checked_sum(recipients.iter().filter_map(|(_, amount)| *amount));
     let assigned = assigned.unwrap_or(Amount::MAX);
     let message = if needed.checked_sub(assigned) > Some(available) {
-        "Total value of UTXO pool too low to pay for transaction. Try using lower feerate or excluding uneconomic UTXOs with 'send_max' option."
+        "Total value of UTXO pool too low to pay for transaction. Try using lower feerate or \
+         excluding uneconomic UTXOs with 'send_max' option."
     } else if assigned > available {
         "Assigned more value to outputs than available funds."
     } else {
