@@ -36,7 +36,7 @@ commit() { git -C "$1" commit --quiet --allow-empty --message "$RANDOM"; }
 reruns() {
     local paths
     mapfile -t paths < <(build "$1" | sed -n 's/^cargo:rerun-if-changed=//p')
-    # The timestamps of a file system can be too coarse to tell the command from what preceded it.
+    # The timestamps of a file system can be too coarse to distinguish the command from what preceded it.
     find . -exec touch --date '2 minutes ago' {} +
     "${@:2}" || fail "cannot run ${*:2}"
     [ -n "$(cd "$1" && find "${paths[@]}" -mmin -1 2>&1)" ]

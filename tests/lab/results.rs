@@ -75,7 +75,7 @@ fn ties(blocks: &[Row], attacker: &str) -> Vec<bool> {
     ties
 }
 
-/// Computes the figures of a run from its CSV files, as `docs/scenarios.md` defines them. Only the
+/// Computes the figures of a run from its CSV files, as `docs/statistics.md` defines them. Only the
 /// start of mining and the attacker's name come from the summary.
 fn recompute(workspace: &Workspace, run: &str) -> BTreeMap<String, Option<f64>> {
     let summary = workspace.json(&format!("{run}/summary.json"));
