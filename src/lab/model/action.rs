@@ -10,81 +10,104 @@ use crate::lab::error::LabError;
 use crate::primitives::{BlockHash, Txid};
 use crate::util::input;
 
-/// A change to a running lab.
-// The variants without fields keep their braces: serde accepts unknown keys beside a unit variant.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(tag = "action", rename_all = "snake_case", deny_unknown_fields)]
-pub(crate) enum Action {
-    /// Partitions the network.
-    Cut {
-        /// The nodes on each side, such as `[[1, 2], [3]]`. The nodes that are not listed form one
-        /// more group. Without groups, the running nodes are split into halves.
-        #[serde(default)]
-        groups: Vec<Vec<NodeRef>>,
-        /// Whether nodes without coins first get a block reward, which every side then knows. The
-        /// default is true while a lab without a scenario is mining.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        fund: Option<bool>,
-    },
-    /// Ends the partition, and brings up the topology's links that are down.
-    Heal {},
-    /// Changes or creates the link between two nodes. A setting that is omitted keeps its value.
-    Link(LinkChange),
-    /// Sets each node's share of the hash rate.
-    Shares {
-        /// One share for each node, in the order of the nodes' numbers. Give percentages that add up
-        /// to 100, or fractions that add up to 1.
-        shares: Vec<Percent>,
-    },
-    /// Pauses or resumes continuous mining.
-    Mining {
-        /// `true` resumes mining, and `false` pauses it.
-        on: bool,
-    },
-    /// Sets the rate of background payments.
-    Traffic {
-        /// The number of payments per second in the whole network. 0 stops them.
-        rate: TrafficRate,
-    },
-    /// Mines blocks at once.
-    Mine {
-        /// The node that mines.
-        node: NodeRef,
-        /// The number of blocks. A step of a scenario can mine at most 1,000.
-        #[serde(default = "one")]
-        count: NonZeroU32,
-    },
-    /// Pays from one node's default wallet to another's.
-    Pay(Payment),
-    /// Mines until the node's default wallet has a spendable block reward.
-    Fund {
-        /// The node that gets the block reward.
-        node: NodeRef,
-    },
-    /// Adds a node.
-    Add {},
-    /// Shuts a node down.
-    Stop {
-        /// The node to shut down.
-        node: NodeRef,
-    },
-    /// Kills a node's process, as a crash would.
-    Kill {
-        /// The node to kill.
-        node: NodeRef,
-    },
-    /// Restarts a node that is down.
-    Start {
-        /// The node to restart.
-        node: NodeRef,
-    },
-    /// Continues a lesson that waits at a caption.
-    Next {},
-    /// Plays the lab's scenario again from its start.
-    Restart {},
-    /// Shuts the lab down.
-    Down {},
+/// Defines [`Action`] once, with two ways to deserialize it.
+///
+/// Serde reads an internally tagged enum, such as a JSON request, from a copy of its input that has no
+/// positions. A scenario file is therefore read with `ActionVariant::deserialize`, which takes the
+/// variant's name apart from its fields, so that an error keeps its line and column.
+macro_rules! define_action {
+    ($(#[$doc:meta])* pub(crate) enum Action $variants:tt) => {
+        $(#[$doc])*
+        #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+        #[serde(tag = "action", rename_all = "snake_case", deny_unknown_fields)]
+        pub(crate) enum Action $variants
+
+        #[derive(Deserialize)]
+        #[serde(remote = "Action", rename_all = "snake_case", deny_unknown_fields)]
+        pub(crate) enum ActionVariant $variants
+    };
 }
+
+/// The actions and keys that scenario files cannot use. The three actions control the scenario itself,
+/// and a scenario gives a node coins with a `fund` step. Every other variant of [`Action`] is a valid
+/// step, with its fields as keys and its doc comments as their descriptions.
+pub(crate) const NOT_IN_SCENARIOS: [&str; 4] = ["next", "restart", "down", "cut.fund"];
+
+// The variants without fields keep their braces: serde accepts unknown keys beside a unit variant.
+define_action!(
+    /// A change to a running lab.
+    pub(crate) enum Action {
+        /// Partitions the network.
+        Cut {
+            /// The nodes on each side, such as `[[1, 2], [3]]`. The nodes that are not listed form one
+            /// more group. Without groups, the running nodes are split into halves.
+            #[serde(default)]
+            groups: Vec<Vec<NodeRef>>,
+            /// Whether nodes without coins first get a block reward, which every side then knows. The
+            /// default is true while a lab without a scenario is mining.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            fund: Option<bool>,
+        },
+        /// Ends the partition, and brings up the topology's links that are down.
+        Heal {},
+        /// Changes or creates the link between two nodes. A setting that is omitted keeps its value.
+        Link(LinkChange),
+        /// Sets each node's share of the hash rate.
+        Shares {
+            /// One share for each node, in the order of the nodes' numbers. Give percentages that add up
+            /// to 100, or fractions that add up to 1.
+            shares: Vec<Percent>,
+        },
+        /// Pauses or resumes continuous mining.
+        Mining {
+            /// `true` resumes mining, and `false` pauses it.
+            on: bool,
+        },
+        /// Sets the rate of background payments.
+        Traffic {
+            /// The number of payments per second in the whole network. 0 stops them.
+            rate: TrafficRate,
+        },
+        /// Mines blocks at once.
+        Mine {
+            /// The node that mines.
+            node: NodeRef,
+            /// The number of blocks. A step of a scenario can mine at most 1,000.
+            #[serde(default = "one")]
+            count: NonZeroU32,
+        },
+        /// Pays from one node's default wallet to another's.
+        Pay(Payment),
+        /// Mines until the node's default wallet has a spendable block reward.
+        Fund {
+            /// The node that gets the block reward.
+            node: NodeRef,
+        },
+        /// Adds a node.
+        Add {},
+        /// Shuts a node down.
+        Stop {
+            /// The node to shut down.
+            node: NodeRef,
+        },
+        /// Kills a node's process, as a crash would.
+        Kill {
+            /// The node to kill.
+            node: NodeRef,
+        },
+        /// Restarts a node that is down.
+        Start {
+            /// The node to restart.
+            node: NodeRef,
+        },
+        /// Continues a lesson that waits at a caption.
+        Next {},
+        /// Plays the lab's scenario again from its start.
+        Restart {},
+        /// Shuts the lab down.
+        Down {},
+    }
+);
 
 impl Action {
     /// Returns the action's name if it needs control of a node's process.

@@ -4,7 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
+use schemars::JsonSchema;
+use serde::{Deserialize, Deserializer};
+
 use super::random::Random;
+use super::values::{TEXT_NEWTYPE, from_text};
 
 /// Rounds of edge swaps that shuffle a random topology.
 const SHUFFLE_ROUNDS: usize = 40;
@@ -17,8 +21,9 @@ pub(crate) fn edge(a: usize, b: usize) -> Edge {
     (a.min(b), a.max(b))
 }
 
-/// A rule for linking nodes.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// A rule for linking nodes: `mesh`, `ring`, `line`, `star` or `random:DEGREE`.
+#[derive(Debug, Clone, PartialEq, Eq, JsonSchema)]
+#[schemars(with = "String", extend("examples" = ["mesh", "ring", "line", "star", "random:4"]))]
 pub(crate) enum Topology {
     /// Every node to every other.
     Mesh,
@@ -177,6 +182,12 @@ impl FromStr for Topology {
                 Err("expected mesh, ring, line, star or random:DEGREE, such as random:4".to_owned())
             }
         }
+    }
+}
+
+impl<'de> Deserialize<'de> for Topology {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        from_text(TEXT_NEWTYPE, deserializer)
     }
 }
 

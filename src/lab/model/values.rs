@@ -37,17 +37,45 @@ impl JsonSchema for NumberOrString {
     }
 }
 
-/// Implements serde's traits through `FromStr` and `Display`. A number is read like its text.
+/// The name of the serde newtype around a value that is read from its text. By this name, the reader
+/// of scenario files knows that it must convert a number to text. JSON ignores it.
+pub(crate) const TEXT_NEWTYPE: &str = "text";
+/// The same for a [`NodeRef`], which that reader also resolves.
+pub(crate) const NODE_NEWTYPE: &str = "node";
+
+/// Deserializes a value from its text. A number is read like its text.
+pub(super) fn from_text<'de, T: FromStr<Err = String>, D: Deserializer<'de>>(
+    newtype: &'static str,
+    deserializer: D,
+) -> Result<T, D::Error> {
+    struct Content;
+
+    impl<'de> de::Visitor<'de> for Content {
+        type Value = Value;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a number or a string")
+        }
+
+        fn visit_newtype_struct<D: Deserializer<'de>>(self, content: D) -> Result<Value, D::Error> {
+            Value::deserialize(content)
+        }
+    }
+
+    match deserializer.deserialize_newtype_struct(newtype, Content)? {
+        Value::String(text) => text.parse(),
+        Value::Number(number) => number.to_string().parse(),
+        _ => Err("expected a number or a string".to_owned()),
+    }
+    .map_err(de::Error::custom)
+}
+
+/// Implements serde's traits through `FromStr` and `Display`.
 macro_rules! serde_as_text {
-    ($($name:ident),*) => {$(
+    ($newtype:ident: $($name:ident),*) => {$(
         impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                match Value::deserialize(deserializer)? {
-                    Value::String(text) => text.parse(),
-                    Value::Number(number) => number.to_string().parse(),
-                    _ => Err("expected a number or a string".to_owned()),
-                }
-                .map_err(de::Error::custom)
+                from_text($newtype, deserializer)
             }
         }
 
@@ -59,7 +87,8 @@ macro_rules! serde_as_text {
     )*};
 }
 
-serde_as_text!(NodeRef, Delay, Bandwidth, Coins, Percent, TrafficRate);
+serde_as_text!(NODE_NEWTYPE: NodeRef);
+serde_as_text!(TEXT_NEWTYPE: Delay, Bandwidth, Coins, Percent, TrafficRate);
 
 /// A node's number, counted from 1, or its name.
 #[derive(Debug, Clone, PartialEq, Eq, JsonSchema)]

@@ -2,39 +2,54 @@
 
 use std::fmt::{self, Display};
 
+use schemars::JsonSchema;
+use serde::Deserialize;
+
 use super::observations::Observations;
 
-/// A number that describes the run so far. `docs/scenarios.md` defines each.
+/// A number that describes the run so far.
 #[derive(
-    Debug,
-    Clone,
-    Copy,
-    PartialEq,
-    Eq,
-    strum::Display,
-    strum::EnumString,
-    strum::IntoStaticStr,
-    strum::VariantNames,
+    Debug, Clone, Copy, PartialEq, Eq, strum::Display, strum::IntoStaticStr, Deserialize, JsonSchema,
 )]
+#[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub(super) enum Metric {
+    /// The height of the node's tip. Without `node`, the greatest height of any node.
     Height,
+    /// The number of blocks that the node has found. Without `node`, the total of all nodes.
     Blocks,
+    /// The number of blocks that are not in the best chain.
     StaleBlocks,
+    /// The fraction of all blocks found that are not in the best chain.
     StaleRate,
+    /// The mean time between blocks, as a duration.
     MeanInterval,
+    /// The median time that a block takes from its miner to another node, as a duration.
     MedianDelay,
+    /// The fraction of all blocks that `node` found.
     Share,
+    /// The fraction of the blocks in the best chain that `node` found.
     Revenue,
+    /// The number of reorgs at the node. Without `node`, the total of all nodes.
     Reorgs,
+    /// The most blocks that the node has undone in one reorg. Without `node`, the most at any node.
     DeepestReorg,
+    /// The number of different tips among the running nodes.
     Tips,
+    /// The most blocks that any node would have to undo to switch to the best chain.
     ForkDepth,
+    /// The number of confirmations that `payment` has in the chain of `node`.
     Confirmations,
+    /// The number of nodes that have ever had `payment`. With `node`, only that node counts.
     Seen,
+    /// The number of attempts that the `race` strategy has finished.
     Trials,
+    /// The fraction of the `race` strategy's attempts that the attacker won.
     SuccessRate,
+    /// The number of nodes that are connected directly to `node`.
     Peers,
+    /// The number of running nodes that `node` can reach, including itself. With `peer`, only that
+    /// node counts.
     Reachable,
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::strategy::Kind;
 use super::{BUILT_IN, Scenario, Source};
+use crate::lab::model::action::Action;
 use crate::lab::model::desired::DesiredState;
 use crate::lab::model::topology::Topology;
 
@@ -129,7 +130,7 @@ fn errors_name_the_line_and_column() {
         ("title = \"é\" ^x", "expected newline"),
         ("title =^\u{a0}\"t\"", "the line has the character U+00A0"),
         (
-            "[[step]]\naction = 'pay'\nfrom = 1\nto = 2\namount = 1\nlabel = 'a'\n[[step]]\naction = 'pay'\nfrom = 2\ndouble_spend = ^'a'",
+            "[[step]]\naction = 'pay'\nfrom = 1\nto = 2\namount = 1\nlabel = 'a'\n[[step]]\naction = 'pay'\nfrom = 2\nto = 1\namount = 1\ndouble_spend = ^'a'",
             "only node 1",
         ),
         ("[network^", "`]`"),
@@ -240,6 +241,31 @@ fn errors_name_the_line_and_column() {
             "less than `min`",
         ),
         ("^", "nothing to do"),
+        ("[^paramters]\nn = 2\n[end]\nblocks = '$n'", "`paramters`"),
+        ("network = ^5", "`network` must be a table, not 5"),
+        ("[network]\nmining = ^'no'", "must be true or false"),
+        ("[network]\nlatency = ^[1]", "a number, not a list"),
+        ("[network]\ntopology = [^1, 2]", "a list of lists"),
+        ("[network]\ntopology = [^[1, 2, 3]]", "a pair of nodes"),
+        ("[[step]]\naction = ^'down'", "stop, kill, start"),
+        ("[[step]]\naction = 'cut'\n^fund = true", "unknown key"),
+        ("[[step]]\naction = 'mine'\n^nod = 1", "node, count, at"),
+        (
+            "[[step]]\naction = 'mine'\nnode = 1\ncount = ^0",
+            "`count` must be a positive whole number, not 0",
+        ),
+        (
+            "[[step]]\naction = 'mine'\nnode = 1\ncount = ^1001",
+            "from 1 to 1000",
+        ),
+        (
+            "[[step]]\naction = 'link'\na = 1\nb = 2\nlatency = ^'1h'",
+            "`latency`: a link's delay can be at most",
+        ),
+        (
+            "[[step]]\ntitle = 't'\nholds = [{ metric = 'tips', ^mni = 1 }]",
+            "unknown key `mni`",
+        ),
     ];
     let mut wrong = Vec::new();
     for (marked, expected) in cases {
@@ -285,6 +311,36 @@ fn step_that_controls_the_miners_gives_the_nodes_miners() {
 fn added_node_can_be_used_by_later_steps() {
     let text = "[[step]]\naction = \"add\"\n[[step]]\naction = \"mine\"\nnode = 4";
     assert_eq!(load(text, &[]).unwrap().steps.len(), 2);
+}
+
+#[test]
+fn step_has_the_action_of_the_same_request_with_numbered_nodes() {
+    for (step, request) in [
+        (
+            "action = ' Mine'\nnode = 'marble'\ncount = '3'",
+            r#"{"action":"mine","node":2,"count":3}"#,
+        ),
+        (
+            "action = 'cut'\ngroups = [['Slate', 1.0]]",
+            r#"{"action":"cut","groups":[[3,1]]}"#,
+        ),
+        (
+            "action = 'pay'\nfrom = 1\nto = 'slate'\namount = 1e-8",
+            r#"{"action":"pay","from":1,"to":3,"amount":"0.00000001"}"#,
+        ),
+    ] {
+        let scenario = load(&format!("[[step]]\n{step}"), &[]).unwrap();
+        let expected: Action = serde_json::from_str(request).unwrap();
+        assert_eq!(scenario.steps[0].action, Some(expected));
+    }
+}
+
+#[test]
+fn actions_that_control_the_scenario_are_not_steps() {
+    for name in ["next", "restart", "down"] {
+        let error = load(&format!("[[step]]\naction = '{name}'"), &[]).unwrap_err();
+        assert!(error.contains("`action` must be one of"), "{error}");
+    }
 }
 
 #[test]

@@ -6,9 +6,9 @@
 #[cfg(test)]
 mod tests;
 
-use super::Scenario;
 use super::attacker::Attacker;
 use super::condition::{Check, Condition, Metric};
+use super::definition::Scenario;
 use super::lesson::{Activity, Lesson};
 use super::next_button::NextButton;
 use super::observations::{MAX_BLOCKS, Observations};

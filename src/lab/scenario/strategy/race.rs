@@ -6,7 +6,7 @@
 //! once the payment has its confirmations and the private chain is longer. The trial succeeds only
 //! when a public node has really switched to that chain.
 
-use super::{Move, Tips};
+use super::moves::{Move, Tips};
 use crate::lab::scenario::tree::{BlockId, Tree};
 
 /// The outcome of one attempt.

@@ -1,6 +1,6 @@
 //! Selfish mining, after Eyal and Sirer, "Majority is not enough" (2014).
 
-use super::{Move, Tips};
+use super::moves::{Move, Tips};
 use crate::lab::scenario::tree::Tree;
 
 pub(super) fn on_found(tree: &Tree, tips: Tips) -> Option<Move> {

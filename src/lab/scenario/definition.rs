@@ -1,0 +1,108 @@
+//! A scenario that has been loaded and validated.
+
+use super::attacker::Role;
+use super::condition::Condition;
+use super::error::ScenarioError;
+use super::file;
+use super::source::Source;
+use super::timeline::{End, Step};
+use crate::consensus::{ChainSpec, Retarget};
+use crate::lab::error::LabError;
+use crate::lab::model::config::LabConfig;
+
+/// A validated scenario.
+#[derive(Debug, Clone)]
+pub(crate) struct Scenario {
+    pub(crate) source: Source,
+    pub(crate) title: String,
+    pub(crate) description: String,
+    /// The file's parameters and the other keys that `--set` has changed, with their values.
+    pub(crate) parameters: serde_json::Map<String, serde_json::Value>,
+    pub(in crate::lab) config: LabConfig,
+    pub(in crate::lab) attacker: Option<Role>,
+    pub(in crate::lab) steps: Vec<Step>,
+    pub(super) end: End,
+    pub(super) assertions: Vec<Condition>,
+}
+
+impl Scenario {
+    /// Loads a built-in scenario or a file. `overrides` holds the keys and values of `--set`.
+    pub(crate) fn load(
+        name_or_path: &str,
+        overrides: &[(String, String)],
+    ) -> Result<Self, ScenarioError> {
+        Self::from_source(&Source::find(name_or_path)?, overrides)
+    }
+
+    pub(in crate::lab) fn from_source(
+        source: &Source,
+        overrides: &[(String, String)],
+    ) -> Result<Self, ScenarioError> {
+        let contents = file::read(source, overrides)?;
+        let title = contents.title.filter(|title| !title.trim().is_empty());
+        Ok(Self {
+            source: source.clone(),
+            title: title.unwrap_or_else(|| source.name.clone()),
+            description: contents.description.unwrap_or_default(),
+            parameters: contents.parameters,
+            config: contents.config,
+            attacker: contents.attacker,
+            steps: contents.timeline.steps,
+            end: contents.timeline.end,
+            assertions: contents.timeline.assertions,
+        })
+    }
+
+    /// The parameters as `KEY=VALUE`, the form that `--set` takes.
+    pub(crate) fn parameter_list(&self) -> Vec<String> {
+        let pair = |(key, value): (_, &serde_json::Value)| match value.as_str() {
+            Some(text) => format!("{key}={text}"),
+            None => format!("{key}={value}"),
+        };
+        self.parameters.iter().map(pair).collect()
+    }
+
+    /// The lab that the scenario needs.
+    pub(crate) fn config(&self) -> LabConfig {
+        self.config.clone()
+    }
+
+    /// Moves the scenario to the chain of attached nodes, or explains why it cannot run on them.
+    pub(crate) fn attach(&mut self, chain: &ChainSpec) -> Result<(), LabError> {
+        let parameters = |spec: &ChainSpec| {
+            [
+                ("subsidy", spec.subsidy.to_string()),
+                ("halving_interval", spec.halving_interval.to_string()),
+                ("maturity", spec.coinbase_maturity.to_string()),
+                ("max_block_size", spec.max_block_size.to_string()),
+            ]
+        };
+        let mut pairs = parameters(&self.config.chain)
+            .into_iter()
+            .zip(parameters(chain));
+        let verb = (1..)
+            .zip(&self.steps)
+            .find_map(|(number, step): (usize, _)| {
+                Some((number, step.action.as_ref()?.process_verb()?))
+            });
+        let name = &chain.name;
+        let reason = if let Some((number, verb)) = verb {
+            format!("step {number} is '{verb}', which needs control of a node's process")
+        } else if let Some(((key, wanted), (_, actual))) = pairs.find(|(a, b)| a != b) {
+            format!("it needs a new chain with {key} = {wanted}, and '{name}' has {actual}")
+        } else if self.config.block_time.is_some() && chain.retarget != Retarget::Fixed {
+            format!("its block time needs a chain with a fixed difficulty, and '{name}' retargets")
+        } else {
+            self.config.chain = chain.clone();
+            return Ok(());
+        };
+        Err(LabError::invalid(format!(
+            "the scenario cannot run on attached nodes: {reason}"
+        )))
+    }
+
+    /// Returns true if the file has an `[end]`.
+    pub(crate) const fn has_end(&self) -> bool {
+        self.end.is_set()
+    }
+}

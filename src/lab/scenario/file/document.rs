@@ -1,0 +1,44 @@
+//! Parses the text of a scenario into a TOML tree, and bounds the depth and the keys of that tree.
+
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use super::place::{Parsed, Place, Problem};
+use super::syntax;
+
+/// Maximum nesting of lists and tables. A valid scenario needs five levels, and thousands would
+/// overflow the stack.
+const MAX_DEPTH: usize = 16;
+/// Maximum length of a key, which messages repeat.
+const MAX_KEY_BYTES: usize = 200;
+
+pub(super) fn parse(text: &str) -> Parsed<Spanned<DeValue<'_>>> {
+    let table = DeTable::parse(text).map_err(|error| {
+        let offset = text.floor_char_boundary(error.span().map_or(0, |span| span.start));
+        Problem::new(offset, syntax::explain(text, offset, error.message()))
+    })?;
+    let root = Spanned::new(0..0, DeValue::Table(table.into_inner()));
+    check(Place::root(&root), 0)?;
+    Ok(root)
+}
+
+/// Rejects what is valid TOML, but is wrong under any key of a scenario.
+fn check(place: Place<'_>, depth: usize) -> Parsed<()> {
+    let key = place.key;
+    if key.len() > MAX_KEY_BYTES {
+        return Err(place.key_problem(format!("a key has at most {MAX_KEY_BYTES} bytes")));
+    }
+    if depth > MAX_DEPTH {
+        return Err(place.problem(format!("`{key}` is nested too deeply")));
+    }
+    match place.value.get_ref() {
+        DeValue::Integer(number) => place.integer(number).map(drop),
+        DeValue::Datetime(_) => Err(place.problem(format!(
+            "`{key}` cannot be a date or time; write a time as a duration, such as \"90s\""
+        ))),
+        _ => {
+            let mut children = place.entries().into_iter().chain(place.items());
+            children.try_for_each(|child| check(child, depth + 1))
+        }
+    }
+}

@@ -1,0 +1,346 @@
+//! Validates what happens in a scenario: `[[step]]`, `[end]` and `[[assert]]`.
+//!
+//! A dry run applies the steps to the desired state, so that a step which cannot work is rejected
+//! before any node starts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::deserializer::ReadError;
+use super::network::{DEFAULT_BLOCK_TIME, Names};
+use super::place::{Parsed, Place};
+use super::step;
+use super::tables::{ConditionTable, EndTable, File, StepTable};
+use super::values::{OneOrList, Quantity};
+use crate::lab::error::LabError;
+use crate::lab::model::action::{Action, Payment, check_label};
+use crate::lab::model::config::{self, LabConfig};
+use crate::lab::model::desired::DesiredState;
+use crate::lab::model::values::NodeRef;
+use crate::lab::scenario::attacker::Role;
+use crate::lab::scenario::condition::{Condition, Metric, Need};
+use crate::lab::scenario::strategy::Kind;
+use crate::lab::scenario::timeline::{Caption, End, Step, Timeline};
+
+/// Maximum blocks of one `mine` step.
+const MAX_MINED: u32 = 1_000;
+
+/// Returns the timeline. Gives `config` a block time if it has none and a step controls the miners.
+pub(super) fn validate(
+    file: &File,
+    root: Place<'_>,
+    config: &mut LabConfig,
+    attacker: Option<&Role>,
+) -> Parsed<Timeline> {
+    let mut dry_run = DryRun {
+        desired: DesiredState::initial(config).map_err(|error| root.problem(error))?,
+        attacker,
+        labels: BTreeMap::new(),
+        down: BTreeSet::new(),
+        time: Duration::ZERO,
+    };
+    let end = dry_run.end(&file.end, root.at("end"))?;
+    let steps = root.at("step").items().into_iter();
+    let steps: Vec<_> = (steps.map(|step| dry_run.step(step, &end))).collect::<Parsed<_>>()?;
+    let assertions = dry_run.conditions(&file.assert, root.at("assert"))?;
+    let has = |wanted: fn(&Action) -> bool| steps.iter().flat_map(|step| &step.action).any(wanted);
+    if has(|action| matches!(action, Action::Mining { .. } | Action::Shares { .. })) {
+        config.block_time.get_or_insert(DEFAULT_BLOCK_TIME);
+    }
+    if !end.is_set() && steps.is_empty() {
+        return Err(root.at("end").problem(
+            "the scenario has nothing to do; \
+             add a [[step]], or an [end] with a time, height, blocks or trials",
+        ));
+    }
+    let mines = config.mining
+        || has(|action| matches!(action, Action::Mining { on: true } | Action::Mine { .. }));
+    if end.time.is_none() && end.is_set() && !mines {
+        let reason = "the end is never reached, because mining is off";
+        return Err(root.at("end").problem(reason));
+    }
+    Ok(Timeline {
+        steps,
+        end,
+        assertions,
+    })
+}
+
+/// The state of the lab after the steps read so far.
+struct DryRun<'a> {
+    desired: DesiredState,
+    attacker: Option<&'a Role>,
+    /// The sender of each labelled payment.
+    labels: BTreeMap<String, usize>,
+    /// The nodes that a step has stopped.
+    down: BTreeSet<usize>,
+    /// The earliest time at which the last step can happen.
+    time: Duration,
+}
+
+impl DryRun<'_> {
+    fn names(&self) -> Names<'_> {
+        Names {
+            names: &self.desired.names,
+            attacker: self.attacker.map(|role| role.node),
+        }
+    }
+
+    fn end(&self, table: &EndTable, place: Place<'_>) -> Parsed<End> {
+        let time = table.time.map(|time| time.0);
+        if time == Some(Duration::ZERO) {
+            return Err(place.at("time").invalid("a run must last longer than 0"));
+        }
+        let mut counts = Vec::new();
+        for (metric, limit) in [
+            (Metric::Height, table.height),
+            (Metric::Blocks, table.blocks),
+            (Metric::Trials, table.trials),
+        ] {
+            if let Some(limit) = limit {
+                self.check_strategy(metric, place.at(metric.into()))?;
+                counts.push((metric, limit.0));
+            }
+        }
+        Ok(End { time, counts })
+    }
+
+    fn step(&mut self, place: Place<'_>, end: &End) -> Parsed<Step> {
+        let (table, action) = step::read(place, &self.desired.names)?;
+        let [at, after] = [table.at, table.after].map(|time| time.unwrap_or_default().0);
+        if table.at.is_some() && at < self.time {
+            return Err(place.at("at").invalid(
+                "steps run in the order of the file, and an earlier step is later than this",
+            ));
+        }
+        self.time = self.time.saturating_add(after).max(at);
+        if end.time.is_some_and(|end| self.time >= end) {
+            let late = place.get("at").unwrap_or(place.at("after"));
+            return Err(late.invalid("the run ends before this step"));
+        }
+        let height = table.height.map(|height| height.0);
+        let mut until = Vec::from_iter(height.map(|at| Condition::at_least(Metric::Height, at)));
+        if let Some(condition) = &table.until {
+            until.push(self.condition(condition, place.at("until"))?);
+        }
+        if let Some(action) = &action {
+            self.apply(action, place)?;
+        }
+        let assert = table.assert.as_ref();
+        let assert = assert.map(|assert| self.condition(assert, place.at("assert")));
+        let assert = assert.transpose()?;
+        Ok(Step {
+            at,
+            after,
+            until,
+            action,
+            caption: self.caption(table, assert.clone(), place)?,
+            assert,
+        })
+    }
+
+    fn caption(
+        &self,
+        step: StepTable,
+        assert: Option<Condition>,
+        place: Place<'_>,
+    ) -> Parsed<Option<Caption>> {
+        let mut claims = match &step.holds {
+            None if step.title.is_none() && step.text.is_none() && step.focus.is_none() => {
+                return Ok(None);
+            }
+            None => Vec::new(),
+            Some(OneOrList::One(holds)) => vec![self.condition(holds, place.at("holds"))?],
+            Some(OneOrList::List(holds)) => self.conditions(holds, place.at("holds"))?,
+        };
+        claims.extend(assert);
+        let title = step.title.ok_or_else(|| place.missing("title"))?;
+        if let Some(label) = &step.focus {
+            self.sender(label, place.at("focus"))?;
+        }
+        Ok(Some(Caption {
+            title,
+            text: step.text.unwrap_or_default(),
+            focus: step.focus,
+            claims,
+        }))
+    }
+
+    /// The sender of the earlier payment that has this label.
+    fn sender(&self, label: &str, place: Place<'_>) -> Parsed<usize> {
+        let unknown = || place.invalid(format!("no earlier payment has the label {label:?}"));
+        self.labels.get(label).copied().ok_or_else(unknown)
+    }
+
+    fn running(&self, node: &NodeRef, place: Place<'_>) -> Parsed<usize> {
+        match self.names().node(node, place)? {
+            node if self.down.contains(&node) => {
+                Err(place.invalid(format!("an earlier step has stopped node {node}")))
+            }
+            node => Ok(node),
+        }
+    }
+
+    /// Rejects an action that cannot work after the earlier steps, and records what it changes.
+    fn apply(&mut self, action: &Action, step: Place<'_>) -> Parsed<()> {
+        let name = step.at(step::TAG);
+        let failed = |key| move |error: LabError| step.get(key).unwrap_or(name).invalid(error);
+        match action {
+            Action::Cut { groups, .. } => {
+                let first = [vec![NodeRef::from(1)]];
+                let groups = if groups.is_empty() {
+                    &first[..]
+                } else {
+                    groups
+                };
+                self.desired.cut(groups).map_err(failed("groups"))?;
+            }
+            Action::Link(change) => {
+                let change = self.names().link(change, step)?;
+                self.desired.change_link(&change).map_err(failed("b"))?;
+            }
+            Action::Shares { shares } => {
+                config::fractions(shares, self.desired.names.len()).map_err(failed("shares"))?;
+            }
+            Action::Mine { count, .. } if count.get() > MAX_MINED => {
+                let range = format!("a whole number from 1 to {MAX_MINED}");
+                return Err(step.at("count").expected(range));
+            }
+            Action::Mine { node, .. } | Action::Fund { node } => {
+                self.running(node, step.at("node"))?;
+            }
+            Action::Pay(payment) => self.pay(payment, step)?,
+            Action::Add {} => {
+                if self.names().attacker == Some(1) {
+                    return Err(name.invalid(
+                        "a new node is linked to node 1, so list the node with the strategy later",
+                    ));
+                }
+                self.desired.add_node(None).map_err(failed(step::TAG))?;
+            }
+            Action::Start { node } => {
+                let place = step.at("node");
+                let node = self.names().node(node, place)?;
+                if !self.down.remove(&node) {
+                    return Err(place.invalid(format!("node {node} is running already")));
+                }
+            }
+            Action::Stop { node } | Action::Kill { node } => {
+                let place = step.at("node");
+                let node = self.running(node, place)?;
+                if self.names().attacker == Some(node) {
+                    return Err(place.invalid("a node with a strategy cannot be stopped"));
+                }
+                self.down.insert(node);
+            }
+            // Reading the step has checked the action's values, and that its nodes exist.
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn pay(&mut self, payment: &Payment, step: Place<'_>) -> Parsed<()> {
+        let from = self.running(&payment.from, step.at("from"))?;
+        if let Some(label) = &payment.double_spend {
+            let place = step.at("double_spend");
+            let sender = self.sender(label, place)?;
+            if sender != from {
+                let reason = format!("only node {sender} can spend those coins again");
+                return Err(place.invalid(reason));
+            }
+        }
+        if let Some(label) = &payment.label {
+            let place = step.at("label");
+            check_label(label).map_err(|error| place.invalid(error))?;
+            if self.labels.insert(label.clone(), from).is_some() {
+                return Err(place.invalid(format!("an earlier payment has the label {label:?}")));
+            }
+        }
+        self.running(&payment.to, step.at("to"))?;
+        if let Some(via) = &payment.via {
+            self.running(via, step.at("via"))?;
+        }
+        Ok(())
+    }
+
+    fn check_strategy(&self, metric: Metric, place: Place<'_>) -> Parsed<()> {
+        let kind = self.attacker.map(|role| role.kind);
+        match metric {
+            Metric::Trials | Metric::SuccessRate if !matches!(kind, Some(Kind::Race { .. })) => {
+                Err(place.invalid("no node has strategy = \"race\""))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn conditions(&self, tables: &[ConditionTable], list: Place<'_>) -> Parsed<Vec<Condition>> {
+        let tables = tables.iter().zip(list.items());
+        tables
+            .map(|(table, place)| self.condition(table, place))
+            .collect()
+    }
+
+    fn condition(&self, table: &ConditionTable, place: Place<'_>) -> Parsed<Condition> {
+        let metric = table.metric;
+        self.check_strategy(metric, place.at("metric"))?;
+        for (key, need) in [
+            ("node", metric.node()),
+            ("peer", metric.peer()),
+            ("payment", metric.payment()),
+        ] {
+            match (need, place.get(key)) {
+                (Need::Always, None) => return Err(place.missing(key)),
+                (Need::Never, Some(given)) => {
+                    return Err(given.invalid(format!("{metric} takes no {key}")));
+                }
+                _ => {}
+            }
+        }
+        let (min, max) = bounds(table, place)?;
+        let named = |node: &Option<NodeRef>, key| -> Parsed<_> {
+            let number = node
+                .as_ref()
+                .map(|node| self.names().node(node, place.at(key)));
+            let with_name = |number: usize| (number, self.desired.names[number - 1].clone());
+            Ok(number.transpose()?.map(with_name))
+        };
+        let (node, peer) = (named(&table.node, "node")?, named(&table.peer, "peer")?);
+        if let Some(label) = &table.payment {
+            self.sender(label, place.at("payment"))?;
+        }
+        Ok(Condition {
+            metric,
+            node,
+            peer,
+            payment: table.payment.clone(),
+            min,
+            max,
+        })
+    }
+}
+
+/// The least and the greatest value of a condition, in the unit of its metric.
+fn bounds(table: &ConditionTable, place: Place<'_>) -> Parsed<(Option<f64>, Option<f64>)> {
+    let convert = |bound: &Quantity| match table.metric {
+        Metric::MeanInterval | Metric::MedianDelay => bound.duration().map(|t| t.as_secs_f64()),
+        Metric::StaleRate | Metric::Share | Metric::Revenue | Metric::SuccessRate => {
+            bound.fraction()
+        }
+        _ => bound.whole::<u32, _>(0, u32::MAX.into()).map(f64::from),
+    };
+    let read = |bound: &Option<Quantity>, key| {
+        let bound = bound.as_ref().map(convert).transpose();
+        bound.map_err(|error: ReadError| error.at(place.at(key)))
+    };
+    let (min, max) = (read(&table.min, "min")?, read(&table.max, "max")?);
+    match (min, max, read(&table.equals, "equals")?) {
+        (None, None, Some(exact)) => Ok((Some(exact), Some(exact))),
+        (None, None, None) | (_, _, Some(_)) => {
+            Err(place.problem("give `min`, `max` or both, or else `equals`"))
+        }
+        (Some(min), Some(max), _) if min > max => {
+            Err(place.at("max").invalid("it is less than `min`"))
+        }
+        (min, max, None) => Ok((min, max)),
+    }
+}

@@ -1,0 +1,27 @@
+//! The format of a scenario file. A file is parsed into types with serde, and then validated.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `reader` | runs the stages below, in this order |
+//! | `document`, `syntax` | parse the text into a TOML tree, or explain why that fails |
+//! | `parameters` | applies `--set` to the tree, and replaces each `"$name"` |
+//! | `tables`, `values`, `step` | the types that serde reads from the tree |
+//! | `network`, `dry_run` | validate those types, and build the lab's configuration and the timeline |
+//! | `place`, `deserializer` | give every error its line and column |
+//! | `schema` | generates `docs/reference/scenario.schema.json` from the same types |
+
+mod deserializer;
+mod document;
+mod dry_run;
+mod network;
+mod parameters;
+mod place;
+mod reader;
+#[cfg(test)]
+mod schema;
+mod step;
+mod syntax;
+mod tables;
+mod values;
+
+pub(super) use reader::read;

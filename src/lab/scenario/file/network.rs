@@ -1,0 +1,284 @@
+//! Validates the part of a scenario that describes the lab: `[network]`, `[chain]`, `[[node]]` and
+//! `[[link]]`.
+
+use std::time::Duration;
+
+use super::deserializer::deserialize;
+use super::place::{Parsed, Place};
+use super::tables::{ChainTable, File, NetworkTable, NodeTable, StrategyName, keys_of};
+use super::values::OneOrList;
+use crate::consensus::ChainSpec;
+use crate::lab::model::action::{Action, LinkChange};
+use crate::lab::model::chain::{ChainParameters, SCENARIO_CHAIN, check_block_time, lab_chain};
+use crate::lab::model::config::{self, LabConfig, LabNodeConfig};
+use crate::lab::model::desired::DesiredState;
+use crate::lab::model::names::{check_name, default_name, format_groups, resolve};
+use crate::lab::model::topology::{Topology, components};
+use crate::lab::model::values::{LinkShape, NodeRef};
+use crate::lab::scenario::attacker::Role;
+use crate::lab::scenario::strategy::Kind;
+
+const DEFAULT_NODES: usize = 3;
+pub(super) const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(1);
+const DEFAULT_GIVE_UP: u32 = 10;
+/// How far from 1 the sum of the shares may be, so that three shares of 0.333 are accepted.
+const SHARES_TOLERANCE: f64 = 0.005;
+
+/// The names of the nodes, by which a file refers to them.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Names<'a> {
+    pub(super) names: &'a [String],
+    /// The node that has a strategy.
+    pub(super) attacker: Option<usize>,
+}
+
+impl Names<'_> {
+    pub(super) fn node(self, node: &NodeRef, place: Place<'_>) -> Parsed<usize> {
+        resolve(node, self.names.iter().map(String::as_str)).map_err(|error| place.invalid(error))
+    }
+
+    /// A node that can have links.
+    fn public_node(self, node: &NodeRef, place: Place<'_>) -> Parsed<usize> {
+        match self.node(node, place)? {
+            node if Some(node) == self.attacker => Err(place.invalid(
+                "a node with a strategy has no links, because they would reveal its blocks",
+            )),
+            node => Ok(node),
+        }
+    }
+
+    fn public_nodes(self, nodes: &[NodeRef], list: Place<'_>) -> Parsed<Vec<usize>> {
+        let nodes = nodes.iter().zip(list.items());
+        nodes
+            .map(|(node, place)| self.public_node(node, place))
+            .collect()
+    }
+
+    /// Returns the change with the numbers of its nodes.
+    pub(super) fn link(self, change: &LinkChange, table: Place<'_>) -> Parsed<LinkChange> {
+        Ok(LinkChange {
+            a: self.public_node(&change.a, table.at("a"))?.into(),
+            b: self.public_node(&change.b, table.at("b"))?.into(),
+            ..*change
+        })
+    }
+}
+
+/// Returns the validated configuration, and the node with a strategy if there is one.
+pub(super) fn validate(file: &File, root: Place<'_>) -> Parsed<(LabConfig, Option<Role>)> {
+    let (network, place) = (&file.network, root.at("network"));
+    let tables = Vec::from_iter(file.node.iter().zip(root.at("node").items()));
+    let nodes = nodes(node_count(network, place, &tables)?, place, &tables)?;
+    let names: Vec<_> = nodes.iter().map(|node| node.name.clone()).collect();
+    let attacker = attacker(&tables, &nodes, &names)?;
+    let names = Names {
+        names: &names,
+        attacker: attacker.as_ref().map(|role| role.node),
+    };
+    let block_time = network.block_time.map(|time| time.0);
+    let spacing = block_time.unwrap_or(DEFAULT_BLOCK_TIME);
+    check_block_time(spacing).map_err(|error| place.at("block_time").invalid(error))?;
+    let mining = network.mining.unwrap_or(true);
+    let seed = network.seed.map_or(1, |seed| seed.0);
+    let place = place.at("topology");
+    let mut config = LabConfig {
+        nodes,
+        topology: topology(network, place, names, seed)?,
+        link: LinkShape {
+            latency: network.latency.map_or(Duration::ZERO, |delay| delay.0),
+            jitter: network.jitter.map_or(Duration::ZERO, |delay| delay.0),
+            bandwidth: network.bandwidth.and_then(|bits| bits.0),
+        },
+        links: Vec::new(),
+        chain: chain(&file.chain, root.at("chain"), spacing)?,
+        block_time: block_time.or(mining.then_some(DEFAULT_BLOCK_TIME)),
+        mining,
+        traffic: network.traffic.map_or(0.0, |rate| rate.0),
+        seed,
+        // Connectivity is checked below, without the attacker.
+        allow_disconnected: true,
+    };
+    let mut desired = DesiredState::initial(&config).map_err(|error| place.problem(error))?;
+    for (change, table) in file.link.iter().zip(root.at("link").items()) {
+        let change = names.link(change, table)?;
+        let changed = desired.change_link(&change);
+        changed.map_err(|error| table.problem(error))?;
+        config.links.push(Action::Link(change));
+    }
+    let public = (1..=config.nodes.len()).filter(|node| Some(*node) != names.attacker);
+    let parts = components(public, desired.open_links().map(|(edge, _)| edge));
+    if parts.len() > 1 {
+        return Err(place.problem(format!(
+            "the topology is disconnected: it falls into nodes {}; \
+             link them, and use a `cut` step for a partition",
+            format_groups(&parts)
+        )));
+    }
+    config.allow_disconnected = attacker.is_some();
+    Ok((config, attacker))
+}
+
+type NodeTables<'a> = [(&'a NodeTable, Place<'a>)];
+
+fn node_count(network: &NetworkTable, place: Place<'_>, tables: &NodeTables<'_>) -> Parsed<usize> {
+    let listed = tables.len();
+    match (network.nodes.map(|count| count.0), tables.last()) {
+        (Some(count), _) if count < listed => Err(place.at("nodes").invalid(format!(
+            "the file has {listed} [[node]] tables, which is more than {count}"
+        ))),
+        (Some(count), _) => Ok(count),
+        (None, Some((_, last))) => {
+            config::check_node_count(listed).map_err(|error| last.problem(error))?;
+            Ok(listed)
+        }
+        (None, None) => Ok(DEFAULT_NODES),
+    }
+}
+
+/// The nodes without a share split what the others leave.
+fn nodes(count: usize, network: Place<'_>, tables: &NodeTables<'_>) -> Parsed<Vec<LabNodeConfig>> {
+    let mut nodes = Vec::new();
+    let (mut sum, mut open, mut last_share) = (0.0, Vec::new(), None);
+    for index in 0..count {
+        let (table, place) = tables.get(index).copied().unzip();
+        let place_of = |key| place.and_then(|place| place.get(key));
+        let name = table.and_then(|table| table.name.clone());
+        let name = name.unwrap_or_else(|| default_name(index + 1));
+        check_name(&name, &nodes)
+            .map_err(|error| place_of("name").unwrap_or(network).problem(error))?;
+        let share = table.and_then(|table| table.share).map(|share| share.0);
+        match share {
+            Some(share) => (sum, last_share) = (sum + share, place_of("share")),
+            None => open.push(index),
+        }
+        let share = share.unwrap_or_default();
+        nodes.push(LabNodeConfig { name, share });
+    }
+    let is_wrong = sum > 1.0 + SHARES_TOLERANCE || open.is_empty() && sum < 1.0 - SHARES_TOLERANCE;
+    if let Some(last) = last_share.filter(|_| is_wrong) {
+        let sum = (sum * 1e4_f64).round() / 1e4;
+        return Err(last.problem(format!("the shares add up to {sum}, not 1")));
+    }
+    for index in &open {
+        nodes[*index].share = (1.0 - sum).max(0.0) / open.len() as f64;
+    }
+    if open.is_empty() || sum > 1.0 {
+        nodes.iter_mut().for_each(|node| node.share /= sum);
+    }
+    Ok(nodes)
+}
+
+fn attacker(
+    tables: &NodeTables<'_>,
+    nodes: &[LabNodeConfig],
+    names: &[String],
+) -> Parsed<Option<Role>> {
+    let mut found = None;
+    for (node, (table, place)) in (1..).zip(tables) {
+        let Some(kind) = strategy(table, *place)? else {
+            continue;
+        };
+        let strategy = place.at("strategy");
+        if found.is_some() {
+            return Err(strategy.invalid("only one node can have a strategy"));
+        }
+        let share = nodes[node - 1].share;
+        if share <= 0.0 || share >= 1.0 {
+            let reason = "the attacker and the honest nodes both need some of the hash rate";
+            return Err(place.get("share").unwrap_or(strategy).invalid(reason));
+        }
+        let names = Names {
+            names,
+            attacker: Some(node),
+        };
+        let list = place.at("peers");
+        let peers = match table.peers.as_deref() {
+            None => (1..=nodes.len()).filter(|other| *other != node).collect(),
+            Some([]) => return Err(list.invalid("the attacker needs at least one peer")),
+            Some(peers) => names.public_nodes(peers, list)?,
+        };
+        found = Some(Role { node, kind, peers });
+    }
+    Ok(found)
+}
+
+/// A node's strategy, or `None` for an honest node.
+fn strategy(node: &NodeTable, place: Place<'_>) -> Parsed<Option<Kind>> {
+    let reject = |keys: &[&str], needs: &str| match keys.iter().find_map(|key| place.get(key)) {
+        Some(entry) => Err(entry.key_problem(format!("`{}` needs {needs}", entry.key))),
+        None => Ok(()),
+    };
+    let kind = match node.strategy.unwrap_or(StrategyName::Honest) {
+        StrategyName::Honest => {
+            reject(&["peers", "confirmations", "give_up"], "a `strategy`")?;
+            return Ok(None);
+        }
+        StrategyName::Race => Kind::Race {
+            confirmations: (node.confirmations.map(|depth| depth.0))
+                .ok_or_else(|| place.missing("confirmations"))?,
+            give_up: node.give_up.map_or(DEFAULT_GIVE_UP, |depth| depth.0),
+        },
+        StrategyName::Selfish => Kind::Selfish,
+    };
+    if node.strategy != Some(StrategyName::Race) {
+        reject(&["confirmations", "give_up"], "strategy = \"race\"")?;
+    }
+    Ok(Some(kind))
+}
+
+/// The links. A named topology is laid over the nodes without the attacker.
+fn topology(
+    network: &NetworkTable,
+    place: Place<'_>,
+    names: Names<'_>,
+    seed: u64,
+) -> Parsed<Topology> {
+    let nodes = 1..=names.names.len();
+    let public: Vec<_> = nodes.filter(|node| Some(*node) != names.attacker).collect();
+    let named = match &network.topology {
+        None => Topology::default_for(public.len()),
+        Some(OneOrList::One(named)) => named.clone(),
+        Some(OneOrList::List(pairs)) => {
+            let mut edges = Vec::new();
+            for (pair, place) in pairs.iter().zip(place.items()) {
+                let [a, b] = names.public_nodes(pair, place)?[..] else {
+                    return Err(place.invalid("each link is a pair of nodes, such as [1, 2]"));
+                };
+                edges.push((a, b));
+            }
+            return Ok(Topology::Edges(edges));
+        }
+    };
+    if names.attacker.is_none() {
+        return Ok(named);
+    }
+    let edges = named.edges(public.len(), seed);
+    let edges = edges.map_err(|error| place.problem(error))?.into_iter();
+    let renumbered = edges.map(|(a, b)| (public[a - 1], public[b - 1]));
+    Ok(Topology::Edges(renumbered.collect()))
+}
+
+fn chain(table: &ChainTable, place: Place<'_>, block_time: Duration) -> Parsed<ChainSpec> {
+    let create = |table: &ChainTable| {
+        let default = ChainParameters::default();
+        let parameters = ChainParameters {
+            subsidy: table.subsidy.map_or(default.subsidy, |coins| coins.0),
+            halving_interval: (table.halving_interval).map_or(default.halving_interval, |n| n.0),
+            maturity: table.maturity.map_or(default.maturity, |blocks| blocks.0),
+            max_block_size: (table.max_block_size).map_or(default.max_block_size, |size| size.0),
+        };
+        lab_chain(SCENARIO_CHAIN, block_time, parameters)
+    };
+    create(table).map_err(|error| {
+        // The limits depend on each other, so a later key can make an earlier one valid. The key to
+        // blame is the last one before which the chain was valid.
+        let keys = keys_of::<ChainTable>();
+        let was_valid = |index: &usize| {
+            deserialize(place.with_only(&keys[..*index]))
+                .is_ok_and(|table: ChainTable| create(&table).is_ok())
+        };
+        let mut blamed = (0..keys.len()).rev().filter(was_valid);
+        let blamed = blamed.find_map(|index| place.get(&keys[index]));
+        blamed.unwrap_or(place).problem(error)
+    })
+}

@@ -1,0 +1,208 @@
+//! The tables of a scenario file, as serde reads them.
+//!
+//! The doc comments of the tables and their fields are the descriptions in the JSON Schema, which
+//! editors show to the author of a scenario.
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use super::values::{Fraction, OneOrList, Quantity, Size, Time, Whole};
+use crate::lab::model::action::LinkChange;
+use crate::lab::model::config::NODES;
+use crate::lab::model::topology::Topology;
+use crate::lab::model::values::{Bandwidth, Coins, Delay, NodeRef, TrafficRate};
+use crate::lab::scenario::condition::Metric;
+use crate::lab::scenario::observations::MAX_BLOCKS;
+
+type NodeCount = Whole<usize, { *NODES.start() as i64 }, { *NODES.end() as i64 }>;
+/// A number of blocks in a race. Its maximum bounds the depth of the race's reorgs.
+type Depth = Whole<u32, 1, 100>;
+/// A limit of a run, which leaves room for as many blocks again.
+type Limit = Whole<u32, 1, { MAX_BLOCKS as i64 / 2 }>;
+
+/// A Quarry scenario: a lab, what happens in the lab, and what must be true at the end.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(title = "Quarry scenario")]
+pub(super) struct File {
+    /// The title of the report. The default is the name of the file.
+    pub(super) title: Option<String>,
+    /// What the scenario shows, for the report and the dashboard.
+    pub(super) description: Option<String>,
+    /// Values that `--set` can change. Write `"$name"` wherever such a value belongs.
+    // `parameters::resolve` has read them before serde runs.
+    #[serde(rename = "parameters")]
+    #[schemars(schema_with = "parameters_schema")]
+    _parameters: IgnoredAny,
+    /// The nodes and their links.
+    pub(super) network: NetworkTable,
+    /// The consensus rules.
+    pub(super) chain: ChainTable,
+    /// Each table describes one node, in the order of the nodes' numbers.
+    pub(super) node: Vec<NodeTable>,
+    /// Each table changes one link before the scenario starts.
+    pub(super) link: Vec<LinkChange>,
+    /// What happens, in the order of the file.
+    // The dry run reads each with `step::read`, because an earlier step can add the node that it names.
+    #[serde(rename = "step")]
+    #[schemars(with = "Vec<StepTable>")]
+    _steps: Vec<IgnoredAny>,
+    /// When the run ends. Without this table, it ends after its last step.
+    pub(super) end: EndTable,
+    /// Conditions that must be true at the end of the run.
+    pub(super) assert: Vec<ConditionTable>,
+}
+
+fn parameters_schema(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "additionalProperties": { "type": ["string", "number", "boolean"] },
+    })
+}
+
+/// The nodes and their links.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NetworkTable {
+    /// The number of nodes. The default is the number of `[[node]]` tables, or 3 if there are none.
+    pub(super) nodes: Option<NodeCount>,
+    /// The name of a topology, or a list of links such as `[[1, 2], [2, 3]]`. The default is
+    /// `"mesh"`, or `"random:8"` above 16 nodes.
+    pub(super) topology: Option<OneOrList<Topology, Vec<NodeRef>>>,
+    /// The one-way delay of every link. The default is 0.
+    pub(super) latency: Option<Delay>,
+    /// How much that delay varies at random, in either direction. The default is 0.
+    pub(super) jitter: Option<Delay>,
+    /// The rate at which each link carries data. The default is `"unlimited"`.
+    pub(super) bandwidth: Option<Bandwidth>,
+    /// The mean time between blocks, including stale blocks. The default is `"1s"`.
+    pub(super) block_time: Option<Time>,
+    /// Whether the nodes mine continuously, which is the default. With `false`, blocks come only from
+    /// steps.
+    pub(super) mining: Option<bool>,
+    /// The number of background payments per second. The default is 0.
+    pub(super) traffic: Option<TrafficRate>,
+    /// The seed of a random topology and of the background payments. The default is 1.
+    pub(super) seed: Option<Whole<u64, 0, { i64::MAX }>>,
+}
+
+/// The consensus rules. The difficulty is always fixed.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ChainTable {
+    /// The number of new coins that a block creates.
+    pub(super) subsidy: Option<Coins>,
+    /// The number of blocks after which the subsidy halves.
+    pub(super) halving_interval: Option<Whole<u32, 1, { u32::MAX as i64 }>>,
+    /// The number of confirmations that a block reward needs before it can be spent.
+    pub(super) maturity: Option<Whole<u32, 0, { u32::MAX as i64 }>>,
+    /// The size limit of a block.
+    pub(super) max_block_size: Option<Size>,
+}
+
+/// One node.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NodeTable {
+    /// The node's name in steps, in the dashboard and in the results.
+    pub(super) name: Option<String>,
+    /// The node's fraction of the hash rate. The nodes without a share divide the rest equally.
+    pub(super) share: Option<Fraction>,
+    /// How the node mines. Only one node can have another strategy than `"honest"`.
+    pub(super) strategy: Option<StrategyName>,
+    /// The honest nodes with which an attacker exchanges blocks. The default is all other nodes.
+    pub(super) peers: Option<Vec<NodeRef>>,
+    /// For `"race"`, which requires it: the number of confirmations that the merchant waits for.
+    pub(super) confirmations: Option<Depth>,
+    /// For `"race"`: the attacker abandons an attempt when it is this many blocks behind. The default
+    /// is 10.
+    pub(super) give_up: Option<Depth>,
+}
+
+/// A mining strategy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum StrategyName {
+    /// Publishes each block at once.
+    Honest,
+    /// Tries again and again to reverse a payment that has its confirmations.
+    Race,
+    /// Withholds blocks to make honest blocks stale.
+    Selfish,
+}
+
+/// A step waits, performs its action, checks its assertion and shows its caption. Each part is
+/// optional.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct StepTable {
+    /// Waits until this much time has passed since the start.
+    pub(super) at: Option<Time>,
+    /// Waits until this much time has passed since the previous step.
+    pub(super) after: Option<Time>,
+    /// Waits until some node has reached this height.
+    pub(super) height: Option<Whole<u32, 0, { MAX_BLOCKS as i64 }>>,
+    /// Waits until this condition is true.
+    pub(super) until: Option<ConditionTable>,
+    /// The action to perform. Its arguments are further keys of the step.
+    // `step::read` reads it with its arguments.
+    #[serde(rename = "action", default)]
+    #[schemars(with = "String")]
+    _action: IgnoredAny,
+    /// A condition that must be true after the action. If it is false, the run fails.
+    pub(super) assert: Option<ConditionTable>,
+    /// The heading of the caption.
+    pub(super) title: Option<String>,
+    /// The text of the caption.
+    pub(super) text: Option<String>,
+    /// The label of a payment, which the dashboard opens beside the caption.
+    pub(super) focus: Option<String>,
+    /// A condition, or a list of conditions, that must be true for the caption to be correct.
+    pub(super) holds: Option<OneOrList<ConditionTable>>,
+}
+
+/// The run ends at the first of these limits that is reached.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct EndTable {
+    /// Ends the run when this much time has passed.
+    pub(super) time: Option<Time>,
+    /// Ends the run when the chain has reached this height.
+    pub(super) height: Option<Limit>,
+    /// Ends the run when this many blocks have been found, including stale blocks.
+    pub(super) blocks: Option<Limit>,
+    /// Ends the run when the `"race"` strategy has finished this many attempts.
+    pub(super) trials: Option<Limit>,
+}
+
+/// Bounds on a metric. Give `min`, `max` or both, or else `equals`.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ConditionTable {
+    /// What to measure.
+    pub(super) metric: Metric,
+    /// The node at which to measure.
+    pub(super) node: Option<NodeRef>,
+    /// For `"reachable"`: the only node that counts.
+    pub(super) peer: Option<NodeRef>,
+    /// For `"confirmations"` and `"seen"`: the label of an earlier payment.
+    pub(super) payment: Option<String>,
+    /// The least value for which the condition is true.
+    pub(super) min: Option<Quantity>,
+    /// The greatest value for which the condition is true.
+    pub(super) max: Option<Quantity>,
+    /// The only value for which the condition is true.
+    pub(super) equals: Option<Quantity>,
+}
+
+/// Returns the keys of a table, in the order of its fields.
+pub(super) fn keys_of<T: JsonSchema>() -> Vec<String> {
+    keys_in(T::json_schema(&mut SchemaGenerator::default()).as_value())
+}
+
+/// Returns the keys of the table that a JSON Schema describes.
+pub(super) fn keys_in(schema: &serde_json::Value) -> Vec<String> {
+    let properties = schema["properties"].as_object().into_iter().flatten();
+    properties.map(|(key, _)| key.clone()).collect()
+}

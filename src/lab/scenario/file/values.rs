@@ -1,0 +1,130 @@
+//! The kinds of value that only scenario files have. `model::values` has those that flags and HTTP
+//! requests share with them.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::de::{Error, Unexpected};
+use serde::{Deserialize, Deserializer};
+use toml::Value;
+
+use crate::lab::model::values::NumberOrString;
+use crate::util::units;
+
+fn expected<E: Error>(what: &str) -> E {
+    E::invalid_value(Unexpected::Other("value"), &what)
+}
+
+/// A whole number, a fraction or a duration, as the metric requires.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub(super) struct Quantity(#[schemars(with = "NumberOrString")] Value);
+
+impl Quantity {
+    /// A whole number, with or without quotation marks.
+    pub(super) fn whole<T: TryFrom<i64>, E: Error>(&self, min: i64, max: i64) -> Result<T, E> {
+        let number = match &self.0 {
+            Value::String(text) => text.trim().parse().ok(),
+            value => value.as_integer(),
+        };
+        let number = number.filter(|number| (min..=max).contains(number));
+        number
+            .and_then(|number| T::try_from(number).ok())
+            .ok_or_else(|| expected(&format!("a whole number from {min} to {max}")))
+    }
+
+    pub(super) fn fraction<E: Error>(&self) -> Result<f64, E> {
+        let parse = |text: &str| text.trim().parse::<f64>().ok();
+        let fraction = match &self.0 {
+            Value::String(text) => match text.trim().strip_suffix('%') {
+                Some(percent) => parse(percent).map(|percent| percent / 100.0),
+                None => parse(text),
+            },
+            Value::Integer(number) => Some(*number as f64),
+            value => value.as_float(),
+        };
+        let fraction = fraction.filter(|fraction| (0.0..=1.0).contains(fraction));
+        fraction.ok_or_else(|| expected("a fraction from 0 to 1, such as 0.3 or \"30%\""))
+    }
+
+    pub(super) fn duration<E: Error>(&self) -> Result<Duration, E> {
+        match &self.0 {
+            Value::String(text) => units::parse_duration(text).map_err(E::custom),
+            Value::Integer(0) => Ok(Duration::ZERO),
+            _ => Err(expected(
+                "a duration with its unit, such as \"200ms\" or \"5s\"",
+            )),
+        }
+    }
+}
+
+/// A duration with its unit, such as `"200ms"` or `"5s"`. Only 0 needs no unit.
+#[derive(Debug, Clone, Copy, Default, JsonSchema)]
+#[schemars(extend("minimum" = 0, "maximum" = 0))]
+pub(super) struct Time(#[schemars(with = "NumberOrString")] pub(super) Duration);
+
+impl<'de> Deserialize<'de> for Time {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Quantity::deserialize(deserializer)?.duration().map(Self)
+    }
+}
+
+/// A number from 0 to 1, such as `0.3`, or a percentage, such as `"30%"`.
+#[derive(Debug, Clone, Copy, JsonSchema)]
+#[schemars(extend("minimum" = 0, "maximum" = 1))]
+pub(super) struct Fraction(#[schemars(with = "NumberOrString")] pub(super) f64);
+
+impl<'de> Deserialize<'de> for Fraction {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Quantity::deserialize(deserializer)?.fraction().map(Self)
+    }
+}
+
+/// A number of bytes, such as `1000000` or `"1MB"`.
+#[derive(Debug, Clone, Copy, JsonSchema)]
+pub(super) struct Size(#[schemars(with = "NumberOrString")] pub(super) u32);
+
+impl<'de> Deserialize<'de> for Size {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let quantity = Quantity::deserialize(deserializer)?;
+        let with_unit = quantity.0.as_str().and_then(units::parse_size);
+        let plain = || quantity.whole::<_, D::Error>(0, u32::MAX.into()).ok();
+        let bytes = with_unit.and_then(|bytes| bytes.try_into().ok());
+        let bytes = bytes.or_else(plain).map(Self);
+        bytes.ok_or_else(|| expected("a number of bytes, such as 1000000 or \"1MB\""))
+    }
+}
+
+/// A whole number from `MIN` to `MAX`.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Whole<T, const MIN: i64, const MAX: i64>(pub(super) T);
+
+impl<'de, T: TryFrom<i64>, const MIN: i64, const MAX: i64> Deserialize<'de> for Whole<T, MIN, MAX> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Quantity::deserialize(deserializer)?
+            .whole(MIN, MAX)
+            .map(Self)
+    }
+}
+
+impl<T, const MIN: i64, const MAX: i64> JsonSchema for Whole<T, MIN, MAX> {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        format!("Whole_{MIN}_{MAX}").into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "type": "integer", "minimum": MIN, "maximum": MAX })
+    }
+}
+
+// The deserializer knows the names of these variants, and selects one by the shape of the value.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[schemars(untagged, inline)]
+pub(super) enum OneOrList<One, Element = One> {
+    One(One),
+    List(Vec<Element>),
+}
