@@ -4,8 +4,10 @@ import { blockPanel } from "./block-panel.js";
 import { charts } from "./charts.js";
 import { h } from "./dom.js";
 import { linkPanel } from "./link-panel.js";
-import { nodePanel, nodeTable } from "./node-panel.js";
-import { paymentList, transactionPanel } from "./transaction-panel.js";
+import { nodePanel } from "./node-panel.js";
+import { nodeTable } from "./node-table.js";
+import { paymentList } from "./payment-list.js";
+import { transactionPanel } from "./transaction-panel.js";
 import { icon } from "./widgets.js";
 
 /** @typedef {import("./view.js").View} View */

@@ -1,4 +1,4 @@
-// The table of all nodes, and the details and controls of one.
+// The details and controls of one node.
 
 import { h } from "./dom.js";
 import { linkKey } from "./model.js";
@@ -34,7 +34,7 @@ const UNAVAILABLE =
   "Stop, Kill and Start are unavailable: the lab did not start this node. A node that returns rejoins by itself.";
 
 /** @param {LabNode} node */
-const stateBadge = (node) =>
+export const stateBadge = (node) =>
   h(
     `span.badge${TONES[node.state]}`,
     null,
@@ -42,7 +42,7 @@ const stateBadge = (node) =>
   );
 
 /** @param {View} view @param {LabNode} node */
-function tipOpener(view, node) {
+export function tipOpener(view, node) {
   const letter = view.snapshot.branchOf(node)?.letter;
   return (
     node.tip && [
@@ -182,53 +182,5 @@ export function nodePanel(view, id) {
       ]),
     ),
     view.hasAccess && h("section", null, controls(view, self)),
-  );
-}
-
-/** @param {View} view */
-export function nodeTable(view) {
-  const { snapshot } = view;
-  const tally = new Map(snapshot.nodes.map(({ node }) => [node, { peers: 0, found: 0, stale: 0 }]));
-  for (const link of snapshot.links.filter(({ state }) => state === "connected")) {
-    for (const counts of [tally.get(link.a), tally.get(link.b)]) if (counts) counts.peers++;
-  }
-  for (const block of minedBlocks(snapshot)) {
-    const counts = tally.get(block.miner ?? 0);
-    if (!counts) continue;
-    counts.found++;
-    if (snapshot.stateOf(block) === "stale") counts.stale++;
-  }
-  const rows = snapshot.nodes.map((node) => {
-    const { peers, found, stale } = tally.get(node.node) ?? {};
-    const cells = [
-      node.node,
-      nodeChip(view, node.node),
-      stateBadge(node),
-      tipOpener(view, node),
-      peers,
-      view.model.hasMiners ? percent(node.share) : "–",
-      found,
-      stale,
-    ];
-    return h(
-      "tr",
-      { key: node.node },
-      cells.map((cell) => h("td", null, cell)),
-    );
-  });
-  const titles = ["#", "Node", "State", "Tip", "Peers", "Hash share", "Found", "Stale"];
-  return h(
-    "table",
-    null,
-    h(
-      "thead",
-      null,
-      h(
-        "tr",
-        null,
-        titles.map((title) => h("th", null, title)),
-      ),
-    ),
-    h("tbody", null, rows),
   );
 }

@@ -16,6 +16,8 @@ import { coins, count, list, percent, shape } from "./words.js";
  * @property {import("./records.js").ReorgRecord} [reorg]
  */
 
+/** A node reports its new tip just after the event that caused it. */
+export const SETTLE_SECONDS = 0.02;
 const MAX_EVENTS = 8000;
 /** How many of the latest events are searched for one on the same topic. */
 const MERGE_DEPTH = 40;

@@ -1,9 +1,9 @@
-// The list of payments, and the fate of one transaction and its rivals at each node.
+// The state of one transaction, and of those that conflict with it, at each node.
 
 import { h } from "./dom.js";
 import { entry } from "./model.js";
-import { actionForm, empty, nodeChip, nodeField, numberField, opener } from "./widgets.js";
-import { abbreviate, clock, coins, count } from "./words.js";
+import { actionForm, empty, nodeChip, nodeField } from "./widgets.js";
+import { abbreviate, coins, count } from "./words.js";
 
 /**
  * @typedef {import("./view.js").View} View
@@ -13,7 +13,6 @@ import { abbreviate, clock, coins, count } from "./words.js";
  */
 
 const MAX_CHIPS = 8;
-const MAX_PAYMENTS = 50;
 const MAX_RIVALS = 3;
 const ORDER = ["confirmed", "mempool", "rejected", "unknown", "down"];
 
@@ -23,7 +22,7 @@ const ORDER = ["confirmed", "mempool", "rejected", "unknown", "down"];
  * @param {Transaction} tx
  * @returns {Standing[]}
  */
-function standings({ snapshot, model, t }, tx) {
+export function standings({ snapshot, model, t }, tx) {
   const rivals = model.rivals(tx);
   return snapshot.nodes.map(({ node, state, tip }) => {
     if (state !== "up" || !tip) return { node, state: "down" };
@@ -44,7 +43,7 @@ function standings({ snapshot, model, t }, tx) {
 }
 
 /** @param {Standing[]} all @param {boolean} hasRivals */
-function verdict(all, hasRivals) {
+export function verdict(all, hasRivals) {
   const up = all.filter(({ state }) => state !== "down");
   /** @param {Standing["state"]} wanted */
   const number = (wanted) => up.filter(({ state }) => state === wanted).length;
@@ -87,7 +86,7 @@ function standingRows(view, all) {
 }
 
 /** @param {View} view @param {Pick<Transaction, "outputs"> & Partial<Transaction>} tx */
-function describe({ model }, { payment, outputs }) {
+export function describe({ model }, { payment, outputs }) {
   if (payment)
     return `${model.name(payment.from)} sends ${coins(payment.amount)} to ${model.name(payment.to)}`;
   if (!outputs.length) return "No node has this transaction";
@@ -212,54 +211,4 @@ export function transactionPanel(view, txid) {
       all.map((rival) => card(view, rival, true)),
     ),
   ];
-}
-
-/** @param {View} view */
-export function paymentList(view) {
-  const { model, snapshot } = view;
-  const latest = [...model.transactions.values()]
-    .filter(({ t }) => t <= view.t)
-    .slice(-MAX_PAYMENTS)
-    .reverse();
-  const rows = latest.map((tx) =>
-    h(
-      "li",
-      { key: tx.txid, "data-txid": tx.txid },
-      h("time.muted", null, clock(tx.t)),
-      opener(
-        view,
-        { kind: "transaction", id: tx.txid },
-        h("span.tag", null, tx.name),
-        describe(view, tx),
-      ),
-      verdict(standings(view, tx), model.rivals(tx).length > 0),
-    ),
-  );
-  const pay = actionForm(
-    view,
-    "Pay",
-    ({ from, to, amount }) => ({ action: "pay", from: Number(from), to: Number(to), amount }),
-    nodeField(view, "From", "from", snapshot.nodes[0]?.node),
-    nodeField(view, "To", "to", snapshot.nodes[1]?.node),
-    numberField("Coins", "amount", 1),
-  );
-  const traffic = actionForm(
-    view,
-    "Set",
-    ({ rate }) => ({ action: "traffic", rate: Number(rate) }),
-    numberField("Background payments a second", "rate", model.traffic.at(view.t) ?? 0),
-  );
-  return h(
-    "div.columns.payments",
-    null,
-    h(
-      "section",
-      null,
-      rows.length
-        ? h("ul.rows", null, rows)
-        : empty("No payments yet. Background traffic is not listed here."),
-    ),
-    view.hasAccess &&
-      h("section", null, h("div.controls", null, pay), h("div.controls", null, traffic)),
-  );
 }

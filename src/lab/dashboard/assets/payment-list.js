@@ -1,0 +1,60 @@
+// The list of payments, with the forms that make a payment and set the background traffic.
+
+import { h } from "./dom.js";
+import { describe, standings, verdict } from "./transaction-panel.js";
+import { actionForm, empty, nodeField, numberField, opener } from "./widgets.js";
+import { clock } from "./words.js";
+
+/** @typedef {import("./view.js").View} View */
+
+const MAX_PAYMENTS = 50;
+
+/** @param {View} view */
+export function paymentList(view) {
+  const { model, snapshot } = view;
+  const latest = [...model.transactions.values()]
+    .filter(({ t }) => t <= view.t)
+    .slice(-MAX_PAYMENTS)
+    .reverse();
+  const rows = latest.map((tx) =>
+    h(
+      "li",
+      { key: tx.txid, "data-txid": tx.txid },
+      h("time.muted", null, clock(tx.t)),
+      opener(
+        view,
+        { kind: "transaction", id: tx.txid },
+        h("span.tag", null, tx.name),
+        describe(view, tx),
+      ),
+      verdict(standings(view, tx), model.rivals(tx).length > 0),
+    ),
+  );
+  const pay = actionForm(
+    view,
+    "Pay",
+    ({ from, to, amount }) => ({ action: "pay", from: Number(from), to: Number(to), amount }),
+    nodeField(view, "From", "from", snapshot.nodes[0]?.node),
+    nodeField(view, "To", "to", snapshot.nodes[1]?.node),
+    numberField("Coins", "amount", 1),
+  );
+  const traffic = actionForm(
+    view,
+    "Set",
+    ({ rate }) => ({ action: "traffic", rate: Number(rate) }),
+    numberField("Background payments a second", "rate", model.traffic.at(view.t) ?? 0),
+  );
+  return h(
+    "div.columns.payments",
+    null,
+    h(
+      "section",
+      null,
+      rows.length
+        ? h("ul.rows", null, rows)
+        : empty("No payments yet. Background traffic is not listed here."),
+    ),
+    view.hasAccess &&
+      h("section", null, h("div.controls", null, pay), h("div.controls", null, traffic)),
+  );
+}
