@@ -109,7 +109,8 @@ mod tests {
     fn explorer_url_is_shown_whole_or_not_at_all() {
         let url = "http://127.0.0.1:47679/";
         let node: NodeStatus = serde_json::from_value(json!({
-            "node": 1, "name": "sandstone", "up": true, "state": "up", "height": 1, "tip": "a".repeat(64),
+            "node": 1, "name": "sandstone", "up": true, "state": "up", "height": 1,
+            "tip": "a".repeat(64),
             "peers": [], "hash_share": 1, "blocks_found": 0, "color": "", "explorer": url,
         }))
         .unwrap();
@@ -130,13 +131,16 @@ mod tests {
     fn summary_counts_the_tips_of_running_nodes_and_names_the_partition() {
         let node = |number: usize, tip: &str, up: bool| {
             json!({
-                "node": number, "name": "slate", "up": up, "state": if up { "up" } else { "failed" },
-                "reason": (!up).then_some("disk\u{1b}[2J full\nmore"), "height": 1, "tip": tip.repeat(64), "peers": [],
+                "node": number, "name": "slate", "up": up,
+                "state": if up { "up" } else { "failed" },
+                "reason": (!up).then_some("disk\u{1b}[2J full\nmore"), "height": 1,
+                "tip": tip.repeat(64), "peers": [],
                 "hash_share": 0.25, "blocks_found": 0, "color": "", "datadir": "",
             })
         };
         let mut status: Status = serde_json::from_value(json!({
-            "dashboard": "", "ready": true, "chain": "dev", "block_time": 2, "mining": true, "traffic": 0, "partition": [],
+            "dashboard": "", "ready": true, "chain": "dev", "block_time": 2, "mining": true,
+            "traffic": 0, "partition": [],
             "nodes": [node(1, "a", true), node(2, "b", false), node(3, "a", true)],
         }))
         .unwrap();
