@@ -1,7 +1,7 @@
-//! Lets serde read any type from a [`Place`].
+//! Lets serde read any type from a [`Cursor`].
 //!
-//! Unlike the deserializer of the `toml` crate, this one words its errors for people who do not know
-//! Rust. It also accepts a number in quotation marks, and the name of a variant in any case.
+//! Unlike the deserializer of the `toml` crate, this one words its errors for people who do not
+//! know Rust. It also accepts a number in quotation marks, and the name of a variant in any case.
 
 use std::fmt::Display;
 use std::vec;
@@ -11,11 +11,11 @@ use serde::de::{self, DeserializeSeed, Deserializer, Expected, Unexpected, Visit
 use serde::{Deserialize, forward_to_deserialize_any};
 use toml::de::DeValue;
 
-use super::place::{Parent, Parsed, Place, Problem};
+use super::cursor::{Cursor, Parent, Parsed, Problem};
 use crate::lab::model::names::resolve;
 use crate::lab::model::values::{NODE_NEWTYPE, NodeRef, TEXT_NEWTYPE};
 
-/// An error of serde. The innermost place that it passes gives it a position.
+/// An error of serde. The innermost cursor that it passes gives it a position.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReadError {
     #[error("expected {0}")]
@@ -29,11 +29,11 @@ pub(super) enum ReadError {
 }
 
 impl ReadError {
-    pub(super) fn at(self, place: Place<'_>) -> Problem {
+    pub(super) fn at(self, cursor: Cursor<'_>) -> Problem {
         match self {
-            Self::Expected(what) => place.expected(what),
-            Self::Invalid(reason) => place.invalid(reason),
-            Self::Missing(key) => place.missing(key),
+            Self::Expected(what) => cursor.expected(what),
+            Self::Invalid(reason) => cursor.invalid(reason),
+            Self::Missing(key) => cursor.missing(key),
             Self::Located(problem) => problem,
         }
     }
@@ -65,36 +65,37 @@ impl de::Error for ReadError {
 
 type Read<T> = Result<T, ReadError>;
 
-pub(super) fn deserialize<'de, T: Deserialize<'de>>(place: Place<'_>) -> Parsed<T> {
-    T::deserialize(place).map_err(|error| error.at(place))
+pub(super) fn deserialize<'de, T: Deserialize<'de>>(cursor: Cursor<'_>) -> Parsed<T> {
+    T::deserialize(cursor).map_err(|error| error.at(cursor))
 }
 
 /// Returns a deserializer of an enum's variant, whose fields are in `content`.
 pub(super) fn variant<'de>(
     name: &str,
-    content: Place<'_>,
+    content: Cursor<'_>,
 ) -> impl Deserializer<'de, Error = ReadError> {
     EnumAccessDeserializer::new(Variant { name, content })
 }
 
-/// Returns a string or a number as text. A reference to a node becomes its number, if the place knows
-/// the nodes.
-fn text(place: Place<'_>, newtype: &str) -> Parsed<String> {
-    let text = match place.value.get_ref() {
+/// Returns a string or a number as text. A reference to a node becomes its number, if the cursor
+/// knows the nodes.
+fn text(cursor: Cursor<'_>, newtype: &str) -> Parsed<String> {
+    let text = match cursor.value.get_ref() {
         DeValue::String(text) => text.to_string(),
-        DeValue::Integer(number) => place.integer(number)?.to_string(),
-        DeValue::Float(_) => deserialize::<f64>(place)?.to_string(),
-        _ => return Err(place.expected("a string or a number")),
+        DeValue::Integer(number) => cursor.integer(number)?.to_string(),
+        DeValue::Float(_) => deserialize::<f64>(cursor)?.to_string(),
+        _ => return Err(cursor.expected("a string or a number")),
     };
-    let Some(names) = place.node_names.filter(|_| newtype == NODE_NEWTYPE) else {
+    let Some(names) = cursor.node_names.filter(|_| newtype == NODE_NEWTYPE) else {
         return Ok(text);
     };
-    let node: NodeRef = text.parse().map_err(|error| place.invalid(error))?;
+    let node: NodeRef = text.parse().map_err(|error| cursor.invalid(error))?;
     let number = resolve(&node, names.iter().map(String::as_str));
-    Ok(number.map_err(|error| place.invalid(error))?.to_string())
+    Ok(number.map_err(|error| cursor.invalid(error))?.to_string())
 }
 
-/// Implements methods that take any value which the visitor accepts, and otherwise say what it must be.
+/// Implements methods that take any value which the visitor accepts, and otherwise say what it must
+/// be.
 macro_rules! expecting {
     ($($method:ident: $what:literal),*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
@@ -112,7 +113,7 @@ macro_rules! like_i64 {
     )*};
 }
 
-impl<'de> Deserializer<'de> for Place<'_> {
+impl<'de> Deserializer<'de> for Cursor<'_> {
     type Error = ReadError;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
@@ -199,8 +200,8 @@ impl<'de> Deserializer<'de> for Place<'_> {
         visitor: V,
     ) -> Read<V::Value> {
         let name = match variants {
-            // The shape of the value selects the variant of a `OneOrList`. Serde's own untagged enums
-            // would lose the position and the reason of an error.
+            // The shape of the value selects the variant of a `OneOrList`. Serde's own untagged
+            // enums would lose the position and the reason of an error.
             ["One", "List"] if self.value.get_ref().is_array() => "List",
             ["One", "List"] => "One",
             names => names[self.keyword(names)?],
@@ -231,13 +232,13 @@ impl<'de> Deserializer<'de> for Place<'_> {
 }
 
 /// The elements of a list, or the entries of a table, that have not been read yet.
-struct Children<'a>(vec::IntoIter<Place<'a>>);
+struct Children<'a>(vec::IntoIter<Cursor<'a>>);
 
 impl<'de> de::SeqAccess<'de> for Children<'_> {
     type Error = ReadError;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Read<Option<S::Value>> {
-        let read = |place: Place<'_>| seed.deserialize(place).map_err(|error| error.at(place));
+        let read = |cursor: Cursor<'_>| seed.deserialize(cursor).map_err(|error| error.at(cursor));
         Ok(self.0.next().map(read).transpose()?)
     }
 }
@@ -259,20 +260,20 @@ impl<'de> de::MapAccess<'de> for Children<'_> {
 
 struct Variant<'a, 'b> {
     name: &'a str,
-    content: Place<'b>,
+    content: Cursor<'b>,
 }
 
 impl<'de, 'b> de::EnumAccess<'de> for Variant<'_, 'b> {
     type Error = ReadError;
-    type Variant = Place<'b>;
+    type Variant = Cursor<'b>;
 
-    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Read<(S::Value, Place<'b>)> {
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Read<(S::Value, Cursor<'b>)> {
         let name = StrDeserializer::<ReadError>::new(self.name);
         Ok((seed.deserialize(name)?, self.content))
     }
 }
 
-impl<'de> de::VariantAccess<'de> for Place<'_> {
+impl<'de> de::VariantAccess<'de> for Cursor<'_> {
     type Error = ReadError;
 
     fn unit_variant(self) -> Read<()> {

@@ -3,7 +3,7 @@
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::place::{Parsed, Place, Problem};
+use super::cursor::{Cursor, Parsed, Problem};
 use super::syntax;
 
 /// Maximum nesting of lists and tables. A valid scenario needs five levels, and thousands would
@@ -18,26 +18,26 @@ pub(super) fn parse(text: &str) -> Parsed<Spanned<DeValue<'_>>> {
         Problem::new(offset, syntax::explain(text, offset, error.message()))
     })?;
     let root = Spanned::new(0..0, DeValue::Table(table.into_inner()));
-    check(Place::root(&root), 0)?;
+    check(Cursor::root(&root), 0)?;
     Ok(root)
 }
 
 /// Rejects what is valid TOML, but is wrong under any key of a scenario.
-fn check(place: Place<'_>, depth: usize) -> Parsed<()> {
-    let key = place.key;
+fn check(cursor: Cursor<'_>, depth: usize) -> Parsed<()> {
+    let key = cursor.key;
     if key.len() > MAX_KEY_BYTES {
-        return Err(place.key_problem(format!("a key has at most {MAX_KEY_BYTES} bytes")));
+        return Err(cursor.key_problem(format!("a key has at most {MAX_KEY_BYTES} bytes")));
     }
     if depth > MAX_DEPTH {
-        return Err(place.problem(format!("`{key}` is nested too deeply")));
+        return Err(cursor.problem(format!("`{key}` is nested too deeply")));
     }
-    match place.value.get_ref() {
-        DeValue::Integer(number) => place.integer(number).map(drop),
-        DeValue::Datetime(_) => Err(place.problem(format!(
+    match cursor.value.get_ref() {
+        DeValue::Integer(number) => cursor.integer(number).map(drop),
+        DeValue::Datetime(_) => Err(cursor.problem(format!(
             "`{key}` cannot be a date or time; write a time as a duration, such as \"90s\""
         ))),
         _ => {
-            let mut children = place.entries().into_iter().chain(place.items());
+            let mut children = cursor.entries().into_iter().chain(cursor.items());
             children.try_for_each(|child| check(child, depth + 1))
         }
     }

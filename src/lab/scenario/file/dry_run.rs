@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::cursor::{Cursor, Parsed};
 use super::deserializer::ReadError;
 use super::network::{DEFAULT_BLOCK_TIME, Names};
-use super::place::{Parsed, Place};
 use super::step;
 use super::tables::{ConditionTable, EndTable, File, StepTable};
 use super::values::{OneOrList, Quantity};
@@ -28,7 +28,7 @@ const MAX_MINED: u32 = 1_000;
 /// Returns the timeline. Gives `config` a block time if it has none and a step controls the miners.
 pub(super) fn validate(
     file: &File,
-    root: Place<'_>,
+    root: Cursor<'_>,
     config: &mut LabConfig,
     attacker: Option<&Role>,
 ) -> Parsed<Timeline> {
@@ -86,10 +86,10 @@ impl DryRun<'_> {
         }
     }
 
-    fn end(&self, table: &EndTable, place: Place<'_>) -> Parsed<End> {
+    fn end(&self, table: &EndTable, cursor: Cursor<'_>) -> Parsed<End> {
         let time = table.time.map(|time| time.0);
         if time == Some(Duration::ZERO) {
-            return Err(place.at("time").invalid("a run must last longer than 0"));
+            return Err(cursor.at("time").invalid("a run must last longer than 0"));
         }
         let mut counts = Vec::new();
         for (metric, limit) in [
@@ -98,43 +98,43 @@ impl DryRun<'_> {
             (Metric::Trials, table.trials),
         ] {
             if let Some(limit) = limit {
-                self.check_strategy(metric, place.at(metric.into()))?;
+                self.check_strategy(metric, cursor.at(metric.into()))?;
                 counts.push((metric, limit.0));
             }
         }
         Ok(End { time, counts })
     }
 
-    fn step(&mut self, place: Place<'_>, end: &End) -> Parsed<Step> {
-        let (table, action) = step::read(place, &self.desired.names)?;
+    fn step(&mut self, cursor: Cursor<'_>, end: &End) -> Parsed<Step> {
+        let (table, action) = step::read(cursor, &self.desired.names)?;
         let [at, after] = [table.at, table.after].map(|time| time.unwrap_or_default().0);
         if table.at.is_some() && at < self.time {
-            return Err(place.at("at").invalid(
+            return Err(cursor.at("at").invalid(
                 "steps run in the order of the file, and an earlier step is later than this",
             ));
         }
         self.time = self.time.saturating_add(after).max(at);
         if end.time.is_some_and(|end| self.time >= end) {
-            let late = place.get("at").unwrap_or(place.at("after"));
+            let late = cursor.get("at").unwrap_or(cursor.at("after"));
             return Err(late.invalid("the run ends before this step"));
         }
         let height = table.height.map(|height| height.0);
         let mut until = Vec::from_iter(height.map(|at| Condition::at_least(Metric::Height, at)));
         if let Some(condition) = &table.until {
-            until.push(self.condition(condition, place.at("until"))?);
+            until.push(self.condition(condition, cursor.at("until"))?);
         }
         if let Some(action) = &action {
-            self.apply(action, place)?;
+            self.apply(action, cursor)?;
         }
         let assert = table.assert.as_ref();
-        let assert = assert.map(|assert| self.condition(assert, place.at("assert")));
+        let assert = assert.map(|assert| self.condition(assert, cursor.at("assert")));
         let assert = assert.transpose()?;
         Ok(Step {
             at,
             after,
             until,
             action,
-            caption: self.caption(table, assert.clone(), place)?,
+            caption: self.caption(table, assert.clone(), cursor)?,
             assert,
         })
     }
@@ -143,20 +143,20 @@ impl DryRun<'_> {
         &self,
         step: StepTable,
         assert: Option<Condition>,
-        place: Place<'_>,
+        cursor: Cursor<'_>,
     ) -> Parsed<Option<Caption>> {
         let mut claims = match &step.holds {
             None if step.title.is_none() && step.text.is_none() && step.focus.is_none() => {
                 return Ok(None);
             }
             None => Vec::new(),
-            Some(OneOrList::One(holds)) => vec![self.condition(holds, place.at("holds"))?],
-            Some(OneOrList::List(holds)) => self.conditions(holds, place.at("holds"))?,
+            Some(OneOrList::One(holds)) => vec![self.condition(holds, cursor.at("holds"))?],
+            Some(OneOrList::List(holds)) => self.conditions(holds, cursor.at("holds"))?,
         };
         claims.extend(assert);
-        let title = step.title.ok_or_else(|| place.missing("title"))?;
+        let title = step.title.ok_or_else(|| cursor.missing("title"))?;
         if let Some(label) = &step.focus {
-            self.sender(label, place.at("focus"))?;
+            self.sender(label, cursor.at("focus"))?;
         }
         Ok(Some(Caption {
             title,
@@ -167,22 +167,22 @@ impl DryRun<'_> {
     }
 
     /// The sender of the earlier payment that has this label.
-    fn sender(&self, label: &str, place: Place<'_>) -> Parsed<usize> {
-        let unknown = || place.invalid(format!("no earlier payment has the label {label:?}"));
+    fn sender(&self, label: &str, cursor: Cursor<'_>) -> Parsed<usize> {
+        let unknown = || cursor.invalid(format!("no earlier payment has the label {label:?}"));
         self.labels.get(label).copied().ok_or_else(unknown)
     }
 
-    fn running(&self, node: &NodeRef, place: Place<'_>) -> Parsed<usize> {
-        match self.names().node(node, place)? {
+    fn running(&self, node: &NodeRef, cursor: Cursor<'_>) -> Parsed<usize> {
+        match self.names().node(node, cursor)? {
             node if self.down.contains(&node) => {
-                Err(place.invalid(format!("an earlier step has stopped node {node}")))
+                Err(cursor.invalid(format!("an earlier step has stopped node {node}")))
             }
             node => Ok(node),
         }
     }
 
     /// Rejects an action that cannot work after the earlier steps, and records what it changes.
-    fn apply(&mut self, action: &Action, step: Place<'_>) -> Parsed<()> {
+    fn apply(&mut self, action: &Action, step: Cursor<'_>) -> Parsed<()> {
         let name = step.at(step::TAG);
         let failed = |key| move |error: LabError| step.get(key).unwrap_or(name).invalid(error);
         match action {
@@ -219,17 +219,17 @@ impl DryRun<'_> {
                 self.desired.add_node(None).map_err(failed(step::TAG))?;
             }
             Action::Start { node } => {
-                let place = step.at("node");
-                let node = self.names().node(node, place)?;
+                let cursor = step.at("node");
+                let node = self.names().node(node, cursor)?;
                 if !self.down.remove(&node) {
-                    return Err(place.invalid(format!("node {node} is running already")));
+                    return Err(cursor.invalid(format!("node {node} is running already")));
                 }
             }
             Action::Stop { node } | Action::Kill { node } => {
-                let place = step.at("node");
-                let node = self.running(node, place)?;
+                let cursor = step.at("node");
+                let node = self.running(node, cursor)?;
                 if self.names().attacker == Some(node) {
-                    return Err(place.invalid("a node with a strategy cannot be stopped"));
+                    return Err(cursor.invalid("a node with a strategy cannot be stopped"));
                 }
                 self.down.insert(node);
             }
@@ -239,21 +239,21 @@ impl DryRun<'_> {
         Ok(())
     }
 
-    fn pay(&mut self, payment: &Payment, step: Place<'_>) -> Parsed<()> {
+    fn pay(&mut self, payment: &Payment, step: Cursor<'_>) -> Parsed<()> {
         let from = self.running(&payment.from, step.at("from"))?;
         if let Some(label) = &payment.double_spend {
-            let place = step.at("double_spend");
-            let sender = self.sender(label, place)?;
+            let cursor = step.at("double_spend");
+            let sender = self.sender(label, cursor)?;
             if sender != from {
                 let reason = format!("only node {sender} can spend those coins again");
-                return Err(place.invalid(reason));
+                return Err(cursor.invalid(reason));
             }
         }
         if let Some(label) = &payment.label {
-            let place = step.at("label");
-            check_label(label).map_err(|error| place.invalid(error))?;
+            let cursor = step.at("label");
+            check_label(label).map_err(|error| cursor.invalid(error))?;
             if self.labels.insert(label.clone(), from).is_some() {
-                return Err(place.invalid(format!("an earlier payment has the label {label:?}")));
+                return Err(cursor.invalid(format!("an earlier payment has the label {label:?}")));
             }
         }
         self.running(&payment.to, step.at("to"))?;
@@ -263,50 +263,50 @@ impl DryRun<'_> {
         Ok(())
     }
 
-    fn check_strategy(&self, metric: Metric, place: Place<'_>) -> Parsed<()> {
+    fn check_strategy(&self, metric: Metric, cursor: Cursor<'_>) -> Parsed<()> {
         let kind = self.attacker.map(|role| role.kind);
         match metric {
             Metric::Trials | Metric::SuccessRate if !matches!(kind, Some(Kind::Race { .. })) => {
-                Err(place.invalid("no node has strategy = \"race\""))
+                Err(cursor.invalid("no node has strategy = \"race\""))
             }
             _ => Ok(()),
         }
     }
 
-    fn conditions(&self, tables: &[ConditionTable], list: Place<'_>) -> Parsed<Vec<Condition>> {
+    fn conditions(&self, tables: &[ConditionTable], list: Cursor<'_>) -> Parsed<Vec<Condition>> {
         let tables = tables.iter().zip(list.items());
         tables
-            .map(|(table, place)| self.condition(table, place))
+            .map(|(table, cursor)| self.condition(table, cursor))
             .collect()
     }
 
-    fn condition(&self, table: &ConditionTable, place: Place<'_>) -> Parsed<Condition> {
+    fn condition(&self, table: &ConditionTable, cursor: Cursor<'_>) -> Parsed<Condition> {
         let metric = table.metric;
-        self.check_strategy(metric, place.at("metric"))?;
+        self.check_strategy(metric, cursor.at("metric"))?;
         for (key, need) in [
             ("node", metric.node()),
             ("peer", metric.peer()),
             ("payment", metric.payment()),
         ] {
-            match (need, place.get(key)) {
-                (Need::Always, None) => return Err(place.missing(key)),
+            match (need, cursor.get(key)) {
+                (Need::Always, None) => return Err(cursor.missing(key)),
                 (Need::Never, Some(given)) => {
                     return Err(given.invalid(format!("{metric} takes no {key}")));
                 }
                 _ => {}
             }
         }
-        let (min, max) = bounds(table, place)?;
+        let (min, max) = bounds(table, cursor)?;
         let named = |node: &Option<NodeRef>, key| -> Parsed<_> {
             let number = node
                 .as_ref()
-                .map(|node| self.names().node(node, place.at(key)));
+                .map(|node| self.names().node(node, cursor.at(key)));
             let with_name = |number: usize| (number, self.desired.names[number - 1].clone());
             Ok(number.transpose()?.map(with_name))
         };
         let (node, peer) = (named(&table.node, "node")?, named(&table.peer, "peer")?);
         if let Some(label) = &table.payment {
-            self.sender(label, place.at("payment"))?;
+            self.sender(label, cursor.at("payment"))?;
         }
         Ok(Condition {
             metric,
@@ -320,7 +320,7 @@ impl DryRun<'_> {
 }
 
 /// The least and the greatest value of a condition, in the unit of its metric.
-fn bounds(table: &ConditionTable, place: Place<'_>) -> Parsed<(Option<f64>, Option<f64>)> {
+fn bounds(table: &ConditionTable, cursor: Cursor<'_>) -> Parsed<(Option<f64>, Option<f64>)> {
     let convert = |bound: &Quantity| match table.metric {
         Metric::MeanInterval | Metric::MedianDelay => bound.duration().map(|t| t.as_secs_f64()),
         Metric::StaleRate | Metric::Share | Metric::Revenue | Metric::SuccessRate => {
@@ -330,16 +330,16 @@ fn bounds(table: &ConditionTable, place: Place<'_>) -> Parsed<(Option<f64>, Opti
     };
     let read = |bound: &Option<Quantity>, key| {
         let bound = bound.as_ref().map(convert).transpose();
-        bound.map_err(|error: ReadError| error.at(place.at(key)))
+        bound.map_err(|error: ReadError| error.at(cursor.at(key)))
     };
     let (min, max) = (read(&table.min, "min")?, read(&table.max, "max")?);
     match (min, max, read(&table.equals, "equals")?) {
         (None, None, Some(exact)) => Ok((Some(exact), Some(exact))),
         (None, None, None) | (_, _, Some(_)) => {
-            Err(place.problem("give `min`, `max` or both, or else `equals`"))
+            Err(cursor.problem("give `min`, `max` or both, or else `equals`"))
         }
         (Some(min), Some(max), _) if min > max => {
-            Err(place.at("max").invalid("it is less than `min`"))
+            Err(cursor.at("max").invalid("it is less than `min`"))
         }
         (min, max, None) => Ok((min, max)),
     }

@@ -6,16 +6,16 @@
 //! | `document`, `syntax` | parse the text into a TOML tree, or explain why that fails |
 //! | `parameters` | applies `--set` to the tree, and replaces each `"$name"` |
 //! | `tables`, `values`, `step` | the types that serde reads from the tree |
-//! | `network`, `dry_run` | validate those types, and build the lab's configuration and the timeline |
-//! | `place`, `deserializer` | give every error its line and column |
+//! | `network`, `dry_run` | validate those types, and build the configuration and the timeline |
+//! | `cursor`, `deserializer` | give every error its line and column |
 //! | `schema` | generates `docs/reference/scenario.schema.json` from the same types |
 
+mod cursor;
 mod deserializer;
 mod document;
 mod dry_run;
 mod network;
 mod parameters;
-mod place;
 mod reader;
 #[cfg(test)]
 mod schema;

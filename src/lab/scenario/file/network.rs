@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use super::cursor::{Cursor, Parsed};
 use super::deserializer::deserialize;
-use super::place::{Parsed, Place};
 use super::tables::{ChainTable, File, NetworkTable, NodeTable, StrategyName, keys_of};
 use super::values::OneOrList;
 use crate::consensus::ChainSpec;
@@ -33,29 +33,29 @@ pub(super) struct Names<'a> {
 }
 
 impl Names<'_> {
-    pub(super) fn node(self, node: &NodeRef, place: Place<'_>) -> Parsed<usize> {
-        resolve(node, self.names.iter().map(String::as_str)).map_err(|error| place.invalid(error))
+    pub(super) fn node(self, node: &NodeRef, cursor: Cursor<'_>) -> Parsed<usize> {
+        resolve(node, self.names.iter().map(String::as_str)).map_err(|error| cursor.invalid(error))
     }
 
     /// A node that can have links.
-    fn public_node(self, node: &NodeRef, place: Place<'_>) -> Parsed<usize> {
-        match self.node(node, place)? {
-            node if Some(node) == self.attacker => Err(place.invalid(
+    fn public_node(self, node: &NodeRef, cursor: Cursor<'_>) -> Parsed<usize> {
+        match self.node(node, cursor)? {
+            node if Some(node) == self.attacker => Err(cursor.invalid(
                 "a node with a strategy has no links, because they would reveal its blocks",
             )),
             node => Ok(node),
         }
     }
 
-    fn public_nodes(self, nodes: &[NodeRef], list: Place<'_>) -> Parsed<Vec<usize>> {
+    fn public_nodes(self, nodes: &[NodeRef], list: Cursor<'_>) -> Parsed<Vec<usize>> {
         let nodes = nodes.iter().zip(list.items());
         nodes
-            .map(|(node, place)| self.public_node(node, place))
+            .map(|(node, cursor)| self.public_node(node, cursor))
             .collect()
     }
 
     /// Returns the change with the numbers of its nodes.
-    pub(super) fn link(self, change: &LinkChange, table: Place<'_>) -> Parsed<LinkChange> {
+    pub(super) fn link(self, change: &LinkChange, table: Cursor<'_>) -> Parsed<LinkChange> {
         Ok(LinkChange {
             a: self.public_node(&change.a, table.at("a"))?.into(),
             b: self.public_node(&change.b, table.at("b"))?.into(),
@@ -65,10 +65,10 @@ impl Names<'_> {
 }
 
 /// Returns the validated configuration, and the node with a strategy if there is one.
-pub(super) fn validate(file: &File, root: Place<'_>) -> Parsed<(LabConfig, Option<Role>)> {
-    let (network, place) = (&file.network, root.at("network"));
+pub(super) fn validate(file: &File, root: Cursor<'_>) -> Parsed<(LabConfig, Option<Role>)> {
+    let (network, cursor) = (&file.network, root.at("network"));
     let tables = Vec::from_iter(file.node.iter().zip(root.at("node").items()));
-    let nodes = nodes(node_count(network, place, &tables)?, place, &tables)?;
+    let nodes = nodes(node_count(network, cursor, &tables)?, cursor, &tables)?;
     let names: Vec<_> = nodes.iter().map(|node| node.name.clone()).collect();
     let attacker = attacker(&tables, &nodes, &names)?;
     let names = Names {
@@ -77,13 +77,13 @@ pub(super) fn validate(file: &File, root: Place<'_>) -> Parsed<(LabConfig, Optio
     };
     let block_time = network.block_time.map(|time| time.0);
     let spacing = block_time.unwrap_or(DEFAULT_BLOCK_TIME);
-    check_block_time(spacing).map_err(|error| place.at("block_time").invalid(error))?;
+    check_block_time(spacing).map_err(|error| cursor.at("block_time").invalid(error))?;
     let mining = network.mining.unwrap_or(true);
     let seed = network.seed.map_or(1, |seed| seed.0);
-    let place = place.at("topology");
+    let cursor = cursor.at("topology");
     let mut config = LabConfig {
         nodes,
-        topology: topology(network, place, names, seed)?,
+        topology: topology(network, cursor, names, seed)?,
         link: LinkShape {
             latency: network.latency.map_or(Duration::ZERO, |delay| delay.0),
             jitter: network.jitter.map_or(Duration::ZERO, |delay| delay.0),
@@ -98,7 +98,7 @@ pub(super) fn validate(file: &File, root: Place<'_>) -> Parsed<(LabConfig, Optio
         // Connectivity is checked below, without the attacker.
         allow_disconnected: true,
     };
-    let mut desired = DesiredState::initial(&config).map_err(|error| place.problem(error))?;
+    let mut desired = DesiredState::initial(&config).map_err(|error| cursor.problem(error))?;
     for (change, table) in file.link.iter().zip(root.at("link").items()) {
         let change = names.link(change, table)?;
         let changed = desired.change_link(&change);
@@ -108,7 +108,7 @@ pub(super) fn validate(file: &File, root: Place<'_>) -> Parsed<(LabConfig, Optio
     let public = (1..=config.nodes.len()).filter(|node| Some(*node) != names.attacker);
     let parts = components(public, desired.open_links().map(|(edge, _)| edge));
     if parts.len() > 1 {
-        return Err(place.problem(format!(
+        return Err(cursor.problem(format!(
             "the topology is disconnected: it falls into nodes {}; \
              link them, and use a `cut` step for a partition",
             format_groups(&parts)
@@ -118,12 +118,16 @@ pub(super) fn validate(file: &File, root: Place<'_>) -> Parsed<(LabConfig, Optio
     Ok((config, attacker))
 }
 
-type NodeTables<'a> = [(&'a NodeTable, Place<'a>)];
+type NodeTables<'a> = [(&'a NodeTable, Cursor<'a>)];
 
-fn node_count(network: &NetworkTable, place: Place<'_>, tables: &NodeTables<'_>) -> Parsed<usize> {
+fn node_count(
+    network: &NetworkTable,
+    cursor: Cursor<'_>,
+    tables: &NodeTables<'_>,
+) -> Parsed<usize> {
     let listed = tables.len();
     match (network.nodes.map(|count| count.0), tables.last()) {
-        (Some(count), _) if count < listed => Err(place.at("nodes").invalid(format!(
+        (Some(count), _) if count < listed => Err(cursor.at("nodes").invalid(format!(
             "the file has {listed} [[node]] tables, which is more than {count}"
         ))),
         (Some(count), _) => Ok(count),
@@ -136,19 +140,19 @@ fn node_count(network: &NetworkTable, place: Place<'_>, tables: &NodeTables<'_>)
 }
 
 /// The nodes without a share split what the others leave.
-fn nodes(count: usize, network: Place<'_>, tables: &NodeTables<'_>) -> Parsed<Vec<LabNodeConfig>> {
+fn nodes(count: usize, network: Cursor<'_>, tables: &NodeTables<'_>) -> Parsed<Vec<LabNodeConfig>> {
     let mut nodes = Vec::new();
     let (mut sum, mut open, mut last_share) = (0.0, Vec::new(), None);
     for index in 0..count {
-        let (table, place) = tables.get(index).copied().unzip();
-        let place_of = |key| place.and_then(|place| place.get(key));
+        let (table, cursor) = tables.get(index).copied().unzip();
+        let cursor_of = |key| cursor.and_then(|cursor| cursor.get(key));
         let name = table.and_then(|table| table.name.clone());
         let name = name.unwrap_or_else(|| default_name(index + 1));
         check_name(&name, &nodes)
-            .map_err(|error| place_of("name").unwrap_or(network).problem(error))?;
+            .map_err(|error| cursor_of("name").unwrap_or(network).problem(error))?;
         let share = table.and_then(|table| table.share).map(|share| share.0);
         match share {
-            Some(share) => (sum, last_share) = (sum + share, place_of("share")),
+            Some(share) => (sum, last_share) = (sum + share, cursor_of("share")),
             None => open.push(index),
         }
         let share = share.unwrap_or_default();
@@ -174,24 +178,24 @@ fn attacker(
     names: &[String],
 ) -> Parsed<Option<Role>> {
     let mut found = None;
-    for (node, (table, place)) in (1..).zip(tables) {
-        let Some(kind) = strategy(table, *place)? else {
+    for (node, (table, cursor)) in (1..).zip(tables) {
+        let Some(kind) = strategy(table, *cursor)? else {
             continue;
         };
-        let strategy = place.at("strategy");
+        let strategy = cursor.at("strategy");
         if found.is_some() {
             return Err(strategy.invalid("only one node can have a strategy"));
         }
         let share = nodes[node - 1].share;
         if share <= 0.0 || share >= 1.0 {
             let reason = "the attacker and the honest nodes both need some of the hash rate";
-            return Err(place.get("share").unwrap_or(strategy).invalid(reason));
+            return Err(cursor.get("share").unwrap_or(strategy).invalid(reason));
         }
         let names = Names {
             names,
             attacker: Some(node),
         };
-        let list = place.at("peers");
+        let list = cursor.at("peers");
         let peers = match table.peers.as_deref() {
             None => (1..=nodes.len()).filter(|other| *other != node).collect(),
             Some([]) => return Err(list.invalid("the attacker needs at least one peer")),
@@ -203,8 +207,8 @@ fn attacker(
 }
 
 /// A node's strategy, or `None` for an honest node.
-fn strategy(node: &NodeTable, place: Place<'_>) -> Parsed<Option<Kind>> {
-    let reject = |keys: &[&str], needs: &str| match keys.iter().find_map(|key| place.get(key)) {
+fn strategy(node: &NodeTable, cursor: Cursor<'_>) -> Parsed<Option<Kind>> {
+    let reject = |keys: &[&str], needs: &str| match keys.iter().find_map(|key| cursor.get(key)) {
         Some(entry) => Err(entry.key_problem(format!("`{}` needs {needs}", entry.key))),
         None => Ok(()),
     };
@@ -215,7 +219,7 @@ fn strategy(node: &NodeTable, place: Place<'_>) -> Parsed<Option<Kind>> {
         }
         StrategyName::Race => Kind::Race {
             confirmations: (node.confirmations.map(|depth| depth.0))
-                .ok_or_else(|| place.missing("confirmations"))?,
+                .ok_or_else(|| cursor.missing("confirmations"))?,
             give_up: node.give_up.map_or(DEFAULT_GIVE_UP, |depth| depth.0),
         },
         StrategyName::Selfish => Kind::Selfish,
@@ -229,7 +233,7 @@ fn strategy(node: &NodeTable, place: Place<'_>) -> Parsed<Option<Kind>> {
 /// The links. A named topology is laid over the nodes without the attacker.
 fn topology(
     network: &NetworkTable,
-    place: Place<'_>,
+    cursor: Cursor<'_>,
     names: Names<'_>,
     seed: u64,
 ) -> Parsed<Topology> {
@@ -240,9 +244,9 @@ fn topology(
         Some(OneOrList::One(named)) => named.clone(),
         Some(OneOrList::List(pairs)) => {
             let mut edges = Vec::new();
-            for (pair, place) in pairs.iter().zip(place.items()) {
-                let [a, b] = names.public_nodes(pair, place)?[..] else {
-                    return Err(place.invalid("each link is a pair of nodes, such as [1, 2]"));
+            for (pair, cursor) in pairs.iter().zip(cursor.items()) {
+                let [a, b] = names.public_nodes(pair, cursor)?[..] else {
+                    return Err(cursor.invalid("each link is a pair of nodes, such as [1, 2]"));
                 };
                 edges.push((a, b));
             }
@@ -253,12 +257,12 @@ fn topology(
         return Ok(named);
     }
     let edges = named.edges(public.len(), seed);
-    let edges = edges.map_err(|error| place.problem(error))?.into_iter();
+    let edges = edges.map_err(|error| cursor.problem(error))?.into_iter();
     let renumbered = edges.map(|(a, b)| (public[a - 1], public[b - 1]));
     Ok(Topology::Edges(renumbered.collect()))
 }
 
-fn chain(table: &ChainTable, place: Place<'_>, block_time: Duration) -> Parsed<ChainSpec> {
+fn chain(table: &ChainTable, cursor: Cursor<'_>, block_time: Duration) -> Parsed<ChainSpec> {
     let create = |table: &ChainTable| {
         let default = ChainParameters::default();
         let parameters = ChainParameters {
@@ -274,11 +278,11 @@ fn chain(table: &ChainTable, place: Place<'_>, block_time: Duration) -> Parsed<C
         // blame is the last one before which the chain was valid.
         let keys = keys_of::<ChainTable>();
         let was_valid = |index: &usize| {
-            deserialize(place.with_only(&keys[..*index]))
+            deserialize(cursor.with_only(&keys[..*index]))
                 .is_ok_and(|table: ChainTable| create(&table).is_ok())
         };
         let mut blamed = (0..keys.len()).rev().filter(was_valid);
-        let blamed = blamed.find_map(|index| place.get(&keys[index]));
-        blamed.unwrap_or(place).problem(error)
+        let blamed = blamed.find_map(|index| cursor.get(&keys[index]));
+        blamed.unwrap_or(cursor).problem(error)
     })
 }

@@ -8,8 +8,8 @@ use serde_json::{Map, Value, json};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::cursor::{Cursor, Parsed, Problem};
 use super::deserializer::deserialize;
-use super::place::{Parsed, Place, Problem};
 use super::tables::{ChainTable, EndTable, NetworkTable, keys_of};
 use crate::util::format;
 
@@ -95,8 +95,8 @@ pub(super) fn resolve<'a>(
     tree: &mut Tree<'a>,
     overrides: &'a [Override<'a>],
 ) -> Parsed<Map<String, Value>> {
-    let section = Place::root(tree).get(PARAMETERS);
-    section.map(Place::check_table).transpose()?;
+    let section = Cursor::root(tree).get(PARAMETERS);
+    section.map(Cursor::check_table).transpose()?;
     let declared = declared(tree);
     let mut reported = Map::new();
     for parameter in &declared {
@@ -115,15 +115,15 @@ pub(super) fn resolve<'a>(
     for flag in overrides {
         let (section, key) = flag.target(&names)?;
         let value = flag.value();
-        reported.insert(flag.key.to_owned(), single_value(Place::root(&value))?);
+        reported.insert(flag.key.to_owned(), single_value(Cursor::root(&value))?);
         if let Some(earlier) = targets.iter().position(|target| *target == (section, key)) {
             let Override { key, text, .. } = &overrides[earlier];
             let message = format!("--set {key}={text} sets the same key");
             return Err(Problem::new(flag.offset, message));
         }
         targets.push((section, key));
-        let table = Place::root(tree).get(section);
-        table.map(Place::check_table).transpose()?;
+        let table = Cursor::root(tree).get(section);
+        table.map(Cursor::check_table).transpose()?;
         *entry(entry(tree, section), key) = value;
     }
     let used = substitute(tree)?;
@@ -136,15 +136,15 @@ pub(super) fn resolve<'a>(
     Ok(reported)
 }
 
-fn declared<'a>(tree: &'a Tree<'a>) -> Vec<Place<'a>> {
-    let section = Place::root(tree).get(PARAMETERS);
-    section.map(Place::entries).unwrap_or_default()
+fn declared<'a>(tree: &'a Tree<'a>) -> Vec<Cursor<'a>> {
+    let section = Cursor::root(tree).get(PARAMETERS);
+    section.map(Cursor::entries).unwrap_or_default()
 }
 
-fn single_value(place: Place<'_>) -> Parsed<Value> {
-    match place.value.get_ref() {
-        DeValue::Array(_) | DeValue::Table(_) => Err(place.expected("a single value")),
-        _ => Ok(json!(deserialize::<toml::Value>(place)?)),
+fn single_value(cursor: Cursor<'_>) -> Parsed<Value> {
+    match cursor.value.get_ref() {
+        DeValue::Array(_) | DeValue::Table(_) => Err(cursor.expected("a single value")),
+        _ => Ok(json!(deserialize::<toml::Value>(cursor)?)),
     }
 }
 
@@ -160,8 +160,8 @@ fn entry<'t, 'a>(table: &'t mut Tree<'a>, key: &'a str) -> &'t mut Tree<'a> {
         .or_insert(empty)
 }
 
-/// Replaces every string of the form `"$name"` with that parameter's value and position. Returns the
-/// names that were used.
+/// Replaces every string of the form `"$name"` with that parameter's value and position. Returns
+/// the names that were used.
 fn substitute(tree: &mut Tree<'_>) -> Parsed<BTreeSet<String>> {
     let section = tree.get_ref().get(PARAMETERS);
     let table = section.and_then(|section| section.get_ref().as_table());

@@ -2,9 +2,9 @@
 
 use serde_json::{Map, Value};
 
+use super::cursor::{Cursor, Parsed, Problem};
 use super::deserializer::deserialize;
 use super::parameters::{self, Override};
-use super::place::{Parsed, Place, Problem};
 use super::tables::{File, keys_of};
 use super::{document, dry_run, network};
 use crate::lab::model::config::LabConfig;
@@ -49,9 +49,9 @@ pub(in crate::lab::scenario) fn read(
 fn parse(text: &str, overrides: &[Override<'_>]) -> Parsed<Contents> {
     let mut tree = document::parse(text)?;
     // A mistyped `[parameters]` is reported as such, and not as a parameter that is missing.
-    Place::root(&tree).check_keys(&keys_of::<File>())?;
+    Cursor::root(&tree).check_keys(&keys_of::<File>())?;
     let parameters = parameters::resolve(&mut tree, overrides)?;
-    let root = Place::root(&tree);
+    let root = Cursor::root(&tree);
     let file: File = deserialize(root)?;
     let (mut config, attacker) = network::validate(&file, root)?;
     let timeline = dry_run::validate(&file, root, &mut config, attacker.as_ref())?;

@@ -8,8 +8,8 @@ use std::sync::LazyLock;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::Value;
 
+use super::cursor::{Cursor, Parsed};
 use super::deserializer::{deserialize, variant};
-use super::place::{Parsed, Place};
 use super::tables::{StepTable, keys_in, keys_of};
 use crate::lab::model::action::{Action, ActionVariant, NOT_IN_SCENARIOS};
 
@@ -40,7 +40,7 @@ pub(super) fn action_schemas(generator: &mut SchemaGenerator) -> Vec<(String, Va
 }
 
 /// Reads a step. Its action refers to nodes by number, because attached nodes have other names.
-pub(super) fn read(step: Place<'_>, node_names: &[String]) -> Parsed<(StepTable, Option<Action>)> {
+pub(super) fn read(step: Cursor<'_>, node_names: &[String]) -> Parsed<(StepTable, Option<Action>)> {
     let Some(tag) = step.get(TAG) else {
         return Ok((deserialize(step)?, None));
     };

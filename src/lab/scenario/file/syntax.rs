@@ -16,7 +16,8 @@ pub(super) fn explain(source: &str, offset: usize, parser_message: &str) -> Stri
     if let Some(pasted) = line.chars().find(|c| is_pasted(*c)) {
         let code = u32::from(pasted);
         return format!(
-            "{parser_message}; the line has the character U+{code:04X}, so retype its spaces and quotation marks"
+            "{parser_message}; the line has the character U+{code:04X}, \
+             so retype its spaces and quotation marks"
         );
     }
     match corrected(line, offset - start) {

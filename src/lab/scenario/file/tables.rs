@@ -44,7 +44,8 @@ pub(super) struct File {
     /// Each table changes one link before the scenario starts.
     pub(super) link: Vec<LinkChange>,
     /// What happens, in the order of the file.
-    // The dry run reads each with `step::read`, because an earlier step can add the node that it names.
+    // The dry run reads each with `step::read`, because an earlier step can add the node that it
+    // names.
     #[serde(rename = "step")]
     #[schemars(with = "Vec<StepTable>")]
     _steps: Vec<IgnoredAny>,
@@ -78,8 +79,8 @@ pub(super) struct NetworkTable {
     pub(super) bandwidth: Option<Bandwidth>,
     /// The mean time between blocks, including stale blocks. The default is `"1s"`.
     pub(super) block_time: Option<Time>,
-    /// Whether the nodes mine continuously, which is the default. With `false`, blocks come only from
-    /// steps.
+    /// Whether the nodes mine continuously, which is the default. With `false`, blocks come only
+    /// from steps.
     pub(super) mining: Option<bool>,
     /// The number of background payments per second. The default is 0.
     pub(super) traffic: Option<TrafficRate>,
@@ -115,8 +116,8 @@ pub(super) struct NodeTable {
     pub(super) peers: Option<Vec<NodeRef>>,
     /// For `"race"`, which requires it: the number of confirmations that the merchant waits for.
     pub(super) confirmations: Option<Depth>,
-    /// For `"race"`: the attacker abandons an attempt when it is this many blocks behind. The default
-    /// is 10.
+    /// For `"race"`: the attacker abandons an attempt when it is this many blocks behind. The
+    /// default is 10.
     pub(super) give_up: Option<Depth>,
 }
 

@@ -36,10 +36,10 @@ pub(super) enum Parent {
 
 /// A value of the tree with its key. The elements of a list have the list's key.
 ///
-/// The types that serde reads hold no positions. Validation therefore takes a place along with each
-/// typed value, and asks it for the position of the key that is wrong.
+/// The types that serde reads hold no positions. Validation therefore takes a cursor along with
+/// each typed value, and asks it for the position of the key that is wrong.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place<'a> {
+pub(super) struct Cursor<'a> {
     pub(super) key: &'a str,
     key_offset: usize,
     pub(super) value: &'a Spanned<DeValue<'a>>,
@@ -50,7 +50,7 @@ pub(super) struct Place<'a> {
     pub(super) node_names: Option<&'a [String]>,
 }
 
-impl<'a> Place<'a> {
+impl<'a> Cursor<'a> {
     pub(super) const fn root(value: &'a Spanned<DeValue<'a>>) -> Self {
         Self {
             key: "",
@@ -177,7 +177,7 @@ impl<'a> Place<'a> {
         self.problem(format!("`{}` must be {what}, not {found}", self.key))
     }
 
-    /// Converts this place's integer, which TOML keeps as text.
+    /// Converts the integer at this cursor, which TOML keeps as text.
     pub(super) fn integer(self, number: &DeInteger<'_>) -> Parsed<i64> {
         i64::from_str_radix(number.as_str(), number.radix())
             .map_err(|_| self.problem(format!("`{}` is too large", self.key)))
