@@ -194,7 +194,7 @@ fn relative_paths(code: &str) -> Vec<String> {
     let mut paths = Vec::new();
     for start in ["self::", "super::", "crate::"] {
         for (at, _) in code.match_indices(start) {
-            if code[..at].ends_with(is_path) {
+            if code[..at].ends_with(is_path) || code[..at].ends_with("pub(in ") {
                 continue;
             }
             let rest = code[at..].trim_start_matches(is_path);

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 
 use super::plot::shorten;
-use crate::lab::scenario::observations::{Find, Observations};
-use crate::lab::scenario::tree::BlockId;
+use crate::lab::scenario::observations::Observations;
+use crate::lab::scenario::tree::{BlockId, Find};
 
 /// Maximum number of heights that are drawn.
 const MAX_HEIGHTS: u32 = 120;

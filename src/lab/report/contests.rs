@@ -2,7 +2,8 @@
 
 use std::collections::HashMap;
 
-use crate::lab::scenario::observations::{Find, Observations};
+use crate::lab::scenario::observations::Observations;
+use crate::lab::scenario::tree::Find;
 use crate::lab::statistics::Sample;
 
 /// How the blocks of a selfish miner met those of the honest miners.

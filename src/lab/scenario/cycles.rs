@@ -5,8 +5,7 @@
 
 use std::cmp::Ordering;
 
-use super::observations::Find;
-use super::tree::Tree;
+use super::tree::{Find, Tree};
 use crate::lab::statistics::Sample;
 
 /// The finds of a run, in cycles.

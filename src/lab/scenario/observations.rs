@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::cycles::Cycles;
-use super::tree::{BlockId, Tree};
+use super::tree::{BlockId, Find, Tree};
 use crate::lab::model::event::{Event, NodeState, Record};
 use crate::lab::model::observed::ObservedState;
 use crate::lab::statistics::{Histogram, Moments, Sample};
@@ -14,14 +14,6 @@ use crate::primitives::{BlockHash, Txid};
 
 /// Maximum number of blocks in a run, which then holds about 60 MB.
 pub(super) const MAX_BLOCKS: usize = 200_000;
-
-/// Who found a block, and when.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Find {
-    pub(crate) block: BlockId,
-    pub(crate) miner: usize,
-    pub(crate) time: f64,
-}
 
 /// How a block reached a node.
 #[derive(Debug, Clone, Copy)]

@@ -5,6 +5,14 @@ use std::iter;
 /// A block's position in its [`Tree`]. Blocks are numbered from 0, in the order they were added.
 pub(crate) type BlockId = usize;
 
+/// Who found a block, and when.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Find {
+    pub(crate) block: BlockId,
+    pub(crate) miner: usize,
+    pub(crate) time: f64,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
     /// The parent, if it is known, and the height of each block.

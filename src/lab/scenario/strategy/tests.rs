@@ -9,8 +9,7 @@ use super::{Kind, Move, Strategy, Trial};
 use crate::lab::report::analysis::selfish_revenue;
 use crate::lab::report::theory;
 use crate::lab::scenario::cycles::Cycles;
-use crate::lab::scenario::observations::Find;
-use crate::lab::scenario::tree::{BlockId, Tree};
+use crate::lab::scenario::tree::{BlockId, Find, Tree};
 use crate::lab::statistics::{Level, Sample};
 
 /// The attacker's node number; the honest miner has 0.
