@@ -3,7 +3,7 @@
 //! A file counts as an earlier result only if its content shows that Quarry wrote it. While there
 //! are earlier results, the new ones are written to a subdirectory, and moved up at the end.
 
-use std::fs;
+use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -29,13 +29,24 @@ pub(crate) struct OutputDirectory {
     runs: usize,
     /// Where the new results wait while `out` holds earlier ones.
     staging: Option<PathBuf>,
+    /// Keeps a second experiment out, which would take the unfinished files for earlier results.
+    _lock: File,
 }
 
 impl OutputDirectory {
     /// Creates `out` for an experiment of `runs` runs. Nothing in it is changed yet.
     pub(crate) fn prepare(out: &Path, runs: usize, overwrite: bool) -> Result<Self, LabError> {
         fs::create_dir_all(out).map_err(failed("create", out))?;
+        let lock = File::open(out).map_err(failed("open", out))?;
+        // Any other error means that the file system has no locks, which must not prevent a run.
+        if matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
+            return Err(LabError::invalid(format!(
+                "another experiment is writing to {}; wait for it, or choose another --out",
+                out.display()
+            )));
+        }
         let mut directory = Self {
+            _lock: lock,
             out: out.to_owned(),
             runs,
             staging: None,
@@ -229,6 +240,21 @@ mod tests {
     }
 
     /// The files have the columns and keys of release 538b58e, whose summaries lack `commit`.
+    #[test]
+    fn second_experiment_is_rejected_while_the_first_runs() {
+        let out = Out::with(&[]);
+        let first = out.prepare(1, false).unwrap();
+        fs::write(out.path("blocks.csv"), OLD_BLOCKS).unwrap();
+        let error = out.prepare(1, true).unwrap_err();
+        assert!(
+            error.starts_with("another experiment is writing"),
+            "{error}"
+        );
+        first.commit().unwrap();
+        assert_eq!(out.read("blocks.csv"), OLD_BLOCKS);
+        out.prepare(1, true).unwrap();
+    }
+
     #[test]
     fn results_of_released_versions_are_replaced_only_on_request_and_at_the_end() {
         let out = Out::with(&[

@@ -525,3 +525,19 @@ fn summaries_and_reports_name_the_version_and_the_commit() {
         assert!(read("report.html").contains(&heading));
     }
 }
+
+#[test]
+fn every_class_of_a_report_has_a_style() {
+    let mut script = Script::new("");
+    script.find(1, 0);
+    script.push(2.0, Event::Partition { groups: Vec::new() });
+    let report = script.finish()("report.html");
+    let (style, body) = report.split_once("</style>").unwrap();
+    let attributes = body.split(" class=\"").skip(1);
+    let classes = attributes.flat_map(|rest| rest.split('"').next().unwrap().split_whitespace());
+    let classes = Vec::from_iter(classes);
+    assert!(classes.contains(&"highlights"));
+    for class in classes {
+        assert!(style.contains(&format!(".{class}")), "{class}");
+    }
+}
