@@ -125,6 +125,28 @@ fn lesson_does_not_announce_an_ending_that_did_not_happen() {
 }
 
 #[test]
+fn lesson_confirms_the_payment_after_its_miner_was_restarted() {
+    let lab = Lab::start("--scenario double-spend");
+    for step in 1..=3 {
+        wait_for_caption(&lab, "the next step waits", |caption| {
+            caption["step"] == step && caption["waiting"] == true
+        });
+        if step == 3 {
+            lab.ok("stop miner");
+        }
+        lab.ok("next");
+    }
+    wait_for_caption(&lab, "the lesson waits for the miner", |caption| {
+        caption["text"] == "The lesson waits until miner is running again."
+    });
+    lab.ok("start miner");
+    wait_for_caption(&lab, "the payment is confirmed", |caption| {
+        caption["title"] == "One confirmation"
+    });
+    lab.down();
+}
+
+#[test]
 fn restart_needs_a_scenario_and_leaves_resume_its_abbreviations() {
     let lab = Lab::start("--nodes 1 --no-mine --block-time 1h");
     let error = lab.run("restart").stderr;

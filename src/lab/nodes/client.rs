@@ -16,7 +16,7 @@ use crate::lab::error::LabError;
 use crate::node::NetworkDir;
 use crate::primitives::BlockHash;
 use crate::rpc::Client;
-use crate::rpc::results::GetMiningStatus;
+use crate::rpc::results::{GetMempoolInfo, GetMiningStatus};
 use crate::util::sync::lock;
 
 /// Timeout of an RPC call, so that a frozen node cannot block the lab.
@@ -58,6 +58,9 @@ impl NodeClient {
         let node = Some(rpc.node()).filter(|node| node.pid == pid)?;
         let address = node.p2p.first()?.clone();
         let (_, peer_id) = address.rsplit_once("/p2p/")?;
+        // A block that is mined before the saved mempool has been loaded would lack its payments.
+        let mempool = rpc.get_within::<GetMempoolInfo>("getmempoolinfo", json!([]), RPC_TIMEOUT);
+        mempool.ok().filter(|mempool| mempool.loaded)?;
         let miner = rpc.get_within::<GetMiningStatus>("getminingstatus", json!([]), RPC_TIMEOUT);
         Some(Self {
             number,
