@@ -439,3 +439,16 @@ fn text_that_reverses_its_surroundings_is_rejected() {
         assert!(error.contains("changes the direction of text"), "{error}");
     }
 }
+
+#[test]
+fn repeated_step_with_single_brackets_is_explained() {
+    let source = Source {
+        name: "test".to_owned(),
+        text: "[step]\naction = 'cut'\n[step]\naction = 'heal'".into(),
+    };
+    let error = Scenario::from_source(&source, &[]).unwrap_err().to_string();
+    assert!(
+        error.contains("line 3") && error.ends_with("[[step]]"),
+        "{error}"
+    );
+}

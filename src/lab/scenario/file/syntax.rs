@@ -8,6 +8,8 @@ use crate::util::input;
 const MAX_LINE_BYTES: usize = 200;
 /// The keys whose values are lists, so that a comma in them is no decimal comma.
 const LIST_KEYS: [&str; 2] = ["shares", "peers"];
+/// The tables that a file can have several of.
+const REPEATED_TABLES: [&str; 4] = ["node", "link", "step", "assert"];
 
 /// Returns the message for the parser's error at `offset`.
 pub(super) fn explain(source: &str, offset: usize, parser_message: &str) -> String {
@@ -19,6 +21,13 @@ pub(super) fn explain(source: &str, offset: usize, parser_message: &str) -> Stri
             "{parser_message}; the line has the character U+{code:04X}, \
              so retype its spaces and quotation marks"
         );
+    }
+    let header = line
+        .trim()
+        .strip_prefix('[')
+        .and_then(|rest| rest.split_once(']'));
+    if let Some((name, _)) = header.filter(|(name, _)| REPEATED_TABLES.contains(name)) {
+        return format!("{parser_message}; start each {name} with double brackets: [[{name}]]");
     }
     match corrected(line, offset - start) {
         Some(line) => format!("TOML cannot read this value; write: {}", line.trim()),
