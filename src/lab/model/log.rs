@@ -5,15 +5,14 @@
 //! long the lab has run.
 
 use std::collections::{HashSet, VecDeque};
-use std::mem::{Discriminant, discriminant};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::watch;
 
+use super::compaction::{Numbered, ancestors, compact};
 use super::event::{Event, Level, Record};
 use super::observed::ObservedState;
-use crate::primitives::BlockHash;
 use crate::util::sync::lock;
 
 /// Maximum number of records: about 40 MB, or 10,000 blocks on eight nodes. The dashboard loads
@@ -21,12 +20,6 @@ use crate::util::sync::lock;
 const MAX_RECORDS: usize = 200_000;
 /// Maximum number of records that a reader takes at once.
 const BATCH: usize = 4_096;
-/// Maximum number of older blocks that a reader of the recent records gets, so that it can see where
-/// the branches of a long fork meet.
-const MAX_ANCESTORS: usize = 2_000;
-
-/// A record with its sequence number.
-type Numbered = (u64, Arc<Record>);
 
 struct Inner {
     /// The records, sorted by their sequence numbers. Compaction leaves gaps.
@@ -249,88 +242,13 @@ impl Reader {
     }
 }
 
-/// Returns the piece of state that an event sets, or `None` if the event is only history.
-fn state_key(event: &Event) -> Option<(Discriminant<Event>, usize, usize)> {
-    let (a, b) = match event {
-        Event::Node { node, .. } | Event::Tip { node, .. } => (*node, 0),
-        Event::Link { a, b, .. } | Event::Connection { a, b, .. } => (*a, *b),
-        Event::Lab { .. }
-        | Event::Partition { .. }
-        | Event::Shares { .. }
-        | Event::Traffic { .. }
-        | Event::Started
-        | Event::Caption { .. } => (0, 0),
-        _ => return None,
-    };
-    Some((discriminant(event), a, b))
-}
-
-/// Returns the blocks among the first `older` records that connect the nodes' tips, at the end of
-/// those records and later, to their last common ancestor.
-fn ancestors(records: &[Numbered], older: usize) -> HashSet<BlockHash> {
-    let events = records.iter().map(|(_, record)| &record.event);
-    let events = events.enumerate().rev();
-    let mut nodes = HashSet::new();
-    let mut wanted = HashSet::new();
-    for (index, event) in events.clone() {
-        if let Event::Tip { node, hash, .. } = event
-            && (index >= older || nodes.insert(*node))
-        {
-            wanted.insert(*hash);
-        }
-    }
-    let mut found = HashSet::new();
-    for (index, event) in events {
-        if let Event::Block { hash, parent, .. } = event
-            && wanted.remove(hash)
-        {
-            if index < older {
-                found.insert(*hash);
-                if wanted.is_empty() || found.len() == MAX_ANCESTORS {
-                    break;
-                }
-            }
-            wanted.insert(*parent);
-        }
-    }
-    found
-}
-
-/// Reduces the first `older` records to the state at their end, and to the given `blocks`.
-fn compact(records: &mut Vec<Numbered>, older: usize, mut blocks: HashSet<BlockHash>) {
-    let newer = records.split_off(older);
-    let mut keys = HashSet::new();
-    let mut kept = Vec::new();
-    let mut free = None;
-    for (number, record) in records.drain(..).rev() {
-        let is_kept = match &record.event {
-            Event::Block { hash, .. } => blocks.contains(hash),
-            event => state_key(event).is_some_and(|key| keys.insert(key)),
-        };
-        if is_kept {
-            if let Event::Tip { hash, .. } = record.event {
-                blocks.insert(hash);
-            }
-            kept.push((number, record));
-        } else if free.is_none() {
-            // The marker takes the position of the newest dropped record.
-            free = Some(number);
-            let marker = Record {
-                t: record.t,
-                event: Event::Truncated,
-            };
-            kept.push((number, Arc::new(marker)));
-        }
-    }
-    records.extend(kept.into_iter().rev().chain(newer));
-}
-
 #[cfg(test)]
 mod tests {
     use std::iter;
 
     use super::*;
     use crate::lab::model::event::NodeState;
+    use crate::primitives::BlockHash;
 
     fn hash_of(node: usize, height: u32) -> BlockHash {
         let mut bytes = [u8::try_from(node).unwrap(); 32];
@@ -376,6 +294,15 @@ mod tests {
             block_heights(log.subscribe_recent(4)),
             [49, 50, 50, 51, 52, 53, 54, 55]
         );
+    }
+
+    #[test]
+    fn block_logged_before_its_parent_adds_no_history_for_a_recent_reader() {
+        let log = Log::new();
+        for height in (1..=45).chain([47, 46, 48]) {
+            mine(&log, 1, height);
+        }
+        assert_eq!(block_heights(log.subscribe_recent(6)), [45, 47, 46, 48]);
     }
 
     #[test]

@@ -8,6 +8,7 @@
 pub(crate) mod action;
 pub(crate) mod backend;
 pub(crate) mod chain;
+mod compaction;
 pub(crate) mod config;
 pub(crate) mod desired;
 pub(crate) mod details;
