@@ -34,6 +34,7 @@ struct Script {
     scenario: Scenario,
     files: RunFiles,
     seen: Observations,
+    highlights: Highlights,
     traffic: TrafficPeriods,
     heights: HashMap<usize, u32>,
 }
@@ -49,6 +50,7 @@ impl Script {
             seen: Observations::new(scenario.attacker.as_ref().map(|role| role.node)),
             directory,
             scenario,
+            highlights: Highlights::default(),
             traffic: TrafficPeriods::default(),
             heights: HashMap::new(),
         };
@@ -74,6 +76,7 @@ impl Script {
     fn push(&mut self, t: f64, event: Event) {
         let record = Record { t, event };
         self.seen.apply(&record);
+        self.highlights.add(&record, &self.seen);
         self.traffic.apply(&record, 0);
         self.files.record(&record, &self.seen).unwrap();
     }
@@ -130,7 +133,7 @@ impl Script {
             checks: Vec::new(),
             overload: None,
             totals: Totals::new(seen),
-            warnings: warnings(scenario, seen, &Highlights::default(), traffic, false),
+            warnings: warnings(scenario, seen, &self.highlights, traffic, false),
         }
     }
 
@@ -141,7 +144,7 @@ impl Script {
             scenario: &self.scenario,
             seen: &self.seen,
             load: &Load::default(),
-            highlights: &Highlights::default(),
+            highlights: &self.highlights,
             traffic: &self.traffic,
             started_at: 0.0,
             ended: 10.0,
