@@ -49,7 +49,7 @@ const LAYERS: [(&str, &str); 21] = [
     ),
     (
         "lab",
-        "os util primitives keys http consensus miner rpc explorer node",
+        "os util primitives keys http consensus miner network rpc explorer node",
     ),
     (
         "cli",
@@ -58,19 +58,23 @@ const LAYERS: [(&str, &str); 21] = [
 ];
 
 /// Each module of `src/lab/` and the modules of the lab that it may import, lowest layer first.
-const LAB_LAYERS: [(&str, &str); 10] = [
+const LAB_LAYERS: [(&str, &str); 11] = [
     ("error", ""),
     ("statistics", ""),
     ("model", "error statistics"),
     ("directory", "error"),
     ("nodes", "error model directory"),
+    ("simulator", "error model"),
     ("scenario", "error statistics model"),
     ("report", "error statistics model scenario"),
     ("dashboard", "error model directory"),
-    ("experiment", "error model directory nodes scenario report"),
+    (
+        "experiment",
+        "error statistics model directory nodes simulator scenario report",
+    ),
     (
         "session",
-        "error model directory nodes scenario report dashboard",
+        "error model directory nodes simulator scenario report dashboard",
     ),
 ];
 
@@ -292,6 +296,28 @@ fn scenarios_use_no_rpc_no_wall_clock_and_no_thread() {
         let code = product_code(&path);
         for word in ["rpc", "Instant", "SystemTime", "Log", "thread", "tokio"] {
             assert!(!names(&code, word), "{} names {word}", path.display());
+        }
+    }
+}
+
+/// A simulated run follows from its seed alone, and gives the same bytes on every platform.
+#[test]
+fn simulator_uses_no_clock_no_thread_no_hash_map_and_no_system_mathematics() {
+    for path in sources(&root().join("src/lab/simulator")) {
+        let code = product_code(&path);
+        for word in [
+            "rpc",
+            "Instant",
+            "SystemTime",
+            "thread",
+            "HashMap",
+            "HashSet",
+            "getrandom",
+        ] {
+            assert!(!names(&code, word), "{} names {word}", path.display());
+        }
+        for call in [".ln(", ".exp(", ".powf(", ".powi("] {
+            assert!(!code.contains(call), "{} calls {call}", path.display());
         }
     }
 }

@@ -49,6 +49,8 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
+#[cfg(test)]
+pub(crate) use block_index::BlockIndex;
 pub use block_index::{ChainTip, TipStatus};
 pub use clock::{Clock, SettableClock, system_clock};
 #[allow(deprecated)]

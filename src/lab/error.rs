@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use crate::primitives::Amount;
 use crate::rpc::ClientError;
 
 /// A lab operation failed.
@@ -83,6 +84,40 @@ impl LabError {
     /// Returns the error for a `next` that no caption is waiting for.
     pub(crate) fn no_lesson_waiting() -> Self {
         Self::invalid("no lesson is waiting for its next step")
+    }
+
+    pub(crate) fn no_miners() -> Self {
+        Self::invalid(
+            "these nodes mine only on request; start the network with --block-time to give them \
+             miners",
+        )
+    }
+
+    pub(crate) fn too_poor(node: usize, balance: Amount, amount: Amount) -> Self {
+        Self::invalid(format!(
+            "node {node} has {balance} coins and cannot pay {amount}; let it mine more blocks first"
+        ))
+    }
+
+    /// Returns the error for a double spend of a payment that does not exist.
+    pub(crate) fn unknown_payment(name: &str) -> Self {
+        let name: String = name.chars().take(80).collect();
+        Self::invalid(format!(
+            "no payment of this network has the txid or label '{name}'"
+        ))
+    }
+
+    /// Returns the error for a double spend by another node than `sender`.
+    pub(crate) fn other_sender(sender: usize) -> Self {
+        Self::invalid(format!(
+            "only node {sender}, which made that payment, can spend its coins again"
+        ))
+    }
+
+    pub(crate) fn rival_too_large(amount: Amount) -> Self {
+        Self::invalid(format!(
+            "the coins of that payment are worth less than {amount}"
+        ))
     }
 
     /// Returns a function that wraps the I/O error of `action`.

@@ -1,4 +1,5 @@
-//! A network of many nodes: processes that the lab starts, or running nodes that it attaches to.
+//! A network of many nodes: processes that the lab starts, running nodes that it attaches to, or a
+//! simulation.
 //!
 //! The CLI, the dashboard and scenarios send the same actions to a back end, and read one event log
 //! from it. [`model::backend`] defines that boundary. This module returns data and errors; `cli`
@@ -12,6 +13,7 @@
 //! | `model` | actions, events, the desired and the observed state, and the back-end traits |
 //! | `directory` | the lab's files and its lock |
 //! | `nodes` | the back end of real nodes, which it controls over RPC and follows through `/events` |
+//! | `simulator` | the back end that models a network in virtual time |
 //! | `scenario` | scenario files, mining strategies and the player, on any back end |
 //! | `report` | theory, measurements and result files, from what a player observed |
 //! | `dashboard` | the HTTP server with the page, on any back end, and the CLI's client for it |
@@ -27,6 +29,7 @@ pub(crate) mod nodes;
 pub(crate) mod report;
 pub(crate) mod scenario;
 pub(crate) mod session;
+pub(crate) mod simulator;
 mod statistics;
 #[cfg(test)]
 mod tests;

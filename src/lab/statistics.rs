@@ -107,7 +107,7 @@ fn cycle_interval(cycles: &CycleCounts, value: f64, total: f64, level: Level) ->
         return [value; 2];
     }
     let error = (squares * n / (n - 1.0)).sqrt() / total;
-    let skew = moment(3) / squares.powf(1.5) * (2.0 * t * t + 1.0) / 6.0;
+    let skew = moment(3) / (squares * squares.sqrt()) * (2.0 * t * t + 1.0) / 6.0;
     [
         value - (t - skew.min(0.0)) * error,
         value + (t + skew.max(0.0)) * error,
@@ -139,26 +139,20 @@ impl Sample {
         }
     }
 
-    /// A proportion of outcomes that come in streaks, for which a binomial interval is too narrow.
-    /// Each item has the hits and the outcomes of one independent cycle.
-    pub(crate) fn in_cycles(each: impl Iterator<Item = (usize, usize)>) -> Self {
-        let (mut hits, mut total, mut cycles) = (0, 0, CycleCounts::new());
-        for cycle in each.filter(|(_, outcomes)| *outcomes > 0) {
-            hits += cycle.0 as u64;
-            total += cycle.1 as u64;
-            *cycles.entry(cycle).or_default() += 1;
-        }
-        Self::Proportion {
+    /// Adds one independent cycle to a proportion whose outcomes come in streaks, for which a
+    /// binomial interval is too narrow.
+    pub(crate) fn add_cycle(&mut self, more_hits: usize, outcomes: usize) {
+        if let Self::Proportion {
             hits,
             total,
             cycles,
+        } = self
+            && outcomes > 0
+        {
+            *hits += more_hits as u64;
+            *total += outcomes as u64;
+            *cycles.entry((more_hits, outcomes)).or_default() += 1;
         }
-    }
-
-    pub(crate) fn mean(values: impl IntoIterator<Item = f64>) -> Self {
-        let mut moments = Moments::default();
-        values.into_iter().for_each(|value| moments.add(value));
-        Self::Mean(moments)
     }
 
     pub(crate) const fn size(&self) -> u64 {
@@ -270,14 +264,18 @@ impl Sample {
 /// A distribution of durations in seconds, in bounded memory.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Histogram {
-    buckets: BTreeMap<u16, u64>,
+    buckets: Vec<u64>,
     count: u64,
 }
 
 impl Histogram {
     pub(crate) fn add(&mut self, seconds: f64) {
-        let bucket = ((seconds.max(SMALLEST) / SMALLEST).ln() * BUCKETS_PER_E).round();
-        *self.buckets.entry(bucket as u16).or_default() += 1;
+        let logarithm = libm::log(seconds.max(SMALLEST) / SMALLEST);
+        let bucket = usize::from((logarithm * BUCKETS_PER_E + 0.5) as u16);
+        if bucket >= self.buckets.len() {
+            self.buckets.resize(bucket + 1, 0);
+        }
+        self.buckets[bucket] += 1;
         self.count += 1;
     }
 
@@ -294,9 +292,11 @@ impl Histogram {
 
     /// Each distinct value, with the fraction of all values that do not exceed it.
     pub(crate) fn cumulative(&self) -> impl Iterator<Item = (f64, f64)> {
-        self.buckets.iter().scan(0, |seen, (bucket, count)| {
+        let buckets = (0_u32..).zip(&self.buckets);
+        let filled = buckets.filter(|(_, count)| **count > 0);
+        filled.scan(0, |seen, (bucket, count)| {
             *seen += count;
-            let value = SMALLEST * (f64::from(*bucket) / BUCKETS_PER_E).exp();
+            let value = SMALLEST * libm::exp(f64::from(bucket) / BUCKETS_PER_E);
             Some((value, *seen as f64 / self.count as f64))
         })
     }
@@ -305,6 +305,20 @@ impl Histogram {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn in_cycles(each: impl IntoIterator<Item = (usize, usize)>) -> Sample {
+        let mut sample = Sample::proportion(0, 0);
+        for (hits, outcomes) in each {
+            sample.add_cycle(hits, outcomes);
+        }
+        sample
+    }
+
+    fn mean<const N: usize>(values: [f64; N]) -> Sample {
+        let mut moments = Moments::default();
+        values.into_iter().for_each(|value| moments.add(value));
+        Sample::Mean(moments)
+    }
 
     #[track_caller]
     fn assert_interval(sample: &Sample, level: Level, expected: [f64; 2]) {
@@ -322,7 +336,7 @@ mod tests {
 
     #[test]
     fn mean_has_students_interval() {
-        let sample = Sample::mean([1.0, 2.0, 3.0, 4.0, 5.0]);
+        let sample = mean([1.0, 2.0, 3.0, 4.0, 5.0]);
         assert_interval(&sample, Level::P95, [1.037, 4.963]);
         for (degrees, level, expected) in [
             (6, Level::P99, 3.707),
@@ -336,15 +350,14 @@ mod tests {
     #[test]
     fn small_samples_have_no_interval() {
         assert_eq!(Sample::proportion(0, 0).value(), None);
-        assert_eq!(Sample::in_cycles([].into_iter()).interval(Level::P95), None);
-        assert_eq!(Sample::mean([2.0]).value(), Some(2.0));
-        assert_eq!(Sample::mean([2.0]).contains(2.0, Level::P95), None);
+        assert_eq!(in_cycles([]).interval(Level::P95), None);
+        assert_eq!(mean([2.0]).value(), Some(2.0));
+        assert_eq!(mean([2.0]).contains(2.0, Level::P95), None);
     }
 
     #[test]
     fn streaks_widen_the_interval() {
-        let cycles =
-            |each: &[(usize, usize)], times| Sample::in_cycles(each.repeat(times).into_iter());
+        let cycles = |each: &[(usize, usize)], times| in_cycles(each.repeat(times));
         assert_interval(&cycles(&[(50, 50), (0, 50)], 10), Level::P95, [0.26, 0.74]);
         assert_interval(&cycles(&[(1, 2)], 500), Level::P95, [0.469, 0.531]);
         assert_interval(&cycles(&[(500, 1000)], 1), Level::P95, [0.0, 1.0]);
@@ -384,8 +397,8 @@ mod tests {
         let mut sample = Sample::proportion(20, 30);
         sample.merge(&Sample::proportion(30, 70));
         assert_interval(&sample, Level::P95, [0.4038, 0.5962]);
-        let mut sample = Sample::mean([1.0, 2.0]);
-        sample.merge(&Sample::mean([3.0, 4.0, 5.0]));
+        let mut sample = mean([1.0, 2.0]);
+        sample.merge(&mean([3.0, 4.0, 5.0]));
         assert_interval(&sample, Level::P95, [1.037, 4.963]);
     }
 

@@ -6,6 +6,7 @@
 mod examples;
 mod help;
 pub(crate) mod network;
+pub(crate) mod network_run;
 mod normalise;
 mod send;
 mod suggestions;

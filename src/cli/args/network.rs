@@ -8,13 +8,13 @@ use std::time::Duration;
 use clap::Subcommand;
 use clap::builder::RangedU64ValueParser;
 
+use super::network_run::RunArgs;
 use super::{UpArgs, one_or_more};
 use crate::lab::model::config::NODES;
 use crate::lab::model::topology::Topology;
 use crate::lab::model::values::{Bandwidth, Coins, Delay, NodeRef, Percent, TrafficRate};
 use crate::lab::nodes::Target;
 use crate::node::ListenAt;
-use crate::util::input::clean;
 use crate::util::units::parse_duration;
 
 const NETWORK: &str = "The network";
@@ -272,49 +272,6 @@ pub(crate) struct PayArgs {
     /// Spend the coins of an earlier payment again
     #[arg(long, value_name = "TXID|LABEL")]
     pub(crate) double_spend: Option<String>,
-}
-
-/// Arguments of `network run`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct RunArgs {
-    /// A scenario file, or the name of a built-in scenario (see `network scenarios`)
-    #[arg(value_name = "SCENARIO")]
-    pub(crate) scenario: String,
-    /// Directory for report.html, summary.json and the CSV files
-    #[arg(long, value_name = "DIR")]
-    pub(crate) out: PathBuf,
-    /// Set a parameter of the scenario; several values sweep it. Repeatable
-    #[arg(long, value_name = "KEY=V1,V2…", value_parser = parse_setting)]
-    pub(crate) set: Vec<(String, Vec<String>)>,
-    /// Run each combination of values this many times, and pool the results
-    #[arg(long, value_name = "N", default_value = "1",
-        value_parser = RangedU64ValueParser::<usize>::new().range(1..=1000))]
-    pub(crate) repeat: usize,
-    /// Replace earlier results in the output directory
-    #[arg(long)]
-    pub(crate) overwrite: bool,
-    /// Use the running nodes at these addresses, as `network attach` does, instead of new ones
-    #[arg(
-        long,
-        env = "QUARRY_ATTACH",
-        value_name = "HOST[:PORT]",
-        value_delimiter = ','
-    )]
-    pub(crate) attach: Vec<Target>,
-    #[command(flatten)]
-    pub(crate) credentials: Credentials,
-}
-
-fn parse_setting(text: &str) -> Result<(String, Vec<String>), String> {
-    let (key, values) = clean(text).split_once('=').unwrap_or_default();
-    let values: Vec<_> = values
-        .split(',')
-        .map(|value| clean(value).to_owned())
-        .collect();
-    if key.trim().is_empty() || values.iter().any(String::is_empty) {
-        return Err("expected KEY=VALUE or KEY=V1,V2…, such as latency=20ms,50ms".to_owned());
-    }
-    Ok((key.trim().to_owned(), values))
 }
 
 /// One side of a partition.

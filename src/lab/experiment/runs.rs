@@ -6,6 +6,7 @@ use super::settings::{Progress, Settings};
 use super::single_run::run_once;
 use crate::consensus::ChainSpec;
 use crate::lab::error::LabError;
+use crate::lab::model::config::BackendKind;
 use crate::lab::report::directory::{OutputDirectory, run_directory};
 use crate::lab::report::files::REPORT;
 use crate::lab::report::run::Results;
@@ -45,6 +46,7 @@ impl Experiment {
         name_or_path: &str,
         values: &[(String, Vec<String>)],
         repeat: usize,
+        backend: BackendKind,
     ) -> Result<Self, ScenarioError> {
         let source = Source::find(name_or_path)?;
         let runs = values.iter().fold(repeat, |runs, (_, values)| {
@@ -67,7 +69,7 @@ impl Experiment {
         let swept = values.iter().filter(|(_, values)| values.len() > 1);
         let keys: Vec<_> = swept.map(|(key, _)| key.clone()).collect();
         let points = combinations.into_iter().map(|overrides| {
-            let scenario = Scenario::from_source(&source, &overrides)?;
+            let scenario = Scenario::from_source(&source, &overrides, backend)?;
             let swept = overrides.into_iter().filter(|(key, _)| keys.contains(key));
             Ok(Point {
                 values: swept.map(|(_, value)| value).collect(),

@@ -1,58 +1,45 @@
-//! One run of a scenario, on a lab of its own.
+//! One run of a scenario, on real nodes or in the simulator.
 
 use std::path::Path;
+use std::sync::Arc;
 
+use super::cross_check::CrossCheck;
+use super::recording::Recording;
 use super::scratch::Scratch;
 use super::settings::{Progress, Settings};
 use crate::lab::directory::Lab;
 use crate::lab::error::LabError;
-use crate::lab::model::backend::LiveNetwork;
-use crate::lab::model::event::Record;
+use crate::lab::model::backend::{Backend, LiveNetwork};
+use crate::lab::model::config::BackendKind;
+use crate::lab::model::load::Load;
 use crate::lab::nodes::{Controller, Driver, NodeSource, ProcessOptions};
 use crate::lab::report::analysis::Analysis;
-use crate::lab::report::highlights::Highlights;
+use crate::lab::report::record_level::RecordLevel;
 use crate::lab::report::run::{Results, Run, Totals};
 use crate::lab::report::run_files::RunFiles;
 use crate::lab::report::status::Status;
 use crate::lab::report::summary::RunSummary;
 use crate::lab::report::terminal::run_lines;
-use crate::lab::report::traffic::TrafficPeriods;
 use crate::lab::report::warnings::warnings;
 use crate::lab::scenario::Scenario;
-use crate::lab::scenario::observations::Observations;
-use crate::lab::scenario::player::{Mode, Played, Recorder, play};
+use crate::lab::scenario::player::{Mode, Played, play};
+use crate::lab::simulator::{Options, Simulator};
 use crate::node::DataDir;
 
-struct Recording<'a> {
-    files: RunFiles,
-    highlights: Highlights,
-    traffic: TrafficPeriods,
-    controller: &'a Controller,
-    progress: &'a mut dyn Progress,
+/// A scenario that has been played, with the times of its back end.
+struct Ended {
+    played: Played,
+    load: Load,
+    /// As Unix time.
+    started_at: f64,
+    ended: f64,
 }
 
-impl Recorder for Recording<'_> {
-    fn record(&mut self, record: &Record, seen: &Observations) -> Result<(), LabError> {
-        self.highlights.add(record, seen);
-        self.traffic.apply(record, self.controller.payments_sent());
-        self.files.record(record, seen)
-    }
-
-    fn progress(&mut self, fraction: f64, seen: &Observations) {
-        self.progress
-            .advance(fraction, seen.finds.len(), seen.trials);
-    }
-}
-
-/// Runs a scenario on a lab of its own, and writes what was measured even if it ends early.
-pub(super) fn run_once(
+fn play_on_nodes(
     scenario: &Scenario,
-    varies_block_size: bool,
-    directory: &Path,
     settings: &Settings,
-    progress: &mut dyn Progress,
-) -> Result<(Results, RunSummary), LabError> {
-    let files = RunFiles::create(directory)?;
+    recording: &mut Recording<'_>,
+) -> Result<Ended, LabError> {
     // The controller cancels its token when it shuts down, which must not end a sweep.
     let (config, stop) = (scenario.config(), settings.stop.child_token());
     let scratch;
@@ -68,32 +55,84 @@ pub(super) fn run_once(
         };
         Controller::open(&lab, config, NodeSource::Processes(options), stop)?
     };
-    let mut recording = Recording {
-        files,
-        highlights: Highlights::default(),
-        traffic: TrafficPeriods::default(),
-        controller: &controller,
-        progress,
-    };
+    recording.nodes = Some((Arc::clone(&controller), CrossCheck::default()));
     let started = controller.bring_up();
     let mut driver = Driver::new(&controller);
     let played = match started {
-        Ok(()) => play(scenario, &mut driver, Mode::Headless(&mut recording)),
+        Ok(()) => play(scenario, &mut driver, Mode::Headless(recording)),
         Err(error) => Played::not_started(scenario, error),
     };
-    let (
-        Played {
+    let load = driver.finish();
+    let (started_at, ended) = (controller.log().started_at(), controller.log().now());
+    recording.end(ended);
+    // Nodes that had to be killed have no bearing on the results, and their data is deleted.
+    let _ = controller.shutdown(false);
+    Ok(Ended {
+        played,
+        load,
+        started_at,
+        ended,
+    })
+}
+
+fn play_in_simulator(
+    scenario: &Scenario,
+    settings: &Settings,
+    recording: &mut Recording<'_>,
+) -> Result<Ended, LabError> {
+    let options = Options {
+        expected_blocks: scenario.expected_blocks(),
+        sampled_arrivals: settings.sampled_arrivals,
+        max_blocks: scenario.max_simulated_blocks(),
+        has_strategy: scenario.attacker.is_some(),
+        writes_records: settings.record >= RecordLevel::Arrivals,
+        shortcuts: settings.shortcuts,
+        finds: settings.finds.clone(),
+        stop: settings.stop.clone(),
+    };
+    let mut simulator = Simulator::new(&scenario.config, options)?;
+    let played = play(scenario, &mut simulator, Mode::Headless(recording));
+    recording.end(simulator.now());
+    Ok(Ended {
+        played,
+        load: Load::default(),
+        started_at: 0.0,
+        ended: simulator.now(),
+    })
+}
+
+/// Runs a scenario on a network of its own, and writes what was measured even if it ends early.
+pub(super) fn run_once(
+    scenario: &Scenario,
+    varies_block_size: bool,
+    directory: &Path,
+    settings: &Settings,
+    progress: &mut dyn Progress,
+) -> Result<(Results, RunSummary), LabError> {
+    let mut recording = Recording::new(RunFiles::create(directory, settings.record)?, progress);
+    let Ended {
+        played: Played {
             result,
             seen,
             checks,
         },
         load,
-    ) = (played, driver.finish());
-    let (started_at, ended) = (controller.log().started_at(), controller.log().now());
-    let (highlights, traffic) = (&recording.highlights, &mut recording.traffic);
-    traffic.end_period(ended, controller.payments_sent());
-    // Nodes that had to be killed have no bearing on the results, and their data is deleted.
-    let _ = controller.shutdown(false);
+        started_at,
+        ended,
+    } = match scenario.config.backend {
+        BackendKind::Nodes => play_on_nodes(scenario, settings, &mut recording)?,
+        BackendKind::Simulator => play_in_simulator(scenario, settings, &mut recording)?,
+    };
+    let (highlights, traffic) = (&recording.highlights, &recording.traffic);
+    let mut warnings = warnings(scenario, &seen, highlights, traffic, varies_block_size);
+    let agreement = recording.nodes.and_then(|(_, cross_check)| {
+        cross_check
+            .agreement(scenario, &seen)
+            .unwrap_or_else(|error| {
+                warnings.push(format!("the simulator cannot repeat this run: {error}"));
+                None
+            })
+    });
     let (status, error) = match result {
         Ok(()) if checks.iter().all(|check| check.passed) => (Status::Passed, None),
         Ok(()) => (Status::Failed, None),
@@ -109,11 +148,13 @@ pub(super) fn run_once(
         seed: scenario.config.seed,
         status,
         error,
-        analysis: Analysis::new(scenario, &seen).with_traffic(traffic),
+        analysis: Analysis::new(scenario, &seen)
+            .with_traffic(traffic)
+            .with_agreement(agreement),
         checks,
         overload: load.overload(scenario.config.block_time),
         totals: Totals::new(&seen),
-        warnings: warnings(scenario, &seen, highlights, traffic, varies_block_size),
+        warnings,
     };
     let run = Run {
         scenario,

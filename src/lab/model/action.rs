@@ -5,10 +5,11 @@ use std::num::NonZeroU32;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::values::{Bandwidth, Coins, Delay, NodeRef, Percent, TrafficRate};
+use super::topology::Edge;
+use super::values::{Bandwidth, Coins, Delay, LinkShape, NodeRef, Percent, TrafficRate};
 use crate::lab::error::LabError;
-use crate::primitives::{BlockHash, Txid};
-use crate::util::input;
+use crate::primitives::{Amount, BlockHash, Txid};
+use crate::util::{format, input};
 
 /// Defines [`Action`] once, with two ways to deserialize it.
 ///
@@ -203,6 +204,55 @@ impl Outcome {
         Self {
             done: text.into(),
             ..Self::default()
+        }
+    }
+
+    pub(crate) fn link((a, b): Edge, is_up: bool, shape: LinkShape) -> Self {
+        Self::done(format!(
+            "link {a}-{b}: {}, latency {}, jitter {}, bandwidth {}",
+            if is_up { "up" } else { "down" },
+            Delay(shape.latency),
+            Delay(shape.jitter),
+            Bandwidth(shape.bandwidth)
+        ))
+    }
+
+    pub(crate) fn shares(fractions: &[f64]) -> Self {
+        let percent = |fraction: &f64| format!("{} %", (fraction * 1e4).round() / 100.0);
+        let shares: Vec<_> = fractions.iter().map(percent).collect();
+        Self::done(format!("hash shares: {}", shares.join(", ")))
+    }
+
+    pub(crate) fn mining(is_on: bool) -> Self {
+        Self::done(if is_on {
+            "mining is on"
+        } else {
+            "mining is paused"
+        })
+    }
+
+    pub(crate) fn traffic(rate: TrafficRate) -> Self {
+        let rate = format::count(rate, "transaction");
+        Self::done(format!("traffic: {rate} per second"))
+    }
+
+    pub(crate) fn mined(node: usize, blocks: Vec<BlockHash>) -> Self {
+        let tip = blocks.last().map(BlockHash::to_string).unwrap_or_default();
+        let done = format!(
+            "node {node} mined {}, tip {}",
+            format::count(blocks.len(), "block"),
+            format::tail(&tip)
+        );
+        Self {
+            blocks,
+            ..Self::done(done)
+        }
+    }
+
+    pub(crate) fn paid(txid: Txid, from: usize, to: usize, amount: Amount) -> Self {
+        Self {
+            txid: Some(txid),
+            ..Self::done(format!("node {from} paid {amount} to node {to}"))
         }
     }
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 use super::action::{Action, Outcome};
+use super::chain_event::ChainEvent;
 use super::details::{Details, Query};
 use super::event::{Event, Level, Record};
 use super::log::Log;
@@ -29,6 +30,10 @@ pub(crate) enum Operation {
 #[derive(Debug, Clone)]
 pub(crate) enum Update {
     Record(Arc<Record>),
+    /// A simulator's report on its blocks, at the time that [`Backend::now`] returns.
+    Chain(ChainEvent),
+    /// A record for files and pages, which repeats what the other updates say.
+    Detail(Arc<Record>),
     /// The operation has taken effect, and the records that show this have been returned.
     Finished,
     /// Nothing has happened. A back end may return this before the deadline.
@@ -42,6 +47,8 @@ pub(crate) trait Backend {
 
     /// Returns the next update, and lets time pass until `deadline` at most if none is ready. The
     /// first record is [`Event::Lab`]. Fails if the operation has failed, or the lab is stopping.
+    ///
+    /// The player checks its conditions after each [`Update::Idle`].
     fn next(&mut self, deadline: f64) -> Result<Update, LabError>;
 
     /// Begins an operation, whose end [`Self::next`] reports. Only one runs at a time.
@@ -53,6 +60,15 @@ pub(crate) trait Backend {
 
     /// Appends an event to the log, from where [`Self::next`] returns it.
     fn emit(&mut self, event: Event);
+
+    /// Says whether the player now waits for something that one block's arrival at one node can
+    /// bring about. A simulator then reports every such arrival at its exact time.
+    fn follow_arrivals(&mut self, _is_wanted: bool) {}
+
+    /// Returns a time before which messages are known to be in flight.
+    fn busy_until(&self) -> f64 {
+        0.0
+    }
 
     /// Fails if the network that has started cannot play the scenario.
     fn check(&mut self) -> Result<(), LabError> {

@@ -3,6 +3,9 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use schemars::JsonSchema;
+use serde::Serialize;
+
 use super::action::Action;
 use super::topology::Topology;
 use super::values::{LinkShape, Percent};
@@ -15,6 +18,46 @@ pub(crate) const NODES: RangeInclusive<u64> = 1..=256;
 /// How far from 100 the sum of the shares may be, so that 33.3,33.3,33.3 is accepted.
 const SHARES_TOLERANCE: f64 = 0.5;
 
+/// What runs a network.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "Backend")]
+pub(crate) enum BackendKind {
+    /// Real nodes ran in real time.
+    Nodes,
+    /// The simulator ran in virtual time.
+    Simulator,
+}
+
+/// The processing delays of the simulator's nodes. Real nodes have their own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ModelDelays {
+    /// What each hop adds to the link's delay.
+    pub(crate) hop: Duration,
+    /// From a block's arrival until the node mines on it.
+    pub(crate) validation: Duration,
+    /// From an attacker's decision until the other node has the block.
+    pub(crate) reaction: Duration,
+}
+
+impl Default for ModelDelays {
+    /// Rounded medians of an idle lab; `docs/simulator.md` gives the method.
+    fn default() -> Self {
+        Self {
+            hop: Duration::from_micros(2_000),
+            validation: Duration::from_micros(1_500),
+            reaction: Duration::from_micros(3_000),
+        }
+    }
+}
+
+/// Equal nodes with consecutive numbers, which reports and pages show as one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct NodeGroup {
+    pub(crate) name: String,
+    pub(crate) nodes: RangeInclusive<usize>,
+}
+
 /// One node of a configuration.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct LabNodeConfig {
@@ -26,7 +69,12 @@ pub(crate) struct LabNodeConfig {
 /// The initial state of a lab.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct LabConfig {
+    /// The back end whose limits apply.
+    pub(crate) backend: BackendKind,
+    pub(crate) model: ModelDelays,
     pub(crate) nodes: Vec<LabNodeConfig>,
+    /// In the order of their nodes. A node is in at most one group.
+    pub(crate) groups: Vec<NodeGroup>,
     pub(crate) topology: Topology,
     /// The shape of every link, unless `links` changes it.
     pub(crate) link: LinkShape,

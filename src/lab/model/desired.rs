@@ -350,6 +350,7 @@ impl DesiredState {
 mod tests {
     use super::*;
     use crate::consensus::ChainSpec;
+    use crate::lab::model::config::{BackendKind, ModelDelays};
     use crate::lab::model::names::default_name;
 
     fn ring(nodes: usize) -> DesiredState {
@@ -358,6 +359,9 @@ mod tests {
             share: 1.0 / nodes as f64,
         };
         let config = LabConfig {
+            backend: BackendKind::Nodes,
+            model: ModelDelays::default(),
+            groups: Vec::new(),
             nodes: (1..=nodes).map(node).collect(),
             topology: Topology::Ring,
             link: LinkShape::default(),

@@ -8,6 +8,7 @@
 pub(crate) mod action;
 pub(crate) mod backend;
 pub(crate) mod chain;
+pub(crate) mod chain_event;
 mod compaction;
 pub(crate) mod config;
 pub(crate) mod desired;
@@ -20,4 +21,6 @@ pub(crate) mod observed;
 pub(crate) mod random;
 pub(crate) mod status;
 pub(crate) mod topology;
+pub(crate) mod tree;
 pub(crate) mod values;
+pub(crate) mod window;

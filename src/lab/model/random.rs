@@ -2,6 +2,23 @@
 
 use siphasher::sip::SipHasher13;
 
+/// Returns random bits that depend only on the arguments. Each round is the
+/// output function of SplitMix64 (Steele, Lea and Flood, 2014).
+pub(crate) const fn keyed(seed: u64, first: u64, second: u64) -> u64 {
+    const fn round(state: u64, input: u64) -> u64 {
+        let bits = state.wrapping_add(input.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        bits ^ (bits >> 31)
+    }
+    round(round(round(0, seed), first), second)
+}
+
+/// Converts random bits to a number that is uniform in `[0, 1)`.
+pub(crate) const fn to_fraction(bits: u64) -> f64 {
+    (bits >> 11) as f64 / (1_u64 << 53) as f64
+}
+
 /// A stream of random numbers: SipHash of a counter.
 #[derive(Debug, Clone)]
 pub(crate) struct Random {
@@ -22,8 +39,7 @@ impl Random {
     /// Returns a number that is uniform in `[0, 1)`.
     pub(crate) fn fraction(&mut self) -> f64 {
         self.counter += 1;
-        let bits = self.hasher.hash(&self.counter.to_le_bytes());
-        (bits >> 11) as f64 / (1_u64 << 53) as f64
+        to_fraction(self.hasher.hash(&self.counter.to_le_bytes()))
     }
 
     /// Returns a number that is uniform in `0..count`.

@@ -37,7 +37,6 @@ use crate::lab::model::log::Log;
 use crate::lab::model::status::Status;
 use crate::lab::model::topology::Topology;
 use crate::node::raise_fd_limit;
-use crate::util::format;
 
 /// How long the start waits for the stored chains of the nodes to converge.
 const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(10);
@@ -244,8 +243,7 @@ impl Controller {
             Action::Mining { on } => network_actions::set_mining(reconciler, *on),
             Action::Traffic { rate } => {
                 self.traffic.set_rate(reconciler, rate.0)?;
-                let rate = format::count(rate, "transaction");
-                Ok(Outcome::done(format!("traffic: {rate} per second")))
+                Ok(Outcome::traffic(*rate))
             }
             Action::Mine { node, count } => wallets.mine(&*cluster.client(node)?, count.get()),
             Action::Fund { node } => wallets.fund(&*cluster.client(node)?),

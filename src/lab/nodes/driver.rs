@@ -3,6 +3,7 @@
 //! An operation blocks on RPC, so it runs on a second thread while the player reads records. A
 //! strategy therefore never waits for a step.
 
+use std::mem;
 use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
@@ -25,6 +26,8 @@ use crate::primitives::BlockHash;
 
 /// The longest wait for a record, and so the delay with which the end of an operation is noticed.
 const TICK: Duration = Duration::from_millis(10);
+/// Maximum records that the player reads between two checks of a condition.
+const BATCH: usize = 1_000;
 /// Interval at which one miner is asked whether it keeps its hash rate.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the nodes may take to agree, and the log to show it, on a loaded machine.
@@ -45,6 +48,8 @@ pub(crate) struct Driver {
     has_started: bool,
     /// The time at which the last [`Backend::carry`] ended, until which records had to wait.
     carried_at: f64,
+    /// The records that have been returned since the last other update.
+    batch: usize,
     last_probe: Instant,
     probes: usize,
     load: Load,
@@ -59,6 +64,7 @@ impl Driver {
             is_finishing: false,
             has_started: false,
             carried_at: 0.0,
+            batch: 0,
             last_probe: Instant::now(),
             probes: 0,
             load: Load::default(),
@@ -123,10 +129,15 @@ impl Backend for Driver {
             self.last_probe = Instant::now();
             self.probe_miner();
         }
+        let batch = mem::take(&mut self.batch);
+        if batch == BATCH {
+            return Ok(Update::Idle);
+        }
         let left = (deadline - self.now()).clamp(0.0, TICK.as_secs_f64());
         let timeout = Duration::from_secs_f64(if self.is_finishing { 0.0 } else { left });
         Ok(match self.reader.recv_timeout(timeout) {
             Some(record) => {
+                self.batch = batch + 1;
                 self.measure_lag(&record);
                 Update::Record(record)
             }

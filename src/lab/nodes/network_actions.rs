@@ -11,7 +11,7 @@ use crate::lab::model::desired::DesiredState;
 use crate::lab::model::event::Level;
 use crate::lab::model::names::format_groups;
 use crate::lab::model::observed::ObservedState;
-use crate::lab::model::values::{Bandwidth, Delay, NodeRef, Percent};
+use crate::lab::model::values::{NodeRef, Percent};
 
 pub(super) fn cut(
     reconciler: &Reconciler,
@@ -83,47 +83,35 @@ pub(super) fn heal(reconciler: &Reconciler) -> Result<Outcome, LabError> {
 }
 
 pub(super) fn link(reconciler: &Reconciler, change: &LinkChange) -> Result<Outcome, LabError> {
-    let ((a, b), link) = reconciler.change(|desired| desired.change_link(change))?;
+    let (edge, link) = reconciler.change(|desired| desired.change_link(change))?;
     reconciler.wait_for_links(SETTLE_TIMEOUT)?;
-    Ok(Outcome::done(format!(
-        "link {a}-{b}: {}, latency {}, jitter {}, bandwidth {}",
-        if link.up { "up" } else { "down" },
-        Delay(link.shape.latency),
-        Delay(link.shape.jitter),
-        Bandwidth(link.shape.bandwidth)
-    )))
+    Ok(Outcome::link(edge, link.up, link.shape))
 }
 
 pub(super) fn set_shares(reconciler: &Reconciler, shares: &[Percent]) -> Result<Outcome, LabError> {
     require_miners(&reconciler.cluster)?;
-    let fractions = reconciler.change(|desired| {
+    reconciler.change(|desired| {
         desired.shares = fractions(shares, desired.names.len())?;
-        Ok(desired.shares.clone())
-    })?;
-    let percent = |fraction: &f64| format!("{} %", (fraction * 1e4).round() / 100.0);
-    let shares: Vec<_> = fractions.iter().map(percent).collect();
-    Ok(Outcome::done(format!("hash shares: {}", shares.join(", "))))
+        Ok(Outcome::shares(&desired.shares))
+    })
 }
 
 pub(super) fn set_mining(reconciler: &Reconciler, on: bool) -> Result<Outcome, LabError> {
     require_miners(&reconciler.cluster)?;
     reconciler.change(|desired| {
         desired.mining = on;
-        Ok(Outcome::done(if on {
-            "mining is on"
-        } else {
-            "mining is paused"
-        }))
+        Ok(Outcome::mining(on))
     })
 }
 
 fn require_miners(cluster: &Cluster) -> Result<(), LabError> {
-    let problem = if cluster.config.interval().is_none() {
-        "these nodes mine only on request; start the network with --block-time to give them miners"
+    if cluster.config.interval().is_none() {
+        Err(LabError::no_miners())
     } else if cluster.lacks_miners() {
-        "no node has a miner; start the nodes with --hash-rate instead of --no-mine"
+        Err(LabError::invalid(
+            "no node has a miner; start the nodes with --hash-rate instead of --no-mine",
+        ))
     } else {
-        return Ok(());
-    };
-    Err(LabError::invalid(problem))
+        Ok(())
+    }
 }

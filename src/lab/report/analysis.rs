@@ -1,9 +1,9 @@
 //! Chooses the measurements of a run, and the theory that applies to each.
 
 use super::comparison::{self, Comparison};
-use super::contests::Contests;
 use super::measurement::{
-    GAMMA, MEAN_INTERVAL, Measurement, REVENUE, SHARE_PREFIX, TRAFFIC_RATE, Unit,
+    GAMMA, MEAN_INTERVAL, MODEL_AGREEMENT, Measurement, REVENUE, SHARE_PREFIX, TRAFFIC_RATE, Unit,
+    find, headline,
 };
 use super::theory;
 use super::traffic::TrafficPeriods;
@@ -14,9 +14,13 @@ use crate::lab::scenario::observations::Observations;
 use crate::lab::scenario::strategy::Kind;
 use crate::lab::statistics::{Level, Sample};
 
+/// The agreement with the simulator that an idle machine reaches.
+const GOOD_AGREEMENT: f64 = 0.95;
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Analysis {
-    /// The main result comes first. A run that mines only on request has none but its traffic.
+    /// The main result comes first. A run that mines only on request has none but its traffic
+    /// and its agreement with the simulator.
     pub(super) measurements: Vec<Measurement>,
     pub(super) comparison: Option<Comparison>,
 }
@@ -39,7 +43,9 @@ impl Analysis {
         });
         let is_steady = actions().all(|action| matches!(action, Action::Traffic { .. }));
         let shares: Vec<_> = config.nodes.iter().map(|node| node.share).collect();
-        let stale_rate = Measurement::fraction("stale_rate", "Stale rate", seen.stale_rate());
+        let tally = seen.tally();
+        let stale_rate =
+            Measurement::fraction("stale_rate", "Stale rate", tally.stale_rate.clone());
         let (mut measurements, theory) = match &scenario.attacker {
             Some(role) => {
                 let share = shares[role.node - 1];
@@ -52,8 +58,8 @@ impl Analysis {
                         comparison::race(seen, role.node, share, confirmations, give_up),
                     ),
                     Kind::Selfish => (
-                        selfish_revenue(seen.revenue(role.node), share, seen.finds.len()),
-                        comparison::selfish(seen, role.node, share),
+                        selfish_revenue(tally.revenue.clone(), share, seen.found),
+                        comparison::selfish(seen, &tally, role.node, share),
                     ),
                 };
                 (vec![result, stale_rate], Some(theory))
@@ -70,7 +76,7 @@ impl Analysis {
                 (
                     vec![stale_rate],
                     (is_mesh && has_fixed_delay)
-                        .then(|| comparison::stale(seen, &shares, latency, block_time)),
+                        .then(|| comparison::stale(seen, &tally, &shares, latency, block_time)),
                 )
             }
         };
@@ -79,7 +85,11 @@ impl Analysis {
         measurements.push(Measurement {
             unit: Unit::Seconds,
             theory: has_fixed_rates.then_some(block_time),
-            ..Measurement::fraction(MEAN_INTERVAL, "Mean block interval", seen.mean_interval())
+            ..Measurement::fraction(
+                MEAN_INTERVAL,
+                "Mean block interval",
+                Sample::Mean(tally.intervals),
+            )
         });
         measurements.extend(seen.numbered().map(|(number, node)| Measurement {
             theory: shares.get(number - 1).copied().filter(|_| has_fixed_rates),
@@ -93,12 +103,12 @@ impl Analysis {
             .attacker
             .iter()
             .filter(|role| role.kind == Kind::Selfish);
-        measurements.extend(selfish.map(|role| Measurement {
+        measurements.extend(selfish.map(|_| Measurement {
             counts: "tie",
             ..Measurement::fraction(
                 GAMMA,
                 "Ties won by the selfish block, γ",
-                Contests::count(seen, role.node).gamma(),
+                tally.contests.gamma(),
             )
         }));
         Self {
@@ -119,8 +129,36 @@ impl Analysis {
         self
     }
 
+    /// Adds the fraction of a real run's blocks to which the simulator has given the same parent.
+    pub(crate) fn with_agreement(mut self, agreement: Option<Sample>) -> Self {
+        let label = "Blocks with the same parent in the simulator";
+        (self.measurements)
+            .extend(agreement.map(|sample| Measurement::fraction(MODEL_AGREEMENT, label, sample)));
+        self
+    }
+
     pub(crate) fn headline(&self) -> Option<&Measurement> {
-        self.measurements.first()
+        headline(&self.measurements)
+    }
+
+    /// Says how well the simulator has reproduced a real run and, if badly, what can explain that.
+    pub(crate) fn cross_check(&self, is_overloaded: bool) -> Option<String> {
+        let agreement = find(&self.measurements, MODEL_AGREEMENT)?;
+        let cause = match (agreement.sample.value()? < GOOD_AGREEMENT, is_overloaded) {
+            (false, _) => "",
+            (true, true) => {
+                " The machine was overloaded, which explains the low value: the nodes took longer \
+                 than the model assumes."
+            }
+            (true, false) => {
+                " The machine was not overloaded, so the run depends on something that the model \
+                 leaves out, or the delays in [model] do not fit this machine."
+            }
+        };
+        Some(format!(
+            "From the same finds, the simulator gives {} of the blocks the same parent.{cause}",
+            agreement.value()
+        ))
     }
 
     /// Says whether the main result agrees with its theory and, if not, what was measured that

@@ -1,9 +1,9 @@
 //! The theory of a run's main result, evaluated with the assumed and with the measured inputs.
 
-use super::contests::Contests;
 use super::measurement::{GAMMA, Unit};
 use super::theory;
 use crate::lab::scenario::observations::Observations;
+use crate::lab::scenario::tally::Tally;
 use crate::lab::statistics::Sample;
 
 /// Number of points on a curve of the theory.
@@ -82,11 +82,12 @@ fn curve(end: f64, formula: impl Fn(f64) -> f64) -> Curve {
 /// Returns the theoretical stale rate of a mesh, and its comparison with the run.
 pub(super) fn stale(
     seen: &Observations,
+    tally: &Tally,
     shares: &[f64],
     latency: f64,
     block_time: f64,
 ) -> (f64, Comparison) {
-    let (delay, interval) = (seen.switch_delays.mean(), seen.mean_interval().value());
+    let (delay, interval) = (seen.switch_delays.mean(), tally.intervals.mean());
     let seconds = |key, label: &str, measured, assumed| Factor {
         unit: Unit::Seconds,
         ..Factor::fraction(key, label, measured, Some(assumed))
@@ -172,14 +173,18 @@ pub(super) fn race(
 }
 
 /// Returns the theoretical revenue of a selfish miner, and its comparison with the run.
-pub(super) fn selfish(seen: &Observations, node: usize, alpha: f64) -> (f64, Comparison) {
-    let contests = Contests::count(seen, node);
+pub(super) fn selfish(
+    seen: &Observations,
+    tally: &Tally,
+    node: usize,
+    alpha: f64,
+) -> (f64, Comparison) {
+    let contests = &tally.contests;
     let measured = seen.share(node).value();
     let gamma = contests.gamma().value();
-    let finders = seen.finds.iter().map(|find| find.miner == node);
-    let replayed = theory::selfish_replay(finders, gamma.unwrap_or(0.0));
+    let replayed = tally.replay.revenue(gamma.unwrap_or(0.0));
     let own = seen.node(node).map_or(0, |node| node.found);
-    let natural = Sample::proportion(contests.late_honest, seen.finds.len() - own).value();
+    let natural = Sample::proportion(contests.late_honest, seen.found - own).value();
     let late = Sample::proportion(contests.late_own, own).value();
     let percent = |value| Unit::Fraction.format(value);
     let ties = format!(

@@ -10,6 +10,7 @@ pub(super) const TOO_FEW: &str = "too few samples";
 /// The keys of the measurements that the pages look for.
 pub(super) const GAMMA: &str = "gamma";
 pub(super) const MEAN_INTERVAL: &str = "mean_interval";
+pub(super) const MODEL_AGREEMENT: &str = "model_agreement";
 pub(super) const REVENUE: &str = "revenue";
 pub(super) const SHARE_PREFIX: &str = "share.";
 pub(super) const TRAFFIC_RATE: &str = "traffic_rate";
@@ -59,6 +60,11 @@ pub(crate) struct Measurement {
 /// Returns the measurement with this key.
 pub(super) fn find<'a>(all: &'a [Measurement], key: &str) -> Option<&'a Measurement> {
     all.iter().find(|found| found.key == key)
+}
+
+/// Returns the main result. The cross-check describes the model, and is no result of the scenario.
+pub(super) fn headline(all: &[Measurement]) -> Option<&Measurement> {
+    all.iter().find(|found| found.key != MODEL_AGREEMENT)
 }
 
 impl Measurement {

@@ -4,11 +4,11 @@
 //! |---|---|
 //! | `theory` | the published formulas |
 //! | `measurement`, `analysis` | a measured value; the measurements of a run |
-//! | `comparison`, `contests` | a theory with the measured inputs; a selfish miner's ties |
+//! | `comparison` | a theory with the measured inputs |
 //! | `traffic`, `highlights`, `warnings` | the rate of payments; notable events; warnings |
 //! | `status`, `run`, `sweep` | the results of one run, and of several |
 //! | `summary`, `terminal` | those results as `summary.json`, and as lines of text |
-//! | `files`, `output`, `run_files`, `sweep_files` | the names of the files, and their writers |
+//! | `files`, `record_level`, `output`, `run_files`, `sweep_files` | the names of the files, and their writers |
 //! | `directory`, `recognition` | the output directory, and the earlier results in it |
 //! | `page`, `run_page`, `sweep_page` | `report.html` |
 //! | `plot`, `theory_plot`, `run_plots`, `sweep_plots`, `block_tree` | its figures |
@@ -16,7 +16,6 @@
 pub(super) mod analysis;
 mod block_tree;
 mod comparison;
-mod contests;
 pub(super) mod directory;
 pub(super) mod files;
 pub(super) mod highlights;
@@ -25,6 +24,7 @@ mod output;
 mod page;
 mod plot;
 mod recognition;
+pub(crate) mod record_level;
 pub(super) mod run;
 pub(super) mod run_files;
 mod run_page;

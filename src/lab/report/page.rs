@@ -5,6 +5,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::measurement::{Measurement, TOO_FEW};
 use super::status::Status;
+use crate::lab::model::config::BackendKind;
 use crate::lab::scenario::Scenario;
 use crate::util::build;
 
@@ -45,7 +46,7 @@ pub(super) fn document(
             }
             body { main {
                 header {
-                    p.muted { "Quarry " (build::describe()) " · scenario " code { (scenario.source.name) } }
+                    p.muted { "Quarry " (build::describe()) " · scenario " code { (scenario.source.name) } @if scenario.config.backend == BackendKind::Simulator { " · simulated" } }
                     h1 { (scenario.title) }
                     @if !scenario.description.is_empty() { p.lead { (scenario.description) } }
                     ul.facts { @for fact in facts { li { (fact) } } }
@@ -59,7 +60,10 @@ pub(super) fn document(
                 (body)
                 details.card { summary { "The scenario file" } pre { (scenario.source.text) } }
                 footer.muted {
-                    "The seed fixes a random topology and the random choices of the traffic. It fixes neither the jitter nor the race between real processes, so a second run gives other numbers. "
+                    @match scenario.config.backend {
+                        BackendKind::Nodes => "The seed fixes a random topology and the random choices of the traffic. It fixes neither the jitter nor the race between real processes, so a second run gives other numbers. ",
+                        BackendKind::Simulator => "These results come from the simulator, and all times are virtual. The same seed gives the same results. ",
+                    }
                     "Every interval has the 95 % level, so one correct theory in twenty lies outside by chance. "
                     "Stale rate and revenue take the cycles between moments of agreement as their independent samples. "
                     "Shaped links have no TCP slow start and lose no packets, so large blocks arrive earlier than on a real link."

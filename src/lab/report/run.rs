@@ -37,23 +37,15 @@ pub(crate) struct Totals {
 
 impl Totals {
     pub(crate) fn new(seen: &Observations) -> Self {
-        let public = || {
-            seen.numbered()
-                .filter(|(number, _)| seen.is_public(*number))
-        };
-        let sizes = seen.finds.iter().map(|find| seen.blocks[find.block].size);
         Self {
-            blocks: seen.finds.len(),
+            blocks: seen.found,
             stale_blocks: seen.stale_blocks(),
             height: seen.best_tip().map(|tip| seen.tree.height(tip)),
-            reorgs: public().map(|(_, node)| node.reorgs).sum(),
-            deepest_reorg: public()
-                .map(|(_, node)| node.deepest_reorg)
-                .max()
-                .unwrap_or(0),
+            reorgs: seen.reorgs.count,
+            deepest_reorg: seen.reorgs.deepest,
             median_delay: seen.arrival_delays.quantile(0.5),
             p95_delay: seen.arrival_delays.quantile(0.95),
-            largest_block: sizes.max(),
+            largest_block: seen.largest.map(|(size, _)| size),
         }
     }
 }

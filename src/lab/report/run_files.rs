@@ -1,5 +1,6 @@
 //! Writes the files of one run.
 
+use std::fmt::Arguments;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -8,52 +9,63 @@ use super::files::{
     TIP_COLUMNS, TIPS, TRAFFIC, TRAFFIC_COLUMNS, TRIAL_COLUMNS, TRIALS,
 };
 use super::output::{Output, cell, failed, write, write_summary};
+use super::record_level::RecordLevel;
 use super::run::Run;
 use super::run_page;
 use super::summary::RunSummary;
 use crate::lab::error::LabError;
 use crate::lab::model::event::{Event, Record};
+use crate::lab::scenario::cycles::Mined;
 use crate::lab::scenario::observations::Observations;
 
-/// The files of one run. Those that list events are written as it goes, so that memory stays
-/// bounded.
+/// The files of one run. Those that list events or blocks are written as it goes, so that memory
+/// stays bounded. A file is `None` if the record level leaves it out.
 pub(crate) struct RunFiles {
     directory: PathBuf,
-    events: Output,
-    arrivals: Output,
-    tips: Output,
-    reorgs: Output,
-    trials: Output,
-    /// The trials that have been written, and how many of them were won.
-    trials_written: (usize, usize),
+    blocks: Option<Output>,
+    trials: Option<Output>,
+    traffic: Option<Output>,
+    arrivals: Option<Output>,
+    tips: Option<Output>,
+    reorgs: Option<Output>,
+    events: Option<Output>,
+    /// The number of the cycle to which the next block belongs.
+    cycle: u64,
+}
+
+/// Writes a line to a file if there is one.
+fn line(output: &mut Option<Output>, line: Arguments<'_>) -> Result<(), LabError> {
+    output.as_mut().map_or(Ok(()), |output| output.line(line))
 }
 
 impl RunFiles {
-    pub(crate) fn create(directory: &Path) -> Result<Self, LabError> {
+    pub(crate) fn create(directory: &Path, level: RecordLevel) -> Result<Self, LabError> {
         fs::create_dir_all(directory).map_err(failed("create", directory))?;
+        let csv = |least, name, header| {
+            let output = (level >= least).then(|| Output::csv(directory, name, header));
+            output.transpose()
+        };
+        let events = || (level >= RecordLevel::Events).then(|| Output::create(directory, EVENTS));
         Ok(Self {
             directory: directory.to_owned(),
-            arrivals: Output::csv(directory, ARRIVALS, ARRIVAL_COLUMNS)?,
-            tips: Output::csv(directory, TIPS, TIP_COLUMNS)?,
-            reorgs: Output::csv(directory, REORGS, REORG_COLUMNS)?,
-            trials: Output::csv(directory, TRIALS, TRIAL_COLUMNS)?,
-            events: Output::create(directory, EVENTS)?,
-            trials_written: (0, 0),
+            blocks: csv(RecordLevel::Blocks, BLOCKS, BLOCK_COLUMNS)?,
+            trials: csv(RecordLevel::Blocks, TRIALS, TRIAL_COLUMNS)?,
+            traffic: csv(RecordLevel::Blocks, TRAFFIC, TRAFFIC_COLUMNS)?,
+            arrivals: csv(RecordLevel::Arrivals, ARRIVALS, ARRIVAL_COLUMNS)?,
+            tips: csv(RecordLevel::Arrivals, TIPS, TIP_COLUMNS)?,
+            reorgs: csv(RecordLevel::Arrivals, REORGS, REORG_COLUMNS)?,
+            events: events().transpose()?,
+            cycle: 1,
         })
     }
 
     pub(crate) fn record(&mut self, record: &Record, seen: &Observations) -> Result<(), LabError> {
-        self.events
-            .line(serde_json::to_string(record).expect("a record has only text keys"))?;
-        let time = record.t;
-        let (trials, won) = self.trials_written;
-        if seen.trials > trials {
-            self.trials_written = (seen.trials, seen.trials_won);
-            let is_won = seen.trials_won > won;
-            self.trials
-                .line(format_args!("{},{time:.6},{is_won}", seen.trials))?;
+        if let Some(events) = &mut self.events {
+            events.line(serde_json::to_string(record).expect("a record has only text keys"))?;
         }
+        let time = record.t;
         let (output, hash, node) = match &record.event {
+            _ if seen.started.is_none() => return Ok(()),
             Event::BlockSeen { hash, node, .. } => (&mut self.arrivals, hash, node),
             Event::Tip { hash, node, .. } => (&mut self.tips, hash, node),
             Event::Reorg {
@@ -62,55 +74,70 @@ impl RunFiles {
                 disconnected,
                 connected,
                 ..
-            } if seen.started.is_some() => {
-                return self.reorgs.line(format_args!(
-                    "{},{time:.6},{fork_height},{disconnected},{connected}",
-                    cell(seen.name(*node))
-                ));
+            } => {
+                let node = cell(seen.name(*node));
+                let row = format_args!("{node},{time:.6},{fork_height},{disconnected},{connected}");
+                return line(&mut self.reorgs, row);
             }
             _ => return Ok(()),
         };
-        if seen
-            .id(hash)
-            .is_some_and(|block| !seen.blocks[block].is_setup)
-        {
-            output.line(format_args!("{hash},{},{time:.6}", cell(seen.name(*node))))?;
+        if seen.is_setup(hash) {
+            return Ok(());
+        }
+        line(
+            output,
+            format_args!("{hash},{},{time:.6}", cell(seen.name(*node))),
+        )
+    }
+
+    pub(crate) fn trial(&mut self, number: usize, time: f64, is_won: bool) -> Result<(), LabError> {
+        line(
+            &mut self.trials,
+            format_args!("{number},{time:.6},{is_won}"),
+        )
+    }
+
+    /// Writes the next rows of `blocks.csv`.
+    pub(crate) fn blocks(&mut self, blocks: &[Mined], seen: &Observations) -> Result<(), LabError> {
+        let Some(output) = &mut self.blocks else {
+            return Ok(());
+        };
+        for mined in blocks {
+            let block = &seen.blocks[mined.block];
+            output.line(format_args!(
+                "{},{},{},{},{:.6},{},{},{},{}",
+                seen.hash(mined.block),
+                seen.parent_hash(mined),
+                mined.height,
+                cell(seen.name(mined.miner)),
+                mined.time,
+                mined.is_stale(),
+                block.transactions,
+                block.size,
+                self.cycle
+            ))?;
+            self.cycle += u64::from(mined.ends_cycle);
         }
         Ok(())
     }
 
-    pub(crate) fn finish(self, run: &Run<'_>) -> Result<(), LabError> {
-        let seen = run.seen;
-        let mut blocks = Output::csv(&self.directory, BLOCKS, BLOCK_COLUMNS)?;
-        for (cycle, find, is_stale) in seen.cycles().numbered() {
-            let block = &seen.blocks[find.block];
-            blocks.line(format_args!(
-                "{},{},{},{},{:.6},{is_stale},{},{},{cycle}",
-                block.hash,
-                block.parent,
-                seen.tree.height(find.block),
-                cell(seen.name(find.miner)),
-                find.time,
-                block.transactions,
-                block.size
-            ))?;
-        }
-        let mut traffic = Output::csv(&self.directory, TRAFFIC, TRAFFIC_COLUMNS)?;
+    pub(crate) fn finish(mut self, run: &Run<'_>) -> Result<(), LabError> {
+        self.blocks(&run.seen.unsettled(), run.seen)?;
         for period in &run.traffic.periods {
-            traffic.line(format_args!(
-                "{:.6},{:.6},{},{}",
-                period.start, period.end, period.rate, period.sent
-            ))?;
+            let (start, end) = (period.start, period.end);
+            let row = format_args!("{start:.6},{end:.6},{},{}", period.rate, period.sent);
+            line(&mut self.traffic, row)?;
         }
-        for mut output in [
+        let outputs = [
             self.events,
             self.arrivals,
             self.tips,
             self.reorgs,
             self.trials,
-            blocks,
-            traffic,
-        ] {
+            self.blocks,
+            self.traffic,
+        ];
+        for mut output in outputs.into_iter().flatten() {
             output.flush()?;
         }
         write_summary(&self.directory, &RunSummary::new(run))?;

@@ -67,7 +67,7 @@ pub(super) fn render(run: &Run<'_>) -> Markup {
         format!("seed {}", results.seed),
         format!("ran {}", format::duration(run.duration() as u64)),
     ]);
-    let totals = &results.totals;
+    let (totals, tally) = (&results.totals, seen.tally());
     let interval = find(&analysis.measurements, MEAN_INTERVAL);
     let body = html! {
         (problems(results))
@@ -88,8 +88,9 @@ pub(super) fn render(run: &Run<'_>) -> Markup {
             }
         }
         @if let Some(explanation) = analysis.explanation() { p.banner { (explanation) } }
+        @if let Some(check) = analysis.cross_check(results.overload.is_some()) { p.banner { strong { "Cross-check. " } (check) } }
         @if let Some(comparison) = comparison(analysis) { (comparison) }
-        @if !seen.finds.is_empty() { (block_tree::render(seen)) }
+        @if seen.found > 0 { (block_tree::render(seen, &tally)) }
         @if !results.checks.is_empty() {
             section.card {
                 h2 { "Assertions" }
@@ -112,11 +113,11 @@ pub(super) fn render(run: &Run<'_>) -> Markup {
         @if analysis.measurements.iter().any(|found| found.sample.size() > 0) {
             (measurements("Measurements", "", analysis.measurements.iter().map(|found| (found.label.clone(), found))))
         }
-        @if let Some(interval) = interval.filter(|_| !seen.finds.is_empty()) {
+        @if let Some(interval) = interval.filter(|_| seen.found > 0) {
             .grid {
-                (growth_plot(seen).render())
+                (growth_plot(seen, &tally).render())
                 (share_plot(seen, analysis).render())
-                @for plot in interval_plot(seen, interval.theory).into_iter().chain(delay_plot(seen)) { (plot.render()) }
+                @for plot in interval_plot(&tally, interval.theory).into_iter().chain(delay_plot(seen)) { (plot.render()) }
             }
         }
     };

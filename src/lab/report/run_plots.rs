@@ -5,30 +5,30 @@ use super::measurement::SHARE_PREFIX;
 use super::plot::{Mark, Plot};
 use super::theory_plot::{MEASURED, point};
 use crate::lab::scenario::observations::Observations;
+use crate::lab::scenario::tally::Tally;
 
 /// Number of bars in the histogram of block intervals, and their width in mean intervals.
 const BARS: usize = 20;
 const BAR_WIDTH: f64 = 0.25;
-/// Maximum number of points on a line.
-const LINE_POINTS: usize = 400;
 /// The fraction of the delays that is plotted. The slowest would squeeze the rest into a corner.
 const PLOTTED_DELAYS: f64 = 0.99;
 
-pub(super) fn interval_plot(seen: &Observations, expected: Option<f64>) -> Option<Plot> {
+pub(super) fn interval_plot(tally: &Tally, expected: Option<f64>) -> Option<Plot> {
     let mean = expected
-        .or(seen.mean_interval().value())
+        .or(tally.intervals.mean())
         .filter(|mean| *mean > 0.0)?;
-    let (width, each) = (mean * BAR_WIDTH, 100.0 / seen.finds.len() as f64);
+    let (width, mut before) = (mean * BAR_WIDTH, 0.0);
     let mut bars: Vec<_> = (0..BARS)
         .map(|bar| ((bar as f64 + 0.5) * width * 1e3, 0.0))
         .collect();
-    for interval in seen.intervals() {
+    for (interval, below) in tally.interval_distribution.cumulative() {
         if let Some((_, height)) = bars.get_mut((interval / width) as usize) {
-            *height += each;
+            *height += 100.0 * (below - before);
         }
+        before = below;
     }
     // The chance that an exponential interval falls into each bar.
-    let chance = |bar: usize| (-(bar as f64) * BAR_WIDTH).exp() * (1.0 - (-BAR_WIDTH).exp());
+    let chance = |bar: usize| libm::exp(-(bar as f64) * BAR_WIDTH) * (1.0 - libm::exp(-BAR_WIDTH));
     let theory = bars
         .iter()
         .enumerate()
@@ -100,20 +100,14 @@ pub(super) fn share_plot(seen: &Observations, analysis: &Analysis) -> Plot {
 }
 
 /// The main-chain blocks and the stale blocks found up to each moment.
-pub(super) fn growth_plot(seen: &Observations) -> Plot {
-    let is_stale = seen.stale_flags();
-    let every = seen.finds.len().div_ceil(LINE_POINTS).max(1);
-    let mut counts = [0.0; 2];
+pub(super) fn growth_plot(seen: &Observations, tally: &Tally) -> Plot {
+    let mut before = [0; 2];
     let mut lines = [(); 2].map(|()| vec![(seen.started.unwrap_or_default(), 0.0)]);
-    for finds in seen.finds.chunks(every) {
-        let (before, mut time) = (counts, 0.0);
-        for find in finds {
-            counts[usize::from(is_stale[find.block])] += 1.0;
-            time = find.time;
-        }
+    for (time, counts) in tally.growth.points() {
         for ((line, before), count) in lines.iter_mut().zip(before).zip(counts) {
-            line.extend([(time, before), (time, count)]);
+            line.extend([(time, before as f64), (time, count as f64)]);
         }
+        before = counts;
     }
     let [main, stale] = lines.map(Mark::Line);
     Plot {

@@ -15,6 +15,7 @@ use super::measurement::Measurement;
 use super::run::{Results, Run, Totals};
 use super::status::Status;
 use super::sweep::{Point, Sweep};
+use crate::lab::model::config::BackendKind;
 use crate::lab::model::load::LoadSummary;
 use crate::lab::scenario::condition::Check;
 use crate::lab::scenario::strategy::Kind;
@@ -52,7 +53,10 @@ pub(crate) struct RunSummary {
     /// The abbreviated git commit from which Quarry was built. It is null if the build did not know
     /// its commit.
     commit: Option<&'static str>,
-    /// The seed of a random topology and of the background payments.
+    /// Whether real nodes or the simulator produced the results.
+    backend: BackendKind,
+    /// The seed of a random topology and of the background payments. In the simulator, it fixes
+    /// the whole run.
     seed: u64,
     /// The values of the scenario's parameters, and of any other key that `--set` changed.
     parameters: Map<String, Value>,
@@ -62,7 +66,8 @@ pub(crate) struct RunSummary {
     status: Status,
     /// The error message if `status` is `error`, and otherwise null.
     error: Option<String>,
-    /// When the lab started, as Unix time in seconds. All other times count from this moment.
+    /// When the lab started, as Unix time in seconds. All other times count from this moment. It
+    /// is 0 in the simulator.
     started_at: f64,
     /// When the setup ended and the scenario started, in seconds. It is null if the run ended
     /// during the setup.
@@ -97,6 +102,7 @@ impl RunSummary {
             title: scenario.title.clone(),
             version: build::VERSION,
             commit: build::COMMIT,
+            backend: scenario.config.backend,
             seed: results.seed,
             parameters: scenario.parameters.clone(),
             block_time: scenario.config.block_time.map(|time| time.as_secs_f64()),
@@ -142,10 +148,7 @@ struct NodeSummary {
 impl NodeSummary {
     fn all(run: &Run<'_>) -> Vec<Self> {
         let (scenario, seen) = (run.scenario, run.seen);
-        let mut main_chain = vec![0; seen.numbered().count() + 1];
-        for find in seen.main_chain() {
-            main_chain[find.miner] += 1;
-        }
+        let tally = seen.tally();
         let nodes = seen.numbered().map(|(number, node)| {
             let role = (scenario.attacker.as_ref()).filter(|role| role.node == number);
             Self {
@@ -153,9 +156,9 @@ impl NodeSummary {
                 name: node.name.clone(),
                 hash_share: scenario.config.nodes.get(number - 1).map(|node| node.share),
                 blocks_found: node.found,
-                main_chain_blocks: main_chain[number],
-                tip: node.tip.map(|tip| seen.blocks[tip].hash),
-                height: node.tip.map(|tip| seen.tree.height(tip)),
+                main_chain_blocks: tally.main_chain_blocks(Some(number)),
+                tip: seen.tip(number).map(|tip| seen.hash(tip)),
+                height: seen.tip(number).map(|tip| seen.tree.height(tip)),
                 strategy: role.map_or("honest", |role| match role.kind {
                     Kind::Race { .. } => "race",
                     Kind::Selfish => "selfish",
@@ -283,6 +286,8 @@ pub(crate) struct SweepSummary {
     /// The abbreviated git commit from which Quarry was built. It is null if the build did not know
     /// its commit.
     commit: Option<&'static str>,
+    /// Whether real nodes or the simulator produced the results.
+    backend: BackendKind,
     /// The worst status of any run. An interruption or an error between two runs also counts.
     status: Status,
     /// Whether the machine was overloaded during any run.
@@ -304,6 +309,7 @@ impl SweepSummary {
             title: first.title.clone(),
             version: build::VERSION,
             commit: build::COMMIT,
+            backend: first.config.backend,
             status: sweep.status,
             overloaded: sweep.runs().any(|(_, _, run)| run.overload.is_some()),
             swept: sweep.keys.clone(),

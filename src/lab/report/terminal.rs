@@ -1,6 +1,6 @@
 //! The results of a run or a sweep as lines of text for the terminal.
 
-use super::measurement::Unit;
+use super::measurement::{Unit, headline};
 use super::run::Run;
 use super::sweep::{Point, Sweep};
 use crate::util::format;
@@ -21,13 +21,14 @@ pub(crate) fn run_lines(run: &Run<'_>) -> Vec<String> {
     let delay = delay.map(|delay| format!(", median delay {}", Unit::Seconds.format(delay)));
     let mut lines = vec![format!(
         "{} in {}, {} stale{}",
-        format::count(seen.finds.len(), "block"),
+        format::count(seen.found, "block"),
         format::duration(run.duration() as u64),
         seen.stale_blocks(),
         delay.unwrap_or_default()
     )];
     lines.extend(results.analysis.headline().map(ToString::to_string));
     lines.extend(results.analysis.explanation());
+    lines.extend(results.analysis.cross_check(results.overload.is_some()));
     lines.extend(results.checks.iter().map(|check| {
         format!(
             "assertion {}: {check}",
@@ -52,7 +53,7 @@ pub(crate) fn sweep_lines(sweep: &Sweep) -> Vec<String> {
         } else {
             sweep.label(point)
         };
-        Some(format!("{label}  {}", point.pooled().first()?))
+        Some(format!("{label}  {}", headline(&point.pooled())?))
     };
     let mut lines = Vec::new();
     for point in &sweep.points {

@@ -16,7 +16,7 @@ pub(crate) fn race_success(q: f64, confirmations: u32, give_up: Option<u32>) -> 
     let p = 1.0 - q;
     // The attacker's blocks during the confirmations are negative binomial. With as many as there
     // are confirmations, the pre-mined block has already won the race.
-    let mut chance = p.powf(f64::from(confirmations));
+    let mut chance = libm::pow(p, f64::from(confirmations));
     let mut failure = 0.0;
     for found in 0..confirmations {
         failure += chance * (1.0 - overtake(q, confirmations - found - 1, give_up));
@@ -27,7 +27,7 @@ pub(crate) fn race_success(q: f64, confirmations: u32, give_up: Option<u32>) -> 
 
 /// The gambler's ruin: the probability of getting one block ahead from `deficit` blocks behind.
 fn overtake(q: f64, deficit: u32, give_up: Option<u32>) -> f64 {
-    let odds = |blocks: u32| (q / (1.0 - q)).powf(f64::from(blocks + 1));
+    let odds = |blocks: u32| libm::pow(q / (1.0 - q), f64::from(blocks + 1));
     match give_up {
         None => odds(deficit).min(1.0),
         Some(limit) if deficit >= limit => 0.0,
@@ -53,28 +53,6 @@ pub(crate) fn selfish_revenue(alpha: f64, gamma: f64) -> f64 {
 /// must have room for many of them. The factor comes from the coverage test of the strategies.
 pub(crate) fn selfish_min_blocks(alpha: f64) -> Option<usize> {
     (alpha < 0.5).then(|| (25.0 / (1.0 - 2.0 * alpha).powi(2)).round() as usize)
-}
-
-/// The revenue that Eyal and Sirer's model gives for one sequence of blocks (true: the attacker
-/// found it). It has the run's luck but none of its delays.
-pub(crate) fn selfish_replay(finders: impl Iterator<Item = bool>, gamma: f64) -> Option<f64> {
-    let (mut own, mut honest) = (0.0, 0.0);
-    let (mut lead, mut is_tie) = (0_u32, false);
-    for is_attacker in finders {
-        let (own_gain, honest_gain);
-        (lead, is_tie, own_gain, honest_gain) = match (is_attacker, is_tie, lead) {
-            (true, true, _) | (false, false, 2) => (0, false, 2.0, 0.0),
-            (true, false, _) => (lead + 1, false, 0.0, 0.0),
-            (false, true, _) => (0, false, gamma, 2.0 - gamma),
-            (false, false, 0) => (0, false, 0.0, 1.0),
-            (false, false, 1) => (0, true, 0.0, 0.0),
-            (false, false, _) => (lead - 1, false, 1.0, 0.0),
-        };
-        own += own_gain;
-        honest += honest_gain;
-    }
-    own += f64::from(lead);
-    (own + honest > 0.0).then(|| own / (own + honest))
 }
 
 #[cfg(test)]
@@ -110,15 +88,6 @@ mod tests {
         // The thresholds at which selfish mining starts to pay.
         assert_near(selfish_revenue(1.0 / 3.0, 0.0), 1.0 / 3.0);
         assert_near(selfish_revenue(0.25, 0.5), 0.25);
-    }
-
-    #[test]
-    fn replay_counts_the_blocks_that_stay() {
-        let replay = |finders: &str| selfish_replay(finders.chars().map(|c| c == 'A'), 0.0);
-        assert_eq!(replay(""), None);
-        assert_eq!(replay("AHH"), Some(0.0));
-        assert_eq!(replay("AHAHH"), Some(0.5));
-        assert_eq!(replay("AAAHHH"), Some(0.75));
     }
 
     #[test]

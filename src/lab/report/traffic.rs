@@ -40,6 +40,11 @@ impl TrafficPeriods {
         }
     }
 
+    /// The number of payments by `time` if the current rate is kept exactly, as in the simulator.
+    pub(crate) fn due_at(&self, time: f64) -> u64 {
+        self.counted + (self.rate * (time - self.since.unwrap_or(time))) as u64
+    }
+
     pub(crate) fn end_period(&mut self, end: f64, sent: u64) {
         let Some(start) = self.since else { return };
         self.since = Some(end);

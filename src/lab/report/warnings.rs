@@ -23,25 +23,22 @@ pub(crate) fn warnings(
     let noted = (highlights.0.iter()).filter(|entry| entry.is_warning && known.insert(&entry.text));
     let mut warnings: Vec<_> = noted.map(|entry| entry.text.clone()).collect();
     warnings.extend(traffic.shortfall());
-    let blocks = seen.finds.iter().map(|find| &seen.blocks[find.block]);
-    let Some(largest) = blocks.max_by_key(|block| block.size) else {
+    let Some((largest, transactions)) = seen.largest else {
         return warnings;
     };
-    let is_empty = largest.transactions <= 1;
+    let is_empty = transactions <= 1;
     let limit = scenario.config.chain.max_block_size as usize;
     let is_set = (scenario.parameters.keys()).any(|key| key.ends_with("max_block_size"));
-    if (is_set || varies_block_size) && (is_empty || largest.size + FULL_MARGIN < limit) {
+    if (is_set || varies_block_size) && (is_empty || largest + FULL_MARGIN < limit) {
         warnings.push(format!(
             "no block was full, so max_block_size had no effect: the limit is {limit} bytes, \
-             and the largest block has {}; raise `traffic` to fill the blocks",
-            largest.size
+             and the largest block has {largest}; raise `traffic` to fill the blocks"
         ));
     }
     if is_empty && scenario.config.link.bandwidth.is_some() {
         warnings.push(format!(
-            "every block was empty, so the bandwidth delayed blocks of at most {} bytes; raise \
-             `traffic` to fill the blocks",
-            largest.size
+            "every block was empty, so the bandwidth delayed blocks of at most {largest} bytes; \
+             raise `traffic` to fill the blocks"
         ));
     }
     warnings

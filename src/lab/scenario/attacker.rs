@@ -1,13 +1,10 @@
 //! Runs a mining strategy, by having the back end carry blocks to and from the attacker's node.
 
-use std::collections::HashMap;
-
 use super::observations::Observations;
 use super::strategy::{Kind, Move, Strategy, Trial};
-use super::tree::BlockId;
 use crate::lab::error::LabError;
 use crate::lab::model::backend::Backend;
-use crate::lab::model::event::Event;
+use crate::lab::model::window::BlockId;
 
 /// The node that follows a strategy.
 #[derive(Debug, Clone)]
@@ -18,52 +15,64 @@ pub(crate) struct Role {
     pub(super) peers: Vec<usize>,
 }
 
+/// What an attacker can react to.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Sighting {
+    Found { block: BlockId, miner: usize },
+    Tip { block: BlockId, node: usize },
+}
+
+/// What the attacker knows about one node.
+#[derive(Debug, Clone, Copy, Default)]
+struct Contact {
+    is_peer: bool,
+    /// The last block carried to it, which its events may not show yet.
+    carried: Option<BlockId>,
+}
+
 pub(super) struct Attacker<'a> {
     role: &'a Role,
     /// `None` until the run has started.
     strategy: Option<Strategy>,
-    /// The last block carried to each node, which its events may not show yet.
-    carried: HashMap<usize, BlockId>,
+    /// By the nodes' numbers.
+    contacts: Vec<Contact>,
+    /// The blocks of one transfer, kept only to save an allocation.
+    missing: Vec<BlockId>,
 }
 
 impl<'a> Attacker<'a> {
     pub(super) fn new(role: &'a Role) -> Self {
+        let last = role.peers.iter().fold(role.node, |a, b| a.max(*b));
+        let mut contacts = vec![Contact::default(); last + 1];
+        for peer in &role.peers {
+            contacts[*peer].is_peer = true;
+        }
         Self {
             role,
             strategy: None,
-            carried: HashMap::new(),
+            contacts,
+            missing: Vec::new(),
         }
     }
 
-    /// Reacts to an event that `seen` already includes. Returns the trial that it ended, if any.
-    pub(super) fn on_event(
+    /// Reacts to something that `seen` already includes. Returns the trial that it ended, if any.
+    pub(super) fn react(
         &mut self,
         backend: &mut dyn Backend,
-        event: &Event,
+        sighting: Sighting,
         seen: &Observations,
     ) -> Result<Option<Trial>, LabError> {
-        let own = self.role.node;
         let Some(strategy) = &mut self.strategy else {
-            if let Event::Started = event {
-                self.start(backend, seen)?;
-            }
             return Ok(None);
         };
-        let (next, source) = match event {
-            Event::BlockSeen {
-                hash,
-                node,
-                mined: true,
-            } if *node == own => (
-                seen.id(hash)
-                    .and_then(|block| strategy.on_found(&seen.tree, block)),
-                None,
-            ),
-            Event::Tip { hash, node, .. } if self.role.peers.contains(node) => (
-                seen.id(hash)
-                    .and_then(|tip| strategy.on_public(&seen.tree, tip)),
-                Some(*node),
-            ),
+        let is_peer = |node: usize| (self.contacts.get(node)).is_some_and(|node| node.is_peer);
+        let (next, source) = match sighting {
+            Sighting::Found { block, miner } if miner == self.role.node => {
+                (strategy.on_found(&seen.tree, block), None)
+            }
+            Sighting::Tip { block, node } if is_peer(node) => {
+                (strategy.on_public(&seen.tree, block), Some(node))
+            }
             _ => return Ok(None),
         };
         let trial = strategy.take_trial();
@@ -76,12 +85,12 @@ impl<'a> Attacker<'a> {
     }
 
     /// Hands the funding blocks to the attacker, which has no link over which to get them.
-    fn start(&mut self, backend: &mut dyn Backend, seen: &Observations) -> Result<(), LabError> {
-        let tips = self
-            .role
-            .peers
-            .iter()
-            .filter_map(|peer| seen.node(*peer)?.tip);
+    pub(super) fn start(
+        &mut self,
+        backend: &mut dyn Backend,
+        seen: &Observations,
+    ) -> Result<(), LabError> {
+        let tips = self.role.peers.iter().filter_map(|peer| seen.tip(*peer));
         let tip = tips.max_by_key(|tip| seen.tree.height(*tip));
         let tip =
             tip.ok_or_else(|| LabError::invalid("the attacker's peers have reported no tip"))?;
@@ -126,10 +135,8 @@ impl<'a> Attacker<'a> {
         source: Option<usize>,
         seen: &Observations,
     ) -> Result<(), LabError> {
-        let has_block = |peer: &usize| {
-            let tip = seen.node(*peer).and_then(|node| node.tip);
-            tip.is_some_and(|tip| seen.tree.contains(tip, block))
-        };
+        let has_block =
+            |peer: &usize| (seen.tip(*peer)).is_some_and(|tip| seen.tree.contains(tip, block));
         match source.or_else(|| self.role.peers.iter().copied().find(has_block)) {
             Some(peer) => {
                 tolerate_outage(self.carry(backend, block, peer, self.role.node, seen), peer)
@@ -147,18 +154,15 @@ impl<'a> Attacker<'a> {
         to: usize,
         seen: &Observations,
     ) -> Result<(), LabError> {
-        let tip = seen.node(to).and_then(|node| node.tip);
-        let known = tip.into_iter().chain(self.carried.get(&to).copied());
-        let branches = known.map(|known| seen.tree.branch(block, known).collect::<Vec<_>>());
-        for missing in branches
-            .min_by_key(Vec::len)
-            .unwrap_or_default()
-            .iter()
-            .rev()
-        {
-            backend.carry(seen.blocks[*missing].hash, from, to)?;
+        let tree = &seen.tree;
+        let known = seen.tip(to).into_iter().chain(self.contacts[to].carried);
+        let lengths = known.map(|known| tree.branch_length(block, known));
+        self.missing.clear();
+        (self.missing).extend(tree.chain(block).take(lengths.min().unwrap_or(0)));
+        for missing in self.missing.iter().rev() {
+            backend.carry(seen.hash(*missing), from, to)?;
         }
-        self.carried.insert(to, block);
+        self.contacts[to].carried = Some(block);
         Ok(())
     }
 }

@@ -95,33 +95,38 @@ impl Metric {
         node: Option<usize>,
         payment: Option<&str>,
     ) -> Option<f64> {
-        let nodes =
-            || (seen.numbered()).filter(|(number, _)| node.is_none_or(|node| node == *number));
-        let public = || nodes().filter(|(number, _)| node.is_some() || seen.is_public(*number));
+        let ratio = |part: usize, whole: usize| (whole > 0).then(|| part as f64 / whole as f64);
+        let own = |node| seen.node(node);
+        let reorgs = || node.map_or(Some(seen.reorgs), |node| Some(own(node)?.reorgs));
         let count = match self {
-            Self::StaleRate => return seen.stale_rate().value(),
-            Self::MeanInterval => return seen.mean_interval().value(),
+            Self::StaleRate => return ratio(seen.stale_blocks(), seen.found),
+            Self::MeanInterval => return seen.mean_interval(),
             Self::MedianDelay => return seen.arrival_delays.quantile(0.5),
             Self::Share => return seen.share(node?).value(),
-            Self::Revenue => return seen.revenue(node?).value(),
+            Self::Revenue => {
+                return ratio(
+                    seen.main_chain_blocks(Some(node?)),
+                    seen.main_chain_blocks(None),
+                );
+            }
             Self::SuccessRate => return seen.success_rate().value(),
             Self::Height => {
-                let tips = public().filter_map(|(_, node)| node.tip);
-                let height = tips.map(|tip| seen.tree.height(tip)).max()?;
+                let height = match node {
+                    Some(node) => seen.tree.height(seen.tip(node)?),
+                    None => seen.tips.best_height(&seen.tree)?,
+                };
                 height.saturating_sub(seen.base_height) as usize
             }
-            Self::Blocks => nodes().map(|(_, node)| node.found).sum(),
+            Self::Blocks => node.map_or(Some(seen.found), |node| Some(own(node)?.found))?,
             Self::StaleBlocks => seen.stale_blocks(),
-            Self::Reorgs => public().map(|(_, node)| node.reorgs).sum(),
-            Self::DeepestReorg => public().map(|(_, node)| node.deepest_reorg).max()? as usize,
-            Self::Tips => seen.tips().len(),
+            Self::Reorgs => reorgs()?.count,
+            Self::DeepestReorg => reorgs()?.deepest as usize,
+            Self::Tips => seen.tips.running().count(),
             Self::ForkDepth => seen.fork_depth(),
             Self::Confirmations => seen.confirmations(payment?, node?)? as usize,
             Self::Seen => {
                 let seen_by = &seen.payment(payment?)?.seen_by;
-                nodes()
-                    .filter(|(number, _)| seen_by.contains(number))
-                    .count()
+                node.map_or(seen_by.len(), |node| seen_by.contains(&node).into())
             }
             Self::Trials => seen.trials,
             Self::Peers => seen.network.node(node?)?.peers.len(),
@@ -169,6 +174,26 @@ impl Condition {
             return Some(reachable(seen, node?).contains(peer).into());
         }
         self.metric.measure(seen, node, self.payment.as_deref())
+    }
+
+    /// Whether it can change when a block that extends the only tip reaches one more node.
+    pub(super) const fn follows_arrivals(&self) -> bool {
+        match self.metric {
+            Metric::Height => self.node.is_some(),
+            Metric::Tips | Metric::Confirmations => true,
+            _ => false,
+        }
+    }
+
+    /// Whether it can change only together with [`Observations::revision`]. These conditions include
+    /// all that are slow to measure.
+    pub(super) const fn follows_revision(&self) -> bool {
+        match self.metric {
+            Metric::Height => self.node.is_none(),
+            Metric::StaleBlocks | Metric::StaleRate | Metric::Revenue => true,
+            Metric::Peers | Metric::Reachable => true,
+            _ => false,
+        }
     }
 
     fn admits(&self, value: f64) -> bool {

@@ -5,80 +5,86 @@
 
 use std::cmp::Ordering;
 
-use super::tree::{Find, Tree};
-use crate::lab::statistics::Sample;
+use crate::lab::model::tree::Tree;
+use crate::lab::model::window::BlockId;
 
-/// The finds of a run, in cycles.
-#[derive(Debug)]
-pub(crate) struct Cycles<'a> {
-    cycles: Vec<&'a [Find]>,
-    /// Indexed by block.
-    is_stale: Vec<bool>,
+/// Who found a block, and when.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Find {
+    pub(crate) block: BlockId,
+    pub(crate) miner: usize,
+    pub(crate) time: f64,
 }
 
-impl<'a> Cycles<'a> {
-    /// A cycle ends after a find if one block of the main chain is then higher than all others,
-    /// and every later block descends from it.
-    pub(crate) fn new(
-        tree: &Tree,
-        finds: &'a [Find],
-        is_stale: Vec<bool>,
-        attacker: Option<usize>,
-    ) -> Self {
-        // For each find, the height at which its ancestors join the main chain.
-        let mut joins = vec![0; is_stale.len()];
-        for Find { block, .. } in finds {
-            joins[*block] = match tree.parent(*block) {
-                Some(parent) if is_stale[parent] => joins[parent],
-                _ => tree.height(*block).saturating_sub(1),
-            };
-        }
-        let mut lowest_later = vec![u32::MAX; finds.len()];
-        for index in (1..finds.len()).rev() {
-            lowest_later[index - 1] = lowest_later[index].min(joins[finds[index].block]);
-        }
-        // From the last public find on, nothing shows whether the attacker's blocks were private.
-        let last_public = finds.iter().rposition(|find| Some(find.miner) != attacker);
-        let (mut cycles, mut start) = (Vec::new(), 0);
-        let (mut highest, mut is_contested) = (0, true);
-        for (index, Find { block, .. }) in finds[..last_public.unwrap_or(0)].iter().enumerate() {
-            match tree.height(*block).cmp(&highest) {
-                Ordering::Greater => {
-                    (highest, is_contested) = (tree.height(*block), is_stale[*block]);
-                }
-                Ordering::Equal => is_contested = true,
-                Ordering::Less => {}
-            }
-            if !is_contested && lowest_later[index] >= highest {
-                cycles.push(&finds[start..=index]);
-                start = index + 1;
-            }
-        }
-        cycles.extend(Some(&finds[start..]).filter(|rest| !rest.is_empty()));
-        Self { cycles, is_stale }
-    }
+/// A find, and what has become of its block.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Mined {
+    pub(crate) block: BlockId,
+    pub(crate) miner: usize,
+    pub(crate) time: f64,
+    pub(crate) parent: Option<BlockId>,
+    pub(crate) height: u32,
+    /// The block's position on its stale branch, from 1. It is 0 in the main chain.
+    pub(crate) stale_depth: u32,
+    pub(crate) ends_cycle: bool,
+}
 
-    /// Each find with the number of its cycle, from 1, and whether it is stale.
-    pub(crate) fn numbered(&self) -> impl Iterator<Item = (usize, &Find, bool)> {
-        (1..).zip(&self.cycles).flat_map(move |(number, cycle)| {
-            (cycle.iter()).map(move |find| (number, find, self.is_stale[find.block]))
-        })
+impl Mined {
+    pub(crate) const fn is_stale(&self) -> bool {
+        self.stale_depth > 0
     }
+}
 
-    /// The fraction of the finds that are stale.
-    pub(crate) fn stale_rate(&self) -> Sample {
-        Sample::in_cycles(self.cycles.iter().map(|cycle| {
-            let stale = cycle.iter().filter(|find| self.is_stale[find.block]);
-            (stale.count(), cycle.len())
-        }))
+/// Returns the finds as they stand if `best` is the best tip. A cycle ends after a find if one block
+/// of the main chain is then higher than all others, and every later block descends from it.
+pub(crate) fn classify(
+    tree: &Tree,
+    finds: &[Find],
+    best: Option<BlockId>,
+    attacker: Option<usize>,
+) -> Vec<Mined> {
+    let mut depths = tree.each(1);
+    for block in best.into_iter().flat_map(|tip| tree.chain(tip)) {
+        depths[block] = 0;
     }
+    let mined = finds.iter().map(|&Find { block, miner, time }| {
+        let parent = tree.parent(block);
+        if depths[block] > 0 {
+            depths[block] = parent.map_or(0, |parent| depths[parent]) + 1;
+        }
+        Mined {
+            block,
+            miner,
+            time,
+            parent,
+            height: tree.height(block),
+            stale_depth: depths[block],
+            ends_cycle: false,
+        }
+    });
+    let mut mined = Vec::from_iter(mined);
+    // For each find, the lowest height at which the ancestors of a later one join the main chain.
+    let mut lowest_later = vec![u32::MAX; mined.len()];
+    for (index, block) in mined.iter().enumerate().skip(1).rev() {
+        let join = block.height.saturating_sub(block.stale_depth.max(1));
+        lowest_later[index - 1] = lowest_later[index].min(join);
+    }
+    // From the last public find on, nothing shows whether the attacker's blocks were private.
+    let last_public = finds.iter().rposition(|find| Some(find.miner) != attacker);
+    let (mut highest, mut is_contested) = (0, true);
+    let decided = &mut mined[..last_public.unwrap_or(0)];
+    for (block, lowest_later) in decided.iter_mut().zip(lowest_later) {
+        match block.height.cmp(&highest) {
+            Ordering::Greater => (highest, is_contested) = (block.height, block.is_stale()),
+            Ordering::Equal => is_contested = true,
+            Ordering::Less => {}
+        }
+        block.ends_cycle = !is_contested && lowest_later >= highest;
+    }
+    mined
+}
 
-    /// A node's fraction of the main chain.
-    pub(crate) fn revenue(&self, node: usize) -> Sample {
-        Sample::in_cycles(self.cycles.iter().map(|cycle| {
-            let main = cycle.iter().filter(|find| !self.is_stale[find.block]);
-            let own = main.clone().filter(|find| find.miner == node);
-            (own.count(), main.count())
-        }))
-    }
+/// Returns the cycles of `mined`. The last one may be unfinished.
+pub(crate) fn cycles(mined: &[Mined]) -> impl Iterator<Item = &[Mined]> {
+    mined.split_inclusive(|block| block.ends_cycle)
 }

@@ -8,7 +8,7 @@ use super::source::Source;
 use super::timeline::{End, Step};
 use crate::consensus::{ChainSpec, Retarget};
 use crate::lab::error::LabError;
-use crate::lab::model::config::LabConfig;
+use crate::lab::model::config::{BackendKind, LabConfig};
 
 /// A validated scenario.
 #[derive(Debug, Clone)]
@@ -30,15 +30,17 @@ impl Scenario {
     pub(crate) fn load(
         name_or_path: &str,
         overrides: &[(String, String)],
+        backend: BackendKind,
     ) -> Result<Self, ScenarioError> {
-        Self::from_source(&Source::find(name_or_path)?, overrides)
+        Self::from_source(&Source::find(name_or_path)?, overrides, backend)
     }
 
     pub(in crate::lab) fn from_source(
         source: &Source,
         overrides: &[(String, String)],
+        backend: BackendKind,
     ) -> Result<Self, ScenarioError> {
-        let contents = file::read(source, overrides)?;
+        let contents = file::read(source, overrides, backend)?;
         let title = contents.title.filter(|title| !title.trim().is_empty());
         Ok(Self {
             source: source.clone(),

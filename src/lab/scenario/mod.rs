@@ -7,26 +7,33 @@
 //! | `definition`, `timeline` | the validated scenario and its steps |
 //! | `player` | plays the timeline on a back end |
 //! | `lesson`, `wording`, `next_button` | what an audience sees: the captions, and why one is missing |
-//! | `observations`, `tree`, `cycles`, `condition` | what has happened so far, and conditions on it |
+//! | `observations`, `tips`, `condition` | what has happened so far, and conditions on it |
+//! | `cycles`, `tally`, `contests`, `excerpt` | the statistics of the blocks, in bounded memory |
+//! | `forecast`, `replay` | how many blocks a scenario needs; a scenario that repeats a run |
 //! | `strategy`, `attacker` | mining strategies, and the transfer of their blocks |
 
 mod attacker;
 mod builtin;
 pub(super) mod condition;
+pub(super) mod contests;
 pub(super) mod cycles;
 mod definition;
 mod error;
+mod excerpt;
 mod file;
+mod forecast;
 mod lesson;
 pub(super) mod next_button;
 pub(super) mod observations;
 pub(super) mod player;
+pub(super) mod replay;
 mod source;
 pub(super) mod strategy;
+pub(super) mod tally;
 #[cfg(test)]
 mod tests;
 pub(super) mod timeline;
-pub(super) mod tree;
+mod tips;
 mod wording;
 
 pub(crate) use builtin::{BUILT_IN, built_in_names};

@@ -1,19 +1,24 @@
-//! What has happened in a run so far, derived from the event log.
+//! What has happened in a run so far, derived from the updates of its back end.
 //!
-//! Only the blocks are kept one by one. Arrivals, of which there is one per block and node, are
-//! reduced to their distribution.
+//! Only the blocks are kept one by one, and only until a back end says that they are final. They
+//! then go into a [`Tally`]. Arrivals, of which there is one per block and node, are reduced to
+//! their distribution.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
-use super::cycles::Cycles;
-use super::tree::{BlockId, Find, Tree};
+use super::cycles::{Find, Mined, classify, cycles};
+use super::tally::Tally;
+use super::tips::Tips;
+use crate::lab::model::chain_event::{ChainEvent, simulated_hash, simulated_txid};
 use crate::lab::model::event::{Event, NodeState, Record};
 use crate::lab::model::observed::ObservedState;
+use crate::lab::model::tree::Tree;
+use crate::lab::model::window::{BlockId, Window};
 use crate::lab::statistics::{Histogram, Moments, Sample};
 use crate::primitives::{BlockHash, Txid};
 
-/// Maximum number of blocks in a run, which then holds about 60 MB.
-pub(super) const MAX_BLOCKS: usize = 200_000;
+/// Maximum number of blocks in a run on real nodes, which then holds about 60 MB.
+pub(crate) const MAX_BLOCKS: usize = 200_000;
 
 /// How a block reached a node.
 #[derive(Debug, Clone, Copy)]
@@ -24,50 +29,83 @@ enum Reached {
 
 #[derive(Debug)]
 pub(crate) struct Block {
-    pub(crate) hash: BlockHash,
-    pub(crate) parent: BlockHash,
     pub(crate) transactions: usize,
     /// In bytes.
     pub(crate) size: usize,
     /// Whether it is older than the run, as the genesis block and the funding blocks are.
-    pub(crate) is_setup: bool,
-    pub(crate) find: Option<Find>,
+    is_setup: bool,
+    /// Whether its delays are measured.
+    is_sampled: bool,
+    find: Option<Find>,
+}
+
+/// The blocks that records have described. Real nodes report in no fixed order.
+#[derive(Debug, Default)]
+struct Reported {
+    /// The hashes of each block and of its parent.
+    hashes: Vec<[BlockHash; 2]>,
+    ids: HashMap<BlockHash, BlockId>,
+    /// The blocks that wait for their parent, by its hash.
+    orphans: HashMap<BlockHash, Vec<BlockId>>,
     /// The nodes' reports that overtook the miner's own, with their times.
-    early: Vec<(usize, Reached, f64)>,
-    /// The payments in it.
-    payments: Vec<Txid>,
+    early: HashMap<BlockId, Vec<(usize, Reached, f64)>>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Reorgs {
+    pub(crate) count: usize,
+    /// The most blocks that one of them disconnected.
+    pub(crate) deepest: u32,
+}
+
+impl Reorgs {
+    fn add(&mut self, disconnected: u32) {
+        self.count += 1;
+        self.deepest = self.deepest.max(disconnected);
+    }
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Node {
     pub(crate) name: String,
     pub(crate) color: &'static str,
-    pub(crate) is_up: bool,
-    pub(crate) tip: Option<BlockId>,
     pub(crate) found: usize,
-    pub(crate) reorgs: usize,
-    pub(crate) deepest_reorg: u32,
+    pub(crate) reorgs: Reorgs,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Payment {
     /// The blocks that contain it, on any branch.
     blocks: Vec<BlockId>,
+    /// The height of the final block that contains it.
+    final_height: Option<u32>,
     /// The nodes that have had it in their mempool or in a block.
     pub(super) seen_by: BTreeSet<usize>,
 }
 
-#[derive(Debug, Default)]
+/// Changes whenever a record arrives, a block is found or the best tip changes.
+pub(super) type Revision = (usize, usize, Option<BlockId>);
+
+#[derive(Debug)]
 pub(crate) struct Observations {
     pub(crate) tree: Tree,
-    /// Indexed by [`BlockId`].
-    pub(crate) blocks: Vec<Block>,
-    ids: HashMap<BlockHash, BlockId>,
-    /// The blocks that wait for their parent, by its hash.
-    orphans: HashMap<BlockHash, Vec<BlockId>>,
-    /// The blocks found during the run, in the order of their times.
-    pub(crate) finds: Vec<Find>,
-    nodes: BTreeMap<usize, Node>,
+    pub(crate) blocks: Window<Block>,
+    reported: Reported,
+    /// The seed from which the hashes of simulated blocks follow.
+    seed: u64,
+    records: usize,
+    /// The finds that are not in `settled`, in the order of their times.
+    finds: Vec<Find>,
+    settled: Tally,
+    /// The number of blocks found during the run.
+    pub(crate) found: usize,
+    /// The size and the transactions of the largest of them.
+    pub(crate) largest: Option<(usize, usize)>,
+    /// Node 1 comes first.
+    nodes: Vec<Node>,
+    pub(super) tips: Tips,
+    /// Those of the public nodes.
+    pub(crate) reorgs: Reorgs,
     /// Which nodes are running and connected now.
     pub(super) network: ObservedState,
     /// The node that has a strategy. What it withholds says nothing about the network.
@@ -77,6 +115,8 @@ pub(crate) struct Observations {
     /// The height that conditions count from: 0, unless the run is on the chain of attached nodes.
     pub(super) base_height: u32,
     payments: HashMap<Txid, Payment>,
+    /// The payments of each block that has any.
+    included: HashMap<BlockId, Vec<Txid>>,
     pub(super) labels: HashMap<String, Txid>,
     /// From a block's find to its arrival at each other node.
     pub(crate) arrival_delays: Histogram,
@@ -89,15 +129,38 @@ pub(crate) struct Observations {
 impl Observations {
     pub(crate) fn new(attacker: Option<usize>) -> Self {
         Self {
+            tree: Tree::default(),
+            blocks: Window::default(),
+            reported: Reported::default(),
+            seed: 0,
+            records: 0,
+            finds: Vec::new(),
+            settled: Tally::new(attacker),
+            found: 0,
+            largest: None,
+            nodes: Vec::new(),
+            tips: Tips::new(attacker),
+            reorgs: Reorgs::default(),
+            network: ObservedState::default(),
             attacker,
-            ..Self::default()
+            started: None,
+            base_height: 0,
+            payments: HashMap::new(),
+            included: HashMap::new(),
+            labels: HashMap::new(),
+            arrival_delays: Histogram::default(),
+            switch_delays: Moments::default(),
+            trials: 0,
+            trials_won: 0,
         }
     }
 
     pub(crate) fn apply(&mut self, record: &Record) {
+        self.records += 1;
         self.network.apply(&record.event);
         match &record.event {
-            Event::Started => self.started = Some(record.t),
+            Event::Lab { seed, .. } => self.seed = *seed,
+            Event::Started => (self.started, self.settled.last_time) = (Some(record.t), record.t),
             Event::Node {
                 node,
                 name,
@@ -105,10 +168,10 @@ impl Observations {
                 state,
                 ..
             } => {
-                let node = self.nodes.entry(*node).or_default();
+                self.tips.set_up(*node, *state == NodeState::Up);
+                let node = self.node_mut(*node);
                 node.name.clone_from(name);
                 node.color = color;
-                node.is_up = *state == NodeState::Up;
             }
             Event::Block {
                 hash,
@@ -117,19 +180,10 @@ impl Observations {
                 transactions,
                 size,
                 payments,
-                ..
-            } => {
-                let block = Block {
-                    hash: *hash,
-                    parent: *parent,
-                    transactions: *transactions,
-                    size: *size,
-                    is_setup: self.started.is_none(),
-                    find: None,
-                    early: Vec::new(),
-                    payments: payments.clone(),
-                };
-                self.add_block(block, *height);
+            } if self.id(hash).is_none() => {
+                let block = self.add_reported([*hash, *parent], *height);
+                self.add_block(*transactions, *size, true);
+                payments.iter().for_each(|txid| self.include(block, *txid));
             }
             Event::BlockSeen { hash, node, mined } => {
                 if let Some(block) = self.id(hash) {
@@ -138,17 +192,12 @@ impl Observations {
             }
             Event::Tip { node, hash, .. } => {
                 if let Some(block) = self.id(hash) {
-                    self.nodes.entry(*node).or_default().tip = Some(block);
-                    self.on_reached(block, *node, Reached::BecameTip, record.t);
+                    self.on_tip(block, *node, record.t);
                 }
             }
             Event::Reorg {
                 node, disconnected, ..
-            } if self.started.is_some() => {
-                let node = self.nodes.entry(*node).or_default();
-                node.reorgs += 1;
-                node.deepest_reorg = node.deepest_reorg.max(*disconnected);
-            }
+            } if self.started.is_some() => self.on_reorg(*node, *disconnected),
             Event::Payment {
                 txid,
                 label: Some(label),
@@ -158,75 +207,216 @@ impl Observations {
                 self.payments.entry(*txid).or_default();
             }
             Event::Mempool { txid, node, .. } => {
-                self.payments
-                    .entry(*txid)
-                    .or_default()
-                    .seen_by
-                    .insert(*node);
+                let payment = self.payments.entry(*txid).or_default();
+                payment.seen_by.insert(*node);
             }
             _ => {}
         }
     }
 
-    fn add_block(&mut self, block: Block, height: u32) {
-        if self.ids.contains_key(&block.hash) {
-            return;
+    /// Applies a simulator's event. [`Self::settle`] acts on [`ChainEvent::Final`].
+    pub(super) fn apply_chain(&mut self, event: ChainEvent, time: f64) {
+        match event {
+            ChainEvent::Found {
+                parent,
+                miner,
+                transactions,
+                size,
+                is_sampled,
+            } => {
+                let block = self.tree.add(Some(parent), self.tree.height(parent) + 1);
+                self.add_block(transactions as usize, size as usize, is_sampled);
+                self.on_found(Find { block, miner, time });
+            }
+            ChainEvent::Includes { block, payment } => {
+                self.include(block, simulated_txid(self.seed, payment));
+                if let Some(find) = self.blocks[block].find {
+                    self.on_seen(block, find.miner, false, time);
+                }
+            }
+            ChainEvent::Received { block, node } => self.on_seen(block, node, false, time),
+            ChainEvent::Tip {
+                block,
+                node,
+                disconnected,
+            } => {
+                if disconnected > 0 {
+                    self.on_reorg(node, disconnected);
+                }
+                self.on_tip(block, node, time);
+            }
+            ChainEvent::Spread { block } => self.tips.spread(block),
+            ChainEvent::Final { .. } => {}
         }
-        let parent = self.id(&block.parent);
-        let id = self.tree.add(parent, height);
+    }
+
+    fn node_mut(&mut self, number: usize) -> &mut Node {
+        if number > self.nodes.len() {
+            self.nodes.resize_with(number, Node::default);
+        }
+        &mut self.nodes[number - 1]
+    }
+
+    fn add_reported(
+        &mut self,
+        hashes @ [hash, parent_hash]: [BlockHash; 2],
+        height: u32,
+    ) -> BlockId {
+        let parent = self.id(&parent_hash);
+        let (block, reported) = (self.tree.add(parent, height), &mut self.reported);
         if parent.is_none() {
-            self.orphans.entry(block.parent).or_default().push(id);
+            reported.orphans.entry(parent_hash).or_default().push(block);
         }
-        for child in self.orphans.remove(&block.hash).unwrap_or_default() {
-            self.tree.set_parent(child, id);
+        for child in reported.orphans.remove(&hash).unwrap_or_default() {
+            self.tree.set_parent(child, block);
         }
-        for txid in &block.payments {
-            self.payments.entry(*txid).or_default().blocks.push(id);
-        }
-        self.ids.insert(block.hash, id);
-        self.blocks.push(block);
+        reported.ids.insert(hash, block);
+        reported.hashes.push(hashes);
+        block
+    }
+
+    fn add_block(&mut self, transactions: usize, size: usize, is_sampled: bool) {
+        self.blocks.push(Block {
+            transactions,
+            size,
+            is_setup: self.started.is_none(),
+            is_sampled,
+            find: None,
+        });
+    }
+
+    fn include(&mut self, block: BlockId, txid: Txid) {
+        self.payments.entry(txid).or_default().blocks.push(block);
+        self.included.entry(block).or_default().push(txid);
     }
 
     fn on_seen(&mut self, block: BlockId, node: usize, mined: bool, time: f64) {
-        let entry = &mut self.blocks[block];
-        for txid in &entry.payments {
+        for txid in self.included.get(&block).into_iter().flatten() {
             self.payments.entry(*txid).or_default().seen_by.insert(node);
         }
+        let entry = &self.blocks[block];
         if !mined || entry.is_setup || entry.find.is_some() {
             return self.on_reached(block, node, Reached::Received, time);
         }
-        let find = Find {
-            block,
-            miner: node,
-            time,
-        };
-        entry.find = Some(find);
-        for (node, how, time) in std::mem::take(&mut entry.early) {
+        let miner = node;
+        self.on_found(Find { block, miner, time });
+        for (node, how, time) in self.reported.early.remove(&block).unwrap_or_default() {
             self.on_reached(block, node, how, time);
         }
-        let position = self.finds.partition_point(|other| other.time <= time);
-        self.finds.insert(position, find);
-        self.nodes.entry(node).or_default().found += 1;
+    }
+
+    fn on_found(&mut self, find: Find) {
+        let block = &mut self.blocks[find.block];
+        block.find = Some(find);
+        self.largest = self.largest.max(Some((block.size, block.transactions)));
+        let earlier = self.finds.iter().rposition(|other| other.time <= find.time);
+        self.finds.insert(earlier.map_or(0, |at| at + 1), find);
+        self.found += 1;
+        self.node_mut(find.miner).found += 1;
+    }
+
+    fn on_tip(&mut self, block: BlockId, node: usize, time: f64) {
+        self.tips.set_tip(node, block);
+        self.on_reached(block, node, Reached::BecameTip, time);
+    }
+
+    fn on_reorg(&mut self, node: usize, disconnected: u32) {
+        self.node_mut(node).reorgs.add(disconnected);
+        if self.is_public(node) {
+            self.reorgs.add(disconnected);
+        }
     }
 
     fn on_reached(&mut self, block: BlockId, node: usize, how: Reached, time: f64) {
-        if self.blocks[block].is_setup || !self.is_public(node) {
+        let entry = &self.blocks[block];
+        if !entry.is_sampled || entry.is_setup || !self.is_public(node) {
             return;
         }
-        match (self.blocks[block].find, how) {
-            (None, _) => self.blocks[block].early.push((node, how, time)),
+        match (entry.find, how) {
+            (None, _) => (self.reported.early.entry(block).or_default()).push((node, how, time)),
             (Some(find), _) if find.miner == node || !self.is_public(find.miner) => {}
             (Some(find), Reached::Received) => self.arrival_delays.add(time - find.time),
             (Some(find), Reached::BecameTip) => self.switch_delays.add(time - find.time),
         }
     }
 
+    /// The finds that have not been settled, as they stand now.
+    pub(crate) fn unsettled(&self) -> Vec<Mined> {
+        classify(&self.tree, &self.finds, self.best_tip(), self.attacker)
+    }
+
+    /// The whole cycles that cannot change any more, now that `block` is final.
+    pub(super) fn final_cycles(&self, block: BlockId) -> Vec<Mined> {
+        let (mut mined, height) = (self.unsettled(), self.tree.height(block));
+        let is_final = |cycle: &&[Mined]| {
+            cycle.last().is_some_and(|last| last.ends_cycle)
+                && cycle.iter().all(|block| block.height <= height)
+        };
+        let count = cycles(&mined).take_while(is_final).map(<[_]>::len).sum();
+        mined.truncate(count);
+        mined
+    }
+
+    /// Adds the result of [`Self::final_cycles`] to the tally, and drops its blocks.
+    pub(super) fn settle(&mut self, mined: &[Mined]) {
+        let Some(top) = mined.iter().rfind(|block| !block.is_stale()) else {
+            return;
+        };
+        self.settled.add(mined);
+        self.finds.drain(..mined.len());
+        for block in mined {
+            for txid in self.included.remove(&block.block).unwrap_or_default() {
+                let payment = self.payments.entry(txid).or_default();
+                payment.blocks.retain(|other| *other != block.block);
+                if !block.is_stale() {
+                    payment.final_height = Some(block.height);
+                }
+            }
+        }
+        self.tree.drop_before(top.block);
+        self.blocks.drop_before(top.block);
+    }
+
+    /// The statistics of all blocks, if the run ended now.
+    pub(crate) fn tally(&self) -> Tally {
+        let mut tally = self.settled.clone();
+        tally.add(&self.unsettled());
+        tally
+    }
+
+    pub(super) fn revision(&self) -> Revision {
+        (self.records, self.found, self.best_tip())
+    }
+
+    /// The number of a block that a record has described.
     pub(crate) fn id(&self, hash: &BlockHash) -> Option<BlockId> {
-        self.ids.get(hash).copied()
+        self.reported.ids.get(hash).copied()
+    }
+
+    /// Whether the block with this hash is older than the run.
+    pub(crate) fn is_setup(&self, hash: &BlockHash) -> bool {
+        let block = self.id(hash).and_then(|block| self.blocks.get(block));
+        block.is_some_and(|block| block.is_setup)
+    }
+
+    pub(crate) fn hash(&self, block: BlockId) -> BlockHash {
+        match self.reported.hashes.get(block) {
+            Some([hash, _]) => *hash,
+            None => simulated_hash(self.seed, block),
+        }
+    }
+
+    pub(crate) fn parent_hash(&self, mined: &Mined) -> BlockHash {
+        match self.reported.hashes.get(mined.block) {
+            Some([_, parent]) => *parent,
+            None => mined
+                .parent
+                .map_or(BlockHash::ZERO, |parent| self.hash(parent)),
+        }
     }
 
     pub(crate) fn node(&self, number: usize) -> Option<&Node> {
-        self.nodes.get(&number)
+        self.nodes.get(number.checked_sub(1)?)
     }
 
     pub(crate) fn name(&self, number: usize) -> &str {
@@ -234,100 +424,54 @@ impl Observations {
     }
 
     pub(crate) fn numbered(&self) -> impl Iterator<Item = (usize, &Node)> {
-        self.nodes.iter().map(|(number, node)| (*number, node))
+        (1..).zip(&self.nodes)
     }
 
     pub(crate) fn is_public(&self, node: usize) -> bool {
         self.attacker != Some(node)
     }
 
-    /// The tips of the running public nodes, each with the number of nodes that have it.
-    pub(super) fn tips(&self) -> BTreeMap<BlockId, usize> {
-        let mut tips = BTreeMap::new();
-        let running = self
-            .numbered()
-            .filter(|(number, node)| node.is_up && self.is_public(*number));
-        for tip in running.filter_map(|(_, node)| node.tip) {
-            *tips.entry(tip).or_default() += 1;
-        }
-        tips
+    pub(crate) fn tip(&self, node: usize) -> Option<BlockId> {
+        self.tips.of(node)
     }
 
     /// The highest public tip. In a tie, the one that most nodes have.
     pub(crate) fn best_tip(&self) -> Option<BlockId> {
-        let votes = self.tips();
-        let public = self
-            .numbered()
-            .filter(|(number, _)| self.is_public(*number));
-        let tips = public.filter_map(|(_, node)| node.tip);
-        tips.max_by_key(|tip| (self.tree.height(*tip), votes.get(tip).copied()))
+        self.tips.best(&self.tree)
     }
 
     /// The most blocks that a node would lose by switching to the best tip.
     pub(super) fn fork_depth(&self) -> usize {
         let best = self.best_tip();
-        let depth = |tip| Some(self.tree.branch(tip, best?).count());
-        self.tips().into_keys().filter_map(depth).max().unwrap_or(0)
+        let depth = |tip| Some(self.tree.branch_length(tip, best?));
+        self.tips.running().filter_map(depth).max().unwrap_or(0)
     }
 
-    /// The blocks of the best chain that were found during the run, highest first.
-    pub(crate) fn main_chain(&self) -> impl Iterator<Item = Find> {
-        let chain = self
-            .best_tip()
-            .into_iter()
-            .flat_map(|tip| self.tree.chain(tip));
-        chain.filter_map(|block| self.blocks[block].find)
-    }
-
-    /// For each [`BlockId`], whether the block is outside the best chain.
-    pub(crate) fn stale_flags(&self) -> Vec<bool> {
-        let mut is_stale = vec![true; self.blocks.len()];
-        for block in self
-            .best_tip()
-            .into_iter()
-            .flat_map(|tip| self.tree.chain(tip))
-        {
-            is_stale[block] = false;
-        }
-        is_stale
+    /// The blocks of the best chain that were found during the run: by `miner`, or by any node.
+    pub(super) fn main_chain_blocks(&self, miner: Option<usize>) -> usize {
+        let first = self.finds.iter().map(|find| find.block).min();
+        let chain = self.best_tip().into_iter();
+        let unsettled = (chain.flat_map(|tip| self.tree.chain(tip)))
+            .filter(|block| first.is_some_and(|first| *block >= first))
+            .filter_map(|block| self.blocks[block].find);
+        let own = unsettled.filter(|find| miner.is_none_or(|miner| miner == find.miner));
+        self.settled.main_chain_blocks(miner) + own.count()
     }
 
     pub(crate) fn stale_blocks(&self) -> usize {
-        self.finds.len() - self.main_chain().count()
+        self.found - self.main_chain_blocks(None)
     }
 
-    pub(crate) fn cycles(&self) -> Cycles<'_> {
-        Cycles::new(&self.tree, &self.finds, self.stale_flags(), self.attacker)
-    }
-
-    pub(crate) fn stale_rate(&self) -> Sample {
-        self.cycles().stale_rate()
-    }
-
-    /// The time before each find, from the previous find or the start.
-    pub(crate) fn intervals(&self) -> impl Iterator<Item = f64> {
-        let times = || self.finds.iter().map(|find| find.time);
-        let earlier = self.started.into_iter().chain(times());
-        times()
-            .zip(earlier)
-            .map(|(time, earlier)| (time - earlier).max(0.0))
-    }
-
-    pub(crate) fn mean_interval(&self) -> Sample {
-        Sample::mean(self.intervals())
+    /// The mean time before a find, from the previous find or the start.
+    pub(super) fn mean_interval(&self) -> Option<f64> {
+        let last = (self.finds.last()).map_or(self.settled.last_time, |find| find.time);
+        let started = self.started.filter(|_| self.found > 0)?;
+        Some((last - started).max(0.0) / self.found as f64)
     }
 
     /// A node's fraction of the blocks found.
     pub(crate) fn share(&self, node: usize) -> Sample {
-        Sample::proportion(
-            self.node(node).map_or(0, |node| node.found),
-            self.finds.len(),
-        )
-    }
-
-    /// A node's fraction of the best chain.
-    pub(crate) fn revenue(&self, node: usize) -> Sample {
-        self.cycles().revenue(node)
+        Sample::proportion(self.node(node).map_or(0, |node| node.found), self.found)
     }
 
     pub(crate) fn success_rate(&self) -> Sample {
@@ -339,11 +483,10 @@ impl Observations {
     }
 
     pub(super) fn confirmations(&self, label: &str, node: usize) -> Option<u32> {
-        let tip = self.node(node)?.tip?;
-        let mut blocks = self.payment(label)?.blocks.iter();
+        let (tip, payment) = (self.tip(node)?, self.payment(label)?);
+        let mut blocks = payment.blocks.iter();
         let block = blocks.find(|block| self.tree.contains(tip, **block));
-        Some(block.map_or(0, |block| {
-            self.tree.height(tip) - self.tree.height(*block) + 1
-        }))
+        let height = (payment.final_height).or(block.map(|block| self.tree.height(*block)));
+        Some(height.map_or(0, |height| self.tree.height(tip) - height + 1))
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::strategy::Kind;
 use super::{BUILT_IN, Scenario, Source};
 use crate::lab::model::action::Action;
+use crate::lab::model::config::BackendKind;
 use crate::lab::model::desired::DesiredState;
 use crate::lab::model::topology::Topology;
 
@@ -18,7 +19,8 @@ fn load(text: &str, overrides: &[(&str, &str)]) -> Result<Scenario, String> {
     let overrides = overrides
         .iter()
         .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-    Scenario::from_source(&source, &Vec::from_iter(overrides)).map_err(|error| error.to_string())
+    Scenario::from_source(&source, &Vec::from_iter(overrides), BackendKind::Nodes)
+        .map_err(|error| error.to_string())
 }
 
 fn built_in(name: &str, overrides: &[(&str, &str)]) -> Result<Scenario, String> {
@@ -37,7 +39,7 @@ fn shares(scenario: &Scenario) -> Vec<f64> {
 #[test]
 fn built_in_scenarios_have_valid_plans() {
     for (name, _) in BUILT_IN {
-        let scenario = Scenario::load(name, &[]).unwrap();
+        let scenario = Scenario::load(name, &[], BackendKind::Nodes).unwrap();
         DesiredState::initial(&scenario.config()).unwrap();
         assert!(!scenario.description.is_empty(), "{name}");
     }
@@ -446,7 +448,9 @@ fn repeated_step_with_single_brackets_is_explained() {
         name: "test".to_owned(),
         text: "[step]\naction = 'cut'\n[step]\naction = 'heal'".into(),
     };
-    let error = Scenario::from_source(&source, &[]).unwrap_err().to_string();
+    let error = Scenario::from_source(&source, &[], BackendKind::Nodes)
+        .unwrap_err()
+        .to_string();
     assert!(
         error.contains("line 3") && error.ends_with("[[step]]"),
         "{error}"

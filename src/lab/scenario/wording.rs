@@ -79,7 +79,7 @@ pub(super) fn wanted(condition: &Condition) -> String {
 /// States what a condition measures now, as a sentence.
 pub(super) fn actual(condition: &Condition, seen: &Observations) -> String {
     let down = (condition.node.iter().chain(&condition.peer))
-        .find(|(number, _)| seen.node(*number).is_none_or(|node| !node.is_up));
+        .find(|(number, _)| !seen.tips.is_up(*number));
     if let Some((_, name)) = down {
         return format!("But {name} is not running.");
     }

@@ -8,16 +8,19 @@ use serde_json::json;
 use tokio::task::spawn_blocking;
 
 use super::attach;
-use crate::cli::args::network::RunArgs;
+use crate::cli::args::network_run::RunArgs;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::foreground::run_until_stopped;
 use crate::cli::term::output::Output;
 use crate::lab::experiment::{Conclusion, Experiment, Progress, Settings};
+use crate::lab::model::config::BackendKind;
 use crate::lab::nodes::ScenarioLock;
+use crate::lab::report::record_level::RecordLevel;
 use crate::lab::report::status::Status;
 use crate::lab::scenario;
 use crate::lab::scenario::{Scenario, Source};
+use crate::lab::simulator::{SAMPLED_ARRIVALS, Shortcuts};
 use crate::util::format;
 use crate::util::input::escape_controls;
 
@@ -36,8 +39,13 @@ pub(super) fn run(context: Context, args: &RunArgs) -> CliResult {
             )));
         }
     }
-    let mut experiment =
-        Experiment::load(&args.scenario, &args.set, args.repeat).map_err(CliError::usage)?;
+    let backend = if args.simulate {
+        BackendKind::Simulator
+    } else {
+        BackendKind::Nodes
+    };
+    let mut experiment = Experiment::load(&args.scenario, &args.set, args.repeat, backend)
+        .map_err(CliError::usage)?;
     let (attachment, _lock) = if args.attach.is_empty() {
         (None, None)
     } else {
@@ -54,6 +62,13 @@ pub(super) fn run(context: Context, args: &RunArgs) -> CliResult {
         let settings = Settings {
             out: args.out.clone(),
             overwrite: args.overwrite,
+            record: args.record.unwrap_or(RecordLevel::Events),
+            shortcuts: Shortcuts {
+                skip_propagation: !args.propagate_all,
+                ..Shortcuts::ALL
+            },
+            sampled_arrivals: SAMPLED_ARRIVALS,
+            finds: None,
             log_level: context.settings.log_level.clone(),
             attachment,
             stop,
@@ -163,7 +178,7 @@ pub(super) fn list(context: &Context, name: Option<&str>) -> CliResult {
     }
     let all = scenario::BUILT_IN
         .iter()
-        .map(|(name, _)| Scenario::load(name, &[]));
+        .map(|(name, _)| Scenario::load(name, &[], BackendKind::Nodes));
     let all: Vec<_> = all.collect::<Result<_, _>>().or_fail()?;
     let object = |found: &Scenario| {
         json!({

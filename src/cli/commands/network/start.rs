@@ -11,7 +11,7 @@ use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::consensus::ChainSpec;
 use crate::lab::dashboard::Access;
 use crate::lab::model::chain::{ChainParameters, lab_chain};
-use crate::lab::model::config::{self, LabConfig, LabNodeConfig};
+use crate::lab::model::config::{self, BackendKind, LabConfig, LabNodeConfig, ModelDelays};
 use crate::lab::model::desired::DesiredState;
 use crate::lab::model::names::default_name;
 use crate::lab::model::topology::Topology;
@@ -78,7 +78,7 @@ pub(super) fn scenario(args: &LabArgs) -> CliResult<Option<Scenario>> {
     let seed = args
         .seed
         .map(|seed| ("network.seed".to_owned(), seed.to_string()));
-    Scenario::load(name, seed.as_slice())
+    Scenario::load(name, seed.as_slice(), BackendKind::Nodes)
         .map(Some)
         .map_err(CliError::usage)
 }
@@ -123,6 +123,9 @@ pub(super) fn config_on(
         share,
     };
     Ok(LabConfig {
+        backend: BackendKind::Nodes,
+        model: ModelDelays::default(),
+        groups: Vec::new(),
         nodes: (1..).zip(shares).map(node).collect(),
         topology: args
             .topology

@@ -52,16 +52,10 @@ impl History {
             .iter()
             .find(|made| Some(made.txid) == txid || made.label.as_deref() == Some(payment))
         else {
-            let payment: String = payment.chars().take(80).collect();
-            return Err(LabError::invalid(format!(
-                "no payment of this network has the txid or label '{payment}'"
-            )));
+            return Err(LabError::unknown_payment(payment));
         };
         if earlier.sender != sender {
-            return Err(LabError::invalid(format!(
-                "only node {}, which made that payment, can spend its coins again",
-                earlier.sender
-            )));
+            return Err(LabError::other_sender(earlier.sender));
         }
         let Funding { inputs, fee } = earlier.funding.clone();
         match total(&inputs).checked_sub(amount.units()) {
@@ -69,9 +63,7 @@ impl History {
                 inputs,
                 fee: left.min(fee.saturating_mul(2)),
             }),
-            None => Err(LabError::invalid(format!(
-                "the coins of that payment are worth less than {amount}"
-            ))),
+            None => Err(LabError::rival_too_large(amount)),
         }
     }
 }

@@ -81,16 +81,7 @@ impl<'a> Wallets<'a> {
             .wait_until(Duration::from_secs(2), |observed| {
                 found(observed) >= logged && is_at_tip(observed)
             })?;
-        let tip = blocks.last().map(BlockHash::to_string).unwrap_or_default();
-        let done = format!(
-            "node {node} mined {}, tip {}",
-            format::count(blocks.len(), "block"),
-            format::tail(&tip)
-        );
-        Ok(Outcome {
-            blocks,
-            ..Outcome::done(done)
-        })
+        Ok(Outcome::mined(node, blocks))
     }
 
     /// Mines until the node has a spendable block reward, and waits until the others have it too.
@@ -221,12 +212,7 @@ impl<'a> Wallets<'a> {
     /// Selects coins for a payment. A sender that one block reward would help mines it first.
     fn funding(&self, sender: &NodeClient, amount: Amount) -> Result<Funding, LabError> {
         let node = sender.number;
-        let too_poor = |balance: Amount| {
-            LabError::invalid(format!(
-                "node {node} has {balance} coins and cannot pay {amount}; let it mine more \
-                 blocks first"
-            ))
-        };
+        let too_poor = |balance| LabError::too_poor(node, balance, amount);
         let balance = match self.select(sender, amount)? {
             Ok(funding) => return Ok(funding),
             Err(balance) => balance,
@@ -284,9 +270,6 @@ impl<'a> Wallets<'a> {
             amount: amount.to_decimal_string8(),
             label: label.clone(),
         });
-        Ok(Outcome {
-            txid: Some(txid),
-            ..Outcome::done(format!("node {from} paid {amount} to node {to}"))
-        })
+        Ok(Outcome::paid(txid, from, to, amount))
     }
 }

@@ -118,7 +118,7 @@ struct Drawn {
 }
 
 fn drawn_blocks(seen: &Observations) -> Vec<Drawn> {
-    let svg = block_tree::render(seen).into_string();
+    let svg = block_tree::render(seen, &seen.tally()).into_string();
     let block = |group: &str| {
         let after = |start: &str| group.split_once(start).unwrap().1;
         let number = |text: &str| text.split_once('"').unwrap().0.parse().unwrap();
@@ -137,11 +137,11 @@ fn drawn_blocks(seen: &Observations) -> Vec<Drawn> {
 fn check(moment: &str) {
     let (seen, expected) = replay(moment);
 
-    let stale_rate = seen.stale_rate();
+    let stale_rate = seen.tally().stale_rate;
     assert_eq!(stale_rate.size(), expected.blocks);
     let rate = expected.stale.len() as f64 / expected.blocks as f64;
     assert_eq!(stale_rate.value(), Some(rate));
-    assert!((seen.mean_interval().value().unwrap() - expected.mean_interval).abs() < 1e-6);
+    assert!((seen.tally().intervals.mean().unwrap() - expected.mean_interval).abs() < 1e-6);
 
     // The histogram rounds each delay by at most 0.25 %.
     let median = Totals::new(&seen).median_delay.unwrap();
@@ -156,7 +156,7 @@ fn check(moment: &str) {
         let kept = drawn.iter().filter(|block| keep(block));
         BTreeSet::from_iter(kept.map(|block| block.name.clone()))
     };
-    assert_eq!(drawn.len(), seen.finds.len());
+    assert_eq!(drawn.len(), seen.found);
     assert_eq!(names(&|block| block.is_stale), expected.stale);
     let tops = BTreeSet::from_iter(drawn.iter().map(|block| block.y));
     let rows = tops.iter().skip(1).map(|y| names(&|block| block.y == *y));

@@ -5,6 +5,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
+use crate::lab::model::config::BackendKind;
 use crate::lab::model::event::{Event, NodeState, Record};
 use crate::lab::model::load::Load;
 use crate::lab::report::analysis::Analysis;
@@ -12,6 +13,7 @@ use crate::lab::report::files::{RUN_FILES, SWEEP_FILES};
 use crate::lab::report::highlights::Highlights;
 use crate::lab::report::output::cell;
 use crate::lab::report::recognition::results_in;
+use crate::lab::report::record_level::RecordLevel;
 use crate::lab::report::run::{Results, Run, Totals};
 use crate::lab::report::run_files::RunFiles;
 use crate::lab::report::status::Status;
@@ -20,6 +22,7 @@ use crate::lab::report::sweep_files;
 use crate::lab::report::traffic::TrafficPeriods;
 use crate::lab::report::warnings::warnings;
 use crate::lab::scenario::Scenario;
+use crate::lab::scenario::cycles::cycles;
 use crate::lab::scenario::observations::Observations;
 use crate::primitives::BlockHash;
 use crate::util::build;
@@ -44,9 +47,9 @@ impl Script {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("scenario.toml");
         fs::write(&path, format!("{text}\n[end]\nblocks = 1")).unwrap();
-        let scenario = Scenario::load(path.to_str().unwrap(), &[]).unwrap();
+        let scenario = Scenario::load(path.to_str().unwrap(), &[], BackendKind::Nodes).unwrap();
         let mut script = Self {
-            files: RunFiles::create(directory.path()).unwrap(),
+            files: RunFiles::create(directory.path(), RecordLevel::Events).unwrap(),
             seen: Observations::new(scenario.attacker.as_ref().map(|role| role.node)),
             directory,
             scenario,
@@ -115,7 +118,7 @@ impl Script {
                     mined: node == miner,
                 },
             );
-            let tip = self.seen.node(node).unwrap().tip;
+            let tip = self.seen.tip(node);
             if tip.is_none_or(|tip| self.seen.tree.height(tip) < height) {
                 self.push(t, Event::Tip { node, hash, height });
             }
@@ -305,9 +308,8 @@ fn cycles_end_when_all_miners_agree() {
     for miner in [1, 1, 2, 2] {
         tip = script.find(miner, tip);
     }
-    let cycles = script.seen.cycles();
-    let numbers = Vec::from_iter(cycles.numbered().map(|(number, ..)| number));
-    assert_eq!(numbers, [1, 2, 2, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5]);
+    let lengths = Vec::from_iter(cycles(&script.seen.unsettled()).map(<[_]>::len));
+    assert_eq!(lengths, [1, 3, 5, 1, 3]);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use super::values::OneOrList;
 use crate::consensus::ChainSpec;
 use crate::lab::model::action::{Action, LinkChange};
 use crate::lab::model::chain::{ChainParameters, SCENARIO_CHAIN, check_block_time, lab_chain};
-use crate::lab::model::config::{self, LabConfig, LabNodeConfig};
+use crate::lab::model::config::{self, BackendKind, LabConfig, LabNodeConfig, ModelDelays};
 use crate::lab::model::desired::DesiredState;
 use crate::lab::model::names::{check_name, default_name, format_groups, resolve};
 use crate::lab::model::topology::{Topology, components};
@@ -65,7 +65,11 @@ impl Names<'_> {
 }
 
 /// Returns the validated configuration, and the node with a strategy if there is one.
-pub(super) fn validate(file: &File, root: Cursor<'_>) -> Parsed<(LabConfig, Option<Role>)> {
+pub(super) fn validate(
+    file: &File,
+    root: Cursor<'_>,
+    backend: BackendKind,
+) -> Parsed<(LabConfig, Option<Role>)> {
     let (network, cursor) = (&file.network, root.at("network"));
     let tables = Vec::from_iter(file.node.iter().zip(root.at("node").items()));
     let nodes = nodes(node_count(network, cursor, &tables)?, cursor, &tables)?;
@@ -82,6 +86,9 @@ pub(super) fn validate(file: &File, root: Cursor<'_>) -> Parsed<(LabConfig, Opti
     let seed = network.seed.map_or(1, |seed| seed.0);
     let cursor = cursor.at("topology");
     let mut config = LabConfig {
+        backend,
+        model: ModelDelays::default(),
+        groups: Vec::new(),
         nodes,
         topology: topology(network, cursor, names, seed)?,
         link: LinkShape {

@@ -7,7 +7,7 @@ use super::deserializer::deserialize;
 use super::parameters::{self, Override};
 use super::tables::{File, keys_of};
 use super::{document, dry_run, network};
-use crate::lab::model::config::LabConfig;
+use crate::lab::model::config::{BackendKind, LabConfig};
 use crate::lab::scenario::attacker::Role;
 use crate::lab::scenario::error::ScenarioError;
 use crate::lab::scenario::source::Source;
@@ -27,12 +27,13 @@ pub(in crate::lab::scenario) struct Contents {
 pub(in crate::lab::scenario) fn read(
     source: &Source,
     overrides: &[(String, String)],
+    backend: BackendKind,
 ) -> Result<Contents, ScenarioError> {
     let text = &*source.text;
     let overrides: Vec<_> = (overrides.iter().zip(text.len() + 1..))
         .map(|((key, value), offset)| Override::new(key, value, offset))
         .collect();
-    parse(text, &overrides).map_err(|Problem { offset, message }| {
+    parse(text, &overrides, backend).map_err(|Problem { offset, message }| {
         if let Some(setting) = Override::at(&overrides, offset) {
             return ScenarioError::Setting { setting, message };
         }
@@ -46,14 +47,14 @@ pub(in crate::lab::scenario) fn read(
     })
 }
 
-fn parse(text: &str, overrides: &[Override<'_>]) -> Parsed<Contents> {
+fn parse(text: &str, overrides: &[Override<'_>], backend: BackendKind) -> Parsed<Contents> {
     let mut tree = document::parse(text)?;
     // A mistyped `[parameters]` is reported as such, and not as a parameter that is missing.
     Cursor::root(&tree).check_keys(&keys_of::<File>())?;
     let parameters = parameters::resolve(&mut tree, overrides)?;
     let root = Cursor::root(&tree);
     let file: File = deserialize(root)?;
-    let (mut config, attacker) = network::validate(&file, root)?;
+    let (mut config, attacker) = network::validate(&file, root, backend)?;
     let timeline = dry_run::validate(&file, root, &mut config, attacker.as_ref())?;
     Ok(Contents {
         title: file.title,

@@ -6,8 +6,9 @@
 #[cfg(test)]
 mod tests;
 
-use super::attacker::Attacker;
+use super::attacker::{Attacker, Sighting};
 use super::condition::{Check, Condition, Metric};
+use super::cycles::Mined;
 use super::definition::Scenario;
 use super::lesson::{Activity, Lesson};
 use super::next_button::NextButton;
@@ -17,11 +18,10 @@ use super::timeline::{Caption, Step};
 use crate::lab::error::LabError;
 use crate::lab::model::action::Action;
 use crate::lab::model::backend::{Backend, Operation, Update};
+use crate::lab::model::chain_event::ChainEvent;
 use crate::lab::model::event::{Event, Level, NodeState, Record};
 use crate::util::format;
 
-/// Maximum records that are read between two checks of a condition.
-const BATCH: usize = 1_000;
 /// Seconds between two checks of whether the audience has pressed Next or needs a message.
 const LESSON_INTERVAL: f64 = 0.01;
 /// Minimum seconds between two reports of progress.
@@ -32,9 +32,23 @@ const STALL_TIMEOUT: f64 = 60.0;
 /// Receives what happens in a run that has no audience.
 pub(crate) trait Recorder {
     /// `seen` already includes the record.
-    fn record(&mut self, record: &Record, seen: &Observations) -> Result<(), LabError>;
+    fn record(&mut self, _record: &Record, _seen: &Observations) -> Result<(), LabError> {
+        Ok(())
+    }
+
+    /// The trial with this number, from 1, has ended.
+    fn trial(&mut self, _number: usize, _time: f64, _is_won: bool) -> Result<(), LabError> {
+        Ok(())
+    }
+
+    /// These whole cycles are final, and `seen` is about to drop their blocks.
+    /// [`Observations::unsettled`] has the rest at the end.
+    fn settled(&mut self, _blocks: &[Mined], _seen: &Observations) -> Result<(), LabError> {
+        Ok(())
+    }
+
     /// `fraction` is the part of the run that is done.
-    fn progress(&mut self, fraction: f64, seen: &Observations);
+    fn progress(&mut self, _fraction: f64, _seen: &Observations) {}
 }
 
 /// For whom a scenario is played.
@@ -102,6 +116,8 @@ struct Player<'a> {
     /// The back end's time at the last sign of life.
     last_change: f64,
     last_progress: f64,
+    /// Whether a running node has a share of the hash rate and mining is on, if that is known.
+    is_mining: Option<bool>,
 }
 
 fn count_captions(steps: &[Step]) -> usize {
@@ -127,6 +143,7 @@ impl<'a> Player<'a> {
             paused: 0.0,
             last_change: now,
             last_progress: now,
+            is_mining: None,
         }
     }
 
@@ -248,7 +265,7 @@ impl<'a> Player<'a> {
                 {
                     self.activity = Some(Activity::Node(node));
                     self.read_records(f64::INFINITY)?;
-                    while self.seen.node(node).is_none_or(|node| !node.is_up) {
+                    while !self.seen.tips.is_up(node) {
                         self.read_records(f64::INFINITY)?;
                     }
                 }
@@ -370,12 +387,20 @@ impl<'a> Player<'a> {
         // Deadlines are compared on the back end's clock, so that rounding cannot postpone one.
         let due_at = self.origin() + time;
         let ends_at = end.time.map(|time| self.origin() + time.as_secs_f64());
+        let follows_arrivals = conditions.iter().any(Condition::follows_arrivals);
+        (self.backend).follow_arrivals(follows_arrivals || self.lesson.is_some());
+        let follows_revision =
+            !conditions.is_empty() && conditions.iter().all(Condition::follows_revision);
+        let (mut unmet, mut checked) = (conditions.first(), None);
         loop {
             let now = self.backend.now();
             let is_due = now >= due_at;
-            let unmet = conditions
-                .iter()
-                .find(|condition| !is_due || !condition.holds(&self.seen));
+            let revision = (is_due && follows_revision).then(|| self.seen.revision());
+            if is_due && (revision.is_none() || revision != checked) {
+                let mut conditions = conditions.iter();
+                unmet = conditions.find(|condition| !condition.holds(&self.seen));
+                checked = revision;
+            }
             if is_due && unmet.is_none() && !for_end {
                 return Ok(true);
             }
@@ -387,7 +412,7 @@ impl<'a> Player<'a> {
                 (self.last_change, self.activity) = (due_at, Some(pause));
                 due_at
             } else if self.is_headless() && ends_at.is_none() && !self.is_mining() {
-                let stalls_at = self.last_change + STALL_TIMEOUT;
+                let stalls_at = self.last_change.max(self.backend.busy_until()) + STALL_TIMEOUT;
                 if now >= stalls_at {
                     return Err(self.stall_error(unmet));
                 }
@@ -400,10 +425,10 @@ impl<'a> Player<'a> {
     }
 
     /// Returns true if a running node has a share of the hash rate, and mining is on.
-    fn is_mining(&self) -> bool {
+    fn is_mining(&mut self) -> bool {
         let network = &self.seen.network;
         let has_share = |(node, _): (usize, _)| network.shares.get(node - 1) > Some(&0.0);
-        network.mining && network.running().any(has_share)
+        *(self.is_mining).get_or_insert_with(|| network.mining && network.running().any(has_share))
     }
 
     fn stall_error(&self, unmet: Option<&Condition>) -> LabError {
@@ -420,17 +445,16 @@ impl<'a> Player<'a> {
         if self.lesson.is_some() {
             deadline = deadline.min(self.backend.now() + LESSON_INTERVAL);
         }
-        let mut is_finished = false;
-        for _ in 0..BATCH {
+        let is_finished = loop {
             match self.backend.next(deadline)? {
                 Update::Record(record) => self.handle(&record)?,
-                update => {
-                    is_finished = matches!(update, Update::Finished);
-                    break;
-                }
+                Update::Chain(event) => self.handle_chain(event)?,
+                Update::Detail(record) => self.record(&record)?,
+                Update::Finished => break true,
+                Update::Idle => break false,
             }
             deadline = f64::NEG_INFINITY;
-        }
+        };
         if let (Some(lesson), Some(activity)) = (&mut self.lesson, self.activity) {
             lesson.explain(self.backend, activity, &self.seen);
         }
@@ -445,29 +469,85 @@ impl<'a> Player<'a> {
         Ok(is_finished)
     }
 
+    fn record(&mut self, record: &Record) -> Result<(), LabError> {
+        match &mut self.mode {
+            Mode::Headless(recorder) => recorder.record(record, &self.seen),
+            Mode::Audience(_) => Ok(()),
+        }
+    }
+
+    /// Lets the attacker react, and counts the trial that this ends.
+    fn show_attacker(&mut self, sighting: Sighting, time: f64) -> Result<(), LabError> {
+        let Some(attacker) = &mut self.attacker else {
+            return Ok(());
+        };
+        let Some(trial) = attacker.react(self.backend, sighting, &self.seen)? else {
+            return Ok(());
+        };
+        let limits = &self.scenario.end.counts;
+        if limits.contains(&(Metric::Trials, self.seen.trials as u32)) {
+            return Ok(());
+        }
+        let is_won = trial == Trial::Won;
+        self.seen.trials += 1;
+        self.seen.trials_won += usize::from(is_won);
+        match &mut self.mode {
+            Mode::Headless(recorder) => recorder.trial(self.seen.trials, time, is_won),
+            Mode::Audience(_) => Ok(()),
+        }
+    }
+
+    fn handle_chain(&mut self, event: ChainEvent) -> Result<(), LabError> {
+        let time = self.backend.now();
+        self.seen.apply_chain(event, time);
+        match event {
+            ChainEvent::Found { miner, .. } => {
+                let block = self.seen.blocks.end() - 1;
+                self.show_attacker(Sighting::Found { block, miner }, time)
+            }
+            ChainEvent::Tip { block, node, .. } => {
+                self.show_attacker(Sighting::Tip { block, node }, time)
+            }
+            ChainEvent::Final { block } => {
+                let blocks = self.seen.final_cycles(block);
+                if let Mode::Headless(recorder) = &mut self.mode {
+                    recorder.settled(&blocks, &self.seen)?;
+                }
+                self.seen.settle(&blocks);
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn handle(&mut self, record: &Record) -> Result<(), LabError> {
         self.seen.apply(record);
-        if record.event == Event::Started && self.seen.network.attached {
-            let tip = self.seen.best_tip();
-            self.seen.base_height = tip.map_or(0, |tip| self.seen.tree.height(tip));
+        self.is_mining = None;
+        match record.event {
+            Event::Started => {
+                if self.seen.network.attached {
+                    let height = self.seen.tips.best_height(&self.seen.tree);
+                    self.seen.base_height = height.unwrap_or(0);
+                }
+                if let Some(attacker) = &mut self.attacker {
+                    attacker.start(self.backend, &self.seen)?;
+                }
+            }
+            Event::BlockSeen { hash, node, mined } => {
+                self.last_change = self.backend.now();
+                if let Some(block) = self.seen.id(&hash).filter(|_| mined) {
+                    let miner = node;
+                    self.show_attacker(Sighting::Found { block, miner }, record.t)?;
+                }
+            }
+            Event::Tip { hash, node, .. } => {
+                if let Some(block) = self.seen.id(&hash) {
+                    self.show_attacker(Sighting::Tip { block, node }, record.t)?;
+                }
+            }
+            _ => {}
         }
-        if let Event::BlockSeen { .. } = record.event {
-            self.last_change = self.backend.now();
-        }
-        if let Some(attacker) = &mut self.attacker
-            && let Some(trial) = attacker.on_event(self.backend, &record.event, &self.seen)?
-            && !self
-                .scenario
-                .end
-                .counts
-                .contains(&(Metric::Trials, self.seen.trials as u32))
-        {
-            self.seen.trials += 1;
-            self.seen.trials_won += usize::from(trial == Trial::Won);
-        }
-        if let Mode::Headless(recorder) = &mut self.mode {
-            recorder.record(record, &self.seen)?;
-        }
+        self.record(record)?;
         match &record.event {
             // The results would describe another network than the scenario does.
             Event::Node {

@@ -7,8 +7,8 @@ use super::{Mode, Played, Recorder, play};
 use crate::lab::error::LabError;
 use crate::lab::model::action::Action;
 use crate::lab::model::backend::{Backend, Operation, Update};
+use crate::lab::model::config::BackendKind;
 use crate::lab::model::event::{Event, NodeState, Record};
-use crate::lab::scenario::observations::Observations;
 use crate::lab::scenario::{Scenario, Source};
 use crate::primitives::BlockHash;
 
@@ -98,20 +98,14 @@ impl Backend for OneNode {
 
 struct Discard;
 
-impl Recorder for Discard {
-    fn record(&mut self, _: &Record, _: &Observations) -> Result<(), LabError> {
-        Ok(())
-    }
-
-    fn progress(&mut self, _: f64, _: &Observations) {}
-}
+impl Recorder for Discard {}
 
 fn played(steps: &str) -> (Played, OneNode) {
     let source = Source {
         name: "test".to_owned(),
         text: format!("[network]\nnodes = 1\nmining = false\n{steps}").into(),
     };
-    let scenario = Scenario::from_source(&source, &[]).unwrap();
+    let scenario = Scenario::from_source(&source, &[], BackendKind::Nodes).unwrap();
     let mut backend = OneNode::started();
     let played = play(&scenario, &mut backend, Mode::Headless(&mut Discard));
     (played, backend)

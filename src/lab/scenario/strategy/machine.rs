@@ -3,7 +3,8 @@
 use super::moves::{Move, Tips};
 use super::race::{Race, Trial};
 use super::selfish;
-use crate::lab::scenario::tree::{BlockId, Tree};
+use crate::lab::model::tree::Tree;
+use crate::lab::model::window::BlockId;
 
 /// A strategy and its parameters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

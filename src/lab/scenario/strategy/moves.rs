@@ -1,6 +1,7 @@
 //! What every strategy works with: the two chains that it compares, and the moves that it can make.
 
-use crate::lab::scenario::tree::{BlockId, Tree};
+use crate::lab::model::tree::Tree;
+use crate::lab::model::window::BlockId;
 
 /// A transfer of a block, with the ancestors that the receiver lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,7 +7,8 @@
 //! when a public node has really switched to that chain.
 
 use super::moves::{Move, Tips};
-use crate::lab::scenario::tree::{BlockId, Tree};
+use crate::lab::model::tree::Tree;
+use crate::lab::model::window::BlockId;
 
 /// The outcome of one attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Selfish mining, after Eyal and Sirer, "Majority is not enough" (2014).
 
 use super::moves::{Move, Tips};
-use crate::lab::scenario::tree::Tree;
+use crate::lab::model::tree::Tree;
 
 pub(super) fn on_found(tree: &Tree, tips: Tips) -> Option<Move> {
     let publishes = match tips.lead(tree) {

@@ -6,10 +6,12 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
 use super::{Kind, Move, Strategy, Trial};
+use crate::lab::model::tree::Tree;
+use crate::lab::model::window::BlockId;
 use crate::lab::report::analysis::selfish_revenue;
 use crate::lab::report::theory;
-use crate::lab::scenario::cycles::Cycles;
-use crate::lab::scenario::tree::{BlockId, Find, Tree};
+use crate::lab::scenario::cycles::{Find, classify};
+use crate::lab::scenario::tally::Tally;
 use crate::lab::statistics::{Level, Sample};
 
 /// The attacker's node number; the honest miner has 0.
@@ -101,17 +103,24 @@ impl Simulation {
         }
     }
 
-    fn revenue(&self) -> Sample {
-        let mut is_stale = vec![true; self.own.len()];
-        for block in self.tree.chain(self.honest) {
-            is_stale[block] = false;
-        }
+    fn tally(&self) -> Tally {
         let finds = Vec::from_iter((1..self.own.len()).map(|block| Find {
             block,
             miner: usize::from(self.own[block]),
             time: block as f64,
         }));
-        Cycles::new(&self.tree, &finds, is_stale, Some(ATTACKER)).revenue(ATTACKER)
+        let mut tally = Tally::new(Some(ATTACKER));
+        tally.add(&classify(
+            &self.tree,
+            &finds,
+            Some(self.honest),
+            Some(ATTACKER),
+        ));
+        tally
+    }
+
+    fn revenue(&self) -> Sample {
+        self.tally().revenue
     }
 
     fn success(&self) -> Sample {
@@ -163,7 +172,7 @@ fn selfish_revenue_is_as_eyal_and_sirer_predict() {
 #[test]
 fn replay_equals_a_run_without_delays() {
     let run = Simulation::new(Kind::Selfish, 4).run(0.4, 5_000);
-    let replayed = theory::selfish_replay(run.own[1..].iter().copied(), 0.0).unwrap();
+    let replayed = run.tally().replay.revenue(0.0).unwrap();
     assert!((replayed - run.revenue().value().unwrap()).abs() < 1e-3);
 }
 

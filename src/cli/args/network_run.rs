@@ -1,0 +1,62 @@
+//! Command-line syntax of `network run`.
+
+use std::path::PathBuf;
+
+use clap::builder::RangedU64ValueParser;
+
+use super::network::Credentials;
+use crate::lab::nodes::Target;
+use crate::lab::report::record_level::RecordLevel;
+use crate::util::input::clean;
+
+/// Arguments of `network run`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct RunArgs {
+    /// A scenario file, or the name of a built-in scenario (see `network scenarios`)
+    #[arg(value_name = "SCENARIO")]
+    pub(crate) scenario: String,
+    /// Directory for report.html, summary.json and the CSV files
+    #[arg(long, value_name = "DIR")]
+    pub(crate) out: PathBuf,
+    /// Set a parameter of the scenario; several values sweep it. Repeatable
+    #[arg(long, value_name = "KEY=V1,V2…", value_parser = parse_setting)]
+    pub(crate) set: Vec<(String, Vec<String>)>,
+    /// Run each combination of values this many times, and pool the results
+    #[arg(long, value_name = "N", default_value = "1",
+        value_parser = RangedU64ValueParser::<usize>::new().range(1..=1000))]
+    pub(crate) repeat: usize,
+    /// Run in the simulator, in virtual time, instead of on real nodes
+    #[arg(long, conflicts_with = "attach")]
+    pub(crate) simulate: bool,
+    /// The most detailed files to write: summary, blocks, arrivals or events
+    #[arg(long, value_name = "DETAIL")]
+    pub(crate) record: Option<RecordLevel>,
+    /// Simulate the arrival of every block at every node; the results are the same
+    #[arg(long, requires = "simulate")]
+    pub(crate) propagate_all: bool,
+    /// Replace earlier results in the output directory
+    #[arg(long)]
+    pub(crate) overwrite: bool,
+    /// Use the running nodes at these addresses, as `network attach` does, instead of new ones
+    #[arg(
+        long,
+        env = "QUARRY_ATTACH",
+        value_name = "HOST[:PORT]",
+        value_delimiter = ','
+    )]
+    pub(crate) attach: Vec<Target>,
+    #[command(flatten)]
+    pub(crate) credentials: Credentials,
+}
+
+fn parse_setting(text: &str) -> Result<(String, Vec<String>), String> {
+    let (key, values) = clean(text).split_once('=').unwrap_or_default();
+    let values: Vec<_> = values
+        .split(',')
+        .map(|value| clean(value).to_owned())
+        .collect();
+    if key.trim().is_empty() || values.iter().any(String::is_empty) {
+        return Err("expected KEY=VALUE or KEY=V1,V2…, such as latency=20ms,50ms".to_owned());
+    }
+    Ok((key.trim().to_owned(), values))
+}

@@ -1,0 +1,164 @@
+//! Repeats a real run in the simulator, and counts the blocks that get the same parent.
+//!
+//! The simulator gets the run's finds, and opens and closes each link when the real nodes did. Luck
+//! and the timing of the steps therefore cancel out, and only the model of the network is tested.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+
+use crate::lab::error::LabError;
+use crate::lab::model::action::{Action, LinkChange};
+use crate::lab::model::config::{BackendKind, LabConfig, LabNodeConfig};
+use crate::lab::model::event::{Event, Record};
+use crate::lab::model::names::default_name;
+use crate::lab::model::topology::{Edge, Topology};
+use crate::lab::model::values::{Bandwidth, Delay, LinkShape, TrafficRate};
+use crate::lab::model::window::BlockId;
+use crate::lab::scenario::Scenario;
+use crate::lab::scenario::cycles::Mined;
+use crate::lab::scenario::observations::Observations;
+use crate::lab::scenario::player::{Mode, Recorder, play};
+use crate::lab::simulator::{GivenFind, Options, Shortcuts, Simulator};
+use crate::lab::statistics::Sample;
+
+/// The history of a real run's links and traffic.
+#[derive(Debug, Default)]
+pub(super) struct CrossCheck {
+    shapes: BTreeMap<Edge, LinkShape>,
+    connected: BTreeSet<Edge>,
+    /// The changes with their times, which are those of the lab's clock.
+    changes: Vec<(f64, Action)>,
+}
+
+/// The parent of each simulated block, in the order of the finds.
+#[derive(Default)]
+struct Parents(Vec<Option<BlockId>>);
+
+impl Recorder for Parents {
+    fn settled(&mut self, blocks: &[Mined], _: &Observations) -> Result<(), LabError> {
+        self.0.extend(blocks.iter().map(|block| block.parent));
+        Ok(())
+    }
+}
+
+fn duration(seconds: f64) -> Duration {
+    Duration::from_micros((seconds * 1e6).round() as u64)
+}
+
+impl CrossCheck {
+    pub(super) fn add(&mut self, record: &Record) {
+        let (edge, up) = match record.event {
+            Event::Link {
+                a,
+                b,
+                latency_ms,
+                jitter_ms,
+                bandwidth,
+                ..
+            } => {
+                let [latency, jitter] = [latency_ms, jitter_ms].map(|ms| duration(ms / 1e3));
+                let shape = LinkShape {
+                    latency,
+                    jitter,
+                    bandwidth,
+                };
+                self.shapes.insert((a, b), shape);
+                if !self.connected.contains(&(a, b)) {
+                    return;
+                }
+                ((a, b), true)
+            }
+            Event::Connection {
+                a,
+                b,
+                connected: true,
+            } if self.connected.insert((a, b)) => ((a, b), true),
+            Event::Connection {
+                a,
+                b,
+                connected: false,
+            } if self.connected.remove(&(a, b)) => ((a, b), false),
+            Event::Traffic { rate } => {
+                let rate = TrafficRate(rate);
+                return self.changes.push((record.t, Action::Traffic { rate }));
+            }
+            _ => return,
+        };
+        let shape = self.shapes.get(&edge).copied().unwrap_or_default();
+        let change = LinkChange {
+            a: edge.0.into(),
+            b: edge.1.into(),
+            latency: Some(Delay(shape.latency)),
+            jitter: Some(Delay(shape.jitter)),
+            bandwidth: Some(Bandwidth(shape.bandwidth)),
+            up: Some(up),
+        };
+        self.changes.push((record.t, Action::Link(change)));
+    }
+
+    /// The fraction of the run's blocks that have the same parent in the simulator, or `None` if the
+    /// run has found none.
+    pub(super) fn agreement(
+        self,
+        scenario: &Scenario,
+        seen: &Observations,
+    ) -> Result<Option<Sample>, LabError> {
+        let real = seen.unsettled();
+        let Some(started) = seen.started.filter(|_| !real.is_empty()) else {
+            return Ok(None);
+        };
+        let finds = real.iter().map(|block| GivenFind {
+            time: duration(block.time - started),
+            miner: block.miner,
+        });
+        let options = Options {
+            expected_blocks: u64::MAX,
+            sampled_arrivals: 0,
+            max_blocks: u64::MAX,
+            has_strategy: scenario.attacker.is_some(),
+            writes_records: false,
+            shortcuts: Shortcuts::ALL,
+            finds: Some(finds.collect()),
+            stop: CancellationToken::new(),
+        };
+        let config = unlinked(&scenario.config, seen.numbered().count());
+        let changes = self.changes.into_iter();
+        let changes = changes.map(|(time, action)| (duration(time - started), action));
+        let replay = scenario.replay(config, changes, real.len() as u32)?;
+        let mut simulator = Simulator::new(&replay.config, options)?;
+        let mut parents = Parents::default();
+        let played = play(&replay, &mut simulator, Mode::Headless(&mut parents));
+        played.result?;
+        parents.settled(&played.seen.unsettled(), &played.seen)?;
+        // The simulator's genesis block, number 0, stands for all blocks of the setup.
+        let numbers: HashMap<_, _> = real.iter().map(|block| block.block).zip(1..).collect();
+        let expected = real.iter().map(|block| {
+            let parent = block.parent.and_then(|parent| numbers.get(&parent));
+            Some(parent.copied().unwrap_or(0))
+        });
+        let same = expected
+            .zip(parents.0)
+            .filter(|(real, model)| real == model);
+        Ok(Some(Sample::proportion(same.count(), real.len())))
+    }
+}
+
+/// The configuration of `nodes` simulated nodes that have no links yet.
+fn unlinked(real: &LabConfig, nodes: usize) -> LabConfig {
+    let node = |number| LabNodeConfig {
+        name: default_name(number),
+        share: 1.0 / nodes as f64,
+    };
+    LabConfig {
+        backend: BackendKind::Simulator,
+        nodes: (1..=nodes).map(node).collect(),
+        groups: Vec::new(),
+        topology: Topology::Edges(Vec::new()),
+        links: Vec::new(),
+        traffic: 0.0,
+        allow_disconnected: true,
+        ..real.clone()
+    }
+}

@@ -1,0 +1,79 @@
+//! Passes what a player sees to the files, the statistics and the progress display of one run.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::cross_check::CrossCheck;
+use super::settings::Progress;
+use crate::lab::error::LabError;
+use crate::lab::model::event::Record;
+use crate::lab::nodes::Controller;
+use crate::lab::report::highlights::Highlights;
+use crate::lab::report::run_files::RunFiles;
+use crate::lab::report::traffic::TrafficPeriods;
+use crate::lab::scenario::cycles::Mined;
+use crate::lab::scenario::observations::Observations;
+use crate::lab::scenario::player::Recorder;
+
+/// Minimum time between two reports of progress. A simulator offers millions in a second.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(super) struct Recording<'a> {
+    pub(super) files: RunFiles,
+    pub(super) highlights: Highlights,
+    pub(super) traffic: TrafficPeriods,
+    /// Set if the nodes are real.
+    pub(super) nodes: Option<(Arc<Controller>, CrossCheck)>,
+    pub(super) progress: &'a mut dyn Progress,
+    last_progress: Instant,
+}
+
+impl<'a> Recording<'a> {
+    pub(super) fn new(files: RunFiles, progress: &'a mut dyn Progress) -> Self {
+        Self {
+            files,
+            highlights: Highlights::default(),
+            traffic: TrafficPeriods::default(),
+            nodes: None,
+            progress,
+            last_progress: Instant::now(),
+        }
+    }
+
+    fn payments_sent(&self, time: f64) -> u64 {
+        match &self.nodes {
+            Some((controller, _)) => controller.payments_sent(),
+            None => self.traffic.due_at(time),
+        }
+    }
+
+    pub(super) fn end(&mut self, time: f64) {
+        self.traffic.end_period(time, self.payments_sent(time));
+    }
+}
+
+impl Recorder for Recording<'_> {
+    fn record(&mut self, record: &Record, seen: &Observations) -> Result<(), LabError> {
+        self.highlights.add(record, seen);
+        self.traffic.apply(record, self.payments_sent(record.t));
+        if let Some((_, cross_check)) = &mut self.nodes {
+            cross_check.add(record);
+        }
+        self.files.record(record, seen)
+    }
+
+    fn trial(&mut self, number: usize, time: f64, is_won: bool) -> Result<(), LabError> {
+        self.files.trial(number, time, is_won)
+    }
+
+    fn settled(&mut self, blocks: &[Mined], seen: &Observations) -> Result<(), LabError> {
+        self.files.blocks(blocks, seen)
+    }
+
+    fn progress(&mut self, fraction: f64, seen: &Observations) {
+        if self.last_progress.elapsed() >= PROGRESS_INTERVAL {
+            self.last_progress = Instant::now();
+            self.progress.advance(fraction, seen.found, seen.trials);
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! Neither a shortcut nor the record level changes a result.
+
+use std::fmt::Write;
+
+use super::run::{run, scenario};
+use crate::lab::model::random::Random;
+use crate::lab::report::record_level::RecordLevel;
+use crate::lab::scenario::Scenario;
+use crate::lab::simulator::Shortcuts;
+
+const SCENARIOS: u64 = 200;
+const NONE: Shortcuts = Shortcuts {
+    drop_messages: false,
+    skip_propagation: false,
+    drop_final_blocks: false,
+};
+
+fn pick<'a>(random: &mut Random, choices: &[&'a str]) -> &'a str {
+    choices[random.below(choices.len())]
+}
+
+/// Returns the steps of a network whose first `honest` nodes are public.
+fn random_steps(random: &mut Random, honest: usize) -> String {
+    let (mut text, mut stopped, mut payments) = (String::new(), None, 0);
+    for _ in 0..random.below(9) {
+        let (node, delay) = (1 + random.below(honest), random.below(60_000));
+        let wait = match random.below(6) {
+            0 => format!("height = {}", random.below(300)),
+            1 => format!(
+                "until = {{ metric = 'height', node = 1, min = {} }}",
+                random.below(300)
+            ),
+            2 => format!(
+                "until = {{ metric = 'blocks', min = {} }}",
+                random.below(400)
+            ),
+            3 => format!("after = '{delay}ms'\nuntil = {{ metric = 'tips', min = 2 }}"),
+            _ => format!("after = '{delay}ms'"),
+        };
+        let other = node % honest + 1;
+        let action = match (random.below(10), stopped) {
+            (0 | 1, _) => format!("'cut'\ngroups = [{:?}]", Vec::from_iter(1..node.max(2))),
+            (2 | 3, _) => "'heal'".to_owned(),
+            (4, _) => format!(
+                "'link'\na = {node}\nb = {other}\nup = true\nlatency = '{}ms'",
+                delay % 400
+            ),
+            (5, _) => "'add'".to_owned(),
+            (_, Some(node)) => {
+                stopped = None;
+                format!("'start'\nnode = {node}")
+            }
+            (6, None) => {
+                stopped = Some(node.max(2));
+                format!("'stop'\nnode = {}", node.max(2))
+            }
+            (7, None) => format!("'mine'\nnode = {node}\ncount = {}", 1 + delay % 12),
+            (8, None) => format!("'traffic'\nrate = {}", delay % 50),
+            _ => {
+                payments += 1;
+                format!("'pay'\nfrom = {node}\nto = {other}\namount = 1\nlabel = 'p{payments}'")
+            }
+        };
+        writeln!(text, "[[step]]\n{wait}\naction = {action}").unwrap();
+    }
+    text + "[[step]]\naction = 'heal'\n"
+}
+
+fn random_scenario(seed: u64) -> Scenario {
+    let random = &mut Random::new(seed, "scenario");
+    let honest = 4 + random.below(8);
+    let mut text = format!(
+        "[network]\nseed = {seed}\ntopology = '{}'\nlatency = '{}'\njitter = '{}'\n\
+         bandwidth = '{}'\ntraffic = {}\n{}",
+        pick(random, &["mesh", "ring", "line", "star", "random:3"]),
+        pick(random, &["0ms", "5ms", "20ms", "100ms", "700ms"]),
+        pick(random, &["0ms", "0ms", "10ms", "200ms"]),
+        pick(random, &["unlimited", "unlimited", "1mbit", "100kbit"]),
+        pick(random, &["0", "0", "10"]),
+        "[[node]]\n".repeat(honest),
+    );
+    let strategy = pick(
+        random,
+        &["", "", "", "'selfish'", "'race'\nconfirmations = 2"],
+    );
+    if !strategy.is_empty() {
+        let (share, peers) = (
+            pick(random, &["0.2", "0.45", "0.55"]),
+            pick(random, &["", "peers = [1, 3]"]),
+        );
+        writeln!(
+            text,
+            "[[node]]\nstrategy = {strategy}\nshare = {share}\n{peers}"
+        )
+        .unwrap();
+    }
+    text += &random_steps(random, honest);
+    text += "[end]\nblocks = 1500\n";
+    let mut scenario = scenario(&text);
+    let model = &mut scenario.config.model;
+    for delay in [&mut model.hop, &mut model.validation, &mut model.reaction] {
+        *delay *= [0, 1, 1, 100][random.below(4)];
+    }
+    scenario
+}
+
+#[test]
+fn each_shortcut_gives_the_same_files_in_random_scenarios() {
+    let each = [
+        Shortcuts::ALL,
+        Shortcuts {
+            drop_messages: true,
+            ..NONE
+        },
+        Shortcuts {
+            skip_propagation: true,
+            ..NONE
+        },
+        Shortcuts {
+            drop_final_blocks: true,
+            ..NONE
+        },
+    ];
+    for seed in 0..SCENARIOS {
+        let scenario = random_scenario(seed);
+        let text = &scenario.source.text;
+        let plain = run(&scenario, RecordLevel::Blocks, NONE);
+        assert_eq!(plain.summary()["error"], serde_json::Value::Null, "{text}");
+        for shortcuts in each {
+            let fast = run(&scenario, RecordLevel::Blocks, shortcuts);
+            for (name, content) in &plain.0 {
+                assert!(
+                    fast.0[name] == *content,
+                    "{name} differs with {shortcuts:?}:\n{text}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn record_level_changes_only_which_files_are_written() {
+    for seed in 0..SCENARIOS / 10 {
+        let scenario = random_scenario(seed);
+        let all = run(&scenario, RecordLevel::Events, Shortcuts::ALL);
+        for (level, files) in [
+            (RecordLevel::Summary, 2),
+            (RecordLevel::Blocks, 5),
+            (RecordLevel::Arrivals, 8),
+        ] {
+            let some = run(&scenario, level, Shortcuts::ALL);
+            assert_eq!(some.0.len(), files);
+            for (name, content) in &some.0 {
+                assert!(
+                    all.0[name] == *content,
+                    "{name} differs at {level}:\n{}",
+                    scenario.source.text
+                );
+            }
+        }
+    }
+}

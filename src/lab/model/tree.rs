@@ -1,0 +1,167 @@
+//! The shape of a run's block tree: parents and heights.
+
+use std::iter;
+
+use super::window::{BlockId, Window};
+
+/// Stands for a parent that is not known. No run has this many blocks.
+const UNKNOWN: u32 = u32::MAX;
+
+#[derive(Debug, Clone, Copy)]
+struct Entry {
+    parent: u32,
+    height: u32,
+    /// An earlier ancestor, like Bitcoin Core's `pskip`. The distances form a skew-binary number, so
+    /// adding a block takes constant time, and finding an ancestor logarithmic time.
+    skip: u32,
+    skip_height: u32,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Tree {
+    blocks: Window<Entry>,
+}
+
+impl Tree {
+    pub(crate) fn add(&mut self, parent: Option<BlockId>, height: u32) -> BlockId {
+        let (skip, skip_height) = parent.map_or((UNKNOWN, 0), |parent| self.skip_above(parent));
+        self.blocks.push(Entry {
+            parent: parent.map_or(UNKNOWN, |parent| parent as u32),
+            height,
+            skip,
+            skip_height,
+        })
+    }
+
+    /// The skip pointer of a child of `parent`, with its height.
+    fn skip_above(&self, parent: BlockId) -> (u32, u32) {
+        let near = self.blocks[parent];
+        match self.blocks.get(near.skip as BlockId) {
+            Some(far)
+                if self.has(far.skip as BlockId)
+                    && near.height - far.height == far.height - far.skip_height =>
+            {
+                (far.skip, far.skip_height)
+            }
+            _ => (parent as u32, near.height),
+        }
+    }
+
+    /// Links a block to a parent that was added after it.
+    pub(crate) fn set_parent(&mut self, block: BlockId, parent: BlockId) {
+        self.blocks[block].parent = parent as u32;
+    }
+
+    /// Whether `block` has been added, and has not been dropped.
+    pub(crate) fn has(&self, block: BlockId) -> bool {
+        self.blocks.get(block).is_some()
+    }
+
+    /// Drops the blocks that were added before `block`. Their children then have no known parent.
+    pub(crate) fn drop_before(&mut self, block: BlockId) {
+        self.blocks.drop_before(block);
+    }
+
+    /// Returns the same value for each block that the tree has.
+    pub(crate) fn each<T: Clone>(&self, value: T) -> Window<T> {
+        Window::like(&self.blocks, value)
+    }
+
+    pub(crate) fn parent(&self, block: BlockId) -> Option<BlockId> {
+        Some(self.blocks[block].parent as BlockId).filter(|parent| self.has(*parent))
+    }
+
+    pub(crate) fn height(&self, block: BlockId) -> u32 {
+        self.blocks[block].height
+    }
+
+    /// `tip` and its known ancestors, highest first.
+    pub(crate) fn chain(&self, tip: BlockId) -> impl Iterator<Item = BlockId> {
+        iter::successors(Some(tip), |block| self.parent(*block))
+    }
+
+    /// The highest block of `tip`'s chain that is not above `height`.
+    pub(crate) fn ancestor(&self, tip: BlockId, height: u32) -> Option<BlockId> {
+        let mut block = tip;
+        loop {
+            let entry = self.blocks.get(block)?;
+            if entry.height <= height {
+                return Some(block);
+            }
+            let can_skip = entry.skip_height >= height && self.has(entry.skip as BlockId);
+            block = if can_skip { entry.skip } else { entry.parent } as BlockId;
+        }
+    }
+
+    /// Whether `block` is `tip` or one of its ancestors.
+    pub(crate) fn contains(&self, tip: BlockId, block: BlockId) -> bool {
+        (self.blocks.get(block))
+            .is_some_and(|entry| self.ancestor(tip, entry.height) == Some(block))
+    }
+
+    /// The highest block that the chains of `a` and `b` share, if it is known.
+    pub(crate) fn fork(&self, a: BlockId, b: BlockId) -> Option<BlockId> {
+        let height = self.blocks.get(a)?.height.min(self.blocks.get(b)?.height);
+        let (mut a, mut b) = (self.ancestor(a, height)?, self.ancestor(b, height)?);
+        while a != b {
+            let (x, y) = (self.blocks.get(a)?, self.blocks.get(b)?);
+            let skips = (x.skip as BlockId, y.skip as BlockId);
+            let can_skip = x.skip_height == y.skip_height && skips.0 != skips.1;
+            (a, b) = if can_skip && self.has(skips.0) && self.has(skips.1) {
+                skips
+            } else {
+                (x.parent as BlockId, y.parent as BlockId)
+            };
+        }
+        self.has(a).then_some(a)
+    }
+
+    /// The number of known blocks in `tip`'s chain that `other`'s chain lacks.
+    pub(crate) fn branch_length(&self, tip: BlockId, other: BlockId) -> usize {
+        match self.fork(tip, other) {
+            Some(fork) => (self.height(tip) - self.height(fork)) as usize,
+            None => self.chain(tip).count(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lab::model::random::Random;
+
+    #[test]
+    fn branch_ends_at_the_fork() {
+        let mut tree = Tree::default();
+        let root = tree.add(None, 7);
+        let short = tree.add(Some(root), 8);
+        let first = tree.add(Some(root), 8);
+        let long = tree.add(Some(first), 9);
+        assert_eq!(tree.branch_length(long, short), 2);
+        assert_eq!(tree.branch_length(short, long), 1);
+        assert_eq!(tree.branch_length(first, long), 0);
+        assert!(tree.contains(long, root) && tree.contains(long, long));
+        assert!(!tree.contains(long, short) && !tree.contains(first, long));
+    }
+
+    #[test]
+    fn skip_pointers_find_what_a_walk_finds_while_old_blocks_are_dropped() {
+        let (mut tree, mut random) = (Tree::default(), Random::new(1, "tree"));
+        let (mut first, mut last) = (0, tree.add(None, 0));
+        for round in 1..=3_000 {
+            let parent = last - random.below(3).min(last - first);
+            last = tree.add(Some(parent), tree.height(parent) + 1);
+            if round % 700 == 0 {
+                first = last - 300;
+                tree.drop_before(first);
+            }
+            let other = first + random.below(last - first);
+            let height = tree.height(other);
+            let walked = tree.chain(last).find(|block| tree.height(*block) <= height);
+            assert_eq!(tree.ancestor(last, height), walked);
+            let chain = Vec::from_iter(tree.chain(other));
+            let shared = tree.chain(last).find(|block| chain.contains(block));
+            assert_eq!(tree.fork(last, other), shared);
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Estimates how many blocks a scenario will find, before it runs.
+
+use super::condition::Metric;
+use super::definition::Scenario;
+use super::observations::MAX_BLOCKS;
+use super::strategy::Kind;
+use crate::lab::model::action::Action;
+
+/// The blocks that are assumed for a wait whose length does not follow from its condition.
+const UNKNOWN_WAIT: f64 = 20.0;
+/// Maximum number of blocks in a simulated run. A block's number has 32 bits.
+const MAX_SIMULATED_BLOCKS: u64 = 4_000_000_000;
+
+impl Scenario {
+    /// The number of blocks at which a simulated run fails. Without an `[end]`, a step may be waiting
+    /// for something that never happens, so the limit is low.
+    pub(crate) fn max_simulated_blocks(&self) -> u64 {
+        if self.end.is_set() {
+            return MAX_SIMULATED_BLOCKS;
+        }
+        (self.expected_blocks().saturating_mul(10)).clamp(MAX_BLOCKS as u64, MAX_SIMULATED_BLOCKS)
+    }
+
+    /// The number of blocks that a run will probably find. It errs on the high side, unless most
+    /// blocks are stale or a step waits for a rare event.
+    pub(crate) fn expected_blocks(&self) -> u64 {
+        let per_second = (self.config.block_time).map_or(0.0, |time| 1.0 / time.as_secs_f64());
+        let (mut total, mut mined) = (0.0_f64, 0.0);
+        for step in &self.steps {
+            total += step.after.as_secs_f64() * per_second;
+            total = total.max(step.at.as_secs_f64() * per_second);
+            for condition in &step.until {
+                let blocks = self.blocks_for(condition.metric, condition.min.unwrap_or(0.0));
+                total = blocks.map_or(total + UNKNOWN_WAIT, |blocks| total.max(blocks));
+            }
+            mined += f64::from(match &step.action {
+                Some(Action::Mine { count, .. }) => count.get(),
+                Some(Action::Fund { .. }) => self.config.chain.coinbase_maturity.max(1),
+                _ => 0,
+            });
+        }
+        let counts = self.end.counts.iter();
+        let counts = counts.filter_map(|(metric, limit)| self.blocks_for(*metric, (*limit).into()));
+        let time = self.end.time.map(|time| time.as_secs_f64() * per_second);
+        (counts.chain(time).reduce(f64::min).unwrap_or(total) + mined).ceil() as u64
+    }
+
+    /// The blocks that it takes for a metric to reach a value, if that can be estimated.
+    fn blocks_for(&self, metric: Metric, value: f64) -> Option<f64> {
+        let attacker = (self.attacker.as_ref())
+            .map(|role| (role.kind, self.config.nodes[role.node - 1].share));
+        let each = match (metric, attacker) {
+            (Metric::Blocks, _) | (Metric::Height, None) => 1.0,
+            (Metric::Height, Some((_, share))) => 1.0 / (1.0 - share),
+            (
+                Metric::Trials,
+                Some((
+                    Kind::Race {
+                        confirmations,
+                        give_up,
+                    },
+                    share,
+                )),
+            ) => {
+                // The pre-mined block, the confirmations, and a random walk to either bound.
+                let depth = f64::from(give_up);
+                let walk = (depth / (1.0 - 2.0 * share).abs()).min(depth * depth);
+                1.0 / share + f64::from(confirmations) / (1.0 - share) + walk
+            }
+            _ => return None,
+        };
+        Some(each * value)
+    }
+}

@@ -1,0 +1,96 @@
+//! When the next block is found, and by which node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::time::{LATEST, Micros, NEVER};
+use crate::lab::model::random::{keyed, to_fraction};
+
+/// The streams of random numbers. Jitter uses the numbers of blocks, which are lower.
+const INTERVALS: u64 = u64::MAX - 1;
+const MINERS: u64 = u64::MAX - 2;
+
+/// A find that does not come from chance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct GivenFind {
+    /// From the start.
+    pub(crate) time: Duration,
+    /// The node's number.
+    pub(crate) miner: usize,
+}
+
+/// A Poisson process, or a list of given finds.
+pub(super) struct Finds {
+    given: Option<Arc<[GivenFind]>>,
+    seed: u64,
+    /// The number of finds that have been taken from the list, or drawn.
+    count: u64,
+    /// The mean interval of the whole hash rate, in microseconds.
+    block_time: f64,
+    /// The nodes that mine, and the running total of their shares.
+    miners: Vec<(usize, f64)>,
+    next_time: Micros,
+}
+
+impl Finds {
+    pub(super) fn new(given: Option<Arc<[GivenFind]>>, seed: u64, block_time: Duration) -> Self {
+        let mut finds = Self {
+            given,
+            seed,
+            count: 0,
+            block_time: block_time.as_secs_f64() * 1e6,
+            miners: Vec::new(),
+            next_time: NEVER,
+        };
+        finds.schedule(0);
+        finds
+    }
+
+    pub(super) const fn next_time(&self) -> Micros {
+        self.next_time
+    }
+
+    /// Sets the share of each node that mines now. The hash rate of the others is lost.
+    pub(super) fn set_miners(&mut self, now: Micros, shares: impl Iterator<Item = (usize, f64)>) {
+        let mining = shares.filter(|(_, share)| *share > 0.0);
+        let miners = Vec::from_iter(mining.scan(0.0, |total, (node, share)| {
+            *total += share;
+            Some((node, *total))
+        }));
+        if miners != self.miners && self.given.is_none() {
+            // The process has no memory, so the next find can be drawn again.
+            self.miners = miners;
+            self.count += 1;
+            self.schedule(now);
+        }
+    }
+
+    /// Returns the index of the node that makes the next find, and schedules the one after it.
+    pub(super) fn take(&mut self) -> usize {
+        let miner = if let Some(given) = &self.given {
+            given[self.count as usize].miner - 1
+        } else {
+            let (last, others) = self.miners.split_last().expect("a find is scheduled");
+            let point = to_fraction(keyed(self.seed, MINERS, self.count)) * last.1;
+            self.miners[others.partition_point(|(_, total)| *total <= point)].0
+        };
+        self.count += 1;
+        self.schedule(self.next_time);
+        miner
+    }
+
+    fn schedule(&mut self, now: Micros) {
+        let time = if let Some(given) = &self.given {
+            let find = given.get(self.count as usize);
+            find.map(|find| find.time.as_micros().min(LATEST.into()) as Micros)
+        } else {
+            self.miners.last().map(|(_, total)| {
+                let chance = 1.0 - to_fraction(keyed(self.seed, INTERVALS, self.count));
+                let interval = -libm::log(chance) * self.block_time / total;
+                now.saturating_add(((interval + 0.5) as Micros).max(1))
+                    .min(LATEST)
+            })
+        };
+        self.next_time = time.unwrap_or(NEVER);
+    }
+}

@@ -1,0 +1,224 @@
+//! The links that carry data, and the time that a message takes on one.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::ops::Range;
+
+use super::time::{Micros, NEVER, micros};
+use crate::lab::model::topology::Edge;
+use crate::lab::model::values::LinkShape;
+
+/// The position of one direction of a link. Links are sorted by their two nodes, so the order of
+/// positions depends on nothing else.
+pub(super) type LinkId = usize;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Shape {
+    /// The latency and the delay of a hop.
+    delay: Micros,
+    latency: Micros,
+    jitter: Micros,
+    /// In bits per second.
+    bandwidth: Option<u64>,
+}
+
+impl Shape {
+    fn sending_time(self, bytes: u64) -> Micros {
+        let time = |bits| (u128::from(bytes) * 8_000_000).div_ceil(u128::from(bits)) as Micros;
+        self.bandwidth.map_or(0, time)
+    }
+}
+
+/// One direction of a link.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Link {
+    pub(super) node: u32,
+    pub(super) peer: u32,
+    /// The other direction.
+    pub(super) back: u32,
+    shape: u32,
+    /// When it has sent all that it was given.
+    free_at: Micros,
+    /// When the last of that arrives.
+    last_arrival: Micros,
+}
+
+/// Upper bounds on the time that a single block needs to cross an idle network.
+#[derive(Debug)]
+pub(super) struct Reach {
+    /// The longest delay and the hops of one path from each node to a common root.
+    paths: Vec<(Micros, u64)>,
+    /// The same from the root to any node and one hop beyond, to a peer that has the block.
+    onwards: (Micros, u64),
+    slowest: Option<Shape>,
+}
+
+impl Reach {
+    /// By this time after its find, every message about a block of `bytes` has arrived.
+    pub(super) fn longest(&self, miner: usize, bytes: u32) -> Micros {
+        let (delay, hops) = self.paths[miner];
+        let sending = (self.slowest).map_or(0, |shape| shape.sending_time(bytes.into()));
+        (delay.saturating_add(self.onwards.0))
+            .saturating_add(sending.saturating_mul(hops + self.onwards.1))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Links {
+    all: Vec<Link>,
+    /// The first link of each node, and the end of the last node's links.
+    starts: Vec<u32>,
+    shapes: Vec<Shape>,
+}
+
+impl Links {
+    /// Builds the links among `nodes` nodes. `open` uses node numbers. A link that `self` has too
+    /// keeps its queue.
+    pub(super) fn rebuilt(
+        &self,
+        nodes: usize,
+        open: impl Iterator<Item = (Edge, LinkShape)>,
+        hop: Micros,
+    ) -> Self {
+        let mut new = Self::default();
+        for ((a, b), shape) in open {
+            let shape = Shape {
+                delay: micros(shape.latency) + hop,
+                latency: micros(shape.latency),
+                jitter: micros(shape.jitter),
+                bandwidth: shape.bandwidth,
+            };
+            if new.shapes.last() != Some(&shape) {
+                new.shapes.push(shape);
+            }
+            for (node, peer) in [(a - 1, b - 1), (b - 1, a - 1)] {
+                let old = self.find(node, peer).map(|link| self.all[link]);
+                new.all.push(Link {
+                    node: node as u32,
+                    peer: peer as u32,
+                    back: 0,
+                    shape: new.shapes.len() as u32 - 1,
+                    free_at: old.map_or(0, |old| old.free_at),
+                    last_arrival: old.map_or(0, |old| old.last_arrival),
+                });
+            }
+        }
+        new.all.sort_unstable_by_key(|link| (link.node, link.peer));
+        let start = |node| new.all.partition_point(|link| (link.node as usize) < node) as u32;
+        new.starts = (0..=nodes).map(start).collect();
+        for index in 0..new.all.len() {
+            let Link { node, peer, .. } = new.all[index];
+            let back = new.find(peer as usize, node as usize);
+            new.all[index].back = back.expect("both directions were added") as u32;
+        }
+        new
+    }
+
+    pub(super) fn all(&self) -> &[Link] {
+        &self.all
+    }
+
+    pub(super) fn get(&self, link: LinkId) -> &Link {
+        &self.all[link]
+    }
+
+    pub(super) fn of(&self, node: usize) -> Range<LinkId> {
+        match self.starts.get(node..node + 2) {
+            Some(&[start, end]) => start as usize..end as usize,
+            _ => 0..0,
+        }
+    }
+
+    pub(super) fn find(&self, node: usize, peer: usize) -> Option<LinkId> {
+        let own = self.of(node);
+        let found = self.all[own.clone()].binary_search_by_key(&(peer as u32), |link| link.peer);
+        Some(own.start + found.ok()?)
+    }
+
+    /// The links that `other` lacks, as pairs of node numbers.
+    pub(super) fn without(&self, other: &Self) -> impl Iterator<Item = Edge> {
+        let pairs = (self.all.iter()).map(|link| (link.node as usize, link.peer as usize));
+        let only_here = pairs.filter(|(a, b)| a < b && other.find(*a, *b).is_none());
+        only_here.map(|(a, b)| (a + 1, b + 1))
+    }
+
+    /// The time that a small request or response takes, without jitter.
+    pub(super) fn one_way(&self, link: LinkId) -> Micros {
+        self.shapes[self.all[link].shape as usize].delay
+    }
+
+    /// Puts a message into a link's queue, and returns when it arrives. `random` is asked only if the
+    /// link has jitter.
+    pub(super) fn transmit(
+        &mut self,
+        link: LinkId,
+        now: Micros,
+        bytes: u64,
+        random: impl FnOnce() -> u64,
+    ) -> Micros {
+        let link = &mut self.all[link];
+        let shape = self.shapes[link.shape as usize];
+        link.free_at = link
+            .free_at
+            .max(now)
+            .saturating_add(shape.sending_time(bytes));
+        let mut delay = shape.delay;
+        if shape.jitter > 0 {
+            let offset = (u128::from(random()) * u128::from(2 * shape.jitter + 1)) >> 64;
+            let latency = (shape.latency + offset as Micros).saturating_sub(shape.jitter);
+            delay = delay - shape.latency + latency;
+        }
+        link.last_arrival = link.last_arrival.max(link.free_at.saturating_add(delay));
+        link.last_arrival
+    }
+
+    /// Returns the bounds for the network of the `running` nodes, if all can reach each other.
+    pub(super) fn reach(&self, running: &[usize]) -> Option<Reach> {
+        let longest = |shape: &Shape| shape.delay + shape.jitter;
+        let mut paths = vec![(NEVER, 0); self.starts.len() - 1];
+        // Dijkstra's algorithm, with each link at its longest delay.
+        let mut pending = BinaryHeap::from([Reverse((0, 0, *running.first()?))]);
+        let (mut reached, mut farthest) = (0, (0, 0));
+        while let Some(Reverse((delay, hops, node))) = pending.pop() {
+            if paths[node].0 != NEVER {
+                continue;
+            }
+            paths[node] = (delay, hops);
+            reached += 1;
+            farthest = (delay, hops.max(farthest.1));
+            for link in &self.all[self.of(node)] {
+                let step = longest(&self.shapes[link.shape as usize]);
+                if paths[link.peer as usize].0 == NEVER {
+                    let delay = delay.saturating_add(step).min(NEVER - 1);
+                    pending.push(Reverse((delay, hops + 1, link.peer as usize)));
+                }
+            }
+        }
+        let last_hop = self.shapes.iter().map(longest).max().unwrap_or(0);
+        let limited = self.shapes.iter().filter(|shape| shape.bandwidth.is_some());
+        (reached == running.len()).then(|| Reach {
+            paths,
+            onwards: (farthest.0.saturating_add(last_hop), farthest.1 + 1),
+            slowest: limited.min_by_key(|shape| shape.bandwidth).copied(),
+        })
+    }
+
+    /// Returns for each node the lowest index of a node that it can reach.
+    pub(super) fn components(&self) -> Vec<usize> {
+        let mut lowest = vec![usize::MAX; self.starts.len() - 1];
+        for first in 0..lowest.len() {
+            let mut pending = vec![first];
+            while let Some(node) = pending.pop() {
+                if lowest[node] == usize::MAX {
+                    lowest[node] = first;
+                    pending.extend(
+                        self.all[self.of(node)]
+                            .iter()
+                            .map(|link| link.peer as usize),
+                    );
+                }
+            }
+        }
+        lowest
+    }
+}

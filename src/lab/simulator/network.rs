@@ -1,0 +1,464 @@
+//! What simulated nodes do with blocks and messages: they relay, validate and sync.
+//!
+//! A node announces every block that becomes its best, and reports that block to a peer that is
+//! behind when the links change. Connected nodes therefore always reach the same height.
+
+use std::collections::VecDeque;
+
+use super::blocks::{Blocks, GENESIS};
+use super::links::{LinkId, Links};
+use super::node_chain::{NodeChain, Ranked};
+use super::output::Output;
+use super::payments::{Holding, PAYMENT_SIZE, Payments};
+use super::queue::{Kind, Message, Queue};
+use super::time::{Micros, NEVER, micros};
+use crate::lab::model::config::ModelDelays;
+use crate::lab::model::event::Event;
+use crate::lab::model::random::keyed;
+use crate::lab::model::topology::Edge;
+use crate::lab::model::values::LinkShape;
+use crate::lab::model::window::BlockId;
+
+/// A node that connects up to this many blocks at once announces each of them, and otherwise only
+/// the last. Both limits are those of a real node.
+const MAX_ANNOUNCED: usize = 9;
+const MAX_WAITING: usize = 64;
+
+#[derive(Debug, Clone)]
+pub(super) struct Node {
+    pub(super) chain: NodeChain,
+    /// The block on which it mines. It follows the best block after the validation delay.
+    pub(super) tip: Ranked,
+    pub(super) is_up: bool,
+    /// The peer from which it downloads blocks.
+    syncs_from: Option<u32>,
+    /// The announced blocks above its best whose parents it lacks, with their senders.
+    waiting: Vec<(Ranked, usize)>,
+}
+
+impl Node {
+    pub(super) const fn new(tip: Ranked) -> Self {
+        Self {
+            chain: NodeChain::new(tip),
+            tip,
+            is_up: true,
+            syncs_from: None,
+            waiting: Vec::new(),
+        }
+    }
+
+    /// Moves an idle node to a descendant of its tip, without any message or report.
+    pub(super) fn extend(&mut self, tip: Ranked) {
+        self.chain.store(self.tip.block, tip);
+        self.tip = tip;
+    }
+}
+
+/// The nodes that have yet to reach the height that the best node in their part of the network had.
+#[derive(Debug, Default)]
+struct CatchUp {
+    heights: Vec<u32>,
+    behind: usize,
+}
+
+pub(super) struct Network {
+    pub(super) blocks: Blocks,
+    pub(super) nodes: Vec<Node>,
+    pub(super) links: Links,
+    pub(super) payments: Payments,
+    pub(super) output: Output,
+    queue: Queue,
+    /// When a node will have validated a block. All validations take equally long, so this is sorted.
+    validations: VecDeque<(Micros, usize, Ranked)>,
+    hop_delay: Micros,
+    pub(super) validation_delay: Micros,
+    reaction_delay: Micros,
+    drops_messages: bool,
+    /// From this time on, all that was sent has arrived, whether it was scheduled or not.
+    pub(super) quiet_at: Micros,
+    catch_up: CatchUp,
+    /// The blocks of one import, kept only to save an allocation.
+    imported: Vec<BlockId>,
+}
+
+impl Network {
+    /// Creates nodes that have the genesis block and no links.
+    pub(super) fn new(
+        nodes: usize,
+        delays: ModelDelays,
+        drops_messages: bool,
+        output: Output,
+    ) -> Self {
+        let blocks = Blocks::new();
+        Self {
+            nodes: vec![Node::new(Ranked::new(&blocks.tree, GENESIS)); nodes],
+            blocks,
+            links: Links::default(),
+            payments: Payments::default(),
+            output,
+            queue: Queue::default(),
+            validations: VecDeque::new(),
+            hop_delay: micros(delays.hop),
+            validation_delay: micros(delays.validation),
+            reaction_delay: micros(delays.reaction),
+            drops_messages,
+            quiet_at: 0,
+            catch_up: CatchUp::default(),
+            imported: Vec::new(),
+        }
+    }
+
+    /// The time of the next arrival or validation.
+    pub(super) fn next_time(&self) -> Micros {
+        let validation = self.validations.front().map_or(NEVER, |(time, ..)| *time);
+        validation.min(self.queue.next_time())
+    }
+
+    /// Handles everything that happens at the current time.
+    pub(super) fn run_instant(&mut self) {
+        let now = self.output.now();
+        while let Some(message) = self.queue.pop(now) {
+            self.receive(message);
+        }
+        while let Some((_, node, block)) = self.validations.pop_front_if(|(time, ..)| *time == now)
+        {
+            if block.height > self.nodes[node].tip.height {
+                self.set_tip(node, block);
+            }
+        }
+    }
+
+    fn receive(&mut self, message: Message) {
+        let (kind, item, link) = (message.kind(), message.item(), message.route());
+        if kind == Kind::Carried {
+            return self.import(link, item, None);
+        }
+        let node = self.links.get(link).node as usize;
+        match kind {
+            Kind::Announcement => self.on_announcement(node, item, link),
+            Kind::Status => self.want(node, Ranked::new(&self.blocks.tree, item), link),
+            Kind::Request => self.serve(node, link),
+            Kind::Blocks | Kind::Carried => {
+                self.nodes[node].syncs_from = None;
+                self.import(node, item, Some(link));
+            }
+            Kind::Payment => {
+                if self.payments.accept(item, node, &mut self.output).is_ok() {
+                    self.relay_payment(node, item, Some(link));
+                }
+            }
+        }
+    }
+
+    fn parent_of(&self, block: Ranked) -> Ranked {
+        let parent = self.blocks.tree.parent(block.block);
+        Ranked {
+            block: parent.expect("a block in flight is above the oldest block"),
+            height: block.height - 1,
+        }
+    }
+
+    fn on_announcement(&mut self, node: usize, block: BlockId, link: LinkId) {
+        let (tree, chain) = (&self.blocks.tree, &self.nodes[node].chain);
+        let block = Ranked::new(tree, block);
+        if chain.is_too_old(block.height) || chain.has(tree, block) {
+            return;
+        }
+        if chain.has(tree, self.parent_of(block)) {
+            self.accept(node, block, link);
+            self.check_waiting(node);
+        } else {
+            self.want(node, block, link);
+        }
+    }
+
+    /// Stores an announced block whose parent the node has, and relays it before it is validated.
+    fn accept(&mut self, node: usize, block: Ranked, link: LinkId) {
+        let parent = self.parent_of(block).block;
+        self.output.received(&self.blocks, block.block, node);
+        if self.nodes[node].chain.store(parent, block) {
+            self.validate(node, block);
+        }
+        self.announce(node, block, Some(link));
+    }
+
+    /// Downloads a better block with its ancestors over `link`, after any download in progress.
+    fn want(&mut self, node: usize, block: Ranked, link: LinkId) {
+        let (entry, peer) = (&mut self.nodes[node], self.links.get(link).peer);
+        if block.height <= entry.chain.best.height {
+            return;
+        }
+        if entry.syncs_from.is_none() {
+            entry.syncs_from = Some(peer);
+            // A round trip for the headers, and then the request for the blocks.
+            self.send_after(link, 3, Kind::Request, block.block);
+        }
+        let waiting = &mut self.nodes[node].waiting;
+        if waiting.iter().all(|(known, _)| *known != block) {
+            waiting.insert(
+                waiting.partition_point(|(lower, _)| lower.height <= block.height),
+                (block, peer as usize),
+            );
+            if waiting.len() > MAX_WAITING {
+                waiting.remove(0);
+            }
+        }
+    }
+
+    /// Accepts the waiting blocks whose parents have arrived, and downloads the best of the others.
+    fn check_waiting(&mut self, node: usize) {
+        if self.nodes[node].waiting.is_empty() {
+            return;
+        }
+        // They are sorted by height, so a parent comes before its child.
+        for (block, peer) in std::mem::take(&mut self.nodes[node].waiting) {
+            let (tree, chain) = (&self.blocks.tree, &self.nodes[node].chain);
+            let link = self.links.find(node, peer);
+            match link.filter(|_| block.height > chain.best.height) {
+                Some(link) if chain.has(tree, self.parent_of(block)) => {
+                    self.accept(node, block, link)
+                }
+                Some(_) => self.nodes[node].waiting.push((block, peer)),
+                None => {}
+            }
+        }
+        let entry = &mut self.nodes[node];
+        let height = entry.chain.best.height;
+        entry.waiting.retain(|(block, _)| block.height > height);
+        if let Some(&(block, peer)) = entry.waiting.last()
+            && let Some(link) = self.links.find(node, peer)
+        {
+            self.want(node, block, link);
+        }
+    }
+
+    /// Sends a peer the blocks that it lacks of the node's best chain.
+    fn serve(&mut self, node: usize, link: LinkId) {
+        let peer = self.links.get(link).peer as usize;
+        let [best, theirs] = [node, peer].map(|node| self.nodes[node].chain.best.block);
+        let size = |block| self.blocks.body(block).chain_size;
+        let bytes = size(best) - self.blocks.tree.fork(best, theirs).map_or(0, size);
+        let message = self.transmit(link, Kind::Blocks, best, bytes);
+        self.queue.push(message);
+    }
+
+    /// Stores a block with the ancestors that the node lacks. `source` is the link that brought them.
+    fn import(&mut self, node: usize, block: BlockId, source: Option<LinkId>) {
+        let (tree, chain) = (&self.blocks.tree, &self.nodes[node].chain);
+        let mut imported = std::mem::take(&mut self.imported);
+        imported.clear();
+        imported
+            .extend((tree.chain(block)).take_while(|at| !chain.has(tree, Ranked::new(tree, *at))));
+        if let Some(&lowest) = imported.last() {
+            let base = self.parent_of(Ranked::new(tree, lowest)).block;
+            let (old, block) = (chain.best.block, Ranked::new(tree, block));
+            for missing in imported.iter().rev() {
+                self.output.received(&self.blocks, *missing, node);
+            }
+            if self.nodes[node].chain.store(base, block) {
+                self.validate(node, block);
+                self.announce_branch(node, old, block, source);
+            }
+        }
+        self.imported = imported;
+        self.check_waiting(node);
+    }
+
+    /// Announces the blocks with which a node has switched from `old` to `best`.
+    fn announce_branch(&mut self, node: usize, old: BlockId, best: Ranked, source: Option<LinkId>) {
+        if self.links.of(node).is_empty() {
+            return;
+        }
+        let connected = self.blocks.tree.branch_length(best.block, old);
+        let earlier = if connected <= MAX_ANNOUNCED {
+            connected as u32 - 1
+        } else {
+            0
+        };
+        for height in best.height - earlier..=best.height {
+            if let Some(block) = self.blocks.tree.ancestor(best.block, height) {
+                self.announce(node, Ranked { block, height }, source);
+            }
+        }
+    }
+
+    /// Sends a block to all of a node's peers, except the one from which it came.
+    pub(super) fn announce(&mut self, node: usize, block: Ranked, source: Option<LinkId>) {
+        let (parent, now) = (self.parent_of(block), self.output.now());
+        let bytes = self.blocks.body(block.block).size.into();
+        for link in self.links.of(node).filter(|link| Some(*link) != source) {
+            let message = self.transmit(link, Kind::Announcement, block.block, bytes);
+            let peer = self.links.get(link).peer as usize;
+            let (tree, chain) = (&self.blocks.tree, &self.nodes[peer].chain);
+            if self.drops_messages && chain.has(tree, block) {
+                continue;
+            }
+            // A peer that lacks the parent may have it when a later announcement arrives.
+            if self.drops_messages && chain.has(tree, parent) {
+                self.queue.push_if_first(message, peer, now);
+            } else {
+                self.queue.push(message);
+            }
+        }
+    }
+
+    /// Sends a payment to the peers of a node that do not have it.
+    pub(super) fn relay_payment(&mut self, node: usize, payment: usize, source: Option<LinkId>) {
+        for link in self.links.of(node).filter(|link| Some(*link) != source) {
+            self.send_payment(link, payment);
+        }
+    }
+
+    fn send_payment(&mut self, link: LinkId, payment: usize) {
+        let peer = self.links.get(link).peer as usize;
+        if self.payments.all[payment].holding(peer) == Holding::Nowhere {
+            let message = self.transmit(link, Kind::Payment, payment, PAYMENT_SIZE.into());
+            self.queue.push(message);
+        }
+    }
+
+    /// Occupies a link with a message, which the caller may then schedule.
+    #[inline]
+    fn transmit(&mut self, link: LinkId, kind: Kind, item: usize, bytes: u64) -> Message {
+        let (seed, ends) = (self.output.seed, *self.links.get(link));
+        let pair = u64::from(ends.node) << 32 | u64::from(ends.peer);
+        let random = || keyed(seed, (kind as u64) << 32 | item as u64, pair);
+        let time = self.links.transmit(link, self.output.now(), bytes, random);
+        self.stay_busy(time);
+        Message::new(time, item, kind, ends.back as usize)
+    }
+
+    /// Sends a message that arrives after some small requests and responses.
+    fn send_after(&mut self, link: LinkId, trips: u64, kind: Kind, block: BlockId) {
+        let time = self.output.now() + trips * self.links.one_way(link);
+        self.stay_busy(time);
+        let route = self.links.get(link).back as usize;
+        self.queue.push(Message::new(time, block, kind, route));
+    }
+
+    /// Hands a block to a node, after the attacker's reaction delay.
+    pub(super) fn carry(&mut self, block: BlockId, node: usize) {
+        let time = self.output.now() + self.reaction_delay;
+        self.stay_busy(time);
+        self.queue
+            .push(Message::new(time, block, Kind::Carried, node));
+    }
+
+    fn stay_busy(&mut self, time: Micros) {
+        self.quiet_at = self.quiet_at.max(time.saturating_add(1));
+    }
+
+    fn validate(&mut self, node: usize, block: Ranked) {
+        let time = self.output.now() + self.validation_delay;
+        self.stay_busy(time);
+        self.validations.push_back((time, node, block));
+    }
+
+    /// Stores a block that the node has found itself. Returns false if it has a rival already, which
+    /// it is still validating. It then keeps its own block to itself, as a real node does.
+    pub(super) fn store_own(&mut self, node: usize, parent: BlockId, block: Ranked) -> bool {
+        let is_best = self.nodes[node].chain.store(parent, block);
+        if is_best {
+            self.set_tip(node, block);
+            self.check_waiting(node);
+        }
+        is_best
+    }
+
+    /// Lets a node mine on its best block at once.
+    pub(super) fn finish_validation(&mut self, node: usize) {
+        let best = self.nodes[node].chain.best;
+        if best != self.nodes[node].tip {
+            self.set_tip(node, best);
+        }
+    }
+
+    fn set_tip(&mut self, node: usize, block: Ranked) {
+        let old = std::mem::replace(&mut self.nodes[node].tip, block);
+        self.output.tip(&self.blocks, node, old.block, block.block);
+        if self.catch_up.behind > 0 {
+            let goal = self.catch_up.heights[node];
+            self.catch_up.behind -= usize::from(old.height < goal && goal <= block.height);
+        }
+        if self.payments.has_open() {
+            let (tree, output) = (&self.blocks.tree, &mut self.output);
+            for payment in self.payments.on_tip(tree, node, block.block, output) {
+                self.relay_payment(node, payment, None);
+            }
+        }
+    }
+
+    /// Replaces the links. What is in flight on a closed link is lost.
+    pub(super) fn set_links(&mut self, open: impl Iterator<Item = (Edge, LinkShape)>) {
+        let is_up = |number: usize| self.nodes[number - 1].is_up;
+        let open = open.filter(|((a, b), _)| is_up(*a) && is_up(*b));
+        let new = self.links.rebuilt(self.nodes.len(), open, self.hop_delay);
+        let old = std::mem::replace(&mut self.links, new);
+        for (from, to, connected) in [(&old, &self.links, false), (&self.links, &old, true)] {
+            for (a, b) in from.without(to) {
+                self.output.record(Event::Connection { a, b, connected });
+            }
+        }
+        self.queue
+            .rebuild(self.output.now(), self.nodes.len(), |message| {
+                let route = message.route();
+                if message.kind() == Kind::Carried {
+                    return self.nodes[route].is_up.then_some(route);
+                }
+                let link = old.get(route);
+                self.links.find(link.node as usize, link.peer as usize)
+            });
+        for (index, node) in self.nodes.iter_mut().enumerate() {
+            let is_linked = |peer| self.links.find(index, peer).is_some();
+            node.syncs_from.take_if(|peer| !is_linked(*peer as usize));
+            node.waiting.retain(|(_, peer)| is_linked(*peer));
+        }
+        for link in 0..self.links.all().len() {
+            self.send_status(link);
+        }
+        if self.catch_up.behind > 0 {
+            self.begin_catch_up();
+        }
+    }
+
+    /// Reports the best block to a peer that is behind, after a round trip, and sends it the mempool.
+    fn send_status(&mut self, link: LinkId) {
+        let ends = *self.links.get(link);
+        let [own, theirs] = [ends.node, ends.peer].map(|node| self.nodes[node as usize].chain.best);
+        if own.height > theirs.height {
+            self.send_after(link, 2, Kind::Status, own.block);
+        }
+        for payment in self.payments.in_mempool(ends.node as usize) {
+            self.send_payment(link, payment);
+        }
+    }
+
+    /// Starts to count the nodes that are behind the best node that they can reach.
+    pub(super) fn begin_catch_up(&mut self) {
+        let components = self.links.components();
+        let mut best = vec![0; self.nodes.len()];
+        for (node, component) in self.nodes.iter().zip(&components) {
+            best[*component] = node.chain.best.height.max(best[*component]);
+        }
+        let heights = Vec::from_iter(components.iter().map(|component| best[*component]));
+        let goals = self.nodes.iter().zip(&heights);
+        let behind = goals
+            .filter(|(node, goal)| node.tip.height < **goal)
+            .count();
+        self.catch_up = CatchUp { heights, behind };
+    }
+
+    pub(super) const fn has_caught_up(&self) -> bool {
+        self.catch_up.behind == 0
+    }
+
+    /// The blocks that messages, validations and waiting announcements refer to.
+    pub(super) fn blocks_in_flight(&self) -> impl Iterator<Item = BlockId> {
+        let messages = self.queue.in_flight(self.output.now());
+        let messages = messages.filter(|message| message.kind() != Kind::Payment);
+        let waiting = self.nodes.iter().flat_map(|node| &node.waiting);
+        (messages.map(Message::item))
+            .chain(self.validations.iter().map(|(_, _, block)| block.block))
+            .chain(waiting.map(|(block, _)| block.block))
+    }
+}

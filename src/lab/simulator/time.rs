@@ -1,0 +1,45 @@
+//! Virtual time, in whole microseconds since the start.
+
+use std::time::Duration;
+
+pub(super) type Micros = u64;
+
+/// The time of something that does not happen.
+pub(super) const NEVER: Micros = Micros::MAX;
+/// The latest time of a run, about 146,000 years. Adding delays to it cannot overflow.
+pub(super) const LATEST: Micros = 1 << 62;
+
+pub(super) fn micros(duration: Duration) -> Micros {
+    duration.as_micros().min(u128::from(LATEST >> 12)) as Micros
+}
+
+pub(super) fn seconds(time: Micros) -> f64 {
+    time as i64 as f64 / 1e6
+}
+
+/// The first time that [`seconds`] does not convert to less than `deadline`.
+pub(super) fn not_before(deadline: f64) -> Micros {
+    if deadline > seconds(LATEST) {
+        return NEVER;
+    }
+    let mut time = (deadline * 1e6) as Micros;
+    // Rounding is off by at most a few units in the last place.
+    while seconds(time) < deadline {
+        time += 1 + (time >> 53);
+    }
+    time
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn deadline_is_reached_at_its_own_microsecond() {
+        assert_eq!(not_before(0.3), 300_000);
+        assert_eq!(not_before(f64::INFINITY), NEVER);
+        for deadline in [0.1 + 0.2, 1e-7, 86_400.000_001, 6e11 + 0.001, 4e12] {
+            assert!(seconds(not_before(deadline)) >= deadline);
+        }
+    }
+}
