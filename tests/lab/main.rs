@@ -13,5 +13,7 @@ mod harness;
 mod off_script;
 mod results;
 mod scenarios;
+mod simulated_lab;
+mod simulated_runs;
 mod support;
 mod viewers;

@@ -1,0 +1,1 @@
+//! `network --simulate`: a live lab on the simulator.

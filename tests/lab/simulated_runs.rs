@@ -1,0 +1,1 @@
+//! `network run --simulate`: simulated runs and sweeps.
