@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
 /// The widest 95 % interval of a proportion that still tests a theory. Between these bounds, the
 /// limit is the proportion itself, which takes about 16 hits.
 const MAX_WIDTH: [f64; 2] = [0.01, 0.2];
@@ -51,7 +53,7 @@ impl Level {
 }
 
 /// The running sums from which a mean and its variance follow.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct Moments {
     count: u64,
     sum: f64,
@@ -88,6 +90,15 @@ impl Moments {
 /// How often a cycle had each number of hits and of outcomes.
 type CycleCounts = BTreeMap<(usize, usize), u64>;
 
+/// JSON has no pairs as keys, so the counts are stored as a list.
+fn write_pairs<S: Serializer>(cycles: &CycleCounts, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(cycles)
+}
+
+fn read_pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CycleCounts, D::Error> {
+    Vec::deserialize(deserializer).map(CycleCounts::from_iter)
+}
+
 /// The interval of a proportion whose outcomes come in independent cycles: Student's interval of
 /// the ratio estimator. A sample tends to lack the rare long cycles, so the side of the longer tail
 /// is extended by the Cornish-Fisher term for skewness.
@@ -115,12 +126,14 @@ fn cycle_interval(cycles: &CycleCounts, value: f64, total: f64, level: Level) ->
 }
 
 /// The data behind one measured value. Samples of repeated runs can be merged.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(crate) enum Sample {
     /// `cycles` is empty if the outcomes are independent.
     Proportion {
         hits: u64,
         total: u64,
+        #[serde(serialize_with = "write_pairs", deserialize_with = "read_pairs")]
         cycles: CycleCounts,
     },
     /// The mean of independent values, none of which is negative.

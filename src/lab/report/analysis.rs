@@ -1,10 +1,13 @@
 //! Chooses the measurements of a run, and the theory that applies to each.
 
+use serde::{Deserialize, Serialize};
+
 use super::comparison::{self, Comparison};
 use super::measurement::{
     GAMMA, MEAN_INTERVAL, MODEL_AGREEMENT, Measurement, REVENUE, SHARE_PREFIX, TRAFFIC_RATE, Unit,
     find, headline,
 };
+use super::miners::miners;
 use super::theory;
 use super::traffic::TrafficPeriods;
 use crate::lab::model::action::Action;
@@ -17,7 +20,7 @@ use crate::lab::statistics::{Level, Sample};
 /// The agreement with the simulator that an idle machine reaches.
 const GOOD_AGREEMENT: f64 = 0.95;
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Analysis {
     /// The main result comes first. A run that mines only on request has none but its traffic
     /// and its agreement with the simulator.
@@ -80,8 +83,8 @@ impl Analysis {
                 )
             }
         };
-        let (value, comparison) = theory.filter(|_| is_steady).unzip();
-        measurements[0].theory = value;
+        let comparison = theory.filter(|_| is_steady);
+        measurements[0].theory = comparison.as_ref().map(Comparison::theory);
         measurements.push(Measurement {
             unit: Unit::Seconds,
             theory: has_fixed_rates.then_some(block_time),
@@ -91,12 +94,12 @@ impl Analysis {
                 Sample::Mean(tally.intervals),
             )
         });
-        measurements.extend(seen.numbered().map(|(number, node)| Measurement {
-            theory: shares.get(number - 1).copied().filter(|_| has_fixed_rates),
+        measurements.extend(miners(config, seen).map(|miner| Measurement {
+            theory: miner.share(config).filter(|_| has_fixed_rates),
             ..Measurement::fraction(
-                format!("{SHARE_PREFIX}{}", node.name),
-                format!("Blocks found by {}", node.name),
-                seen.share(number),
+                format!("{SHARE_PREFIX}{}", miner.name),
+                format!("Blocks found by {}", miner.name),
+                Sample::proportion(miner.found(seen), seen.found),
             )
         }));
         let selfish = scenario
@@ -104,7 +107,7 @@ impl Analysis {
             .iter()
             .filter(|role| role.kind == Kind::Selfish);
         measurements.extend(selfish.map(|_| Measurement {
-            counts: "tie",
+            counts: "tie".into(),
             ..Measurement::fraction(
                 GAMMA,
                 "Ties won by the selfish block, γ",
@@ -121,7 +124,7 @@ impl Analysis {
     pub(crate) fn with_traffic(mut self, traffic: &TrafficPeriods) -> Self {
         let achieved = traffic.achieved().map(|(sample, set)| Measurement {
             unit: Unit::PerSecond,
-            counts: "payment",
+            counts: "payment".into(),
             theory: Some(set),
             ..Measurement::fraction(TRAFFIC_RATE, "Traffic achieved", sample)
         });
@@ -165,7 +168,7 @@ impl Analysis {
     /// accounts for the difference.
     pub(crate) fn explanation(&self) -> Option<String> {
         let (result, comparison) = (self.headline()?, self.comparison.as_ref()?);
-        let (theory, interval) = (result.unit.format(result.theory), result.interval());
+        let (theory, interval) = (result.format(result.theory), result.interval());
         if let Some(reason) = result.too_few_samples() {
             return Some(format!(
                 "There are too few samples to test the theory, {theory}. {reason}"
@@ -184,7 +187,7 @@ impl Analysis {
                 Some(true) => "lies inside the interval",
                 _ => "is outside the interval too",
             };
-            let (inputs, adjusted) = (&comparison.inputs, result.unit.format(adjusted));
+            let (inputs, adjusted) = (&comparison.inputs, result.format(adjusted));
             sentences.push(format!(
                 "With {inputs}, the formula gives {adjusted}, which {verdict}."
             ));
@@ -196,7 +199,7 @@ impl Analysis {
 
 fn success_rate(seen: &Observations) -> Measurement {
     Measurement {
-        counts: "trial",
+        counts: "trial".into(),
         ..Measurement::fraction("success_rate", "Successful attacks", seen.success_rate())
     }
 }

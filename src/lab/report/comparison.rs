@@ -1,5 +1,7 @@
 //! The theory of a run's main result, evaluated with the assumed and with the measured inputs.
 
+use serde::{Deserialize, Serialize};
+
 use super::measurement::{GAMMA, Unit};
 use super::theory;
 use crate::lab::scenario::observations::Observations;
@@ -8,11 +10,13 @@ use crate::lab::statistics::Sample;
 
 /// Number of points on a curve of the theory.
 const CURVE_POINTS: u32 = 50;
+/// The curve of a lower γ would cover that of γ = 0.
+const MIN_PLOTTED_GAMMA: f64 = 0.001;
 
 /// A measured quantity that the theory takes as given.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Factor {
-    pub(super) key: &'static str,
+    pub(super) key: String,
     pub(super) label: String,
     pub(super) unit: Unit,
     pub(super) measured: Option<f64>,
@@ -21,13 +25,13 @@ pub(super) struct Factor {
 
 impl Factor {
     fn fraction(
-        key: &'static str,
+        key: &str,
         label: impl Into<String>,
         measured: Option<f64>,
         assumed: Option<f64>,
     ) -> Self {
         Self {
-            key,
+            key: key.to_owned(),
             label: label.into(),
             unit: Unit::Fraction,
             measured,
@@ -37,10 +41,9 @@ impl Factor {
 }
 
 /// The theory of the main result, and how this run departed from its assumptions.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Comparison {
-    /// Where the formula comes from, and what it assumes.
-    pub(super) source: &'static str,
+    pub(super) formula: Formula,
     pub(super) factors: Vec<Factor>,
     /// The formula's value for the measured factors.
     pub(super) adjusted: Option<f64>,
@@ -48,29 +51,96 @@ pub(super) struct Comparison {
     pub(super) inputs: String,
     /// A measured cause that the formula has no place for.
     pub(super) remark: Option<String>,
-    /// The horizontal axis of the theory's plot, and this run's position on it.
-    pub(super) axis: (&'static str, Unit, f64),
-    /// Named curves. The first is the theory, and the others are for orientation.
-    curves: Vec<(&'static str, Curve)>,
+    /// This run's position on the horizontal axis of the theory's plot.
+    pub(super) position: f64,
+}
+
+/// A published formula, with the inputs that are fixed along its curve.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Formula {
+    Stale { others: f64, block_time: f64 },
+    Race { confirmations: u32 },
+    Selfish,
+}
+
+impl Formula {
+    /// Where it comes from, and what it assumes.
+    pub(super) const fn source(self) -> &'static str {
+        match self {
+            Self::Stale { .. } => {
+                "The stale rate is about x/(1+x), with x = (1 − Σ share²) · delay/interval. The \
+                 formula takes the link's latency as the delay, and holds in a mesh while x is small."
+            }
+            Self::Race { .. } => {
+                "Rosenfeld, “Analysis of hashrate-based double-spending” (2014). The attacker starts \
+                 with one pre-mined block, must get ahead of the public chain, and never gives up."
+            }
+            Self::Selfish => {
+                "Eyal and Sirer, “Majority is not enough” (2014), with γ = 0. Revenue is the selfish \
+                 miner's fraction of the main chain. The model has no delays."
+            }
+        }
+    }
+
+    /// The name and the unit of the input along which it is plotted.
+    pub(super) const fn axis(self) -> (&'static str, Unit) {
+        match self {
+            Self::Stale { .. } => ("Link latency", Unit::Seconds),
+            Self::Race { .. } => ("The attacker's share, q", Unit::Fraction),
+            Self::Selfish => ("The selfish miner's share, α", Unit::Fraction),
+        }
+    }
+
+    fn at(self, input: f64) -> f64 {
+        match self {
+            Self::Stale { others, block_time } => theory::stale_rate(others, input, block_time),
+            Self::Race { confirmations } => theory::race_success(input, confirmations, None),
+            Self::Selfish => theory::selfish_revenue(input, 0.0),
+        }
+    }
 }
 
 type Curve = Vec<(f64, f64)>;
 
 impl Comparison {
-    /// The named curves to plot, the theory first. `gamma` is the measured γ of a selfish miner.
+    /// The value that follows from the scenario's parameters.
+    pub(super) fn theory(&self) -> f64 {
+        self.formula.at(self.position)
+    }
+
+    /// The named curves to plot. The first is the theory, and the others are for orientation.
+    /// `gamma` is the measured γ of a selfish miner.
     pub(super) fn curves(&self, gamma: Option<f64>) -> Vec<(String, Curve)> {
-        let measured = gamma.filter(|gamma| *gamma > 0.0).map(|gamma| {
-            let alphas = self.curves[0].1.iter().map(|(alpha, _)| *alpha);
-            let points = alphas.map(|alpha| (alpha, theory::selfish_revenue(alpha, gamma)));
-            let name = format!(
-                "Theory at the measured γ = {}",
-                Unit::Fraction.format(gamma)
-            );
-            (name, points.collect())
-        });
-        let assumed =
-            (self.curves.iter()).map(|(name, points)| ((*name).to_owned(), points.clone()));
-        measured.into_iter().chain(assumed).collect()
+        let end = match self.formula {
+            // At a tiny latency, the usual range would leave the measurements in a corner.
+            Formula::Stale { block_time, .. } if self.position > 0.0 => {
+                (2.0 * self.position).max((block_time / 4.0).min(20.0 * self.position))
+            }
+            Formula::Stale { block_time, .. } => block_time / 4.0,
+            _ => self.position.max(0.5),
+        };
+        let assumed = curve(end, |input| self.formula.at(input));
+        let Formula::Selfish = self.formula else {
+            return vec![("Theory".to_owned(), assumed)];
+        };
+        let measured = gamma
+            .filter(|gamma| *gamma >= MIN_PLOTTED_GAMMA)
+            .map(|gamma| {
+                let name = format!(
+                    "Theory at the measured γ = {}",
+                    Unit::Fraction.format(gamma)
+                );
+                (
+                    name,
+                    curve(end, |alpha| theory::selfish_revenue(alpha, gamma)),
+                )
+            });
+        let others = [
+            ("Theory, γ = 0".to_owned(), assumed),
+            ("Honest mining".to_owned(), curve(end, |alpha| alpha)),
+        ];
+        measured.into_iter().chain(others).collect()
     }
 }
 
@@ -79,24 +149,22 @@ fn curve(end: f64, formula: impl Fn(f64) -> f64) -> Curve {
     xs.map(|x| (x, formula(x))).collect()
 }
 
-/// Returns the theoretical stale rate of a mesh, and its comparison with the run.
+/// Compares the run with the theoretical stale rate of a mesh.
 pub(super) fn stale(
     seen: &Observations,
     tally: &Tally,
     shares: &[f64],
     latency: f64,
     block_time: f64,
-) -> (f64, Comparison) {
+) -> Comparison {
     let (delay, interval) = (seen.switch_delays.mean(), tally.intervals.mean());
     let seconds = |key, label: &str, measured, assumed| Factor {
         unit: Unit::Seconds,
         ..Factor::fraction(key, label, measured, Some(assumed))
     };
-    let formula = |delay| theory::stale_rate(shares, delay, block_time);
-    let comparison = Comparison {
-        source: "The stale rate is about x/(1+x), with x = (1 − Σ share²) · delay/interval. \
-                 The formula takes the link's latency as the delay, and holds in a mesh while \
-                 x is small.",
+    let others = theory::other_miners(shares);
+    Comparison {
+        formula: Formula::Stale { others, block_time },
         factors: vec![
             seconds(
                 "delay",
@@ -108,7 +176,7 @@ pub(super) fn stale(
         ],
         adjusted: delay
             .zip(interval)
-            .map(|(delay, interval)| theory::stale_rate(shares, delay, interval)),
+            .map(|(delay, interval)| theory::stale_rate(others, delay, interval)),
         inputs: format!(
             "the measured delay of {}, which includes validation, and the measured interval of {}",
             Unit::Seconds.format(delay),
@@ -121,31 +189,24 @@ pub(super) fn stale(
                 let part = Unit::Fraction.format(delay / interval);
                 format!("The delay is {part} of the interval, too much for this approximation.")
             }),
-        axis: ("Link latency", Unit::Seconds, latency),
-        curves: vec![(
-            "Theory",
-            curve((2.0 * latency).max(block_time / 4.0), formula),
-        )],
-    };
-    (formula(latency), comparison)
+        position: latency,
+    }
 }
 
-/// Returns the theoretical success rate of a race attacker, and its comparison with the run.
+/// Compares the run with the theoretical success rate of a race attacker.
 pub(super) fn race(
     seen: &Observations,
     node: usize,
     q: f64,
     confirmations: u32,
     give_up: u32,
-) -> (f64, Comparison) {
+) -> Comparison {
     let measured = seen.share(node).value();
     let formula = |q| theory::race_success(q, confirmations, None);
     let limited = |q| theory::race_success(q, confirmations, Some(give_up));
     let loss = format!("Success lost by giving up {give_up} blocks behind (calculated)");
-    let comparison = Comparison {
-        source: "Rosenfeld, “Analysis of hashrate-based double-spending” (2014). The attacker \
-                 starts with one pre-mined block, must get ahead of the public chain, and \
-                 never gives up.",
+    Comparison {
+        formula: Formula::Race { confirmations },
         factors: vec![
             Factor::fraction(
                 "q",
@@ -166,19 +227,12 @@ pub(super) fn race(
             Unit::Fraction.format(measured)
         ),
         remark: None,
-        axis: ("The attacker's share, q", Unit::Fraction, q),
-        curves: vec![("Theory", curve(q.max(0.5), formula))],
-    };
-    (formula(q), comparison)
+        position: q,
+    }
 }
 
-/// Returns the theoretical revenue of a selfish miner, and its comparison with the run.
-pub(super) fn selfish(
-    seen: &Observations,
-    tally: &Tally,
-    node: usize,
-    alpha: f64,
-) -> (f64, Comparison) {
+/// Compares the run with the theoretical revenue of a selfish miner.
+pub(super) fn selfish(seen: &Observations, tally: &Tally, node: usize, alpha: f64) -> Comparison {
     let contests = &tally.contests;
     let measured = seen.share(node).value();
     let gamma = contests.gamma().value();
@@ -191,10 +245,8 @@ pub(super) fn selfish(
         "Ties in which honest miners built on the selfish block, γ ({} of {})",
         contests.ties_won, contests.ties
     );
-    let end = alpha.max(0.5);
-    let comparison = Comparison {
-        source: "Eyal and Sirer, “Majority is not enough” (2014), with γ = 0. Revenue is the \
-                 selfish miner's fraction of the main chain. The model has no delays.",
+    Comparison {
+        formula: Formula::Selfish,
         factors: vec![
             Factor::fraction(
                 "alpha",
@@ -235,14 +287,6 @@ pub(super) fn selfish(
             percent(late),
             percent(replayed)
         )),
-        axis: ("The selfish miner's share, α", Unit::Fraction, alpha),
-        curves: vec![
-            (
-                "Theory, γ = 0",
-                curve(end, |alpha| theory::selfish_revenue(alpha, 0.0)),
-            ),
-            ("Honest mining", curve(end, |alpha| alpha)),
-        ],
-    };
-    (theory::selfish_revenue(alpha, 0.0), comparison)
+        position: alpha,
+    }
 }

@@ -1,6 +1,9 @@
 //! A measured value with its uncertainty, and whether it can test a theory.
 
+use std::borrow::Cow;
 use std::fmt::{self, Display};
+
+use serde::{Deserialize, Serialize};
 
 use crate::lab::statistics::{Level, Sample};
 
@@ -15,7 +18,13 @@ pub(super) const REVENUE: &str = "revenue";
 pub(super) const SHARE_PREFIX: &str = "share.";
 pub(super) const TRAFFIC_RATE: &str = "traffic_rate";
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Times from this many seconds on are shown in seconds, and not in milliseconds.
+const LONG_TIME: f64 = 10.0;
+/// Maximum decimals of a value whose interval is narrow.
+const MAX_DECIMALS: usize = 6;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(super) enum Unit {
     Fraction,
     Seconds,
@@ -32,17 +41,29 @@ impl Unit {
         }
     }
 
+    /// The same for values of about this size.
+    pub(super) fn shown_near(self, value: f64) -> (f64, &'static str) {
+        match self {
+            Self::Seconds if value >= LONG_TIME => (1.0, "s"),
+            _ => self.shown(),
+        }
+    }
+
     pub(super) fn format(self, value: impl Into<Option<f64>>) -> String {
-        let (factor, symbol) = self.shown();
-        (value.into()).map_or_else(
-            || "–".to_owned(),
-            |value| format!("{:.1} {symbol}", value * factor),
-        )
+        let value = value.into();
+        format(value, self.shown_near(value.unwrap_or(0.0)), 1)
     }
 }
 
+fn format(value: Option<f64>, (factor, symbol): (f64, &str), decimals: usize) -> String {
+    value.map_or_else(
+        || "–".to_owned(),
+        |value| format!("{:.decimals$} {symbol}", value * factor),
+    )
+}
+
 /// A measured value with its uncertainty. Pages and the terminal show only the 95 % level.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Measurement {
     /// Its key in `summary.json`.
     pub(super) key: String,
@@ -50,7 +71,7 @@ pub(crate) struct Measurement {
     pub(super) unit: Unit,
     pub(crate) sample: Sample,
     /// What the sample counts, in the singular.
-    pub(super) counts: &'static str,
+    pub(super) counts: Cow<'static, str>,
     /// The value that follows from the scenario's parameters alone.
     pub(crate) theory: Option<f64>,
     /// Why the run was too short for the interval to keep its level. Repeats do not make up for it.
@@ -78,7 +99,7 @@ impl Measurement {
             label: label.into(),
             unit: Unit::Fraction,
             sample,
-            counts: "block",
+            counts: "block".into(),
             theory: None,
             too_short: None,
         }
@@ -105,25 +126,38 @@ impl Measurement {
         self.sample.contains(theory, Level::P95)
     }
 
+    /// The unit in which it is shown, and enough decimals to tell the ends of its interval apart.
+    fn style(&self) -> ((f64, &'static str), usize) {
+        let shown = self.unit.shown_near(self.sample.value().unwrap_or(0.0));
+        let ends = self.sample.interval(Level::P95);
+        let mut width = ends.map_or(0.0, |[low, high]| (high - low) * shown.0);
+        let mut decimals = 1;
+        while width > 0.0 && width < 0.5 && decimals < MAX_DECIMALS {
+            (width, decimals) = (10.0 * width, decimals + 1);
+        }
+        (shown, decimals)
+    }
+
+    /// Formats a value that is compared with this measurement.
+    pub(super) fn format(&self, value: impl Into<Option<f64>>) -> String {
+        let (shown, decimals) = self.style();
+        format(value.into(), shown, decimals)
+    }
+
     pub(super) fn value(&self) -> String {
-        self.unit.format(self.sample.value())
+        self.format(self.sample.value())
     }
 
     pub(super) fn interval(&self) -> String {
+        let ((factor, _), decimals) = self.style();
         self.sample.interval(Level::P95).map_or_else(
             || "–".to_owned(),
-            |[low, high]| {
-                format!(
-                    "{:.1} to {}",
-                    low * self.unit.shown().0,
-                    self.unit.format(high)
-                )
-            },
+            |[low, high]| format!("{:.decimals$} to {}", low * factor, self.format(high)),
         )
     }
 
     pub(super) fn size(&self) -> String {
-        crate::util::format::count(self.sample.size(), self.counts)
+        crate::util::format::count(self.sample.size(), &self.counts)
     }
 }
 
@@ -139,7 +173,7 @@ impl Display for Measurement {
             write!(f, ", {TOO_FEW}")?;
         }
         match self.theory {
-            Some(theory) => write!(f, "), theory {}", self.unit.format(theory)),
+            Some(theory) => write!(f, "), theory {}", self.format(theory)),
             None => write!(f, ")"),
         }
     }

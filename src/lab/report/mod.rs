@@ -3,7 +3,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `theory` | the published formulas |
-//! | `measurement`, `analysis` | a measured value; the measurements of a run |
+//! | `measurement`, `analysis`, `miners` | a measured value; the measurements of a run; its miners |
 //! | `comparison` | a theory with the measured inputs |
 //! | `traffic`, `highlights`, `warnings` | the rate of payments; notable events; warnings |
 //! | `status`, `run`, `sweep` | the results of one run, and of several |
@@ -20,6 +20,7 @@ pub(super) mod directory;
 pub(super) mod files;
 pub(super) mod highlights;
 pub(super) mod measurement;
+mod miners;
 mod output;
 mod page;
 mod plot;

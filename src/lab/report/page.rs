@@ -115,7 +115,7 @@ pub(super) fn measurements<'a>(
                     td { strong { (found.value()) } }
                     td { (found.interval()) }
                     td { (found.size()) }
-                    td { (found.unit.format(found.theory)) }
+                    td { (found.format(found.theory)) }
                     td { (agreement(found, "")) }
                 } } }
             } }

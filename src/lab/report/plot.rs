@@ -93,19 +93,24 @@ impl Axis {
         let most = values.iter().copied().fold(0.0, f64::max);
         let most = if most > 0.0 { most } else { 1.0 };
         let is_whole = values.iter().all(|value| value.fract() == 0.0);
-        let power = 10_f64.powf((most / 6.0).log10().floor());
+        let power = libm::exp10(libm::log10(most / 6.0).floor());
         let mut steps = [1.0, 2.0, 5.0].into_iter().map(|factor| factor * power);
         let step = steps
             .find(|step| most / step <= 6.0)
             .unwrap_or(10.0 * power);
         let step = if is_whole { step.max(1.0) } else { step };
         let count = (most / step - 1e-9).ceil().max(1.0);
-        let decimals = (-step.log10() - 1e-9).ceil().max(0.0) as usize;
+        let decimals = (-libm::log10(step) - 1e-9).ceil().max(0.0) as usize;
         let values = (0..=count as u32).map(|tick| f64::from(tick) * step);
+        // Longer numbers would overlap.
+        let label = |at: f64| match at > 0.0 && count * step >= 1e6 {
+            true => format!("{at:e}"),
+            false => format!("{at:.decimals$}"),
+        };
         Self {
             range: [0.0, count * step],
             pixels,
-            ticks: values.map(|at| (at, format!("{at:.decimals$}"))).collect(),
+            ticks: values.map(|at| (at, label(at))).collect(),
         }
     }
 
@@ -282,6 +287,7 @@ mod tests {
         assert_eq!(labels(0.43), "0.0 0.1 0.2 0.3 0.4 0.5");
         assert_eq!(labels(0.026), "0.000 0.005 0.010 0.015 0.020 0.025 0.030");
         assert_eq!(labels(0.0), "0 1");
+        assert_eq!(labels(1e7), "0 2e6 4e6 6e6 8e6 1e7");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The results of one run.
 
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::analysis::Analysis;
 use super::highlights::Highlights;
@@ -14,7 +14,7 @@ use crate::lab::scenario::observations::Observations;
 
 /// The statistics of a run that have no confidence interval. The reorgs and the delays leave out a
 /// node that has a strategy.
-#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Totals {
     /// The number of blocks that were found during the run.
     pub(crate) blocks: usize,
@@ -63,8 +63,9 @@ pub(crate) struct Run<'a> {
     pub(crate) results: Results,
 }
 
-/// The part of a run's results that a sweep keeps.
-#[derive(Debug, Clone)]
+/// The part of a run's results that a sweep keeps. A simulated sweep stores it, so that it can
+/// continue later.
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Results {
     pub(crate) seed: u64,
     pub(crate) status: Status,

@@ -17,10 +17,10 @@ fn comparison(analysis: &Analysis) -> Option<Markup> {
     let gamma = find(&analysis.measurements, GAMMA).and_then(|gamma| gamma.sample.value());
     Some(html! {
         .grid {
-            (theory_plot(comparison, result, &[(comparison.axis.2, result)], gamma).render())
+            (theory_plot(comparison, result, &[(comparison.position, result)], gamma).render())
             section.card {
                 h2 { "What the theory assumes" }
-                p.muted { (comparison.source) }
+                p.muted { (comparison.formula.source()) }
                 table.wrap {
                     thead { tr { th {} th { "Assumed" } th { "This run" } } }
                     tbody {
@@ -31,8 +31,8 @@ fn comparison(analysis: &Analysis) -> Option<Markup> {
                         } }
                         tr {
                             th scope="row" { strong { "The formula's result" } }
-                            td { strong { (result.unit.format(result.theory)) } }
-                            td { strong { (result.unit.format(comparison.adjusted)) } }
+                            td { strong { (result.format(result.theory)) } }
+                            td { strong { (result.format(comparison.adjusted)) } }
                         }
                     }
                 }
@@ -78,7 +78,7 @@ pub(super) fn render(run: &Run<'_>) -> Markup {
                     @if result.theory.is_none() && result.too_few_samples().is_some() { (agreement(result, "")) }
                 }
                 @if let Some(theory) = result.theory {
-                    .card { span { "Theory" } strong { (result.unit.format(theory)) } (agreement(result, " the 95 % interval")) }
+                    .card { span { "Theory" } strong { (result.format(theory)) } (agreement(result, " the 95 % interval")) }
                 }
             }
             .card { span { "Blocks found" } strong { (totals.blocks) } span { (totals.stale_blocks) " stale" } }
@@ -116,7 +116,7 @@ pub(super) fn render(run: &Run<'_>) -> Markup {
         @if let Some(interval) = interval.filter(|_| seen.found > 0) {
             .grid {
                 (growth_plot(seen, &tally).render())
-                (share_plot(seen, analysis).render())
+                (share_plot(analysis).render())
                 @for plot in interval_plot(&tally, interval.theory).into_iter().chain(delay_plot(seen)) { (plot.render()) }
             }
         }

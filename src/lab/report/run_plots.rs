@@ -1,7 +1,7 @@
 //! The plots of one run: its block intervals, delays, shares and growth.
 
 use super::analysis::Analysis;
-use super::measurement::SHARE_PREFIX;
+use super::measurement::{SHARE_PREFIX, Unit};
 use super::plot::{Mark, Plot};
 use super::theory_plot::{MEASURED, point};
 use crate::lab::scenario::observations::Observations;
@@ -18,8 +18,9 @@ pub(super) fn interval_plot(tally: &Tally, expected: Option<f64>) -> Option<Plot
         .or(tally.intervals.mean())
         .filter(|mean| *mean > 0.0)?;
     let (width, mut before) = (mean * BAR_WIDTH, 0.0);
+    let (factor, symbol) = Unit::Seconds.shown_near(mean);
     let mut bars: Vec<_> = (0..BARS)
-        .map(|bar| ((bar as f64 + 0.5) * width * 1e3, 0.0))
+        .map(|bar| ((bar as f64 + 0.5) * width * factor, 0.0))
         .collect();
     for (interval, below) in tally.interval_distribution.cumulative() {
         if let Some((_, height)) = bars.get_mut((interval / width) as usize) {
@@ -34,11 +35,11 @@ pub(super) fn interval_plot(tally: &Tally, expected: Option<f64>) -> Option<Plot
         .enumerate()
         .map(|(bar, (x, _))| (*x, 100.0 * chance(bar)))
         .collect();
-    let mut marks = vec![("Measured".to_owned(), Mark::Bars(width * 1e3, bars))];
+    let mut marks = vec![("Measured".to_owned(), Mark::Bars(width * factor, bars))];
     marks.extend(expected.map(|_| ("Exponential distribution".to_owned(), Mark::Theory(theory))));
     Some(Plot {
         title: "Block intervals".to_owned(),
-        x_label: "Time since the previous find (ms)".to_owned(),
+        x_label: format!("Time since the previous find ({symbol})"),
         y_label: "Blocks (%)".to_owned(),
         marks,
         ..Plot::default()
@@ -47,6 +48,7 @@ pub(super) fn interval_plot(tally: &Tally, expected: Option<f64>) -> Option<Plot
 
 pub(super) fn delay_plot(seen: &Observations) -> Option<Plot> {
     let end = seen.arrival_delays.quantile(PLOTTED_DELAYS)?;
+    let (factor, symbol) = Unit::Seconds.shown_near(end);
     let mut points = vec![(0.0, 0.0)];
     for (delay, below) in seen
         .arrival_delays
@@ -54,13 +56,13 @@ pub(super) fn delay_plot(seen: &Observations) -> Option<Plot> {
         .take_while(|(delay, _)| *delay <= end)
     {
         points.extend([
-            (delay * 1e3, points.last()?.1),
-            (delay * 1e3, below * 100.0),
+            (delay * factor, points.last()?.1),
+            (delay * factor, below * 100.0),
         ]);
     }
     Some(Plot {
         title: "Propagation".to_owned(),
-        x_label: "Time from the find to the arrival at a node (ms)".to_owned(),
+        x_label: format!("Time from the find to the arrival at a node ({symbol})"),
         y_label: "Arrivals by then (%)".to_owned(),
         marks: vec![(
             "Measured, without the slowest 1 %".to_owned(),
@@ -70,7 +72,7 @@ pub(super) fn delay_plot(seen: &Observations) -> Option<Plot> {
     })
 }
 
-pub(super) fn share_plot(seen: &Observations, analysis: &Analysis) -> Plot {
+pub(super) fn share_plot(analysis: &Analysis) -> Plot {
     let shares = || {
         let all = analysis.measurements.iter();
         (0..)
@@ -91,7 +93,9 @@ pub(super) fn share_plot(seen: &Observations, analysis: &Analysis) -> Plot {
         title: "Blocks found against share".to_owned(),
         x_label: "Miner".to_owned(),
         y_label: "Blocks found (%)".to_owned(),
-        categories: seen.numbered().map(|(_, node)| node.name.clone()).collect(),
+        categories: shares()
+            .map(|(_, found)| found.key[SHARE_PREFIX.len()..].to_owned())
+            .collect(),
         marks: expected
             .into_iter()
             .chain([(MEASURED.to_owned(), points)])

@@ -12,6 +12,7 @@ use serde_json::{Map, Value};
 
 use super::analysis::Analysis;
 use super::measurement::Measurement;
+use super::miners::miners;
 use super::run::{Results, Run, Totals};
 use super::status::Status;
 use super::sweep::{Point, Sweep};
@@ -123,13 +124,16 @@ impl RunSummary {
     }
 }
 
-/// One node at the end of a run.
+/// One node at the end of a run, or one group of equal nodes. A group has the number and the tip of
+/// its first node, and the total of its nodes' shares and blocks.
 #[derive(Debug, Serialize, JsonSchema)]
 struct NodeSummary {
     /// The node's number, by which `events.jsonl` refers to it.
     node: usize,
     /// The node's name, by which the CSV files refer to it.
     name: String,
+    /// The number of nodes, which is 1 unless this is a group.
+    count: usize,
     /// The node's fraction of the hash rate at the start, from 0 to 1. It is null for a node that
     /// was added later.
     hash_share: Option<f64>,
@@ -149,14 +153,17 @@ impl NodeSummary {
     fn all(run: &Run<'_>) -> Vec<Self> {
         let (scenario, seen) = (run.scenario, run.seen);
         let tally = seen.tally();
-        let nodes = seen.numbered().map(|(number, node)| {
+        let nodes = miners(&scenario.config, seen).map(|miner| {
+            let number = *miner.nodes.start();
             let role = (scenario.attacker.as_ref()).filter(|role| role.node == number);
+            let main_chain = |node| tally.main_chain_blocks(Some(node));
             Self {
                 node: number,
-                name: node.name.clone(),
-                hash_share: scenario.config.nodes.get(number - 1).map(|node| node.share),
-                blocks_found: node.found,
-                main_chain_blocks: tally.main_chain_blocks(Some(number)),
+                name: miner.name.to_owned(),
+                count: miner.nodes.clone().count(),
+                hash_share: miner.share(&scenario.config),
+                blocks_found: miner.found(seen),
+                main_chain_blocks: miner.nodes.map(main_chain).sum(),
                 tip: seen.tip(number).map(|tip| seen.hash(tip)),
                 height: seen.tip(number).map(|tip| seen.tree.height(tip)),
                 strategy: role.map_or("honest", |role| match role.kind {
@@ -250,7 +257,7 @@ impl ComparisonSummary {
         let (result, comparison) = (analysis.headline()?, analysis.comparison.as_ref()?);
         let factors = comparison.factors.iter().map(|factor| {
             let (measured, assumed) = (factor.measured, factor.assumed);
-            (factor.key.to_owned(), FactorSummary { measured, assumed })
+            (factor.key.to_string(), FactorSummary { measured, assumed })
         });
         let is_inside = |level| result.sample.contains(comparison.adjusted?, level);
         Some(Self {

@@ -27,8 +27,8 @@ pub(crate) fn write_sweep(out: &Path, sweep: &Sweep) -> Result<(), LabError> {
     let comparisons = (sweep.runs()).filter_map(|(_, _, run)| run.analysis.comparison.as_ref());
     let mut factors = Vec::new();
     for factor in comparisons.flat_map(|comparison| &comparison.factors) {
-        if !factors.contains(&factor.key) {
-            factors.push(factor.key);
+        if !factors.contains(&factor.key.as_str()) {
+            factors.push(factor.key.as_str());
         }
     }
     let keys = cells(&sweep.keys);

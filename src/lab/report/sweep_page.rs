@@ -3,12 +3,15 @@
 use maud::{Markup, html};
 
 use super::files::REPORT;
-use super::measurement::{GAMMA, Measurement, REVENUE, TRAFFIC_RATE, find};
+use super::measurement::{GAMMA, MODEL_AGREEMENT, Measurement, REVENUE, TRAFFIC_RATE, find};
 use super::page::{self, measurements};
 use super::status::Status;
 use super::sweep::Sweep;
 use super::sweep_plots::{Pooled, sweep_plots, sweep_theory_plot};
 use crate::util::format;
+
+/// Maximum number of points in a table, and of runs in the list. The CSV files have them all.
+const MAX_ROWS: usize = 1_000;
 
 /// One measurement at each point.
 fn table(sweep: &Sweep, pooled: &[Pooled<'_>], wanted: &Measurement) -> Markup {
@@ -25,7 +28,7 @@ fn table(sweep: &Sweep, pooled: &[Pooled<'_>], wanted: &Measurement) -> Markup {
         (REVENUE, Some(_)) => format!("{}, beside the theory at γ = 0", wanted.label),
         _ => wanted.label.clone(),
     };
-    measurements(&heading, "Values", rows)
+    measurements(&heading, "Values", rows.take(MAX_ROWS))
 }
 
 pub(super) fn render(sweep: &Sweep) -> Markup {
@@ -48,7 +51,7 @@ pub(super) fn render(sweep: &Sweep) -> Markup {
         .max_by_key(|all| all.len());
     let all = all.unwrap_or_default();
     let is_shown = |index: usize, found: &Measurement| {
-        index < 2 || [GAMMA, TRAFFIC_RATE].contains(&found.key.as_str())
+        index < 2 || [GAMMA, TRAFFIC_RATE, MODEL_AGREEMENT].contains(&found.key.as_str())
     };
     let shown = all
         .iter()
@@ -64,6 +67,9 @@ pub(super) fn render(sweep: &Sweep) -> Markup {
         @if overloaded > 0 {
             p.banner.warn { strong { "The machine was overloaded" } " in " (format::count(overloaded, "run")) ". Their delays and stale rates include the wait for a CPU." }
         }
+        @if sweep.runs().count() > MAX_ROWS {
+            p.banner { "The tables and the list of runs end after " (MAX_ROWS) " rows. results.csv and runs.csv have all runs." }
+        }
         (page::warnings(&sweep.warnings()))
         .grid { @for plot in plots { (plot.render()) } }
         @if !sweep.keys.is_empty() {
@@ -73,7 +79,7 @@ pub(super) fn render(sweep: &Sweep) -> Markup {
         }
         section.card {
             h2 { "Runs" }
-            ol.highlights { @for (at, directory, run) in sweep.runs() { li {
+            ol.highlights { @for (at, directory, run) in sweep.runs().take(MAX_ROWS) { li {
                 a href={ (directory) "/" (REPORT) } { (directory) }
                 div {
                     strong { (sweep.label(at)) } " " span.muted { "seed " (run.seed) } " "

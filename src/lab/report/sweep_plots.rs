@@ -7,6 +7,9 @@ use super::theory;
 use super::theory_plot::{MEASURED, axis_label, point, theory_plot};
 use crate::util::units::parse_duration;
 
+/// Maximum number of plots for one measurement.
+const MAX_PLOTS: usize = 12;
+
 /// A point of the sweep with its pooled measurements.
 pub(super) type Pooled<'a> = (&'a Point, Vec<Measurement>);
 /// The values of the keys after the first, and each point's position, measurement and theory.
@@ -75,7 +78,7 @@ impl Positions {
 
 /// A selfish miner's revenue according to the theory, at the γ that was measured at this point.
 fn revenue_at_measured_gamma((at, all): &Pooled<'_>) -> Option<f64> {
-    let (_, _, alpha) = at.runs.first()?.1.analysis.comparison.as_ref()?.axis;
+    let alpha = at.runs.first()?.1.analysis.comparison.as_ref()?.position;
     let gamma = find(all, GAMMA)?.sample.value().unwrap_or(0.0);
     Some(theory::selfish_revenue(alpha, gamma))
 }
@@ -138,7 +141,7 @@ pub(super) fn sweep_plots(sweep: &Sweep, pooled: &[Pooled<'_>], wanted: &Measure
             marks: legend.into_iter().chain(marks.rev()).collect(),
         }
     };
-    series.chunks(COLOURS).map(plot).collect()
+    series.chunks(COLOURS).take(MAX_PLOTS).map(plot).collect()
 }
 
 /// The main results on the theory's curve, if the sweep moves along that curve and nothing else.
@@ -147,18 +150,18 @@ pub(super) fn sweep_theory_plot(sweep: &Sweep, pooled: &[Pooled<'_>]) -> Option<
     for (at, all) in pooled.iter().filter(|(at, _)| !at.runs.is_empty()) {
         points.push((at.runs[0].1.analysis.comparison.as_ref()?, all.first()?));
     }
-    points.sort_by(|a, b| a.0.axis.2.total_cmp(&b.0.axis.2));
+    points.sort_by(|a, b| a.0.position.total_cmp(&b.0.position));
     if sweep.keys.len() > 1
         || points
             .windows(2)
-            .any(|pair| pair[0].0.axis.2 == pair[1].0.axis.2)
+            .any(|pair| pair[0].0.position == pair[1].0.position)
     {
         return None;
     }
     let (widest, result) = points.last()?;
     let measured: Vec<_> = points
         .iter()
-        .map(|(comparison, found)| (comparison.axis.2, *found))
+        .map(|(comparison, found)| (comparison.position, *found))
         .collect();
     let gammas = pooled.iter().filter_map(|(_, all)| find(all, GAMMA));
     let gamma = gammas

@@ -1,11 +1,15 @@
 //! The published formulas with which measurements are compared.
 
-/// The stale rate of miners with the given `shares`, when a block takes `delay` to reach every
-/// other miner and the network finds one per `interval`. It holds while the result is small.
-pub(crate) fn stale_rate(shares: &[f64], delay: f64, interval: f64) -> f64 {
-    // A miner does not compete with its own block. For N equal miners this is 1 - 1/N.
-    let others = 1.0 - shares.iter().map(|share| share * share).sum::<f64>();
-    let x = others.max(0.0) * delay / interval;
+/// The probability that two blocks have different miners. For N equal miners it is 1 − 1/N.
+pub(crate) fn other_miners(shares: &[f64]) -> f64 {
+    (1.0 - shares.iter().map(|share| share * share).sum::<f64>()).max(0.0)
+}
+
+/// The stale rate when a block takes `delay` to reach every other miner, and the network finds one
+/// per `interval`. A miner does not compete with its own block, so `others` is the result of
+/// [`other_miners`]. The formula holds while the result is small.
+pub(crate) fn stale_rate(others: f64, delay: f64, interval: f64) -> f64 {
+    let x = others * delay / interval;
     x / (1.0 + x)
 }
 
@@ -92,7 +96,10 @@ mod tests {
 
     #[test]
     fn stale_rate_leaves_out_a_miners_own_blocks() {
-        assert_near(stale_rate(&[0.25; 4], 0.1, 1.0), 0.075 / 1.075);
-        assert_near(stale_rate(&[1.0], 0.1, 1.0), 0.0);
+        assert_near(
+            stale_rate(other_miners(&[0.25; 4]), 0.1, 1.0),
+            0.075 / 1.075,
+        );
+        assert_near(stale_rate(other_miners(&[1.0]), 0.1, 1.0), 0.0);
     }
 }

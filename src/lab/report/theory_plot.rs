@@ -30,7 +30,7 @@ pub(super) fn theory_plot(
     measured: &[(f64, &Measurement)],
     gamma: Option<f64>,
 ) -> Plot {
-    let (label, unit, _) = comparison.axis;
+    let (label, unit) = comparison.formula.axis();
     let (x_factor, y_factor) = (unit.shown().0, result.unit.shown().0);
     let curves =
         comparison

@@ -237,7 +237,7 @@ impl Display for Condition {
 }
 
 /// The result of an assertion.
-#[derive(Debug, Clone, serde::Serialize, schemars::JsonSchema)]
+#[derive(Debug, Clone, serde::Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Check {
     /// The asserted condition, such as `deepest_reorg >= 3`.
     pub(crate) condition: String,
