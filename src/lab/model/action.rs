@@ -285,8 +285,8 @@ mod tests {
                 "unknown field `loss`",
             ),
             (
-                r#"{"action":"link","a":1,"b":2,"latency":"1h"}"#,
-                "at most 2s",
+                r#"{"action":"link","a":1,"b":2,"latency":"-1s"}"#,
+                "invalid duration",
             ),
             (
                 r#"{"action":"traffic","rate":"NaN"}"#,

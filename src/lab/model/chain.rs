@@ -1,33 +1,19 @@
 //! The chains that a lab creates, whose difficulty is fixed.
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::consensus::{ChainSpec, Retarget};
 use crate::lab::error::LabError;
 use crate::primitives::{Amount, CompactTarget};
-use crate::util::units::format_duration;
 
 /// The name of the chain on which scenarios run. Its data is deleted at each start.
 pub(crate) const SCENARIO_CHAIN: &str = "scenario";
 
-/// The allowed block times. A node needs a few milliseconds for each block.
-const BLOCK_TIMES: RangeInclusive<Duration> = Duration::from_millis(20)..=Duration::from_secs(3600);
+/// The longest target spacing that a chain can have, in seconds. The lab paces the miners itself.
+const MAX_SPACING: u32 = 86_400;
 /// The fixed target of a chain that a lab creates: 65,537 hashes per block. That is enough for block
 /// intervals to be exponential, and leaves the cores to the nodes at any block time.
 const TARGET: CompactTarget = CompactTarget(0x1f00_ffff);
-
-/// Rejects a block time that is too short or too long.
-pub(crate) fn check_block_time(block_time: Duration) -> Result<(), LabError> {
-    if BLOCK_TIMES.contains(&block_time) {
-        return Ok(());
-    }
-    let [least, most, given] =
-        [*BLOCK_TIMES.start(), *BLOCK_TIMES.end(), block_time].map(format_duration);
-    Err(LabError::invalid(format!(
-        "the block time must be from {least} to {most}, not {given}"
-    )))
-}
 
 /// The consensus parameters that a scenario can choose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,17 +36,17 @@ impl Default for ChainParameters {
     }
 }
 
-/// Creates a chain with a fixed difficulty. The same arguments give the same chain.
+/// Creates a chain with a fixed difficulty. The same arguments give the same chain. Whether the back
+/// end can honour `block_time` is checked with the rest of the configuration.
 pub(crate) fn lab_chain(
     name: &str,
     block_time: Duration,
     parameters: ChainParameters,
 ) -> Result<ChainSpec, LabError> {
-    check_block_time(block_time)?;
     let mut spec = ChainSpec {
         name: name.to_owned(),
         pow_limit: TARGET,
-        target_spacing: block_time.as_secs_f64().ceil() as u32,
+        target_spacing: (block_time.as_secs_f64().ceil() as u32).clamp(1, MAX_SPACING),
         retarget: Retarget::Fixed,
         subsidy: parameters.subsidy,
         halving_interval: parameters.halving_interval,

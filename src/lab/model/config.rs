@@ -13,7 +13,7 @@ use crate::consensus::ChainSpec;
 use crate::lab::error::LabError;
 use crate::util::format;
 
-/// The allowed node counts, which are also the possible node numbers.
+/// The allowed counts of real nodes, which are also the possible node numbers.
 pub(crate) const NODES: RangeInclusive<u64> = 1..=256;
 /// How far from 100 the sum of the shares may be, so that 33.3,33.3,33.3 is accepted.
 const SHARES_TOLERANCE: f64 = 0.5;
@@ -99,17 +99,6 @@ impl LabConfig {
         let spacing = Duration::from_secs(self.chain.target_spacing.into());
         self.block_time.or(self.mining.then_some(spacing))
     }
-}
-
-/// Rejects a number of nodes that a lab cannot have.
-pub(crate) fn check_node_count(count: usize) -> Result<(), LabError> {
-    if NODES.contains(&(count as u64)) {
-        return Ok(());
-    }
-    let (least, most) = NODES.into_inner();
-    Err(LabError::invalid(format!(
-        "a network has {least} to {most} nodes, not {count}"
-    )))
 }
 
 /// Converts one share per node to fractions that add up to 1. The shares are percentages, or

@@ -5,16 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::action::{Action, LinkChange};
-use super::chain::check_block_time;
-use super::config::{LabConfig, LabNodeConfig, check_node_count, fractions};
+use super::config::{BackendKind, LabConfig, LabNodeConfig, fractions};
 use super::event::Event;
+use super::limits::{check_config, check_link_count, check_node_count, check_shape};
 use super::names::{check_name, format_groups, free_name, resolve};
 use super::topology::{Edge, Topology, components, edge};
-use super::values::{Delay, LinkShape, MAX_DELAY, NodeRef, Percent};
+use super::values::{LinkShape, NodeRef, Percent};
 use crate::lab::error::LabError;
-
-/// Maximum number of links. Each is a TCP connection with buffers at both ends.
-const MAX_LINKS: usize = 2_500;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Link {
@@ -38,31 +35,12 @@ pub(crate) struct DesiredState {
     /// The shape of a new link.
     shape: LinkShape,
     seed: u64,
+    backend: BackendKind,
 }
 
 /// Converts a duration to fractional milliseconds.
 pub(crate) fn millis(duration: Duration) -> f64 {
     duration.as_micros() as f64 / 1e3
-}
-
-fn check_shape(shape: LinkShape) -> Result<(), LabError> {
-    if shape.latency + shape.jitter <= MAX_DELAY {
-        return Ok(());
-    }
-    let most = Delay(MAX_DELAY);
-    Err(LabError::invalid(format!(
-        "a link's latency and jitter can add up to at most {most}"
-    )))
-}
-
-fn check_link_count(count: usize) -> Result<(), LabError> {
-    if count <= MAX_LINKS {
-        return Ok(());
-    }
-    Err(LabError::invalid(format!(
-        "the topology would have {count} links, and the limit is {MAX_LINKS}; choose a sparser \
-         one, such as random:8"
-    )))
 }
 
 impl DesiredState {
@@ -102,12 +80,9 @@ impl DesiredState {
 
     /// Validates the configuration and returns its initial desired state.
     pub(crate) fn initial(config: &LabConfig) -> Result<Self, LabError> {
-        check_node_count(config.nodes.len())?;
+        check_config(config)?;
         for (index, node) in config.nodes.iter().enumerate() {
             check_name(&node.name, &config.nodes[..index])?;
-        }
-        if let Some(block_time) = config.block_time {
-            check_block_time(block_time)?;
         }
         let percents: Vec<_> = config
             .nodes
@@ -135,12 +110,12 @@ impl DesiredState {
     }
 
     fn new(config: &LabConfig, shares: Vec<f64>) -> Result<Self, LabError> {
+        let count = config.topology.link_count(config.nodes.len());
+        check_link_count(count.map_err(LabError::invalid)?, config.backend)?;
         let edges = config
             .topology
             .edges(config.nodes.len(), config.seed)
             .map_err(LabError::invalid)?;
-        check_link_count(edges.len())?;
-        check_shape(config.link)?;
         let link = Link {
             shape: config.link,
             up: true,
@@ -155,6 +130,7 @@ impl DesiredState {
             topology: config.topology.clone(),
             shape: config.link,
             seed: config.seed,
+            backend: config.backend,
         })
     }
 
@@ -198,7 +174,7 @@ impl DesiredState {
         let mut link = match self.links.get(&(a, b)) {
             Some(link) => *link,
             None if change.up == Some(true) => {
-                check_link_count(self.links.len() + 1)?;
+                check_link_count(self.links.len() + 1, self.backend)?;
                 Link {
                     shape: self.shape,
                     up: true,
@@ -215,7 +191,7 @@ impl DesiredState {
         shape.latency = change.latency.map_or(shape.latency, |delay| delay.0);
         shape.jitter = change.jitter.map_or(shape.jitter, |delay| delay.0);
         shape.bandwidth = change.bandwidth.map_or(shape.bandwidth, |bits| bits.0);
-        check_shape(*shape)?;
+        check_shape(*shape, self.backend)?;
         link.up = change.up.unwrap_or(link.up);
         self.links.insert((a, b), link);
         Ok(((a, b), link))
@@ -280,9 +256,9 @@ impl DesiredState {
     /// It gets a default name unless `name` is valid and free.
     pub(crate) fn add_node(&mut self, name: Option<&str>) -> Result<usize, LabError> {
         let number = self.names.len() + 1;
-        check_node_count(number)?;
+        check_node_count(number, self.backend)?;
         let neighbours = self.topology.neighbours_of_new(number, self.seed);
-        check_link_count(self.links.len() + neighbours.len())?;
+        check_link_count(self.links.len() + neighbours.len(), self.backend)?;
         // The new node goes between the last and the first. In a ring of two they stay neighbours.
         if self.topology == Topology::Ring
             && number > 3
@@ -350,7 +326,7 @@ impl DesiredState {
 mod tests {
     use super::*;
     use crate::consensus::ChainSpec;
-    use crate::lab::model::config::{BackendKind, ModelDelays};
+    use crate::lab::model::config::ModelDelays;
     use crate::lab::model::names::default_name;
 
     fn ring(nodes: usize) -> DesiredState {

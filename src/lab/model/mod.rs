@@ -14,6 +14,7 @@ pub(crate) mod config;
 pub(crate) mod desired;
 pub(crate) mod details;
 pub(crate) mod event;
+pub(crate) mod limits;
 pub(crate) mod load;
 pub(crate) mod log;
 pub(crate) mod names;

@@ -50,8 +50,29 @@ impl Topology {
         }
     }
 
+    /// Returns the number of links among `nodes` nodes without building them, or the reason why
+    /// there can be none.
+    pub(crate) fn link_count(&self, nodes: usize) -> Result<usize, String> {
+        let others = nodes.saturating_sub(1);
+        Ok(match self {
+            Self::Mesh => nodes.saturating_mul(others) / 2,
+            Self::Ring if nodes > 2 => nodes,
+            Self::Ring | Self::Line | Self::Star => others,
+            Self::Random(degree) if *degree >= nodes => {
+                return Err(format!(
+                    "topology {self} needs more than {degree} nodes, but there are {nodes}"
+                ));
+            }
+            Self::Random(degree) => nodes.saturating_mul(*degree) / 2,
+            Self::Edges(edges) => {
+                BTreeSet::from_iter(edges.iter().map(|(a, b)| edge(*a, *b))).len()
+            }
+        })
+    }
+
     /// Returns the links among `nodes` nodes, or the reason why there can be none.
     pub(crate) fn edges(&self, nodes: usize, seed: u64) -> Result<BTreeSet<Edge>, String> {
+        self.link_count(nodes)?;
         let line = (1..nodes).map(|a| (a, a + 1));
         Ok(match self {
             Self::Mesh => (1..=nodes)
@@ -60,11 +81,6 @@ impl Topology {
             Self::Line => line.collect(),
             Self::Ring => line.chain((nodes > 2).then_some((1, nodes))).collect(),
             Self::Star => (2..=nodes).map(|b| (1, b)).collect(),
-            Self::Random(degree) if *degree >= nodes => {
-                return Err(format!(
-                    "topology {self} needs more than {degree} nodes, but there are {nodes}"
-                ));
-            }
             Self::Random(degree) => random_regular(nodes, *degree, seed),
             Self::Edges(edges) => {
                 let exists = |node: &usize| (1..=nodes).contains(node);

@@ -1,5 +1,5 @@
-//! The values that users give to the lab. Each is parsed and range-checked the same way in a flag,
-//! a JSON request and a scenario file.
+//! The values that users give to the lab. Each is parsed the same way in a flag, a JSON request and a
+//! scenario file. `limits` has the ranges that depend on the back end.
 
 use std::borrow::Cow;
 use std::fmt::{self, Display};
@@ -12,13 +12,6 @@ use serde_json::Value;
 
 use crate::primitives::Amount;
 use crate::util::units::{format_bandwidth, format_duration, parse_bandwidth, parse_duration};
-
-/// Maximum latency plus jitter that a node accepts for a link.
-pub(crate) const MAX_DELAY: Duration = Duration::from_secs(2);
-/// Minimum bandwidth that a node accepts, in bits per second.
-const MIN_BANDWIDTH: u64 = 10_000;
-/// Maximum background traffic in transactions per second.
-const MAX_TRAFFIC: f64 = 1_000.0;
 
 /// The JSON Schema of a value that is read from its text.
 pub(crate) struct NumberOrString;
@@ -117,7 +110,7 @@ impl Display for NodeRef {
     }
 }
 
-/// A delay of at most two seconds, with its unit, such as `"200ms"`.
+/// A delay with its unit, such as `"200ms"`. Real nodes allow at most two seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, JsonSchema)]
 pub(crate) struct Delay(#[schemars(with = "NumberOrString")] pub(crate) Duration);
 
@@ -125,10 +118,7 @@ impl FromStr for Delay {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match parse_duration(text)? {
-            delay if delay <= MAX_DELAY => Ok(Self(delay)),
-            _ => Err(format!("a link's delay can be at most {}", Self(MAX_DELAY))),
-        }
+        parse_duration(text).map(Self)
     }
 }
 
@@ -138,8 +128,8 @@ impl Display for Delay {
     }
 }
 
-/// A bandwidth of at least 10 kbit/s, such as `"1mbit"`, `"10 Mbps"` or `"1MB/s"`, or
-/// `"unlimited"`.
+/// A bandwidth such as `"1mbit"`, `"10 Mbps"` or `"1MB/s"`, or `"unlimited"`. Real nodes need at
+/// least 10 kbit/s.
 // The field is in bits per second, and `None` is unlimited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, JsonSchema)]
 pub(crate) struct Bandwidth(#[schemars(with = "NumberOrString")] pub(crate) Option<u64>);
@@ -151,13 +141,7 @@ impl FromStr for Bandwidth {
         if text.trim().eq_ignore_ascii_case("unlimited") {
             return Ok(Self(None));
         }
-        match parse_bandwidth(text)? {
-            bits if bits >= MIN_BANDWIDTH => Ok(Self(Some(bits))),
-            _ => Err(format!(
-                "a link's bandwidth must be at least {}",
-                format_bandwidth(MIN_BANDWIDTH)
-            )),
-        }
+        parse_bandwidth(text).map(Some).map(Self)
     }
 }
 
@@ -224,7 +208,7 @@ impl Display for Percent {
     }
 }
 
-/// The number of background payments per second in the whole network, from 0 to 1,000.
+/// The number of background payments per second in the whole network. Real nodes allow at most 1,000.
 #[derive(Debug, Clone, Copy, PartialEq, JsonSchema)]
 pub(crate) struct TrafficRate(#[schemars(with = "NumberOrString")] pub(crate) f64);
 
@@ -233,9 +217,9 @@ impl FromStr for TrafficRate {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let rate = text.trim().parse().ok();
-        let rate = rate.filter(|rate| (0.0..=MAX_TRAFFIC).contains(rate));
+        let rate = rate.filter(|rate| (0.0..f64::INFINITY).contains(rate));
         rate.map(Self)
-            .ok_or_else(|| format!("expected transactions per second, from 0 to {MAX_TRAFFIC}"))
+            .ok_or_else(|| "expected transactions per second, such as 0, 0.5 or 20".to_owned())
     }
 }
 

@@ -33,6 +33,7 @@ use crate::lab::model::config::LabConfig;
 use crate::lab::model::desired::DesiredState;
 use crate::lab::model::details::{Details, Query};
 use crate::lab::model::event::Level;
+use crate::lab::model::limits::check_action;
 use crate::lab::model::log::Log;
 use crate::lab::model::status::Status;
 use crate::lab::model::topology::Topology;
@@ -233,6 +234,7 @@ impl Controller {
 
     fn dispatch(&self, action: &Action) -> Result<Outcome, LabError> {
         let (reconciler, cluster) = (&self.reconciler, self.cluster());
+        check_action(action, cluster.config.backend)?;
         let wallets = Wallets::new(reconciler);
         let processes = |verb| self.processes().ok_or(LabError::Unavailable(verb));
         match action {

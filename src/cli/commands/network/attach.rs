@@ -11,8 +11,8 @@ use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::passphrase::rpc_password;
 use crate::consensus::{ChainSpec, Retarget};
-use crate::lab::model::chain::check_block_time;
-use crate::lab::model::config::LabConfig;
+use crate::lab::model::config::{BackendKind, LabConfig};
+use crate::lab::model::limits::{check_block_time, check_config};
 use crate::lab::nodes::{Attachment, NodeSource, Target};
 use crate::util::input::clean;
 
@@ -58,6 +58,7 @@ pub(super) fn run(
         }
         None => config(context, flags, args.targets.len())?,
     };
+    check_config(&config).map_err(CliError::usage)?;
     let token = token()?;
     let attachment = Attachment {
         timeout: flags.detach.then_some(DETACH_TIMEOUT),
@@ -98,7 +99,7 @@ fn config(context: &Context, flags: &LabArgs, targets: usize) -> CliResult<LabCo
     let chain = context.spec.clone();
     let spacing = Duration::from_secs(chain.target_spacing.into());
     if let Some(block_time) = flags.block_time {
-        check_block_time(block_time).or_bad("--block-time")?;
+        check_block_time(block_time, BackendKind::Nodes).or_bad("--block-time")?;
         if block_time != spacing && chain.retarget != Retarget::Fixed {
             return Err(CliError::usage(format!(
                 "--block-time needs a chain with a fixed difficulty, and '{}' retargets",

@@ -12,6 +12,7 @@ use serde::{Deserialize, forward_to_deserialize_any};
 use toml::de::DeValue;
 
 use super::cursor::{Cursor, Parent, Parsed, Problem};
+use super::values::parse_whole;
 use crate::lab::model::names::resolve;
 use crate::lab::model::values::{NODE_NEWTYPE, NodeRef, TEXT_NEWTYPE};
 
@@ -143,7 +144,8 @@ impl<'de> Deserializer<'de> for Cursor<'_> {
     fn deserialize_i64<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
         let number = match self.value.get_ref() {
             DeValue::Integer(number) => Some(self.integer(number)?),
-            DeValue::String(text) => text.trim().parse().ok(),
+            DeValue::Float(number) => parse_whole(number.as_str()),
+            DeValue::String(text) => parse_whole(text),
             _ => None,
         };
         let number = number.ok_or_else(|| self.expected("a whole number"))?;

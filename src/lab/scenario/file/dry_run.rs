@@ -8,14 +8,15 @@ use std::time::Duration;
 
 use super::cursor::{Cursor, Parsed};
 use super::deserializer::ReadError;
-use super::network::{DEFAULT_BLOCK_TIME, Names};
+use super::network::{DEFAULT_BLOCK_TIME, Names, check_link_values};
 use super::step;
 use super::tables::{ConditionTable, EndTable, File, StepTable};
 use super::values::{OneOrList, Quantity};
 use crate::lab::error::LabError;
 use crate::lab::model::action::{Action, Payment, check_label};
-use crate::lab::model::config::{self, LabConfig};
+use crate::lab::model::config::{self, BackendKind, LabConfig};
 use crate::lab::model::desired::DesiredState;
+use crate::lab::model::limits::check_traffic;
 use crate::lab::model::values::NodeRef;
 use crate::lab::scenario::attacker::Role;
 use crate::lab::scenario::condition::{Condition, Metric, Need};
@@ -34,6 +35,7 @@ pub(super) fn validate(
 ) -> Parsed<Timeline> {
     let mut dry_run = DryRun {
         desired: DesiredState::initial(config).map_err(|error| root.problem(error))?,
+        backend: config.backend,
         attacker,
         labels: BTreeMap::new(),
         down: BTreeSet::new(),
@@ -69,6 +71,7 @@ pub(super) fn validate(
 /// The state of the lab after the steps read so far.
 struct DryRun<'a> {
     desired: DesiredState,
+    backend: BackendKind,
     attacker: Option<&'a Role>,
     /// The sender of each labelled payment.
     labels: BTreeMap<String, usize>,
@@ -93,13 +96,14 @@ impl DryRun<'_> {
         }
         let mut counts = Vec::new();
         for (metric, limit) in [
-            (Metric::Height, table.height),
-            (Metric::Blocks, table.blocks),
-            (Metric::Trials, table.trials),
+            (Metric::Height, &table.height),
+            (Metric::Blocks, &table.blocks),
+            (Metric::Trials, &table.trials),
         ] {
             if let Some(limit) = limit {
-                self.check_strategy(metric, cursor.at(metric.into()))?;
-                counts.push((metric, limit.0));
+                let cursor = cursor.at(metric.into());
+                counts.push((metric, limit.read(cursor, self.backend)?));
+                self.check_strategy(metric, cursor)?;
             }
         }
         Ok(End { time, counts })
@@ -118,7 +122,9 @@ impl DryRun<'_> {
             let late = cursor.get("at").unwrap_or(cursor.at("after"));
             return Err(late.invalid("the run ends before this step"));
         }
-        let height = table.height.map(|height| height.0);
+        let height = (table.height.as_ref())
+            .map(|height| height.read(cursor.at("height"), self.backend))
+            .transpose()?;
         let mut until = Vec::from_iter(height.map(|at| Condition::at_least(Metric::Height, at)));
         if let Some(condition) = &table.until {
             until.push(self.condition(condition, cursor.at("until"))?);
@@ -196,8 +202,13 @@ impl DryRun<'_> {
                 self.desired.cut(groups).map_err(failed("groups"))?;
             }
             Action::Link(change) => {
+                let delays = [change.latency, change.jitter];
+                check_link_values(delays, change.bandwidth, step, self.backend)?;
                 let change = self.names().link(change, step)?;
                 self.desired.change_link(&change).map_err(failed("b"))?;
+            }
+            Action::Traffic { rate } => {
+                check_traffic(rate.0, self.backend).map_err(failed("rate"))?
             }
             Action::Shares { shares } => {
                 config::fractions(shares, self.desired.names.len()).map_err(failed("shares"))?;

@@ -1,22 +1,24 @@
-//! Validates the part of a scenario that describes the lab: `[network]`, `[chain]`, `[[node]]` and
-//! `[[link]]`.
+//! Validates the part of a scenario that describes the lab: `[network]`, `[chain]`, `[model]`,
+//! `[[node]]` and `[[link]]`.
 
 use std::time::Duration;
 
 use super::cursor::{Cursor, Parsed};
 use super::deserializer::deserialize;
-use super::tables::{ChainTable, File, NetworkTable, NodeTable, StrategyName, keys_of};
-use super::values::OneOrList;
+use super::tables::{ChainTable, File, ModelTable, NetworkTable, NodeTable, StrategyName, keys_of};
+use super::values::{OneOrList, Time};
 use crate::consensus::ChainSpec;
 use crate::lab::model::action::{Action, LinkChange};
-use crate::lab::model::chain::{ChainParameters, SCENARIO_CHAIN, check_block_time, lab_chain};
-use crate::lab::model::config::{self, BackendKind, LabConfig, LabNodeConfig, ModelDelays};
+use crate::lab::model::chain::{ChainParameters, SCENARIO_CHAIN, lab_chain};
+use crate::lab::model::config::{BackendKind, LabConfig, LabNodeConfig, ModelDelays};
 use crate::lab::model::desired::DesiredState;
+use crate::lab::model::limits;
 use crate::lab::model::names::{check_name, default_name, format_groups, resolve};
 use crate::lab::model::topology::{Topology, components};
-use crate::lab::model::values::{LinkShape, NodeRef};
+use crate::lab::model::values::{Bandwidth, Delay, LinkShape, NodeRef};
 use crate::lab::scenario::attacker::Role;
 use crate::lab::scenario::strategy::Kind;
+use crate::util::units::format_duration;
 
 const DEFAULT_NODES: usize = 3;
 pub(super) const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(1);
@@ -72,7 +74,11 @@ pub(super) fn validate(
 ) -> Parsed<(LabConfig, Option<Role>)> {
     let (network, cursor) = (&file.network, root.at("network"));
     let tables = Vec::from_iter(file.node.iter().zip(root.at("node").items()));
-    let nodes = nodes(node_count(network, cursor, &tables)?, cursor, &tables)?;
+    let nodes = nodes(
+        node_count(network, cursor, &tables, backend)?,
+        cursor,
+        &tables,
+    )?;
     let names: Vec<_> = nodes.iter().map(|node| node.name.clone()).collect();
     let attacker = attacker(&tables, &nodes, &names)?;
     let names = Names {
@@ -81,16 +87,25 @@ pub(super) fn validate(
     };
     let block_time = network.block_time.map(|time| time.0);
     let spacing = block_time.unwrap_or(DEFAULT_BLOCK_TIME);
-    check_block_time(spacing).map_err(|error| cursor.at("block_time").invalid(error))?;
+    limits::check_block_time(spacing, backend)
+        .map_err(|error| cursor.at("block_time").invalid(error))?;
+    check_link_values(
+        [network.latency, network.jitter],
+        network.bandwidth,
+        cursor,
+        backend,
+    )?;
+    let traffic = network.traffic.map_or(0.0, |rate| rate.0);
+    limits::check_traffic(traffic, backend).map_err(|error| cursor.at("traffic").invalid(error))?;
     let mining = network.mining.unwrap_or(true);
     let seed = network.seed.map_or(1, |seed| seed.0);
     let cursor = cursor.at("topology");
     let mut config = LabConfig {
         backend,
-        model: ModelDelays::default(),
+        model: model(&file.model, root.at("model"))?,
         groups: Vec::new(),
         nodes,
-        topology: topology(network, cursor, names, seed)?,
+        topology: topology(network, cursor, names, seed, backend)?,
         link: LinkShape {
             latency: network.latency.map_or(Duration::ZERO, |delay| delay.0),
             jitter: network.jitter.map_or(Duration::ZERO, |delay| delay.0),
@@ -100,13 +115,19 @@ pub(super) fn validate(
         chain: chain(&file.chain, root.at("chain"), spacing)?,
         block_time: block_time.or(mining.then_some(DEFAULT_BLOCK_TIME)),
         mining,
-        traffic: network.traffic.map_or(0.0, |rate| rate.0),
+        traffic,
         seed,
         // Connectivity is checked below, without the attacker.
         allow_disconnected: true,
     };
     let mut desired = DesiredState::initial(&config).map_err(|error| cursor.problem(error))?;
     for (change, table) in file.link.iter().zip(root.at("link").items()) {
+        check_link_values(
+            [change.latency, change.jitter],
+            change.bandwidth,
+            table,
+            backend,
+        )?;
         let change = names.link(change, table)?;
         let changed = desired.change_link(&change);
         changed.map_err(|error| table.problem(error))?;
@@ -125,21 +146,60 @@ pub(super) fn validate(
     Ok((config, attacker))
 }
 
+/// Rejects a link's latency, jitter or bandwidth that the back end cannot honour.
+pub(super) fn check_link_values(
+    delays: [Option<Delay>; 2],
+    bandwidth: Option<Bandwidth>,
+    table: Cursor<'_>,
+    backend: BackendKind,
+) -> Parsed<()> {
+    for (key, delay) in ["latency", "jitter"].into_iter().zip(delays) {
+        let delay = delay.map_or(Duration::ZERO, |delay| delay.0);
+        limits::check_delay(delay, backend).map_err(|error| table.at(key).invalid(error))?;
+    }
+    limits::check_bandwidth(bandwidth.and_then(|bits| bits.0), backend)
+        .map_err(|error| table.at("bandwidth").invalid(error))
+}
+
+fn model(table: &ModelTable, cursor: Cursor<'_>) -> Parsed<ModelDelays> {
+    let delay = |given: Option<Time>, key, default| match given {
+        Some(Time(delay)) if delay > limits::YEAR => {
+            let most = format_duration(limits::YEAR);
+            Err(cursor.at(key).expected(format!("at most {most}")))
+        }
+        Some(Time(delay)) => Ok(delay),
+        None => Ok(default),
+    };
+    let default = ModelDelays::default();
+    Ok(ModelDelays {
+        hop: delay(table.hop_delay, "hop_delay", default.hop)?,
+        validation: delay(
+            table.validation_delay,
+            "validation_delay",
+            default.validation,
+        )?,
+        reaction: delay(table.reaction_delay, "reaction_delay", default.reaction)?,
+    })
+}
+
 type NodeTables<'a> = [(&'a NodeTable, Cursor<'a>)];
 
 fn node_count(
     network: &NetworkTable,
     cursor: Cursor<'_>,
     tables: &NodeTables<'_>,
+    backend: BackendKind,
 ) -> Parsed<usize> {
     let listed = tables.len();
-    match (network.nodes.map(|count| count.0), tables.last()) {
+    let given =
+        (network.nodes.as_ref()).map(|count| count.read::<usize>(cursor.at("nodes"), backend));
+    match (given.transpose()?, tables.last()) {
         (Some(count), _) if count < listed => Err(cursor.at("nodes").invalid(format!(
             "the file has {listed} [[node]] tables, which is more than {count}"
         ))),
         (Some(count), _) => Ok(count),
         (None, Some((_, last))) => {
-            config::check_node_count(listed).map_err(|error| last.problem(error))?;
+            limits::check_node_count(listed, backend).map_err(|error| last.problem(error))?;
             Ok(listed)
         }
         (None, None) => Ok(DEFAULT_NODES),
@@ -243,6 +303,7 @@ fn topology(
     cursor: Cursor<'_>,
     names: Names<'_>,
     seed: u64,
+    backend: BackendKind,
 ) -> Parsed<Topology> {
     let nodes = 1..=names.names.len();
     let public: Vec<_> = nodes.filter(|node| Some(*node) != names.attacker).collect();
@@ -263,6 +324,10 @@ fn topology(
     if names.attacker.is_none() {
         return Ok(named);
     }
+    let count = named
+        .link_count(public.len())
+        .map_err(|error| cursor.problem(error))?;
+    limits::check_link_count(count, backend).map_err(|error| cursor.problem(error))?;
     let edges = named.edges(public.len(), seed);
     let edges = edges.map_err(|error| cursor.problem(error))?.into_iter();
     let renumbered = edges.map(|(a, b)| (public[a - 1], public[b - 1]));

@@ -10,7 +10,8 @@ use toml::de::{DeTable, DeValue};
 
 use super::cursor::{Cursor, Parsed, Problem};
 use super::deserializer::deserialize;
-use super::tables::{ChainTable, EndTable, NetworkTable, keys_of};
+use super::tables::{ChainTable, EndTable, ModelTable, NetworkTable, keys_of};
+use super::values::parse_whole;
 use crate::util::format;
 
 const PARAMETERS: &str = "parameters";
@@ -18,10 +19,11 @@ const PARAMETERS: &str = "parameters";
 const MAX_SUBSTITUTED_BYTES: usize = 1 << 20;
 
 /// The sections whose keys `--set` can change even if they are not parameters.
-static SETTABLE: LazyLock<[(&str, Vec<String>); 3]> = LazyLock::new(|| {
+static SETTABLE: LazyLock<[(&str, Vec<String>); 4]> = LazyLock::new(|| {
     [
         ("network", keys_of::<NetworkTable>()),
         ("chain", keys_of::<ChainTable>()),
+        ("model", keys_of::<ModelTable>()),
         ("end", keys_of::<EndTable>()),
     ]
 });
@@ -41,7 +43,8 @@ pub(super) struct Override<'a> {
 impl<'a> Override<'a> {
     pub(super) fn new(key: &'a str, text: &'a str, offset: usize) -> Self {
         let float = text.parse().ok().filter(|number: &f64| number.is_finite());
-        let literal = (text.parse().ok().map(|number: i64| number.to_string()))
+        let whole = text.parse().ok().or_else(|| whole_with_exponent(text));
+        let literal = (whole.map(|number: i64| number.to_string()))
             .or(float.map(|number| format!("{number:?}")))
             .or(text.parse().ok().map(|flag: bool| flag.to_string()));
         Self {
@@ -141,9 +144,18 @@ fn declared<'a>(tree: &'a Tree<'a>) -> Vec<Cursor<'a>> {
     section.map(Cursor::entries).unwrap_or_default()
 }
 
+/// Reads a count such as `1e7`, which is reported as a whole number. `1.0` is reported as it is.
+fn whole_with_exponent(text: &str) -> Option<i64> {
+    parse_whole(text).filter(|_| text.contains(['e', 'E']))
+}
+
 fn single_value(cursor: Cursor<'_>) -> Parsed<Value> {
     match cursor.value.get_ref() {
         DeValue::Array(_) | DeValue::Table(_) => Err(cursor.expected("a single value")),
+        DeValue::Float(number) => match whole_with_exponent(number.as_str()) {
+            Some(whole) => Ok(json!(whole)),
+            None => Ok(json!(deserialize::<f64>(cursor)?)),
+        },
         _ => Ok(json!(deserialize::<toml::Value>(cursor)?)),
     }
 }

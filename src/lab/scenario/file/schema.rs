@@ -16,7 +16,7 @@ use super::tables::{File, StepTable, keys_of};
 /// Matches a `"$name"`.
 const PARAMETER: &str = r"^\$.+$";
 /// Matches a `"$name"`, or a whole number in quotation marks.
-const PARAMETER_OR_DIGITS: &str = r"^(\$.+|\s*\+?[0-9]+\s*)$";
+const PARAMETER_OR_DIGITS: &str = r"^(\$.+|\s*\+?[0-9]+((\.[0-9]+)?[eE]\+?[0-9]+)?\s*)$";
 
 /// Returns the schema in draft 7, which editors support best.
 fn schema() -> Schema {

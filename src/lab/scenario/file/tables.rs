@@ -7,19 +7,23 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::values::{Fraction, OneOrList, Quantity, Size, Time, Whole};
+use super::values::{Fraction, Limited, OneOrList, Quantity, Size, Time, Whole};
 use crate::lab::model::action::LinkChange;
 use crate::lab::model::config::NODES;
+use crate::lab::model::limits::MAX_SIMULATED_NODES;
 use crate::lab::model::topology::Topology;
 use crate::lab::model::values::{Bandwidth, Coins, Delay, NodeRef, TrafficRate};
 use crate::lab::scenario::condition::Metric;
 use crate::lab::scenario::observations::MAX_BLOCKS;
 
-type NodeCount = Whole<usize, { *NODES.start() as i64 }, { *NODES.end() as i64 }>;
+/// The greatest height or number of blocks that a simulated run can wait for.
+const MAX_SIMULATED_COUNT: i64 = 1_000_000_000;
+
+type NodeCount = Limited<1, { *NODES.end() as i64 }, { MAX_SIMULATED_NODES as i64 }>;
 /// A number of blocks in a race. Its maximum bounds the depth of the race's reorgs.
 type Depth = Whole<u32, 1, 100>;
 /// A limit of a run, which leaves room for as many blocks again.
-type Limit = Whole<u32, 1, { MAX_BLOCKS as i64 / 2 }>;
+type Limit = Limited<1, { MAX_BLOCKS as i64 / 2 }, MAX_SIMULATED_COUNT>;
 
 /// A Quarry scenario: a lab, what happens in the lab, and what must be true at the end.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -39,6 +43,8 @@ pub(super) struct File {
     pub(super) network: NetworkTable,
     /// The consensus rules.
     pub(super) chain: ChainTable,
+    /// The processing delays of simulated nodes.
+    pub(super) model: ModelTable,
     /// Each table describes one node, in the order of the nodes' numbers.
     pub(super) node: Vec<NodeTable>,
     /// Each table changes one link before the scenario starts.
@@ -102,6 +108,18 @@ pub(super) struct ChainTable {
     pub(super) max_block_size: Option<Size>,
 }
 
+/// The processing delays of simulated nodes. Real nodes have their own, and ignore these.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ModelTable {
+    /// The time that each hop adds to the delay of its link.
+    pub(super) hop_delay: Option<Time>,
+    /// The time from a block's arrival until the node mines on that block.
+    pub(super) validation_delay: Option<Time>,
+    /// The time from an attacker's decision until the other node has the block.
+    pub(super) reaction_delay: Option<Time>,
+}
+
 /// One node.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -143,7 +161,7 @@ pub(super) struct StepTable {
     /// Waits until this much time has passed since the previous step.
     pub(super) after: Option<Time>,
     /// Waits until some node has reached this height.
-    pub(super) height: Option<Whole<u32, 0, { MAX_BLOCKS as i64 }>>,
+    pub(super) height: Option<Limited<0, { MAX_BLOCKS as i64 }, MAX_SIMULATED_COUNT>>,
     /// Waits until this condition is true.
     pub(super) until: Option<ConditionTable>,
     /// The action to perform. Its arguments are further keys of the step.

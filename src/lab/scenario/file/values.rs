@@ -9,11 +9,26 @@ use serde::de::{Error, Unexpected};
 use serde::{Deserialize, Deserializer};
 use toml::Value;
 
+use super::cursor::{Cursor, Parsed};
+use crate::lab::model::config::BackendKind;
+use crate::lab::model::limits::TRY_SIMULATOR;
 use crate::lab::model::values::NumberOrString;
 use crate::util::units;
 
 fn expected<E: Error>(what: &str) -> E {
     E::invalid_value(Unexpected::Other("value"), &what)
+}
+
+/// Reads a whole number, which may be written as `1e7`.
+pub(super) fn parse_whole(text: &str) -> Option<i64> {
+    let text = text.trim();
+    text.parse().ok().or_else(|| integral(text.parse().ok()?))
+}
+
+/// Converts a float that is a whole number. From 2^53 on, it may be a rounded one.
+fn integral(number: f64) -> Option<i64> {
+    let is_exact = number.abs() < (1_u64 << f64::MANTISSA_DIGITS) as f64;
+    (is_exact && number.fract() == 0.0).then_some(number as i64)
 }
 
 /// A whole number, a fraction or a duration, as the metric requires.
@@ -24,7 +39,8 @@ impl Quantity {
     /// A whole number, with or without quotation marks.
     pub(super) fn whole<T: TryFrom<i64>, E: Error>(&self, min: i64, max: i64) -> Result<T, E> {
         let number = match &self.0 {
-            Value::String(text) => text.trim().parse().ok(),
+            Value::String(text) => parse_whole(text),
+            Value::Float(number) => integral(*number),
             value => value.as_integer(),
         };
         let number = number.filter(|number| (min..=max).contains(number));
@@ -118,6 +134,48 @@ impl<T, const MIN: i64, const MAX: i64> JsonSchema for Whole<T, MIN, MAX> {
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({ "type": "integer", "minimum": MIN, "maximum": MAX })
+    }
+}
+
+/// A whole number from `MIN` to a maximum that depends on the back end.
+#[derive(Debug, Deserialize)]
+#[serde(transparent)]
+pub(super) struct Limited<const MIN: i64, const REAL: i64, const SIMULATED: i64>(Quantity);
+
+impl<const MIN: i64, const REAL: i64, const SIMULATED: i64> Limited<MIN, REAL, SIMULATED> {
+    pub(super) fn read<T: TryFrom<i64>>(
+        &self,
+        cursor: Cursor<'_>,
+        backend: BackendKind,
+    ) -> Parsed<T> {
+        let up_to = |max| self.0.whole::<T, serde::de::value::Error>(MIN, max);
+        let max = match backend {
+            BackendKind::Nodes => REAL,
+            BackendKind::Simulator => SIMULATED,
+        };
+        up_to(max).map_err(|_| {
+            let mut problem = cursor.expected(format!("a whole number from {MIN} to {max}"));
+            if up_to(SIMULATED).is_ok() {
+                problem.message.push_str(TRY_SIMULATOR);
+            }
+            problem
+        })
+    }
+}
+
+impl<const MIN: i64, const REAL: i64, const SIMULATED: i64> JsonSchema
+    for Limited<MIN, REAL, SIMULATED>
+{
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        Whole::<(), MIN, SIMULATED>::schema_name()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        Whole::<(), MIN, SIMULATED>::json_schema(generator)
     }
 }
 
