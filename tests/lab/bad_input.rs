@@ -23,6 +23,8 @@ fn impossible_network_is_rejected_before_anything_is_written() {
         ("--latency 100", "a number and a unit"),
         ("--block-time 1ms", "from 20ms"),
         ("--block-time 1s --chain regtest", "cannot be combined"),
+        ("--latency 3s", "at most 2s"),
+        ("--traffic 1001", "from 0 to 1000"),
         ("--traffic inf", "transactions per second"),
     ] {
         let words = Vec::from_iter(["network", "--fresh"].into_iter().chain(flags.split(' ')));

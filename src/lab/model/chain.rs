@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use super::memo::Memo;
 use crate::consensus::{ChainSpec, Retarget};
 use crate::lab::error::LabError;
-use crate::primitives::{Amount, CompactTarget};
+use crate::primitives::{Amount, BlockHash, CompactTarget};
 
 /// The name of the chain on which scenarios run. Its data is deleted at each start.
 pub(crate) const SCENARIO_CHAIN: &str = "scenario";
@@ -14,6 +15,10 @@ const MAX_SPACING: u32 = 86_400;
 /// The fixed target of a chain that a lab creates: 65,537 hashes per block. That is enough for block
 /// intervals to be exponential, and leaves the cores to the nodes at any block time.
 const TARGET: CompactTarget = CompactTarget(0x1f00_ffff);
+
+/// The nonces of the latest genesis blocks, by their hashes before the search. Of the parameters, only
+/// the subsidy changes that block.
+static NONCES: Memo<BlockHash, u32> = Memo::new(1_000);
 
 /// The consensus parameters that a scenario can choose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,11 +65,13 @@ pub(crate) fn lab_chain(
     spec.genesis.message = "Quarry lab".to_owned();
     let target = spec.pow_limit_target();
     let mut header = spec.genesis_block().header;
-    let nonce = (0..=u32::MAX).find(|nonce| {
-        header.nonce = *nonce;
-        target.is_met_by(&header.hash())
+    spec.genesis.nonce = NONCES.get(header.hash(), || {
+        let nonce = (0..=u32::MAX).find(|nonce| {
+            header.nonce = *nonce;
+            target.is_met_by(&header.hash())
+        });
+        nonce.unwrap_or_default()
     });
-    spec.genesis.nonce = nonce.unwrap_or_default();
     // Reading the spec back applies the checks that every node will apply.
     ChainSpec::from_toml(&spec.to_toml())
         .map_err(|error| LabError::invalid(format!("invalid chain parameters: {error}")))

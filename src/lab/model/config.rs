@@ -101,6 +101,29 @@ impl LabConfig {
     }
 }
 
+/// Returns the group of the equal nodes that follow the `described` ones, if the network is too large
+/// for a report or a page to list each node. Its name differs from those of `nodes` and `groups`.
+pub(crate) fn remaining_group(
+    nodes: &[LabNodeConfig],
+    groups: &[NodeGroup],
+    described: usize,
+) -> Option<NodeGroup> {
+    if nodes.len() as u64 <= *NODES.end() {
+        return None;
+    }
+    let mut runs = nodes.get(described..)?.chunk_by(|a, b| a.share == b.share);
+    let before = nodes.len() - runs.next_back()?.len();
+    let stem = if before == 0 { "nodes" } else { "others" };
+    let used = nodes.iter().map(|node| &node.name);
+    let used = used.chain(groups.iter().map(|group| &group.name));
+    let numbered = (2..=nodes.len() + groups.len() + 1).map(|number| format!("{stem}{number}"));
+    let mut names = std::iter::once(stem.to_owned()).chain(numbered);
+    Some(NodeGroup {
+        name: names.find(|name| !used.clone().any(|used| used.eq_ignore_ascii_case(name)))?,
+        nodes: before + 1..=nodes.len(),
+    })
+}
+
 /// Converts one share per node to fractions that add up to 1. The shares are percentages, or
 /// fractions already.
 pub(crate) fn fractions(shares: &[Percent], nodes: usize) -> Result<Vec<f64>, LabError> {

@@ -1,14 +1,17 @@
 //! The desired state of a lab: its links, partition and hash shares. A back end makes the nodes follow
 //! it. A method that fails changes nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::iter;
+use std::mem;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::action::{Action, LinkChange};
 use super::config::{BackendKind, LabConfig, LabNodeConfig, fractions};
 use super::event::Event;
 use super::limits::{check_config, check_link_count, check_node_count, check_shape};
-use super::names::{check_name, format_groups, free_name, resolve};
+use super::names::{NodeNames, format_groups};
 use super::topology::{Edge, Topology, components, edge};
 use super::values::{LinkShape, NodeRef, Percent};
 use crate::lab::error::LabError;
@@ -23,8 +26,8 @@ pub(crate) struct Link {
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct DesiredState {
-    /// Node 1's name comes first.
-    pub(crate) names: Vec<String>,
+    /// Shared, because each change copies the state and few change the names.
+    pub(crate) names: Arc<NodeNames>,
     pub(crate) links: BTreeMap<Edge, Link>,
     /// The groups of the partition, which together hold every node; empty without a partition.
     pub(crate) groups: Vec<Vec<usize>>,
@@ -51,9 +54,9 @@ impl DesiredState {
         found: &[Option<&str>],
         topology: Topology,
     ) -> Result<Self, LabError> {
-        let mut names = Vec::new();
+        let mut names = NodeNames::default();
         for name in found {
-            names.push(free_name(*name, &names));
+            names.push_free(*name);
         }
         let count = names.len();
         let node = |(index, name): (usize, String)| LabNodeConfig {
@@ -65,11 +68,12 @@ impl DesiredState {
             },
         };
         let adapted = LabConfig {
-            nodes: names.into_iter().enumerate().map(node).collect(),
+            nodes: names.iter().cloned().enumerate().map(node).collect(),
             topology: match &topology {
                 Topology::Random(degree) if *degree >= count => Topology::Mesh,
                 other => other.clone(),
             },
+            groups: Vec::new(),
             links: Vec::new(),
             ..config.clone()
         };
@@ -81,9 +85,6 @@ impl DesiredState {
     /// Validates the configuration and returns its initial desired state.
     pub(crate) fn initial(config: &LabConfig) -> Result<Self, LabError> {
         check_config(config)?;
-        for (index, node) in config.nodes.iter().enumerate() {
-            check_name(&node.name, &config.nodes[..index])?;
-        }
         let percents: Vec<_> = config
             .nodes
             .iter()
@@ -99,8 +100,11 @@ impl DesiredState {
             desired.change_link(change)?;
         }
         desired.keep_as_topology();
+        if config.allow_disconnected {
+            return Ok(desired);
+        }
         match &desired.components(1..=config.nodes.len())[..] {
-            parts @ [_, _, ..] if !config.allow_disconnected => Err(LabError::invalid(format!(
+            parts @ [_, _, ..] => Err(LabError::invalid(format!(
                 "topology {} is disconnected: it falls into nodes {}",
                 config.topology,
                 format_groups(parts)
@@ -110,6 +114,7 @@ impl DesiredState {
     }
 
     fn new(config: &LabConfig, shares: Vec<f64>) -> Result<Self, LabError> {
+        let names = Arc::new(NodeNames::of(config)?);
         let count = config.topology.link_count(config.nodes.len());
         check_link_count(count.map_err(LabError::invalid)?, config.backend)?;
         let edges = config
@@ -122,7 +127,7 @@ impl DesiredState {
             in_topology: true,
         };
         Ok(Self {
-            names: config.nodes.iter().map(|node| node.name.clone()).collect(),
+            names,
             links: edges.into_iter().map(|edge| (edge, link)).collect(),
             groups: Vec::new(),
             shares,
@@ -136,7 +141,27 @@ impl DesiredState {
 
     /// Returns the number of the node with this number or name.
     pub(crate) fn resolve(&self, node: &NodeRef) -> Result<usize, LabError> {
-        resolve(node, self.names.iter().map(String::as_str))
+        self.names.node(node)
+    }
+
+    /// Converts shares to one fraction per node. There is one share for each node, or one for each
+    /// group and for each node outside the groups. The members of a group split its share.
+    pub(crate) fn fractions(&self, shares: &[Percent]) -> Result<Vec<f64>, LabError> {
+        let (nodes, sizes) = (self.names.len(), self.names.miner_sizes());
+        if shares.len() == nodes || sizes.len() == nodes {
+            return fractions(shares, nodes);
+        }
+        if shares.len() != sizes.len() {
+            return Err(LabError::invalid(format!(
+                "expected one hash share for each of the {nodes} nodes, or {} with one for each \
+                 group, but got {}",
+                sizes.len(),
+                shares.len()
+            )));
+        }
+        let miners = fractions(shares, sizes.len())?.into_iter().zip(sizes);
+        let split = |(share, size): (f64, usize)| iter::repeat_n(share / size as f64, size);
+        Ok(miners.flat_map(split).collect())
     }
 
     /// Makes the links that are up now the ones that a heal restores.
@@ -148,15 +173,14 @@ impl DesiredState {
 
     /// Returns the links that carry data: those that are up and do not cross the partition.
     pub(crate) fn open_links(&self) -> impl Iterator<Item = (Edge, LinkShape)> {
-        let group_of = |node: &usize| {
-            self.groups
-                .iter()
-                .position(|group| group.binary_search(node).is_ok())
-        };
-        let open = self
-            .links
-            .iter()
-            .filter(move |((a, b), link)| link.up && group_of(a) == group_of(b));
+        let mut side = vec![0; self.names.len() + 1];
+        for (index, group) in self.groups.iter().enumerate() {
+            for node in group {
+                side[*node] = index;
+            }
+        }
+        let links = self.links.iter();
+        let open = links.filter(move |((a, b), link)| link.up && side[*a] == side[*b]);
         open.map(|(edge, link)| (*edge, link.shape))
     }
 
@@ -197,23 +221,26 @@ impl DesiredState {
         Ok(((a, b), link))
     }
 
-    /// Partitions the network. The nodes that are in no group form one more.
+    /// Partitions the network. A side can list nodes, ranges and the names of groups. The nodes that
+    /// are not listed form one more side.
     pub(crate) fn cut(&mut self, groups: &[Vec<NodeRef>]) -> Result<(), LabError> {
-        let mut rest: BTreeSet<usize> = (1..=self.names.len()).collect();
+        let mut is_listed = vec![false; self.names.len() + 1];
         let mut resolved = Vec::new();
         for group in groups {
             let mut numbers = Vec::new();
             for node in group {
-                let number = self.resolve(node)?;
-                if !rest.remove(&number) {
-                    return Err(LabError::invalid(format!("node {number} is listed twice")));
+                for number in self.names.nodes(node)? {
+                    if mem::replace(&mut is_listed[number], true) {
+                        return Err(LabError::invalid(format!("node {number} is listed twice")));
+                    }
+                    numbers.push(number);
                 }
-                numbers.push(number);
             }
             numbers.sort_unstable();
             resolved.push(numbers);
         }
-        resolved.push(rest.into_iter().collect());
+        let rest = (1..=self.names.len()).filter(|node| !is_listed[*node]);
+        resolved.push(rest.collect());
         resolved.retain(|group| !group.is_empty());
         if resolved.len() < 2 {
             return Err(LabError::invalid(
@@ -244,12 +271,12 @@ impl DesiredState {
 
     /// Restores the topology. Returns false if it was intact.
     pub(crate) fn heal(&mut self) -> bool {
-        let before = self.clone();
+        let mut was_broken = !self.groups.is_empty();
         self.groups.clear();
-        for link in self.links.values_mut() {
-            link.up |= link.in_topology;
+        for link in self.links.values_mut().filter(|link| link.in_topology) {
+            was_broken |= !mem::replace(&mut link.up, true);
         }
-        *self != before
+        was_broken
     }
 
     /// Adds a node with an average share, on the first side of a partition. Returns its number.
@@ -273,7 +300,7 @@ impl DesiredState {
         };
         self.links
             .extend(neighbours.into_iter().map(|other| ((other, number), link)));
-        self.names.push(free_name(name, &self.names));
+        Arc::make_mut(&mut self.names).push_free(name);
         let share = 1.0 / number as f64;
         self.shares = self
             .shares

@@ -17,6 +17,7 @@ pub(crate) mod event;
 pub(crate) mod limits;
 pub(crate) mod load;
 pub(crate) mod log;
+mod memo;
 pub(crate) mod names;
 pub(crate) mod observed;
 pub(crate) mod random;

@@ -5,6 +5,8 @@ use std::fmt::Display;
 use toml::Spanned;
 use toml::de::{DeInteger, DeValue};
 
+use crate::lab::model::names::NodeNames;
+
 /// The reason why a scenario is rejected.
 #[derive(Debug)]
 pub(super) struct Problem {
@@ -47,7 +49,7 @@ pub(super) struct Cursor<'a> {
     /// The only keys of this table that are visible.
     visible: Option<&'a [String]>,
     /// The names of the nodes, if every reference to a node is to be read as its number.
-    pub(super) node_names: Option<&'a [String]>,
+    pub(super) node_names: Option<&'a NodeNames>,
 }
 
 impl<'a> Cursor<'a> {
@@ -68,7 +70,7 @@ impl<'a> Cursor<'a> {
         self
     }
 
-    pub(super) const fn with_node_names(mut self, names: &'a [String]) -> Self {
+    pub(super) const fn with_node_names(mut self, names: &'a NodeNames) -> Self {
         self.node_names = Some(names);
         self
     }

@@ -13,8 +13,10 @@ use toml::de::DeValue;
 
 use super::cursor::{Cursor, Parent, Parsed, Problem};
 use super::values::parse_whole;
-use crate::lab::model::names::resolve;
 use crate::lab::model::values::{NODE_NEWTYPE, NodeRef, TEXT_NEWTYPE};
+
+/// The key of an action whose elements can each stand for several nodes.
+const SIDES_OF_CUT: &str = "groups";
 
 /// An error of serde. The innermost cursor that it passes gives it a position.
 #[derive(Debug, thiserror::Error)]
@@ -78,8 +80,8 @@ pub(super) fn variant<'de>(
     EnumAccessDeserializer::new(Variant { name, content })
 }
 
-/// Returns a string or a number as text. A reference to a node becomes its number, if the cursor
-/// knows the nodes.
+/// Returns a string or a number as text. A reference to a node becomes its number, and one to a
+/// group its range of numbers, if the cursor knows the nodes.
 fn text(cursor: Cursor<'_>, newtype: &str) -> Parsed<String> {
     let text = match cursor.value.get_ref() {
         DeValue::String(text) => text.to_string(),
@@ -91,8 +93,12 @@ fn text(cursor: Cursor<'_>, newtype: &str) -> Parsed<String> {
         return Ok(text);
     };
     let node: NodeRef = text.parse().map_err(|error| cursor.invalid(error))?;
-    let number = resolve(&node, names.iter().map(String::as_str));
-    Ok(number.map_err(|error| cursor.invalid(error))?.to_string())
+    let invalid = |error| cursor.invalid(error);
+    let nodes = names.nodes(&node).map_err(invalid)?;
+    if cursor.key == SIDES_OF_CUT && nodes.start() < nodes.end() {
+        return Ok(format!("{}-{}", nodes.start(), nodes.end()));
+    }
+    Ok(names.node(&node).map_err(invalid)?.to_string())
 }
 
 /// Implements methods that take any value which the visitor accepts, and otherwise say what it must

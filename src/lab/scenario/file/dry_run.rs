@@ -14,10 +14,10 @@ use super::tables::{ConditionTable, EndTable, File, StepTable};
 use super::values::{OneOrList, Quantity};
 use crate::lab::error::LabError;
 use crate::lab::model::action::{Action, Payment, check_label};
-use crate::lab::model::config::{self, BackendKind, LabConfig};
+use crate::lab::model::config::{BackendKind, LabConfig};
 use crate::lab::model::desired::DesiredState;
 use crate::lab::model::limits::check_traffic;
-use crate::lab::model::values::NodeRef;
+use crate::lab::model::values::{NodeRef, Percent};
 use crate::lab::scenario::attacker::Role;
 use crate::lab::scenario::condition::{Condition, Metric, Need};
 use crate::lab::scenario::strategy::Kind;
@@ -25,21 +25,25 @@ use crate::lab::scenario::timeline::{Caption, End, Step, Timeline};
 
 /// Maximum blocks of one `mine` step.
 const MAX_MINED: u32 = 1_000;
+/// Maximum number of shares that all steps together give to members of groups. They take 80 MB.
+const MAX_SPLIT_SHARES: usize = 10_000_000;
 
 /// Returns the timeline. Gives `config` a block time if it has none and a step controls the miners.
 pub(super) fn validate(
     file: &File,
     root: Cursor<'_>,
     config: &mut LabConfig,
+    desired: DesiredState,
     attacker: Option<&Role>,
 ) -> Parsed<Timeline> {
     let mut dry_run = DryRun {
-        desired: DesiredState::initial(config).map_err(|error| root.problem(error))?,
+        desired,
         backend: config.backend,
         attacker,
         labels: BTreeMap::new(),
         down: BTreeSet::new(),
         time: Duration::ZERO,
+        split_shares: 0,
     };
     let end = dry_run.end(&file.end, root.at("end"))?;
     let steps = root.at("step").items().into_iter();
@@ -79,6 +83,8 @@ struct DryRun<'a> {
     down: BTreeSet<usize>,
     /// The earliest time at which the last step can happen.
     time: Duration,
+    /// The number of shares that splitting those of groups has created.
+    split_shares: usize,
 }
 
 impl DryRun<'_> {
@@ -110,7 +116,7 @@ impl DryRun<'_> {
     }
 
     fn step(&mut self, cursor: Cursor<'_>, end: &End) -> Parsed<Step> {
-        let (table, action) = step::read(cursor, &self.desired.names)?;
+        let (table, mut action) = step::read(cursor, &self.desired.names)?;
         let [at, after] = [table.at, table.after].map(|time| time.unwrap_or_default().0);
         if table.at.is_some() && at < self.time {
             return Err(cursor.at("at").invalid(
@@ -129,7 +135,7 @@ impl DryRun<'_> {
         if let Some(condition) = &table.until {
             until.push(self.condition(condition, cursor.at("until"))?);
         }
-        if let Some(action) = &action {
+        if let Some(action) = &mut action {
             self.apply(action, cursor)?;
         }
         let assert = table.assert.as_ref();
@@ -188,7 +194,8 @@ impl DryRun<'_> {
     }
 
     /// Rejects an action that cannot work after the earlier steps, and records what it changes.
-    fn apply(&mut self, action: &Action, step: Cursor<'_>) -> Parsed<()> {
+    /// Replaces the shares of groups with those of their nodes.
+    fn apply(&mut self, action: &mut Action, step: Cursor<'_>) -> Parsed<()> {
         let name = step.at(step::TAG);
         let failed = |key| move |error: LabError| step.get(key).unwrap_or(name).invalid(error);
         match action {
@@ -197,7 +204,7 @@ impl DryRun<'_> {
                 let groups = if groups.is_empty() {
                     &first[..]
                 } else {
-                    groups
+                    &groups[..]
                 };
                 self.desired.cut(groups).map_err(failed("groups"))?;
             }
@@ -211,7 +218,17 @@ impl DryRun<'_> {
                 check_traffic(rate.0, self.backend).map_err(failed("rate"))?
             }
             Action::Shares { shares } => {
-                config::fractions(shares, self.desired.names.len()).map_err(failed("shares"))?;
+                let fractions = self.desired.fractions(shares).map_err(failed("shares"))?;
+                if fractions.len() != shares.len() {
+                    self.split_shares += fractions.len();
+                    if self.split_shares > MAX_SPLIT_SHARES {
+                        return Err(name.invalid(format!(
+                            "the steps can set at most {MAX_SPLIT_SHARES} shares of nodes in all; \
+                             use fewer steps or fewer nodes"
+                        )));
+                    }
+                    *shares = Vec::from_iter(fractions.iter().map(|share| Percent(share * 100.0)));
+                }
             }
             Action::Mine { count, .. } if count.get() > MAX_MINED => {
                 let range = format!("a whole number from 1 to {MAX_MINED}");

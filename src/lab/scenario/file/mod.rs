@@ -6,7 +6,7 @@
 //! | `document`, `syntax` | parse the text into a TOML tree, or explain why that fails |
 //! | `parameters` | applies `--set` to the tree, and replaces each `"$name"` |
 //! | `tables`, `values`, `step` | the types that serde reads from the tree |
-//! | `network`, `dry_run` | validate those types, and build the configuration and the timeline |
+//! | `network`, `nodes`, `dry_run` | validate those types, and build the configuration and the timeline |
 //! | `cursor`, `deserializer` | give every error its line and column |
 //! | `schema` | generates `docs/reference/scenario.schema.json` from the same types |
 
@@ -15,6 +15,7 @@ mod deserializer;
 mod document;
 mod dry_run;
 mod network;
+mod nodes;
 mod parameters;
 mod reader;
 #[cfg(test)]
@@ -22,6 +23,8 @@ mod schema;
 mod step;
 mod syntax;
 mod tables;
+#[cfg(test)]
+mod tests;
 mod values;
 
 pub(super) use reader::read;

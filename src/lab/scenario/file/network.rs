@@ -1,10 +1,12 @@
 //! Validates the part of a scenario that describes the lab: `[network]`, `[chain]`, `[model]`,
 //! `[[node]]` and `[[link]]`.
 
+use std::mem;
 use std::time::Duration;
 
 use super::cursor::{Cursor, Parsed};
 use super::deserializer::deserialize;
+use super::nodes::{self, Described};
 use super::tables::{ChainTable, File, ModelTable, NetworkTable, NodeTable, StrategyName, keys_of};
 use super::values::{OneOrList, Time};
 use crate::consensus::ChainSpec;
@@ -13,38 +15,34 @@ use crate::lab::model::chain::{ChainParameters, SCENARIO_CHAIN, lab_chain};
 use crate::lab::model::config::{BackendKind, LabConfig, LabNodeConfig, ModelDelays};
 use crate::lab::model::desired::DesiredState;
 use crate::lab::model::limits;
-use crate::lab::model::names::{check_name, default_name, format_groups, resolve};
+use crate::lab::model::names::{NodeNames, format_groups};
 use crate::lab::model::topology::{Topology, components};
 use crate::lab::model::values::{Bandwidth, Delay, LinkShape, NodeRef};
 use crate::lab::scenario::attacker::Role;
 use crate::lab::scenario::strategy::Kind;
 use crate::util::units::format_duration;
 
-const DEFAULT_NODES: usize = 3;
 pub(super) const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(1);
 const DEFAULT_GIVE_UP: u32 = 10;
-/// How far from 1 the sum of the shares may be, so that three shares of 0.333 are accepted.
-const SHARES_TOLERANCE: f64 = 0.005;
+const NO_LINKS: &str = "a node with a strategy has no links, because they would reveal its blocks";
 
 /// The names of the nodes, by which a file refers to them.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Names<'a> {
-    pub(super) names: &'a [String],
+    pub(super) names: &'a NodeNames,
     /// The node that has a strategy.
     pub(super) attacker: Option<usize>,
 }
 
 impl Names<'_> {
     pub(super) fn node(self, node: &NodeRef, cursor: Cursor<'_>) -> Parsed<usize> {
-        resolve(node, self.names.iter().map(String::as_str)).map_err(|error| cursor.invalid(error))
+        self.names.node(node).map_err(|error| cursor.invalid(error))
     }
 
     /// A node that can have links.
     fn public_node(self, node: &NodeRef, cursor: Cursor<'_>) -> Parsed<usize> {
         match self.node(node, cursor)? {
-            node if Some(node) == self.attacker => Err(cursor.invalid(
-                "a node with a strategy has no links, because they would reveal its blocks",
-            )),
+            node if Some(node) == self.attacker => Err(cursor.invalid(NO_LINKS)),
             node => Ok(node),
         }
     }
@@ -54,6 +52,22 @@ impl Names<'_> {
         nodes
             .map(|(node, cursor)| self.public_node(node, cursor))
             .collect()
+    }
+
+    /// Returns each node of a list that can also have groups and ranges, once.
+    fn peers(self, peers: &[NodeRef], list: Cursor<'_>) -> Parsed<Vec<usize>> {
+        let (mut numbers, mut is_listed) = (Vec::new(), vec![false; self.names.len() + 1]);
+        for (peer, cursor) in peers.iter().zip(list.items()) {
+            let nodes = self
+                .names
+                .nodes(peer)
+                .map_err(|error| cursor.invalid(error))?;
+            if self.attacker.is_some_and(|node| nodes.contains(&node)) {
+                return Err(cursor.invalid(NO_LINKS));
+            }
+            numbers.extend(nodes.filter(|node| !mem::replace(&mut is_listed[*node], true)));
+        }
+        Ok(numbers)
     }
 
     /// Returns the change with the numbers of its nodes.
@@ -66,20 +80,16 @@ impl Names<'_> {
     }
 }
 
-/// Returns the validated configuration, and the node with a strategy if there is one.
+/// Returns the validated configuration, its initial state, and the node with a strategy if there is
+/// one.
 pub(super) fn validate(
     file: &File,
     root: Cursor<'_>,
     backend: BackendKind,
-) -> Parsed<(LabConfig, Option<Role>)> {
+) -> Parsed<(LabConfig, DesiredState, Option<Role>)> {
     let (network, cursor) = (&file.network, root.at("network"));
-    let tables = Vec::from_iter(file.node.iter().zip(root.at("node").items()));
-    let nodes = nodes(
-        node_count(network, cursor, &tables, backend)?,
-        cursor,
-        &tables,
-    )?;
-    let names: Vec<_> = nodes.iter().map(|node| node.name.clone()).collect();
+    let tables = nodes::number(&file.node, root.at("node"), backend)?;
+    let (nodes, names) = nodes::build(network, cursor, &tables, backend)?;
     let attacker = attacker(&tables, &nodes, &names)?;
     let names = Names {
         names: &names,
@@ -103,7 +113,7 @@ pub(super) fn validate(
     let mut config = LabConfig {
         backend,
         model: model(&file.model, root.at("model"))?,
-        groups: Vec::new(),
+        groups: names.names.groups().to_vec(),
         nodes,
         topology: topology(network, cursor, names, seed, backend)?,
         link: LinkShape {
@@ -143,7 +153,7 @@ pub(super) fn validate(
         )));
     }
     config.allow_disconnected = attacker.is_some();
-    Ok((config, attacker))
+    Ok((config, desired, attacker))
 }
 
 /// Rejects a link's latency, jitter or bandwidth that the back end cannot honour.
@@ -182,76 +192,25 @@ fn model(table: &ModelTable, cursor: Cursor<'_>) -> Parsed<ModelDelays> {
     })
 }
 
-type NodeTables<'a> = [(&'a NodeTable, Cursor<'a>)];
-
-fn node_count(
-    network: &NetworkTable,
-    cursor: Cursor<'_>,
-    tables: &NodeTables<'_>,
-    backend: BackendKind,
-) -> Parsed<usize> {
-    let listed = tables.len();
-    let given =
-        (network.nodes.as_ref()).map(|count| count.read::<usize>(cursor.at("nodes"), backend));
-    match (given.transpose()?, tables.last()) {
-        (Some(count), _) if count < listed => Err(cursor.at("nodes").invalid(format!(
-            "the file has {listed} [[node]] tables, which is more than {count}"
-        ))),
-        (Some(count), _) => Ok(count),
-        (None, Some((_, last))) => {
-            limits::check_node_count(listed, backend).map_err(|error| last.problem(error))?;
-            Ok(listed)
-        }
-        (None, None) => Ok(DEFAULT_NODES),
-    }
-}
-
-/// The nodes without a share split what the others leave.
-fn nodes(count: usize, network: Cursor<'_>, tables: &NodeTables<'_>) -> Parsed<Vec<LabNodeConfig>> {
-    let mut nodes = Vec::new();
-    let (mut sum, mut open, mut last_share) = (0.0, Vec::new(), None);
-    for index in 0..count {
-        let (table, cursor) = tables.get(index).copied().unzip();
-        let cursor_of = |key| cursor.and_then(|cursor| cursor.get(key));
-        let name = table.and_then(|table| table.name.clone());
-        let name = name.unwrap_or_else(|| default_name(index + 1));
-        check_name(&name, &nodes)
-            .map_err(|error| cursor_of("name").unwrap_or(network).problem(error))?;
-        let share = table.and_then(|table| table.share).map(|share| share.0);
-        match share {
-            Some(share) => (sum, last_share) = (sum + share, cursor_of("share")),
-            None => open.push(index),
-        }
-        let share = share.unwrap_or_default();
-        nodes.push(LabNodeConfig { name, share });
-    }
-    let is_wrong = sum > 1.0 + SHARES_TOLERANCE || open.is_empty() && sum < 1.0 - SHARES_TOLERANCE;
-    if let Some(last) = last_share.filter(|_| is_wrong) {
-        let sum = (sum * 1e4_f64).round() / 1e4;
-        return Err(last.problem(format!("the shares add up to {sum}, not 1")));
-    }
-    for index in &open {
-        nodes[*index].share = (1.0 - sum).max(0.0) / open.len() as f64;
-    }
-    if open.is_empty() || sum > 1.0 {
-        nodes.iter_mut().for_each(|node| node.share /= sum);
-    }
-    Ok(nodes)
-}
-
 fn attacker(
-    tables: &NodeTables<'_>,
+    tables: &[Described<'_>],
     nodes: &[LabNodeConfig],
-    names: &[String],
+    names: &NodeNames,
 ) -> Parsed<Option<Role>> {
     let mut found = None;
-    for (node, (table, cursor)) in (1..).zip(tables) {
-        let Some(kind) = strategy(table, *cursor)? else {
+    for described in tables {
+        let (node, table, cursor) = (*described.nodes.start(), described.table, described.cursor);
+        let Some(kind) = strategy(table, cursor)? else {
             continue;
         };
         let strategy = cursor.at("strategy");
         if found.is_some() {
             return Err(strategy.invalid("only one node can have a strategy"));
+        }
+        if described.count() > 1 {
+            return Err(cursor.at("count").invalid(
+                "a strategy needs a single node; give one node the share of the whole group",
+            ));
         }
         let share = nodes[node - 1].share;
         if share <= 0.0 || share >= 1.0 {
@@ -266,7 +225,7 @@ fn attacker(
         let peers = match table.peers.as_deref() {
             None => (1..=nodes.len()).filter(|other| *other != node).collect(),
             Some([]) => return Err(list.invalid("the attacker needs at least one peer")),
-            Some(peers) => names.public_nodes(peers, list)?,
+            Some(peers) => names.peers(peers, list)?,
         };
         found = Some(Role { node, kind, peers });
     }

@@ -1,5 +1,7 @@
 //! Turns the text of a scenario into its validated contents, or into an error with a position.
 
+use std::sync::LazyLock;
+
 use serde_json::{Map, Value};
 
 use super::cursor::{Cursor, Parsed, Problem};
@@ -12,6 +14,8 @@ use crate::lab::scenario::attacker::Role;
 use crate::lab::scenario::error::ScenarioError;
 use crate::lab::scenario::source::Source;
 use crate::lab::scenario::timeline::Timeline;
+
+static FILE_KEYS: LazyLock<Vec<String>> = LazyLock::new(keys_of::<File>);
 
 /// What a valid file says.
 pub(in crate::lab::scenario) struct Contents {
@@ -50,12 +54,12 @@ pub(in crate::lab::scenario) fn read(
 fn parse(text: &str, overrides: &[Override<'_>], backend: BackendKind) -> Parsed<Contents> {
     let mut tree = document::parse(text)?;
     // A mistyped `[parameters]` is reported as such, and not as a parameter that is missing.
-    Cursor::root(&tree).check_keys(&keys_of::<File>())?;
+    Cursor::root(&tree).check_keys(&FILE_KEYS)?;
     let parameters = parameters::resolve(&mut tree, overrides)?;
     let root = Cursor::root(&tree);
     let file: File = deserialize(root)?;
-    let (mut config, attacker) = network::validate(&file, root, backend)?;
-    let timeline = dry_run::validate(&file, root, &mut config, attacker.as_ref())?;
+    let (mut config, desired, attacker) = network::validate(&file, root, backend)?;
+    let timeline = dry_run::validate(&file, root, &mut config, desired, attacker.as_ref())?;
     Ok(Contents {
         title: file.title,
         description: file.description,

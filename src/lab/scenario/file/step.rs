@@ -12,6 +12,7 @@ use super::cursor::{Cursor, Parsed};
 use super::deserializer::{deserialize, variant};
 use super::tables::{StepTable, keys_in, keys_of};
 use crate::lab::model::action::{Action, ActionVariant, NOT_IN_SCENARIOS};
+use crate::lab::model::names::NodeNames;
 
 /// The key that names the action.
 pub(super) const TAG: &str = "action";
@@ -40,7 +41,10 @@ pub(super) fn action_schemas(generator: &mut SchemaGenerator) -> Vec<(String, Va
 }
 
 /// Reads a step. Its action refers to nodes by number, because attached nodes have other names.
-pub(super) fn read(step: Cursor<'_>, node_names: &[String]) -> Parsed<(StepTable, Option<Action>)> {
+pub(super) fn read(
+    step: Cursor<'_>,
+    node_names: &NodeNames,
+) -> Parsed<(StepTable, Option<Action>)> {
     let Some(tag) = step.get(TAG) else {
         return Ok((deserialize(step)?, None));
     };

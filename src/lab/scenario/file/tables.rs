@@ -45,7 +45,7 @@ pub(super) struct File {
     pub(super) chain: ChainTable,
     /// The processing delays of simulated nodes.
     pub(super) model: ModelTable,
-    /// Each table describes one node, in the order of the nodes' numbers.
+    /// Each table describes one node or one group of nodes, in the order of the nodes' numbers.
     pub(super) node: Vec<NodeTable>,
     /// Each table changes one link before the scenario starts.
     pub(super) link: Vec<LinkChange>,
@@ -72,7 +72,8 @@ fn parameters_schema(_: &mut SchemaGenerator) -> Schema {
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NetworkTable {
-    /// The number of nodes. The default is the number of `[[node]]` tables, or 3 if there are none.
+    /// The number of nodes. The default is the number that the `[[node]]` tables describe, or 3 if
+    /// there are no such tables.
     pub(super) nodes: Option<NodeCount>,
     /// The name of a topology, or a list of links such as `[[1, 2], [2, 3]]`. The default is
     /// `"mesh"`, or `"random:8"` above 16 nodes.
@@ -120,17 +121,21 @@ pub(super) struct ModelTable {
     pub(super) reaction_delay: Option<Time>,
 }
 
-/// One node.
+/// One node, or a group of equal nodes.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NodeTable {
-    /// The node's name in steps, in the dashboard and in the results.
+    /// The name of the node or the group in steps, in the dashboard and in the results.
     pub(super) name: Option<String>,
-    /// The node's fraction of the hash rate. The nodes without a share divide the rest equally.
+    /// Makes the table a group of this many equal nodes, named `NAME-1`, `NAME-2` and so on.
+    pub(super) count: Option<NodeCount>,
+    /// The fraction of the hash rate that the node or the whole group has. The nodes without a share
+    /// divide the rest equally.
     pub(super) share: Option<Fraction>,
     /// How the node mines. Only one node can have another strategy than `"honest"`.
     pub(super) strategy: Option<StrategyName>,
-    /// The honest nodes with which an attacker exchanges blocks. The default is all other nodes.
+    /// The honest nodes, groups or ranges such as `"1-50"` with which an attacker exchanges blocks.
+    /// The default is all other nodes.
     pub(super) peers: Option<Vec<NodeRef>>,
     /// For `"race"`, which requires it: the number of confirmations that the merchant waits for.
     pub(super) confirmations: Option<Depth>,
