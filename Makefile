@@ -192,6 +192,10 @@ bench-lab: ## Measure the lab: startup, memory per node and the accuracy of its 
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench lab
 
+bench-sim: ## Measure the simulator's speed, memory and agreement with theory; QUARRY_BENCH="theory arrivals large scaling" selects parts
+	@deploy/setup
+	$(CARGO) bench --profile release --locked --bench simulator
+
 bench-dashboard: ## Time blocks from being found to being on the dashboard; NODES (8), HISTORY (0), BLOCKS (60); KBITS times its loading
 	@deploy/setup browser
 	$(CARGO) build --release --locked
@@ -202,6 +206,11 @@ screenshot: ## Run a lab until it forks, and write the README's docs/images/dash
 	@deploy/setup browser
 	$(CARGO) build --release --locked
 	$(BROWSER_PYTHON) tests/browser/screenshot.py
+
+plot: ## Run the README's simulation of selfish mining, and write docs/images/selfish-mining.png
+	@deploy/setup browser
+	$(CARGO) build --release --locked
+	$(BROWSER_PYTHON) tests/browser/plot.py
 
 difficulty: ## Simulate difficulty adjustment; writes the tables and plots of docs/reference/difficulty.md
 	@deploy/setup tests

@@ -8,9 +8,9 @@ use std::time::Instant;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::harness::{self, Process};
+use crate::harness::{self, Process, children_cpu};
 use crate::node;
-use crate::run::{Cost, children_cpu, peak_mib};
+use crate::run::{Cost, peak_mib};
 
 /// Regtest checks the whole block index and the mempool after every block by default.
 const FLAGS: [&str; 8] = [

@@ -20,8 +20,8 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use crate::files::Files;
-use crate::harness;
-use crate::run::{Cost, Importer, TIME_LIMIT, disk_reads, peak_mib, process_cpu, thread_cpu};
+use crate::harness::{self, process_cpu};
+use crate::run::{Cost, Importer, TIME_LIMIT, disk_reads, peak_mib, thread_cpu};
 use crate::{median, node};
 
 /// UTXO set sizes, in coins.

@@ -5,15 +5,12 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use crate::harness::{self, Process};
+use crate::harness::{self, Process, children_cpu, process_cpu};
 
 /// Time limit for an import or a compaction. It is far above what the largest file needs.
 pub const TIME_LIMIT: Duration = Duration::from_secs(24 * 3_600);
 /// Interval at which the child process is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// Clock ticks per second in `/proc` (`USER_HZ`), the same on every Linux target that Rust
-/// supports.
-const TICKS: f64 = 100.0;
 
 /// A program that imports block files.
 #[derive(Clone)]
@@ -86,17 +83,6 @@ pub fn peak_mib(child: &Process) -> Option<f64> {
     harness::peak_resident_kib(child.pid()).map(|kib| kib as f64 / 1024.0)
 }
 
-/// Returns the CPU seconds of all reaped child processes (`cutime` + `cstime` in
-/// `/proc/self/stat`).
-pub fn children_cpu() -> f64 {
-    cpu("self", 16)
-}
-
-/// Returns a process's user and system CPU seconds.
-pub fn process_cpu(pid: u32) -> f64 {
-    cpu(&pid.to_string(), 14)
-}
-
 /// Returns the bytes that a process has read from disk (`read_bytes` in `/proc/<pid>/io`).
 pub fn disk_reads(pid: u32) -> u64 {
     let counts = fs::read_to_string(format!("/proc/{pid}/io"));
@@ -116,22 +102,5 @@ pub fn thread_cpu(pid: u32, name: &str) -> f64 {
         let found = fs::read_to_string(format!("/proc/{thread}/comm"));
         found.is_ok_and(|found| found.starts_with(name))
     };
-    threads
-        .filter(is_named)
-        .map(|thread| cpu(&thread, 14))
-        .sum()
-}
-
-/// Sums the fields `first` and `first + 1` of `/proc/<pid>/stat`, numbered as in proc(5), and
-/// converts them to seconds.
-fn cpu(pid: &str, first: usize) -> f64 {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat"));
-    let stat = stat.expect("/proc/<pid>/stat is readable");
-    // The process name may contain spaces, so split after it; the next field is number 3.
-    let fields = stat.rsplit(')').next().unwrap_or_default();
-    let ticks = |field: usize| -> f64 {
-        let field = fields.split_whitespace().nth(field - 3);
-        field.and_then(|text| text.parse().ok()).expect("a number")
-    };
-    (ticks(first) + ticks(first + 1)) / TICKS
+    threads.filter(is_named).map(process_cpu).sum()
 }

@@ -12,9 +12,9 @@ use quarry::storage::Store;
 use tempfile::TempDir;
 
 use crate::bitcoind::Bitcoind;
-use crate::harness::Process;
+use crate::harness::{Process, children_cpu, process_cpu};
 use crate::node;
-use crate::run::{Cost, Importer, children_cpu, peak_mib, process_cpu};
+use crate::run::{Cost, Importer, peak_mib};
 
 const CHAIN: &str = "regtest";
 

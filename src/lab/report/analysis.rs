@@ -58,7 +58,7 @@ impl Analysis {
                         give_up,
                     } => (
                         success_rate(seen),
-                        comparison::race(seen, role.node, share, confirmations, give_up),
+                        comparison::race(seen, &tally, role.node, share, confirmations, give_up),
                     ),
                     Kind::Selfish => (
                         selfish_revenue(tally.revenue.clone(), share, seen.found),

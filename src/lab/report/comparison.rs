@@ -182,13 +182,17 @@ pub(super) fn stale(
             Unit::Seconds.format(delay),
             Unit::Seconds.format(interval)
         ),
-        remark: delay
-            .zip(interval)
-            .filter(|(delay, interval)| *delay > interval / 3.0)
-            .map(|(delay, interval)| {
-                let part = Unit::Fraction.format(delay / interval);
+        remark: delay.zip(interval).map(|(delay, interval)| {
+            let part = Unit::Fraction.format(delay / interval);
+            if delay > interval / 3.0 {
                 format!("The delay is {part} of the interval, too much for this approximation.")
-            }),
+            } else {
+                format!(
+                    "The delay is {part} of the interval, and the formula is an approximation \
+                     that can be wrong by about that fraction of its result."
+                )
+            }
+        }),
         position: latency,
     }
 }
@@ -196,6 +200,7 @@ pub(super) fn stale(
 /// Compares the run with the theoretical success rate of a race attacker.
 pub(super) fn race(
     seen: &Observations,
+    tally: &Tally,
     node: usize,
     q: f64,
     confirmations: u32,
@@ -204,6 +209,10 @@ pub(super) fn race(
     let measured = seen.share(node).value();
     let formula = |q| theory::race_success(q, confirmations, None);
     let limited = |q| theory::race_success(q, confirmations, Some(give_up));
+    let ideal = tally
+        .ideal_race
+        .as_ref()
+        .and_then(|race| race.success_rate());
     let loss = format!("Success lost by giving up {give_up} blocks behind (calculated)");
     Comparison {
         formula: Formula::Race { confirmations },
@@ -220,13 +229,25 @@ pub(super) fn race(
                 Some(formula(q) - limited(q)),
                 Some(0.0),
             ),
+            Factor::fraction(
+                "success_without_delays",
+                "Success of the same sequence of finds without delays (calculated)",
+                ideal,
+                None,
+            ),
         ],
         adjusted: measured.map(limited),
         inputs: format!(
             "the measured share of {} and a give-up depth of {give_up} blocks",
             Unit::Fraction.format(measured)
         ),
-        remark: None,
+        remark: ideal.map(|ideal| {
+            format!(
+                "The formula has no delays. Without them, the same sequence of finds would have \
+                 won {} of its trials.",
+                Unit::Fraction.format(ideal)
+            )
+        }),
         position: q,
     }
 }
@@ -236,7 +257,7 @@ pub(super) fn selfish(seen: &Observations, tally: &Tally, node: usize, alpha: f6
     let contests = &tally.contests;
     let measured = seen.share(node).value();
     let gamma = contests.gamma().value();
-    let replayed = tally.replay.revenue(gamma.unwrap_or(0.0));
+    let replayed = tally.ideal_selfish.revenue(gamma.unwrap_or(0.0));
     let own = seen.node(node).map_or(0, |node| node.found);
     let natural = Sample::proportion(contests.late_honest, seen.found - own).value();
     let late = Sample::proportion(contests.late_own, own).value();

@@ -235,8 +235,9 @@ struct ComparisonSummary {
     /// The name of the main result: `stale_rate`, `success_rate` or `revenue`.
     measurement: String,
     /// The inputs and assumptions of the formula, by name. The stale rate has `delay` and
-    /// `interval`. The success rate has `q` and `give_up_loss`. The revenue has `alpha`, `gamma`,
-    /// `natural_stale_rate`, `late_blocks` and `revenue_without_delays`.
+    /// `interval`. The success rate has `q`, `give_up_loss` and `success_without_delays`. The
+    /// revenue has `alpha`, `gamma`, `natural_stale_rate`, `late_blocks` and
+    /// `revenue_without_delays`.
     #[schemars(with = "BTreeMap<String, FactorSummary>")]
     factors: Keyed<FactorSummary>,
     /// The formula's value for the measured inputs, as a fraction from 0 to 1. It is null if an

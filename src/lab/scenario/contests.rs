@@ -1,5 +1,4 @@
-//! Counts how a selfish miner's blocks competed with honest blocks, and how they would have without
-//! delays.
+//! Counts how a selfish miner's blocks competed with honest blocks.
 
 use super::cycles::Mined;
 use crate::lab::model::window::BlockId;
@@ -54,61 +53,5 @@ impl Contests {
             }
             here.has_honest = true;
         }
-    }
-}
-
-/// Eyal and Sirer's state machine, fed with a run's sequence of finds. It has the run's luck but none
-/// of its delays.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Replay {
-    lead: u32,
-    is_tie: bool,
-    /// The blocks of the main chain, without the attacker's lead.
-    blocks: u64,
-    /// Those that are the attacker's for certain, and those that are with probability γ.
-    own: u64,
-    tied: u64,
-}
-
-impl Replay {
-    pub(crate) const fn add(&mut self, is_attacker: bool) {
-        let (own, blocks);
-        self.tied += (!is_attacker && self.is_tie) as u64;
-        (self.lead, self.is_tie, own, blocks) = match (is_attacker, self.is_tie, self.lead) {
-            (true, true, _) | (false, false, 2) => (0, false, 2, 2),
-            (true, false, lead) => (lead + 1, false, 0, 0),
-            (false, true, _) => (0, false, 0, 2),
-            (false, false, 0) => (0, false, 0, 1),
-            (false, false, 1) => (0, true, 0, 0),
-            (false, false, lead) => (lead - 1, false, 1, 1),
-        };
-        self.own += own;
-        self.blocks += blocks;
-    }
-
-    /// The attacker's fraction of the main chain, if it wins the fraction `gamma` of the ties.
-    pub(crate) fn revenue(&self, gamma: f64) -> Option<f64> {
-        let lead = u64::from(self.lead);
-        let own = (self.own + lead) as f64 + gamma * self.tied as f64;
-        (self.blocks + lead > 0).then(|| own / (self.blocks + lead) as f64)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn replay_counts_the_blocks_that_stay() {
-        let revenue = |finders: &str, gamma| {
-            let mut replay = Replay::default();
-            finders.chars().for_each(|finder| replay.add(finder == 'A'));
-            replay.revenue(gamma)
-        };
-        assert_eq!(revenue("", 0.0), None);
-        assert_eq!(revenue("AHH", 0.0), Some(0.0));
-        assert_eq!(revenue("AHH", 0.5), Some(0.25));
-        assert_eq!(revenue("AHAHH", 0.0), Some(0.5));
-        assert_eq!(revenue("AAAHHH", 0.0), Some(0.75));
     }
 }

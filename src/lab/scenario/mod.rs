@@ -8,7 +8,7 @@
 //! | `player` | plays the timeline on a back end |
 //! | `lesson`, `wording`, `next_button` | what an audience sees: the captions, and why one is missing |
 //! | `observations`, `tips`, `condition` | what has happened so far, and conditions on it |
-//! | `cycles`, `tally`, `contests`, `excerpt` | the statistics of the blocks, in bounded memory |
+//! | `cycles`, `tally`, `contests`, `ideal`, `excerpt` | the statistics of the blocks, in bounded memory |
 //! | `forecast`, `replay` | how many blocks a scenario needs; a scenario that repeats a run |
 //! | `strategy`, `attacker` | mining strategies, and the transfer of their blocks |
 
@@ -22,6 +22,7 @@ mod error;
 mod excerpt;
 mod file;
 mod forecast;
+mod ideal;
 mod lesson;
 pub(super) mod next_button;
 pub(super) mod observations;

@@ -7,6 +7,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::cycles::{Find, Mined, classify, cycles};
+use super::ideal::IdealRace;
 use super::tally::Tally;
 use super::tips::Tips;
 use crate::lab::model::chain_event::{ChainEvent, simulated_hash, simulated_txid};
@@ -153,6 +154,11 @@ impl Observations {
             trials: 0,
             trials_won: 0,
         }
+    }
+
+    /// Also counts how the trials of a race would have ended without delays.
+    pub(super) const fn follow_race(&mut self, confirmations: u32, give_up: u32) {
+        self.settled.ideal_race = Some(IdealRace::new(confirmations, give_up));
     }
 
     pub(crate) fn apply(&mut self, record: &Record) {

@@ -1,8 +1,9 @@
 //! The statistics of a run's blocks, which are added up one cycle after another in bounded memory.
 
-use super::contests::{Contests, Replay};
+use super::contests::Contests;
 use super::cycles::{Mined, cycles};
 use super::excerpt::Excerpt;
+use super::ideal::{IdealRace, IdealSelfish};
 use crate::lab::statistics::{Histogram, Moments, Sample};
 
 /// Maximum number of points of a [`Growth`]. It is even.
@@ -56,7 +57,9 @@ pub(crate) struct Tally {
     /// The time of the last find, or of the start.
     pub(super) last_time: f64,
     pub(crate) contests: Contests,
-    pub(crate) replay: Replay,
+    pub(crate) ideal_selfish: IdealSelfish,
+    /// Set if the attacker races.
+    pub(crate) ideal_race: Option<IdealRace>,
     pub(crate) growth: Growth,
     pub(crate) excerpt: Excerpt,
 }
@@ -72,7 +75,8 @@ impl Tally {
             interval_distribution: Histogram::default(),
             last_time: 0.0,
             contests: Contests::default(),
-            replay: Replay::default(),
+            ideal_selfish: IdealSelfish::default(),
+            ideal_race: None,
             growth: Growth::default(),
             excerpt: Excerpt::default(),
         }
@@ -99,7 +103,10 @@ impl Tally {
             self.last_time = block.time;
             self.intervals.add(interval);
             self.interval_distribution.add(interval);
-            self.replay.add(is_own);
+            match &mut self.ideal_race {
+                Some(race) => race.add(is_own),
+                None => self.ideal_selfish.add(is_own),
+            }
             self.growth.add(block);
         }
         self.stale_rate.add_cycle(cycle.len() - main, cycle.len());

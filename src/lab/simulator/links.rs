@@ -23,6 +23,7 @@ struct Shape {
 }
 
 impl Shape {
+    #[inline]
     fn sending_time(self, bytes: u64) -> Micros {
         let time = |bits| (u128::from(bytes) * 8_000_000).div_ceil(u128::from(bits)) as Micros;
         self.bandwidth.map_or(0, time)
@@ -149,6 +150,7 @@ impl Links {
 
     /// Puts a message into a link's queue, and returns when it arrives. `random` is asked only if the
     /// link has jitter.
+    #[inline(always)]
     pub(super) fn transmit(
         &mut self,
         link: LinkId,

@@ -289,15 +289,16 @@ impl Network {
         for link in self.links.of(node).filter(|link| Some(*link) != source) {
             let message = self.transmit(link, Kind::Announcement, block.block, bytes);
             let peer = self.links.get(link).peer as usize;
-            let (tree, chain) = (&self.blocks.tree, &self.nodes[peer].chain);
-            if self.drops_messages && chain.has(tree, block) {
-                continue;
-            }
-            // A peer that lacks the parent may have it when a later announcement arrives.
-            if self.drops_messages && chain.has(tree, parent) {
-                self.queue.push_if_first(message, peer, now);
-            } else {
+            if !self.drops_messages {
                 self.queue.push(message);
+            } else if !self.queue.push_further(message, peer, now) {
+                let (tree, chain) = (&self.blocks.tree, &self.nodes[peer].chain);
+                // A peer that lacks the parent may have it when a later announcement arrives.
+                if !chain.has(tree, parent) {
+                    self.queue.push(message);
+                } else if !chain.has(tree, block) {
+                    self.queue.push_first(message, peer);
+                }
             }
         }
     }
@@ -318,7 +319,7 @@ impl Network {
     }
 
     /// Occupies a link with a message, which the caller may then schedule.
-    #[inline]
+    #[inline(always)]
     fn transmit(&mut self, link: LinkId, kind: Kind, item: usize, bytes: u64) -> Message {
         let (seed, ends) = (self.output.seed, *self.links.get(link));
         let pair = u64::from(ends.node) << 32 | u64::from(ends.peer);

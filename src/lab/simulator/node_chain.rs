@@ -36,6 +36,7 @@ impl NodeChain {
         }
     }
 
+    #[inline]
     pub(super) fn has(&self, tree: &Tree, wanted: Ranked) -> bool {
         let contains = |end: &Ranked| {
             end.block == wanted.block

@@ -91,14 +91,30 @@ impl Queue {
         self.heap.push(Reverse(message));
     }
 
-    /// Schedules an announcement for a node that will accept the first one of that block, unless an
-    /// earlier one is known to be scheduled.
-    pub(super) fn push_if_first(&mut self, message: Message, receiver: usize, now: Micros) {
-        let first = &mut self.first[receiver][message.item() % SLOTS];
-        if first.item() != message.item() || message < *first {
-            *first = message;
-            return self.push(message);
+    /// Schedules an announcement for a node that will accept the first one of that block. It takes the
+    /// place of any other as the first.
+    pub(super) fn push_first(&mut self, message: Message, receiver: usize) {
+        self.first[receiver][message.item() % SLOTS] = message;
+        self.push(message);
+    }
+
+    /// Handles an announcement of a block for which [`Self::push_first`] has been called. Returns false
+    /// if that is not known, and does nothing.
+    #[inline]
+    pub(super) fn push_further(&mut self, message: Message, receiver: usize, now: Micros) -> bool {
+        let first = self.first[receiver][message.item() % SLOTS];
+        if first.item() != message.item() {
+            return false;
         }
+        if message < first {
+            self.push_first(message, receiver);
+        } else if first.time() >= now {
+            self.push_late(message, now);
+        }
+        true
+    }
+
+    fn push_late(&mut self, message: Message, now: Micros) {
         if self.late.len() >= self.late_limit {
             self.late.retain(|late| late.time() >= now);
             self.late_limit = MIN_LATE.max(2 * self.late.len());

@@ -18,5 +18,7 @@ pub use command::{
 };
 pub use ports::{FREE_PORTS, free_ports, node_file};
 pub use process::{Process, signal};
-pub use procfs::{has_exited, peak_resident_kib, process_state, resident_kib};
+pub use procfs::{
+    children_cpu, has_exited, peak_resident_kib, process_cpu, process_state, resident_kib,
+};
 pub use wait::{TIMEOUT, holds_within, poll, wait_until};

@@ -1,4 +1,4 @@
-//! Reads the state and the memory use of a process from Linux's `/proc`.
+//! Reads the state, the memory use and the CPU time of a process from Linux's `/proc`.
 
 use std::fmt::Display;
 use std::fs;
@@ -29,4 +29,28 @@ fn status_field(pid: impl Display, name: &str) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let value = status.lines().find_map(|line| line.strip_prefix(name))?;
     value.split_whitespace().next()?.parse().ok()
+}
+
+/// Returns the CPU seconds of all child processes that this one has waited for.
+pub fn children_cpu() -> f64 {
+    seconds_in_stat("self", 16)
+}
+
+/// Returns the user and system CPU seconds of a process, or of a thread given as `PID/task/TID`.
+pub fn process_cpu(pid: impl Display) -> f64 {
+    seconds_in_stat(pid, 14)
+}
+
+/// Sums the fields `first` and `first + 1` of `/proc/<pid>/stat`, numbered as in proc(5).
+fn seconds_in_stat(pid: impl Display, first: usize) -> f64 {
+    /// `USER_HZ`, which is the same on every Linux target that Rust supports.
+    const TICKS_PER_SECOND: f64 = 100.0;
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("the process exists");
+    // The process name may contain spaces, so split after it; the next field is number 3.
+    let fields = stat.rsplit(')').next().unwrap_or_default();
+    let ticks = fields.split_whitespace().skip(first - 3).take(2);
+    ticks
+        .map(|ticks| ticks.parse::<f64>().expect("a number"))
+        .sum::<f64>()
+        / TICKS_PER_SECOND
 }

@@ -186,7 +186,7 @@ fn confirmations_count_on_after_the_block_has_left_the_memory() {
     let steps = "[[step]]\naction = 'mine'\nnode = 'a'\n[[step]]\naction = 'mining'\non = true\n\
                  [[step]]\nuntil = { metric = 'confirmations', payment = 'first', node = 'c', min = 3000 }\n\
                  assert = { metric = 'height', node = 'c', equals = 3001 }";
-    let mut scenario = line(&format!("{PAYMENT}{steps}"));
+    let mut scenario = line(&format!("block_time = '1h'\n{PAYMENT}{steps}"));
     scenario.config.chain.coinbase_maturity = 1;
     let summary = run(&scenario, RecordLevel::Summary, Shortcuts::ALL).summary();
     assert_eq!(

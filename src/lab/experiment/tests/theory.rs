@@ -54,7 +54,7 @@ fn results_agree_with_the_theory_when_blocks_are_slow_beside_the_delays() {
 }
 
 /// If this fails, the model or a file format has changed, and published runs can no longer be
-/// repeated. Change the digest only together with a line in the changelog.
+/// repeated. Change the digest only together with a note in `docs/compatibility.md`.
 #[test]
 fn files_of_a_seed_have_a_fixed_digest() {
     let scenario = scenario(
@@ -73,5 +73,8 @@ fn files_of_a_seed_have_a_fixed_digest() {
     // The first record, like the summary and the report, names the version.
     digest.update(files.0["events.jsonl"].split_once('\n').unwrap().1);
     digest.update(files.summary()["measurements"].to_string());
-    assert_eq!(hex::encode(digest.finalize()), "DIGEST");
+    assert_eq!(
+        hex::encode(digest.finalize()),
+        "cf6d10d9aaa2e0a8d039feb4249e9a29af592c46c509a13da7abd885aeb0e075"
+    );
 }

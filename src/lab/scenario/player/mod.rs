@@ -13,7 +13,7 @@ use super::definition::Scenario;
 use super::lesson::{Activity, Lesson};
 use super::next_button::NextButton;
 use super::observations::{MAX_BLOCKS, Observations};
-use super::strategy::Trial;
+use super::strategy::{Kind, Trial};
 use super::timeline::{Caption, Step};
 use crate::lab::error::LabError;
 use crate::lab::model::action::Action;
@@ -130,6 +130,14 @@ impl<'a> Player<'a> {
         let captions = count_captions(&scenario.steps);
         let has_lesson = matches!(mode, Mode::Audience(_)) && captions > 0;
         let now = backend.now();
+        let mut seen = Observations::new(role.map(|role| role.node));
+        if let Some(Kind::Race {
+            confirmations,
+            give_up,
+        }) = role.map(|role| role.kind)
+        {
+            seen.follow_race(confirmations, give_up);
+        }
         Self {
             scenario,
             backend,
@@ -137,7 +145,7 @@ impl<'a> Player<'a> {
             lesson: has_lesson.then(|| Lesson::new(captions, now)),
             activity: None,
             attacker: role.map(Attacker::new),
-            seen: Observations::new(role.map(|role| role.node)),
+            seen,
             checks: Vec::new(),
             done: 0,
             paused: 0.0,

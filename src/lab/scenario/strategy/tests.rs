@@ -172,7 +172,7 @@ fn selfish_revenue_is_as_eyal_and_sirer_predict() {
 #[test]
 fn replay_equals_a_run_without_delays() {
     let run = Simulation::new(Kind::Selfish, 4).run(0.4, 5_000);
-    let replayed = run.tally().replay.revenue(0.0).unwrap();
+    let replayed = run.tally().ideal_selfish.revenue(0.0).unwrap();
     assert!((replayed - run.revenue().value().unwrap()).abs() < 1e-3);
 }
 
