@@ -14,6 +14,8 @@ use super::values::{TEXT_NEWTYPE, from_text};
 
 /// Rounds of edge swaps that shuffle a random topology.
 const SHUFFLE_ROUNDS: usize = 40;
+/// The swaps whose memory is loaded together. Their rows fit into the first-level cache.
+const SWAPS_PER_BATCH: usize = 32;
 
 /// The latest random graphs, by their nodes, degree and seed. Loading a scenario needs its graph, and
 /// so does each of its runs. The largest graph takes 32 MB.
@@ -131,7 +133,7 @@ fn sorted(pairs: impl Iterator<Item = (usize, usize)>) -> Vec<Edge> {
 }
 
 /// A set of edges in which no node has more than a fixed degree. Each operation reads one short run
-/// of memory, which is what lets a graph of 100,000 nodes be shuffled in well under a second.
+/// of memory, because cache misses decide how long a large graph takes to shuffle.
 #[derive(Clone)]
 struct EdgeSet {
     /// One row for each node: the number of its higher neighbours, and then those in order.
@@ -151,6 +153,12 @@ impl EdgeSet {
     fn neighbours(&self, node: usize) -> Range<usize> {
         let start = node * self.row_length + 1;
         start..start + self.rows[start - 1] as usize
+    }
+
+    /// Reads the rows of these edges' nodes, so that their cache misses overlap.
+    fn preload(&self, edges: impl Iterator<Item = Edge>) {
+        let ends = edges.map(|(a, b)| self.neighbours(a).end + self.neighbours(b).end);
+        std::hint::black_box(ends.sum::<usize>());
     }
 
     fn contains(&self, (a, b): Edge) -> bool {
@@ -205,18 +213,22 @@ fn random_regular(nodes: usize, degree: usize, seed: u64) -> Vec<Edge> {
     for _ in 0..SHUFFLE_ROUNDS {
         let mut next = graph.clone();
         graph.list_into(&mut list);
-        for _ in 0..list.len().div_ceil(4) {
-            let [i, j] = [(); 2].map(|()| random.below(list.len()));
-            let ((a, b), (c, d)) = (list[i], list[j]);
-            let (c, d) = if random.below(2) == 0 { (c, d) } else { (d, c) };
-            let swapped = [edge(a, c), edge(b, d)];
-            let is_new = |edge: &Edge| edge.0 != edge.1 && !next.contains(*edge);
-            if i != j && swapped.iter().all(is_new) {
-                next.remove(list[i]);
-                next.remove(list[j]);
-                next.insert(swapped[0]);
-                next.insert(swapped[1]);
-                [list[i], list[j]] = swapped;
+        let draw = |_| [list.len(), list.len(), 2].map(|count| random.below(count));
+        let swaps = Vec::from_iter((0..list.len().div_ceil(4)).map(draw));
+        for batch in swaps.chunks(SWAPS_PER_BATCH) {
+            next.preload(batch.iter().flat_map(|[i, j, _]| [list[*i], list[*j]]));
+            for &[i, j, direction] in batch {
+                let ((a, b), (c, d)) = (list[i], list[j]);
+                let (c, d) = if direction == 0 { (c, d) } else { (d, c) };
+                let swapped = [edge(a, c), edge(b, d)];
+                let is_new = |edge: &Edge| edge.0 != edge.1 && !next.contains(*edge);
+                if i != j && swapped.iter().all(is_new) {
+                    next.remove(list[i]);
+                    next.remove(list[j]);
+                    next.insert(swapped[0]);
+                    next.insert(swapped[1]);
+                    [list[i], list[j]] = swapped;
+                }
             }
         }
         if is_connected(nodes, &list) {
