@@ -195,11 +195,17 @@ fn assert_recomputable(line: &str, factors: &[&str]) {
             check(key, run.text(column).parse().ok());
         }
         for (key, found) in summary["measurements"].as_object().unwrap() {
-            check(key, found["value"].as_f64());
             let mut of_run = results
                 .iter()
                 .filter(|row| row.text("run") == run.text("run"));
             let row = of_run.find(|row| row.text("measurement") == key).unwrap();
+            if key == "model_agreement" {
+                // This one needs the simulator, so the files only have to agree with each other.
+                let value = found["value"].as_f64().unwrap();
+                assert!((0.0..=1.0).contains(&value) && (row.number("value") - value).abs() < 1e-6);
+                continue;
+            }
+            check(key, found["value"].as_f64());
             check(key, row.text("value").parse().ok());
         }
         for key in factors {

@@ -5,9 +5,13 @@ use std::path::PathBuf;
 use clap::builder::RangedU64ValueParser;
 
 use super::network::Credentials;
+use crate::lab::experiment::{MAX_SIMULATED_RUNS, Shard, ranges};
 use crate::lab::nodes::Target;
 use crate::lab::report::record_level::RecordLevel;
 use crate::util::input::clean;
+
+/// Maximum of `--jobs`. Each job is a thread with several open files.
+const MAX_JOBS: u64 = 1_024;
 
 /// Arguments of `network run`.
 #[derive(Debug, clap::Args)]
@@ -18,19 +22,34 @@ pub(crate) struct RunArgs {
     /// Directory for report.html, summary.json and the CSV files
     #[arg(long, value_name = "DIR")]
     pub(crate) out: PathBuf,
-    /// Set a parameter of the scenario; several values sweep it. Repeatable
+    /// Set a parameter of the scenario; several values, or a range such as 0.1..0.4:0.05, sweep it. Repeatable
     #[arg(long, value_name = "KEY=V1,V2…", value_parser = parse_setting)]
     pub(crate) set: Vec<(String, Vec<String>)>,
     /// Run each combination of values this many times, and pool the results
     #[arg(long, value_name = "N", default_value = "1",
-        value_parser = RangedU64ValueParser::<usize>::new().range(1..=1000))]
+        value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_SIMULATED_RUNS as u64))]
     pub(crate) repeat: usize,
     /// Run in the simulator, in virtual time, instead of on real nodes
     #[arg(long, conflicts_with = "attach")]
     pub(crate) simulate: bool,
-    /// The most detailed files to write: summary, blocks, arrivals or events
+    /// The most detailed files to write [default: events; with --simulate, what fits into 100 MB]
     #[arg(long, value_name = "DETAIL")]
     pub(crate) record: Option<RecordLevel>,
+    /// Take the time and miner of each block from a CSV file with the columns found_at and miner
+    #[arg(long, value_name = "FILE", requires = "simulate")]
+    pub(crate) finds: Option<PathBuf>,
+    /// Simulate this many runs of a sweep at once [default: the number of cores]
+    #[arg(long, value_name = "N", requires = "simulate",
+        value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_JOBS))]
+    pub(crate) jobs: Option<usize>,
+    /// Simulate only part I of N of a sweep, counted from 1; run without it afterwards for the report
+    #[arg(
+        long,
+        value_name = "I/N",
+        requires = "simulate",
+        conflicts_with = "overwrite"
+    )]
+    pub(crate) shard: Option<Shard>,
     /// Simulate the arrival of every block at every node; the results are the same
     #[arg(long, requires = "simulate")]
     pub(crate) propagate_all: bool,
@@ -50,11 +69,11 @@ pub(crate) struct RunArgs {
 }
 
 fn parse_setting(text: &str) -> Result<(String, Vec<String>), String> {
-    let (key, values) = clean(text).split_once('=').unwrap_or_default();
-    let values: Vec<_> = values
-        .split(',')
-        .map(|value| clean(value).to_owned())
-        .collect();
+    let (key, list) = clean(text).split_once('=').unwrap_or_default();
+    let mut values = Vec::new();
+    for value in list.split(',') {
+        ranges::expand(clean(value), &mut values)?;
+    }
     if key.trim().is_empty() || values.iter().any(String::is_empty) {
         return Err("expected KEY=VALUE or KEY=V1,V2…, such as latency=20ms,50ms".to_owned());
     }

@@ -1,13 +1,30 @@
 //! Runs a scenario without an audience, and writes its results.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `settings`, `ranges`, `finds_file` | what the caller provides |
+//! | `plan`, `size` | the validated runs, and how much they will write |
+//! | `runs`, `conclusion` | an experiment from its start to its end |
+//! | `simulated_sweep`, `parallel` | a sweep that runs on several cores, and can continue later |
+//! | `single_run`, `recording`, `scratch`, `cross_check` | one run |
 
+mod conclusion;
 mod cross_check;
+mod finds_file;
+mod parallel;
+mod plan;
+pub(crate) mod ranges;
 mod recording;
 mod runs;
 mod scratch;
 mod settings;
+mod simulated_sweep;
 mod single_run;
+mod size;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use runs::{Conclusion, Experiment};
-pub(crate) use settings::{Progress, Settings};
+pub(crate) use conclusion::Conclusion;
+pub(crate) use plan::MAX_SIMULATED_RUNS;
+pub(crate) use runs::Experiment;
+pub(crate) use settings::{ExperimentProgress, Progress, Request, Settings, Shard};

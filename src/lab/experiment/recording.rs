@@ -25,6 +25,8 @@ pub(super) struct Recording<'a> {
     /// Set if the nodes are real.
     pub(super) nodes: Option<(Arc<Controller>, CrossCheck)>,
     pub(super) progress: &'a mut dyn Progress,
+    /// Why the files could not be written. Such a failure is not a result of the scenario.
+    pub(super) write_error: Option<LabError>,
     last_progress: Instant,
 }
 
@@ -36,6 +38,7 @@ impl<'a> Recording<'a> {
             traffic: TrafficPeriods::default(),
             nodes: None,
             progress,
+            write_error: None,
             last_progress: Instant::now(),
         }
     }
@@ -45,6 +48,11 @@ impl<'a> Recording<'a> {
             Some((controller, _)) => controller.payments_sent(),
             None => self.traffic.due_at(time),
         }
+    }
+
+    /// Keeps the error of a write, and returns a copy that ends the run.
+    fn check(&mut self, written: Result<(), LabError>) -> Result<(), LabError> {
+        written.map_err(|error| LabError::invalid(self.write_error.insert(error).to_string()))
     }
 
     pub(super) fn end(&mut self, time: f64) {
@@ -59,15 +67,18 @@ impl Recorder for Recording<'_> {
         if let Some((_, cross_check)) = &mut self.nodes {
             cross_check.add(record);
         }
-        self.files.record(record, seen)
+        let written = self.files.record(record, seen);
+        self.check(written)
     }
 
     fn trial(&mut self, number: usize, time: f64, is_won: bool) -> Result<(), LabError> {
-        self.files.trial(number, time, is_won)
+        let written = self.files.trial(number, time, is_won);
+        self.check(written)
     }
 
     fn settled(&mut self, blocks: &[Mined], seen: &Observations) -> Result<(), LabError> {
-        self.files.blocks(blocks, seen)
+        let written = self.files.blocks(blocks, seen);
+        self.check(written)
     }
 
     fn progress(&mut self, fraction: f64, seen: &Observations) {

@@ -1,91 +1,105 @@
 //! Runs a scenario once for each combination of values and each repeat.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use super::settings::{Progress, Settings};
+use super::conclusion::{Conclusion, is_worth_keeping};
+use super::plan::Plan;
+use super::settings::{ExperimentProgress, Progress, Request, Settings};
 use super::single_run::run_once;
+use super::{simulated_sweep, size};
 use crate::consensus::ChainSpec;
 use crate::lab::error::LabError;
-use crate::lab::model::config::BackendKind;
-use crate::lab::report::directory::{OutputDirectory, run_directory};
-use crate::lab::report::files::REPORT;
-use crate::lab::report::run::Results;
+use crate::lab::report::directory::{OutputDirectory, run_directory, would_replace};
+use crate::lab::report::files::{REPORT, STATE};
+use crate::lab::report::record_level::RecordLevel;
 use crate::lab::report::status::Status;
 use crate::lab::report::summary::{Summary, SweepSummary};
-use crate::lab::report::sweep::{Point, Sweep};
+use crate::lab::report::sweep::Sweep;
+use crate::lab::report::sweep_directory::staging;
 use crate::lab::report::sweep_files::write_sweep;
 use crate::lab::report::terminal::sweep_lines;
-use crate::lab::scenario::{Scenario, ScenarioError, Source};
+use crate::lab::scenario::Scenario;
 
-/// Maximum number of runs in one experiment.
-const MAX_RUNS: usize = 1_000;
+/// The seconds that real nodes are assumed to need for their start and their shutdown.
+const START_SECONDS: f64 = 2.0;
 
-/// The end of an experiment whose results have been written.
-pub(crate) struct Conclusion {
-    pub(crate) status: Status,
-    /// Why the last run could not go on.
-    pub(crate) error: Option<String>,
-    /// The content of `summary.json`.
-    pub(crate) summary: Summary,
-    /// For several runs, the main result of each combination of values.
-    pub(crate) lines: Vec<String>,
-    pub(crate) report: PathBuf,
-    has_results: bool,
+/// Converts the progress of one real run to that of its experiment.
+struct PartOfSweep<'a> {
+    whole: &'a mut dyn Progress,
+    /// The fractions of the experiment that the earlier runs took, and that this one takes.
+    before: f64,
+    part: f64,
+}
+
+impl Progress for PartOfSweep<'_> {
+    fn start(&mut self, number: usize, runs: usize, label: &str) {
+        self.whole.start(number, runs, label);
+    }
+
+    fn advance(&mut self, fraction: f64, blocks: usize, trials: usize) {
+        (self.whole).advance(self.before + fraction * self.part, blocks, trials);
+    }
+
+    fn finish(&mut self, lines: &[String]) {
+        self.whole.finish(lines);
+    }
+}
+
+fn expected_seconds(scenario: &Scenario) -> f64 {
+    let block_time = scenario.config.block_time.unwrap_or_default();
+    START_SECONDS + scenario.expected_blocks() as f64 * block_time.as_secs_f64()
 }
 
 /// Validated runs that have not started.
 pub(crate) struct Experiment {
+    plan: Plan,
     sweep: Sweep,
-    repeat: usize,
 }
 
 impl Experiment {
-    /// Loads the scenario for every combination of `values`, so that a bad value is found before
-    /// the first run.
-    pub(crate) fn load(
-        name_or_path: &str,
-        values: &[(String, Vec<String>)],
-        repeat: usize,
-        backend: BackendKind,
-    ) -> Result<Self, ScenarioError> {
-        let source = Source::find(name_or_path)?;
-        let runs = values.iter().fold(repeat, |runs, (_, values)| {
-            runs.saturating_mul(values.len())
-        });
-        if runs > MAX_RUNS {
-            return Err(ScenarioError::TooManyRuns(MAX_RUNS));
+    /// Validates every run.
+    pub(crate) fn load(request: Request) -> Result<Self, LabError> {
+        let (plan, sweep) = Plan::load(request)?;
+        if plan.request.shard.is_some() && plan.runs() == 1 {
+            return Err(LabError::invalid(
+                "--shard divides a sweep, and this is a single run; add --repeat, or give --set \
+                 several values",
+            ));
         }
-        let mut combinations = vec![Vec::new()];
-        for (key, values) in values {
-            let extend = |before: &Vec<(String, String)>| {
-                Vec::from_iter(
-                    values
-                        .iter()
-                        .map(|value| [&before[..], &[(key.clone(), value.clone())]].concat()),
-                )
-            };
-            combinations = combinations.iter().flat_map(extend).collect();
+        Ok(Self { plan, sweep })
+    }
+
+    /// The level that the user or the experiment has chosen.
+    pub(crate) const fn record(&self) -> RecordLevel {
+        self.plan.record
+    }
+
+    /// Fails if a simulation would replace its own input in `out`, or would fill the disk.
+    pub(crate) fn check_output(&self, out: &Path, overwrite: bool) -> Result<(), LabError> {
+        let plan = &self.plan;
+        if !plan.is_simulated() {
+            return Ok(());
         }
-        let swept = values.iter().filter(|(_, values)| values.len() > 1);
-        let keys: Vec<_> = swept.map(|(key, _)| key.clone()).collect();
-        let points = combinations.into_iter().map(|overrides| {
-            let scenario = Scenario::from_source(&source, &overrides, backend)?;
-            let swept = overrides.into_iter().filter(|(key, _)| keys.contains(key));
-            Ok(Point {
-                values: swept.map(|(_, value)| value).collect(),
-                scenario,
-                runs: Vec::new(),
-            })
-        });
-        let points = points.collect::<Result<_, ScenarioError>>()?;
-        Ok(Self {
-            sweep: Sweep {
-                keys,
-                points,
-                status: Status::Passed,
-            },
-            repeat,
-        })
+        if let Some(finds) = plan
+            .request
+            .finds
+            .iter()
+            .find(|file| would_replace(out, file))
+        {
+            return Err(LabError::invalid(format!(
+                "the new results would replace {}, from which --finds reads; choose another \
+                 --out, or copy the file elsewhere",
+                finds.display()
+            )));
+        }
+        let staging = staging(out, &plan.fingerprint());
+        let kept = if overwrite { &staging } else { out };
+        let is_missing = |index: &usize| {
+            let run = kept.join(run_directory(index + 1, plan.runs()));
+            plan.includes(*index) && !run.join(STATE).exists()
+        };
+        let bytes = plan.bytes(plan.record, (0..plan.runs()).filter(is_missing));
+        size::check_space(out, bytes, plan.record)
     }
 
     /// Moves every run to the chain of attached nodes, or explains why one cannot run on them.
@@ -99,12 +113,19 @@ impl Experiment {
     pub(crate) fn run(
         self,
         settings: &Settings,
-        progress: &mut dyn Progress,
+        progress: &mut dyn ExperimentProgress,
     ) -> Result<Conclusion, LabError> {
-        let runs = self.sweep.points.len() * self.repeat;
+        let runs = self.plan.runs();
+        if let Some(note) = self.plan.record_note() {
+            progress.note(&note);
+        }
+        if self.plan.is_simulated() && runs > 1 {
+            return simulated_sweep::run(&self.plan, self.sweep, settings, progress);
+        }
         let directory = OutputDirectory::prepare(&settings.out, runs, settings.overwrite)?;
         let ended = self.run_in(directory.path(), settings, progress);
-        let has_results = ended.as_ref().is_ok_and(|ended| ended.has_results);
+        let has_results = ended.as_ref().is_ok_and(|(_, has_results)| *has_results);
+        let ended = ended.map(|(conclusion, _)| conclusion);
         if !has_results && directory.discard() {
             let error = ended.map_or_else(|error| Some(error.to_string()), |ended| ended.error);
             return Err(LabError::invalid(format!(
@@ -125,33 +146,44 @@ impl Experiment {
         ended
     }
 
-    /// A failed assertion does not keep the later runs from starting; anything else does.
+    /// A failed assertion does not keep the later runs from starting; anything else does. Also
+    /// returns whether any run is worth keeping.
     fn run_in(
         self,
         out: &Path,
         settings: &Settings,
         progress: &mut dyn Progress,
-    ) -> Result<Conclusion, LabError> {
-        let Self { mut sweep, repeat } = self;
-        let runs = sweep.points.len() * repeat;
+    ) -> Result<(Conclusion, bool), LabError> {
+        let Self { plan, mut sweep } = self;
+        let (runs, repeat) = (plan.runs(), plan.request.repeat);
         let report = settings.out.join(REPORT);
-        let limit = |point: &Point| point.scenario.config.chain.max_block_size;
-        let varies_block_size =
-            (sweep.points.iter()).any(|point| limit(point) != limit(&sweep.points[0]));
         if runs == 1 {
             progress.start(1, 1, "");
-            let scenario = &sweep.points[0].scenario;
-            let (results, summary) =
-                run_once(scenario, varies_block_size, out, settings, progress)?;
-            return Ok(Conclusion {
-                has_results: is_worth_keeping(&results),
+            let (results, summary) = if plan.is_simulated() {
+                plan.simulate(0, out, settings, progress)?
+            } else {
+                run_once(&sweep.points[0].scenario, false, out, settings, progress)?
+            };
+            let has_results = is_worth_keeping(&results);
+            let conclusion = Conclusion {
                 status: results.status,
                 error: results.error,
-                summary: Summary::Run(Box::new(summary)),
+                report: Some((Summary::Run(Box::new(summary)), report)),
                 lines: Vec::new(),
-                report,
-            });
+                runs,
+            };
+            return Ok((conclusion, has_results));
         }
+        let seconds = sweep
+            .points
+            .iter()
+            .map(|point| expected_seconds(&point.scenario));
+        let total_seconds = seconds.sum::<f64>() * repeat as f64;
+        let mut progress = PartOfSweep {
+            whole: progress,
+            before: 0.0,
+            part: 0.0,
+        };
         let mut has_results = false;
         let mut error = None;
         for index in 0..runs {
@@ -162,13 +194,15 @@ impl Experiment {
                 let point = &mut sweep.points[index / repeat];
                 let mut scenario = point.scenario.clone();
                 scenario.config.seed += (index % repeat) as u64;
+                progress.before += progress.part;
+                progress.part = expected_seconds(&scenario) / total_seconds;
                 let directory = run_directory(index + 1, runs);
                 match run_once(
                     &scenario,
-                    varies_block_size,
+                    plan.varies_block_size,
                     &out.join(&directory),
                     settings,
-                    progress,
+                    &mut progress,
                 ) {
                     Ok((results, _)) => {
                         sweep.status = sweep.status.max(results.status);
@@ -188,18 +222,13 @@ impl Experiment {
             }
         }
         write_sweep(out, &sweep)?;
-        Ok(Conclusion {
+        let conclusion = Conclusion {
             status: sweep.status,
             error,
-            summary: Summary::Sweep(Box::new(SweepSummary::new(&sweep))),
+            report: Some((Summary::Sweep(Box::new(SweepSummary::new(&sweep))), report)),
             lines: sweep_lines(&sweep),
-            report,
-            has_results,
-        })
+            runs: sweep.points.iter().map(|point| point.runs.len()).sum(),
+        };
+        Ok((conclusion, has_results))
     }
-}
-
-/// Whether a run reached its end, or has at least found a block.
-fn is_worth_keeping(results: &Results) -> bool {
-    results.status <= Status::Failed || results.totals.blocks > 0
 }

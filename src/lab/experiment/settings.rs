@@ -1,25 +1,91 @@
 //! What the caller of an experiment provides.
 
+use std::fmt;
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 
+use crate::lab::model::config::BackendKind;
 use crate::lab::nodes::Attachment;
 use crate::lab::report::record_level::RecordLevel;
 use crate::lab::simulator::{GivenFind, Shortcuts};
 
-/// Where an experiment reports its progress.
+/// Where a run reports its progress.
 pub(crate) trait Progress {
     /// Run `number` of `runs` starts. `label` names its swept values.
     fn start(&mut self, number: usize, runs: usize, label: &str);
-    /// `fraction` is the part of the run that is done.
+    /// `fraction` is the part of the work that is done.
     fn advance(&mut self, fraction: f64, blocks: usize, trials: usize);
     /// The run has ended with these results.
     fn finish(&mut self, lines: &[String]);
 }
 
+/// Where an experiment reports its progress. Each `fraction` covers all runs that were left to do.
+pub(crate) trait ExperimentProgress: Progress {
+    /// Of the `runs` runs of a simulated sweep, `finished` have ended. Such a sweep does not report
+    /// its runs one by one.
+    fn advance_sweep(&mut self, fraction: f64, finished: usize, runs: usize);
+    /// Shows a line that is not part of the results.
+    fn note(&mut self, text: &str);
+}
+
+/// One of several parts of a sweep. The parts take turns, so that each gets runs of all sizes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Shard {
+    /// From 1 to `count`.
+    pub(crate) number: usize,
+    pub(crate) count: usize,
+}
+
+impl Shard {
+    /// Whether the run with this index, counted from 0, belongs to the shard.
+    pub(super) const fn has(self, index: usize) -> bool {
+        index % self.count == self.number - 1
+    }
+}
+
+impl FromStr for Shard {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (number, count) = text.split_once('/').unwrap_or_default();
+        match (number.trim().parse(), count.trim().parse()) {
+            (Ok(number), Ok(count)) if (1..=count).contains(&number) => Ok(Self { number, count }),
+            (Ok(0), Ok(_)) => {
+                Err("shards count from 1; add 1 to an index that counts from 0".into())
+            }
+            _ => Err("expected I/N with I from 1 to N, such as 3/20".into()),
+        }
+    }
+}
+
+impl fmt::Display for Shard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.number, self.count)
+    }
+}
+
+/// The runs that the user wants.
+pub(crate) struct Request {
+    /// The name of a built-in scenario, or a path.
+    pub(crate) scenario: String,
+    /// The keys of `--set`, each with its values.
+    pub(crate) values: Vec<(String, Vec<String>)>,
+    pub(crate) repeat: usize,
+    pub(crate) backend: BackendKind,
+    /// Without a level, the experiment chooses one.
+    pub(crate) record: Option<RecordLevel>,
+    /// A CSV file with the finds that the simulator takes instead of random ones.
+    pub(crate) finds: Option<PathBuf>,
+    /// The number of simulated runs that may be in progress at once.
+    pub(crate) jobs: usize,
+    pub(crate) shard: Option<Shard>,
+}
+
 /// How and where an experiment runs.
+#[derive(Clone)]
 pub(crate) struct Settings {
     pub(crate) out: PathBuf,
     /// Whether earlier results in `out` may be replaced.

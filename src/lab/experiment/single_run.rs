@@ -92,6 +92,9 @@ fn play_in_simulator(
     };
     let mut simulator = Simulator::new(&scenario.config, options)?;
     let played = play(scenario, &mut simulator, Mode::Headless(recording));
+    if let Some(error) = recording.write_error.take() {
+        return Err(error);
+    }
     recording.end(simulator.now());
     Ok(Ended {
         played,
@@ -109,7 +112,20 @@ pub(super) fn run_once(
     settings: &Settings,
     progress: &mut dyn Progress,
 ) -> Result<(Results, RunSummary), LabError> {
-    let mut recording = Recording::new(RunFiles::create(directory, settings.record)?, progress);
+    let files = RunFiles::create(directory, settings.record)?;
+    run_into(scenario, varies_block_size, files, settings, progress)
+}
+
+/// Does what [`run_once`] does, with files that the caller has created. A simulated run whose files
+/// cannot be written has no results, because they would not follow from its seed.
+pub(super) fn run_into(
+    scenario: &Scenario,
+    varies_block_size: bool,
+    files: RunFiles,
+    settings: &Settings,
+    progress: &mut dyn Progress,
+) -> Result<(Results, RunSummary), LabError> {
+    let mut recording = Recording::new(files, progress);
     let Ended {
         played: Played {
             result,

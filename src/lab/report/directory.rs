@@ -7,7 +7,7 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::files::{RUN_FILES, SWEEP_FILES};
+use super::files::{RUN_FILES, STATE, SWEEP_FILES};
 use super::output::failed;
 use super::recognition::results_in;
 use crate::lab::error::LabError;
@@ -22,6 +22,70 @@ pub(crate) fn run_directory(number: usize, runs: usize) -> String {
     )
 }
 
+/// The subdirectories of `out` that are named as those of runs, without symlinks.
+pub(super) fn run_directories(out: &Path) -> Result<Vec<String>, LabError> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(out).map_err(failed("list", out))? {
+        let entry = entry.map_err(failed("list", out))?;
+        let name = entry.file_name().into_string().unwrap_or_default();
+        // `file_type` does not follow a symlink.
+        if run_number(&name).is_some() && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            names.push(name);
+        }
+    }
+    names.sort();
+    Ok(names)
+}
+
+pub(super) fn run_number(directory: &str) -> Option<usize> {
+    directory.strip_prefix(RUN_PREFIX)?.parse().ok()
+}
+
+/// Whether an experiment that writes to `out` could delete or replace `file`.
+pub(crate) fn would_replace(out: &Path, file: &Path) -> bool {
+    let (Ok(out), Ok(file)) = (out.canonicalize(), file.canonicalize()) else {
+        return false;
+    };
+    let is_run = |directory: &Path| {
+        let name = directory.file_name().and_then(|name| name.to_str());
+        directory.parent() == Some(&out) && name.and_then(run_number).is_some()
+    };
+    let mut parent = file.parent().into_iter();
+    parent.any(|parent| (parent == out || is_run(parent)) && results_in(parent).contains(&file))
+}
+
+/// Creates a directory and locks it. Several processes can hold a shared lock at once.
+pub(super) fn lock(directory: &Path, is_shared: bool) -> Result<File, LabError> {
+    fs::create_dir_all(directory).map_err(failed("create", directory))?;
+    let lock = File::open(directory).map_err(failed("open", directory))?;
+    let locked = if is_shared {
+        lock.try_lock_shared()
+    } else {
+        lock.try_lock()
+    };
+    // Any other error means that the file system has no locks, which must not prevent a run.
+    if matches!(locked, Err(TryLockError::WouldBlock)) {
+        return Err(LabError::invalid(format!(
+            "another experiment is writing to {}; wait for it, or choose another --out",
+            directory.display()
+        )));
+    }
+    Ok(lock)
+}
+
+/// Returns the error for something in the way that Quarry did not write.
+pub(super) fn foreign(path: &Path) -> LabError {
+    let what = if path.is_symlink() {
+        "is a symbolic link"
+    } else {
+        "is not recognised as a file that Quarry wrote"
+    };
+    LabError::invalid(format!(
+        "{} {what}, so Quarry will not replace it; move it away or choose another --out",
+        path.display()
+    ))
+}
+
 /// The directory that an experiment's results go to.
 #[derive(Debug)]
 pub(crate) struct OutputDirectory {
@@ -34,23 +98,28 @@ pub(crate) struct OutputDirectory {
 }
 
 impl OutputDirectory {
-    /// Creates `out` for an experiment of `runs` runs. Nothing in it is changed yet.
-    pub(crate) fn prepare(out: &Path, runs: usize, overwrite: bool) -> Result<Self, LabError> {
-        fs::create_dir_all(out).map_err(failed("create", out))?;
-        let lock = File::open(out).map_err(failed("open", out))?;
-        // Any other error means that the file system has no locks, which must not prevent a run.
-        if matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
-            return Err(LabError::invalid(format!(
-                "another experiment is writing to {}; wait for it, or choose another --out",
-                out.display()
-            )));
-        }
-        let mut directory = Self {
-            _lock: lock,
+    /// Creates and locks `out` for an experiment of `runs` runs. The shards of a sweep share it.
+    pub(super) fn open(out: &Path, runs: usize, is_shared: bool) -> Result<Self, LabError> {
+        Ok(Self {
+            _lock: lock(out, is_shared)?,
             out: out.to_owned(),
             runs,
             staging: None,
-        };
+        })
+    }
+
+    /// Sends the new results to a subdirectory, which may exist.
+    pub(super) fn stage_in(&mut self, staging: PathBuf) -> Result<(), LabError> {
+        if !staging.symlink_metadata().is_ok_and(|found| found.is_dir()) {
+            fs::create_dir(&staging).map_err(failed("create", &staging))?;
+        }
+        self.staging = Some(staging);
+        Ok(())
+    }
+
+    /// Creates `out` for an experiment of `runs` runs. Nothing in it is changed yet.
+    pub(crate) fn prepare(out: &Path, runs: usize, overwrite: bool) -> Result<Self, LabError> {
+        let mut directory = Self::open(out, runs, false)?;
         let Some(earlier) = directory.earlier_results()?.into_iter().next() else {
             return Ok(directory);
         };
@@ -133,48 +202,33 @@ impl OutputDirectory {
             _ => &SWEEP_FILES,
         };
         let runs = self.new_directories();
-        let in_runs = runs.flat_map(|run| RUN_FILES.map(|name| run.join(name)));
-        top.iter().map(PathBuf::from).chain(in_runs)
+        // A run's state is moved first, so that a run never counts as finished without its files.
+        let in_runs = runs.flat_map(|run| {
+            let names = [STATE].into_iter().chain(RUN_FILES);
+            names.map(move |name| run.join(name))
+        });
+        in_runs.chain([STATE].iter().chain(top).map(PathBuf::from))
     }
 
     /// Returns the files that earlier experiments wrote. Fails if anything else is in the way of
     /// this experiment's files.
-    fn earlier_results(&self) -> Result<Vec<PathBuf>, LabError> {
+    pub(super) fn earlier_results(&self) -> Result<Vec<PathBuf>, LabError> {
         let out = &self.out;
         let mut earlier = results_in(out);
-        for entry in fs::read_dir(out).map_err(failed("list", out))? {
-            let entry = entry.map_err(failed("list", out))?;
-            let name = entry.file_name();
-            let number = name.to_str().and_then(|name| name.strip_prefix(RUN_PREFIX));
-            // `file_type` does not follow a symlink.
-            if number.is_some_and(|number| number.parse::<usize>().is_ok())
-                && entry.file_type().is_ok_and(|kind| kind.is_dir())
-            {
-                earlier.extend(results_in(&entry.path()));
-            }
+        for run in run_directories(out)? {
+            earlier.extend(results_in(&out.join(run)));
         }
         earlier.sort();
         let mut directories = self.new_directories().map(|run| out.join(run));
         let mut files = self.new_files().map(|file| out.join(file));
-        let foreign = directories
+        let in_the_way = directories
             .find(|run| run.symlink_metadata().is_ok_and(|found| !found.is_dir()))
             .or_else(|| {
                 files.find(|file| {
                     file.symlink_metadata().is_ok() && earlier.binary_search(file).is_err()
                 })
             });
-        let Some(path) = foreign else {
-            return Ok(earlier);
-        };
-        let what = if path.is_symlink() {
-            "is a symbolic link"
-        } else {
-            "is not recognised as a file that Quarry wrote"
-        };
-        Err(LabError::invalid(format!(
-            "{} {what}, so Quarry will not replace it; move it away or choose another --out",
-            path.display()
-        )))
+        in_the_way.map_or(Ok(earlier), |path| Err(foreign(&path)))
     }
 }
 
@@ -239,7 +293,18 @@ mod tests {
         }
     }
 
-    /// The files have the columns and keys of release 538b58e, whose summaries lack `commit`.
+    #[test]
+    fn summary_of_a_huge_sweep_is_recognised_by_its_start() {
+        let mut summary: serde_json::Value = serde_json::from_str(OLD_SWEEP_SUMMARY).unwrap();
+        summary["points"] = vec!["point".repeat(200); 3_000].into();
+        let text = format!("{summary:#}");
+        let error = Out::with(&[("summary.json", &text)]).prepare(2, false);
+        assert!(error.unwrap_err().contains("exists already"));
+        let other = text.replace("swept", "other");
+        let error = Out::with(&[("summary.json", &other)]).prepare(2, true);
+        assert!(error.unwrap_err().contains("is not recognised"));
+    }
+
     #[test]
     fn second_experiment_is_rejected_while_the_first_runs() {
         let out = Out::with(&[]);
@@ -255,6 +320,7 @@ mod tests {
         out.prepare(1, true).unwrap();
     }
 
+    /// The files have the columns and keys of release 538b58e, whose summaries lack `commit`.
     #[test]
     fn results_of_released_versions_are_replaced_only_on_request_and_at_the_end() {
         let out = Out::with(&[

@@ -7,6 +7,7 @@ pub(super) const REORGS: &str = "reorgs.csv";
 pub(crate) const REPORT: &str = "report.html";
 pub(super) const RESULTS: &str = "results.csv";
 pub(super) const RUNS: &str = "runs.csv";
+pub(crate) const STATE: &str = "quarry-state.json";
 pub(super) const SUMMARY: &str = "summary.json";
 pub(super) const TIPS: &str = "tips.csv";
 pub(super) const TRAFFIC: &str = "traffic.csv";

@@ -10,6 +10,7 @@
 //! | `summary`, `terminal` | those results as `summary.json`, and as lines of text |
 //! | `files`, `record_level`, `output`, `run_files`, `sweep_files` | the names of the files, and their writers |
 //! | `directory`, `recognition` | the output directory, and the earlier results in it |
+//! | `state`, `sweep_directory` | which runs of a simulated sweep have finished |
 //! | `page`, `run_page`, `sweep_page` | `report.html` |
 //! | `plot`, `theory_plot`, `run_plots`, `sweep_plots`, `block_tree` | its figures |
 
@@ -30,9 +31,11 @@ pub(super) mod run;
 pub(super) mod run_files;
 mod run_page;
 mod run_plots;
+pub(super) mod state;
 pub(crate) mod status;
 pub(super) mod summary;
 pub(super) mod sweep;
+pub(super) mod sweep_directory;
 pub(super) mod sweep_files;
 mod sweep_page;
 mod sweep_plots;

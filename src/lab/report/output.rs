@@ -26,17 +26,33 @@ pub(super) fn cell(text: &str) -> Cow<'_, str> {
     Cow::Owned(format!("\"{guard}{}\"", text.replace('"', "\"\"")))
 }
 
+/// A file with the number of bytes that were written to it.
+struct Counted(File, u64);
+
+impl Write for Counted {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let written = self.0.write(bytes)?;
+        self.1 += written as u64;
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
+}
+
 /// A buffered file whose errors name it.
 pub(super) struct Output {
     path: PathBuf,
-    file: BufWriter<File>,
+    file: BufWriter<Counted>,
 }
 
 impl Output {
     /// Fails if anything has this name, even a symlink.
     pub(super) fn create(directory: &Path, name: &str) -> Result<Self, LabError> {
         let path = directory.join(name);
-        let file = BufWriter::new(File::create_new(&path).map_err(failed("create", &path))?);
+        let file = File::create_new(&path).map_err(failed("create", &path))?;
+        let file = BufWriter::new(Counted(file, 0));
         Ok(Self { path, file })
     }
 
@@ -54,6 +70,11 @@ impl Output {
 
     pub(super) fn line(&mut self, line: impl Display) -> Result<(), LabError> {
         writeln!(self.file, "{line}").map_err(|error| failed("write", &self.path)(error))
+    }
+
+    /// The size of the file, without what is still buffered.
+    pub(super) fn size(&self) -> u64 {
+        self.file.get_ref().1
     }
 
     pub(super) fn flush(&mut self) -> Result<(), LabError> {

@@ -8,19 +8,27 @@ use serde_json::Value;
 
 use super::files::{
     ARRIVAL_COLUMNS, ARRIVALS, BLOCK_COLUMNS, BLOCKS, EVENTS, REORG_COLUMNS, REORGS, REPORT,
-    RESULT_COLUMNS, RESULTS, RUN_COLUMNS, RUN_FILES, RUNS, SUMMARY, TIP_COLUMNS, TIPS, TRAFFIC,
-    TRAFFIC_COLUMNS, TRIAL_COLUMNS, TRIALS,
+    RESULT_COLUMNS, RESULTS, RUN_COLUMNS, RUN_FILES, RUNS, STATE, SUMMARY, TIP_COLUMNS, TIPS,
+    TRAFFIC, TRAFFIC_COLUMNS, TRIAL_COLUMNS, TRIALS,
 };
 use super::page;
+use super::state::Marker;
 
 /// The columns that earlier versions wrote.
 const OLD_BLOCK_COLUMNS: &str = "hash,parent,height,miner,found_at,stale,transactions";
 const OLD_RESULT_COLUMNS: &str =
     "run_seed,status,overloaded,measurement,value,low_95,high_95,samples,theory";
 
-/// Bytes that are read to recognise a file. A summary is parsed whole, and any other by its start.
-const MAX_SUMMARY_BYTES: u64 = 256 << 20;
+/// Bytes that are read to recognise a file. A summary is parsed whole if it is shorter.
 const MAX_START_BYTES: u64 = 2 << 20;
+
+/// Whether `text` is the start of a summary, as Quarry indents it.
+fn starts_summary(text: &str) -> bool {
+    let has = |key: &str| text.contains(&format!("\n  \"{key}\": "));
+    text.starts_with("{\n  \"scenario\": ")
+        && ["title", "version", "status"].into_iter().all(has)
+        && (has("swept") && has("points") || has("mining_started") && has("nodes"))
+}
 
 /// Whether `text` is the content, or the start, of the result file with this name.
 fn is_result(name: &str, text: &str) -> bool {
@@ -45,6 +53,8 @@ fn is_result(name: &str, text: &str) -> bool {
             first.contains(r#""type":"lab""#)
                 && has_keys(first, &["t", "chain", "seed", "topology", "started_at"])
         }
+        STATE => text.starts_with(r#"{"quarry_state":"#),
+        SUMMARY if text.len() as u64 >= MAX_START_BYTES => starts_summary(text),
         SUMMARY => {
             has_keys(
                 text,
@@ -58,12 +68,12 @@ fn is_result(name: &str, text: &str) -> bool {
 }
 
 /// Reads the start of a regular file. A symlink is not followed.
-fn read_start(path: &Path, limit: u64) -> Option<String> {
+fn read_start(path: &Path) -> Option<String> {
     path.symlink_metadata().ok().filter(fs::Metadata::is_file)?;
     let mut bytes = Vec::new();
     File::open(path)
         .ok()?
-        .take(limit)
+        .take(MAX_START_BYTES)
         .read_to_end(&mut bytes)
         .ok()?;
     Some(String::from_utf8_lossy(&bytes).into_owned())
@@ -72,16 +82,16 @@ fn read_start(path: &Path, limit: u64) -> Option<String> {
 /// Returns the files in `directory` whose name and content show that `network run` wrote them.
 pub(super) fn results_in(directory: &Path) -> Vec<PathBuf> {
     let (mut results, mut empty) = (Vec::new(), Vec::new());
-    for name in RUN_FILES.into_iter().chain([RESULTS, RUNS]) {
+    let markers = Marker::all_in(directory);
+    results.extend(markers.iter().map(|marker| marker.path(directory)));
+    for name in RUN_FILES.into_iter().chain([RESULTS, RUNS, STATE]) {
         let path = directory.join(name);
-        let limit = if name == SUMMARY {
-            MAX_SUMMARY_BYTES
-        } else {
-            MAX_START_BYTES
-        };
-        match read_start(&path, limit) {
-            Some(text) if is_result(name, &text) => results.push(path),
-            Some(text) if text.is_empty() && [EVENTS, ARRIVALS].contains(&name) => empty.push(path),
+        let is_claimed = markers.iter().any(|marker| marker.files().contains(&name));
+        match read_start(&path) {
+            Some(text) if is_claimed || is_result(name, &text) => results.push(path),
+            Some(text) if text.is_empty() && [EVENTS, ARRIVALS, STATE].contains(&name) => {
+                empty.push(path)
+            }
             _ => {}
         }
     }

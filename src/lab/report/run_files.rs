@@ -17,6 +17,7 @@ use crate::lab::error::LabError;
 use crate::lab::model::event::{Event, Record};
 use crate::lab::scenario::cycles::Mined;
 use crate::lab::scenario::observations::Observations;
+use crate::util::format;
 
 /// The files of one run. Those that list events or blocks are written as it goes, so that memory
 /// stays bounded. A file is `None` if the record level leaves it out.
@@ -31,6 +32,10 @@ pub(crate) struct RunFiles {
     events: Option<Output>,
     /// The number of the cycle to which the next block belongs.
     cycle: u64,
+    /// The size of all files at which the run fails.
+    max_bytes: Option<u64>,
+    /// Whether the run writes `summary.json` and `report.html`.
+    has_report: bool,
 }
 
 /// Writes a line to a file if there is one.
@@ -56,10 +61,41 @@ impl RunFiles {
             reorgs: csv(RecordLevel::Arrivals, REORGS, REORG_COLUMNS)?,
             events: events().transpose()?,
             cycle: 1,
+            max_bytes: None,
+            has_report: true,
         })
     }
 
+    /// Sets the size at which the run fails. It guards a record level that the user did not choose.
+    pub(crate) fn with_limit(self, max_bytes: Option<u64>) -> Self {
+        Self { max_bytes, ..self }
+    }
+
+    pub(crate) fn with_report(self, has_report: bool) -> Self {
+        Self { has_report, ..self }
+    }
+
+    fn check_size(&self) -> Result<(), LabError> {
+        let growing = [
+            &self.events,
+            &self.arrivals,
+            &self.tips,
+            &self.reorgs,
+            &self.blocks,
+        ];
+        let size = || growing.into_iter().flatten().map(Output::size).sum::<u64>();
+        match self.max_bytes {
+            Some(limit) if size() > limit => Err(LabError::invalid(format!(
+                "the run has written more than {}, which is far more than Quarry expected when it \
+                 chose what to record; choose that yourself, as in --record summary --overwrite",
+                format::bytes(limit)
+            ))),
+            _ => Ok(()),
+        }
+    }
+
     pub(crate) fn record(&mut self, record: &Record, seen: &Observations) -> Result<(), LabError> {
+        self.check_size()?;
         if let Some(events) = &mut self.events {
             events.line(serde_json::to_string(record).expect("a record has only text keys"))?;
         }
@@ -99,6 +135,7 @@ impl RunFiles {
 
     /// Writes the next rows of `blocks.csv`.
     pub(crate) fn blocks(&mut self, blocks: &[Mined], seen: &Observations) -> Result<(), LabError> {
+        self.check_size()?;
         let Some(output) = &mut self.blocks else {
             return Ok(());
         };
@@ -122,6 +159,8 @@ impl RunFiles {
     }
 
     pub(crate) fn finish(mut self, run: &Run<'_>) -> Result<(), LabError> {
+        // A run that has reached its end keeps its results.
+        self.max_bytes = None;
         self.blocks(&run.seen.unsettled(), run.seen)?;
         for period in &run.traffic.periods {
             let (start, end) = (period.start, period.end);
@@ -139,6 +178,9 @@ impl RunFiles {
         ];
         for mut output in outputs.into_iter().flatten() {
             output.flush()?;
+        }
+        if !self.has_report {
+            return Ok(());
         }
         write_summary(&self.directory, &RunSummary::new(run))?;
         write(&self.directory, REPORT, run_page::render(run).into_string())

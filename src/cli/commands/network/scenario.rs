@@ -1,6 +1,9 @@
 //! `network run` and `network scenarios`: headless experiments, and the built-in scenarios.
 
 use std::io::{self, IsTerminal};
+use std::num::NonZeroUsize;
+use std::path::Path;
+use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
@@ -13,19 +16,22 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::foreground::run_until_stopped;
 use crate::cli::term::output::Output;
-use crate::lab::experiment::{Conclusion, Experiment, Progress, Settings};
+use crate::lab::experiment::{
+    Conclusion, Experiment, ExperimentProgress, Progress, Request, Settings, Shard,
+};
 use crate::lab::model::config::BackendKind;
 use crate::lab::nodes::ScenarioLock;
-use crate::lab::report::record_level::RecordLevel;
 use crate::lab::report::status::Status;
 use crate::lab::scenario;
 use crate::lab::scenario::{Scenario, Source};
 use crate::lab::simulator::{SAMPLED_ARRIVALS, Shortcuts};
 use crate::util::format;
-use crate::util::input::escape_controls;
+use crate::util::input::{escape_controls, expand_home};
 
 /// Interval between progress lines if standard error is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(30);
+/// The time after which the progress so far says something about the time left.
+const ESTIMATE_DELAY: Duration = Duration::from_secs(1);
 /// The length of the progress bar, in steps.
 const BAR_STEPS: u64 = 1_000;
 
@@ -44,8 +50,19 @@ pub(super) fn run(context: Context, args: &RunArgs) -> CliResult {
     } else {
         BackendKind::Nodes
     };
-    let mut experiment = Experiment::load(&args.scenario, &args.set, args.repeat, backend)
-        .map_err(CliError::usage)?;
+    let cores = || available_parallelism().map_or(1, NonZeroUsize::get);
+    let request = Request {
+        scenario: args.scenario.clone(),
+        values: args.set.clone(),
+        repeat: args.repeat,
+        backend,
+        record: args.record,
+        finds: (args.finds.as_deref()).map(|path| expand_home(path, Path::new("."))),
+        jobs: args.jobs.unwrap_or_else(cores),
+        shard: args.shard,
+    };
+    let mut experiment = Experiment::load(request).map_err(CliError::usage)?;
+    (experiment.check_output(&args.out, args.overwrite)).map_err(CliError::usage)?;
     let (attachment, _lock) = if args.attach.is_empty() {
         (None, None)
     } else {
@@ -62,7 +79,7 @@ pub(super) fn run(context: Context, args: &RunArgs) -> CliResult {
         let settings = Settings {
             out: args.out.clone(),
             overwrite: args.overwrite,
-            record: args.record.unwrap_or(RecordLevel::Events),
+            record: experiment.record(),
             shortcuts: Shortcuts {
                 skip_propagation: !args.propagate_all,
                 ..Shortcuts::ALL
@@ -73,23 +90,33 @@ pub(super) fn run(context: Context, args: &RunArgs) -> CliResult {
             attachment,
             stop,
         };
-        let work = move || experiment.run(&settings, &mut Display::new(out));
+        let work = move || experiment.run(&settings, &mut Display::new(out, backend));
         let conclusion = spawn_blocking(work).await.or_fail_to("run the scenario")?;
-        conclude(out, conclusion.or_fail()?)
+        conclude(out, conclusion.or_fail()?, args.shard)
     })
 }
 
-fn conclude(out: Output, conclusion: Conclusion) -> CliResult {
+fn conclude(out: Output, conclusion: Conclusion, shard: Option<Shard>) -> CliResult {
     let Conclusion {
         status,
         error,
-        summary,
-        mut lines,
         report,
-        ..
+        mut lines,
+        runs,
     } = conclusion;
-    lines.push(format!("report: {}", report.display()));
-    match out.show(|| json!(summary), || escape_controls(&lines.join("\n"))) {
+    lines.extend(
+        report
+            .iter()
+            .map(|(_, path)| format!("report: {}", path.display())),
+    );
+    let object = || match &report {
+        Some((summary, _)) => json!(summary),
+        None => {
+            let shard = shard.map(|shard| shard.to_string());
+            json!({ "shard": shard, "status": status, "runs": runs })
+        }
+    };
+    match out.show(object, || escape_controls(&lines.join("\n"))) {
         // The exit code must show a failed assertion even if nobody reads the output.
         Ok(()) | Err(CliError::PipeClosed) => {}
         Err(error) => return Err(error),
@@ -97,24 +124,40 @@ fn conclude(out: Output, conclusion: Conclusion) -> CliResult {
     Err(CliError::Failure(match status {
         Status::Passed => return Ok(()),
         Status::Failed => "an assertion failed".to_owned(),
-        Status::Interrupted => "interrupted; the results cover the time until then".to_owned(),
+        Status::Interrupted => {
+            error.unwrap_or_else(|| "interrupted; the results cover the time until then".to_owned())
+        }
         Status::Error => error.unwrap_or_default(),
     }))
 }
 
-/// Shows progress on standard error: a bar on a terminal, and otherwise a line now and then.
+/// Estimates the time that is left from the time that `fraction` of the work took.
+fn time_left(elapsed: Duration, fraction: f64) -> Option<String> {
+    let seconds = elapsed.as_secs_f64() * (1.0 - fraction).max(0.0) / fraction;
+    (fraction > 0.0 && elapsed >= ESTIMATE_DELAY)
+        .then(|| format!("{} left", format::duration(seconds.ceil() as u64)))
+}
+
+/// Shows the progress of the whole experiment on standard error: a bar on a terminal, and otherwise
+/// a line now and then.
 struct Display {
     out: Output,
-    bar: ProgressBar,
+    backend: BackendKind,
+    bar: Option<ProgressBar>,
+    started: Instant,
     last_line: Instant,
+    fraction: f64,
 }
 
 impl Display {
-    fn new(out: Output) -> Self {
+    fn new(out: Output, backend: BackendKind) -> Self {
         Self {
             out,
-            bar: ProgressBar::hidden(),
+            backend,
+            bar: None,
+            started: Instant::now(),
             last_line: Instant::now(),
+            fraction: 0.0,
         }
     }
 
@@ -124,6 +167,28 @@ impl Display {
             let _ = self.out.line(escape_controls(text));
         }
     }
+
+    fn show(&mut self, fraction: f64, mut text: String) {
+        self.fraction = fraction;
+        if let Some(left) = time_left(self.started.elapsed(), fraction) {
+            text += &format!(", {left}");
+        }
+        let bar = self.bar.get_or_insert_with(|| {
+            if !io::stderr().is_terminal() || self.out.is_json() {
+                return ProgressBar::hidden();
+            }
+            let style = ProgressStyle::with_template("{wide_bar:.cyan/blue} {percent:>3} %  {msg}");
+            // A bar that is dropped is cleared.
+            ProgressBar::new(BAR_STEPS).with_style(style.expect("the template is a constant"))
+        });
+        if bar.is_hidden() && self.last_line.elapsed() >= LINE_INTERVAL {
+            self.last_line = Instant::now();
+            self.out
+                .note(format_args!("{:3.0} %  {text}", fraction * 100.0));
+        }
+        bar.set_position((fraction * BAR_STEPS as f64) as u64);
+        bar.set_message(text);
+    }
 }
 
 impl Progress for Display {
@@ -131,14 +196,11 @@ impl Progress for Display {
         if runs > 1 {
             self.print(format!("run {number} of {runs}  {label}").trim_end());
         }
-        if io::stderr().is_terminal() && !self.out.is_json() {
-            let style = ProgressStyle::with_template(
-                "{wide_bar:.cyan/blue} {percent:>3} %  {msg}  {elapsed}",
-            );
-            self.bar =
-                ProgressBar::new(BAR_STEPS).with_style(style.expect("the template is a constant"));
-            self.bar.set_message("starting the nodes");
-        }
+        let text = match self.backend {
+            BackendKind::Nodes => "starting the nodes",
+            BackendKind::Simulator => "building the network",
+        };
+        self.show(self.fraction, text.to_owned());
     }
 
     fn advance(&mut self, fraction: f64, blocks: usize, trials: usize) {
@@ -146,18 +208,25 @@ impl Progress for Display {
         if trials > 0 {
             text += &format!(", {}", format::count(trials, "trial"));
         }
-        if self.bar.is_hidden() && self.last_line.elapsed() >= LINE_INTERVAL {
-            self.last_line = Instant::now();
-            self.out
-                .note(format_args!("{:3.0} %  {text}", fraction * 100.0));
-        }
-        self.bar.set_position((fraction * BAR_STEPS as f64) as u64);
-        self.bar.set_message(text);
+        self.show(fraction, text);
     }
 
     fn finish(&mut self, lines: &[String]) {
-        self.bar.finish_and_clear();
+        self.bar = None;
         self.print(&lines.join("\n"));
+    }
+}
+
+impl ExperimentProgress for Display {
+    fn advance_sweep(&mut self, fraction: f64, finished: usize, runs: usize) {
+        self.show(
+            fraction,
+            format!("{finished} of {}", format::count(runs, "run")),
+        );
+    }
+
+    fn note(&mut self, text: &str) {
+        self.out.note(text);
     }
 }
 
@@ -199,4 +268,17 @@ pub(super) fn list(context: &Context, name: Option<&str>) -> CliResult {
         || all.iter().map(object).collect(),
         || Vec::from_iter(all.iter().map(entry)).join("\n"),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_left_follows_from_the_pace_so_far() {
+        let left = |seconds, fraction| time_left(Duration::from_secs(seconds), fraction);
+        assert_eq!(left(30, 0.25).unwrap(), "1 min 30 s left");
+        assert_eq!(left(30, 1.0).unwrap(), "0 s left");
+        assert_eq!((left(30, 0.0), left(0, 0.5)), (None, None));
+    }
 }

@@ -1,0 +1,25 @@
+//! How an experiment has ended.
+
+use std::path::PathBuf;
+
+use crate::lab::report::run::Results;
+use crate::lab::report::status::Status;
+use crate::lab::report::summary::Summary;
+
+/// The end of an experiment whose results have been written.
+pub(crate) struct Conclusion {
+    pub(crate) status: Status,
+    /// Why the experiment, or one of its runs, could not go on.
+    pub(crate) error: Option<String>,
+    /// The content of `summary.json` and the path of the report. A shard has neither.
+    pub(crate) report: Option<(Summary, PathBuf)>,
+    /// For several runs, the main result of each combination of values.
+    pub(crate) lines: Vec<String>,
+    /// The number of runs that have results.
+    pub(crate) runs: usize,
+}
+
+/// Whether a run reached its end, or has at least found a block.
+pub(super) fn is_worth_keeping(results: &Results) -> bool {
+    results.status <= Status::Failed || results.totals.blocks > 0
+}

@@ -1,0 +1,416 @@
+//! Reads the file of `--finds`, in the forms in which spreadsheets save a CSV file.
+
+use std::collections::HashMap;
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use csv::{ReaderBuilder, StringRecord};
+use indexmap::IndexMap;
+
+use crate::lab::error::LabError;
+use crate::lab::model::config::LabNodeConfig;
+use crate::lab::report::state::digest;
+use crate::lab::simulator::GivenFind;
+use crate::util::format;
+use crate::util::input::{clean, read_text};
+
+const TIME: &str = "found_at";
+const MINER: &str = "miner";
+/// Maximum size of the file, which is read into memory: about 1.5 million rows of a `blocks.csv`.
+const MAX_BYTES: u64 = 256 << 20;
+/// Maximum number of finds. Each run that is in progress holds a copy.
+const MAX_FINDS: usize = 10_000_000;
+/// The latest time, in seconds. The simulator's clock ends soon after it.
+const MAX_SECONDS: f64 = 4e12;
+/// The number of rows, such as a title, among which the header must be.
+const MAX_HEADER_ROW: usize = 20;
+const DELIMITERS: [u8; 4] = *b",;\t|";
+
+/// A line of the file, counted from 1, and what is wrong with it.
+type Problem = (u64, String);
+
+/// The start of a cell, for an error message.
+fn shown(cell: &str) -> String {
+    format!("{:?}", String::from_iter(cell.chars().take(40)))
+}
+
+/// The rows that are not blank, each with its line.
+fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = (u64, StringRecord)> {
+    let mut builder = ReaderBuilder::new();
+    builder
+        .delimiter(delimiter)
+        .has_headers(false)
+        .flexible(true);
+    // Records of any length are allowed and the text is UTF-8, so reading cannot fail.
+    let rows = builder
+        .from_reader(text.as_bytes())
+        .into_records()
+        .flatten();
+    let rows = rows.filter(|row| row.iter().any(|cell| !clean(cell).is_empty()));
+    rows.filter_map(|row| {
+        // The position is that of any empty lines before the row.
+        let position = row.position()?;
+        let rest = text.bytes().skip(position.byte() as usize);
+        let line = position.line() + rest.take_while(|byte| *byte == b'\n').count() as u64;
+        Some((line, row))
+    })
+}
+
+/// The header row.
+struct Header {
+    delimiter: u8,
+    line: u64,
+    width: usize,
+    time: usize,
+    miner: usize,
+}
+
+impl Header {
+    fn find(text: &str) -> Result<Self, Problem> {
+        let first = clean(text.split('\n').next().unwrap_or_default());
+        let stated = match first.to_ascii_lowercase().as_bytes() {
+            [b's', b'e', b'p', b'=', delimiter] => Some(*delimiter),
+            _ => None,
+        };
+        let mut problem = (
+            1,
+            format!("the file has no header with the columns {TIME} and {MINER}"),
+        );
+        for delimiter in stated.into_iter().chain(DELIMITERS) {
+            for (line, row) in rows(text, delimiter).take(MAX_HEADER_ROW) {
+                let is = |at: usize, name: &str| {
+                    let cell = clean(row[at].trim_start_matches('#'));
+                    cell.replace([' ', '-'], "_").eq_ignore_ascii_case(name)
+                };
+                let columns = |name| Vec::from_iter((0..row.len()).filter(|at| is(*at, name)));
+                let message = match (&columns(TIME)[..], &columns(MINER)[..]) {
+                    ([], []) => continue,
+                    (&[time], &[miner]) => {
+                        let width = row.len();
+                        return Ok(Self {
+                            delimiter,
+                            line,
+                            width,
+                            time,
+                            miner,
+                        });
+                    }
+                    ([], _) => format!("the header has no column {TIME}"),
+                    (_, []) => format!("the header has no column {MINER}"),
+                    _ => format!("the header has {TIME} or {MINER} twice; rename one column"),
+                };
+                problem = (line, message);
+            }
+        }
+        Err(problem)
+    }
+
+    /// The rows below the header, without comments.
+    fn body(&self, text: &str) -> impl Iterator<Item = (u64, StringRecord)> {
+        let is_comment = |row: &StringRecord| {
+            // A miner's name can start with `#` too.
+            let time = clean(row.get(self.time).unwrap_or_default());
+            row[0].starts_with('#') && !time.starts_with(|c: char| c.is_ascii_digit())
+        };
+        rows(text, self.delimiter).filter(move |(line, row)| *line > self.line && !is_comment(row))
+    }
+}
+
+/// Parses a number whose decimal mark is `mark`. It may have groups of three digits.
+fn number(text: &str, mark: char) -> Option<f64> {
+    let (whole, fraction) = text.split_once(mark).unwrap_or((text, ""));
+    let mut groups = whole.split(|c: char| c.is_whitespace() || ".,'’".contains(c));
+    let mut digits = groups.next()?.to_owned();
+    let can_lead = (1..=3).contains(&digits.len()) && !digits.starts_with('0');
+    for group in groups {
+        digits += (can_lead && group.len() == 3).then_some(group)?;
+    }
+    if !fraction.is_empty() {
+        digits = format!("{digits}.{fraction}");
+    }
+    digits
+        .parse()
+        .ok()
+        .filter(|number: &f64| number.is_finite())
+}
+
+/// Returns the file's decimal mark. A time such as `1,234` can be read in two ways, so the mark
+/// comes from the first time that cannot, or else from the delimiter.
+fn decimal_mark(text: &str, header: &Header) -> Result<char, Problem> {
+    let usual = if header.delimiter == b';' { ',' } else { '.' };
+    let mut ambiguous = None;
+    for (line, row) in header.body(text) {
+        let time = clean(row.get(header.time).unwrap_or_default());
+        match (number(time, '.'), number(time, ',')) {
+            (Some(_), None) => return Ok('.'),
+            (None, Some(_)) => return Ok(','),
+            (point, comma) if point != comma && !time.contains(usual) => {
+                ambiguous.get_or_insert_with(|| (line, shown(time)));
+            }
+            _ => {}
+        }
+    }
+    ambiguous.map_or(Ok(usual), |(line, time)| {
+        let message = format!(
+            "{TIME} {time} can have decimals or a thousands separator; save the times with six \
+             decimals"
+        );
+        Err((line, message))
+    })
+}
+
+/// The finds of a file, whose miners are not yet nodes of a scenario.
+#[derive(Debug)]
+pub(super) struct FindsFile {
+    path: String,
+    /// The time and the index in `miners` of each find, in the order of the times.
+    finds: Vec<(Duration, usize)>,
+    /// Each miner as the file gives it, with the first line that has it.
+    miners: IndexMap<String, u64>,
+}
+
+impl FindsFile {
+    pub(super) fn read(path: &Path) -> Result<Self, LabError> {
+        // The reader allocates as many bytes as it may read.
+        let text = fs::metadata(path).and_then(|file| read_text(path, file.len().min(MAX_BYTES)));
+        let text = text.map_err(LabError::io(format!("read {}", path.display())))?;
+        Self::parse(path.display().to_string(), &text)
+    }
+
+    fn parse(path: String, text: &str) -> Result<Self, LabError> {
+        let mut file = Self {
+            path,
+            finds: Vec::new(),
+            miners: IndexMap::new(),
+        };
+        file.add_rows(text).map_err(|problem| file.error(problem))?;
+        file.finds.sort_by_key(|(time, _)| *time);
+        Ok(file)
+    }
+
+    fn error(&self, (line, message): Problem) -> LabError {
+        LabError::invalid(format!("{}, line {line}: {message}", self.path))
+    }
+
+    fn add_rows(&mut self, text: &str) -> Result<(), Problem> {
+        let header = Header::find(text)?;
+        let mark = decimal_mark(text, &header)?;
+        let mut rows = header.body(text).peekable();
+        while let Some((line, row)) = rows.next() {
+            let problem = |message: &str| Err((line, message.to_owned()));
+            if self.finds.len() == MAX_FINDS {
+                return problem(&format!("a file can have at most {MAX_FINDS} finds"));
+            } else if row
+                .iter()
+                .skip(header.width)
+                .any(|cell| !clean(cell).is_empty())
+            {
+                return problem(
+                    "the row has more cells than the header; put a cell that contains the delimiter in quotation marks",
+                );
+            } else if rows.peek().is_none()
+                && row[row.len() - 1].contains('\n')
+                && text.matches('"').count() % 2 == 1
+            {
+                return problem("a quotation mark is not closed");
+            }
+            let [time, miner] =
+                [header.time, header.miner].map(|at| row.get(at).unwrap_or_default());
+            let seconds = number(clean(time), mark);
+            let Some(seconds) = seconds.filter(|time| (0.0..=MAX_SECONDS).contains(time)) else {
+                return problem(&format!(
+                    "invalid {TIME} {}: expected the seconds since the start, such as 12{mark}5",
+                    shown(time)
+                ));
+            };
+            let miner = self.miners.entry(miner.trim().to_owned());
+            let time = Duration::from_micros((seconds * 1e6).round() as u64);
+            self.finds.push((time, miner.index()));
+            miner.or_insert(line);
+        }
+        if self.finds.is_empty() {
+            return Err((
+                header.line,
+                "there are no finds below the header".to_owned(),
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) const fn count(&self) -> u32 {
+        self.finds.len() as u32
+    }
+
+    /// Identifies the finds, whatever the form of the file.
+    pub(super) fn digest(&self) -> String {
+        let mut bytes = Vec::new();
+        for (time, miner) in &self.finds {
+            bytes.extend((time.as_micros() as u64).to_le_bytes());
+            bytes.extend(self.miners.keys()[*miner].bytes().chain([b'\n']));
+        }
+        digest(bytes)
+    }
+
+    /// The node number of each of `self.miners`.
+    pub(super) fn numbers(&self, nodes: &[LabNodeConfig]) -> Result<Vec<usize>, LabError> {
+        let names = nodes.iter().map(|node| node.name.to_ascii_lowercase());
+        let by_name: HashMap<_, _> = names.zip(1..).collect();
+        let find = |text: &str| {
+            let named = by_name.get(&text.to_ascii_lowercase()).copied();
+            // A spreadsheet may show a whole number with decimals.
+            let (whole, zeros) = text.split_once(['.', ',']).unwrap_or((text, ""));
+            let number = whole
+                .parse()
+                .ok()
+                .filter(|_| zeros.bytes().all(|byte| byte == b'0'));
+            named.or(number.filter(|number| (1..=nodes.len()).contains(number)))
+        };
+        let resolve = |(miner, line): (&String, &u64)| {
+            // Quarry's own files have a `'` before a name that starts like a formula.
+            let unguarded = || find(clean(miner).strip_prefix('\'')?);
+            let found = find(miner)
+                .or_else(|| find(clean(miner)))
+                .or_else(unguarded);
+            found.ok_or_else(|| {
+                let names = Vec::from_iter(nodes.iter().take(5).map(|node| node.name.as_str()));
+                let message = format!(
+                    "unknown miner {}: expected the number or the name of one of the {} ({}{})",
+                    shown(miner),
+                    format::count(nodes.len(), "node"),
+                    names.join(", "),
+                    if nodes.len() > names.len() {
+                        ", …"
+                    } else {
+                        ""
+                    }
+                );
+                self.error((*line, message))
+            })
+        };
+        self.miners.iter().map(resolve).collect()
+    }
+
+    /// The finds for a scenario with these nodes.
+    pub(super) fn for_nodes(&self, nodes: &[LabNodeConfig]) -> Result<Arc<[GivenFind]>, LabError> {
+        let numbers = self.numbers(nodes)?;
+        let find = |&(time, miner): &(Duration, usize)| GivenFind {
+            time,
+            miner: numbers[miner],
+        };
+        Ok(self.finds.iter().map(find).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The finds as `microseconds:miner`, or the error.
+    fn read(bytes: impl AsRef<[u8]>) -> String {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("finds.csv");
+        fs::write(&path, bytes).unwrap();
+        let nodes = ["alice", "=bob", "#c"].map(|name| LabNodeConfig {
+            name: name.to_owned(),
+            share: 0.0,
+        });
+        let text = |find: &GivenFind| format!("{}:{}", find.time.as_micros(), find.miner);
+        match FindsFile::read(&path).and_then(|file| file.for_nodes(&nodes)) {
+            Ok(finds) => Vec::from_iter(finds.iter().map(text)).join(" "),
+            Err(error) => error.to_string(),
+        }
+    }
+
+    #[test]
+    fn every_form_of_a_spreadsheet_gives_the_same_finds() {
+        let plain = "found_at,miner\n0.5,alice\n1234.000001,=bob\n";
+        let utf16 = format!("\u{feff}{}", plain.replace(',', "\t"));
+        let utf16 = Vec::from_iter(utf16.encode_utf16().flat_map(u16::to_le_bytes));
+        let expected = "500000:1 1234000001:2";
+        assert_eq!(read(utf16), expected);
+        for text in [
+            plain,
+            &format!("\u{feff}{}", plain.replace('\n', "\r\n")),
+            &plain.replace('\n', "\r"),
+            "found_at;miner\n0,5;1\n1234,000001;2",
+            "found_at;miner\n0.5;1.0\n1234.000001;2,00",
+            "sep=;\nfound_at;miner\n0,5;ALICE\n1.234,000001;\"'=bob\"\n",
+            "sep=:\nfound_at:miner\n5E-01:1\n1\u{a0}234.000001:2\n",
+            "Finds,,\n\n Miner , x, Found At,\n\n2,\"a\nb\",\"1,234.000001\"\n,,\n \"alice\" ,, .5 ,,\n",
+            "\"found_at\",\"miner\"\n\"0,5\",\"1\"\n# note\n\"1234,000001\",\"2\"\n",
+        ] {
+            assert_eq!(read(text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn time_with_three_decimals_is_read_as_the_other_times_or_the_delimiter_say() {
+        assert_eq!(read("found_at,miner\n1.234,1"), "1234000:1");
+        assert_eq!(read("found_at;miner\n1,234;1"), "1234000:1");
+        assert_eq!(read("found_at;miner\n1.234;1\n0.5;2"), "500000:2 1234000:1");
+        assert_eq!(
+            read("found_at;miner\n1.234;1\n0,5;2"),
+            "500000:2 1234000000:1"
+        );
+    }
+
+    #[test]
+    fn simultaneous_finds_keep_the_order_of_their_rows() {
+        assert_eq!(
+            read("miner,found_at\n#c,1\n1,1\n2,0"),
+            "0:2 1000000:3 1000000:1"
+        );
+    }
+
+    #[test]
+    fn mistake_is_reported_with_its_line() {
+        for (text, expected) in [
+            ("", "line 1: the file has no header"),
+            (
+                "\ntime,miner\n1,1",
+                "line 2: the header has no column found_at",
+            ),
+            (
+                "found_at;node\n1;1",
+                "line 1: the header has no column miner",
+            ),
+            (
+                "found_at,miner,miner\n1,1,2",
+                "line 1: the header has found_at or miner twice",
+            ),
+            ("found_at,miner\n", "line 1: there are no finds"),
+            (
+                "found_at,miner\n1,1\n\n\n2,carol",
+                "line 5: unknown miner \"carol\"",
+            ),
+            ("found_at,miner\r\n1,4", "line 2: unknown miner \"4\""),
+            ("found_at,miner\n1,0", "line 2: unknown miner \"0\""),
+            ("found_at,miner\n1", "line 2: unknown miner \"\""),
+            ("found_at,miner\n-1,1", "line 2: invalid found_at \"-1\""),
+            ("found_at,miner\nNaN,1", "line 2: invalid found_at"),
+            ("found_at,miner\n1e13,1", "line 2: invalid found_at"),
+            ("found_at,miner\n,1", "line 2: invalid found_at"),
+            (
+                "found_at;miner\n0,5;1\n1.5;1",
+                "line 3: invalid found_at \"1.5\"",
+            ),
+            (
+                "found_at;miner\n1.234;1",
+                "line 2: found_at \"1.234\" can have decimals",
+            ),
+            (
+                "found_at,miner\n1,2,alice",
+                "line 2: the row has more cells",
+            ),
+            (
+                "found_at,miner,x\n1,1,\"a\n2,1,b",
+                "line 2: a quotation mark is not closed",
+            ),
+        ] {
+            let error = read(text);
+            assert!(error.contains(expected), "{text}: {error}");
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Does runs side by side, and adds up their progress.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{self, SyncSender};
+use std::thread;
+
+use tokio_util::sync::CancellationToken;
+
+use super::settings::{ExperimentProgress, Progress};
+use crate::lab::error::LabError;
+
+/// The number of messages that may wait for the thread that shows the progress.
+const QUEUE_LENGTH: usize = 256;
+
+enum Message<T> {
+    /// The part of a run that is done.
+    Advanced(f64),
+    Ended(Result<T, LabError>),
+}
+
+/// Sends the progress of one run, with its position in the list.
+struct Reporter<'a, T>(usize, &'a SyncSender<(usize, Message<T>)>);
+
+impl<T> Reporter<'_, T> {
+    fn send(&self, message: Message<T>) {
+        // The receiver is gone only if its thread has panicked.
+        let _ = self.1.send((self.0, message));
+    }
+}
+
+impl<T> Progress for Reporter<'_, T> {
+    fn start(&mut self, _: usize, _: usize, _: &str) {}
+
+    fn advance(&mut self, fraction: f64, _: usize, _: usize) {
+        self.send(Message::Advanced(fraction));
+    }
+
+    fn finish(&mut self, _: &[String]) {}
+}
+
+/// Calls `run` with each position in `weights`, on up to `jobs` threads. A weight is the run's
+/// expected cost. A failure cancels `stop`, and no run starts after that.
+///
+/// Returns the positions and results of the runs that succeeded, and the first failure.
+pub(super) fn run_all<T: Send>(
+    weights: &[f64],
+    jobs: usize,
+    stop: &CancellationToken,
+    progress: &mut dyn ExperimentProgress,
+    run: impl Fn(usize, &mut dyn Progress) -> Result<T, LabError> + Sync,
+) -> (Vec<(usize, T)>, Option<LabError>) {
+    let next = AtomicUsize::new(0);
+    let work = |sender: SyncSender<_>| {
+        while !stop.is_cancelled() {
+            let position = next.fetch_add(1, Ordering::Relaxed);
+            if position >= weights.len() {
+                break;
+            }
+            let mut reporter = Reporter(position, &sender);
+            let result = run(position, &mut reporter);
+            let has_failed = result.is_err();
+            reporter.send(Message::Ended(result));
+            if has_failed {
+                stop.cancel();
+            }
+        }
+    };
+    let (mut results, mut failure) = (Vec::new(), None);
+    thread::scope(|scope| {
+        let (sender, messages) = mpsc::sync_channel(QUEUE_LENGTH);
+        for _ in 0..jobs.min(weights.len()) {
+            let sender = sender.clone();
+            if let Err(error) = thread::Builder::new().spawn_scoped(scope, || work(sender)) {
+                failure = Some(LabError::io("start a thread for each of the --jobs")(error));
+                stop.cancel();
+            }
+        }
+        drop(sender);
+        let total: f64 = weights.iter().sum();
+        let (mut done, mut running) = (0.0, BTreeMap::new());
+        for (position, message) in messages {
+            match message {
+                Message::Advanced(fraction) => {
+                    running.insert(position, fraction * weights[position]);
+                }
+                Message::Ended(Ok(result)) => {
+                    running.remove(&position);
+                    done += weights[position];
+                    results.push((position, result));
+                }
+                Message::Ended(Err(error)) => {
+                    failure.get_or_insert(error);
+                }
+            }
+            let fraction = (done + running.values().sum::<f64>()) / total;
+            progress.advance_sweep(fraction, results.len(), weights.len());
+        }
+    });
+    (results, failure)
+}

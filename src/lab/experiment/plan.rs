@@ -1,0 +1,244 @@
+//! The runs of an experiment: one for each combination of values and each repeat.
+
+use std::path::Path;
+
+use serde_json::json;
+
+use super::finds_file::FindsFile;
+use super::ranges;
+use super::settings::{Progress, Request, Settings};
+use super::single_run::run_into;
+use super::size::{self, Extent};
+use crate::lab::error::LabError;
+use crate::lab::model::config::BackendKind;
+use crate::lab::report::record_level::RecordLevel;
+use crate::lab::report::run::Results;
+use crate::lab::report::run_files::RunFiles;
+use crate::lab::report::state::{Fingerprint, digest};
+use crate::lab::report::status::Status;
+use crate::lab::report::summary::RunSummary;
+use crate::lab::report::sweep::{Point, Sweep};
+use crate::lab::scenario::{Scenario, ScenarioError, Source};
+use crate::util::{build, format};
+
+/// Maximum number of runs in one experiment on real nodes.
+const MAX_REAL_RUNS: usize = 1_000;
+/// The same in the simulator. The results of all runs are in memory when the report is written.
+pub(crate) const MAX_SIMULATED_RUNS: usize = 100_000;
+
+/// Validated runs. They are indexed from 0, and the repeats of a combination follow each other.
+pub(super) struct Plan {
+    pub(super) request: Request,
+    source: Source,
+    finds: Option<FindsFile>,
+    /// One for each combination.
+    extents: Vec<Extent>,
+    pub(super) varies_block_size: bool,
+    pub(super) record: RecordLevel,
+    /// The estimated size of all files.
+    total_bytes: f64,
+}
+
+impl Plan {
+    /// Loads the scenario for every combination of values, so that a bad value is found before the
+    /// first run. Also returns the sweep, which has no results yet.
+    pub(super) fn load(request: Request) -> Result<(Self, Sweep), LabError> {
+        let source = Source::find(&request.scenario);
+        let source = source.map_err(|error| LabError::invalid(error.to_string()))?;
+        let combinations = count_combinations(&request)?;
+        let mut plan = Self {
+            source,
+            finds: request.finds.as_deref().map(FindsFile::read).transpose()?,
+            extents: Vec::new(),
+            varies_block_size: false,
+            record: request.record.unwrap_or(RecordLevel::Events),
+            total_bytes: 0.0,
+            request,
+        };
+        let mut points: Vec<Point> = Vec::new();
+        for combination in 0..combinations {
+            let point = plan.point(combination)?;
+            let limit = |point: &Point| point.scenario.config.chain.max_block_size;
+            plan.varies_block_size |= limit(&point) != limit(points.first().unwrap_or(&point));
+            points.push(point);
+        }
+        if plan.is_simulated() && plan.request.record.is_none() {
+            plan.record = size::default_level(|level| plan.bytes(level, 0..plan.runs()));
+        }
+        plan.total_bytes = plan.bytes(plan.record, 0..plan.runs());
+        let swept = plan
+            .request
+            .values
+            .iter()
+            .filter(|(_, values)| values.len() > 1);
+        let sweep = Sweep {
+            keys: swept.map(|(key, _)| key.clone()).collect(),
+            points,
+            status: Status::Passed,
+        };
+        Ok((plan, sweep))
+    }
+
+    /// Validates a combination, and adds its extent.
+    fn point(&mut self, combination: usize) -> Result<Point, LabError> {
+        let mut scenario = self.scenario(combination)?;
+        self.extents.push(Extent::of(&scenario));
+        if let Some(finds) = &self.finds {
+            finds.numbers(&scenario.config.nodes)?;
+        }
+        let (blocks, limit) = (scenario.expected_blocks(), scenario.max_simulated_blocks());
+        if self.is_simulated() && blocks > limit {
+            return Err(LabError::invalid(format!(
+                "a run would find about {blocks} blocks, and the limit is {limit}; give it an \
+                 earlier [end], and add --repeat for more samples"
+            )));
+        }
+        if self.is_simulated() && combination > 0 {
+            // A run loads its scenario again. A report needs the network of the first point only,
+            // and those of all points may not fit into memory.
+            (scenario.config.nodes, scenario.config.links) = (Vec::new(), Vec::new());
+            scenario.steps = Vec::new();
+        }
+        let pairs = self
+            .overrides(combination)
+            .into_iter()
+            .zip(&self.request.values);
+        let swept = pairs.filter(|(_, (_, values))| values.len() > 1);
+        Ok(Point {
+            values: swept.map(|((_, value), _)| value).collect(),
+            scenario,
+            runs: Vec::new(),
+        })
+    }
+
+    /// Each key of `--set` with its value in a combination. The first key changes slowest.
+    fn overrides(&self, mut combination: usize) -> Vec<(String, String)> {
+        let mut overrides = Vec::new();
+        for (key, values) in self.request.values.iter().rev() {
+            overrides.push((key.clone(), values[combination % values.len()].clone()));
+            combination /= values.len();
+        }
+        overrides.reverse();
+        overrides
+    }
+
+    fn scenario(&self, combination: usize) -> Result<Scenario, LabError> {
+        let overrides = self.overrides(combination);
+        let scenario = Scenario::from_source(&self.source, &overrides, self.request.backend);
+        let mut scenario = scenario.map_err(|error| {
+            let mistake = overrides
+                .iter()
+                .find_map(|(_, value)| ranges::mistake(value));
+            let hint = mistake.map(|mistake| format!("\n{mistake}"));
+            LabError::invalid(format!("{error}{}", hint.unwrap_or_default()))
+        })?;
+        if self.is_simulated() {
+            if scenario.title == scenario.source.name {
+                scenario.title = self.file_name();
+            }
+            scenario.source.name = self.file_name();
+        }
+        if let Some(finds) = &self.finds {
+            scenario.end_after_finds(finds.count())?;
+        }
+        Ok(scenario)
+    }
+
+    /// The scenario's name in simulated results, which do not depend on where its file is.
+    fn file_name(&self) -> String {
+        let name = Path::new(&self.source.name).file_name();
+        name.unwrap_or_default().to_string_lossy().into_owned()
+    }
+
+    pub(super) fn is_simulated(&self) -> bool {
+        self.request.backend == BackendKind::Simulator
+    }
+
+    pub(super) const fn runs(&self) -> usize {
+        self.extents.len() * self.request.repeat
+    }
+
+    /// Whether this process is responsible for a run.
+    pub(super) fn includes(&self, index: usize) -> bool {
+        self.request.shard.is_none_or(|shard| shard.has(index))
+    }
+
+    pub(super) fn extent(&self, index: usize) -> Extent {
+        self.extents[index / self.request.repeat]
+    }
+
+    /// The estimated size of these runs.
+    pub(super) fn bytes(&self, level: RecordLevel, runs: impl Iterator<Item = usize>) -> f64 {
+        runs.map(|index| self.extent(index).bytes(level, index))
+            .sum()
+    }
+
+    /// Says which record level was chosen, unless it is the user's choice or the most detailed one.
+    pub(super) fn record_note(&self) -> Option<String> {
+        (self.request.record.is_none() && self.record < RecordLevel::Events).then(|| {
+            format!(
+                "using --record {}, because more detail would take more than {}; the measurements \
+                 are the same",
+                self.record,
+                format::bytes(size::DEFAULT_BYTES as u64).replace(".0", "")
+            )
+        })
+    }
+
+    pub(super) fn fingerprint(&self) -> Fingerprint {
+        Fingerprint {
+            version: build::describe().to_owned(),
+            scenario: digest(json!([self.file_name(), &*self.source.text]).to_string()),
+            values: digest(json!(self.request.values).to_string()),
+            repeat: self.request.repeat,
+            finds: self.finds.as_ref().map(FindsFile::digest),
+            record: self.record.to_string(),
+        }
+    }
+
+    /// Does one run in the simulator.
+    pub(super) fn simulate(
+        &self,
+        index: usize,
+        directory: &Path,
+        settings: &Settings,
+        progress: &mut dyn Progress,
+    ) -> Result<(Results, RunSummary), LabError> {
+        let mut scenario = self.scenario(index / self.request.repeat)?;
+        scenario.config.seed += (index % self.request.repeat) as u64;
+        let finds = (self.finds.as_ref()).map(|finds| finds.for_nodes(&scenario.config.nodes));
+        let settings = Settings {
+            finds: finds.transpose()?,
+            ..settings.clone()
+        };
+        let part = self.extent(index).bytes(self.record, index) / self.total_bytes;
+        let files = RunFiles::create(directory, self.record)?
+            .with_limit(self.request.record.is_none().then(|| size::run_limit(part)))
+            .with_report(size::has_report(self.record, index));
+        run_into(
+            &scenario,
+            self.varies_block_size,
+            files,
+            &settings,
+            progress,
+        )
+    }
+}
+
+/// Fails if the combinations and their repeats are too many runs.
+fn count_combinations(request: &Request) -> Result<usize, LabError> {
+    let counts = request.values.iter().map(|(_, values)| values.len());
+    let combinations = counts.fold(1, usize::saturating_mul);
+    let (limit, remedy) = match request.backend {
+        BackendKind::Nodes => (
+            MAX_REAL_RUNS,
+            format!(", or add --simulate, which allows {MAX_SIMULATED_RUNS}"),
+        ),
+        BackendKind::Simulator => (MAX_SIMULATED_RUNS, String::new()),
+    };
+    if combinations.saturating_mul(request.repeat) > limit {
+        let error = ScenarioError::TooManyRuns(limit);
+        return Err(LabError::invalid(format!("{error}{remedy}")));
+    }
+    Ok(combinations)
+}

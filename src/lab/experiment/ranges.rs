@@ -1,0 +1,217 @@
+//! The ranges that `--set` takes: `1..6`, `0.1..0.45:0.05` and `10ms..50ms:10ms`.
+
+use super::plan::MAX_SIMULATED_RUNS;
+use crate::util::units::parse_duration;
+
+/// The largest power of ten in a number. With it, no arithmetic here overflows.
+const MAX_EXPONENT: u32 = 18;
+
+/// A decimal number with a unit, whose value is `digits / 10^decimals`.
+#[derive(Clone, Copy)]
+struct Quantity<'a> {
+    digits: u128,
+    decimals: u32,
+    unit: &'a str,
+}
+
+impl<'a> Quantity<'a> {
+    fn parse(text: &'a str) -> Option<Self> {
+        let text = text.trim();
+        let number = text.trim_end_matches(char::is_alphabetic);
+        let unit = &text[number.len()..];
+        let (number, exponent) = number
+            .trim_end()
+            .split_once(['e', 'E'])
+            .unwrap_or((number.trim_end(), "0"));
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        let digits: u64 = format!("{whole}{fraction}").parse().ok()?;
+        let decimals = fraction.len() as i64 - i64::from(exponent.parse::<i32>().ok()?);
+        let power = u32::try_from(decimals.abs()).ok();
+        let power = power.filter(|power| *power <= MAX_EXPONENT)?;
+        let (digits, decimals) = match decimals {
+            0.. => (digits, power),
+            _ => (digits.checked_mul(10_u64.pow(power))?, 0),
+        };
+        Some(Self {
+            digits: digits.into(),
+            decimals,
+            unit,
+        })
+    }
+
+    /// The same duration in milliseconds.
+    fn in_millis(self) -> Option<Self> {
+        let time = parse_duration(&self.text()).ok()?;
+        Some(Self {
+            digits: time.as_nanos(),
+            decimals: 6,
+            unit: "ms",
+        })
+    }
+
+    /// The shortest exact form.
+    fn text(self) -> String {
+        let (one, width) = (10_u128.pow(self.decimals), self.decimals as usize);
+        let number = format!("{}.{:0width$}", self.digits / one, self.digits % one);
+        number
+            .trim_end_matches('0')
+            .trim_end_matches('.')
+            .to_owned()
+            + self.unit
+    }
+}
+
+/// The values from `first` in steps of `step`, which has the same decimals.
+struct Range<'a> {
+    first: Quantity<'a>,
+    step: u128,
+    count: u128,
+}
+
+/// Returns `None` unless the text has a number on either side of `..`.
+fn parse(text: &str) -> Option<Result<Range<'_>, &'static str>> {
+    let (first, rest) = text.split_once("..")?;
+    let (last, step) = rest
+        .split_once(':')
+        .map_or((rest, None), |(last, step)| (last, Some(step)));
+    let (first, last) = (Quantity::parse(first)?, Quantity::parse(last)?);
+    let step = match step {
+        None if [first, last]
+            .iter()
+            .all(|end| end.decimals == 0 && end.unit.is_empty()) =>
+        {
+            "1"
+        }
+        None => {
+            return Some(Err(
+                "it needs a step, as in 0.1..0.5:0.1 or 10ms..50ms:10ms",
+            ));
+        }
+        Some(step) => step,
+    };
+    let step = Quantity::parse(step).filter(|step| step.digits > 0);
+    let step = step.ok_or("its step must be a number above 0");
+    Some(step.and_then(|step| range([first, last, step])))
+}
+
+fn range(mut parts: [Quantity<'_>; 3]) -> Result<Range<'_>, &'static str> {
+    const UNITS: &str = "its start, end and step must have the same unit";
+    // Zero needs no unit.
+    if parts[0].digits == 0 && parts[0].unit.is_empty() {
+        parts[0].unit = parts[2].unit;
+    }
+    if parts.iter().any(|part| part.unit != parts[0].unit) {
+        for part in &mut parts {
+            *part = part.in_millis().ok_or(UNITS)?;
+        }
+    }
+    let decimals = parts.iter().fold(0, |most, part| most.max(part.decimals));
+    let [digits, last, step] =
+        parts.map(|part| part.digits * 10_u128.pow(decimals - part.decimals));
+    let length = last
+        .checked_sub(digits)
+        .ok_or("its end is below its start")?;
+    let steps = length.checked_div(step).ok_or("its step is too small")?;
+    Ok(Range {
+        first: Quantity {
+            digits,
+            decimals,
+            unit: parts[0].unit,
+        },
+        step,
+        count: steps + 1,
+    })
+}
+
+/// Adds the values of a range to `values`. Any other text is one value.
+pub(crate) fn expand(text: &str, values: &mut Vec<String>) -> Result<(), String> {
+    let Some(Ok(Range { first, step, count })) = parse(text) else {
+        values.push(text.to_owned());
+        return Ok(());
+    };
+    if values.len() as u128 + count > MAX_SIMULATED_RUNS as u128 {
+        return Err(format!(
+            "a key can have at most {MAX_SIMULATED_RUNS} values; give {text} a larger step"
+        ));
+    }
+    let value = |index| Quantity {
+        digits: first.digits + index * step,
+        ..first
+    };
+    values.extend((0..count).map(|index| value(index).text()));
+    Ok(())
+}
+
+/// Explains why a text that looks like a range is not one.
+pub(super) fn mistake(text: &str) -> Option<String> {
+    let reason = parse(text)?.err()?;
+    Some(format!("{text} is not a range, because {reason}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn values(text: &str) -> String {
+        let mut values = Vec::new();
+        expand(text, &mut values).unwrap();
+        values.join(" ")
+    }
+
+    #[test]
+    fn range_includes_its_end_and_has_exact_decimals() {
+        for (text, expected) in [
+            ("0.1..0.45:0.05", "0.1 0.15 0.2 0.25 0.3 0.35 0.4 0.45"),
+            ("1..6", "1 2 3 4 5 6"),
+            ("0..1:0.5", "0 0.5 1"),
+            ("10..35:10", "10 20 30"),
+            ("7..7", "7"),
+            ("1e5..3e5:1e5", "100000 200000 300000"),
+            ("1e-3..2e-3:5e-4", "0.001 0.0015 0.002"),
+            ("10ms..30ms:10ms", "10ms 20ms 30ms"),
+            ("0 .. 20 ms : 10 ms", "0ms 10ms 20ms"),
+            ("500ms..1.5s:500ms", "500ms 1000ms 1500ms"),
+            ("1mbit..2mbit:0.5mbit", "1mbit 1.5mbit 2mbit"),
+        ] {
+            assert_eq!(values(text), expected);
+        }
+    }
+
+    #[test]
+    fn other_text_with_two_dots_stays_one_value() {
+        for text in [
+            "a..b",
+            "wait...",
+            "../x",
+            "1..",
+            "..",
+            "random:4",
+            "1e99..2e99",
+        ] {
+            assert_eq!((values(text).as_str(), mistake(text)), (text, None));
+        }
+        for (text, reason) in [
+            ("0.1..0.5", "needs a step"),
+            ("1ms..5ms", "needs a step"),
+            ("5..1", "below its start"),
+            ("1..5:0", "above 0"),
+            ("1..5:-1", "above 0"),
+            ("10ms..50ms:10", "same unit"),
+            ("1kbit..1mbit:1kbit", "same unit"),
+        ] {
+            assert_eq!(values(text), text);
+            assert!(mistake(text).unwrap().contains(reason), "{text}");
+        }
+    }
+
+    #[test]
+    fn range_with_too_many_values_is_rejected_without_building_them() {
+        for text in ["0..100000", "0..1e18:1e-18"] {
+            assert!(
+                expand(text, &mut Vec::new())
+                    .unwrap_err()
+                    .contains("100000")
+            );
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! A sweep in the simulator: its runs are independent, so they can be done in any order, by several
+//! processes, and over several attempts.
+//!
+//! A run's error follows from its seed like any other result, and does not keep the other runs from
+//! starting. Otherwise the files would depend on the order of the runs.
+
+use super::conclusion::{Conclusion, is_worth_keeping};
+use super::parallel::run_all;
+use super::plan::Plan;
+use super::settings::{ExperimentProgress, Progress, Settings};
+use crate::lab::error::LabError;
+use crate::lab::report::directory::run_directory;
+use crate::lab::report::files::REPORT;
+use crate::lab::report::status::Status;
+use crate::lab::report::summary::{Summary, SweepSummary};
+use crate::lab::report::sweep::Sweep;
+use crate::lab::report::sweep_directory::{FinishedRuns, Part, SweepDirectory};
+use crate::lab::report::terminal::sweep_lines;
+use crate::util::format;
+
+/// Maximum number of lines of results that are printed.
+const MAX_LINES: usize = 100;
+
+/// Does the runs that have not finished, and adds their results. Returns what stopped them, unless
+/// the user did.
+fn run_missing(
+    plan: &Plan,
+    directory: &SweepDirectory,
+    finished: &mut FinishedRuns,
+    settings: &Settings,
+    progress: &mut dyn ExperimentProgress,
+) -> Option<LabError> {
+    let own = (0..plan.runs()).filter(|index| plan.includes(*index));
+    let (missing, done): (Vec<_>, Vec<_>) = own.partition(|index| finished[*index].is_none());
+    if !done.is_empty() {
+        let all = format::count(done.len() + missing.len(), "run");
+        progress.note(&format!("{} of {all} had finished already", done.len()));
+    }
+    let settings = Settings {
+        stop: settings.stop.child_token(),
+        ..settings.clone()
+    };
+    let run = |position: usize, progress: &mut dyn Progress| {
+        let claim = directory.claim(missing[position])?;
+        let (results, _) = plan.simulate(missing[position], &claim.path, &settings, progress)?;
+        if results.status == Status::Interrupted {
+            return Err(LabError::Stopping);
+        }
+        directory.finish(&claim, &results)?;
+        Ok(results)
+    };
+    let extents = missing.iter().map(|index| plan.extent(*index));
+    let weights = Vec::from_iter(extents.map(|extent| (extent.blocks + 1.0) * extent.nodes));
+    let (results, failure) = run_all(&weights, plan.request.jobs, &settings.stop, progress, run);
+    for (position, results) in results {
+        finished[missing[position]] = Some(results);
+    }
+    failure.filter(|error| !matches!(error, LabError::Stopping))
+}
+
+/// Names the first run that failed an assertion, and the first that ended with an error.
+fn problems(sweep: &Sweep) -> (Option<String>, Option<String>) {
+    let with = |status| {
+        let runs = sweep.points.iter().flat_map(|point| &point.runs);
+        let mut runs = runs.filter(move |(_, run)| run.status == status);
+        let (name, run) = runs.next()?;
+        let names = match runs.count() {
+            0 => name.clone(),
+            others => format!("{name} and {}", format::count(others, "other run")),
+        };
+        Some((names, run))
+    };
+    let failed = with(Status::Failed).and_then(|(names, run)| {
+        let check = run.checks.iter().find(|check| !check.passed)?;
+        Some(format!(
+            "assertion FAILED in {names}; the first is: {check}"
+        ))
+    });
+    let error = with(Status::Error).and_then(|(names, run)| {
+        Some(format!(
+            "{names} ended with an error; the first is: {}",
+            run.error.as_ref()?
+        ))
+    });
+    (failed, error)
+}
+
+/// Does the runs of the plan's shard, or does all missing runs and writes the report.
+pub(super) fn run(
+    plan: &Plan,
+    mut sweep: Sweep,
+    settings: &Settings,
+    progress: &mut dyn ExperimentProgress,
+) -> Result<Conclusion, LabError> {
+    let (runs, shard, out) = (plan.runs(), plan.request.shard, &settings.out);
+    let includes = |index| plan.includes(index);
+    let overwrite = settings.overwrite;
+    let part = shard.map_or(Part::Whole { overwrite }, |_| Part::Shard(&includes));
+    let (directory, mut finished) = SweepDirectory::open(out, runs, plan.fingerprint(), part)?;
+    let was_complete = finished.iter().all(Option::is_some) && directory.has_report();
+    let failure = run_missing(plan, &directory, &mut finished, settings, progress);
+
+    let has_results = finished.iter().flatten().any(is_worth_keeping);
+    let (own, count) = (
+        (0..runs).filter(|index| includes(*index)).count(),
+        finished.iter().flatten().count(),
+    );
+    for (index, results) in finished.into_iter().enumerate() {
+        let point = &mut sweep.points[index / plan.request.repeat];
+        if let Some(results) = results {
+            sweep.status = sweep.status.max(results.status);
+            point.runs.push((run_directory(index + 1, runs), results));
+        }
+    }
+    let (failed, mut error) = problems(&sweep);
+    let done = format!("{count} of {} finished", format::count(own, "run"));
+    if count < own {
+        let status = failure
+            .as_ref()
+            .map_or(Status::Interrupted, |_| Status::Error);
+        sweep.status = sweep.status.max(status);
+        error = Some(failure.map_or_else(
+            || format!("interrupted with {done}; run the same command again to continue"),
+            |failure| format!("{failure} ({done})"),
+        ));
+    }
+    let is_staged = directory.output.path() != out;
+    if is_staged && (count < own || !has_results) {
+        if !has_results {
+            directory.output.discard();
+        }
+        return Err(LabError::invalid(format!(
+            "{}; the earlier results in {} are unchanged",
+            error.unwrap_or_default(),
+            out.display()
+        )));
+    }
+
+    let (mut lines, report) = if let Some(shard) = shard {
+        let next = "when all shards have finished, run the command without --shard for the report";
+        (vec![format!("shard {shard}: {done}; {next}")], None)
+    } else {
+        if !was_complete {
+            directory.write_report(&sweep)?;
+        }
+        directory.output.commit()?;
+        let summary = Summary::Sweep(Box::new(SweepSummary::new(&sweep)));
+        (sweep_lines(&sweep), Some((summary, out.join(REPORT))))
+    };
+    if lines.len() > MAX_LINES {
+        let more = format::count(lines.split_off(MAX_LINES).len(), "more line");
+        lines.push(format!("… and {more}; results.csv has all runs"));
+    }
+    lines.extend(failed);
+    Ok(Conclusion {
+        status: sweep.status,
+        error,
+        report,
+        lines,
+        runs: count,
+    })
+}

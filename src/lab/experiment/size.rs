@@ -1,0 +1,137 @@
+//! Estimates how much a simulated experiment writes, and chooses what to record.
+
+use std::path::Path;
+
+use crate::lab::error::LabError;
+use crate::lab::model::topology::Topology;
+use crate::lab::report::record_level::RecordLevel;
+use crate::lab::scenario::Scenario;
+use crate::util::format;
+
+/// The default record level is the most detailed one whose files are estimated to be smaller.
+pub(super) const DEFAULT_BYTES: f64 = 100e6;
+/// The size at which an experiment fails if it has the default level. Each run gets its part.
+const MAX_DEFAULT_BYTES: f64 = 1e9;
+/// The least of those parts. A short run can be many times as long as expected by mere chance.
+const MIN_RUN_LIMIT: f64 = 10e6;
+/// At the level `summary`, only this many runs of a sweep have a summary and a report of their own.
+/// The sweep's report links to no more.
+const MAX_RUN_REPORTS: usize = 1_000;
+
+// Sizes in bytes, rounded up from the files of the built-in scenarios.
+/// A run's directory and state in whole disk blocks, and its part of the sweep's files.
+const RUN: f64 = 12e3;
+const RUN_PER_MINER: f64 = 500.0;
+/// `report.html` and `summary.json`.
+const REPORT: f64 = 100e3;
+const REPORT_PER_MINER: f64 = 700.0;
+const BLOCK_ROW: f64 = 175.0;
+/// A row of `arrivals.csv` and one of `tips.csv`.
+const ARRIVAL_ROWS: f64 = 175.0;
+const BLOCK_EVENT: f64 = 260.0;
+/// The records `block_seen` and `tip`.
+const ARRIVAL_EVENTS: f64 = 270.0;
+const LINK_EVENTS: f64 = 180.0;
+const NODE_EVENTS: f64 = 350.0;
+
+/// Whether the run with this index writes `summary.json` and `report.html`.
+pub(super) fn has_report(level: RecordLevel, index: usize) -> bool {
+    level > RecordLevel::Summary || index < MAX_RUN_REPORTS
+}
+
+/// The numbers on which the size and the duration of a run depend.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Extent {
+    pub(super) blocks: f64,
+    pub(super) nodes: f64,
+    /// A group counts as one.
+    miners: f64,
+    links: f64,
+}
+
+impl Extent {
+    pub(super) fn of(scenario: &Scenario) -> Self {
+        let config = &scenario.config;
+        let nodes = config.nodes.len() as f64;
+        let merged = config
+            .groups
+            .iter()
+            .map(|group| group.nodes.end() - group.nodes.start());
+        let links = match &config.topology {
+            Topology::Mesh => nodes * (nodes - 1.0) / 2.0,
+            Topology::Random(degree) => nodes * *degree as f64 / 2.0,
+            Topology::Edges(edges) => edges.len() as f64,
+            Topology::Ring | Topology::Line | Topology::Star => nodes,
+        };
+        Self {
+            blocks: scenario.expected_blocks() as f64,
+            nodes,
+            miners: nodes - merged.sum::<usize>() as f64,
+            links: links + config.links.len() as f64,
+        }
+    }
+
+    /// The size of the run with this index.
+    pub(super) fn bytes(self, level: RecordLevel, index: usize) -> f64 {
+        let arrivals = self.blocks * self.nodes;
+        let events = self.blocks * BLOCK_EVENT + arrivals * ARRIVAL_EVENTS;
+        let setup = self.links * LINK_EVENTS + self.nodes * NODE_EVENTS;
+        let parts = [
+            (true, RUN + self.miners * RUN_PER_MINER),
+            (
+                has_report(level, index),
+                REPORT + self.miners * REPORT_PER_MINER,
+            ),
+            (level >= RecordLevel::Blocks, self.blocks * BLOCK_ROW),
+            (level >= RecordLevel::Arrivals, arrivals * ARRIVAL_ROWS),
+            (level >= RecordLevel::Events, events + setup),
+        ];
+        parts
+            .iter()
+            .filter(|(is_written, _)| *is_written)
+            .map(|(_, bytes)| bytes)
+            .sum()
+    }
+}
+
+/// Chooses the record level of an experiment, whose size at each level `bytes` returns.
+pub(super) fn default_level(bytes: impl Fn(RecordLevel) -> f64) -> RecordLevel {
+    let mut levels = [
+        RecordLevel::Events,
+        RecordLevel::Arrivals,
+        RecordLevel::Blocks,
+    ]
+    .into_iter();
+    levels
+        .find(|level| bytes(*level) <= DEFAULT_BYTES)
+        .unwrap_or(RecordLevel::Summary)
+}
+
+/// The size at which a run fails, if its estimate is this fraction of the experiment's.
+pub(super) fn run_limit(fraction: f64) -> u64 {
+    (fraction * MAX_DEFAULT_BYTES).max(MIN_RUN_LIMIT) as u64
+}
+
+/// Fails if the file system of `out` has less than `bytes` free. `out` need not exist.
+pub(super) fn check_space(out: &Path, bytes: f64, level: RecordLevel) -> Result<(), LabError> {
+    let mut places = out.ancestors().chain([Path::new(".")]);
+    let existing = places.find(|place| place.exists());
+    // A file system that does not report its free space must not prevent a run.
+    let Some(free) = existing.and_then(|place| fs4::available_space(place).ok()) else {
+        return Ok(());
+    };
+    if bytes <= free as f64 {
+        return Ok(());
+    }
+    let remedy = match level {
+        RecordLevel::Summary => "do fewer runs",
+        _ => "record less, as with --record summary",
+    };
+    Err(LabError::invalid(format!(
+        "the results would take about {}, and the disk of {} has {} free; choose another --out, \
+         or {remedy}",
+        format::bytes(bytes as u64),
+        out.display(),
+        format::bytes(free)
+    )))
+}
