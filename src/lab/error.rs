@@ -86,6 +86,11 @@ impl LabError {
         Self::invalid("no lesson is waiting for its next step")
     }
 
+    /// Returns the error for a `restart` of a lab that plays no scenario.
+    pub(crate) fn no_lesson_to_restart() -> Self {
+        Self::invalid("there is no lesson to restart: the network was started without --scenario")
+    }
+
     pub(crate) fn no_miners() -> Self {
         Self::invalid(
             "these nodes mine only on request; start the network with --block-time to give them \

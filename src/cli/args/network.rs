@@ -10,7 +10,8 @@ use clap::builder::RangedU64ValueParser;
 
 use super::network_run::RunArgs;
 use super::{UpArgs, one_or_more};
-use crate::lab::model::config::NODES;
+use crate::lab::model::action::Speed;
+use crate::lab::model::limits::MAX_SIMULATED_NODES;
 use crate::lab::model::topology::Topology;
 use crate::lab::model::values::{Bandwidth, Coins, Delay, NodeRef, Percent, TrafficRate};
 use crate::lab::nodes::Target;
@@ -27,6 +28,12 @@ pub(crate) struct NetworkArgs {
     /// First delete the chains and wallets of this data directory's previous network
     #[arg(long)]
     pub(crate) fresh: bool,
+    /// Run a model of the network in simulated time, instead of real nodes; it stores nothing
+    #[arg(long)]
+    pub(crate) simulate: bool,
+    /// Simulated seconds per real second, such as 60 or 0.1 [default: 1]
+    #[arg(long, requires = "simulate", value_name = "FACTOR")]
+    pub(crate) speed: Option<Speed>,
     #[command(subcommand)]
     pub(crate) command: Option<NetworkCommand>,
 }
@@ -34,9 +41,9 @@ pub(crate) struct NetworkArgs {
 /// The flags that `network` and `network attach` share.
 #[derive(Debug, Default, PartialEq, clap::Args)]
 pub(crate) struct LabArgs {
-    /// Number of nodes, at most 256 [default: 3, or one per hash share]
+    /// Number of nodes, at most 256, or 100,000 with --simulate [default: 3, or one per hash share]
     #[arg(long, help_heading = NETWORK, visible_alias = "num-nodes", value_name = "N",
-        value_parser = RangedU64ValueParser::<usize>::new().range(NODES))]
+        value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_SIMULATED_NODES as u64))]
     pub(crate) nodes: Option<usize>,
     /// Which nodes are linked: mesh, ring, line, star or random:DEGREE [default: mesh; random:8
     /// above 16 nodes]
@@ -153,6 +160,13 @@ pub(crate) enum NetworkCommand {
     // Without the aliases, these would also be prefixes of `restart`.
     #[command(aliases = ["re", "res"])]
     Resume,
+    /// Pause or resume the time of a simulation, or change its speed
+    #[command(after_help = "Examples:\n  quarry network speed 600\n  quarry network speed pause")]
+    Speed {
+        /// Simulated seconds per real second, or `pause` or `resume`
+        #[arg(value_name = "FACTOR|pause|resume", value_parser = speed_change)]
+        change: SpeedChange,
+    },
     /// Set the number of random payments per second
     Traffic {
         /// Payments per second in the whole network; 0 stops them
@@ -274,6 +288,23 @@ pub(crate) struct PayArgs {
     pub(crate) double_spend: Option<String>,
 }
 
+/// The argument of `network speed`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum SpeedChange {
+    Factor(Speed),
+    Pause,
+    Resume,
+}
+
+fn speed_change(text: &str) -> Result<SpeedChange, String> {
+    match text {
+        "pause" => Ok(SpeedChange::Pause),
+        "resume" => Ok(SpeedChange::Resume),
+        _ => (text.parse().map(SpeedChange::Factor))
+            .map_err(|error| format!("{error}; `pause` and `resume` work too")),
+    }
+}
+
 /// One side of a partition.
 #[derive(Debug, Clone)]
 pub(crate) struct Group(pub(crate) Vec<NodeRef>);
@@ -281,7 +312,10 @@ pub(crate) struct Group(pub(crate) Vec<NodeRef>);
 fn group(text: &str) -> Result<Group, String> {
     let mut nodes = Vec::new();
     for part in text.split(',') {
-        let number = |text: &str| text.trim().parse::<u16>().ok().map(usize::from);
+        let number = |text: &str| {
+            let number = text.trim().parse::<usize>().ok();
+            number.filter(|number| *number <= MAX_SIMULATED_NODES)
+        };
         match part
             .split_once('-')
             .and_then(|(first, last)| number(first).zip(number(last)))

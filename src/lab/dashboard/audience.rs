@@ -63,15 +63,16 @@ impl Audience {
             return status;
         };
         status.dashboard.clone_from(url);
+        let has_explorers = status.simulation.is_none();
         for node in &mut status.nodes {
             (node.datadir, node.pid, node.rpc) = (None, None, None);
-            node.explorer = node.up.then(|| explorer_url(url, node.node));
+            node.explorer = (node.up && has_explorers).then(|| explorer_url(url, node.node));
             node.reason = node.reason.as_deref().map(|reason| self.text(reason));
         }
         status
     }
 
-    pub(super) fn record<'a>(&self, record: &'a Record) -> Shown<'a> {
+    pub(super) fn record<'a>(&self, record: &'a Record, has_explorers: bool) -> Shown<'a> {
         let Self::Guest { url, .. } = self else {
             return Shown::Whole(record);
         };
@@ -86,7 +87,9 @@ impl Audience {
         if let Some(text) = value[key].as_str().filter(|_| !is_authored) {
             value[key] = self.text(text).into();
         }
-        if let Event::Node { node, state, .. } = record.event {
+        if let Event::Node { node, state, .. } = record.event
+            && has_explorers
+        {
             value["explorer"] = json!((state == NodeState::Up).then(|| explorer_url(url, node)));
         }
         Shown::Redacted(value)

@@ -102,7 +102,8 @@ impl Viewer {
                 event: Event::Clock,
             }));
         }
-        let shown = Vec::from_iter(batch.iter().map(|record| self.audience.record(record)));
+        let (audience, has_explorers) = (&self.audience, !self.log.is_simulated());
+        let shown = Vec::from_iter(batch.iter().map(|own| audience.record(own, has_explorers)));
         let message = Message::default().data(serde_json::to_string(&shown)?);
         Ok(match self.reader.position().filter(|_| self.has_ids) {
             Some(position) => message.id(format!("{}{position}", id_prefix(&self.log))),

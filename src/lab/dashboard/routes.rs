@@ -25,6 +25,8 @@ use crate::lab::model::details::Query;
 
 /// Maximum size of an action in bytes.
 const MAX_BODY: usize = 64 << 10;
+/// The same for a simulation, whose actions can list a number for each of 100,000 nodes.
+const MAX_SIMULATION_BODY: usize = 4 << 20;
 /// Time that a client has to send an action.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -40,6 +42,11 @@ const HEADERS: [(HeaderName, &str); 4] = [
 ];
 
 pub(super) fn router(site: Arc<Site>) -> Router {
+    let max_body = if site.network.log().is_simulated() {
+        MAX_SIMULATION_BODY
+    } else {
+        MAX_BODY
+    };
     Router::new()
         .route(
             "/",
@@ -57,7 +64,7 @@ pub(super) fn router(site: Arc<Site>) -> Router {
         .route("/api/{kind}/{id}", get(query))
         .route("/explorer/{*rest}", get(explorers::explorer))
         .fallback(async || error(StatusCode::NOT_FOUND, "no such page"))
-        .layer(DefaultBodyLimit::max(MAX_BODY))
+        .layer(DefaultBodyLimit::max(max_body))
         .layer(from_fn_with_state(Arc::clone(&site), guard))
         .with_state(site)
 }

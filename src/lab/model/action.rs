@@ -1,12 +1,17 @@
 //! The actions that the CLI, the dashboard and scenarios send to a back end.
 
 use std::num::NonZeroU32;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::topology::Edge;
-use super::values::{Bandwidth, Coins, Delay, LinkShape, NodeRef, Percent, TrafficRate};
+use super::values::{
+    Bandwidth, Coins, Delay, LinkShape, NodeRef, NumberOrString, Percent, TEXT_NEWTYPE,
+    TrafficRate, from_text,
+};
 use crate::lab::error::LabError;
 use crate::primitives::{Amount, BlockHash, Txid};
 use crate::util::{format, input};
@@ -29,10 +34,10 @@ macro_rules! define_action {
     };
 }
 
-/// The actions and keys that scenario files cannot use. The three actions control the scenario itself,
+/// The actions and keys that scenario files cannot use. The actions control the lab that plays it,
 /// and a scenario gives a node coins with a `fund` step. Every other variant of [`Action`] is a valid
 /// step, with its fields as keys and its doc comments as their descriptions.
-pub(crate) const NOT_IN_SCENARIOS: [&str; 4] = ["next", "restart", "down", "cut.fund"];
+pub(crate) const NOT_IN_SCENARIOS: [&str; 5] = ["speed", "next", "restart", "down", "cut.fund"];
 
 // The variants without fields keep their braces: serde accepts unknown keys beside a unit variant.
 define_action!(
@@ -101,6 +106,13 @@ define_action!(
             /// The node to restart.
             node: NodeRef,
         },
+        /// Changes how fast the time of a simulation passes. A setting that is omitted keeps its value.
+        Speed {
+            /// The new speed.
+            speed: Option<Speed>,
+            /// `true` stops time, and `false` lets it run again.
+            paused: Option<bool>,
+        },
         /// Continues a lesson that waits at a caption.
         Next {},
         /// Plays the lab's scenario again from its start.
@@ -165,6 +177,31 @@ pub(crate) struct Payment {
     pub(crate) double_spend: Option<String>,
 }
 
+/// At the highest speed, the simulator's clock lasts for 53 days of real time.
+pub(crate) const SPEEDS: RangeInclusive<f64> = 0.001..=1e6;
+
+/// The number of simulated seconds per real second, from 0.001 to 1,000,000.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, JsonSchema)]
+pub(crate) struct Speed(#[schemars(with = "NumberOrString")] pub(crate) f64);
+
+impl FromStr for Speed {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let number = text.trim().trim_end_matches(['x', '×']).parse().ok();
+        let (least, most) = SPEEDS.into_inner();
+        (number.filter(|number| SPEEDS.contains(number)).map(Self)).ok_or_else(|| {
+            format!("expected simulated seconds per real second, from {least} to {most}")
+        })
+    }
+}
+
+impl<'de> Deserialize<'de> for Speed {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        from_text(TEXT_NEWTYPE, deserializer)
+    }
+}
+
 /// Maximum length of a payment's label, in characters.
 const MAX_LABEL_LENGTH: usize = 80;
 
@@ -182,6 +219,9 @@ pub(crate) fn check_label(label: &str) -> Result<(), LabError> {
     }
     Ok(())
 }
+
+/// Only a simulation can have more nodes, and their shares would fill a screen.
+const MAX_LISTED_SHARES: usize = 256;
 
 /// The result of an action.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -218,6 +258,9 @@ impl Outcome {
     }
 
     pub(crate) fn shares(fractions: &[f64]) -> Self {
+        if fractions.len() > MAX_LISTED_SHARES {
+            return Self::done(format!("set the hash shares of {} nodes", fractions.len()));
+        }
         let percent = |fraction: &f64| format!("{} %", (fraction * 1e4).round() / 100.0);
         let shares: Vec<_> = fractions.iter().map(percent).collect();
         Self::done(format!("hash shares: {}", shares.join(", ")))
@@ -269,6 +312,7 @@ mod tests {
             r#"{"action":"pay","from":1,"to":"slate","amount":1.50}"#,
             r#"{"action":"link","a":1,"b":2,"latency":"200ms","bandwidth":"unlimited"}"#,
             r#"{"action":"mine","node":1,"count":3}"#,
+            r#"{"action":"speed","speed":0.5,"paused":true}"#,
         ] {
             let action: Action = serde_json::from_str(text).unwrap();
             let again = serde_json::to_string(&action).unwrap();
@@ -279,6 +323,7 @@ mod tests {
     #[test]
     fn unknown_keys_and_impossible_values_are_rejected() {
         for (text, cause) in [
+            (r#"{"action":"speed","speed":0}"#, "from 0.001 to"),
             (r#"{"action":"heal","now":true}"#, "unknown field `now`"),
             (
                 r#"{"action":"link","a":1,"b":2,"loss":1}"#,

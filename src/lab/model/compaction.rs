@@ -21,6 +21,8 @@ fn state_key(event: &Event) -> Option<(Discriminant<Event>, usize, usize)> {
         Event::Node { node, .. } | Event::Tip { node, .. } => (*node, 0),
         Event::Link { a, b, .. } | Event::Connection { a, b, .. } => (*a, *b),
         Event::Lab { .. }
+        | Event::Speed(_)
+        | Event::Census(_)
         | Event::Partition { .. }
         | Event::Shares { .. }
         | Event::Traffic { .. }

@@ -28,7 +28,8 @@ pub(crate) enum Details {
         hash: BlockHash,
         height: u32,
         size: usize,
-        time: u32,
+        /// The header's timestamp. A simulated block has none.
+        time: Option<u32>,
         transactions: usize,
         /// The first of the block's transactions.
         txs: Vec<BlockTransaction>,

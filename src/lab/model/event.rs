@@ -2,6 +2,8 @@
 //!
 //! The doc comments of these types are the text of `docs/reference/lab.md`.
 
+use std::fmt;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +45,13 @@ pub(crate) enum Event {
     /// Earlier records were dropped, except those that describe the current state. This happens
     /// when the lab's log is full, or when a client has requested only the recent records.
     Truncated,
+    /// The speed of a live simulation was set, or its time was paused or resumed. This record follows
+    /// the `lab` record of `network --simulate`, and no other lab has it.
+    Speed(Pace),
+    /// A live simulation of more than 256 nodes has counted them. It does so up to four times per
+    /// real second, and after each action. Its records about single nodes and links cover only a
+    /// sample of the nodes, except the `block_seen` record of each block's miner.
+    Census(Box<Census>),
     /// A node was added, or its state changed.
     Node {
         /// The node's number.
@@ -274,4 +283,63 @@ pub(crate) struct Output {
     pub(crate) amount: String,
     /// The number of the node that owns the address. It is null if the lab does not know the owner.
     pub(crate) node: Option<usize>,
+}
+
+/// How the time of a simulation passes.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, JsonSchema)]
+pub(crate) struct Pace {
+    /// The simulated seconds per real second that the user has chosen.
+    pub(crate) speed: f64,
+    /// Whether time stands still.
+    pub(crate) paused: bool,
+}
+
+impl fmt::Display for Pace {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let state = if self.paused { "is paused" } else { "runs" };
+        write!(formatter, "time {state} at speed {}", self.speed)
+    }
+}
+
+/// A count of all nodes of a simulation that shows only a sample of them.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Census {
+    /// The number of nodes.
+    pub(crate) nodes: usize,
+    /// The number of nodes that are up.
+    pub(crate) running: usize,
+    /// The number of links, including those that are down or cut.
+    pub(crate) links: usize,
+    /// The groups of the scenario, and then one for all other nodes, if there are any.
+    pub(crate) groups: Vec<GroupCensus>,
+    /// The number of different tips among the running nodes.
+    pub(crate) tip_count: usize,
+    /// The 16 tips with the most running nodes, the most common first.
+    pub(crate) tips: Vec<TipCensus>,
+}
+
+/// One group of nodes in a census.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct GroupCensus {
+    /// The group's name.
+    pub(crate) name: String,
+    /// The number of its first node. It is null for the nodes that are in no group of the scenario.
+    pub(crate) first: Option<usize>,
+    /// The number of its nodes.
+    pub(crate) nodes: usize,
+    /// The number of its nodes that are up.
+    pub(crate) running: usize,
+    /// The fraction of the hash rate that its nodes have together, from 0 to 1.
+    pub(crate) share: f64,
+}
+
+/// The running nodes that have one tip.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct TipCensus {
+    /// The hash of the tip.
+    pub(crate) hash: BlockHash,
+    /// The height of the tip.
+    pub(crate) height: u32,
+    /// The number of these nodes in each group, in the order of `groups`.
+    pub(crate) nodes: Vec<usize>,
 }

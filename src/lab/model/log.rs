@@ -5,6 +5,7 @@
 //! long the lab has run.
 
 use std::collections::{HashSet, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -36,6 +37,8 @@ struct Shared {
     notify: watch::Sender<()>,
     /// Unix time in seconds.
     started_at: f64,
+    /// The bits of a simulation's present time in seconds, which replaces the real clock.
+    simulated_time: Option<AtomicU64>,
     capacity: usize,
 }
 
@@ -54,7 +57,16 @@ impl Log {
         Self::with_capacity(MAX_RECORDS)
     }
 
+    /// Creates an empty log, whose time stays at 0 until [`Self::set_time`] changes it.
+    pub(crate) fn in_simulated_time() -> Self {
+        Self::create(MAX_RECORDS, Some(AtomicU64::default()))
+    }
+
     fn with_capacity(capacity: usize) -> Self {
+        Self::create(capacity, None)
+    }
+
+    fn create(capacity: usize, simulated_time: Option<AtomicU64>) -> Self {
         Self(Arc::new(Shared {
             inner: Mutex::new(Inner {
                 records: Vec::new(),
@@ -64,6 +76,7 @@ impl Log {
             changed: Condvar::new(),
             notify: watch::Sender::new(()),
             started_at: unix_time(),
+            simulated_time,
             capacity,
         }))
     }
@@ -75,7 +88,21 @@ impl Log {
 
     /// Returns the seconds since the lab started.
     pub(crate) fn now(&self) -> f64 {
-        self.time_of(unix_time())
+        match &self.0.simulated_time {
+            Some(bits) => f64::from_bits(bits.load(Ordering::Relaxed)),
+            None => self.time_of(unix_time()),
+        }
+    }
+
+    pub(crate) fn is_simulated(&self) -> bool {
+        self.0.simulated_time.is_some()
+    }
+
+    /// Sets the time of a simulation's log. Another log ignores this.
+    pub(crate) fn set_time(&self, seconds: f64) {
+        if let Some(bits) = &self.0.simulated_time {
+            bits.store(seconds.to_bits(), Ordering::Relaxed);
+        }
     }
 
     /// Converts a Unix time to seconds since the lab started, rounded to microseconds.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::event::{Event, NodeState};
+use super::event::{Census, Event, NodeState, Pace};
 use super::topology::components;
 use crate::primitives::BlockHash;
 
@@ -36,6 +36,10 @@ pub(crate) struct ObservedState {
     pub(crate) started: bool,
     /// Whether the nodes run without the lab.
     pub(crate) attached: bool,
+    /// Only a live simulation has one.
+    pub(crate) pace: Option<Pace>,
+    /// Present if only a sample of the nodes has records. The others stay `Starting`.
+    pub(crate) census: Option<Census>,
 }
 
 impl ObservedState {
@@ -63,6 +67,14 @@ impl ObservedState {
     pub(crate) fn count_tips(&self) -> usize {
         let tips: BTreeSet<_> = self.running().map(|(_, node)| node.tip).collect();
         tips.len()
+    }
+
+    /// Returns true if the running nodes have one tip, and are not known to be disconnected.
+    pub(crate) fn is_united(&self) -> bool {
+        match &self.census {
+            Some(census) => census.tip_count == 1 && self.groups.is_empty(),
+            None => self.count_tips() == 1 && self.components().len() == 1,
+        }
     }
 
     fn update(&mut self, number: usize, change: impl FnOnce(&mut ObservedNode)) {
@@ -128,6 +140,8 @@ impl ObservedState {
                 self.mining = *mining;
             }
             Event::Traffic { rate } => self.traffic = *rate,
+            Event::Speed(pace) => self.pace = Some(*pace),
+            Event::Census(census) => self.census = Some(Census::clone(census)),
             Event::Started => self.started = true,
             _ => {}
         }

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::event::NodeState;
+use super::event::{Census, NodeState, Pace};
 use crate::primitives::BlockHash;
 
 /// The state of the whole lab.
@@ -31,8 +31,41 @@ pub(crate) struct Status {
     pub(crate) traffic: f64,
     /// The node numbers of each group of the partition. The array is empty without a partition.
     pub(crate) partition: Vec<Vec<usize>>,
-    /// The nodes, in the order of their numbers.
+    /// The nodes, in the order of their numbers. A simulation with a `census` lists only its sample,
+    /// and only the peers in that sample.
     pub(crate) nodes: Vec<NodeStatus>,
+    /// Present if the network is simulated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) simulation: Option<SimulationStatus>,
+}
+
+impl Status {
+    /// Returns the count of all nodes, if `nodes` is only a sample.
+    pub(crate) fn census(&self) -> Option<&Census> {
+        self.simulation.as_ref()?.census.as_ref()
+    }
+}
+
+/// The state of a simulation.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct SimulationStatus {
+    /// The simulated seconds since the start.
+    pub(crate) time: f64,
+    /// The simulated seconds per real second that the user has chosen.
+    pub(crate) speed: f64,
+    /// Whether time stands still.
+    pub(crate) paused: bool,
+    /// The count of all nodes. It is null if the simulation started with at most 256 nodes.
+    pub(crate) census: Option<Census>,
+}
+
+impl SimulationStatus {
+    pub(crate) const fn pace(&self) -> Pace {
+        Pace {
+            speed: self.speed,
+            paused: self.paused,
+        }
+    }
 }
 
 /// The state of one node. A node that is down keeps its last height and tip.

@@ -256,8 +256,10 @@ impl Controller {
             Action::Kill { node } => processes("kill")?.stop(cluster, node, true),
             // A session that plays a scenario handles these two itself.
             Action::Next {} => Err(LabError::no_lesson_waiting()),
-            Action::Restart {} => Err(LabError::invalid(
-                "there is no lesson to restart: the network was started without --scenario",
+            Action::Restart {} => Err(LabError::no_lesson_to_restart()),
+            Action::Speed { .. } => Err(LabError::invalid(
+                "real nodes run in real time; start the network with --simulate to pause its time \
+                 or change its speed",
             )),
             Action::Down {} => {
                 cluster.stop.cancel();

@@ -48,7 +48,7 @@ pub(super) fn block(cluster: &Cluster, hash: BlockHash) -> Result<Details, LabEr
         hash,
         height: block.header.height,
         size: block.size,
-        time: block.header.time,
+        time: Some(block.header.time),
         transactions: block.header.tx_count,
         txs: txs.collect(),
     })

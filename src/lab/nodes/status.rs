@@ -54,5 +54,6 @@ pub(super) fn snapshot(
         mining: observed.mining,
         traffic: observed.traffic,
         partition: observed.groups,
+        simulation: None,
     }
 }

@@ -10,7 +10,8 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio_util::sync::CancellationToken;
 
-use super::playback::Playback;
+use super::playback::{Network, Playback};
+use super::simulation::Simulation;
 use crate::lab::dashboard::{Access, Dashboard};
 use crate::lab::directory::{Endpoint, Lab};
 use crate::lab::error::LabError;
@@ -28,10 +29,19 @@ const REFRESH: Duration = Duration::from_millis(50);
 const IDLE_REFRESH: Duration = Duration::from_secs(1);
 const KEEP_PORT: &str = "keep the dashboard's port";
 
+/// What runs the network of a live lab.
+pub(crate) enum Source {
+    Nodes(NodeSource),
+    /// The simulator, at this many simulated seconds per real second.
+    Simulator {
+        speed: f64,
+    },
+}
+
 /// What a live lab consists of.
 pub(crate) struct SessionConfig {
     pub(crate) config: LabConfig,
-    pub(crate) nodes: NodeSource,
+    pub(crate) source: Source,
     pub(crate) scenario: Option<Scenario>,
     /// The dashboard's address.
     pub(crate) listen: ListenAt,
@@ -77,13 +87,20 @@ impl Session {
     ) -> Result<Self, LabError> {
         let listener = Dashboard::bind(settings.listen).await?;
         let listener = listener.into_std().map_err(LabError::io(KEEP_PORT))?;
-        let controller =
-            Controller::open(&lab, settings.config, settings.nodes, stop.child_token())?;
+        let (config, own_stop) = (settings.config, stop.child_token());
+        let network = match settings.source {
+            Source::Nodes(nodes) => {
+                Network::Nodes(Controller::open(&lab, config, nodes, own_stop)?)
+            }
+            Source::Simulator { speed } => {
+                Network::Simulated(Box::new(Simulation::open(&lab, config, speed, own_stop)?))
+            }
+        };
         Ok(Self {
             lab,
             listener,
             access: settings.access,
-            playback: Playback::new(controller, settings.scenario),
+            playback: Playback::new(network, settings.scenario),
             stop,
         })
     }
@@ -151,7 +168,7 @@ async fn supervise<F: Frontend>(
             records = reader.batch(IDLE_REFRESH) => {
                 frontend.show(&records, &**playback, endpoint)?;
                 let is_idle = records.is_empty() && !is_working;
-                if let Some(result) = playback.controller.has_ended().filter(|_| is_idle) {
+                if let Some(result) = playback.has_ended().filter(|_| is_idle) {
                     return Ok(result?);
                 }
                 tokio::time::sleep(REFRESH).await;

@@ -1,7 +1,18 @@
-//! A live lab: its nodes, its dashboard and, if there is one, the scenario that it plays for an
-//! audience.
+//! A live lab: its nodes or its simulation, its dashboard and, if there is one, the scenario that it
+//! plays for an audience.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `lifecycle`, `playback` | start, restart and shutdown; one pass, with its lesson |
+//! | `simulation`, `pacer`, `clock` | a simulation as a live network; its thread; its speed |
+//! | `publisher`, `sample` | what the log gets of a simulation; the nodes that a large one shows |
 
+mod clock;
 mod lifecycle;
+mod pacer;
 mod playback;
+mod publisher;
+mod sample;
+mod simulation;
 
-pub(crate) use lifecycle::{Frontend, Session, SessionConfig};
+pub(crate) use lifecycle::{Frontend, Session, SessionConfig, Source};

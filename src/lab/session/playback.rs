@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 
+use super::simulation::Simulation;
 use crate::lab::error::LabError;
 use crate::lab::model::action::{Action, Outcome};
 use crate::lab::model::backend::LiveNetwork;
@@ -20,7 +21,7 @@ use crate::lab::nodes::{Controller, Driver};
 use crate::lab::report::analysis::Analysis;
 use crate::lab::scenario::Scenario;
 use crate::lab::scenario::next_button::NextButton;
-use crate::lab::scenario::player::{Mode, play};
+use crate::lab::scenario::player::{Mode, Played, play};
 
 /// How long `next` waits for the first caption of a lesson that has just started.
 const FIRST_CAPTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -28,8 +29,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// How long the pages get to receive the caption that announces a restart.
 const RESTART_NOTICE: Duration = Duration::from_millis(300);
 
+pub(super) enum Network {
+    Nodes(Arc<Controller>),
+    Simulated(Box<Simulation>),
+}
+
 pub(super) struct Playback {
-    pub(super) controller: Arc<Controller>,
+    network: Network,
     scenario: Option<Scenario>,
     next: NextButton,
     /// Whether the lab stops because of [`Action::Restart`].
@@ -37,27 +43,52 @@ pub(super) struct Playback {
 }
 
 impl Playback {
-    pub(super) fn new(controller: Arc<Controller>, scenario: Option<Scenario>) -> Arc<Self> {
+    pub(super) fn new(network: Network, scenario: Option<Scenario>) -> Arc<Self> {
         Arc::new(Self {
-            controller,
+            network,
             scenario,
             next: NextButton::default(),
             is_restarting: AtomicBool::new(false),
         })
     }
 
-    /// Brings the nodes up, and plays the scenario if there is one. The scenario's results go to the
-    /// log as notes. So does its failure, since the lab itself can go on.
+    fn network(&self) -> &dyn LiveNetwork {
+        match &self.network {
+            Network::Nodes(controller) => &**controller,
+            Network::Simulated(simulation) => &**simulation,
+        }
+    }
+
+    /// Brings the network up, and plays the scenario if there is one. A simulation needs this thread
+    /// until the lab stops.
     pub(super) fn run(&self) -> Result<(), LabError> {
-        self.controller.bring_up()?;
-        let Some(scenario) = &self.scenario else {
-            return Ok(());
-        };
-        let mut driver = Driver::new(&self.controller);
-        let played = play(scenario, &mut driver, Mode::Audience(&self.next));
-        driver.finish();
+        match &self.network {
+            Network::Nodes(controller) => {
+                controller.bring_up()?;
+                if let Some(scenario) = &self.scenario {
+                    let mut driver = Driver::new(controller);
+                    let played = play(scenario, &mut driver, Mode::Audience(&self.next));
+                    driver.finish();
+                    self.report(scenario, &played);
+                }
+                Ok(())
+            }
+            Network::Simulated(simulation) => simulation.run(self.scenario.as_ref(), |backend| {
+                if let Some(scenario) = &self.scenario {
+                    self.report(
+                        scenario,
+                        &play(scenario, backend, Mode::Audience(&self.next)),
+                    );
+                }
+            }),
+        }
+    }
+
+    /// Logs the results of a scenario as notes. The player has logged a failure, after which the lab
+    /// itself can go on.
+    fn report(&self, scenario: &Scenario, played: &Played) {
         if played.result.is_err() {
-            return Ok(());
+            return;
         }
         let log = self.log();
         for check in played.checks.iter().filter(|check| !check.passed) {
@@ -70,23 +101,41 @@ impl Playback {
         if scenario.has_end() {
             log.note(Level::Info, "the scenario has ended, and mining is paused");
         }
-        Ok(())
+    }
+
+    /// Returns the lab's result if all of its nodes have exited by themselves.
+    pub(super) fn has_ended(&self) -> Option<Result<(), LabError>> {
+        match &self.network {
+            Network::Nodes(controller) => controller.has_ended(),
+            Network::Simulated(_) => None,
+        }
     }
 
     /// Shuts the nodes down. After [`Action::Restart`], returns the pass that replaces this one,
     /// unless `stop` has been cancelled.
     pub(super) fn end(&self, stop: CancellationToken) -> Result<Option<Arc<Self>>, LabError> {
         // The nodes of a lesson that restarts are deleted, so it does not matter how they end.
-        let stopped = (self.controller).shutdown(self.is_restarting.load(Ordering::SeqCst));
+        let stopped = match &self.network {
+            Network::Nodes(nodes) => nodes.shutdown(self.is_restarting.load(Ordering::SeqCst)),
+            Network::Simulated(simulation) => {
+                simulation.stop_token().cancel();
+                Ok(())
+            }
+        };
         if !self.is_restarting.load(Ordering::SeqCst) || stop.is_cancelled() {
             return stopped.map(|()| None);
         }
-        let controller = self.controller.successor(stop)?;
-        Ok(Some(Self::new(controller, self.scenario.clone())))
+        let network = match &self.network {
+            Network::Nodes(controller) => Network::Nodes(controller.successor(stop)?),
+            Network::Simulated(old) => Network::Simulated(Box::new(old.successor(stop))),
+        };
+        Ok(Some(Self::new(network, self.scenario.clone())))
     }
 
     fn next(&self) -> Result<Outcome, LabError> {
-        self.controller.wait_until_ready()?;
+        if let Network::Nodes(controller) = &self.network {
+            controller.wait_until_ready()?;
+        }
         // A script can be faster than the steps before the first caption.
         let begin = Instant::now();
         while !self.next.has_been_enabled() && begin.elapsed() < FIRST_CAPTION_TIMEOUT {
@@ -121,11 +170,11 @@ impl Playback {
 
 impl LiveNetwork for Playback {
     fn log(&self) -> &Log {
-        self.controller.log()
+        self.network().log()
     }
 
     fn stop_token(&self) -> &CancellationToken {
-        self.controller.stop_token()
+        self.network().stop_token()
     }
 
     fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
@@ -134,21 +183,21 @@ impl LiveNetwork for Playback {
             Action::Restart {} if self.scenario.is_some() => Ok(self.restart()),
             Action::Down {} => {
                 self.is_restarting.store(false, Ordering::SeqCst);
-                self.controller.apply(action)
+                self.network().apply(action)
             }
-            _ => self.controller.apply(action),
+            _ => self.network().apply(action),
         }
     }
 
     fn status(&self, dashboard: &str) -> Status {
-        self.controller.status(dashboard)
+        self.network().status(dashboard)
     }
 
     fn details(&self, query: &Query) -> Result<Details, LabError> {
-        self.controller.details(query)
+        self.network().details(query)
     }
 
     fn explorer(&self, node: usize) -> Result<SocketAddr, LabError> {
-        self.controller.explorer(node)
+        self.network().explorer(node)
     }
 }

@@ -18,11 +18,13 @@
 //! | `network` | what nodes do with messages: relay, validation and sync |
 //! | `world`, `actions` | the network with its miners; the lab's actions on it |
 //! | `engine` | the order of events, and the back end for the player |
+//! | `inspect` | what a live lab looks up |
 
 mod actions;
 mod blocks;
 mod engine;
 mod finds;
+mod inspect;
 mod links;
 mod network;
 mod node_chain;

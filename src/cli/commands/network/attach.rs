@@ -14,6 +14,7 @@ use crate::consensus::{ChainSpec, Retarget};
 use crate::lab::model::config::{BackendKind, LabConfig};
 use crate::lab::model::limits::{check_block_time, check_config};
 use crate::lab::nodes::{Attachment, NodeSource, Target};
+use crate::lab::session::Source;
 use crate::util::input::clean;
 
 const TOKEN_VARIABLE: &str = "QUARRY_DASHBOARD_TOKEN";
@@ -50,7 +51,7 @@ pub(super) fn run(
         ));
     }
     let flags = &args.lab;
-    let mut scenario = start::scenario(flags)?;
+    let mut scenario = start::scenario(flags, BackendKind::Nodes)?;
     let config = match &mut scenario {
         Some(scenario) => {
             scenario.attach(&context.spec).map_err(CliError::usage)?;
@@ -68,8 +69,8 @@ pub(super) fn run(
         has_default_topology: flags.topology.is_none(),
         ..for_scenario(&args.targets, &args.credentials)?
     };
-    let mut session =
-        start::session_config(flags, config, NodeSource::Attached(attachment), scenario);
+    let source = Source::Nodes(NodeSource::Attached(attachment));
+    let mut session = start::session_config(flags, config, source, scenario);
     session.access.token = token;
     terminal::run(context, flags, session, caller)
 }
@@ -113,7 +114,7 @@ fn config(context: &Context, flags: &LabArgs, targets: usize) -> CliResult<LabCo
         block_time: flags.block_time.or(flags.no_mine.then_some(spacing)),
         mining: is_paced && !flags.no_mine,
         traffic: flags.traffic.map_or(0.0, |rate| rate.0),
-        ..start::config_on(chain, flags, targets)?
+        ..start::config_on(chain, flags, targets, BackendKind::Nodes)?
     })
 }
 

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::{explain, table};
 use crate::cli::args::NetworkCommand;
+use crate::cli::args::network::SpeedChange;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::lab::dashboard::Client;
@@ -79,6 +80,14 @@ fn action(command: &NetworkCommand) -> Option<Action> {
         },
         NetworkCommand::Pause => Action::Mining { on: false },
         NetworkCommand::Resume => Action::Mining { on: true },
+        NetworkCommand::Speed { change } => {
+            let (speed, paused) = match *change {
+                SpeedChange::Factor(speed) => (Some(speed), None),
+                SpeedChange::Pause => (None, Some(true)),
+                SpeedChange::Resume => (None, Some(false)),
+            };
+            Action::Speed { speed, paused }
+        }
         NetworkCommand::Traffic { rate } => Action::Traffic { rate: *rate },
         NetworkCommand::Mine { node, count } => Action::Mine {
             node: node.clone(),
@@ -115,7 +124,9 @@ pub(super) fn format_status(context: &Context, endpoint: &Endpoint, status: &Sta
         let (nodes, summary) = (table::nodes(&status.nodes), table::summary(status));
         let share = table::share_line(endpoint).map(|line| format!("\n{line}"));
         let (url, share) = (endpoint.control_url(), share.unwrap_or_default());
-        format!("{nodes}\n{summary}\nDashboard: {url}{share}")
+        let groups = table::census(status).map(|table| format!("{table}\n"));
+        let groups = groups.unwrap_or_default();
+        format!("{groups}{nodes}\n{summary}\nDashboard: {url}{share}")
     };
     context.out.format(json, text)
 }
@@ -174,7 +185,14 @@ fn exec(
     let datadir = match (client, stored.filter(|datadir| datadir.path().exists())) {
         (Err(LabError::NotRunning(_)), Some(datadir)) => Ok(datadir.path().to_owned()),
         (client, _) => client.and_then(|client| {
-            let mut nodes = client.status()?.nodes;
+            let status = client.status()?;
+            if status.simulation.is_some() {
+                return Err(LabError::invalid(
+                    "a simulated node has no process or data directory; start the network without \
+                     --simulate to use 'exec'",
+                ));
+            }
+            let mut nodes = status.nodes;
             let number = resolve(node, nodes.iter().map(|node| node.name.as_str()))?;
             nodes
                 .swap_remove(number - 1)

@@ -17,6 +17,12 @@ use crate::lab::error::LabError;
 
 /// Runs a `network` subcommand or, without one, runs the network until it is stopped.
 pub(super) fn run(context: Context, args: &NetworkArgs, caller: Option<Caller>) -> CliResult {
+    if args.simulate && args.command.is_some() {
+        return Err(CliError::usage(
+            "`network --simulate` starts a simulation, and takes no command; control it without the \
+             flag, or write `network run SCENARIO --simulate`",
+        ));
+    }
     match &args.command {
         None => start::run(&context, args, caller),
         Some(NetworkCommand::Attach(own)) => attach::run(&context, args, own, caller),

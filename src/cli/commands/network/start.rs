@@ -18,7 +18,7 @@ use crate::lab::model::topology::Topology;
 use crate::lab::model::values::LinkShape;
 use crate::lab::nodes::{NodeSource, ProcessOptions};
 use crate::lab::scenario::Scenario;
-use crate::lab::session::SessionConfig;
+use crate::lab::session::{SessionConfig, Source};
 use crate::util::input::clean;
 use crate::util::units::format_duration;
 
@@ -36,18 +36,28 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
             "--scenario creates a chain of its own and cannot be combined with --chain",
         ));
     }
-    let scenario = scenario(flags)?;
+    let backend = if args.simulate {
+        BackendKind::Simulator
+    } else {
+        BackendKind::Nodes
+    };
+    let scenario = scenario(flags, backend)?;
     let config = match &scenario {
         Some(scenario) => scenario.config(),
-        None => config(context, flags)?,
+        None => config(context, flags, backend)?,
     };
     DesiredState::initial(&config).map_err(CliError::usage)?;
-    let nodes = NodeSource::Processes(ProcessOptions {
-        free_ports: flags.dashboard_listen.is_some_and(|at| at.port == Some(0)),
-        fresh: args.fresh,
-        log_level: context.settings.log_level.clone(),
-    });
-    let session = session_config(flags, config, nodes, scenario);
+    let source = match backend {
+        BackendKind::Simulator => Source::Simulator {
+            speed: args.speed.map_or(1.0, |speed| speed.0),
+        },
+        BackendKind::Nodes => Source::Nodes(NodeSource::Processes(ProcessOptions {
+            free_ports: flags.dashboard_listen.is_some_and(|at| at.port == Some(0)),
+            fresh: args.fresh,
+            log_level: context.settings.log_level.clone(),
+        })),
+    };
+    let session = session_config(flags, config, source, scenario);
     terminal::run(context, flags, session, caller)
 }
 
@@ -55,13 +65,13 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
 pub(super) fn session_config(
     flags: &LabArgs,
     config: LabConfig,
-    nodes: NodeSource,
+    source: Source,
     scenario: Option<Scenario>,
 ) -> SessionConfig {
     let hosts = flags.allow_host.iter().map(|name| clean(name).to_owned());
     SessionConfig {
         config,
-        nodes,
+        source,
         scenario,
         listen: flags.dashboard_listen.unwrap_or_default(),
         access: Access {
@@ -71,20 +81,20 @@ pub(super) fn session_config(
     }
 }
 
-pub(super) fn scenario(args: &LabArgs) -> CliResult<Option<Scenario>> {
+pub(super) fn scenario(args: &LabArgs, backend: BackendKind) -> CliResult<Option<Scenario>> {
     let Some(name) = &args.scenario else {
         return Ok(None);
     };
     let seed = args
         .seed
         .map(|seed| ("network.seed".to_owned(), seed.to_string()));
-    Scenario::load(name, seed.as_slice(), BackendKind::Nodes)
+    Scenario::load(name, seed.as_slice(), backend)
         .map(Some)
         .map_err(CliError::usage)
 }
 
 /// Returns the configuration that the flags describe.
-fn config(context: &Context, args: &LabArgs) -> CliResult<LabConfig> {
+fn config(context: &Context, args: &LabArgs, backend: BackendKind) -> CliResult<LabConfig> {
     let chain = match args.block_time {
         Some(_) if context.settings.chain.is_some() => {
             return Err(CliError::usage(
@@ -97,7 +107,7 @@ fn config(context: &Context, args: &LabArgs) -> CliResult<LabConfig> {
         }
         None => context.spec.clone(),
     };
-    config_on(chain, args, DEFAULT_NODES)
+    config_on(chain, args, DEFAULT_NODES, backend)
 }
 
 /// Returns the configuration that the flags describe on `chain`.
@@ -105,6 +115,7 @@ pub(super) fn config_on(
     chain: ChainSpec,
     args: &LabArgs,
     default_nodes: usize,
+    backend: BackendKind,
 ) -> CliResult<LabConfig> {
     let listed = Some(args.hash_shares.len()).filter(|count| *count > 0);
     let count = args.nodes.or(listed).unwrap_or(default_nodes);
@@ -123,7 +134,7 @@ pub(super) fn config_on(
         share,
     };
     Ok(LabConfig {
-        backend: BackendKind::Nodes,
+        backend,
         model: ModelDelays::default(),
         groups: Vec::new(),
         nodes: (1..).zip(shares).map(node).collect(),

@@ -8,6 +8,9 @@ use crate::lab::model::status::{NodeStatus, Status};
 use crate::util::format;
 use crate::util::input::escape_controls;
 
+/// Maximum number of tips in the row of a group.
+const MAX_LISTED_TIPS: usize = 2;
+
 /// Formats one row per node, below a header.
 pub(super) fn nodes(nodes: &[NodeStatus]) -> String {
     rows(nodes, "  ", true)
@@ -26,28 +29,40 @@ pub(super) fn nodes_within(nodes: &[NodeStatus], width: usize) -> String {
     tables.find(fits).unwrap_or_else(|| rows(nodes, " ", false))
 }
 
+/// One node of a large simulation has a share that would be rounded to nothing.
+fn percent(fraction: f64) -> String {
+    if fraction > 0.0 && fraction < 0.0005 {
+        return "<0.1%".to_owned();
+    }
+    format!("{:.1}%", fraction * 100.0)
+}
+
 fn rows(nodes: &[NodeStatus], gap: &str, has_explorers: bool) -> String {
     let width = nodes
         .iter()
         .map(|node| node.name.chars().count())
         .fold("NAME".len(), usize::max);
-    let explorer = if has_explorers {
+    let digits = nodes.last().map_or(0, |last| last.node.to_string().len());
+    let digits = digits.max("NODE".len());
+    // Simulated nodes are up without an explorer.
+    let is_simulated = nodes.iter().any(|node| node.up && node.explorer.is_none());
+    let explorer = if has_explorers && !is_simulated {
         format!("{gap}EXPLORER")
     } else {
         String::new()
     };
     let mut lines = vec![format!(
-        "{:>4}{gap}{:<width$}{gap}{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>6}{gap}{:>5}{explorer}",
+        "{:>digits$}{gap}{:<width$}{gap}{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>6}{gap}{:>5}{explorer}",
         "NODE", "NAME", "HEIGHT", "TIP", "PEERS", "SHARE", "FOUND"
     )];
     for node in nodes {
         let state = match &node.reason {
             _ if node.up => format!(
-                "{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>5.1}%{gap}{:>5}{gap}{}",
+                "{:>6}{gap}{:<12}{gap}{:>5}{gap}{:>6}{gap}{:>5}{gap}{}",
                 node.height,
                 format::tail(&node.tip.to_string()),
                 node.peers.len(),
-                node.hash_share * 100.0,
+                percent(node.hash_share),
                 node.blocks_found,
                 node.explorer
                     .as_deref()
@@ -63,11 +78,52 @@ fn rows(nodes: &[NodeStatus], gap: &str, has_explorers: bool) -> String {
         };
         let state = state.trim_end();
         lines.push(format!(
-            "{:>4}{gap}{:<width$}{gap}{state}",
+            "{:>digits$}{gap}{:<width$}{gap}{state}",
             node.node, node.name
         ));
     }
     lines.join("\n")
+}
+
+/// Formats one row per group of a network whose `nodes` are a sample, and the title of that sample.
+pub(super) fn census(status: &Status) -> Option<String> {
+    let census = status.census()?;
+    let names = census.groups.iter().map(|group| group.name.chars().count());
+    let width = names.fold("GROUP".len(), usize::max);
+    let mut lines = vec![format!(
+        "{:<width$}  {:>6}  {:>6}  {:>6}  TIPS",
+        "GROUP", "NODES", "UP", "SHARE"
+    )];
+    for (index, group) in census.groups.iter().enumerate() {
+        let tips = census.tips.iter().filter_map(|tip| {
+            let nodes = *tip.nodes.get(index).filter(|nodes| **nodes > 0)?;
+            Some((nodes, tip))
+        });
+        let (mut listed, mut rest) = (Vec::new(), group.running);
+        for (nodes, tip) in tips.take(MAX_LISTED_TIPS) {
+            let hash = tip.hash.to_string();
+            listed.push(format!(
+                "{nodes} at {} ({})",
+                tip.height,
+                format::tail(&hash)
+            ));
+            rest = rest.saturating_sub(nodes);
+        }
+        listed.extend((rest > 0).then(|| format!("{rest} elsewhere")));
+        lines.push(format!(
+            "{:<width$}  {:>6}  {:>6}  {:>6}  {}",
+            group.name,
+            group.nodes,
+            group.running,
+            percent(group.share),
+            listed.join(", ")
+        ));
+    }
+    let (shown, all) = (status.nodes.len(), census.nodes);
+    lines.push(format!(
+        "\nA sample of {shown} of the {all} nodes, with their peers in the sample:"
+    ));
+    Some(lines.join("\n"))
 }
 
 /// Returns the line with the URL at which other machines can watch, if they can.
@@ -83,7 +139,10 @@ pub(super) fn summary(status: &Status) -> String {
         .filter(|node| node.up)
         .map(|node| node.tip)
         .collect();
-    let tips = match tips.len() {
+    let tips = match status
+        .census()
+        .map_or(tips.len(), |census| census.tip_count)
+    {
         1 => "one tip".to_owned(),
         count => format!("{count} tips"),
     };
@@ -92,10 +151,17 @@ pub(super) fn summary(status: &Status) -> String {
         Some(_) => "mining is paused".to_owned(),
         None => "blocks on request".to_owned(),
     };
-    match &status.partition[..] {
+    let network = match &status.partition[..] {
         _ if !status.ready => "starting".to_owned(),
         [] => format!("{tips}, {mining}"),
         groups => format!("cut: nodes {} ({tips}), {mining}", format_groups(groups)),
+    };
+    match &status.simulation {
+        Some(simulation) => {
+            let (time, pace) = (format::duration(simulation.time as u64), simulation.pace());
+            format!("simulated for {time}, {pace}\n{network}")
+        }
+        None => network,
     }
 }
 

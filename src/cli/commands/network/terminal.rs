@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::process::{Command, Stdio};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::thread;
 
 use tokio::sync::mpsc;
@@ -17,17 +17,21 @@ use crate::cli::foreground::{run_until_stopped, start_output};
 use crate::cli::term::keyboard;
 use crate::cli::term::screen::Screen;
 use crate::lab::directory::Endpoint;
-use crate::lab::model::action::Action;
+use crate::lab::model::action::{Action, SPEEDS, Speed};
 use crate::lab::model::backend::LiveNetwork;
-use crate::lab::model::event::Record;
-use crate::lab::model::status::Status;
+use crate::lab::model::event::{Pace, Record};
+use crate::lab::model::status::{SimulationStatus, Status};
 use crate::lab::session::{Frontend, Session, SessionConfig};
 use crate::os::files::{Readers, write_atomic};
 use crate::os::signals::spawn_in_own_group;
 use crate::util::format;
+use crate::util::sync::lock;
 
 /// Keys that may wait to be handled. Further ones are dropped.
 const MAX_WAITING_KEYS: usize = 16;
+
+/// The factor by which a key changes the speed of a simulation.
+const SPEED_STEP: f64 = 2.0;
 
 /// Runs a lab until it is stopped.
 pub(super) fn run(
@@ -49,9 +53,11 @@ pub(super) fn run(
         // The lab is locked by now, so no other one is writing to the log.
         let caller = caller.map(|caller| caller.leave(&create_log(context)?));
         let (pressed, actions) = mpsc::channel(MAX_WAITING_KEYS);
+        let pace = Arc::new(Mutex::new(None));
         let _keys = screen.as_ref().and_then(|screen| {
+            let pace = Arc::clone(&pace);
             keyboard::watch(screen, stop, move |key| {
-                if let Some(action) = action_of(key) {
+                if let Some(action) = action_of(key, *lock(&pace)) {
                     let _ = pressed.try_send(action);
                 }
             })
@@ -64,6 +70,7 @@ pub(super) fn run(
             view: View::new(context, screen),
             caller: caller.transpose()?,
             configured_nodes,
+            pace,
         };
         let result = session.run(&mut terminal, actions).await;
         if let Some(screen) = screen {
@@ -73,13 +80,26 @@ pub(super) fn run(
     })
 }
 
-fn action_of(key: char) -> Option<Action> {
+/// `pace` is that of a simulation.
+fn action_of(key: char, pace: Option<Pace>) -> Option<Action> {
+    let scaled = |pace: Pace, factor: f64| Action::Speed {
+        speed: Some(Speed(
+            (pace.speed * factor).clamp(*SPEEDS.start(), *SPEEDS.end()),
+        )),
+        paused: None,
+    };
     Some(match key {
         'c' => Action::Cut {
             groups: Vec::new(),
             fund: None,
         },
         'h' => Action::Heal {},
+        'p' => Action::Speed {
+            speed: None,
+            paused: Some(!pace?.paused),
+        },
+        'f' => scaled(pace?, SPEED_STEP),
+        's' => scaled(pace?, 1.0 / SPEED_STEP),
         'n' => Action::Next {},
         'r' => Action::Restart {},
         _ => return None,
@@ -95,6 +115,8 @@ struct Terminal<'a> {
     caller: Option<WaitingCaller>,
     /// The number of nodes that the flags or the scenario ask for.
     configured_nodes: usize,
+    /// The pace of a simulation as it was last shown, which the keys change.
+    pace: Arc<Mutex<Option<Pace>>>,
 }
 
 impl Frontend for Terminal<'_> {
@@ -112,10 +134,12 @@ impl Frontend for Terminal<'_> {
         network: &dyn LiveNetwork,
         endpoint: &Endpoint,
     ) -> CliResult {
-        if records.is_empty() {
+        // The time of a simulation passes without records too.
+        if records.is_empty() && !network.log().is_simulated() {
             return Ok(());
         }
         let status = network.status(&endpoint.url);
+        *lock(&self.pace) = status.simulation.as_ref().map(SimulationStatus::pace);
         self.view.show(records, &status, endpoint)?;
         match self.caller.take_if(|_| status.ready) {
             Some(caller) => self.announce(caller, &status, endpoint),
@@ -183,5 +207,27 @@ fn open_browser(endpoint: &Endpoint, note: impl Fn(&str)) {
         Err(error) => note(&format!(
             "note: cannot open a browser with {program}: {error}"
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_keys_follow_the_pace_of_a_simulation_and_do_nothing_otherwise() {
+        let (speed, paused) = (600_000.0, true);
+        for (key, new_speed, new_paused) in [
+            ('p', None, Some(false)),
+            ('s', Some(Speed(300_000.0)), None),
+            ('f', Some(Speed(1e6)), None),
+        ] {
+            let expected = Action::Speed {
+                speed: new_speed,
+                paused: new_paused,
+            };
+            assert_eq!(action_of(key, Some(Pace { speed, paused })), Some(expected));
+            assert_eq!(action_of(key, None), None);
+        }
     }
 }

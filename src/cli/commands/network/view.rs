@@ -61,10 +61,7 @@ impl<'a> View<'a> {
             self.show_event(event)?;
         }
         if let Some(screen) = self.screen {
-            if self.is_healing
-                && self.observed.count_tips() == 1
-                && self.observed.components().len() == 1
-            {
+            if self.is_healing && self.observed.is_united() {
                 self.is_healing = false;
                 screen.line("healed: all nodes are connected and have the same tip");
             }
@@ -78,8 +75,15 @@ impl<'a> View<'a> {
             } else {
                 "q stops it"
             };
+            let time_keys = match &status.simulation {
+                Some(own) if own.paused => "\np resumes time, f is faster, s is slower",
+                Some(_) => "\np pauses time, f is faster, s is slower",
+                None => "",
+            };
+            let groups = table::census(status).map(|table| format!("{table}\n"));
             screen.set_status(format!(
-                "{}\n{} | {keys}, {quit}",
+                "{}{}\n{} | {keys}, {quit}{time_keys}",
+                groups.unwrap_or_default(),
                 table::nodes_within(&status.nodes, screen::width()),
                 table::summary(status)
             ));
@@ -187,17 +191,20 @@ impl<'a> View<'a> {
         let share = share.map(|line| format!("\n{line}")).unwrap_or_default();
         let (place, example) = if status.attached {
             ("attached".to_owned(), "network status")
+        } else if status.simulation.is_some() {
+            ("simulated".to_owned(), "network speed 60")
         } else {
             (
                 format!("in {}", self.context.lab().path().display()),
                 "network exec 1 -- status",
             )
         };
+        let nodes = (status.census()).map_or(self.observed.nodes.len(), |census| census.nodes);
         let lines = [
             format!(
                 "Quarry {}: {} on network {}, {place}",
                 build::describe(),
-                format::count(self.observed.nodes.len(), "node"),
+                format::count(nodes, "node"),
                 status.chain,
             ),
             String::new(),

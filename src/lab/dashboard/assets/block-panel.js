@@ -76,6 +76,7 @@ export function blockPanel(view, hash) {
   const followers = snapshot.running.filter(
     (node) => node.tip && snapshot.contains(node.tip, block),
   );
+  const noun = snapshot.census ? "sampled node" : "node";
   const parent = snapshot.blocks.get(block.parent);
   const host = followers[0] ?? snapshot.running.find(({ node }) => block.seen[node] !== undefined);
   return h(
@@ -95,7 +96,7 @@ export function blockPanel(view, hash) {
           "Found by",
           block.miner ? [nodeChip(view, block.miner), ` at ${clock(block.t)}`] : "unknown",
         ],
-        ["Followed by", `${followers.length} of ${count(snapshot.running.length, "node")}`],
+        ["Followed by", `${followers.length} of ${count(snapshot.running.length, noun)}`],
         [
           "Parent",
           parent
@@ -106,7 +107,7 @@ export function blockPanel(view, hash) {
         ["Hash", h("span.mono.identifier", { title: hash }, hash)],
       ]),
     ),
-    h("section", null, h("h3", null, "Arrival at each node"), arrivals(view, block)),
+    h("section", null, h("h3", null, `Arrival at each ${noun}`), arrivals(view, block)),
     h(
       "section",
       null,

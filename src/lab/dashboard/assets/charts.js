@@ -1,5 +1,6 @@
 // The four charts: block interval, stale rate, propagation delay, and blocks found against share.
 
+import { foundByGroup } from "./census.js";
 import { h } from "./dom.js";
 import {
   foundAgainstShare,
@@ -177,7 +178,7 @@ function propagationChart(snapshot, mined) {
   return figure(
     "Propagation delay",
     duration(quantile(0.5)),
-    `median of ${delays.length.toLocaleString("en")}`,
+    `median of ${delays.length.toLocaleString("en")}${snapshot.census ? ", in the sample" : ""}`,
     plot({ top: "100% arrived", left: "0", middle: "", right: duration(range) }, curve(points)),
   );
 }
@@ -187,7 +188,8 @@ function shareChart(snapshot, mined) {
   const { hasMiners } = snapshot.model;
   const title = hasMiners ? "Blocks found against share" : "Blocks by miner";
   if (!mined.length) return figure(title, "–", "", empty("Needs a block."));
-  const rows = foundAgainstShare(snapshot, mined);
+  const { census } = snapshot;
+  const rows = census ? foundByGroup(snapshot, census, mined) : foundAgainstShare(snapshot, mined);
   const top = Math.max(...rows.flatMap(({ found, share }) => [found, share]));
   const total = mined.length.toLocaleString("en");
   if (rows.length > MAX_NAMED_ROWS) {
@@ -199,7 +201,7 @@ function shareChart(snapshot, mined) {
     );
     const bars = rows.map(({ node, found }, i) => bar(i, rows.length, found / top, node.color));
     const labels = {
-      left: "node 1",
+      left: census ? "group 1" : "node 1",
       middle: hasMiners ? "╌ hash share" : "",
       right: String(rows.length),
     };

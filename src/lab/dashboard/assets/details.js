@@ -3,6 +3,7 @@
 import { blockPanel } from "./block-panel.js";
 import { charts } from "./charts.js";
 import { h } from "./dom.js";
+import { groupTable } from "./group-table.js";
 import { linkPanel } from "./link-panel.js";
 import { nodePanel } from "./node-panel.js";
 import { nodeTable } from "./node-table.js";
@@ -31,12 +32,14 @@ function subjectTitle({ model }, { kind, id }) {
 /** @param {View} view */
 export function details(view) {
   const { subject } = view;
+  const { census } = view.snapshot;
   /** @type {[import("./view.js").Tab, string, () => import("./dom.js").Child][]} */
   const tabs = [
     ["charts", "Charts", () => charts(view)],
-    ["nodes", "Nodes", () => nodeTable(view)],
+    ["nodes", census ? "Sample" : "Nodes", () => nodeTable(view)],
     ["payments", "Payments", () => paymentList(view)],
   ];
+  if (census) tabs.unshift(["groups", "Groups", () => groupTable(view, census)]);
   if (subject)
     tabs.push([
       "subject",

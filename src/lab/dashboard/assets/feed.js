@@ -54,7 +54,8 @@ export class Feed {
 
   /** @param {Stream} history */
   #adopt(history) {
-    const lag = this.live.story.model.now - history.story.model.now;
+    const { now, second } = this.live.story.model;
+    const lag = (now - history.story.model.now) / second;
     if (history.state !== "live" || lag > MAX_LAG_SECONDS) return;
     this.live.close();
     history.isRecent = true;

@@ -1,5 +1,6 @@
 // Says in one sentence what state the network is in, and in another why.
 
+import { branchWith, countNodes } from "./census.js";
 import { h } from "./dom.js";
 import { icon } from "./widgets.js";
 import { clock, count, list, names } from "./words.js";
@@ -26,6 +27,8 @@ const REORG_SECONDS = 3;
 const REORG_BLOCKS = 2;
 /** A block that some nodes still lack after this many seconds becomes the headline. */
 const LATE_SECONDS = 1.5;
+
+const MAX_COUNTED_BRANCHES = 3;
 
 /** @param {unknown[]} subjects */
 const be = (subjects) => (subjects.length === 1 ? "is" : "are");
@@ -82,6 +85,13 @@ function fork({ snapshot }) {
       reason = `The network is split, and branches ${letters} compete on one side. ${reason}`;
     }
   }
+  if (snapshot.census) {
+    const followers = branches.slice(0, MAX_COUNTED_BRANCHES).map((branch) => {
+      const nodes = countNodes(snapshot, (tip) => branchWith(snapshot, tip) === branch);
+      return `${count(nodes, "node")} on branch ${branch.letter}`;
+    });
+    reason = `The last count found ${list(followers)}.${snapshot.groups.length ? " The network is split." : ""}`;
+  }
   const title = `The chain has forked${where}: ${race}.`;
   return { state: "forked", title, reason: reason + absences(snapshot) };
 }
@@ -115,15 +125,47 @@ function recentReorg({ snapshot, story, model }) {
   if (!last?.reorg || !snapshot.tip) return undefined;
   const { fork_height, disconnected, connected } = last.reorg;
   if (
-    now - last.t > REORG_SECONDS * Math.min(disconnected, 3) &&
+    now - last.t > REORG_SECONDS * model.second * Math.min(disconnected, 3) &&
     snapshot.tip.height - fork_height - connected >= REORG_BLOCKS
   )
     return undefined;
   const who = list([...new Set(last.nodes)].sort((a, b) => a - b).map((node) => model.name(node)));
   return {
     state: "reorg",
-    title: `Reorg: ${who} abandoned ${count(disconnected, "block")}.${absences(snapshot)}`,
+    title: `Reorg${snapshot.census ? " in the sample" : ""}: ${who} abandoned ${count(disconnected, "block")}.${absences(snapshot)}`,
     reason: `A branch with more work replaced everything after block ${fork_height}. All running nodes follow one chain again.`,
+  };
+}
+
+/**
+ * Describes a large simulation whose sample is on one chain.
+ * @param {View} view
+ * @param {import("./records.js").CensusRecord} census
+ * @param {Block} tip
+ * @returns {Summary}
+ */
+function counted({ snapshot, model }, census, tip) {
+  if (snapshot.groups.length) {
+    const sizes = list(snapshot.groups.map(({ length }) => length.toLocaleString("en")));
+    const sides =
+      snapshot.groups.length > 3 ? `${snapshot.groups.length} sides` : `sides of ${sizes} nodes`;
+    return {
+      state: "split",
+      title: "The network is split, but the chain has not forked yet.",
+      reason: `It has ${sides}, and will fork as soon as two sides have each found a block.`,
+    };
+  }
+  const { running, nodes } = census;
+  const agreeing = countNodes(
+    snapshot,
+    (own) => snapshot.best.has(own) || snapshot.contains(own, tip),
+  );
+  const all = count(running, running < nodes ? "running node" : "node");
+  const some = agreeing < running ? `${agreeing.toLocaleString("en")} of` : "All";
+  return {
+    state: agreeing < running ? "waiting" : "agreed",
+    title: `${some} ${all} are on one chain.`,
+    reason: `${tip.miner ? `${model.name(tip.miner)} found block` : "The latest block is"} ${tip.height}.${absences(snapshot)}`,
   };
 }
 
@@ -159,11 +201,15 @@ function summarize(view) {
     return { state: "gone", title: "No node is running.", reason };
   }
   if (snapshot.branches.length > 1) return fork(view);
+  if (snapshot.census) {
+    const summary = counted(view, snapshot.census, tip);
+    return (summary.state === "agreed" && recentReorg(view)) || summary;
+  }
   if (snapshot.parts.length > 1) return split(view, tip);
 
   const behind = running.filter((node) => node.tip !== tip);
   const reach = `has reached ${running.length - behind.length} of ${running.length} nodes`;
-  if (behind.length && Math.min(snapshot.t, model.now) - tip.t > LATE_SECONDS) {
+  if (behind.length && Math.min(snapshot.t, model.now) - tip.t > LATE_SECONDS * model.second) {
     return {
       state: "waiting",
       title: `Block ${tip.height} ${reach}.${absences(snapshot)}`,

@@ -96,7 +96,7 @@ function update(records) {
   }
   if (story === view.story) {
     if (records.some((record) => record.type !== "clock")) lastChange = view.model.now;
-    if (view.model.now < lastChange + SETTLE_SECONDS) schedule(false);
+    if (view.model.now < lastChange + SETTLE_SECONDS * view.model.second) schedule(false);
     else if (!document.hidden) drawScrubber(byId("scrubber"), view);
   } else if (state === "live") {
     if (story.model.lab?.started_at !== view.model.lab?.started_at) {

@@ -1,5 +1,6 @@
 // Folds the event log into the histories of the nodes, links, blocks and transactions.
 
+import { groupColor, groupOf } from "./census.js";
 import { History } from "./history.js";
 
 /**
@@ -78,12 +79,21 @@ export class Model {
   traffic = new History();
   /** @type {History<import("./records.js").CaptionRecord>} */
   caption = new History();
+  /** Only a simulation has one. @type {import("./records.js").SpeedRecord | null} */
+  pace = null;
+  /** Empty unless the nodes are a sample. @type {History<import("./records.js").CensusRecord>} */
+  census = new History();
   #transactionCount = 0;
   #isTruncated = false;
 
   get isInLesson() {
     const caption = this.caption.latest;
     return caption !== undefined && (caption.waiting || caption.step < caption.steps);
+  }
+
+  /** The seconds of the log that pass in one real second, for what must last long enough to read. */
+  get second() {
+    return Math.max(1, this.pace?.speed ?? 1);
   }
 
   /** Without miners, blocks are only made on request and hash shares mean nothing. */
@@ -96,9 +106,21 @@ export class Model {
     return this.nodes.get(node)?.record.latest?.name ?? `Node ${node}`;
   }
 
+  /**
+   * Returns a name for a small space. In a large simulation, a name that ends in a serial number
+   * would be cut, and gives way to the node's number.
+   * @param {number} node
+   */
+  label(node) {
+    const name = this.name(node);
+    return this.census.latest && /[- ]\d+$/.test(name) ? String(node) : name;
+  }
+
   /** @param {number | null} node */
   color(node) {
-    return this.nodes.get(node ?? 0)?.record.latest?.color;
+    const own = this.nodes.get(node ?? 0)?.record.latest?.color;
+    const census = this.census.latest;
+    return own ?? (census && node ? groupColor(Math.max(0, groupOf(census, node))) : undefined);
   }
 
   /**
@@ -119,6 +141,12 @@ export class Model {
     switch (record.type) {
       case "lab":
         this.lab = record;
+        break;
+      case "speed":
+        this.pace = record;
+        break;
+      case "census":
+        this.census.set(t, record);
         break;
       case "truncated":
         this.horizon = t;

@@ -12,9 +12,13 @@ export function networkTitle({ model, snapshot }) {
   const usual = usualShape(snapshot.links);
   const delay =
     usual.length && `${usual.length < snapshot.links.length ? "mostly " : ""}${shape(usual[0])}`;
-  const parts = [model.lab?.topology, count(snapshot.links.length, "link"), delay];
+  const { census, nodes, links } = snapshot;
+  const size = census
+    ? `${nodes.length} of ${count(census.nodes, "node")}`
+    : count(links.length, "link");
+  const parts = [model.lab?.topology, size, delay];
   return [
-    h("h2", null, "Network"),
+    h("h2", null, census ? "Sample" : "Network"),
     h("span.muted", null, model.lab && parts.filter(Boolean).join(" · ")),
   ];
 }
@@ -40,8 +44,8 @@ export function networkControls(view) {
   const label = chosen.length
     ? `Cut off ${chosen.length === 1 ? chosen[0].name : count(chosen.length, "node")}`
     : "Split in half";
-  const canCut =
-    view.canControl && chosen.length < snapshot.nodes.length && snapshot.nodes.length > 1;
+  const total = snapshot.census?.nodes ?? snapshot.nodes.length;
+  const canCut = view.canControl && chosen.length < total && total > 1;
   const hint = chosen.length ? `${chosen.length} selected` : "Select nodes to cut them off.";
   return [
     h("span.muted", null, hint),

@@ -54,22 +54,22 @@ export function tipOpener(view, node) {
 
 /**
  * Gives one node `share` percent, and the others the rest in their present proportions.
- * @param {LabNode[]} nodes
+ * @param {number[]} shares
  * @param {LabNode} chosen
  * @param {number} share
  */
-function rebalance(nodes, chosen, share) {
-  const others = nodes.reduce((sum, node) => sum + (node === chosen ? 0 : node.share), 0);
-  return nodes.map((node) =>
-    node === chosen
+function rebalance(shares, chosen, share) {
+  const others = shares.reduce((sum, own, i) => sum + (i + 1 === chosen.node ? 0 : own), 0);
+  return shares.map((own, i) =>
+    i + 1 === chosen.node
       ? share
-      : (100 - share) * (others ? node.share / others : 1 / (nodes.length - 1)),
+      : (100 - share) * (others ? own / others : 1 / (shares.length - 1)),
   );
 }
 
 /** @param {View} view @param {LabNode} self */
 function controls(view, self) {
-  const { nodes } = view.snapshot;
+  const { nodes, shares } = view.snapshot;
   const { node } = self;
   const other = nodes.find((candidate) => candidate !== self)?.node;
   const unavailable = view.model.lab?.attached && h("p.muted", null, UNAVAILABLE);
@@ -113,7 +113,7 @@ function controls(view, self) {
         actionForm(
           view,
           "Set",
-          ({ share }) => ({ action: "shares", shares: rebalance(nodes, self, Number(share)) }),
+          ({ share }) => ({ action: "shares", shares: rebalance(shares, self, Number(share)) }),
           numberField("Hash share (%)", "share", Number((100 * self.share).toFixed(1)), {
             max: 100,
           }),
@@ -127,10 +127,12 @@ function controls(view, self) {
 export function nodePanel(view, id) {
   const { snapshot, model } = view;
   const self = snapshot.byNumber.get(Number(id));
+  if (!self && snapshot.census)
+    return empty("This node is outside the sample. A node joins it when an action names the node.");
   if (!self) return empty("This node does not exist at the moment shown.");
   const { node } = self;
   const isReachable = self.state === "up" && view.t === Infinity && view.connection === "live";
-  const version = `${self.tip?.hash} ${model.transactions.size} ${Math.floor(model.now / REFRESH_SECONDS)}`;
+  const version = `${self.tip?.hash} ${model.transactions.size} ${Math.floor(model.now / model.second / REFRESH_SECONDS)}`;
   const wallet = /** @type {import("./records.js").NodeResponse | undefined} */ (
     isReachable ? view.queries.get(`node/${node}`, version).value : undefined
   );
@@ -178,7 +180,7 @@ export function nodePanel(view, id) {
             : "–",
         ],
         ["Mempool", wallet ? count(wallet.mempool, "transaction") : "–"],
-        ["Links", h("span.chips", null, links)],
+        [snapshot.census ? "Links in the sample" : "Links", h("span.chips", null, links)],
       ]),
     ),
     view.hasAccess && h("section", null, controls(view, self)),

@@ -39,7 +39,16 @@ export function nodeTable(view) {
       cells.map((cell) => h("td", null, cell)),
     );
   });
-  const titles = ["#", "Node", "State", "Tip", "Peers", "Hash share", "Found", "Stale"];
+  const titles = [
+    "#",
+    "Node",
+    "State",
+    "Tip",
+    snapshot.census ? "Sampled peers" : "Peers",
+    "Hash share",
+    "Found",
+    "Stale",
+  ];
   return h(
     "table",
     null,

@@ -11,6 +11,10 @@
  * @typedef {{type: "link", a: number, b: number, latency_ms: number, jitter_ms: number,
  *   bandwidth: number | null, up: boolean}} LinkRecord
  * @typedef {{type: "shares", shares: number[], mining: boolean}} SharesRecord
+ * @typedef {{type: "speed", speed: number, paused: boolean}} SpeedRecord
+ * @typedef {{type: "census", nodes: number, running: number, links: number, tip_count: number,
+ *   groups: {name: string, first: number | null, nodes: number, running: number, share: number}[],
+ *   tips: {hash: string, height: number, nodes: number[]}[]}} CensusRecord
  * @typedef {{type: "reorg", node: number, fork_height: number, old_tip: string, new_tip: string,
  *   disconnected: number, connected: number}} ReorgRecord
  * @typedef {{type: "payment", txid: string, from: number, to: number, amount: string,
@@ -20,7 +24,7 @@
  *   status?: "pending" | "differs" | "stopped" | "restarting"}} CaptionRecord
  *
  * @typedef {{t: number} & (LabRecord | NodeRecord | LinkRecord | SharesRecord | ReorgRecord
- *   | PaymentRecord | CaptionRecord
+ *   | PaymentRecord | CaptionRecord | SpeedRecord | CensusRecord
  *   | {type: "clock"} | {type: "truncated"} | {type: "started"}
  *   | {type: "connection", a: number, b: number, connected: boolean}
  *   | {type: "partition", groups: number[][]}

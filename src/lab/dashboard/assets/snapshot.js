@@ -5,7 +5,7 @@ import { entry } from "./model.js";
 /**
  * @typedef {import("./model.js").Block} Block
  * @typedef {import("./records.js").NodeRecord & {tip: Block | undefined, share: number, side:
- *   number}} LabNode
+ *   number, label: string}} LabNode
  * @typedef {"connected" | "connecting" | "cut" | "down"} LinkState
  * @typedef {import("./records.js").LinkRecord & {key: string, state: LinkState}} Link
  *
@@ -19,6 +19,21 @@ import { entry } from "./model.js";
 
 /** A branch that falls further behind gives up the top lane of the tree. */
 const TRUNK_MAX_DEFICIT = 6;
+
+/** A partition can list 100,000 nodes. @type {WeakMap<number[][], Map<number, number>>} */
+const knownSides = new WeakMap();
+
+/**
+ * Returns the side of each node.
+ * @param {number[][]} groups
+ */
+function sidesOf(groups) {
+  const sides =
+    knownSides.get(groups) ??
+    new Map(groups.flatMap((group, side) => group.map((node) => [node, side])));
+  knownSides.set(groups, sides);
+  return sides;
+}
 
 export class Snapshot {
   /**
@@ -45,17 +60,27 @@ export class Snapshot {
         ? model.blocks
         : new Map([...model.blocks].filter(([, block]) => block.t <= t));
     this.groups = model.partition.at(t) ?? [];
+    /** Present if `nodes` is only a sample. */
+    this.census = model.census.at(t) ?? model.census.values.at(0);
     this.mining = model.shares.at(t)?.mining ?? false;
 
-    const shares = model.shares.at(t)?.shares ?? [];
-    const sides = new Map(this.groups.flatMap((group, side) => group.map((node) => [node, side])));
+    /** The hash shares of all nodes, also of those outside a sample. */
+    this.shares = model.shares.at(t)?.shares ?? [];
+    const sides = sidesOf(this.groups);
     /** @type {LabNode[]} */
     this.nodes = [];
     for (const [node, history] of model.nodes) {
       const record = history.record.at(t);
       const side = sides.get(node) ?? this.groups.length;
       if (record)
-        this.nodes.push({ ...record, tip: history.tip.at(t), share: shares[node - 1] ?? 0, side });
+        this.nodes.push({
+          ...record,
+          label: model.label(node),
+          explorer: model.pace ? null : record.explorer,
+          tip: history.tip.at(t),
+          share: this.shares[node - 1] ?? 0,
+          side,
+        });
     }
     this.nodes.sort((a, b) => a.node - b.node);
     this.byNumber = new Map(this.nodes.map((node) => [node.node, node]));
@@ -103,6 +128,16 @@ export class Snapshot {
     return [...new Set(partOf.values())]
       .map((part) => part.sort((a, b) => a.node - b.node))
       .sort((a, b) => b.length - a.length);
+  }
+
+  /**
+   * Returns the hash rate of a side of the partition, without its nodes that are known to be down.
+   * @param {LabNode[]} nodes The nodes of that side that are shown.
+   */
+  powerOf(nodes) {
+    const all = this.groups[nodes[0].side] ?? nodes.map(({ node }) => node);
+    const up = all.filter((node) => (this.byNumber.get(node)?.state ?? "up") === "up");
+    return up.reduce((sum, node) => sum + (this.shares[node - 1] ?? 0), 0);
   }
 
   /** The tip of the chain that the tree draws in its top lane. */

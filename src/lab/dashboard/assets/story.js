@@ -48,10 +48,16 @@ export class Story {
 
     switch (record.type) {
       case "started":
-        this.#add(t, "info", `The lab started with ${count(model.nodes.size, "node")}.`);
+        this.#add(
+          t,
+          "info",
+          `The lab started with ${count(model.census.latest?.nodes ?? model.nodes.size, "node")}.`,
+        );
         break;
       case "node": {
         const [before] = model.nodes.get(record.node)?.record.values.slice(-2, -1) ?? [];
+        // A node that joins a sample was running before.
+        if (!before && model.census.latest) break;
         if (before?.state === record.state || (record.state !== "up" && record.state !== "stopped"))
           break;
         const text = `${record.name} ${record.state === "up" ? "is up" : "stopped"}.`;
@@ -62,6 +68,8 @@ export class Story {
         break;
       }
       case "link": {
+        const isNew = model.links.get(linkKey(record.a, record.b))?.record.values.length === 1;
+        if (isNew && model.census.latest) break;
         const event = this.#merge(t, "info", "link", 0.2, record.a);
         const change = record.up ? `is up, with ${shape(record)}` : "is down";
         const single = `The link between ${model.name(record.a)} and ${model.name(record.b)} ${change}.`;
@@ -99,7 +107,8 @@ export class Story {
       case "reorg": {
         const event = this.#merge(t, "reorg", `reorg ${record.old_tip}`, 10, record.node);
         const blocks = count(record.disconnected, "block");
-        event.text = `Reorg: ${this.#names(event.nodes)} abandoned ${blocks} after block ${record.fork_height}.`;
+        const where = model.census.latest ? " in the sample" : "";
+        event.text = `Reorg${where}: ${this.#names(event.nodes)} abandoned ${blocks} after block ${record.fork_height}.`;
         event.subject = { kind: "block", id: record.old_tip };
         event.reorg = record;
         break;

@@ -82,8 +82,8 @@ function shorten(text, font, width, tail) {
  * @param {LabNode} node
  * @param {LabelStyle} style
  */
-export const shortName = ({ name }, style) =>
-  shorten(name, FONTS.name, style.width, /\d{0,3}$/.exec(name)?.[0].length ?? 0);
+export const shortName = ({ label }, style) =>
+  shorten(label, FONTS.name, style.width, /\d{0,3}$/.exec(label)?.[0].length ?? 0);
 
 /** @param {LabNode} node */
 export const statusOf = (node) =>

@@ -38,6 +38,9 @@ const MAX_BOLD_LINKS = 45;
 /** With more links, only those that differ from the rest have a label. */
 const MAX_LABELLED_LINKS = 8;
 
+/** A longer number does not fit into its node. */
+const MAX_SHOWN_NUMBER = 999;
+
 export const LINK_STATES = {
   connected: "connected",
   connecting: "connecting",
@@ -192,7 +195,7 @@ export class Topology {
     const { snapshot } = this.view;
     const { areas } = this.#plan.layout;
     const titles = sides.map((nodes) => {
-      const power = nodes.reduce((sum, node) => sum + (node.state === "up" ? node.share : 0), 0);
+      const power = snapshot.powerOf(nodes);
       const share = snapshot.mining && percent(power);
       const letters = new Set(nodes.map((node) => snapshot.branchOf(node)?.letter).filter(Boolean));
       const letter = letters.size === 1 && [...letters][0];
@@ -322,7 +325,11 @@ export class Topology {
         },
         onclick: () => this.#toggle(node.node),
       },
-      h("title", null, `${node.name}, ${where}`),
+      h(
+        "title",
+        null,
+        `${node.name}${view.snapshot.census ? ` (node ${node.node})` : ""}, ${where}`,
+      ),
       h("circle.ring", { r: radius + (label ? 4 : 2.5) }),
       // A new key restarts the animation.
       node.tip?.miner === node.node &&
@@ -331,7 +338,10 @@ export class Topology {
       h("circle.body", { r: radius }),
       isDown
         ? h("path.cross", { d: `M${-arm} ${-arm}L${arm} ${arm}M${arm} ${-arm}L${-arm} ${arm}` })
-        : radius >= MIN_NUMBERED_RADIUS && h("text.number", null, node.node),
+        : radius >= MIN_NUMBERED_RADIUS &&
+            node.node <= MAX_SHOWN_NUMBER &&
+            !(label && node.label === String(node.node)) &&
+            h("text.number", null, node.node),
       style && label && this.#nodeLabel(node, style, label),
       label &&
         letter &&

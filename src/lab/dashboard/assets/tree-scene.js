@@ -28,12 +28,13 @@ function markers({ snapshot }) {
       snapshot.branches.length > 1
         ? snapshot.branches.find((other) => other.tip === tip)
         : undefined;
-    const short = nodes.length === 1 ? nodes[0].name : count(nodes.length, "node");
-    const chips = nodes.map(({ name, color }) => ({ text: name, color }));
+    const noun = snapshot.census ? "sampled node" : "node";
+    const short = nodes.length === 1 ? nodes[0].name : count(nodes.length, noun);
+    const chips = nodes.map(({ label, color }) => ({ text: label, color }));
     let title =
       nodes.length === snapshot.nodes.length && nodes.length > 1
-        ? "Tip of all nodes"
-        : `Tip of ${count(nodes.length, "node")}`;
+        ? `Tip of all ${noun}s`
+        : `Tip of ${count(nodes.length, noun)}`;
     if (isDown) title = "Last tip (down)";
     if (branch) title = `Branch ${branch.letter} · ${count(branch.blocks.length, "block")}`;
     return {
@@ -89,7 +90,7 @@ export function treeScene(view) {
           .filter(Boolean)
           .join(", "),
         color: model.color(block.miner),
-        tag: miner ?? (block.height ? undefined : "genesis"),
+        tag: block.miner ? model.label(block.miner) : block.height ? undefined : "genesis",
         badge: payments.length > 1 ? `${payments.length} txs` : payments[0],
       };
     },

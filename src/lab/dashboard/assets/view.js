@@ -8,7 +8,7 @@ import { Story } from "./story.js";
 
 /**
  * @typedef {{kind: "block" | "transaction" | "node" | "link", id: string}} Subject
- * @typedef {"charts" | "nodes" | "payments" | "subject"} Tab
+ * @typedef {"groups" | "charts" | "nodes" | "payments" | "subject"} Tab
  */
 
 const TOAST_MS = 4000;
@@ -38,8 +38,8 @@ export class View {
   hasAccess = false;
   /** The moment shown; Infinity for the present. */
   t = Infinity;
-  /** @type {Tab} */
-  tab = "charts";
+  /** Null for the first tab. @type {Tab | null} */
+  tab = null;
   /** @type {Subject | null} */
   subject = null;
   /** The nodes that are selected in the topology. @type {Set<number>} */
@@ -82,7 +82,7 @@ export class View {
     this.set({
       subject: null,
       selection: new Set(),
-      tab: this.tab === "subject" ? "charts" : this.tab,
+      tab: this.tab === "subject" ? null : this.tab,
     });
   }
 

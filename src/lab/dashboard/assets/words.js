@@ -11,7 +11,11 @@ export const count = (number, noun) =>
 const round = (number) => Number(number.toPrecision(3));
 
 /** @param {number} fraction */
-export const percent = (fraction) => `${Number((100 * fraction).toFixed(fraction < 0.1 ? 1 : 0))}%`;
+export function percent(fraction) {
+  // One node of a large simulation has less than a tenth of a percent.
+  const value = 100 * fraction;
+  return `${Number(value < 0.05 ? value.toPrecision(1) : value.toFixed(fraction < 0.1 ? 1 : 0))}%`;
+}
 
 /** @param {number} seconds */
 export function duration(seconds) {
@@ -53,7 +57,7 @@ export const abbreviate = (id) => `${id.slice(0, 6)}…${id.slice(-6)}`;
  * @param {string[]} names
  */
 export function list(names) {
-  if (names.length > 3) return `${names[0]} and ${names.length - 1} others`;
+  if (names.length > 3) return `${names[0]} and ${(names.length - 1).toLocaleString("en")} others`;
   return names.length > 1
     ? `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`
     : (names[0] ?? "");
