@@ -1,5 +1,7 @@
 //! Impossible flags and commands are rejected with their cause, and change nothing.
 
+use std::fs;
+
 use serde_json::json;
 
 use super::cli::DataDir;
@@ -58,4 +60,45 @@ fn impossible_command_changes_nothing() {
     }
     assert_eq!(lab.ok("status"), before);
     assert_eq!(lab.column("peers"), json!([[2], [1, 3], [2]]));
+}
+
+#[test]
+fn real_lab_rejects_requests_that_only_the_simulator_can_honour() {
+    let lab = Lab::start("--nodes 2 --no-mine");
+    let before = lab.ok("status");
+    let bearer = format!("Bearer {}", lab.token);
+    let token = [("Authorization", bearer.as_str())];
+    for (request, limit) in [
+        (json!({"action": "traffic", "rate": 1001}), "from 0 to 1000"),
+        (
+            json!({"action": "link", "a": 1, "b": 2, "latency": "1h"}),
+            "at most 2s",
+        ),
+        (
+            json!({"action": "link", "a": 1, "b": 2, "bandwidth": "1kbit"}),
+            "at least 10kbit",
+        ),
+    ] {
+        let (code, response) = lab.request("api/action", &token, Some(&request.to_string()));
+        let message = response.to_string();
+        assert_eq!(code, 400, "{message}");
+        assert!(
+            message.contains(limit) && message.contains("--simulate"),
+            "{message}"
+        );
+    }
+    assert_eq!(lab.ok("status"), before);
+}
+
+#[test]
+fn real_lab_cuts_off_a_group_but_does_not_let_it_mine() {
+    let datadir = DataDir::new();
+    let file = datadir.file("groups.toml");
+    let text = "[network]\nmining = false\n[[node]]\n[[node]]\nname = 'pool'\ncount = 2\n\
+                [[step]]\ntitle = 'Wait'";
+    fs::write(&file, text).unwrap();
+    let lab = Lab::start_in(datadir, &format!("--scenario {}", file.display()));
+    lab.run("mine pool").fails(1, &["such as pool-1"]);
+    assert_eq!(lab.ok("cut pool").trim(), "cut: nodes 2-3 | 1");
+    assert_eq!(lab.column("peers"), json!([[], [3], [2]]));
 }
