@@ -24,7 +24,7 @@ const NETWORK: &str = "The network";
 #[derive(Debug, clap::Args)]
 pub(crate) struct NetworkArgs {
     #[command(flatten)]
-    pub(crate) lab: LabArgs,
+    pub(crate) lab: Box<LabArgs>,
     /// First delete the chains and wallets of this data directory's previous network
     #[arg(long)]
     pub(crate) fresh: bool,

@@ -40,7 +40,7 @@ pub(super) fn run(
         },
         ..LabArgs::default()
     };
-    if network.fresh || network.lab != unused {
+    if network.fresh || *network.lab != unused {
         return Err(CliError::usage(
             "the flags of `network attach` go after the word 'attach'",
         ));
