@@ -209,7 +209,8 @@ fn complete_sweep_is_left_alone_without_overwrite() {
 fn failed_assertions_and_errors_do_not_stop_the_other_runs() {
     let workspace = Workspace::new();
     let file = "[parameters]\nmining = true\n[network]\nblock_time = '1s'\nmining = '$mining'\n\
-        [[step]]\nuntil = { metric = 'blocks', min = 3 }\nassert = { metric = 'blocks', min = 9 }\n";
+        [[step]]\nuntil = { metric = 'blocks', min = 3 }\n\
+        assert = { metric = 'blocks', min = 9 }\n";
     fs::write(workspace.path("own.toml"), file).unwrap();
     let line = "run own.toml --simulate --set mining=false,true --repeat 2";
     let text = workspace.network(&format!("{line} --out one --jobs 1"), 1);

@@ -208,7 +208,8 @@ impl FindsFile {
                 .any(|cell| !clean(cell).is_empty())
             {
                 return problem(
-                    "the row has more cells than the header; put a cell that contains the delimiter in quotation marks",
+                    "the row has more cells than the header; put a cell that contains the \
+                     delimiter in quotation marks",
                 );
             } else if rows.peek().is_none()
                 && row[row.len() - 1].contains('\n')
@@ -338,7 +339,8 @@ mod tests {
             "found_at;miner\n0.5;1.0\n1234.000001;2,00",
             "sep=;\nfound_at;miner\n0,5;ALICE\n1.234,000001;\"'=bob\"\n",
             "sep=:\nfound_at:miner\n5E-01:1\n1\u{a0}234.000001:2\n",
-            "Finds,,\n\n Miner , x, Found At,\n\n2,\"a\nb\",\"1,234.000001\"\n,,\n \"alice\" ,, .5 ,,\n",
+            "Finds,,\n\n Miner , x, Found At,\n\n2,\"a\nb\",\"1,234.000001\"\n,,\n \
+             \"alice\" ,, .5 ,,\n",
             "\"found_at\",\"miner\"\n\"0,5\",\"1\"\n# note\n\"1234,000001\",\"2\"\n",
         ] {
             assert_eq!(read(text), expected, "{text}");

@@ -25,6 +25,5 @@ mod size;
 mod tests;
 
 pub(crate) use conclusion::Conclusion;
-pub(crate) use plan::MAX_SIMULATED_RUNS;
 pub(crate) use runs::Experiment;
-pub(crate) use settings::{ExperimentProgress, Progress, Request, Settings, Shard};
+pub(crate) use settings::{ExperimentProgress, MAX_SIMULATED_RUNS, Progress, Request, Settings, Shard};

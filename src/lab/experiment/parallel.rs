@@ -50,6 +50,7 @@ pub(super) fn run_all<T: Send>(
     progress: &mut dyn ExperimentProgress,
     run: impl Fn(usize, &mut dyn Progress) -> Result<T, LabError> + Sync,
 ) -> (Vec<(usize, T)>, Option<LabError>) {
+    progress.advance_sweep(0.0, 0, weights.len());
     let next = AtomicUsize::new(0);
     let work = |sender: SyncSender<_>| {
         while !stop.is_cancelled() {

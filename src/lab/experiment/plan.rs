@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::finds_file::FindsFile;
 use super::ranges;
-use super::settings::{Progress, Request, Settings};
+use super::settings::{MAX_SIMULATED_RUNS, Progress, Request, Settings};
 use super::single_run::run_into;
 use super::size::{self, Extent};
 use crate::lab::error::LabError;
@@ -23,8 +23,6 @@ use crate::util::{build, format};
 
 /// Maximum number of runs in one experiment on real nodes.
 const MAX_REAL_RUNS: usize = 1_000;
-/// The same in the simulator. The results of all runs are in memory when the report is written.
-pub(crate) const MAX_SIMULATED_RUNS: usize = 100_000;
 
 /// Validated runs. They are indexed from 0, and the repeats of a combination follow each other.
 pub(super) struct Plan {

@@ -1,6 +1,6 @@
 //! The ranges that `--set` takes: `1..6`, `0.1..0.45:0.05` and `10ms..50ms:10ms`.
 
-use super::plan::MAX_SIMULATED_RUNS;
+use super::settings::MAX_SIMULATED_RUNS;
 use crate::util::units::parse_duration;
 
 /// The largest power of ten in a number. With it, no arithmetic here overflows.

@@ -12,6 +12,10 @@ use crate::lab::nodes::Attachment;
 use crate::lab::report::record_level::RecordLevel;
 use crate::lab::simulator::{GivenFind, Shortcuts};
 
+/// Maximum number of runs in one simulated experiment. The results of all runs are in memory when
+/// the report is written.
+pub(crate) const MAX_SIMULATED_RUNS: usize = 100_000;
+
 /// Where a run reports its progress.
 pub(crate) trait Progress {
     /// Run `number` of `runs` starts. `label` names its swept values.

@@ -193,7 +193,9 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let mut state = json!({
             "quarry_state": FORMAT,
-            "experiment": { "version": "", "scenario": "", "values": "", "repeat": 1, "record": "" },
+            "experiment": {
+                "version": "", "scenario": "", "values": "", "repeat": 1, "record": "",
+            },
             "finished": { "run": { "number": 1, "results": {
                 "seed": u64::MAX, "status": "passed", "analysis": { "measurements": [] },
                 "checks": [], "warnings": [],

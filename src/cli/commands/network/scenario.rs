@@ -144,7 +144,8 @@ struct Display {
     out: Output,
     backend: BackendKind,
     bar: Option<ProgressBar>,
-    started: Instant,
+    /// When the first run started. Reading earlier results says nothing about the pace.
+    started: Option<Instant>,
     last_line: Instant,
     fraction: f64,
 }
@@ -155,7 +156,7 @@ impl Display {
             out,
             backend,
             bar: None,
-            started: Instant::now(),
+            started: None,
             last_line: Instant::now(),
             fraction: 0.0,
         }
@@ -170,7 +171,8 @@ impl Display {
 
     fn show(&mut self, fraction: f64, mut text: String) {
         self.fraction = fraction;
-        if let Some(left) = time_left(self.started.elapsed(), fraction) {
+        let started = self.started.get_or_insert_with(Instant::now);
+        if let Some(left) = time_left(started.elapsed(), fraction) {
             text += &format!(", {left}");
         }
         let bar = self.bar.get_or_insert_with(|| {
