@@ -26,4 +26,6 @@ mod tests;
 
 pub(crate) use conclusion::Conclusion;
 pub(crate) use runs::Experiment;
-pub(crate) use settings::{ExperimentProgress, MAX_SIMULATED_RUNS, Progress, Request, Settings, Shard};
+pub(crate) use settings::{
+    ExperimentProgress, MAX_SIMULATED_RUNS, Progress, Request, Settings, Shard,
+};
