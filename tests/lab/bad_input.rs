@@ -11,7 +11,7 @@ use super::support::Lab;
 fn impossible_network_is_rejected_before_anything_is_written() {
     let datadir = DataDir::new();
     for (flags, cause) in [
-        ("--nodes 257", "1..=256"),
+        ("--nodes 257", "add --simulate"),
         ("--hash-shares 50,30", "add up to 80, not 100"),
         (
             "--nodes 3 --hash-shares 50,50",
@@ -86,6 +86,9 @@ fn real_lab_rejects_requests_that_only_the_simulator_can_honour() {
             message.contains(limit) && message.contains("--simulate"),
             "{message}"
         );
+    }
+    for words in ["traffic 1001", "link 1 2 --latency 3s"] {
+        lab.run(words).fails(2, &["--simulate"]);
     }
     assert_eq!(lab.ok("status"), before);
 }

@@ -6,7 +6,6 @@ use super::payments::wallets::Wallets;
 use super::reconciler::{Reconciler, SETTLE_TIMEOUT};
 use crate::lab::error::LabError;
 use crate::lab::model::action::{LinkChange, Outcome};
-use crate::lab::model::config::fractions;
 use crate::lab::model::desired::DesiredState;
 use crate::lab::model::event::Level;
 use crate::lab::model::names::format_groups;
@@ -91,7 +90,7 @@ pub(super) fn link(reconciler: &Reconciler, change: &LinkChange) -> Result<Outco
 pub(super) fn set_shares(reconciler: &Reconciler, shares: &[Percent]) -> Result<Outcome, LabError> {
     require_miners(&reconciler.cluster)?;
     reconciler.change(|desired| {
-        desired.shares = fractions(shares, desired.names.len())?;
+        desired.shares = desired.fractions(shares)?;
         Ok(Outcome::shares(&desired.shares))
     })
 }

@@ -7,7 +7,6 @@ use super::world::World;
 use crate::lab::error::LabError;
 use crate::lab::model::action::{Action, Outcome, Payment, check_label};
 use crate::lab::model::chain_event::{simulated_outpoint, simulated_txid};
-use crate::lab::model::config::fractions;
 use crate::lab::model::desired::DesiredState;
 use crate::lab::model::event::{Event, Level, NodeState, Output};
 use crate::lab::model::names::format_groups;
@@ -50,7 +49,7 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
             Ok(Outcome::link(edge, link.up, link.shape))
         }
         Action::Shares { shares } => change_miners(world, |desired| {
-            desired.shares = fractions(shares, desired.names.len())?;
+            desired.shares = desired.fractions(shares)?;
             Ok(Outcome::shares(&desired.shares))
         }),
         Action::Mining { on } => change_miners(world, |desired| {
@@ -77,10 +76,10 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
         }
         Action::Stop { node } => Ok(set_up(world, running(world, node)?, false, "stopped")),
         Action::Kill { node } => Ok(set_up(world, running(world, node)?, false, "killed")),
-        // Whoever runs the simulation handles the other actions.
-        _ => Err(LabError::invalid(
-            "a simulated network cannot do this itself",
-        )),
+        // The session of a live simulation handles these.
+        Action::Next {} | Action::Restart {} | Action::Down {} | Action::Speed { .. } => Err(
+            LabError::invalid("a simulated network cannot do this itself"),
+        ),
     }
 }
 

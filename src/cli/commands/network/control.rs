@@ -18,6 +18,8 @@ use crate::lab::dashboard::Client;
 use crate::lab::directory::Endpoint;
 use crate::lab::error::LabError;
 use crate::lab::model::action::{Action, LinkChange, Payment};
+use crate::lab::model::config::BackendKind;
+use crate::lab::model::limits::check_action;
 use crate::lab::model::names::resolve;
 use crate::lab::model::status::Status;
 use crate::lab::model::values::NodeRef;
@@ -36,8 +38,19 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
     if let NetworkCommand::Exec { node, words } = command {
         return exec(context, client, node, words);
     }
+    let action = action(command);
+    // A value that only a simulation takes is a usage error everywhere else.
+    if let Some(Err(error)) = action
+        .as_ref()
+        .map(|action| check_action(action, BackendKind::Nodes))
+    {
+        let status = client.as_ref().ok().and_then(|client| client.status().ok());
+        if status.is_none_or(|status| status.simulation.is_none()) {
+            return Err(CliError::usage(error));
+        }
+    }
     let client = client.map_err(explain)?;
-    let Some(action) = action(command) else {
+    let Some(action) = action else {
         let status = client.status().map_err(explain)?;
         return context
             .out

@@ -133,11 +133,12 @@ pub(super) fn config_on(
         name: default_name(number),
         share,
     };
+    let nodes = Vec::from_iter((1..).zip(shares).map(node));
     Ok(LabConfig {
         backend,
         model: ModelDelays::default(),
-        groups: Vec::new(),
-        nodes: (1..).zip(shares).map(node).collect(),
+        groups: Vec::from_iter(config::remaining_group(&nodes, &[], 0)),
+        nodes,
         topology: args
             .topology
             .clone()
