@@ -118,6 +118,9 @@ impl Tree {
 
     /// The number of known blocks in `tip`'s chain that `other`'s chain lacks.
     pub(crate) fn branch_length(&self, tip: BlockId, other: BlockId) -> usize {
+        if self.parent(tip) == Some(other) {
+            return 1;
+        }
         match self.fork(tip, other) {
             Some(fork) => (self.height(tip) - self.height(fork)) as usize,
             None => self.chain(tip).count(),

@@ -45,7 +45,8 @@ impl<T: Serialize> Serialize for Keyed<T> {
 /// The summary of one run.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct RunSummary {
-    /// The name of the built-in scenario, or the path of the scenario file as you gave it.
+    /// The name of the built-in scenario, or the path of the scenario file as you gave it. The
+    /// simulator gives only the file's name.
     scenario: String,
     /// The scenario's title.
     title: String,
@@ -285,7 +286,8 @@ struct FactorSummary {
 /// The summary of a sweep, or of repeated runs.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct SweepSummary {
-    /// The name of the built-in scenario, or the path of the scenario file as you gave it.
+    /// The name of the built-in scenario, or the path of the scenario file as you gave it. The
+    /// simulator gives only the file's name.
     scenario: String,
     /// The scenario's title.
     title: String,

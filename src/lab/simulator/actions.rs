@@ -1,7 +1,5 @@
 //! The lab's actions on a simulated network. Each takes effect at once.
 
-use super::network::Node;
-use super::node_chain::Ranked;
 use super::payments::{Rejection, Terms};
 use super::world::World;
 use crate::lab::error::LabError;
@@ -140,10 +138,7 @@ fn add(world: &mut World) -> Result<Outcome, LabError> {
     let shared = shared.expect("all tips descend from the oldest block");
     let before = world.desired.clone();
     let number = world.desired.add_node(None)?;
-    let network = &mut world.network;
-    network
-        .nodes
-        .push(Node::new(Ranked::new(&network.blocks.tree, shared)));
+    world.network.add_node(shared);
     world.report_node(number - 1, NodeState::Up);
     let network = &mut world.network;
     (network.output).tip(&network.blocks, number - 1, shared, shared);

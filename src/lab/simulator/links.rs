@@ -205,6 +205,28 @@ impl Links {
         })
     }
 
+    /// A tighter bound than [`Reach::longest`], if all links are alike. It takes a breadth-first search,
+    /// which is still much faster than propagating the block.
+    pub(super) fn longest_on_equal_links(&self, miner: usize, bytes: u32) -> Option<Micros> {
+        let [shape] = self.shapes[..] else {
+            return None;
+        };
+        let mut is_reached = vec![false; self.starts.len() - 1];
+        is_reached[miner] = true;
+        // The last level sends too, although all its peers have the block.
+        let (mut level, mut hops) = (vec![miner], 0);
+        while !level.is_empty() {
+            let links = level.iter().flat_map(|node| &self.all[self.of(*node)]);
+            let peers = links.map(|link| link.peer as usize);
+            level = Vec::from_iter(
+                peers.filter(|peer| !std::mem::replace(&mut is_reached[*peer], true)),
+            );
+            hops += 1;
+        }
+        let hop = (shape.delay + shape.jitter).saturating_add(shape.sending_time(bytes.into()));
+        Some(hop.saturating_mul(hops))
+    }
+
     /// Returns for each node the lowest index of a node that it can reach.
     pub(super) fn components(&self) -> Vec<usize> {
         let mut lowest = vec![usize::MAX; self.starts.len() - 1];

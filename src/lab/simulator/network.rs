@@ -26,7 +26,7 @@ const MAX_WAITING: usize = 64;
 
 #[derive(Debug, Clone)]
 pub(super) struct Node {
-    pub(super) chain: NodeChain,
+    chain: NodeChain,
     /// The block on which it mines. It follows the best block after the validation delay.
     pub(super) tip: Ranked,
     pub(super) is_up: bool,
@@ -37,7 +37,7 @@ pub(super) struct Node {
 }
 
 impl Node {
-    pub(super) const fn new(tip: Ranked) -> Self {
+    const fn new(tip: Ranked) -> Self {
         Self {
             chain: NodeChain::new(tip),
             tip,
@@ -45,12 +45,6 @@ impl Node {
             syncs_from: None,
             waiting: Vec::new(),
         }
-    }
-
-    /// Moves an idle node to a descendant of its tip, without any message or report.
-    pub(super) fn extend(&mut self, tip: Ranked) {
-        self.chain.store(self.tip.block, tip);
-        self.tip = tip;
     }
 }
 
@@ -64,6 +58,8 @@ struct CatchUp {
 pub(super) struct Network {
     pub(super) blocks: Blocks,
     pub(super) nodes: Vec<Node>,
+    /// A copy of each node's best block. Unlike `nodes`, it fits into the processor's cache.
+    bests: Vec<u32>,
     pub(super) links: Links,
     pub(super) payments: Payments,
     pub(super) output: Output,
@@ -93,6 +89,7 @@ impl Network {
         Self {
             nodes: vec![Node::new(Ranked::new(&blocks.tree, GENESIS)); nodes],
             blocks,
+            bests: vec![GENESIS as u32; nodes],
             links: Links::default(),
             payments: Payments::default(),
             output,
@@ -150,6 +147,27 @@ impl Network {
         }
     }
 
+    /// See [`NodeChain::store`].
+    fn store(&mut self, node: usize, base: BlockId, end: Ranked) -> bool {
+        let chain = &mut self.nodes[node].chain;
+        let is_best = chain.store(base, end);
+        self.bests[node] = chain.best.block as u32;
+        is_best
+    }
+
+    /// Adds a node that has `tip` and its ancestors.
+    pub(super) fn add_node(&mut self, tip: BlockId) {
+        self.nodes
+            .push(Node::new(Ranked::new(&self.blocks.tree, tip)));
+        self.bests.push(tip as u32);
+    }
+
+    /// Moves an idle node to a descendant of its tip, without any message or report.
+    pub(super) fn extend(&mut self, node: usize, tip: Ranked) {
+        let old = std::mem::replace(&mut self.nodes[node].tip, tip);
+        self.store(node, old.block, tip);
+    }
+
     fn parent_of(&self, block: Ranked) -> Ranked {
         let parent = self.blocks.tree.parent(block.block);
         Ranked {
@@ -176,7 +194,7 @@ impl Network {
     fn accept(&mut self, node: usize, block: Ranked, link: LinkId) {
         let parent = self.parent_of(block).block;
         self.output.received(&self.blocks, block.block, node);
-        if self.nodes[node].chain.store(parent, block) {
+        if self.store(node, parent, block) {
             self.validate(node, block);
         }
         self.announce(node, block, Some(link));
@@ -255,7 +273,7 @@ impl Network {
             for missing in imported.iter().rev() {
                 self.output.received(&self.blocks, *missing, node);
             }
-            if self.nodes[node].chain.store(base, block) {
+            if self.store(node, base, block) {
                 self.validate(node, block);
                 self.announce_branch(node, old, block, source);
             }
@@ -286,18 +304,24 @@ impl Network {
     pub(super) fn announce(&mut self, node: usize, block: Ranked, source: Option<LinkId>) {
         let (parent, now) = (self.parent_of(block), self.output.now());
         let bytes = self.blocks.body(block.block).size.into();
-        for link in self.links.of(node).filter(|link| Some(*link) != source) {
+        let links = self.links.of(node);
+        let peers = self.links.all()[links.clone()]
+            .iter()
+            .map(|link| link.peer as usize);
+        self.queue.prefetch(block.block, peers);
+        for link in links.filter(|link| Some(*link) != source) {
             let message = self.transmit(link, Kind::Announcement, block.block, bytes);
             let peer = self.links.get(link).peer as usize;
             if !self.drops_messages {
                 self.queue.push(message);
             } else if !self.queue.push_further(message, peer, now) {
-                let (tree, chain) = (&self.blocks.tree, &self.nodes[peer].chain);
-                // A peer that lacks the parent may have it when a later announcement arrives.
-                if !chain.has(tree, parent) {
-                    self.queue.push(message);
-                } else if !chain.has(tree, block) {
+                let tree = &self.blocks.tree;
+                let has = |block| self.nodes[peer].chain.has(tree, block);
+                if self.bests[peer] as BlockId == parent.block || has(parent) && !has(block) {
                     self.queue.push_first(message, peer);
+                } else if !has(parent) {
+                    // The peer may have the parent when a later announcement arrives.
+                    self.queue.push(message);
                 }
             }
         }
@@ -358,7 +382,7 @@ impl Network {
     /// Stores a block that the node has found itself. Returns false if it has a rival already, which
     /// it is still validating. It then keeps its own block to itself, as a real node does.
     pub(super) fn store_own(&mut self, node: usize, parent: BlockId, block: Ranked) -> bool {
-        let is_best = self.nodes[node].chain.store(parent, block);
+        let is_best = self.store(node, parent, block);
         if is_best {
             self.set_tip(node, block);
             self.check_waiting(node);

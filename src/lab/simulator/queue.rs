@@ -63,11 +63,56 @@ impl Message {
     }
 }
 
+/// Messages in the order of their bits. On equal links, thousands arrive at the same time. Those of one
+/// time are collected and sorted once, which is several times faster than the heap.
+#[derive(Debug, Default)]
+struct Schedule {
+    heap: BinaryHeap<Reverse<Message>>,
+    /// Messages of one time, in any order.
+    collected: Vec<Message>,
+    /// Messages that arrive now, the first one last.
+    sorted: Vec<Message>,
+}
+
+impl Schedule {
+    fn next_time(&self) -> Micros {
+        let heap = self.heap.peek().map_or(NEVER, |first| first.0.time());
+        (self.collected.first()).map_or(heap, |any| heap.min(any.time()))
+    }
+
+    fn push(&mut self, message: Message) {
+        match self.collected.first() {
+            Some(any) if any.time() != message.time() => self.heap.push(Reverse(message)),
+            _ => self.collected.push(message),
+        }
+    }
+
+    fn pop(&mut self, now: Micros) -> Option<Message> {
+        if self.collected.first().is_some_and(|any| any.time() == now) {
+            if self.sorted.is_empty() {
+                std::mem::swap(&mut self.sorted, &mut self.collected);
+                self.sorted
+                    .sort_unstable_by_key(|message| !(message.0 as u64));
+            } else {
+                // These were sent just now, over links without any delay.
+                self.heap.extend(self.collected.drain(..).map(Reverse));
+            }
+        }
+        let due = self.heap.peek().filter(|first| first.0.time() == now);
+        match (due, self.sorted.last()) {
+            (Some(first), other) if other.is_none_or(|other| first.0 < *other) => {
+                self.heap.pop().map(|first| first.0)
+            }
+            _ => self.sorted.pop(),
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    heap: BinaryHeap<Reverse<Message>>,
-    /// For each node, the first scheduled announcement of some recent blocks.
-    first: Vec<[Message; SLOTS]>,
+    schedule: Schedule,
+    /// For some recent blocks, each node's first scheduled announcement.
+    first: [Vec<Message>; SLOTS],
     /// The announcements that arrive after such a first one. Some of them have arrived already.
     late: Vec<Message>,
     /// The length at which those are removed.
@@ -76,25 +121,30 @@ pub(super) struct Queue {
 
 impl Queue {
     pub(super) fn next_time(&self) -> Micros {
-        self.heap.peek().map_or(NEVER, |first| first.0.time())
+        self.schedule.next_time()
     }
 
-    /// Takes the next message if it arrives at `now`.
+    /// Takes the next message if it arrives at `now`. The caller must take all that do, before it
+    /// uses the queue for anything but new messages.
     pub(super) fn pop(&mut self, now: Micros) -> Option<Message> {
-        (self.next_time() == now)
-            .then(|| self.heap.pop())
-            .flatten()
-            .map(|first| first.0)
+        self.schedule.pop(now)
     }
 
     pub(super) fn push(&mut self, message: Message) {
-        self.heap.push(Reverse(message));
+        self.schedule.push(message);
+    }
+
+    /// Loads what [`Self::push_further`] will need for these receivers into the processor's cache. In
+    /// a loop without branches, the cache misses overlap.
+    pub(super) fn prefetch(&self, block: usize, receivers: impl Iterator<Item = usize>) {
+        let first = &self.first[block % SLOTS];
+        std::hint::black_box(receivers.fold(0, |bits, node| bits ^ first[node].time()));
     }
 
     /// Schedules an announcement for a node that will accept the first one of that block. It takes the
     /// place of any other as the first.
     pub(super) fn push_first(&mut self, message: Message, receiver: usize) {
-        self.first[receiver][message.item() % SLOTS] = message;
+        self.first[message.item() % SLOTS][receiver] = message;
         self.push(message);
     }
 
@@ -102,7 +152,7 @@ impl Queue {
     /// if that is not known, and does nothing.
     #[inline]
     pub(super) fn push_further(&mut self, message: Message, receiver: usize, now: Micros) -> bool {
-        let first = self.first[receiver][message.item() % SLOTS];
+        let first = self.first[message.item() % SLOTS][receiver];
         if first.item() != message.item() {
             return false;
         }
@@ -125,7 +175,8 @@ impl Queue {
     /// The messages that have not arrived before `now`, in no particular order.
     pub(super) fn in_flight(&self, now: Micros) -> impl Iterator<Item = Message> {
         let late = self.late.iter().copied();
-        let scheduled = self.heap.iter().map(|message| message.0);
+        let heap = self.schedule.heap.iter().map(|message| message.0);
+        let scheduled = heap.chain(self.schedule.collected.iter().copied());
         scheduled.chain(late.filter(move |message| message.time() >= now))
     }
 
@@ -141,8 +192,36 @@ impl Queue {
             let new = Message::new(old.time(), old.item(), old.kind(), reroute(old)?);
             Some(Reverse(new))
         });
-        self.heap = kept.collect();
+        self.schedule = Schedule {
+            heap: kept.collect(),
+            ..Schedule::default()
+        };
         self.late.clear();
-        self.first = vec![[Message::NONE; SLOTS]; nodes];
+        self.first = [(); SLOTS].map(|()| vec![Message::NONE; nodes]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lab::model::random::Random;
+
+    #[test]
+    fn schedule_returns_messages_in_the_order_of_a_plain_heap() {
+        let (mut schedule, mut heap) = (Schedule::default(), BinaryHeap::new());
+        let (mut random, mut now) = (Random::new(1, "schedule"), 0);
+        for _ in 0..20_000 {
+            for _ in 0..random.below(3).max(usize::from(heap.is_empty())) {
+                let time = now + [0, 5, 5, 5, 7][random.below(5)];
+                let message = Message::new(time, random.below(4), Kind::Status, random.below(99));
+                schedule.push(message);
+                heap.push(Reverse(message));
+            }
+            let popped = schedule.pop(now).or_else(|| {
+                now = schedule.next_time();
+                schedule.pop(now)
+            });
+            assert_eq!(popped, heap.pop().map(|first| first.0));
+        }
     }
 }

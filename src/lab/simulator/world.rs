@@ -4,7 +4,7 @@
 use super::blocks::{Body, EMPTY_BLOCK_SIZE};
 use super::finds::Finds;
 use super::links::Reach;
-use super::network::Network;
+use super::network::{Network, Node};
 use super::node_chain::Ranked;
 use super::options::Options;
 use super::payments::PAYMENT_SIZE;
@@ -211,14 +211,19 @@ impl World {
         let Network {
             blocks,
             output,
+            links,
             validation_delay,
             ..
         } = &mut self.network;
         let body = blocks.body(block.block);
         if let (Some(_), Some(Some(reach)), false) = (self.common, &self.reach, body.is_sampled) {
-            let end =
-                (output.now() + *validation_delay).saturating_add(reach.longest(miner, body.size));
-            if end < limit.min(self.finds.next_time()) {
+            let (start, limit) = (
+                output.now() + *validation_delay,
+                limit.min(self.finds.next_time()),
+            );
+            let end_after = |time| Some(start.saturating_add(time)).filter(|end| *end < limit);
+            let tighter = || end_after(links.longest_on_equal_links(miner, body.size)?);
+            if let Some(end) = end_after(reach.longest(miner, body.size)).or_else(tighter) {
                 (self.common, self.unannounced) = (Some(block), None);
                 output.advance_to(end);
                 return output.chain(ChainEvent::Spread { block: block.block });
@@ -231,15 +236,14 @@ impl World {
     pub(super) fn resume_nodes(&mut self) {
         let found = self.unannounced.take();
         if let Some(common) = self.common.take() {
-            let nodes = &mut self.network.nodes;
-            for node in nodes
-                .iter_mut()
-                .filter(|node| node.is_up && node.tip != common)
-            {
-                node.extend(common);
+            for node in 0..self.network.nodes.len() {
+                let Node { is_up, tip, .. } = self.network.nodes[node];
+                if is_up && tip != common {
+                    self.network.extend(node, common);
+                }
             }
             if let Some(Unannounced { miner, block }) = found {
-                nodes[miner].extend(block);
+                self.network.extend(miner, block);
             }
         }
         if let Some(Unannounced { miner, block }) = found {
