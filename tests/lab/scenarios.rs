@@ -269,7 +269,16 @@ fn stale_rate_sweep_pools_the_repeats_of_each_latency() {
         assert!((stale_rate["theory"].as_f64().unwrap() - x / (1.0 + x)).abs() < 1e-9);
     }
     let header = "run,latency,run_seed,status,overloaded,measurement,value,low_95,high_95,samples,theory,too_few_samples,warnings";
-    assert_eq!(workspace.rows("out/results.csv", header).len(), 4 * 4);
+    let rows = workspace.rows("out/results.csv", header);
+    let measurements = [
+        "stale_rate",
+        "mean_interval",
+        "share.Granite",
+        "share.Marble",
+        "model_agreement",
+    ];
+    let found = Vec::from_iter(rows.iter().map(|row| row[5].as_str()));
+    assert_eq!(found, measurements.repeat(4));
     assert!(
         workspace
             .read("out/report.html")
