@@ -81,3 +81,33 @@ def test_ten_thousand_nodes_are_cut_and_healed(page, start_lab):
     # The page's work for a block depends on the sample, not on the size of the network.
     assert len(lab.events("block_seen")) <= (sample + 1) * len(lab.events("block"))
     assert len(lab.events("node")) == sample
+
+
+def test_double_spend_goes_through_the_other_side_of_a_sampled_network(page, start_lab):
+    lab = start_lab("--simulate", "--nodes", 1_000, "--no-mine")
+    page.goto(lab.control_url)
+    button(page, "Split in half").click()
+    expect(button(page, "Heal")).to_be_enabled()
+    # Few of the sampled nodes are peers, so the graph shows each side in several pieces.
+    for sender in (1, 1_000):
+        txid = lab.act(action="pay", to=2, amount=1, **{"from": sender})["txid"]
+        page.get_by_role("tab", name="Payments").click()
+        page.locator(f'[data-txid="{txid}"] button').click()
+        expect(page.get_by_label("To", exact=True)).to_have_value(str(sender))
+        through = int(page.get_by_label("Through").input_value())
+        assert (through <= 500) != (sender <= 500)
+
+
+def test_lesson_offers_to_resume_the_time_that_its_next_step_needs(page, start_lab, tmp_path):
+    scenario = tmp_path / "wait.toml"
+    scenario.write_text(
+        '[[step]]\ntitle = "First"\ntext = "Go on."\n'
+        '[[step]]\nafter = "1s"\ntitle = "Second"\ntext = "Done."\n'
+    )
+    lab = start_lab("--simulate", "--scenario", scenario)
+    page.goto(lab.control_url)
+    button(page, "Pause time").click()
+    expect(button(page, "Resume time")).to_be_visible()
+    button(page, "Next").click()
+    button(page, "Resume time to go on").click()
+    expect(page.locator("#lesson h2")).to_have_text("Second")

@@ -247,6 +247,19 @@ fn lesson_plays_to_its_end_and_restarts_at_the_chosen_speed() {
 }
 
 #[test]
+fn next_says_when_the_lesson_needs_time_that_is_paused() {
+    let lab = play(
+        "[[step]]\ntitle = 'First'\ntext = 'Go on.'\n\
+         [[step]]\nafter = '1s'\ntitle = 'Second'\ntext = 'Done.'",
+        "",
+    );
+    wait_until("the lesson begins", || !lab.events("caption").is_empty());
+    lab.ok("speed pause");
+    lab.ok("next");
+    assert_fails(&lab.datadir, "network next", 1, "speed resume");
+}
+
+#[test]
 fn real_lab_rejects_speed_and_a_simulation_leaves_its_files_alone() {
     let lab = Lab::start("--nodes 1 --no-mine");
     lab.ok("mine 1 2");

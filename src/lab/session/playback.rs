@@ -14,7 +14,7 @@ use crate::lab::error::LabError;
 use crate::lab::model::action::{Action, Outcome};
 use crate::lab::model::backend::LiveNetwork;
 use crate::lab::model::details::{Details, Query};
-use crate::lab::model::event::{Event, LessonStatus, Level};
+use crate::lab::model::event::{Event, LessonStatus, Level, Pace};
 use crate::lab::model::log::Log;
 use crate::lab::model::status::Status;
 use crate::lab::nodes::{Controller, Driver};
@@ -144,10 +144,16 @@ impl Playback {
             }
             sleep(POLL_INTERVAL);
         }
-        if !self.next.press() {
-            return Err(LabError::no_lesson_waiting());
+        if self.next.press() {
+            return Ok(Outcome::done("next step"));
         }
-        Ok(Outcome::done("next step"))
+        let error = LabError::no_lesson_waiting();
+        Err(match self.log().observed(|observed| observed.pace) {
+            Some(Pace { paused: true, .. }) => LabError::invalid(format!(
+                "{error}, and time is paused; run `quarry network speed resume`"
+            )),
+            _ => error,
+        })
     }
 
     fn restart(&self) -> Outcome {

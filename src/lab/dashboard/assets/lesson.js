@@ -22,18 +22,21 @@ export function drawLesson(container, view) {
   }
 
   const isOver = step === steps && !waiting && !status;
+  // The steps between two captions take time, so a paused simulation would wait for ever.
+  const needsTime = !waiting && !!view.model.pace?.paused;
   // `disabled` would take the keyboard focus away between two steps.
-  const isReady = waiting && view.canControl;
+  const isReady = (waiting || needsTime) && view.canControl;
+  const action = needsTime ? { action: "speed", paused: false } : { action: "next" };
+  const busy = status ? "Waiting…" : "Working…";
   const next = h(
     "button.button.primary",
     {
       key: "next",
       "aria-disabled": String(!isReady),
       // The second click of a double click would skip a step.
-      onclick: (/** @type {MouseEvent} */ event) =>
-        isReady && event.detail < 2 && view.act({ action: "next" }),
+      onclick: (/** @type {MouseEvent} */ event) => isReady && event.detail < 2 && view.act(action),
     },
-    waiting ? "Next" : status ? "Waiting…" : "Working…",
+    waiting ? "Next" : needsTime ? "Resume time to go on" : busy,
   );
   const hasNext = waiting || status === "pending" || (!status && !isOver);
   const restart = h(

@@ -118,6 +118,13 @@ export class Snapshot {
 
   /** The sets of running nodes that links join, the largest first. */
   get parts() {
+    // The nodes of a sample are joined through nodes that are not shown.
+    if (this.census) {
+      const sides = [...new Set(this.running.map(({ side }) => side))];
+      return sides
+        .map((side) => this.running.filter((node) => node.side === side))
+        .sort((a, b) => b.length - a.length);
+    }
     const partOf = new Map(this.running.map((node) => [node.node, [node]]));
     for (const { a, b, state } of this.links) {
       const [first, second] = [partOf.get(a), partOf.get(b)];
