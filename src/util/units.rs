@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Duration units, each with its length in seconds.
-const TIME_UNITS: [(&str, f64); 8] = [
+const TIME_UNITS: [(&str, f64); 9] = [
     ("us", 1e-6),
     ("µs", 1e-6),
     ("ms", 1e-3),
@@ -12,6 +12,7 @@ const TIME_UNITS: [(&str, f64); 8] = [
     ("m", 60.0),
     ("min", 60.0),
     ("h", 3600.0),
+    ("d", 86_400.0),
 ];
 
 /// Bandwidth units in bits per second. They are decimal, as in tc(8).
@@ -49,7 +50,8 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     let duration = quantity(text, &TIME_UNITS).map(Duration::try_from_secs_f64);
     duration.and_then(Result::ok).ok_or_else(|| {
         format!(
-            "invalid duration '{}': expected a number and a unit, such as 200ms, 2s or 5m",
+            "invalid duration '{}': expected a number and a unit, such as 200ms, 2s, 5m, 3h \
+             or 1d",
             shortened(text)
         )
     })
@@ -107,6 +109,7 @@ mod tests {
             ("200ms", 200_000),
             (" 1.5 S", 1_500_000),
             ("2m", 120_000_000),
+            ("1.5d", 129_600_000_000),
             ("250us", 250),
             ("0", 0),
         ] {
