@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 const MAX_WIDTH: [f64; 2] = [0.01, 0.2];
 /// The same for a mean or a rate, as a fraction of it. This takes about 100 block intervals.
 const MAX_RELATIVE_WIDTH: f64 = 0.4;
-/// Fewer values than this may lie close together by chance, which makes a mean look precise.
+/// Fewer values or cycles than this may lie close together by chance, and so look precise.
 const MIN_VALUES: u64 = 30;
 
 /// Buckets per factor of e in a [`Histogram`], for a resolution of 0.5 %.
@@ -237,6 +237,18 @@ impl Sample {
         high - low > limit
     }
 
+    /// Whether a proportion has few cycles, or most of its outcomes in one. The variation between
+    /// the cycles then says little about its uncertainty.
+    pub(crate) fn lacks_cycles(&self) -> bool {
+        let Self::Proportion { total, cycles, .. } = self else {
+            return false;
+        };
+        let longest = cycles.keys().map(|(_, outcomes)| *outcomes as u64).max();
+        longest.is_some_and(|longest| {
+            cycles.values().sum::<u64>() < MIN_VALUES || 2 * longest > *total
+        })
+    }
+
     /// Adds the sample of another run of the same measurement.
     pub(crate) fn merge(&mut self, other: &Self) {
         match (self, other) {
@@ -403,6 +415,16 @@ mod tests {
             let sample = Sample::proportion(hits, total);
             assert_eq!(sample.is_imprecise(), expected, "{hits} of {total}");
         }
+    }
+
+    #[test]
+    fn few_cycles_or_one_dominant_cycle_are_too_few() {
+        let short = |count| vec![(0, 1); count];
+        assert!(in_cycles([(500, 1000); 29]).lacks_cycles());
+        assert!(!in_cycles([(500, 1000); 30]).lacks_cycles());
+        assert!(in_cycles([short(999), vec![(500, 1000)]].concat()).lacks_cycles());
+        assert!(!in_cycles([short(1000), vec![(500, 1000)]].concat()).lacks_cycles());
+        assert!(!Sample::proportion(5, 10).lacks_cycles());
     }
 
     #[test]

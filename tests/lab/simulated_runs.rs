@@ -254,6 +254,13 @@ fn finds_of_a_run_reproduce_its_blocks() {
         let columns = [&first, &faster].map(|file| column(&workspace, file, name));
         assert_eq!(columns[0] == columns[1], is_same, "{name}");
     }
+    for directory in ["again", "again/run-1"] {
+        let summary = workspace.json(&format!("{directory}/summary.json"));
+        assert_eq!(summary["given_finds"], 300);
+        let report = workspace.read(&format!("{directory}/report.html"));
+        assert!(report.contains("the time and the miner of 300 blocks"));
+        assert!(!report.contains("add --repeat"));
+    }
 
     for (finds, out) in [(&first, "first"), (&same, "again")] {
         let text = workspace.network(
@@ -261,6 +268,25 @@ fn finds_of_a_run_reproduce_its_blocks() {
             2,
         );
         assert!(text.contains("from which --finds reads"), "{text}");
+    }
+}
+
+#[test]
+fn flags_that_would_have_no_effect_get_a_note() {
+    let workspace = Workspace::new();
+    let (end, seed) = (
+        "blocks = 700 will probably",
+        "seed 1 is the same run as seed 2",
+    );
+    for (flags, note, is_shown) in [
+        ("--set time=10s,1d", end, true),
+        ("--set time=10s", end, false),
+        ("--set seed=1,2 --repeat 2", seed, true),
+        ("--set seed=1,3 --repeat 2", seed, false),
+    ] {
+        let line = format!("run stale-rate --simulate --out out --overwrite {flags}");
+        let text = workspace.network(&line, 0);
+        assert_eq!(text.contains(note), is_shown, "{flags}: {text}");
     }
 }
 
@@ -352,6 +378,7 @@ fn bad_input_is_rejected_before_anything_is_created() {
             "cannot be used",
         ),
         ("--simulate --shard 1/2", "single run"),
+        ("--simulate --finds finds.csv --repeat 2", "the same finds"),
         ("--simulate --finds missing.csv", "cannot read missing.csv"),
         (
             "--simulate --finds finds.csv --set nodes=4,3",

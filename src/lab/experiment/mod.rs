@@ -15,6 +15,7 @@ mod parallel;
 mod plan;
 pub(crate) mod ranges;
 mod recording;
+mod remarks;
 mod runs;
 mod scratch;
 mod settings;

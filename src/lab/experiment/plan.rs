@@ -5,10 +5,10 @@ use std::path::Path;
 use serde_json::json;
 
 use super::finds_file::FindsFile;
-use super::ranges;
 use super::settings::{MAX_SIMULATED_RUNS, Progress, Request, Settings};
 use super::single_run::run_into;
 use super::size::{self, Extent};
+use super::{ranges, remarks};
 use crate::lab::error::LabError;
 use crate::lab::model::config::BackendKind;
 use crate::lab::report::record_level::RecordLevel;
@@ -35,6 +35,8 @@ pub(super) struct Plan {
     pub(super) record: RecordLevel,
     /// The estimated size of all files.
     total_bytes: f64,
+    /// What the user is told before the first run.
+    pub(super) notes: Vec<String>,
 }
 
 impl Plan {
@@ -44,6 +46,12 @@ impl Plan {
         let source = Source::find(&request.scenario);
         let source = source.map_err(|error| LabError::invalid(error.to_string()))?;
         let combinations = count_combinations(&request)?;
+        if request.finds.is_some() && request.repeat > 1 {
+            return Err(LabError::invalid(
+                "--repeat adds no samples to --finds, because every repeat would have the same \
+                 finds; to vary a random topology or the jitter, use --set seed=1..10",
+            ));
+        }
         let mut plan = Self {
             source,
             finds: request.finds.as_deref().map(FindsFile::read).transpose()?,
@@ -51,6 +59,7 @@ impl Plan {
             varies_block_size: false,
             record: request.record.unwrap_or(RecordLevel::Events),
             total_bytes: 0.0,
+            notes: Vec::new(),
             request,
         };
         let mut points: Vec<Point> = Vec::new();
@@ -64,6 +73,10 @@ impl Plan {
             plan.record = size::default_level(|level| plan.bytes(level, 0..plan.runs()));
         }
         plan.total_bytes = plan.bytes(plan.record, 0..plan.runs());
+        plan.notes.extend(plan.record_note());
+        if plan.is_simulated() {
+            (plan.notes).extend(remarks::reused_seeds(&points, plan.request.repeat));
+        }
         let swept = plan
             .request
             .values
@@ -81,6 +94,9 @@ impl Plan {
     fn point(&mut self, combination: usize) -> Result<Point, LabError> {
         let mut scenario = self.scenario(combination)?;
         self.extents.push(Extent::of(&scenario));
+        if self.notes.is_empty() {
+            self.notes.extend(remarks::earlier_end(&scenario));
+        }
         if let Some(finds) = &self.finds {
             finds.numbers(&scenario.config.nodes)?;
         }
@@ -172,7 +188,7 @@ impl Plan {
     }
 
     /// Says which record level was chosen, unless it is the user's choice or the most detailed one.
-    pub(super) fn record_note(&self) -> Option<String> {
+    fn record_note(&self) -> Option<String> {
         (self.request.record.is_none() && self.record < RecordLevel::Events).then(|| {
             format!(
                 "using --record {}, because more detail would take more than {}; the measurements \

@@ -116,8 +116,8 @@ impl Experiment {
         progress: &mut dyn ExperimentProgress,
     ) -> Result<Conclusion, LabError> {
         let runs = self.plan.runs();
-        if let Some(note) = self.plan.record_note() {
-            progress.note(&note);
+        for note in &self.plan.notes {
+            progress.note(note);
         }
         if self.plan.is_simulated() && runs > 1 {
             return simulated_sweep::run(&self.plan, self.sweep, settings, progress);

@@ -114,6 +114,11 @@ impl Analysis {
                 tally.contests.gamma(),
             )
         }));
+        if scenario.given_finds.is_some() {
+            measurements
+                .iter_mut()
+                .for_each(Measurement::rule_out_repeats);
+        }
         Self {
             measurements,
             comparison,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 
 use super::plot::shorten;
+use crate::lab::model::config::NodeGroup;
 use crate::lab::model::window::BlockId;
 use crate::lab::scenario::cycles::Mined;
 use crate::lab::scenario::observations::Observations;
@@ -38,7 +39,8 @@ fn rows(blocks: &[Mined]) -> BTreeMap<BlockId, u32> {
     rows
 }
 
-pub(super) fn render(seen: &Observations, tally: &Tally) -> Markup {
+/// The blocks of a group have the group's name, and the colour of its first node.
+pub(super) fn render(groups: &[NodeGroup], seen: &Observations, tally: &Tally) -> Markup {
     let mut blocks = tally.excerpt.blocks().to_vec();
     blocks.sort_by_key(|mined| mined.height);
     let rows = rows(&blocks);
@@ -70,13 +72,15 @@ pub(super) fn render(seen: &Observations, tally: &Tally) -> Markup {
                             @let edge = [x - 16, if mined.stale_depth > 1 { y } else { 2 + BLOCK[1] / 2 }];
                             @let parent = mined.parent.and_then(|parent| place(parent, mined.height - 1));
                             @let [from_x, from_y] = parent.map_or(edge, |[x, y]| [x + BLOCK[0], y]);
-                            @let color = seen.node(mined.miner).map_or("gray", |node| node.color);
+                            @let group = groups.iter().find(|group| group.nodes.contains(&mined.miner));
+                            @let (name, first) = group.map_or((seen.name(mined.miner), mined.miner), |group| (&group.name, *group.nodes.start()));
+                            @let color = seen.node(first).map_or("gray", |node| node.color);
                             g.stale[mined.is_stale()] color=(color) {
                                 title { (seen.hash(mined.block)) " found by " (seen.name(mined.miner)) " at " (format!("{:.3}", mined.time)) " s" }
                                 path d={ "M" (from_x) " " (from_y) "C" (x) " " (from_y) " " (from_x) " " (y) " " (x) " " (y) } {}
                                 rect x=(x) y=(y - BLOCK[1] / 2) width=(BLOCK[0]) height=(BLOCK[1]) rx="7" {}
                                 text.height x=(x + BLOCK[0] / 2) y=(y - 1) { (mined.height) }
-                                text x=(x + BLOCK[0] / 2) y=(y + 13) { (shorten(seen.name(mined.miner), 8)) }
+                                text x=(x + BLOCK[0] / 2) y=(y + 13) { (shorten(name, 8)) }
                             }
                         }
                     }

@@ -113,11 +113,23 @@ impl Measurement {
         }
     }
 
+    /// Says that only more finds can narrow a wide interval, because the finds were given.
+    pub(super) fn rule_out_repeats(&mut self) {
+        const WIDE: &str = "Very different values would fit this result. Give more finds.";
+        if self.too_short.is_none() && self.sample.is_imprecise() {
+            self.too_short = Some(WIDE.to_owned());
+        }
+    }
+
     /// Why the sample cannot test a theory, if it cannot.
     pub(crate) fn too_few_samples(&self) -> Option<&str> {
         const WIDE: &str =
             "Very different values would fit this result. Run for longer, or add --repeat.";
-        (self.too_short.as_deref()).or_else(|| self.sample.is_imprecise().then_some(WIDE))
+        const FEW_CYCLES: &str =
+            "The miners agreed on a tip too rarely for the interval to be reliable.";
+        (self.too_short.as_deref())
+            .or_else(|| self.sample.is_imprecise().then_some(WIDE))
+            .or_else(|| self.sample.lacks_cycles().then_some(FEW_CYCLES))
     }
 
     /// Whether the theory lies in the interval, if there is a theory and enough data to test it.

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 
 use crate::lab::model::config::LabConfig;
 use crate::lab::scenario::observations::Observations;
+use crate::lab::scenario::tally::Tally;
 
 pub(super) struct Miner<'a> {
     pub(super) name: &'a str,
@@ -21,6 +22,11 @@ impl Miner<'_> {
     pub(super) fn found(&self, seen: &Observations) -> usize {
         let nodes = self.nodes.clone().filter_map(|number| seen.node(number));
         nodes.map(|node| node.found).sum()
+    }
+
+    pub(super) fn main_chain_blocks(&self, tally: &Tally) -> usize {
+        let blocks = |node| tally.main_chain_blocks(Some(node));
+        self.nodes.clone().map(blocks).sum()
     }
 }
 

@@ -7,7 +7,7 @@ use super::measurement::{Measurement, TOO_FEW};
 use super::status::Status;
 use crate::lab::model::config::BackendKind;
 use crate::lab::scenario::Scenario;
-use crate::util::build;
+use crate::util::{build, format};
 
 const STYLE: &str = include_str!("report.css");
 
@@ -56,6 +56,9 @@ pub(super) fn document(
                     Status::Failed => p.banner.bad { strong { "An assertion failed." } },
                     Status::Interrupted => p.banner.warn { strong { "Interrupted. " } "The results cover the time until then." },
                     Status::Error => p.banner.bad { strong { "Ended by an error. " } "The results cover the time until then." },
+                }
+                @if let Some(finds) = scenario.given_finds {
+                    p.banner { strong { "Given finds. " } "A file gives the time and the miner of " (format::count(finds, "block")) ". It replaces the scenario's block time, shares and [end], but the theory assumes the values of the scenario." }
                 }
                 (body)
                 details.card { summary { "The scenario file" } pre { (scenario.source.text) } }

@@ -5,10 +5,15 @@ use maud::{Markup, html};
 use super::analysis::Analysis;
 use super::block_tree;
 use super::measurement::{GAMMA, MEAN_INTERVAL, Unit, find};
+use super::miners::miners;
 use super::page::{agreement, document, measurements, verdict, warnings};
 use super::run::{Results, Run};
 use super::run_plots::{delay_plot, growth_plot, interval_plot, share_plot};
 use super::theory_plot::theory_plot;
+use crate::lab::model::config::LabConfig;
+use crate::lab::scenario::observations::Observations;
+use crate::lab::scenario::tally::Tally;
+use crate::lab::statistics::Sample;
 use crate::util::format;
 use crate::util::units::format_duration;
 
@@ -39,6 +44,30 @@ fn comparison(analysis: &Analysis) -> Option<Markup> {
             }
         }
     })
+}
+
+/// What has become of the blocks of each group, and of each node outside the groups.
+fn miner_table(config: &LabConfig, seen: &Observations, tally: &Tally) -> Markup {
+    let percent = |part, whole| Unit::Fraction.format(Sample::proportion(part, whole).value());
+    html! {
+        section.card {
+            h2 { "Miners" }
+            .scroll { table {
+                thead { tr { th {} th { "Nodes" } th { "Hash rate" } th { "Blocks found" } th { "Stale" } th { "Share of the main chain" } } }
+                tbody { @for miner in miners(config, seen) {
+                    @let (found, main) = (miner.found(seen), miner.main_chain_blocks(tally));
+                    tr {
+                        th scope="row" { (miner.name) }
+                        td { (miner.nodes.clone().count()) }
+                        td { (Unit::Fraction.format(miner.share(config))) }
+                        td { (found) }
+                        td { (percent(found - main, found)) }
+                        td { (percent(main, tally.main_chain_blocks(None))) }
+                    }
+                } }
+            } }
+        }
+    }
 }
 
 fn problems(results: &Results) -> Markup {
@@ -90,7 +119,7 @@ pub(super) fn render(run: &Run<'_>) -> Markup {
         @if let Some(explanation) = analysis.explanation() { p.banner { (explanation) } }
         @if let Some(check) = analysis.cross_check(results.overload.is_some()) { p.banner { strong { "Cross-check. " } (check) } }
         @if let Some(comparison) = comparison(analysis) { (comparison) }
-        @if seen.found > 0 { (block_tree::render(seen, &tally)) }
+        @if seen.found > 0 { (block_tree::render(&config.groups, seen, &tally)) }
         @if !results.checks.is_empty() {
             section.card {
                 h2 { "Assertions" }
@@ -113,6 +142,7 @@ pub(super) fn render(run: &Run<'_>) -> Markup {
         @if analysis.measurements.iter().any(|found| found.sample.size() > 0) {
             (measurements("Measurements", "", analysis.measurements.iter().map(|found| (found.label.clone(), found))))
         }
+        @if seen.found > 0 { (miner_table(config, seen, &tally)) }
         @if let Some(interval) = interval.filter(|_| seen.found > 0) {
             .grid {
                 (growth_plot(seen, &tally).render())

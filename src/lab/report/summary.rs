@@ -62,6 +62,8 @@ pub(crate) struct RunSummary {
     seed: u64,
     /// The values of the scenario's parameters, and of any other key that `--set` changed.
     parameters: Map<String, Value>,
+    /// The number of finds that `--finds` gave. It is null if the blocks were found at random.
+    given_finds: Option<u32>,
     /// The intended block interval, in seconds. It is null if the scenario has none.
     block_time: Option<f64>,
     /// How the run ended.
@@ -107,6 +109,7 @@ impl RunSummary {
             backend: scenario.config.backend,
             seed: results.seed,
             parameters: scenario.parameters.clone(),
+            given_finds: scenario.given_finds,
             block_time: scenario.config.block_time.map(|time| time.as_secs_f64()),
             status: results.status,
             error: results.error.clone(),
@@ -157,14 +160,13 @@ impl NodeSummary {
         let nodes = miners(&scenario.config, seen).map(|miner| {
             let number = *miner.nodes.start();
             let role = (scenario.attacker.as_ref()).filter(|role| role.node == number);
-            let main_chain = |node| tally.main_chain_blocks(Some(node));
             Self {
                 node: number,
                 name: miner.name.to_owned(),
                 count: miner.nodes.clone().count(),
                 hash_share: miner.share(&scenario.config),
                 blocks_found: miner.found(seen),
-                main_chain_blocks: miner.nodes.map(main_chain).sum(),
+                main_chain_blocks: miner.main_chain_blocks(&tally),
                 tip: seen.tip(number).map(|tip| seen.hash(tip)),
                 height: seen.tip(number).map(|tip| seen.tree.height(tip)),
                 strategy: role.map_or("honest", |role| match role.kind {
@@ -298,6 +300,8 @@ pub(crate) struct SweepSummary {
     commit: Option<&'static str>,
     /// Whether real nodes or the simulator produced the results.
     backend: BackendKind,
+    /// The number of finds that `--finds` gave. It is null if the blocks were found at random.
+    given_finds: Option<u32>,
     /// The worst status of any run. An interruption or an error between two runs also counts.
     status: Status,
     /// Whether the machine was overloaded during any run.
@@ -320,6 +324,7 @@ impl SweepSummary {
             version: build::VERSION,
             commit: build::COMMIT,
             backend: first.config.backend,
+            given_finds: first.given_finds,
             status: sweep.status,
             overloaded: sweep.runs().any(|(_, _, run)| run.overload.is_some()),
             swept: sweep.keys.clone(),

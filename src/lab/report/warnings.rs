@@ -23,6 +23,13 @@ pub(crate) fn warnings(
     let noted = (highlights.0.iter()).filter(|entry| entry.is_warning && known.insert(&entry.text));
     let mut warnings: Vec<_> = noted.map(|entry| entry.text.clone()).collect();
     warnings.extend(traffic.shortfall());
+    if seen.has_unpublished_lead() {
+        warnings.push(
+            "the run ended before the selfish miner had published its lead; the results count \
+             its private chain as the best chain"
+                .to_owned(),
+        );
+    }
     let Some((largest, transactions)) = seen.largest else {
         return warnings;
     };

@@ -98,17 +98,18 @@ impl<'a> Attacker<'a> {
         self.adopt(backend, tip, None, seen)
     }
 
+    /// The block that the strategy would publish if the run ended now.
+    pub(super) fn last_block(&self, seen: &Observations) -> Option<BlockId> {
+        self.strategy.as_ref()?.finish(&seen.tree)
+    }
+
     /// Makes the strategy's last move, once mining has stopped.
     pub(super) fn finish(
         &mut self,
         backend: &mut dyn Backend,
         seen: &Observations,
     ) -> Result<(), LabError> {
-        match self
-            .strategy
-            .as_ref()
-            .and_then(|strategy| strategy.finish(&seen.tree))
-        {
+        match self.last_block(seen) {
             Some(block) => self.publish(backend, block, seen),
             None => Ok(()),
         }

@@ -23,6 +23,8 @@ pub(crate) struct Scenario {
     pub(in crate::lab) steps: Vec<Step>,
     pub(super) end: End,
     pub(super) assertions: Vec<Condition>,
+    /// The number of finds that take the place of random ones, if they are given.
+    pub(in crate::lab) given_finds: Option<u32>,
 }
 
 impl Scenario {
@@ -52,6 +54,7 @@ impl Scenario {
             steps: contents.timeline.steps,
             end: contents.timeline.end,
             assertions: contents.timeline.assertions,
+            given_finds: None,
         })
     }
 

@@ -45,6 +45,16 @@ impl Scenario {
         (counts.chain(time).reduce(f64::min).unwrap_or(total) + mined).ceil() as u64
     }
 
+    /// The key and the value of a limit in `[end]` that a run will probably reach before its `time`.
+    pub(crate) fn limit_before_time(&self) -> Option<(String, u32)> {
+        let in_time = self.end.time?.as_secs_f64() / self.config.block_time?.as_secs_f64();
+        let (metric, limit) = self.end.counts.iter().find(|(metric, limit)| {
+            let blocks = self.blocks_for(*metric, (*limit).into());
+            blocks.is_some_and(|blocks| blocks < in_time)
+        })?;
+        Some((metric.to_string(), *limit))
+    }
+
     /// The blocks that it takes for a metric to reach a value, if that can be estimated.
     fn blocks_for(&self, metric: Metric, value: f64) -> Option<f64> {
         let attacker = (self.attacker.as_ref())

@@ -111,6 +111,8 @@ pub(crate) struct Observations {
     pub(super) network: ObservedState,
     /// The node that has a strategy. What it withholds says nothing about the network.
     attacker: Option<usize>,
+    /// The attacker's private tip, if the run has ended before that could become the best tip.
+    unpublished: Option<BlockId>,
     /// The time at which mining began.
     pub(crate) started: Option<f64>,
     /// The height that conditions count from: 0, unless the run is on the chain of attached nodes.
@@ -144,6 +146,7 @@ impl Observations {
             reorgs: Reorgs::default(),
             network: ObservedState::default(),
             attacker,
+            unpublished: None,
             started: None,
             base_height: 0,
             payments: HashMap::new(),
@@ -443,7 +446,19 @@ impl Observations {
 
     /// The highest public tip. In a tie, the one that most nodes have.
     pub(crate) fn best_tip(&self) -> Option<BlockId> {
-        self.tips.best(&self.tree)
+        self.unpublished.or_else(|| self.tips.best(&self.tree))
+    }
+
+    /// Makes the attacker's private tip the best tip of a run that has ended early, if it is the
+    /// highest. All of a lead would be stale otherwise, however long it is.
+    pub(super) fn count_as_published(&mut self, block: BlockId) {
+        let best = self.best_tip().map(|tip| self.tree.height(tip));
+        self.unpublished = (Some(self.tree.height(block)) > best).then_some(block);
+    }
+
+    /// Whether the best chain includes blocks that the attacker had no time to publish.
+    pub(crate) const fn has_unpublished_lead(&self) -> bool {
+        self.unpublished.is_some()
     }
 
     /// The most blocks that a node would lose by switching to the best tip.

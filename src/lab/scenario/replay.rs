@@ -20,7 +20,7 @@ impl Scenario {
                 index + 1
             )));
         }
-        self.config.mining = true;
+        (self.config.mining, self.given_finds) = (true, Some(finds));
         self.end = End {
             time: None,
             counts: vec![(Metric::Blocks, finds)],

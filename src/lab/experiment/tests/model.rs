@@ -194,3 +194,46 @@ fn confirmations_count_on_after_the_block_has_left_the_memory() {
         (&json!("passed"), &json!(null))
     );
 }
+
+#[test]
+fn lead_of_a_selfish_miner_counts_when_the_run_ends_early() {
+    let network = "node = [{}, { share = 0.6, strategy = 'selfish' }]\n";
+    let summary = |rest: &str| {
+        let scenario = scenario(&format!("{network}{rest}"));
+        run(&scenario, RecordLevel::Summary, Shortcuts::ALL).summary()
+    };
+    let whole = summary("[end]\nblocks = 2000");
+    let early = summary(
+        "[[step]]\nuntil = { metric = 'blocks', min = 2000 }\n\
+         action = 'pay'\nfrom = 1\nto = 2\namount = 20000000",
+    );
+    assert_eq!([&whole["status"], &early["status"]], ["passed", "error"]);
+    let revenue = &early["measurements"]["revenue"]["value"];
+    assert_eq!(revenue, &whole["measurements"]["revenue"]["value"]);
+    assert!(revenue.as_f64().unwrap() > 0.9);
+    assert!(early["warnings"].to_string().contains("published its lead"));
+    assert_eq!(whole["warnings"], json!([]));
+}
+
+#[test]
+fn lasting_partition_has_too_few_samples_however_long_it_is() {
+    let rest = "[[step]]\nheight = 500\naction = 'cut'\ngroups = [['c']]\n[end]\nblocks = 50000";
+    let summary = run(&line(rest), RecordLevel::Summary, Shortcuts::ALL).summary();
+    let stale_rate = &summary["measurements"]["stale_rate"];
+    assert_eq!(stale_rate["too_few_samples"], true, "{stale_rate:#}");
+}
+
+#[test]
+fn report_adds_up_the_blocks_of_a_group() {
+    let text = "node = [{ name = 'farm', count = 2, share = 0.5 }, { name = 'solo' }]\n\
+                [network]\nlatency = '100ms'\n[end]\nblocks = 1";
+    let finds = [(1_000, 1), (1_001, 3), (2_000, 2), (3_000, 3)];
+    let report = &run_finds(scenario(text), &finds).0["report.html"];
+    for row in [
+        "farm</th><td>2</td><td>50.0 %</td><td>2</td><td>0.0 %</td><td>66.7 %</td>",
+        "solo</th><td>1</td><td>50.0 %</td><td>2</td><td>50.0 %</td><td>33.3 %</td>",
+    ] {
+        assert!(report.contains(row), "{row}");
+    }
+    assert_eq!(report.matches(">farm</text></g>").count(), 2);
+}

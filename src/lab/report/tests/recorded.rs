@@ -118,7 +118,7 @@ struct Drawn {
 }
 
 fn drawn_blocks(seen: &Observations) -> Vec<Drawn> {
-    let svg = block_tree::render(seen, &seen.tally()).into_string();
+    let svg = block_tree::render(&[], seen, &seen.tally()).into_string();
     let block = |group: &str| {
         let after = |start: &str| group.split_once(start).unwrap().1;
         let number = |text: &str| text.split_once('"').unwrap().0.parse().unwrap();

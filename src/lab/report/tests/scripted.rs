@@ -463,9 +463,9 @@ fn run_summary_keeps_its_keys_their_order_and_its_number_formats() {
     for (pointer, expected) in [
         (
             "",
-            "scenario title version commit backend seed parameters block_time status error \
-             started_at mining_started duration nodes results measurements comparison assertions \
-             overloaded load warnings",
+            "scenario title version commit backend seed parameters given_finds block_time status \
+             error started_at mining_started duration nodes results measurements comparison \
+             assertions overloaded load warnings",
         ),
         (
             "/nodes/0",
@@ -506,7 +506,8 @@ fn sweep_summary_keeps_its_keys_and_their_order() {
     for (pointer, expected) in [
         (
             "",
-            "scenario title version commit backend status overloaded swept points warnings",
+            "scenario title version commit backend given_finds status overloaded swept points \
+             warnings",
         ),
         ("/points/0", "parameters measurements runs"),
         (

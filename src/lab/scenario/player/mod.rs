@@ -91,6 +91,12 @@ pub(crate) fn play<'a>(
     {
         player.report_failure(error);
     }
+    if result.is_err()
+        && let Some(attacker) = &player.attacker
+        && let Some(block) = attacker.last_block(&player.seen)
+    {
+        player.seen.count_as_published(block);
+    }
     Played {
         result,
         seen: player.seen,
