@@ -67,8 +67,6 @@ impl Reach {
 #[derive(Debug, Default)]
 pub(super) struct Links {
     all: Vec<Link>,
-    /// A copy of each link's peer, for a search that needs nothing else. It has an eighth of the size.
-    peers: Vec<u32>,
     /// The first link of each node, and the end of the last node's links.
     starts: Vec<u32>,
     shapes: Vec<Shape>,
@@ -107,7 +105,6 @@ impl Links {
             }
         }
         new.all.sort_unstable_by_key(|link| (link.node, link.peer));
-        new.peers = new.all.iter().map(|link| link.peer).collect();
         let start = |node| new.all.partition_point(|link| (link.node as usize) < node) as u32;
         new.starts = (0..=nodes).map(start).collect();
         for index in 0..new.all.len() {
@@ -214,22 +211,17 @@ impl Links {
         let [shape] = self.shapes[..] else {
             return None;
         };
-        let nodes = self.starts.len() - 1;
-        // The nodes in the order in which they are reached. Every peer is written behind the last one,
-        // and stays only if it is new: a branch here would be mispredicted half of the time.
-        let (mut order, mut is_reached) = (vec![0; nodes + 1], vec![false; nodes]);
-        (order[0], is_reached[miner]) = (miner as u32, true);
+        let mut is_reached = vec![false; self.starts.len() - 1];
+        is_reached[miner] = true;
         // The last level sends too, although all its peers have the block.
-        let (mut level, mut hops) = (0..1, 0);
+        let (mut level, mut hops) = (vec![miner], 0);
         while !level.is_empty() {
-            let mut end = level.end;
-            for index in level.clone() {
-                for &peer in &self.peers[self.of(order[index] as usize)] {
-                    order[end] = peer;
-                    end += usize::from(!std::mem::replace(&mut is_reached[peer as usize], true));
-                }
-            }
-            (level, hops) = (level.end..end, hops + 1);
+            let links = level.iter().flat_map(|node| &self.all[self.of(*node)]);
+            let peers = links.map(|link| link.peer as usize);
+            level = Vec::from_iter(
+                peers.filter(|peer| !std::mem::replace(&mut is_reached[*peer], true)),
+            );
+            hops += 1;
         }
         let hop = (shape.delay + shape.jitter).saturating_add(shape.sending_time(bytes.into()));
         Some(hop.saturating_mul(hops))
