@@ -192,7 +192,7 @@ bench-lab: ## Measure the lab: startup, memory per node and the accuracy of its 
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench lab
 
-bench-sim: ## Measure the simulator's speed, memory and agreement with theory; QUARRY_BENCH="theory arrivals large scaling" selects parts
+bench-sim: ## Measure the simulator's speed, memory, and agreement with theory and real nodes; QUARRY_BENCH="theory arrivals large scaling agreement" selects parts
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench simulator
 

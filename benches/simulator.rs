@@ -1,8 +1,8 @@
 //! Benchmark of the simulator: `make bench-sim`.
 //!
-//! Each case is one `network run --simulate`, which uses one core. Its CPU time includes reading the
+//! A simulated case is one `network run --simulate`, which uses one core. Its CPU time includes reading the
 //! scenario, building the topology and writing the report. `QUARRY_BENCH` selects parts, from
-//! `theory arrivals large scaling`.
+//! `theory arrivals large scaling agreement`. The last one runs real nodes, for about 17 minutes.
 
 #[path = "../tests/shared/harness/mod.rs"]
 mod harness;
@@ -30,15 +30,15 @@ struct Run {
     summary: Value,
 }
 
-/// Simulates a scenario with the words of `flags`, and prints the cost. `network.toml` is [`NETWORK`].
-fn simulate(scenario: &str, flags: &str) -> Run {
+/// Runs a scenario with the words of `flags`. `network.toml` is [`NETWORK`].
+fn run(scenario: &str, flags: &str) -> Run {
     let directory = TempDir::new().expect("a temporary directory");
     fs::write(directory.path().join("network.toml"), NETWORK).expect("a writable directory");
     let mut command = harness::quarry();
     command
         .current_dir(directory.path())
         .args(["network", "run", scenario]);
-    command.args("--simulate --record summary --out results".split(' '));
+    command.args("--record summary --out results".split(' '));
     command.args(flags.split_whitespace()).stdout(Stdio::null());
     let (before, mut peak) = (harness::children_cpu(), 0);
     let mut child = Process::spawn(&mut command).without_watchdog();
@@ -51,10 +51,16 @@ fn simulate(scenario: &str, flags: &str) -> Run {
         "{scenario} {flags} failed"
     );
     let (cpu, peak) = (harness::children_cpu() - before, peak as f64 / 1024.0);
-    println!("{scenario} {flags}: {cpu:.2} s, {peak:.0} MiB");
     let summary = fs::read(directory.path().join("results/summary.json"));
     let summary = serde_json::from_slice(&summary.expect("a summary")).expect("valid JSON");
     Run { cpu, peak, summary }
+}
+
+/// Simulates a scenario, and prints the cost.
+fn simulate(scenario: &str, flags: &str) -> Run {
+    let run = run(scenario, &format!("--simulate {flags}"));
+    println!("{scenario} {flags}: {:.2} s, {:.0} MiB", run.cpu, run.peak);
+    run
 }
 
 fn theory() {
@@ -102,14 +108,32 @@ fn scaling() {
     }
 }
 
+fn agreement() {
+    let ring = "--set nodes=8 --set topology=ring --set latency=100ms";
+    for (scenario, flags) in [
+        ("stale-rate", ring),
+        ("stale-rate", ""),
+        ("selfish-mining", ""),
+    ] {
+        let summary = run(scenario, flags).summary;
+        let found = &summary["measurements"]["model_agreement"];
+        println!(
+            "{scenario} {flags}: model_agreement {} of {} blocks, overloaded: {}",
+            found["value"], found["samples"], summary["overloaded"]
+        );
+    }
+}
+
 fn main() {
-    let wanted = env::var("QUARRY_BENCH").unwrap_or_else(|_| "theory arrivals scaling".to_owned());
+    let wanted =
+        env::var("QUARRY_BENCH").unwrap_or_else(|_| "theory arrivals scaling agreement".to_owned());
     for part in wanted.split_whitespace() {
         match part {
             "theory" => theory(),
             "arrivals" => arrivals(),
             "large" => drop(simulate("network.toml", "")),
             "scaling" => scaling(),
+            "agreement" => agreement(),
             _ => panic!("QUARRY_BENCH names the unknown part {part:?}"),
         }
     }
