@@ -35,7 +35,7 @@ pub(super) struct Plan {
     pub(super) record: RecordLevel,
     /// The estimated size of all files.
     total_bytes: f64,
-    /// What the user is told before the first run.
+    /// The notes that are printed before the first run.
     pub(super) notes: Vec<String>,
 }
 
