@@ -1,14 +1,8 @@
 """The fixtures of the browser tests."""
 
-from urllib.parse import urlsplit
-
 import pytest
 from fake_log import FAKE_STREAM, Log
-from harness import PROJECTOR, TIMEOUT_SECONDS, Quarry, chromium
-
-REPORT_VIOLATIONS = """addEventListener("securitypolicyviolation", (event) => {
-    throw new Error(`${event.violatedDirective} blocked ${event.blockedURI}`);
-})"""
+from harness import Quarry, chromium, new_context, new_phone
 
 
 @pytest.fixture(scope="session")
@@ -20,19 +14,27 @@ def browser():
 @pytest.fixture
 def page(browser):
     """A page that fails the test on a script error, a policy violation or an external request."""
-    context = browser.new_context(viewport=PROJECTOR, reduced_motion="reduce")
-    context.set_default_timeout(TIMEOUT_SECONDS * 1000)
-    context.add_init_script(REPORT_VIOLATIONS)
     problems = []
-
-    def check_host(request):
-        if urlsplit(request.url).hostname not in ("127.0.0.1", None):
-            problems.append(f"external request: {request.url}")
-
-    context.on("request", check_host)
-    context.on("weberror", lambda error: problems.append(error.error.stack))
+    context = new_context(browser, problems)
     yield context.new_page()
     context.close()
+    assert not problems
+
+
+@pytest.fixture
+def open_phone(browser):
+    """Opens one more phone with each call. Its page is checked like `page`."""
+    problems, phones = [], []
+
+    def open_one(url=None, **options):
+        phones.append(new_phone(browser, problems, **options))
+        if url:
+            phones[-1].goto(url)
+        return phones[-1]
+
+    yield open_one
+    for phone in phones:
+        phone.context.close()
     assert not problems
 
 
@@ -45,6 +47,11 @@ def quarry():
 @pytest.fixture
 def start_lab(quarry):
     return quarry.start_lab
+
+
+@pytest.fixture
+def start_class(quarry):
+    return quarry.start_class
 
 
 @pytest.fixture

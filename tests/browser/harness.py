@@ -3,12 +3,14 @@
 import contextlib
 import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
 import urllib.error
 import urllib.request
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from playwright.sync_api import expect, sync_playwright
 
@@ -17,6 +19,19 @@ PROJECTOR = {"width": 1280, "height": 720}
 PHONE = {"width": 390, "height": 844}
 # Only a failing test waits this long.
 TIMEOUT_SECONDS = 180
+ASSET_DIRECTORIES = [ROOT / "src/lab/dashboard/assets", ROOT / "src/explorer/assets/shared"]
+PAGES = {"/": "index.html", "/join": "join.html"}
+
+REPORT_VIOLATIONS = """addEventListener("securitypolicyviolation", (event) => {
+    throw new Error(`${event.violatedDirective} blocked ${event.blockedURI}`);
+})"""
+# Loopback is a secure context, but a phone that reaches the lab over plain HTTP has none.
+HIDE_SECURE_APIS = """
+    delete Crypto.prototype.subtle;
+    delete Crypto.prototype.randomUUID;
+    delete Navigator.prototype.clipboard;
+    delete Navigator.prototype.wakeLock;
+"""
 
 expect.set_options(timeout=TIMEOUT_SECONDS * 1000)
 
@@ -30,6 +45,46 @@ def chromium():
         raise RuntimeError("Chromium is not installed: run `deploy/setup browser`")
     with sync_playwright() as playwright:
         yield playwright.chromium.launch(executable_path=path)
+
+
+def serve_from_source(route):
+    path = urlsplit(route.request.url).path
+    name = PAGES.get(path) or path.removeprefix("/assets/")
+    for directory in ASSET_DIRECTORIES:
+        if (directory / name).is_file():
+            policy = {"Content-Security-Policy": "default-src 'self'"}
+            route.fulfill(path=directory / name, headers=policy)
+            return
+    route.fallback()
+
+
+def new_context(browser, problems, **options):
+    """Opens a browser profile, by default at a projector's size. `options` are Playwright's.
+
+    Script errors, policy violations and external requests are appended to `problems`. If
+    ASSETS_FROM_SOURCE is set, the lab's pages come from the source files, not from the binary.
+    """
+    context = browser.new_context(**{"viewport": PROJECTOR, "reduced_motion": "reduce", **options})
+    context.set_default_timeout(TIMEOUT_SECONDS * 1000)
+    context.add_init_script(REPORT_VIOLATIONS)
+
+    def check_host(request):
+        if urlsplit(request.url).hostname not in ("127.0.0.1", None):
+            problems.append(f"external request: {request.url}")
+
+    context.on("request", check_host)
+    context.on("weberror", lambda error: problems.append(error.error.stack))
+    if os.environ.get("ASSETS_FROM_SOURCE"):
+        context.route(re.compile(r"^http://[^/]+/(join|assets/[^/]+)?(\?.*)?$"), serve_from_source)
+    return context
+
+
+def new_phone(browser, problems, **options):
+    """Opens a page on a phone of its own, which shares no storage with other pages."""
+    options = {"viewport": PHONE, "is_mobile": True, "has_touch": True, **options}
+    context = new_context(browser, problems, **options)
+    context.add_init_script(HIDE_SECURE_APIS)
+    return context.new_page()
 
 
 class Quarry:
@@ -84,6 +139,34 @@ class Quarry:
         output = self.run("network", "--detach", "--json", "--dashboard-listen", listen, *flags)
         return Lab(json.loads(output))
 
+    def start_class(self, *flags, listen="127.0.0.1:0"):
+        """Starts a class, on loopback instead of the LAN."""
+        return self.start_lab("--class", *flags, listen=listen)
+
+
+class ApiError(RuntimeError):
+    """An error response of the lab's API."""
+
+    def __init__(self, path, status, body):
+        super().__init__(f"{path} failed: {body}")
+        self.status, self.body = status, body
+
+    @property
+    def code(self):
+        return json.loads(self.body).get("code")
+
+
+def call(url, path, token, body=None):
+    """Returns the JSON response of a lab's API. A request with a body is a POST."""
+    headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+    request = urllib.request.Request(url + path, body, headers)
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    try:
+        with direct.open(request, timeout=TIMEOUT_SECONDS) as response:
+            return json.load(response)
+    except urllib.error.HTTPError as error:
+        raise ApiError(path, error.code, error.read().decode()) from None
+
 
 class Lab:
     """A running lab."""
@@ -92,18 +175,11 @@ class Lab:
         self.status = status
         self.url = status["dashboard"]
         self.control_url = status["control_url"]
-        self._token = self.control_url.partition("#token=")[2]
+        self.token = self.control_url.partition("#token=")[2]
 
     def request(self, path, body=None):
         """Returns the JSON response of the lab's API."""
-        headers = {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
-        request = urllib.request.Request(self.url + path, body, headers)
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        try:
-            with direct.open(request, timeout=TIMEOUT_SECONDS) as response:
-                return json.load(response)
-        except urllib.error.HTTPError as error:
-            raise RuntimeError(f"{path} failed: {error.read().decode()}") from None
+        return call(self.url, path, self.token, body)
 
     def act(self, **action):
         """Applies an action, such as `act(action="mine", node=1)`."""
@@ -112,6 +188,14 @@ class Lab:
     def nodes(self):
         """Returns the present status of each node."""
         return self.request("api/status")["nodes"]
+
+    def classroom(self):
+        """Returns the present status of the class: its code, its URLs and its students."""
+        return self.request("api/status")["class"]
+
+    def join_url(self):
+        """Returns the address of the student's page with the code, as the QR code has it."""
+        return f"{self.url}join?code={self.classroom()['code']}"
 
     def events(self, kind):
         """Returns the records of one type that the event log holds now."""
