@@ -14,6 +14,8 @@ import { History } from "./history.js";
  * @property {number} transactions
  * @property {number} size
  * @property {string[]} payments
+ * @property {number | null} chainWork The expected hashes for this block and its ancestors.
+ * @property {number | null} work The expected hashes for this block. Null if its parent is unknown.
  *
  * @typedef {object} Transaction
  * @property {string} txid
@@ -25,7 +27,12 @@ import { History } from "./history.js";
  * @property {Map<number, History<string>>} mempool By node number.
  * @property {Block[]} blocks One for each branch that includes the transaction.
  *
- * @typedef {{record: History<import("./records.js").NodeRecord>, tip: History<Block>}} NodeHistory
+ * @typedef {object} NodeHistory
+ * @property {History<import("./records.js").NodeRecord>} record
+ * @property {History<Block>} tip
+ * @property {History<import("./records.js").BalanceRecord>} balance
+ * @property {History<import("./records.js").StudentRecord>} student
+ *
  * @typedef {{record: History<import("./records.js").LinkRecord>, connected: History<boolean>}}
  *   LinkHistory
  */
@@ -36,6 +43,14 @@ const MAX_TRANSACTIONS = 500;
 
 /** @param {number} a @param {number} b */
 export const linkKey = (a, b) => `${Math.min(a, b)}-${Math.max(a, b)}`;
+
+/**
+ * Orders blocks by the work of their chains, the most first. The height stands in for unknown work.
+ * @param {Block} a
+ * @param {Block} b
+ */
+export const byWork = (a, b) =>
+  a.chainWork !== null && b.chainWork !== null ? b.chainWork - a.chainWork : b.height - a.height;
 
 /** @param {number} node */
 const explorerUrl = (node) => new URL(`explorer/${node}/`, location.href).href;
@@ -83,6 +98,23 @@ export class Model {
   pace = null;
   /** Empty unless the nodes are a sample. @type {History<import("./records.js").CensusRecord>} */
   census = new History();
+  /** Empty unless the lab has a class. @type {History<import("./records.js").ClassRecord>} */
+  class = new History();
+  /** The nodes that follow a strategy. @type {History<number[]>} */
+  attackers = new History();
+  /** @type {History<import("./records.js").InspectionRecord & {t: number}>} */
+  inspections = new History();
+  /**
+   * By step, and then by learner.
+   * @type {Map<number, Map<number | null, History<import("./records.js").TaskRecord & {t: number}>>>}
+   */
+  tasks = new Map();
+  /** The total hash rate, as a multiple of that at the start. @type {History<number>} */
+  hashRate = new History();
+  /** The work of a block at difficulty 1. Null unless the chain retargets. @type {number | null} */
+  baseWork = null;
+  /** The transactions that spend each outpoint. @type {Map<string, Set<Transaction>>} */
+  #spenders = new Map();
   #transactionCount = 0;
   #isTruncated = false;
 
@@ -128,10 +160,26 @@ export class Model {
    * @param {Transaction} tx
    */
   rivals(tx) {
-    const inputs = new Set(tx.inputs);
-    return [...this.transactions.values()].filter(
-      (other) => other !== tx && other.inputs.some((i) => inputs.has(i)),
-    );
+    const spenders = new Set(tx.inputs.flatMap((input) => [...(this.#spenders.get(input) ?? [])]));
+    return [...spenders].filter((other) => other !== tx);
+  }
+
+  /**
+   * Returns a block's difficulty as a multiple of that at the start, if it is known.
+   * @param {Block} block
+   */
+  difficulty(block) {
+    if (this.baseWork === null) return 1;
+    return block.work === null ? null : block.work / this.baseWork;
+  }
+
+  /**
+   * Returns the progress at `t` of each learner of the task in `step`.
+   * @param {number} step
+   * @param {number} t
+   */
+  progress(step, t) {
+    return [...(this.tasks.get(step)?.values() ?? [])].flatMap((history) => history.at(t) ?? []);
   }
 
   /** @param {import("./records.js").LogRecord} record */
@@ -185,13 +233,43 @@ export class Model {
       case "caption":
         this.caption.set(t, record);
         break;
+      case "class":
+        this.class.set(t, record);
+        break;
+      case "student":
+        this.#node(record.node).student.set(t, record);
+        break;
+      case "balance":
+        this.#node(record.node).balance.set(t, record);
+        break;
+      case "attackers":
+        this.attackers.set(t, record.nodes);
+        break;
+      case "inspection":
+        this.inspections.set(t, record);
+        break;
+      case "task": {
+        const learners = entry(this.tasks, record.step, () => new Map());
+        entry(learners, record.node, () => new History()).set(t, record);
+        break;
+      }
+      case "hash_rate":
+        this.hashRate.set(t, record.factor);
+        break;
+      case "difficulty":
+        this.baseWork = record.work;
+        break;
       case "block": {
         const { parent, height, transactions, size, payments } = record;
+        const chainWork = record.chain_work ?? null;
+        const parentWork = this.blocks.get(parent)?.chainWork ?? null;
         const block = Object.assign(this.#block(record.hash, height, t), {
           parent,
           transactions,
           size,
           payments,
+          chainWork,
+          work: chainWork === null || parentWork === null ? null : chainWork - parentWork,
         });
         for (const txid of payments) this.#transaction(txid, t).blocks.push(block);
         break;
@@ -207,12 +285,12 @@ export class Model {
       case "tip":
         this.#node(record.node).tip.set(t, this.#block(record.hash, record.height, t));
         break;
-      case "transaction":
-        Object.assign(this.#transaction(record.txid, t), {
-          inputs: record.inputs,
-          outputs: record.outputs,
-        });
+      case "transaction": {
+        const { inputs, outputs } = record;
+        const tx = Object.assign(this.#transaction(record.txid, t), { inputs, outputs });
+        for (const input of inputs) entry(this.#spenders, input, () => new Set()).add(tx);
         break;
+      }
       case "payment":
         this.#transaction(record.txid, t).payment = record;
         break;
@@ -226,7 +304,12 @@ export class Model {
 
   /** @param {number} node */
   #node(node) {
-    return entry(this.nodes, node, () => ({ record: new History(), tip: new History() }));
+    return entry(this.nodes, node, () => ({
+      record: new History(),
+      tip: new History(),
+      balance: new History(),
+      student: new History(),
+    }));
   }
 
   /** @param {{a: number, b: number}} ends */
@@ -250,6 +333,8 @@ export class Model {
       transactions: 0,
       size: 0,
       payments: [],
+      chainWork: null,
+      work: null,
     }));
     block.t = Math.min(block.t, t);
     return block;
@@ -276,9 +361,19 @@ export class Model {
       mempool: new Map(),
       blocks: [],
     }));
-    const [oldest] = this.transactions.keys();
-    if (this.transactions.size > MAX_TRANSACTIONS) this.transactions.delete(oldest);
+    const [oldest] = this.transactions.values();
+    if (this.transactions.size > MAX_TRANSACTIONS) this.#forget(oldest);
     return tx;
+  }
+
+  /** @param {Transaction} tx */
+  #forget(tx) {
+    this.transactions.delete(tx.txid);
+    for (const input of tx.inputs) {
+      const spenders = this.#spenders.get(input);
+      spenders?.delete(tx);
+      if (!spenders?.size) this.#spenders.delete(input);
+    }
   }
 
   #prune() {

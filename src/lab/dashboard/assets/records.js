@@ -18,13 +18,31 @@
  * @typedef {{type: "reorg", node: number, fork_height: number, old_tip: string, new_tip: string,
  *   disconnected: number, connected: number}} ReorgRecord
  * @typedef {{type: "payment", txid: string, from: number, to: number, amount: string,
- *   label: string | null}} PaymentRecord
+ *   label: string | null, fee?: string, size?: number}} PaymentRecord
+ * @typedef {"block" | "signature" | "mempool" | "difficulty" | "revenue" | "balances"} Show
+ * @typedef {{hint: string | null, learner: number | null, goals: number, attacks: boolean,
+ *   coins: string | null}} Task
  * @typedef {{type: "caption", title: string, text: string, step: number, steps: number,
- *   waiting: boolean, focus: string | null,
+ *   waiting: boolean, focus: string | null, show?: Show, task?: Task,
  *   status?: "pending" | "differs" | "stopped" | "restarting"}} CaptionRecord
+ * @typedef {{type: "class", locked: boolean, paused: boolean, attacks: boolean}} ClassRecord
+ * @typedef {{type: "student", node: number, away: boolean, removed: boolean}} StudentRecord
+ * @typedef {{type: "balance", node: number, confirmed: string, pending: string}} BalanceRecord
+ * @typedef {{type: "task", step: number, title: string, node: number | null, met: number,
+ *   goals: number}} TaskRecord
+ * @typedef {{type: "inspection", kind: "original" | "amount" | "key" | "block" | "mined_block",
+ *   payment: string, from: number, to: number, txid: string, transaction: string, amount: string,
+ *   amount_offset: number,
+ *   signature: {owner: string, public_key: string, key_address: string, digest: string,
+ *     signature: string, key_matches: boolean, verifies: boolean},
+ *   block: {hash: string, height: number, header: string, txids: string[], index: number,
+ *     target: string, meets_target: boolean, attempts: number | null} | null,
+ *   response: {node: number, accepted: boolean, reason: string | null} | null}} InspectionRecord
  *
  * @typedef {{t: number} & (LabRecord | NodeRecord | LinkRecord | SharesRecord | ReorgRecord
  *   | PaymentRecord | CaptionRecord | SpeedRecord | CensusRecord
+ *   | ClassRecord | StudentRecord | BalanceRecord | TaskRecord | InspectionRecord
+ *   | {type: "attackers", nodes: number[]}
  *   | {type: "clock"} | {type: "truncated"} | {type: "started"}
  *   | {type: "connection", a: number, b: number, connected: boolean}
  *   | {type: "partition", groups: number[][]}
@@ -32,7 +50,7 @@
  *   | {type: "hash_rate", factor: number} | {type: "difficulty", work: number}
  *   | {type: "funding", blocks: string[]}
  *   | {type: "block", hash: string, parent: string, height: number, transactions: number,
- *       size: number, payments: string[]}
+ *       size: number, payments: string[], chain_work?: number}
  *   | {type: "block_seen", hash: string, node: number, mined: boolean}
  *   | {type: "tip", node: number, hash: string, height: number}
  *   | {type: "transaction", txid: string, inputs: string[], outputs: Output[]}
@@ -47,6 +65,14 @@
  *   "down",
  *   block: string | null, confirmations: number}[]}} TransactionResponse
  * @typedef {{done: string, txid?: string}} ActionResponse
+ * @typedef {{name: string, node: number | null, online: boolean, mining: boolean,
+ *   may_mine: boolean, fast: boolean, away: boolean, released: boolean, blocks: number,
+ *   payments_sent: number, payments_received: number, balance: string,
+ *   tasks: {lesson: string, title: string, done_at: number}[]}} Student
+ * @typedef {{code: string | null, url: string | null, join_url: string | null, size: number,
+ *   locked: boolean, paused: boolean, attacks: boolean, students: Student[]}} ClassStatus
+ * @typedef {{lessons: {name: string, title: string, description: string}[],
+ *   current: string | null, has_home: boolean}} LessonsResponse
  */
 
 export {};

@@ -1,11 +1,12 @@
 // The state of the network at one moment: its nodes, links and competing branches.
 
-import { entry } from "./model.js";
+import { byWork, entry } from "./model.js";
 
 /**
  * @typedef {import("./model.js").Block} Block
  * @typedef {import("./records.js").NodeRecord & {tip: Block | undefined, share: number, side:
- *   number, label: string}} LabNode
+ *   number, label: string, balance: import("./records.js").BalanceRecord | undefined,
+ *   isStudent: boolean, isAway: boolean, isAttacker: boolean}} LabNode
  * @typedef {"connected" | "connecting" | "cut" | "down"} LinkState
  * @typedef {import("./records.js").LinkRecord & {key: string, state: LinkState}} Link
  *
@@ -43,8 +44,10 @@ export class Snapshot {
   branches = [];
   /** The last block that all branches share, if it is known. @type {Block | undefined} */
   forkPoint;
-  /** The chain of the highest tip. @type {Set<Block>} */
+  /** The published chain with the most work. @type {Set<Block>} */
   best = new Set();
+  /** The unpublished blocks that attackers and absent students build on. @type {Set<Block>} */
+  withheld = new Set();
   /** @type {Set<Block>} */
   #contested = new Set();
   /** @type {Link[] | undefined} */
@@ -60,6 +63,9 @@ export class Snapshot {
         ? model.blocks
         : new Map([...model.blocks].filter(([, block]) => block.t <= t));
     this.groups = model.partition.at(t) ?? [];
+    /** Present if the lab has a class. */
+    this.class = model.class.at(t);
+    this.attackers = model.attackers.at(t) ?? [];
     /** Present if `nodes` is only a sample. */
     this.census = model.census.at(t) ?? model.census.values.at(0);
     this.mining = model.shares.at(t)?.mining ?? false;
@@ -72,7 +78,8 @@ export class Snapshot {
     for (const [node, history] of model.nodes) {
       const record = history.record.at(t);
       const side = sides.get(node) ?? this.groups.length;
-      if (record)
+      const student = history.student.at(t);
+      if (record && !student?.removed)
         this.nodes.push({
           ...record,
           label: model.label(node),
@@ -80,22 +87,53 @@ export class Snapshot {
           tip: history.tip.at(t),
           share: this.shares[node - 1] ?? 0,
           side,
+          balance: history.balance.at(t),
+          isStudent: student !== undefined,
+          isAway: student?.away ?? false,
+          isAttacker: this.attackers.includes(node),
         });
     }
     this.nodes.sort((a, b) => a.node - b.node);
     this.byNumber = new Map(this.nodes.map((node) => [node.node, node]));
     this.running = this.nodes.filter((node) => node.state === "up");
 
-    /** The nodes at each tip, highest tip first. @type {Map<Block, LabNode[]>} */
-    this.tips = new Map();
+    /** The running nodes that publish their blocks. */
+    this.honest = this.running.filter((node) => !node.isAttacker && !node.isAway);
+
+    /** @type {Map<Block, LabNode[]>} */
+    const tips = new Map();
     const voters = this.running.some((node) => node.tip) ? this.running : this.nodes;
-    for (const node of [...voters].sort((a, b) => (b.tip?.height ?? 0) - (a.tip?.height ?? 0))) {
-      if (node.tip) entry(this.tips, node.tip, () => []).push(node);
+    for (const node of voters) {
+      const tip = this.#publishedTip(node);
+      if (tip) entry(tips, tip, () => []).push(node);
     }
-    /** The highest tip. */
+    /** The nodes at each published tip, the most work first. */
+    this.tips = new Map([...tips].sort(([a], [b]) => byWork(a, b)));
+    /** The published tip with the most work. */
     this.tip = [...this.tips.keys()].at(0);
     for (let block = this.tip; block; block = this.blocks.get(block.parent)) this.best.add(block);
     this.#findBranches();
+  }
+
+  /** The latest inspection of a real payment, and the latest falsified copy since then. */
+  get inspections() {
+    const { inspections } = this.model;
+    const known = inspections.values.slice(0, inspections.indexAt(this.t) + 1);
+    const latest = known.at(-1);
+    return {
+      original: known.findLast(({ kind }) => kind === "original"),
+      falsified: latest?.kind === "original" ? undefined : latest,
+    };
+  }
+
+  /**
+   * Returns the transactions in a node's mempool, the oldest first, without background payments.
+   * @param {number} node
+   */
+  mempool(node) {
+    return [...this.model.transactions.values()].filter(
+      (tx) => tx.mempool.get(node)?.at(this.t) === "added",
+    );
   }
 
   /** Computed on demand, because a mesh has many links and the tree needs none. */
@@ -192,6 +230,24 @@ export class Snapshot {
    */
   #isBest(block) {
     return this.best.has(block) || block.height <= (this.tip?.height ?? -1) - this.best.size;
+  }
+
+  /**
+   * Returns the last block of a node's chain that it does not withhold, and collects the others.
+   * @param {LabNode} node
+   */
+  #publishedTip({ tip, isAttacker, isAway }) {
+    if (!isAttacker && !isAway) return tip;
+    /** @param {Block} block */
+    const isPrivate = ({ miner, seen }) =>
+      miner !== null &&
+      seen.every((t, number) => {
+        const node = this.byNumber.get(number);
+        return t > this.t || node?.isAttacker || node?.isAway;
+      });
+    let at = tip;
+    for (; at && isPrivate(at); at = this.blocks.get(at.parent)) this.withheld.add(at);
+    return at;
   }
 
   #findBranches() {
