@@ -207,7 +207,12 @@ bench-dashboard: ## Time blocks from being found to being on the dashboard; NODE
 	$(BROWSER_PYTHON) tests/browser/bench.py --nodes $(or $(NODES),8) --history $(or $(HISTORY),0) --blocks $(or $(BLOCKS),60) \
 	  $(if $(KBITS),--kbits $(KBITS))
 
-screenshot: ## Run a lab until it forks, and write the README's docs/images/dashboard.png
+bench-class: ## Measure a class of scripted students; ARGS="load --students 30" selects parts (join, load, flood) and sizes
+	@deploy/setup
+	$(CARGO) build --release --locked
+	python3 -B benches/classroom/main.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
+
+screenshot: ## Run a class until its chain forks, and write the README's docs/images/dashboard.png
 	@deploy/setup browser
 	$(CARGO) build --release --locked
 	$(BROWSER_PYTHON) tests/browser/screenshot.py
