@@ -1,0 +1,50 @@
+// Shows an inspected payment or block, and what a node has said about a falsified copy. The
+// students' page uses this too, so it knows nothing of the dashboard's model.
+
+import { blockLessonPanel } from "./block-lesson-panel.js";
+import { h } from "./dom.js";
+import { signatureLessonPanel } from "./signature-lesson-panel.js";
+
+/**
+ * @typedef {import("./records.js").InspectionRecord} Inspection
+ * @typedef {object} Host
+ * @property {(node: number) => string} name
+ * @property {() => void} redraw
+ * @property {(action: {action: string} & Record<string, unknown>) => void} [tamper] Sends an action.
+ */
+
+/** @param {Inspection} inspection @param {Host} host */
+function nodeResponse({ response }, { name }) {
+  if (!response) return null;
+  const { node, accepted, reason } = response;
+  const stored = reason === "inconclusive" ? "stored it on a side branch" : "accepted it";
+  return h(
+    accepted ? "p.lp-response.warn" : "p.lp-response.bad",
+    { "data-accepted": String(accepted) },
+    h("strong", null, "The node ", h("bdi", null, name(node)), " "),
+    h("strong", null, accepted ? stored : "rejected it", reason ? ": " : "."),
+    reason && h("code", null, reason),
+  );
+}
+
+/**
+ * @param {"block" | "signature"} show
+ * @param {Inspection[]} inspections The oldest first.
+ * @param {Host} host
+ */
+export function inspectionPanel(show, inspections, host) {
+  const start = inspections.findLastIndex(({ kind }) => kind === "original");
+  const [original, ...copies] = start < 0 ? [] : inspections.slice(start);
+  /** @param {Inspection["kind"][]} kinds */
+  const latest = (...kinds) => copies.findLast(({ kind }) => kinds.includes(kind));
+  /** @param {Inspection} inspection */
+  const respond = (inspection) => nodeResponse(inspection, host);
+  /** @param {import("./dom.js").Child} content */
+  const panel = (content) => h("div.lp", { key: show, "data-show": show }, content);
+
+  if (!original) return panel(h("p.lp-empty", null, "No payment has been inspected yet."));
+  if (show === "block")
+    return panel(blockLessonPanel(original, latest("block", "mined_block"), host, respond));
+  const falsified = [latest("amount"), latest("key")].filter((copy) => copy !== undefined);
+  return panel(signatureLessonPanel(original, falsified, host.name, respond));
+}
