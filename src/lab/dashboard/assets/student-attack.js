@@ -1,0 +1,90 @@
+// Guides a student through a double spend, once the teacher allows attacks.
+
+import { h } from "./dom.js";
+import { button, card, outcome, who } from "./student-widgets.js";
+import { coins } from "./words.js";
+
+/**
+ * @typedef {import("./student-api.js").Me} Me
+ * @typedef {{actions: import("./student-actions.js").Actions,
+ *   miner: import("./student-miner.js").Miner, form: import("./student-pay.js").PayForm,
+ *   open: (tab: import("./student-widgets.js").Tab) => void}} Page
+ */
+
+/** The latest payments are enough for an attack. */
+const MAX_CANDIDATES = 3;
+
+/** @param {string} text @param {import("./dom.js").Child[]} controls */
+const step = (text, ...controls) => h("li", null, h("p", null, text), controls);
+
+/** The payments whose coins the student's own chain has not spent yet. @param {Me} me @param {Page} page */
+function candidates(me, { actions, form, open }) {
+  const payments = me.payments.filter(
+    ({ from, to, state }) =>
+      from === me.node && to !== from && (state === "pending" || state === "elsewhere"),
+  );
+  if (!payments.length) return h("p.muted", null, "You have no unconfirmed payment to take back.");
+  const rows = payments.slice(0, MAX_CANDIDATES).map((payment) => {
+    const { txid, to, amount } = payment;
+    const action = { action: "pay", from: me.node, to: me.node, amount, double_spend: txid };
+    const success = "You paid the same coins to yourself. Only one of the two payments can last.";
+    const redirect = () => {
+      form.spendAgain(payment);
+      open("wallet");
+    };
+    return h(
+      "li",
+      { key: txid, "data-txid": txid },
+      h("strong", null, `${coins(amount)} to `, who(me, to)),
+      button("Take it back", () => actions.send("attack", action, success), {
+        unavailable: !actions.isReady,
+      }),
+      button("Pay someone else", redirect),
+    );
+  });
+  return h("ul.candidates", null, rows);
+}
+
+/** @param {Me} me @param {Page} page */
+export function attackPanel(me, page) {
+  const { actions, miner, form, open } = page;
+  /** @param {string} label @param {"leave" | "return"} action @param {string} success */
+  const move = (label, action, success) =>
+    button(label, () => actions.send("attack", { action, node: me.node }, success), {
+      unavailable: !actions.isReady || me.away === (action === "leave"),
+    });
+  const prepare = () => {
+    form.handOver();
+    open("wallet");
+  };
+  const mine = () => {
+    if (!miner.isOn) miner.turn(true);
+    open("mine");
+  };
+  return card(
+    "Try to spend a coin twice",
+    "Nodes follow the longest chain. To undo a payment, you must mine faster than everyone else together, so expect to lose.",
+    h(
+      "ol.steps",
+      null,
+      step(
+        "Disconnect, so that nobody sees your blocks.",
+        move("Leave the network", "leave", "You have left the network."),
+      ),
+      step(
+        "Hand a payment directly to someone. Your own node does not see it.",
+        button("Prepare the payment", prepare),
+      ),
+      step("Spend the same coins again.", candidates(me, page)),
+      step(
+        "Mine until your chain is longer than the one on the teacher’s screen.",
+        button("Mine in private", mine, { unavailable: !me.away }),
+      ),
+      step(
+        `Show your chain, which ends at block ${me.height}. The longer chain wins.`,
+        move("Return to the network", "return", "You are back. Your payments show who won."),
+      ),
+    ),
+    outcome("attack-result", actions.result("attack")),
+  );
+}

@@ -1,0 +1,99 @@
+// The form with which a student joins the class.
+
+import { h } from "./dom.js";
+import { LOST } from "./student-api.js";
+import { symbol, typed } from "./student-widgets.js";
+
+/** What the student can do about a rejection. Other codes show the lab's own sentence. @type {Record<string, string>} */
+const ADVICE = {
+  wrong_code: "That is not the class code. Check the code on the teacher’s screen.",
+  name_taken:
+    "That name is taken. Choose another one. If it is yours from another browser, ask the teacher to release it.",
+  locked: "The class is closed to new students. Ask the teacher to open it.",
+  no_class: "No class is running here. Ask the teacher for the address.",
+  removed: "The teacher has removed you from the class.",
+  unknown_token:
+    "This browser is no longer signed in, because this is a new class or the teacher released your name. Join again. A released name keeps its coins.",
+  [LOST]: "The class cannot be reached. Check that you are on the class’s Wi-Fi. This page keeps trying.",
+};
+
+/** @type {[import("./student-widgets.js").Tab, string, string][]} */
+const PROMISES = [
+  ["wallet", "Pay a classmate", "You get a wallet with play coins."],
+  ["mine", "Mine a block", "Your browser joins the race to add the next payments."],
+  ["network", "Check everything", "You get your own node, with a copy of the whole chain."],
+];
+
+const draft = { code: new URLSearchParams(location.search).get("code") ?? "", name: "" };
+
+/**
+ * @param {string} label
+ * @param {keyof typeof draft} name
+ * @param {import("./dom.js").Props} props
+ */
+const field = (label, name, props) =>
+  h(
+    "label.field",
+    null,
+    label,
+    h("input", {
+      name,
+      value: draft[name],
+      required: true,
+      autocomplete: "off",
+      autocorrect: "off",
+      spellcheck: "false",
+      oninput: (/** @type {Event} */ event) => {
+        draft[name] = typed(event);
+      },
+      ...props,
+    }),
+  );
+
+/** @param {import("./student-session.js").Session} session */
+export function joinForm(session) {
+  const { attempt, rejection } = session;
+  if (attempt) Object.assign(draft, { code: attempt.code, name: attempt.name });
+  /** @param {SubmitEvent} event */
+  const onsubmit = (event) => {
+    event.preventDefault();
+    session.join(draft.code.trim(), draft.name.trim());
+  };
+  return [
+    h("img", { src: "assets/icon.svg", alt: "" }),
+    h("h1", null, "Join a real blockchain"),
+    h("p.muted", null, "Your class runs it together. There is nothing to install."),
+    h(
+      "form.card",
+      { onsubmit },
+      field("Class code", "code", {
+        autocapitalize: "characters",
+        readonly: !!attempt,
+        "aria-invalid": String(rejection?.code === "wrong_code"),
+      }),
+      field("Your name", "name", {
+        autocapitalize: "words",
+        enterkeyhint: "go",
+        readonly: !!attempt,
+        "aria-invalid": String(["name_taken", "bad_name"].includes(rejection?.code ?? "")),
+      }),
+      h(
+        "p.result",
+        { role: "alert", "data-tone": "bad", "data-code": rejection?.code },
+        rejection && (ADVICE[rejection.code] ?? rejection.message),
+      ),
+      h(
+        "button.button.primary",
+        { "aria-disabled": String(!!attempt) },
+        attempt ? "Starting your node…" : "Join the class",
+      ),
+    ),
+    h(
+      "ul.promises",
+      null,
+      PROMISES.map(([tab, title, text]) =>
+        h("li", null, symbol(tab), h("p", null, h("strong", null, title), text)),
+      ),
+    ),
+  ];
+}

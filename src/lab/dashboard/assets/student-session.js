@@ -1,0 +1,136 @@
+// Joins the class, keeps the student's token, and follows the student's state.
+
+import { toHex } from "./sha256.js";
+import { codeOf, LOST, messageOf, request, sleep } from "./student-api.js";
+import { load, save } from "./student-storage.js";
+
+/**
+ * @typedef {import("./student-api.js").Me} Me
+ * @typedef {{code: string, name: string, token: string}} Attempt
+ */
+
+/** Seconds between two polls, which keeps a student with two windows below the request limit. */
+const POLL_GAP = 0.3;
+/** The same for a hidden tab, of which a student can have many. */
+const HIDDEN_POLL_GAP = 4;
+const RETRY_GAP = 1;
+/** One request can fail because the teacher switches lessons, which is no lost connection. */
+const FAILURES_UNTIL_LOST = 2;
+
+/** Returns the join that was in progress before a reload. @returns {Attempt | null} */
+function storedAttempt() {
+  try {
+    return JSON.parse(load("quarry.attempt") ?? "null");
+  } catch {
+    return null;
+  }
+}
+
+/** Waits before the next poll, but not beyond the moment when a hidden tab is shown. */
+async function pause() {
+  await sleep(POLL_GAP);
+  for (let waited = 0; document.hidden && waited < HIDDEN_POLL_GAP; waited += 1) await sleep(1);
+}
+
+export class Session {
+  /** @type {"loading" | "join" | "class"} */
+  screen = "loading";
+  /** @type {Me | null} */
+  me = null;
+  /** The join that is in progress. @type {Attempt | null} */
+  attempt = null;
+  /** Why the student is not in the class. @type {{code: string, message: string} | null} */
+  rejection = null;
+  isLost = false;
+  /** The latest token, which is kept after its rejection. @type {string | null} */
+  #token = null;
+
+  /** @param {() => void} onChange */
+  constructor(onChange) {
+    this.onChange = onChange;
+  }
+
+  start() {
+    addEventListener("storage", () => this.screen === "join" && !this.attempt && this.#adopt());
+    const attempt = storedAttempt();
+    if (attempt) this.#join(attempt);
+    else if (!this.#adopt()) this.screen = "join";
+    this.onChange();
+  }
+
+  /** @param {string} code @param {string} name */
+  join(code, name) {
+    // A second join would replace the token of another tab, and with it the student's coins.
+    if (this.attempt || this.#adopt()) return;
+    const token = storedAttempt()?.token ?? toHex(crypto.getRandomValues(new Uint8Array(16)));
+    this.#join({ code, name, token });
+  }
+
+  /** Sends a request with the student's token. @param {string} path @param {object} [body] */
+  post(path, body) {
+    return request("POST", `api/${path}`, { token: this.#token, body, seconds: 20 });
+  }
+
+  /** Starts to use the stored token, if it is new. Returns true if it is. */
+  #adopt() {
+    const token = load("quarry.token");
+    if (!token || token === this.#token) return false;
+    this.#follow(token);
+    return true;
+  }
+
+  /** Repeats a join until the lab responds. The token makes that safe. @param {Attempt} attempt */
+  async #join(attempt) {
+    save("quarry.attempt", JSON.stringify(attempt));
+    this.screen = "join";
+    this.attempt = attempt;
+    this.rejection = null;
+    while (this.attempt) {
+      this.onChange();
+      try {
+        const { token } = await request("POST", "api/class/join", { body: attempt, seconds: 60 });
+        save("quarry.token", token);
+        this.attempt = null;
+        this.#follow(token);
+      } catch (error) {
+        this.rejection = { code: codeOf(error), message: messageOf(error) };
+        if (codeOf(error) !== LOST) this.attempt = null;
+        this.onChange();
+        if (this.attempt) await sleep(2 * RETRY_GAP);
+      }
+    }
+    save("quarry.attempt", null);
+  }
+
+  /** Polls until the lab rejects the token. @param {string} token */
+  async #follow(token) {
+    this.#token = token;
+    this.screen = "loading";
+    this.rejection = null;
+    this.onChange();
+    let failures = 0;
+    while (!this.rejection) {
+      const after = this.me && !failures ? `?after=${encodeURIComponent(this.me.version)}` : "";
+      try {
+        this.me = await request("GET", `api/class/me${after}`, { token, seconds: 6 });
+        this.screen = "class";
+        failures = 0;
+      } catch (error) {
+        const code = codeOf(error);
+        if (code === "removed" || code === "unknown_token") {
+          this.rejection = { code, message: messageOf(error) };
+          break;
+        }
+        if (code !== "too_fast") failures += 1;
+        await sleep(RETRY_GAP);
+      }
+      this.isLost = failures >= FAILURES_UNTIL_LOST;
+      this.onChange();
+      await pause();
+    }
+    this.screen = "join";
+    this.me = null;
+    this.isLost = false;
+    this.onChange();
+  }
+}
