@@ -22,6 +22,10 @@ CAPTION = (
     "and the friend has the coins. Each further confirmation that the shop waits for costs the "
     "buyer another block, which is why shops wait for several."
 )
+STUDENT = {"online": True, "mining": True, "may_mine": True, "away": False, "released": False}
+STUDENT |= {"blocks": 12, "payments_sent": 10, "payments_received": 11, "tasks": []}
+STUDENT |= {"balance": "1209.99990000"}
+TASK = {"hint": CAPTION[:180], "learner": 1, "goals": 4, "attacks": True, "coins": None}
 FAKE_STREAM = """window.EventSource = class {
     constructor() { window.stream = this; }
     close() {}
@@ -185,17 +189,45 @@ class Log:
         defaults = {"step": 6, "steps": 7, "waiting": True, "focus": None}
         self.add("caption", title="The payment is gone", text=CAPTION, **defaults | fields)
 
+    def give_balances(self) -> None:
+        for node in self.nodes:
+            pending = "10.00000000" if node == 2 else "0.00000000"
+            self.add("balance", node=node, confirmed=f"{node * 49}.99000000", pending=pending)
 
-def serve(route: Route) -> None:
-    name = urlsplit(route.request.url).path.rpartition("/")[2] or "index.html"
-    files = [directory / name for directory in ASSETS if (directory / name).is_file()]
-    if files:
-        route.fulfill(path=files[0])
-    else:
-        route.fulfill(json={}, status=200 if name == "access" else 404)
+    def enrol(self) -> dict[str, object]:
+        """Makes students of all nodes but three. Returns the lab's responses about the class."""
+        settings = {"locked": False, "paused": False, "attacks": True}
+        self.add("class", **settings)
+        names = {r["node"]: r["name"] for r in self.records if r["type"] == "node"}
+        students = []
+        for node in self.nodes[3:]:
+            self.add("student", node=node, away=False, removed=False)
+            students.append(STUDENT | {"name": names[node], "node": node, "fast": node == 5})
+        url = "http://192.168.178.123:7660/join"
+        status = {"code": "WM4XKW", "url": url, "join_url": f"{url}?code=WM4XKW", "size": 80}
+        return {
+            "status": {"class": status | settings | {"students": students}},
+            "qr": {"modules": [f"{pow(7, row + 40, 2**33):033b}" for row in range(33)]},
+            "lessons": {
+                "lessons": [{"name": n, "title": n, "description": CAPTION[:90]} for n in NAMES],
+                "current": None,
+                "has_home": True,
+            },
+        }
 
 
-def visit(page: Page, viewport: dict[str, int]) -> Page:
+def visit(page: Page, viewport: dict[str, int], api: dict[str, object] | None = None) -> Page:
+    """Opens the page. `api` has the responses of the lab, by the last part of their paths."""
+    responses = {"access": {}, **(api or {})}
+
+    def serve(route: Route) -> None:
+        name = urlsplit(route.request.url).path.rpartition("/")[2] or "index.html"
+        files = [directory / name for directory in ASSETS if (directory / name).is_file()]
+        if files:
+            route.fulfill(path=files[0])
+        else:
+            route.fulfill(json=responses.get(name, {}), status=200 if name in responses else 404)
+
     page.set_viewport_size(viewport)
     page.add_init_script(FAKE_STREAM)
     page.route("**/*", serve)
@@ -401,3 +433,58 @@ def test_markers_of_nodes_that_fell_behind_fit(dashboard: Page) -> None:
         log.trunk = log.mine("trunk", log.trunk, blocks, log.nodes[node:])
     assert faults(dashboard, log) == []
     expect(dashboard.locator(".tree-pinned")).to_contain_text("more")
+
+
+@pytest.mark.parametrize("viewport", [PROJECTOR, PHONE], ids=["projector", "phone"])
+def test_class_of_sixty_fits(page: Page, viewport: dict[str, int]) -> None:
+    log = Log(63, "random")
+    log.give_balances()
+    visit(page, viewport, log.enrol())
+    log.add("student", node=9, away=True, removed=False)
+    log.mine("secret", log.trunk, 2, [9])
+    show(page, log)
+    expect(page.get_by_role("alert")).to_contain_text("Quartz mines far faster")
+    expect(page.locator("tr[data-student]")).to_have_count(60)
+    expect(page.locator(".node .number")).to_have_count(63)
+    for name in ["Manage Basalt", "Remove", "Show the QR code"]:
+        page.get_by_role("button", name=name, exact=True).click()
+        settle(page)
+        assert page.evaluate(FIND_FAULTS, False) == [], name
+
+
+def test_qr_code_is_large_and_dark_on_white_with_a_quiet_zone(page: Page) -> None:
+    page.emulate_media(color_scheme="dark")
+    log = Log(3)
+    show(visit(page, PROJECTOR, log.enrol()), log)
+    code = page.get_by_role("region", name="Join the class").get_by_role("img", name="QR code")
+    expect(code).to_be_in_viewport(ratio=1)
+    expect(code.locator("rect")).to_have_css("fill", "rgb(255, 255, 255)")
+    expect(code.locator("path")).to_have_css("fill", "rgb(0, 0, 0)")
+    paper, ink = code.locator("rect").bounding_box(), code.locator("path").bounding_box()
+    assert paper["width"] > 450
+    assert ink["x"] - paper["x"] == pytest.approx(4 * ink["width"] / 33, abs=1)
+    assert page.evaluate(FIND_FAULTS, False) == []
+
+
+@pytest.mark.parametrize("panel", ["block", "mempool", "difficulty", "revenue", "balances"])
+def test_task_its_panel_the_tree_and_the_network_fit_a_projector(page: Page, panel: str) -> None:
+    log = Log(4)
+    log.give_balances()
+    log.caption(step=7, waiting=False, show=panel, task=TASK)
+    show(visit(page, PROJECTOR), log)
+    for part in ["#lesson", "#lesson-panel", "#tree", "#topology", "#details"]:
+        expect(page.locator(part)).to_be_in_viewport(ratio=1)
+    assert page.evaluate(FIND_FAULTS, False) == []
+
+
+def test_balances_are_at_the_nodes(dashboard: Page) -> None:
+    for size in [3, 4, 6]:
+        log = Log(size)
+        log.give_balances()
+        log.caption()
+        assert faults(dashboard, log) == [], size
+        assert_drawn(dashboard, "49.99 coins", "98.99 (+10) coins")
+        log.fork([2, 1], [log.nodes[:-1], log.nodes[-1:]])
+        assert faults(dashboard, log) == [], size
+        if size < 6:
+            expect(dashboard.locator(".node .balance")).to_have_count(size)

@@ -8,7 +8,7 @@ import { columnOf, fold, heightsIn, layOut } from "./tree-layout.js";
 
 /**
  * @typedef {object} Look
- * @property {"active" | "fork" | "stale" | "pending" | "invalid"} state
+ * @property {"active" | "fork" | "stale" | "pending" | "invalid" | "withheld"} state
  * @property {string} title The tooltip and accessible name.
  * @property {string} [color] As `#rrggbb`.
  * @property {string} [tag] A word below the height.

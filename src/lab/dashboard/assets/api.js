@@ -1,20 +1,28 @@
 // The lab's HTTP API: queries and actions.
 
 const MAX_CACHED_QUERIES = 32;
+/** The time that the browser has to save a download. */
+const DOWNLOAD_MS = 60_000;
 
 let token = "";
 
 /** Moves the token out of the address bar, where a projector or a copied link would reveal it. */
 export function adoptToken() {
-  const given = new URLSearchParams(location.hash.slice(1)).get("token");
-  token = given ?? token;
+  const parameters = new URLSearchParams(location.hash.slice(1));
+  const given = parameters.get("token");
+  token = given ?? history.state?.token ?? token;
+  parameters.delete("token");
+  const rest = String(parameters);
+  /** @type {{token: string} | null} */
+  let state = null;
   try {
     if (given) sessionStorage.setItem("token", given);
     token = sessionStorage.getItem("token") ?? token;
-    if (given) history.replaceState(null, "", location.pathname);
   } catch {
-    // Without storage the token stays in the address, so that a reload keeps it.
+    // Without storage, the history entry keeps the token over a reload.
+    state = { token };
   }
+  if (given) history.replaceState(state, "", location.pathname + (rest && `#${rest}`));
 }
 
 const authorization = () => ({ Authorization: `Bearer ${token}` });
@@ -44,6 +52,26 @@ async function request(path, options) {
 export function send(action) {
   const headers = { ...authorization(), "Content-Type": "application/json" };
   return request("api/action", { method: "POST", headers, body: JSON.stringify(action) });
+}
+
+/**
+ * Returns a response as the owner of the token sees it.
+ * @param {string} path
+ */
+export const get = (path) => request(`api/${path}`, token ? { headers: authorization() } : {});
+
+/**
+ * Saves a response as a file. A link cannot do that, because it cannot send the token.
+ * @param {string} path
+ * @param {string} name
+ */
+export async function download(path, name) {
+  const response = await fetch(`api/${path}`, { headers: authorization() }).catch(() => null);
+  if (!response) throw new Error("The lab does not respond.");
+  if (!response.ok) throw new Error(`The lab responded with status ${response.status}.`);
+  const href = URL.createObjectURL(await response.blob());
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_MS);
 }
 
 /** Remembers responses, so that views can read them while they render. */

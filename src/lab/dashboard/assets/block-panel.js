@@ -10,7 +10,7 @@ import { abbreviate, clock, coins, count, duration } from "./words.js";
  * @typedef {import("./model.js").Block} Block
  */
 
-const TONES = { active: ".good", fork: ".warn", pending: "", stale: ".bad" };
+const TONES = { active: ".good", fork: ".warn", pending: "", stale: ".bad", withheld: ".warn" };
 
 /** @param {View} view @param {Block} block */
 function arrivals(view, block) {
@@ -41,9 +41,25 @@ function arrivals(view, block) {
   return h("ul.bars", null, rows);
 }
 
+/**
+ * Lists the transactions of a block that the log has, which lacks amounts of block rewards.
+ * @param {View} view
+ * @param {Block} block
+ * @returns {{value: import("./records.js").BlockResponse, error?: string}}
+ */
+function recorded({ model }, { payments, transactions }) {
+  const txs = payments.flatMap((txid) => {
+    const tx = model.transactions.get(txid);
+    return tx ? { txid, coinbase: false, outputs: tx.outputs } : [];
+  });
+  return { value: { transactions, txs: [{ txid: "", coinbase: true, outputs: [] }, ...txs] } };
+}
+
 /** @param {View} view @param {Block} block */
 function transactions(view, block) {
-  const { value, error } = view.queries.get(`block/${block.hash}`, view.connection);
+  const { value, error } = view.isSaved
+    ? recorded(view, block)
+    : view.queries.get(`block/${block.hash}`, view.connection);
   const response = /** @type {import("./records.js").BlockResponse | undefined} */ (value);
   if (!response) return empty(error ?? "Loading…");
   const rows = response.txs.map(({ txid, coinbase, outputs: [output] }) => {
@@ -89,7 +105,7 @@ export function blockPanel(view, hash) {
         "h3",
         null,
         h(`span.badge${TONES[state]}`, null, BLOCK_STATES[state]),
-        explorerLink(host?.explorer, `block/${hash}`),
+        explorerLink(view, host?.explorer, `block/${hash}`),
       ),
       facts([
         [

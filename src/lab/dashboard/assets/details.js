@@ -5,9 +5,11 @@ import { charts } from "./charts.js";
 import { h } from "./dom.js";
 import { groupTable } from "./group-table.js";
 import { linkPanel } from "./link-panel.js";
+import { miningControls } from "./mining-controls.js";
 import { nodePanel } from "./node-panel.js";
 import { nodeTable } from "./node-table.js";
 import { paymentList } from "./payment-list.js";
+import { roster } from "./roster.js";
 import { transactionPanel } from "./transaction-panel.js";
 import { icon } from "./widgets.js";
 
@@ -29,8 +31,11 @@ function subjectTitle({ model }, { kind, id }) {
   return tx && model.rivals(tx).length ? "Double spend" : (tx?.name ?? "Transaction");
 }
 
-/** @param {View} view */
-export function details(view) {
+/**
+ * @param {View} view
+ * @param {(() => import("./dom.js").Child) | undefined} events Present if they have no card.
+ */
+export function details(view, events) {
   const { subject } = view;
   const { census } = view.snapshot;
   /** @type {[import("./view.js").Tab, string, () => import("./dom.js").Child][]} */
@@ -39,6 +44,9 @@ export function details(view) {
     ["nodes", census ? "Sample" : "Nodes", () => nodeTable(view)],
     ["payments", "Payments", () => paymentList(view)],
   ];
+  if (view.hasAccess) tabs.push(["mining", "Mining", () => miningControls(view)]);
+  if (events) tabs.push(["events", "Events", () => h("div.events", null, events())]);
+  if (view.classroom.isOwner) tabs.unshift(["class", "Class", () => roster(view)]);
   if (census) tabs.unshift(["groups", "Groups", () => groupTable(view, census)]);
   if (subject)
     tabs.push([
@@ -46,9 +54,11 @@ export function details(view) {
       subjectTitle(view, subject),
       () => PANELS[subject.kind](view, subject.id),
     ]);
+  // A lesson is about its own nodes, so the roster is not what it opens with.
+  const wanted = view.tab ?? (view.model.caption.latest && !census ? "charts" : null);
   const current = Math.max(
     0,
-    tabs.findIndex(([tab]) => tab === view.tab),
+    tabs.findIndex(([tab]) => tab === wanted),
   );
   const [tab, title, content] = tabs[current];
 
@@ -56,6 +66,7 @@ export function details(view) {
   const onkeydown = (event) => {
     const step = { ArrowRight: 1, ArrowLeft: tabs.length - 1 }[event.key];
     if (!step) return;
+    event.preventDefault();
     const buttons = [
       .../** @type {HTMLElement} */ (event.currentTarget).querySelectorAll("button"),
     ];
@@ -70,6 +81,8 @@ export function details(view) {
     h(
       "button",
       {
+        key: tab,
+        class: tab === "subject" && "subject",
         role: "tab",
         "aria-selected": String(i === current),
         tabindex: i === current ? 0 : -1,
@@ -89,6 +102,15 @@ export function details(view) {
           { "aria-label": "Close the details", onclick: () => view.dismiss() },
           icon("close"),
         ),
+      h(
+        "button.enlarge",
+        {
+          key: "enlarge",
+          "aria-label": view.isEnlarged ? "Shrink the details" : "Enlarge the details",
+          onclick: () => view.set({ isEnlarged: !view.isEnlarged }),
+        },
+        icon(view.isEnlarged ? "shrink" : "enlarge"),
+      ),
     ),
     h(
       "div.panel",

@@ -75,6 +75,16 @@ export function render(parent, ...children) {
   }
 }
 
+/**
+ * Renders `content`, and hides `parent` if there is none.
+ * @param {HTMLElement} parent
+ * @param {Child} content
+ */
+export function renderOrHide(parent, content) {
+  parent.hidden = !content;
+  render(parent, content);
+}
+
 /** @param {string} tag @param {Element} parent */
 function create(tag, parent) {
   return tag === "svg" || parent.namespaceURI === SVG

@@ -13,12 +13,16 @@ export class Feed {
   #history = null;
   #wantsHistory = false;
 
-  /** @param {(records: import("./records.js").LogRecord[]) => void} onChange */
-  constructor(onChange) {
-    this.live = new Stream(true, (records) => {
+  /**
+   * @param {(records: import("./records.js").LogRecord[]) => void} onChange
+   * @param {boolean} isSaved A saved run opens no stream, and applies its records to `live`.
+   */
+  constructor(onChange, isSaved) {
+    this.live = new Stream(!isSaved, (records) => {
       this.#updateHistory();
       onChange(records);
     });
+    if (isSaved) return;
     // Browsers allow six connections per server, for all tabs together.
     const followVisibility = () => {
       for (const stream of [this.live, this.#history]) {

@@ -1,6 +1,8 @@
 // The top bar: the lab's parameters, its connection state and the controls of the whole lab.
 
+import { hasClassBar, invitationButton } from "./class-bar.js";
 import { h } from "./dom.js";
+import { joinCode } from "./invitation.js";
 import { actionButton, icon } from "./widgets.js";
 import { count, duration, percent } from "./words.js";
 
@@ -9,6 +11,17 @@ const CONNECTION = {
   live: h("span.badge.good", null, "Connected"),
   gone: h("span.badge.bad", null, "Disconnected"),
 };
+
+/** The shapes of icon.svg, which a saved run cannot request. */
+const LOGO = h(
+  "svg",
+  { viewBox: "0 0 32 32", "aria-hidden": "true" },
+  h("rect", { width: 32, height: 32, rx: 7, fill: "#2657cf" }),
+  h("path", { d: "M10 11h12M10 11v6q0 5 5 5h6", fill: "none", stroke: "#fff", "stroke-width": 2 }),
+  h("rect", { x: 6, y: 7, width: 8, height: 8, rx: 2, fill: "#fff" }),
+  h("rect", { x: 18, y: 7, width: 8, height: 8, rx: 2, fill: "#fff" }),
+  h("rect", { x: 18, y: 18, width: 8, height: 8, rx: 2, fill: "#ffc766" }),
+);
 
 function switchTheme() {
   const { dataset } = document.documentElement;
@@ -52,6 +65,22 @@ function timeControls(view, { speed, paused }) {
 }
 
 /** @param {import("./view.js").View} view */
+function lessonControls(view) {
+  const { lessons } = view;
+  const hasScenario = lessons?.can_restart ?? Boolean(lessons?.current);
+  const restart = {
+    disabled: view.connection !== "live",
+    onclick: () => view.act({ action: "restart" }),
+  };
+  return [
+    // A caption has its own Restart button.
+    hasScenario && !view.model.caption.latest && h("button.button", restart, "Restart"),
+    Boolean(lessons?.lessons.length) &&
+      h("button.button", { popovertarget: "lesson-list" }, "Lessons"),
+  ];
+}
+
+/** @param {import("./view.js").View} view */
 export function header(view) {
   const { lab, pace: time } = view.model;
   const { mining, nodes, census } = view.snapshot;
@@ -62,12 +91,15 @@ export function header(view) {
   if (lab?.block_time && mining && lost > (census ? 0.001 : 0))
     pace = `${percent(lost)} of the hash rate is down`;
   const parameters = lab ? `${count(census?.nodes ?? nodes.length, "node")} · ${pace}` : "";
+  const { classroom, isSaved } = view;
+  const isLive = view.connection === "live" && !isSaved;
+  const savedAt = lab && new Date(1000 * (lab.started_at + view.model.now)).toLocaleString();
   const hint = "To control the lab, open the link that `quarry network status` prints.";
   return [
     h(
       "div.brand",
       null,
-      h("img", { src: "assets/icon.svg", alt: "" }),
+      LOGO,
       "Quarry",
       h("span.muted", null, time ? "simulation" : lab?.attached ? "attached lab" : "lab"),
     ),
@@ -76,10 +108,20 @@ export function header(view) {
       { title: lab && `Chain ${lab.chain}, Quarry ${lab.version}` },
       parameters,
     ),
-    CONNECTION[view.connection],
-    time?.paused && h("span.badge.warn", null, "Paused"),
-    time && !time.paused && !view.hasAccess && h("span.badge", null, `Speed ${times(time.speed)}`),
-    view.connection === "live" && !view.hasAccess && h("span.badge", { title: hint }, "Read-only"),
+    classroom.isOwner &&
+      !hasClassBar(view) &&
+      !classroom.showsInvitation &&
+      invitationButton(view, [h("span.muted", null, "Join with "), joinCode(view)]),
+    isSaved
+      ? h("span.badge", { title: !time && savedAt }, "Saved run")
+      : CONNECTION[view.connection],
+    isLive && time?.paused && h("span.badge.warn", null, "Paused"),
+    isLive &&
+      time &&
+      !time.paused &&
+      !view.hasAccess &&
+      h("span.badge", null, `Speed ${times(time.speed)}`),
+    isLive && !view.hasAccess && h("span.badge", { title: hint }, "Read-only"),
     view.hasAccess &&
       h(
         "div.lab-controls",
@@ -91,6 +133,13 @@ export function header(view) {
             on: !mining,
           }),
         !lab?.attached && actionButton(view, "Add node", { action: "add" }),
+        lessonControls(view),
+      ),
+    isLive &&
+      h(
+        "a.button.save",
+        { href: "api/replay", download: true, title: "One file that replays this run offline" },
+        "Save",
       ),
     h(
       "button.button.theme",

@@ -2,6 +2,7 @@
 
 import { branchWith, countNodes } from "./census.js";
 import { h } from "./dom.js";
+import { byWork } from "./model.js";
 import { icon } from "./widgets.js";
 import { clock, count, list, names } from "./words.js";
 
@@ -17,6 +18,7 @@ const LOOKS = /** @type {const} */ ({
   agreed: ["check", "good"],
   split: ["cut", "warn"],
   forked: ["fork", "warn"],
+  withheld: ["withheld", "warn"],
   reorg: ["reorg", "accent"],
   gone: ["warning", "bad"],
 });
@@ -37,8 +39,9 @@ const be = (subjects) => (subjects.length === 1 ? "is" : "are");
  * Returns a sentence for each reason why nodes are missing, after a space.
  * @param {Snapshot} snapshot
  */
-function absences({ nodes }) {
+function absences({ nodes, running }) {
   const reasons = {
+    "away from the network": running.filter(({ isAway }) => isAway),
     down: nodes.filter(({ state }) => state === "stopped" || state === "failed"),
     "not responding": nodes.filter(({ state }) => state === "unresponsive"),
     starting: nodes.filter(({ state }) => state === "starting"),
@@ -51,12 +54,13 @@ function absences({ nodes }) {
 /** @param {View} view @returns {Summary} */
 function fork({ snapshot }) {
   const { branches, parts } = snapshot;
-  const [first, second] = [...branches].sort((a, b) => b.tip.height - a.tip.height);
+  const [first, second] = [...branches].sort((a, b) => byWork(a.tip, b.tip));
   const lead = first.tip.height - second.tip.height;
   const where = snapshot.forkPoint ? ` after block ${snapshot.forkPoint.height}` : "";
-  const race = lead
-    ? `branch ${first.letter} leads by ${count(lead, "block")}`
-    : `branches ${first.letter} and ${second.letter} are tied`;
+  let race = `branch ${first.letter} has more work`;
+  if (!byWork(first.tip, second.tip))
+    race = `branches ${first.letter} and ${second.letter} are tied`;
+  else if (lead > 0) race = `branch ${first.letter} leads by ${count(lead, "block")}`;
 
   // Two branches compete now only where nodes that follow them can reach each other.
   const contests = parts.map((part) =>
@@ -66,18 +70,17 @@ function fork({ snapshot }) {
         nodes: nodes.filter((node) => part.includes(node)),
       }))
       .filter(({ nodes }) => nodes.length)
-      .map((side) => ({
-        ...side,
-        height: Math.max(...side.nodes.map(heightOf)),
-      }))
-      .sort((a, b) => b.height - a.height),
+      .map((side) => ({ ...side, tip: side.nodes.flatMap(({ tip }) => tip ?? []).sort(byWork)[0] }))
+      .sort((a, b) => byWork(a.tip, b.tip)),
   );
   const [ahead, behind] = contests.find((contest) => contest.length > 1) ?? [];
   let reason =
     "The sides cannot hear each other. Once they can, the branch with the most work wins.";
+  if (!behind && parts.length < 2)
+    reason = "Each node keeps the branch that it saw first, until another has more work.";
   if (behind) {
     reason =
-      ahead.height > behind.height
+      byWork(ahead.tip, behind.tip) < 0
         ? `${names(behind.nodes)} will switch on receiving the branch with more work.`
         : "Each node keeps the branch that it saw first, until another has more work.";
     if (parts.length > 1) {
@@ -113,8 +116,20 @@ function split({ snapshot }, tip) {
   };
 }
 
-/** @param {import("./snapshot.js").LabNode} node */
-const heightOf = (node) => node.tip?.height ?? 0;
+/** @param {View} view @param {Block} tip @returns {Summary | undefined} */
+function withholding({ snapshot }, tip) {
+  const { running, withheld } = snapshot;
+  const miners = running.filter((node) => node.tip && withheld.has(node.tip));
+  const [secret] = miners.flatMap((node) => node.tip ?? []).sort(byWork);
+  if (!secret) return undefined;
+  const order = byWork(secret, tip);
+  const standing = order < 0 ? "more work than" : order > 0 ? "less work than" : "as much work as";
+  return {
+    state: "withheld",
+    title: `${names(miners)} ${be(miners)} withholding ${count(withheld.size, "block")}.`,
+    reason: `The secret branch has ${standing} the public chain, which ends at block ${tip.height}.${absences(snapshot)}`,
+  };
+}
 
 /** @param {View} view @returns {Summary | undefined} */
 function recentReorg({ snapshot, story, model }) {
@@ -173,7 +188,7 @@ function counted({ snapshot, model }, census, tip) {
 function summarize(view) {
   const { snapshot, model } = view;
   const { nodes, running, tip } = snapshot;
-  if (model.caption.at(view.t)?.status === "restarting")
+  if (view.caption?.status === "restarting")
     return { state: "waiting", title: "The lab is restarting…", reason: "" };
   if (view.connection === "gone" && view.t === Infinity) {
     const kept = nodes.length ? "This is its last known state. " : "";
@@ -201,14 +216,17 @@ function summarize(view) {
     return { state: "gone", title: "No node is running.", reason };
   }
   if (snapshot.branches.length > 1) return fork(view);
+  const secret = withholding(view, tip);
+  if (secret) return secret;
   if (snapshot.census) {
     const summary = counted(view, snapshot.census, tip);
     return (summary.state === "agreed" && recentReorg(view)) || summary;
   }
   if (snapshot.parts.length > 1) return split(view, tip);
 
-  const behind = running.filter((node) => node.tip !== tip);
-  const reach = `has reached ${running.length - behind.length} of ${running.length} nodes`;
+  const present = running.filter((node) => !node.isAway);
+  const behind = present.filter((node) => node.tip !== tip);
+  const reach = `has reached ${present.length - behind.length} of ${present.length} nodes`;
   if (behind.length && Math.min(snapshot.t, model.now) - tip.t > LATE_SECONDS * model.second) {
     return {
       state: "waiting",
@@ -216,10 +234,10 @@ function summarize(view) {
       reason: `${names(behind)} ${be(behind)} connected, and still waiting for it.`,
     };
   }
+  let kind = running.length < nodes.length ? " running" : "";
+  if (present.length < running.length) kind = " connected";
   const all =
-    running.length === 1
-      ? `${running[0].name} is`
-      : `All ${running.length}${running.length < nodes.length ? " running" : ""} nodes are`;
+    present.length === 1 ? `${present[0].name} is` : `All ${present.length}${kind} nodes are`;
   const found = tip.miner
     ? `${model.name(tip.miner)} found block ${tip.height}`
     : `The latest block is ${tip.height}`;

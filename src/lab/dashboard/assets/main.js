@@ -1,17 +1,21 @@
 // Connects the event stream to the model, and redraws the page when either changes.
 
-import { adoptToken, hasAccess } from "./api.js";
+import { adoptToken, get, hasAccess } from "./api.js";
 import { BlockTree } from "./block-tree.js";
+import { classBar, fastNotice, hasClassBar } from "./class-bar.js";
 import { details } from "./details.js";
-import { byId, render } from "./dom.js";
+import { byId, render, renderOrHide } from "./dom.js";
 import { eventList } from "./event-list.js";
 import { Feed } from "./feed.js";
 import { header } from "./header.js";
 import { headline } from "./headline.js";
 import { drawLesson } from "./lesson.js";
+import { lessonList } from "./lesson-list.js";
 import { networkControls, networkTitle } from "./network-controls.js";
+import { listenToPresenter } from "./presenter.js";
 import { drawScrubber } from "./scrubber.js";
 import { Snapshot } from "./snapshot.js";
+import { drawStage } from "./stage.js";
 import { Topology } from "./topology.js";
 import { treeScene } from "./tree-scene.js";
 import { View } from "./view.js";
@@ -21,17 +25,24 @@ const SLOW_REDRAW_MS = 200;
 /** Wallets follow the chain with a delay, so heartbeats still redraw this long after a record. */
 const SETTLE_SECONDS = 3;
 
-const view = new View({ redraw: () => schedule(true), reveal: (hash) => tree.reveal(hash) });
+/** The event log of a saved run. */
+const saved = document.getElementById("records")?.textContent;
+const view = new View(
+  { redraw: () => schedule(true), reveal: (hash) => tree.reveal(hash) },
+  saved !== undefined,
+);
 /** @type {BlockTree<import("./model.js").Block>} */
 const tree = new BlockTree(byId("tree"), { onSelect: (id) => view.show({ kind: "block", id }) });
 const topology = new Topology(byId("topology"), view);
-const feed = new Feed(update);
+const feed = new Feed(update, view.isSaved);
 
 let frame = 0;
 let drawsEverything = false;
 let slowTimer = 0;
 let slowDue = 0;
 let lastChange = -Infinity;
+/** @type {unknown} */
+let drawnCaption;
 
 /**
  * Requests one frame. Nothing is drawn while nothing changes.
@@ -51,6 +62,9 @@ function draw() {
   if (hasJumped) tree.follow();
   render(byId("headline"), headline(view));
   drawLesson(byId("lesson"), view);
+  // A caption must not stand beside the panel of the one before it.
+  if (view.caption !== drawnCaption) drawsEverything = true;
+  drawnCaption = view.caption;
 
   const start = performance.now();
   if (!drawsEverything) {
@@ -63,9 +77,14 @@ function draw() {
   slowTimer = 0;
   document.body.dataset.connection = view.connection;
   render(byId("header"), header(view));
+  render(byId("lesson-list"), lessonList(view));
+  render(byId("notice"), fastNotice(view));
+  renderOrHide(byId("class-bar"), hasClassBar(view) && classBar(view));
+  const hasStage = drawStage(view);
+  byId("legend-withheld").hidden = !view.snapshot.nodes.some((n) => n.isAttacker || n.isAway);
   render(byId("network-title"), networkTitle(view));
   render(byId("network-controls"), networkControls(view));
-  render(byId("details"), details(view));
+  render(byId("details"), details(view, hasStage ? () => eventList(view, feed) : undefined));
   render(byId("events"), eventList(view, feed));
   drawScrubber(byId("scrubber"), view);
   topology.draw();
@@ -74,11 +93,32 @@ function draw() {
   slowDue = end + Math.max(SLOW_REDRAW_MS, 4 * (end - start));
 }
 
+/** Selects the node that the address names as `#node=N`. */
+function selectLinkedNode() {
+  const node = Number(new URLSearchParams(location.hash.slice(1)).get("node"));
+  if (!view.model.nodes.has(node)) return;
+  view.selection = new Set([node]);
+  view.show({ kind: "node", id: String(node) });
+}
+
+async function loadLessons() {
+  view.lessons = await get("lessons").then(
+    (response) => (response.lessons ? response : null),
+    () => null,
+  );
+  schedule(true);
+}
+
 async function checkAccess() {
+  if (view.isSaved) return;
   adoptToken();
   view.hasAccess = await hasAccess();
   // A class on a shared link would congest it, so viewers without the token ask for the history.
-  if (view.hasAccess) feed.loadHistory();
+  if (view.hasAccess) {
+    feed.loadHistory();
+    loadLessons();
+  }
+  view.classroom.refresh();
   schedule(true);
 }
 
@@ -95,24 +135,34 @@ function update(records) {
     schedule(true);
   }
   if (story === view.story) {
+    if (records.some((record) => record.type === "class")) view.classroom.refresh();
     if (records.some((record) => record.type !== "clock")) lastChange = view.model.now;
     if (view.model.now < lastChange + SETTLE_SECONDS * view.model.second) schedule(false);
     else if (!document.hidden) drawScrubber(byId("scrubber"), view);
   } else if (state === "live") {
-    if (story.model.lab?.started_at !== view.model.lab?.started_at) {
-      view.t = Infinity;
-      view.dismiss();
-      tree.follow();
-    }
+    const before = view.model.lab;
     lastChange = -Infinity;
     Object.assign(view, { story, model: story.model });
+    if (story.model.lab?.started_at !== before?.started_at) {
+      view.set({ t: Infinity, step: null, tab: null, isEnlarged: false });
+      view.dismiss();
+      view.classroom.showInvitation(null);
+      tree.follow();
+      // In the next lab, the number belongs to another node.
+      if (!before) selectLinkedNode();
+    }
     schedule(true);
   }
 }
 
-addEventListener("hashchange", checkAccess);
+addEventListener("hashchange", () => {
+  checkAccess();
+  selectLinkedNode();
+});
 addEventListener("keydown", (event) => {
   if (event.key === "Escape") view.dismiss();
 });
+listenToPresenter(view);
+if (saved) feed.live.apply(JSON.parse(saved));
 checkAccess();
 schedule(true);

@@ -52,9 +52,6 @@ export const linkKey = (a, b) => `${Math.min(a, b)}-${Math.max(a, b)}`;
 export const byWork = (a, b) =>
   a.chainWork !== null && b.chainWork !== null ? b.chainWork - a.chainWork : b.height - a.height;
 
-/** @param {number} node */
-const explorerUrl = (node) => new URL(`explorer/${node}/`, location.href).href;
-
 /**
  * Returns the value of `key`, which is created if necessary.
  * @template K, V
@@ -120,7 +117,30 @@ export class Model {
 
   get isInLesson() {
     const caption = this.caption.latest;
-    return caption !== undefined && (caption.waiting || caption.step < caption.steps);
+    return !!caption && (caption.waiting || caption.step < caption.steps || !!caption.task);
+  }
+
+  /** @param {number} node */
+  isStudent(node) {
+    return this.nodes.get(node)?.student.latest !== undefined;
+  }
+
+  /**
+   * Returns the sides of the partition at `t`. A student who has left the network is not a side.
+   * @param {number} t
+   */
+  sides(t) {
+    const groups = this.partition.at(t) ?? [];
+    if (!this.class.latest || !groups.length) return groups;
+    /** @param {number} node */
+    const isPresent = (node) => {
+      const { record, student } = this.nodes.get(node) ?? {};
+      return record?.at(t) && !student?.at(t)?.away && !student?.at(t)?.removed;
+    };
+    const sides = groups.map((group) => group.filter(isPresent)).filter((side) => side.length);
+    const listed = new Set(groups.flat());
+    const hasRest = [...this.nodes.keys()].some((node) => !listed.has(node) && isPresent(node));
+    return sides.length + Number(hasRest) > 1 ? sides : [];
   }
 
   /** The seconds of the log that pass in one real second, for what must last long enough to read. */
@@ -209,7 +229,7 @@ export class Model {
         // The node's own URL works only on the lab's machine. The dashboard's relay works anywhere.
         this.#node(record.node).record.set(t, {
           ...record,
-          explorer: record.state === "up" ? explorerUrl(record.node) : null,
+          explorer: record.state === "up" ? `explorer/${record.node}/` : null,
         });
         break;
       case "link":

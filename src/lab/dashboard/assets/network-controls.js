@@ -36,7 +36,8 @@ export function networkControls(view) {
   const halves = { action: "cut", fund: !view.model.isInLesson };
   const cut = () => {
     // Existing sides stay apart, so that a second cut makes a third side.
-    const rest = snapshot.groups.map((group) => group.filter((node) => !selection.has(node)));
+    const sides = (isSplit && view.model.partition.latest) || [];
+    const rest = sides.map((group) => group.filter((node) => !selection.has(node)));
     const groups = [[...selection], ...rest].filter((group) => group.length);
     view.act(chosen.length ? { action: "cut", groups } : halves);
     view.dismiss();

@@ -2,6 +2,7 @@
 
 import { h } from "./dom.js";
 import { linkKey } from "./model.js";
+import { studentControls } from "./roster.js";
 import { minedBlocks } from "./statistics.js";
 import {
   actionButton,
@@ -9,6 +10,7 @@ import {
   empty,
   explorerLink,
   facts,
+  feeField,
   nodeChip,
   nodeField,
   numberField,
@@ -34,12 +36,11 @@ const UNAVAILABLE =
   "Stop, Kill and Start are unavailable: the lab did not start this node. A node that returns rejoins by itself.";
 
 /** @param {LabNode} node */
-export const stateBadge = (node) =>
-  h(
-    `span.badge${TONES[node.state]}`,
-    null,
-    node.state === "unresponsive" ? "not responding" : node.state,
-  );
+export function stateBadge({ state, isAttacker, isAway }) {
+  if (state === "up" && isAttacker) return h("span.badge.bad", null, "attacker");
+  if (state === "up" && isAway) return h("span.badge.warn", null, "left the network");
+  return h(`span.badge${TONES[state]}`, null, state === "unresponsive" ? "not responding" : state);
+}
 
 /** @param {View} view @param {LabNode} node */
 export function tipOpener(view, node) {
@@ -47,7 +48,7 @@ export function tipOpener(view, node) {
   return (
     node.tip && [
       opener(view, { kind: "block", id: node.tip.hash }, `Block ${node.tip.height}`),
-      letter && `, branch ${letter}`,
+      view.snapshot.withheld.has(node.tip) ? ", withheld" : letter && `, branch ${letter}`,
     ]
   );
 }
@@ -55,21 +56,43 @@ export function tipOpener(view, node) {
 /**
  * Gives one node `share` percent, and the others the rest in their present proportions.
  * @param {number[]} shares
- * @param {LabNode} chosen
+ * @param {number} chosen An index of `shares`.
  * @param {number} share
  */
 function rebalance(shares, chosen, share) {
-  const others = shares.reduce((sum, own, i) => sum + (i + 1 === chosen.node ? 0 : own), 0);
+  const others = shares.reduce((sum, own, i) => sum + (i === chosen ? 0 : own), 0);
   return shares.map((own, i) =>
-    i + 1 === chosen.node
-      ? share
-      : (100 - share) * (others ? own / others : 1 / (shares.length - 1)),
+    i === chosen ? share : (100 - share) * (others ? own / others : 1 / (shares.length - 1)),
+  );
+}
+
+/**
+ * The students' shares follow from who mines, so the form divides only the rest.
+ * @param {View} view
+ * @param {LabNode} self
+ */
+function shareForm(view, self) {
+  const { model, snapshot } = view;
+  if (!model.hasMiners || self.isStudent) return null;
+  const shares = snapshot.shares.filter((_, i) => !model.isStudent(i + 1));
+  const index = snapshot.shares.filter(
+    (_, i) => i + 1 < self.node && !model.isStudent(i + 1),
+  ).length;
+  const total = shares.reduce((sum, share) => sum + share, 0) || 1;
+  const label = shares.length < snapshot.shares.length ? "Share without students" : "Hash share";
+  return actionForm(
+    view,
+    "Set",
+    ({ share }) => ({ action: "shares", shares: rebalance(shares, index, Number(share)) }),
+    numberField(`${label} (%)`, "share", Number(((100 * self.share) / total).toFixed(1)), {
+      max: 100,
+    }),
   );
 }
 
 /** @param {View} view @param {LabNode} self */
 function controls(view, self) {
-  const { nodes, shares } = view.snapshot;
+  const { nodes } = view.snapshot;
   const { node } = self;
   const other = nodes.find((candidate) => candidate !== self)?.node;
   const unavailable = view.model.lab?.attached && h("p.muted", null, UNAVAILABLE);
@@ -105,21 +128,42 @@ function controls(view, self) {
       actionForm(
         view,
         "Pay",
-        ({ to, amount }) => ({ action: "pay", from: node, to: Number(to), amount }),
+        ({ to, amount, fee }) => ({
+          action: "pay",
+          from: node,
+          to: Number(to),
+          amount,
+          fee: fee || undefined,
+        }),
         numberField("Coins", "amount", 1),
         nodeField(view, "To", "to", other),
+        feeField(),
       ),
-      view.model.hasMiners &&
-        actionForm(
-          view,
-          "Set",
-          ({ share }) => ({ action: "shares", shares: rebalance(shares, self, Number(share)) }),
-          numberField("Hash share (%)", "share", Number((100 * self.share).toFixed(1)), {
-            max: 100,
-          }),
-        ),
+      shareForm(view, self),
     ),
     unavailable,
+  ];
+}
+
+/**
+ * Returns what the node reports now, or else what the log says of the moment shown.
+ * @param {View} view
+ * @param {LabNode} self
+ * @param {boolean} isReachable
+ * @returns {[string, import("./dom.js").Child][]}
+ */
+function walletFacts({ model, snapshot, queries, isSaved }, { node, tip, balance }, isReachable) {
+  const version = `${tip?.hash} ${model.transactions.size} ${Math.floor(model.now / model.second / REFRESH_SECONDS)}`;
+  const wallet = /** @type {import("./records.js").NodeResponse | undefined} */ (
+    isReachable && !isSaved ? queries.get(`node/${node}`, version).value : undefined
+  );
+  const confirmed = balance?.confirmed ?? wallet?.balance;
+  const pending = balance?.pending ?? wallet?.unconfirmed ?? "0";
+  const unconfirmed = Number(pending) > 0 && `, and ${coins(pending)} unconfirmed`;
+  const known = isReachable && !isSaved ? "–" : count(snapshot.mempool(node).length, "payment");
+  return [
+    ["Balance", confirmed ? [coins(confirmed), unconfirmed] : "–"],
+    ["Mempool", wallet ? count(wallet.mempool, "transaction") : known],
   ];
 }
 
@@ -132,10 +176,7 @@ export function nodePanel(view, id) {
   if (!self) return empty("This node does not exist at the moment shown.");
   const { node } = self;
   const isReachable = self.state === "up" && view.t === Infinity && view.connection === "live";
-  const version = `${self.tip?.hash} ${model.transactions.size} ${Math.floor(model.now / model.second / REFRESH_SECONDS)}`;
-  const wallet = /** @type {import("./records.js").NodeResponse | undefined} */ (
-    isReachable ? view.queries.get(`node/${node}`, version).value : undefined
-  );
+  const student = view.classroom.students.find((other) => other.node === node);
   const found = minedBlocks(snapshot).filter((block) => block.miner === node).length;
   const links = snapshot.links
     .filter(({ a, b }) => a === node || b === node)
@@ -158,7 +199,7 @@ export function nodePanel(view, id) {
         null,
         nodeChip(view, node),
         stateBadge(self),
-        isReachable && explorerLink(self.explorer, ""),
+        isReachable && explorerLink(view, self.explorer, ""),
       ),
       self.reason && h("p.reason", null, self.reason),
       facts([
@@ -170,19 +211,21 @@ export function nodePanel(view, id) {
             `${count(found, "block")} found`,
           ],
         ],
+        ...walletFacts(view, self, isReachable),
         [
-          "Balance",
-          wallet
-            ? [
-                coins(wallet.balance),
-                Number(wallet.unconfirmed) > 0 && `, and ${coins(wallet.unconfirmed)} unconfirmed`,
-              ]
-            : "–",
+          snapshot.census ? "Links in the sample" : "Links",
+          self.isAttacker
+            ? "None: its strategy decides when the others receive its blocks."
+            : h("span.chips", null, links),
         ],
-        ["Mempool", wallet ? count(wallet.mempool, "transaction") : "–"],
-        [snapshot.census ? "Links in the sample" : "Links", h("span.chips", null, links)],
       ]),
     ),
-    view.hasAccess && h("section", null, controls(view, self)),
+    view.hasAccess &&
+      h(
+        "section",
+        null,
+        self.isStudent && student && studentControls(view, student),
+        controls(view, self),
+      ),
   );
 }

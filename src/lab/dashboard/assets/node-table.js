@@ -4,7 +4,7 @@ import { h } from "./dom.js";
 import { stateBadge, tipOpener } from "./node-panel.js";
 import { minedBlocks } from "./statistics.js";
 import { nodeChip } from "./widgets.js";
-import { percent } from "./words.js";
+import { holdings, percent } from "./words.js";
 
 /** @typedef {import("./view.js").View} View */
 
@@ -21,6 +21,7 @@ export function nodeTable(view) {
     counts.found++;
     if (snapshot.stateOf(block) === "stale") counts.stale++;
   }
+  const hasBalances = snapshot.nodes.some((node) => node.balance);
   const rows = snapshot.nodes.map((node) => {
     const { peers, found, stale } = tally.get(node.node) ?? {};
     const cells = [
@@ -32,6 +33,7 @@ export function nodeTable(view) {
       view.model.hasMiners ? percent(node.share) : "–",
       found,
       stale,
+      ...(hasBalances ? [node.balance ? holdings(node.balance) : "–"] : []),
     ];
     return h(
       "tr",
@@ -48,6 +50,7 @@ export function nodeTable(view) {
     "Hash share",
     "Found",
     "Stale",
+    ...(hasBalances ? ["Balance"] : []),
   ];
   return h(
     "table",

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { describe, standings, verdict } from "./transaction-panel.js";
-import { actionForm, empty, nodeField, numberField, opener } from "./widgets.js";
+import { actionForm, empty, feeField, nodeField, numberField, opener } from "./widgets.js";
 import { clock } from "./words.js";
 
 /** @typedef {import("./view.js").View} View */
@@ -30,13 +30,31 @@ export function paymentList(view) {
       verdict(standings(view, tx), model.rivals(tx).length > 0),
     ),
   );
+  const task = view.caption?.task;
+  const sender = task?.learner ?? snapshot.nodes[0]?.node;
   const pay = actionForm(
     view,
     "Pay",
-    ({ from, to, amount }) => ({ action: "pay", from: Number(from), to: Number(to), amount }),
-    nodeField(view, "From", "from", snapshot.nodes[0]?.node),
-    nodeField(view, "To", "to", snapshot.nodes[1]?.node),
+    ({ from, to, amount, fee, via }) => ({
+      action: "pay",
+      from: Number(from),
+      to: Number(to),
+      amount,
+      fee: fee || undefined,
+      via: via ? Number(to) : undefined,
+    }),
+    nodeField(view, "From", "from", sender),
+    nodeField(view, "To", "to", snapshot.nodes.find(({ node }) => node !== sender)?.node),
     numberField("Coins", "amount", 1),
+    feeField(),
+    // Across a partition, a payment reaches its recipient in no other way.
+    (task?.attacks || snapshot.parts.length > 1) &&
+      h(
+        "label.option",
+        { title: "Give the transaction to the recipient’s node instead of the sender’s own" },
+        h("input", { type: "checkbox", name: "via" }),
+        "Hand it over",
+      ),
   );
   const traffic = actionForm(
     view,
@@ -45,7 +63,7 @@ export function paymentList(view) {
     numberField("Background payments a second", "rate", model.traffic.at(view.t) ?? 0),
   );
   return h(
-    "div.columns.payments",
+    task ? "div.columns.payments.forms-first" : "div.columns.payments",
     null,
     h(
       "section",
@@ -55,6 +73,11 @@ export function paymentList(view) {
         : empty("No payments yet. Background traffic is not listed here."),
     ),
     view.hasAccess &&
-      h("section", null, h("div.controls", null, pay), h("div.controls", null, traffic)),
+      h(
+        "section.forms",
+        null,
+        h("div.controls", null, pay),
+        !task && h("div.controls", null, traffic),
+      ),
   );
 }

@@ -17,9 +17,9 @@ export function drawScrubber(container, view) {
   /** @param {number} t */
   const position = (t) => Math.round(SLIDER_STEPS * Math.min(1, Math.max(0, (t - start) / span)));
 
-  const { times, values } = model.partition;
-  const splits = values.map((groups, i) =>
-    groups.length ? `M${position(times[i])} 5H${position(times[i + 1] ?? Infinity)}` : "",
+  const { times } = model.partition;
+  const splits = times.map((t, i) =>
+    model.sides(t).length ? `M${position(times[i])} 5H${position(times[i + 1] ?? Infinity)}` : "",
   );
   // Of many reorgs, the deepest are marked.
   const reorgs = story.events.filter((event) => event.reorg && event.t >= start);
@@ -27,6 +27,7 @@ export function drawScrubber(container, view) {
     .sort((a, b) => (b.reorg?.disconnected ?? 0) - (a.reorg?.disconnected ?? 0) || b.t - a.t)
     .splice(MAX_MARKS);
   const isLive = view.t === Infinity;
+  const isRunning = view.connection === "live" && !view.isSaved;
   /** @param {Event} event */
   const oninput = (event) => {
     const value = /** @type {HTMLInputElement} */ (event.target).valueAsNumber;
@@ -74,7 +75,7 @@ export function drawScrubber(container, view) {
     h(
       isLive ? "button.button" : "button.button.primary",
       { "aria-disabled": String(isLive), onclick: () => view.set({ t: Infinity }) },
-      isLive ? (view.connection === "live" ? "Live" : "End") : "Back to now",
+      isLive ? (isRunning ? "Live" : "End") : view.isSaved ? "To the end" : "Back to now",
     ),
   );
   /** @type {HTMLInputElement} */ (container.querySelector("input")).valueAsNumber = position(

@@ -62,7 +62,7 @@ export class Snapshot {
       t === Infinity
         ? model.blocks
         : new Map([...model.blocks].filter(([, block]) => block.t <= t));
-    this.groups = model.partition.at(t) ?? [];
+    this.groups = model.sides(t);
     /** Present if the lab has a class. */
     this.class = model.class.at(t);
     this.attackers = model.attackers.at(t) ?? [];
@@ -77,8 +77,9 @@ export class Snapshot {
     this.nodes = [];
     for (const [node, history] of model.nodes) {
       const record = history.record.at(t);
-      const side = sides.get(node) ?? this.groups.length;
       const student = history.student.at(t);
+      const [isAway, isAttacker] = [student?.away ?? false, this.attackers.includes(node)];
+      const side = sides.get(node) ?? (isAway || isAttacker ? 0 : this.groups.length);
       if (record && !student?.removed)
         this.nodes.push({
           ...record,
@@ -89,8 +90,8 @@ export class Snapshot {
           side,
           balance: history.balance.at(t),
           isStudent: student !== undefined,
-          isAway: student?.away ?? false,
-          isAttacker: this.attackers.includes(node),
+          isAway,
+          isAttacker,
         });
     }
     this.nodes.sort((a, b) => a.node - b.node);
@@ -148,22 +149,22 @@ export class Snapshot {
       /** @type {LinkState} */
       let state = history.connected.at(this.t) ? "connected" : "connecting";
       if (a.side !== b.side) state = "cut";
-      if (!record.up || a.state !== "up" || b.state !== "up") state = "down";
+      if (!record.up || [a, b].some((end) => end.state !== "up" || end.isAway)) state = "down";
       this.#links.push({ ...record, key, state });
     }
     return this.#links;
   }
 
-  /** The sets of running nodes that links join, the largest first. */
+  /** The sets of honest nodes that links join, the largest first. */
   get parts() {
     // The nodes of a sample are joined through nodes that are not shown.
     if (this.census) {
-      const sides = [...new Set(this.running.map(({ side }) => side))];
+      const sides = [...new Set(this.honest.map(({ side }) => side))];
       return sides
-        .map((side) => this.running.filter((node) => node.side === side))
+        .map((side) => this.honest.filter((node) => node.side === side))
         .sort((a, b) => b.length - a.length);
     }
-    const partOf = new Map(this.running.map((node) => [node.node, [node]]));
+    const partOf = new Map(this.honest.map((node) => [node.node, [node]]));
     for (const { a, b, state } of this.links) {
       const [first, second] = [partOf.get(a), partOf.get(b)];
       if (state === "cut" || state === "down" || !first || !second || first === second) continue;
@@ -204,13 +205,14 @@ export class Snapshot {
     return at === block || (this.best.has(at) && this.#isBest(block));
   }
 
-  /** @param {Block} block @returns {"active" | "fork" | "pending" | "stale"} */
+  /** @param {Block} block @returns {"active" | "fork" | "pending" | "stale" | "withheld"} */
   stateOf(block) {
+    if (this.withheld.has(block)) return "withheld";
     if (this.#contested.has(block)) return "fork";
     if (this.#isBest(block)) return "active";
     // A node reports a new block just before it reports its new tip.
     const isNext = this.branches.some((branch) => branch.tip.hash === block.parent);
-    return isNext || block.height > (this.tip?.height ?? -1) ? "pending" : "stale";
+    return isNext || !this.tip || byWork(block, this.tip) < 0 ? "pending" : "stale";
   }
 
   /**

@@ -50,7 +50,7 @@ export function staleRates(snapshot, mined) {
 
 /**
  * Returns the delays with which blocks reached the other nodes, ascending. An arrival that waited
- * for a heal or for a node to start says nothing about the links, and is left out.
+ * for a heal, for a node or for a miner to publish says nothing about the links, and is left out.
  * @param {Snapshot} snapshot
  * @param {Block[]} mined
  */
@@ -59,13 +59,19 @@ export function propagationDelays({ model, t }, mined) {
   /** @type {number[]} */
   const delays = [];
   for (const block of mined.slice(-PROPAGATION_BLOCKS)) {
+    const miner = block.miner ?? 0;
+    const wasWithheld =
+      model.attackers.at(block.t)?.includes(miner) ||
+      model.nodes.get(miner)?.student.at(block.t)?.away;
+    if (wasWithheld) continue;
     const period = partition.indexAt(block.t);
-    for (const [node, { record }] of model.nodes) {
+    for (const [node, { record, student }] of model.nodes) {
       const seen = block.seen[node];
       if (node === block.miner || seen === undefined || seen > t) continue;
       const wasUp =
         record.at(block.t)?.state === "up" && record.indexAt(block.t) === record.indexAt(seen);
-      if (wasUp && partition.indexAt(seen) === period) delays.push(seen - block.t);
+      const wasAway = student.at(block.t)?.away;
+      if (wasUp && !wasAway && partition.indexAt(seen) === period) delays.push(seen - block.t);
     }
   }
   return Float64Array.from(delays).sort();

@@ -8,7 +8,7 @@ import { coins, count, list, percent, shape } from "./words.js";
  * @property {number} id
  * @property {number} t
  * @property {number} until Later than `t` if several records were merged.
- * @property {"block" | "reorg" | "cut" | "heal" | "payment" | "warning" | "info"} kind
+ * @property {"block" | "reorg" | "cut" | "heal" | "payment" | "warning" | "info" | "check"} kind
  * @property {string} text
  * @property {string} [topic] Records on the same topic that are close in time become one event.
  * @property {number[]} nodes The node of each merged record.
@@ -21,11 +21,21 @@ export const SETTLE_SECONDS = 0.02;
 const MAX_EVENTS = 8000;
 /** How many of the latest events are searched for one on the same topic. */
 const MERGE_DEPTH = 40;
+/** What several students do within this time of each other is one event. */
+const CROWD_SECONDS = 5;
+
+const CLASS_SETTINGS = /** @type {const} */ ([
+  ["locked", "Students can join again.", "Joining was locked."],
+  ["paused", "The class was resumed.", "The class was paused."],
+  ["attacks", "Attacks were forbidden.", "Attacks are allowed."],
+]);
 
 export class Story {
   /** Ascending by time. @type {Event[]} */
   events = [];
   #count = 0;
+  /** The last partition that was reported, without the students. */
+  #sides = "[]";
 
   /** @param {import("./model.js").Model} model */
   constructor(model) {
@@ -56,6 +66,15 @@ export class Story {
         break;
       case "node": {
         const [before] = model.nodes.get(record.node)?.record.values.slice(-2, -1) ?? [];
+        if (before && before.name !== record.name)
+          this.#add(t, "info", `${before.name} is now called ${record.name}.`);
+        if (model.nodes.get(record.node)?.student.latest?.removed) break;
+        if (model.isStudent(record.node) && record.state === "up" && before?.state !== "up") {
+          const event = this.#merge(t, "info", "join", CROWD_SECONDS, record.node);
+          event.text = `${this.#names(event.nodes)} joined the network.`;
+          event.subject = { kind: "node", id: String(record.node) };
+          break;
+        }
         // A node that joins a sample was running before.
         if (!before && model.census.latest) break;
         if (before?.state === record.state || (record.state !== "up" && record.state !== "stopped"))
@@ -70,6 +89,11 @@ export class Story {
       case "link": {
         const isNew = model.links.get(linkKey(record.a, record.b))?.record.values.length === 1;
         if (isNew && model.census.latest) break;
+        // A student's links come and go with the student.
+        const students = [record.a, record.b].flatMap(
+          (node) => model.nodes.get(node)?.student.latest ?? [],
+        );
+        if (students.some(({ away, removed }) => isNew || away || removed)) break;
         const event = this.#merge(t, "info", "link", 0.2, record.a);
         const change = record.up ? `is up, with ${shape(record)}` : "is down";
         const single = `The link between ${model.name(record.a)} and ${model.name(record.b)} ${change}.`;
@@ -78,9 +102,56 @@ export class Story {
         break;
       }
       case "partition": {
-        const sides = record.groups.map((group) => this.#names(group)).join(" / ");
+        const groups = model.sides(t);
+        // Students who join or leave change the groups, but that is no new partition.
+        const key = JSON.stringify(groups.map((group) => group.filter((n) => !model.isStudent(n))));
+        if (model.class.latest && key === this.#sides) break;
+        this.#sides = key;
+        const sides = groups.map((group) => this.#names(group)).join(" / ");
         if (sides) this.#add(t, "cut", `The network was split: ${sides}.`);
         else this.#add(t, "heal", "The network was healed.");
+        break;
+      }
+      case "class": {
+        const [before] = model.class.values.slice(-2, -1);
+        for (const [name, off, on] of CLASS_SETTINGS) {
+          if (before && before[name] !== record[name])
+            this.#add(t, "info", record[name] ? on : off);
+        }
+        break;
+      }
+      case "student": {
+        const [before] = model.nodes.get(record.node)?.student.values.slice(-2, -1) ?? [];
+        const name = model.name(record.node);
+        if (record.removed) this.#add(t, "info", `${name} was removed from the class.`);
+        else if (record.away !== (before?.away ?? false)) {
+          const text = `${name} ${record.away ? "left" : "returned to"} the network.`;
+          this.#add(t, "warning", text, { kind: "node", id: String(record.node) });
+        }
+        break;
+      }
+      case "task": {
+        if (record.met < record.goals) break;
+        const event = this.#merge(
+          t,
+          "check",
+          `task ${record.step}`,
+          CROWD_SECONDS,
+          record.node ?? 0,
+        );
+        event.text = record.node
+          ? `${this.#names(event.nodes)} finished the task “${record.title}”.`
+          : `The task “${record.title}” is done.`;
+        break;
+      }
+      case "inspection": {
+        if (!record.response) break;
+        const { node, accepted, reason } = record.response;
+        const what = record.block && record.kind.endsWith("block") ? "block" : "payment";
+        const text = accepted
+          ? `${model.name(node)} stored a falsified ${what}${reason ? " on a side branch" : ""}.`
+          : `${model.name(node)} rejected a falsified ${what}${reason ? ` (${reason})` : ""}.`;
+        this.#add(t, "warning", text, { kind: "transaction", id: record.payment });
         break;
       }
       case "shares": {
@@ -88,6 +159,8 @@ export class Story {
         if (before && before.mining !== record.mining) {
           this.#add(t, "info", record.mining ? "Mining is on." : "Mining was paused.");
         } else if (before && String(before.shares) !== String(record.shares)) {
+          // In a class they change whenever a browser starts or stops mining.
+          if (record.shares.some((_, i) => model.isStudent(i + 1))) break;
           const shares =
             record.shares.length > 6 ? "" : ` to ${record.shares.map(percent).join(", ")}`;
           this.#add(t, "info", `The hash shares changed${shares}.`);
@@ -119,6 +192,12 @@ export class Story {
         break;
       }
       case "payment": {
+        if (record.label?.startsWith("welcome") && model.isStudent(record.to)) {
+          const event = this.#merge(t, "payment", "welcome", CROWD_SECONDS, record.to);
+          event.text = `${this.#names(event.nodes)} received ${coins(record.amount)} to start with.`;
+          event.subject = { kind: "transaction", id: record.txid };
+          break;
+        }
         const name = model.transactions.get(record.txid)?.name;
         const text = `${model.name(record.from)} sent ${coins(record.amount)} to ${model.name(record.to)} (${name}).`;
         this.#add(t, "payment", text, { kind: "transaction", id: record.txid });

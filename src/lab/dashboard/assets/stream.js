@@ -42,7 +42,7 @@ export class Stream {
     this.#source.onmessage = ({ data, lastEventId }) => {
       this.#watch();
       this.#id = lastEventId ?? "";
-      this.#apply(JSON.parse(data));
+      this.apply(JSON.parse(data));
     };
     this.#watch();
   }
@@ -68,7 +68,7 @@ export class Stream {
   }
 
   /** @param {import("./records.js").LogRecord[]} records */
-  #apply(records) {
+  apply(records) {
     if (this.state === "gone") this.state = "connecting";
     for (const record of records) {
       if (record.type === "lab") {

@@ -35,8 +35,10 @@ const LABEL_STYLES = [
   { radius: 13, status: "none", width: 66, cost: 1 },
   { radius: 11, status: "none", width: 54, cost: 1.5 },
 ];
+/** Labels without balances are used only if no others fit. */
+const HIDDEN_BALANCE_COST = 100;
 /** The weights and sizes of topology.css. */
-export const FONTS = { name: "600 12.5px", small: "400 11.5px" };
+export const FONTS = { name: "600 12.5px", small: "400 11.5px", balance: "600 11.5px" };
 export const LINE_HEIGHT = 15;
 export const STATUS_GAP = 4;
 export const NOTE_HEIGHT = 17;
@@ -47,6 +49,8 @@ export const DOWN_STATES = {
   failed: "failed",
   unresponsive: "not responding",
 };
+
+const ROLE_NOTES = { attacker: "attacker, needs no links", away: "left the network" };
 
 const ruler = /** @type {CanvasRenderingContext2D} */ (
   document.createElement("canvas").getContext("2d")
@@ -89,6 +93,9 @@ export const shortName = ({ label }, style) =>
 export const statusOf = (node) =>
   node.state === "up" ? `#${node.tip?.height ?? 0}` : (DOWN_STATES[node.state] ?? node.state);
 
+/** @param {LabNode} node */
+export const roleOf = ({ isAttacker, isAway }) => (isAttacker ? "attacker" : isAway && "away");
+
 /**
  * Returns the delay and the bandwidth of a link, without a delay of zero beside a bandwidth.
  * @param {Link} link
@@ -107,10 +114,11 @@ function linkWords(link) {
  * @property {Link[]} unusual The links that need a label.
  * @property {Link[]} usual The links that have a label if all of them can.
  * @property {string} height As wide as the height of any node, so that a block moves no label.
+ * @property {string} balance As wide as the balance of any node. Empty if the log has none.
  */
 
 /** @param {Content} content @param {Size} size @returns {Pick<Plan, "layout" | "style">} */
-function planNodes({ sides, links, height }, size) {
+function planNodes({ sides, links, height, balance }, size) {
   const numbers = sides.map((side) => side.map(({ node }) => node));
   const nodes = new Map(sides.flat().map((node) => [node.node, node]));
   const fitting = (nodes.size <= MAX_LABELLED_NODES ? LABEL_STYLES : []).flatMap((style) => {
@@ -118,12 +126,18 @@ function planNodes({ sides, links, height }, size) {
       const node = /** @type {LabNode} */ (nodes.get(number));
       const name = measure(shortName(node, style), FONTS.name);
       const status = measure(node.state === "up" ? height : statusOf(node), FONTS.small);
+      const coins = balance ? measure(balance, FONTS.balance) : 0;
       if (style.status === "none") return { width: name, height: LINE_HEIGHT };
-      return style.status === "below"
-        ? { width: Math.max(name, status), height: 2 * LINE_HEIGHT }
-        : { width: name + STATUS_GAP + status, height: LINE_HEIGHT };
+      // Below a name, the balance takes the place of the height.
+      if (style.status === "below")
+        return { width: Math.max(name, status, coins), height: 2 * LINE_HEIGHT };
+      return {
+        width: Math.max(name + STATUS_GAP + status, coins),
+        height: (balance ? 2 : 1) * LINE_HEIGHT,
+      };
     });
-    return layout ? { layout, style, cost: layout.cost + style.cost } : [];
+    const penalty = balance && style.status === "none" ? HIDDEN_BALANCE_COST : 0;
+    return layout ? { layout, style, cost: layout.cost + style.cost + penalty } : [];
   });
   const best = fitting.sort((a, b) => a.cost - b.cost).at(0);
   return (
@@ -175,12 +189,17 @@ export function plan(content, size, rows = 0) {
     const who = names(nodes.map((node) => ({ name: shortName(node, LABEL_STYLES[1]) })));
     return nodes.length ? `${who}: ${words}` : [];
   });
+  const roles = Object.entries(ROLE_NOTES).flatMap(([role, words]) => {
+    const nodes = content.sides.flat().filter((node) => roleOf(node) === role);
+    const who = names(nodes.map((node) => ({ name: shortName(node, LABEL_STYLES[1]) })));
+    return nodes.length ? `${who}: ${words}` : [];
+  });
   const shapes = content.unusual
     .filter(({ key }) => !linkLabels.has(key))
     .map((link) => `Link ${link.a}–${link.b}: ${linkWords(link).join(", ")}`);
   /** @type {string[]} */
   const notes = [];
-  for (const note of [...states, ...shapes]) {
+  for (const note of [...states, ...roles, ...shapes]) {
     const joined = `${notes.at(-1)} · ${note}`;
     if (notes.length && measure(joined, FONTS.small) <= size.width) notes.splice(-1, 1, joined);
     else notes.push(shorten(note, FONTS.small, size.width, 0));

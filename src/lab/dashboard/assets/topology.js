@@ -18,11 +18,12 @@ import {
   measure,
   NOTE_HEIGHT,
   plan,
+  roleOf,
   shortName,
   STATUS_GAP,
   statusOf,
 } from "./topology-labels.js";
-import { percent, shape } from "./words.js";
+import { holdings, percent, shape } from "./words.js";
 
 /**
  * @typedef {import("./snapshot.js").LabNode} LabNode
@@ -164,12 +165,17 @@ export class Topology {
       unusual: unusual.length <= MAX_LABELLED_LINKS ? unusual : [],
       usual: unusual.length + usual.length <= MAX_LABELLED_LINKS ? usual : [],
       height: `#${"0".repeat(Math.max(2, String(tip?.height ?? 0).length))}`,
+      balance: nodes
+        .flatMap(({ balance }) =>
+          balance ? ["00 coins", holdings(balance).replace(/\d/g, "0")] : [],
+        )
+        .reduce((widest, text) => (text.length > widest.length ? text : widest), ""),
     };
     const key = JSON.stringify([
       this.#size,
       this.view.model.lab?.started_at,
-      nodes.map(({ name, side, state }) => [name, side, state]),
-      nodes.length <= MAX_LABELLED_NODES && content.height,
+      nodes.map((node) => [node.node, node.name, node.side, node.state, roleOf(node)]),
+      nodes.length <= MAX_LABELLED_NODES && [content.height, content.balance],
       links.length,
       [...content.unusual, ...content.usual].map((link) => [link.key, shape(link)]),
     ]);
@@ -281,7 +287,12 @@ export class Topology {
     // A label at the side of its node is aligned with the edge that faces the node.
     const side = Math.abs(x) > box.width / 2 ? Math.sign(x) : 0;
     const start = x - (side * box.width) / 2;
-    const status = style.status === "below" ? { x: start, dy: LINE_HEIGHT } : { dx: STATUS_GAP };
+    const below = { x: start, dy: LINE_HEIGHT };
+    const isBeside = style.status === "beside";
+    const balance =
+      (isBeside || (style.status === "below" && node.state === "up")) &&
+      node.balance &&
+      h("tspan.balance", below, holdings(node.balance));
     return h(
       "text.name",
       {
@@ -290,7 +301,8 @@ export class Topology {
         style: { "text-anchor": ["end", "middle", "start"][side + 1] },
       },
       shortName(node, style),
-      style.status !== "none" && h("tspan", status, statusOf(node)),
+      isBeside && h("tspan", { dx: STATUS_GAP }, statusOf(node)),
+      balance || (style.status === "below" && h("tspan", below, statusOf(node))),
     );
   }
 
@@ -316,6 +328,7 @@ export class Topology {
         tabindex: isFirst ? 0 : -1,
         "data-node": node.node,
         "data-state": node.state,
+        "data-role": roleOf(node),
         "aria-pressed": String(view.selection.has(node.node)),
         style: {
           translate: `${x}px ${y}px`,
@@ -329,6 +342,7 @@ export class Topology {
         "title",
         null,
         `${node.name}${view.snapshot.census ? ` (node ${node.node})` : ""}, ${where}`,
+        node.balance && `, ${holdings(node.balance)}`,
       ),
       h("circle.ring", { r: radius + (label ? 4 : 2.5) }),
       // A new key restarts the animation.

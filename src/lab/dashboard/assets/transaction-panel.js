@@ -2,7 +2,8 @@
 
 import { h } from "./dom.js";
 import { entry } from "./model.js";
-import { actionForm, empty, nodeChip, nodeField } from "./widgets.js";
+import { transactionForms } from "./transaction-forms.js";
+import { empty, nodeChip } from "./widgets.js";
 import { abbreviate, coins, count } from "./words.js";
 
 /**
@@ -115,7 +116,13 @@ function card(view, tx, hasRivals) {
       "p.muted",
       null,
       verdict(all, hasRivals),
-      h("span.summary", null, tx.payment?.label),
+      h(
+        "span.summary",
+        null,
+        [tx.payment?.label, tx.payment?.fee && `fee ${coins(tx.payment.fee)}`]
+          .filter(Boolean)
+          .join(" · "),
+      ),
       h("span.mono", { title: tx.txid }, abbreviate(tx.txid)),
     ),
     standingRows(view, all),
@@ -150,52 +157,20 @@ function queried(view, txid) {
   );
 }
 
-/** @param {View} view @param {import("./records.js").PaymentRecord} payment */
-function doubleSpendForm(view, { txid, from, to, amount }) {
-  const [beyond] =
-    view.snapshot.parts.find((part) => part.every(({ node }) => node !== from)) ?? [];
-  return h(
-    "section",
-    null,
-    h("h3", null, "Try a double spend"),
-    h(
-      "p.muted",
-      null,
-      "Spend the same coins again, through a node that has not seen this payment. Split the network before you pay.",
-    ),
-    actionForm(
-      view,
-      "Spend again",
-      (values) => ({
-        action: "pay",
-        from,
-        to: Number(values.to),
-        via: Number(values.via),
-        amount,
-        double_spend: txid,
-      }),
-      nodeField(view, "To", "to", from),
-      nodeField(view, "Through", "via", beyond?.node ?? to),
-    ),
-  );
-}
-
 /** @param {View} view @param {string} txid */
 export function transactionPanel(view, txid) {
   const tx = view.model.transactions.get(txid);
+  if (!tx && view.isSaved) return empty("The saved run has no details of this transaction.");
   if (!tx) return queried(view, txid);
   const all = [tx, ...view.model.rivals(tx).slice(0, MAX_RIVALS)]
     .filter(({ t }) => t <= view.t)
     .sort((a, b) => a.t - b.t);
   if (!all.length) return empty("This transaction does not exist yet at the moment shown.");
-  if (all.length === 1) {
-    return h(
-      "div.columns.two",
-      null,
-      card(view, all[0], false),
-      view.hasAccess && !view.model.isInLesson && tx.payment && doubleSpendForm(view, tx.payment),
-    );
-  }
+  const forms = transactionForms(view, tx, standings(view, tx));
+  // A task is done with the forms, so they come first where the two do not fit side by side.
+  const columns = view.caption?.task ? "div.columns.two.forms-first" : "div.columns.two";
+  if (all.length === 1)
+    return h(columns, null, card(view, all[0], false), h("div.forms", null, forms));
   const coin = all[0].inputs.find((input) => all[1].inputs.includes(input)) ?? "";
   return [
     h(
@@ -209,6 +184,8 @@ export function transactionPanel(view, txid) {
       "div.columns.two",
       null,
       all.map((rival) => card(view, rival, true)),
+      // A first attempt at a task may fail.
+      view.caption?.task && h("div.forms", null, forms),
     ),
   ];
 }

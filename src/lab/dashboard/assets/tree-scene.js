@@ -13,6 +13,7 @@ export const BLOCK_STATES = {
   fork: "on a competing branch",
   pending: "not yet adopted",
   stale: "stale",
+  withheld: "withheld",
 };
 
 /** @param {import("./view.js").View} view @returns {import("./block-tree.js").Marker[]} */
@@ -36,6 +37,7 @@ function markers({ snapshot }) {
         ? `Tip of all ${noun}s`
         : `Tip of ${count(nodes.length, noun)}`;
     if (isDown) title = "Last tip (down)";
+    if (snapshot.withheld.has(tip)) title = "Secret tip";
     if (branch) title = `Branch ${branch.letter} · ${count(branch.blocks.length, "block")}`;
     return {
       hash: tip.hash,
@@ -52,10 +54,15 @@ function markers({ snapshot }) {
  * @returns {(Block | undefined)[]}
  */
 function landmarks({ snapshot, story }) {
-  const { branches, forkPoint, tip } = snapshot;
+  const { branches, forkPoint, tip, withheld } = snapshot;
+  const secret = snapshot.running.flatMap(({ tip }) => (tip && withheld.has(tip) ? tip : []));
   if (branches.length > 1) {
     const payments = branches.map(({ blocks }) => blocks.find((block) => block.payments.length));
-    return [forkPoint, ...branches.map((branch) => branch.tip), ...payments];
+    return [forkPoint, ...branches.map((branch) => branch.tip), ...secret, ...payments];
+  }
+  if (secret.length) {
+    const bases = [...withheld].map((block) => snapshot.blocks.get(block.parent));
+    return [tip, ...secret, ...bases.filter((block) => block && !withheld.has(block))];
   }
   if (snapshot.groups.length) return [...snapshot.tips.keys()];
   const reorg = story.events.findLast((event) => event.reorg && event.t <= snapshot.t)?.reorg;

@@ -1,6 +1,7 @@
 // The state that all parts of the page share: what the user is looking at, and may do.
 
 import { Queries, send } from "./api.js";
+import { Classroom } from "./classroom.js";
 import { byId, h, render } from "./dom.js";
 import { Model } from "./model.js";
 import { Snapshot } from "./snapshot.js";
@@ -8,7 +9,8 @@ import { Story } from "./story.js";
 
 /**
  * @typedef {{kind: "block" | "transaction" | "node" | "link", id: string}} Subject
- * @typedef {"groups" | "charts" | "nodes" | "payments" | "subject"} Tab
+ * @typedef {"class" | "groups" | "charts" | "nodes" | "payments" | "mining" | "events" |
+ *   "subject"} Tab
  */
 
 const TOAST_MS = 4000;
@@ -21,11 +23,13 @@ const WAITS = {
   add: "the new node to start and to sync",
   cut: "the nodes to exchange their last blocks and to disconnect",
   heal: "the nodes to reconnect and to exchange their blocks",
+  lesson: "the nodes to start",
   link: "the nodes to change their connection",
   mine: "the node to find a block",
   pay: "the sender to have the coins, and to sign",
   start: "the node to start and to sync",
   stop: "the node to shut down",
+  tamper: "the node to check the falsified copy",
   traffic: "the coins of the background payments to reach every node",
 };
 
@@ -45,14 +49,32 @@ export class View {
   /** The nodes that are selected in the topology. @type {Set<number>} */
   selection = new Set();
   showsBlockEvents = true;
+  /** Whether the details take the place of the tree. */
+  isEnlarged = false;
+  /** Null until the lab has listed them. @type {import("./records.js").LessonsResponse | null} */
+  lessons = null;
+  /**
+   * The caption that Back or Next chose, since several can share one moment.
+   * @type {import("./steps.js").Step | null}
+   */
+  step = null;
   /** The actions in flight, as JSON. @type {Set<string>} */
   #pending = new Set();
   #toastTimer = 0;
 
-  /** @param {{redraw: () => void, reveal: (hash: string) => void}} page */
-  constructor(page) {
+  /**
+   * @param {{redraw: () => void, reveal: (hash: string) => void}} page
+   * @param {boolean} isSaved Whether the page is a saved run, which makes no request.
+   */
+  constructor(page, isSaved) {
     this.page = page;
+    this.isSaved = isSaved;
     this.queries = new Queries(page.redraw);
+    this.classroom = new Classroom(this);
+  }
+
+  get caption() {
+    return this.step?.t === this.t ? this.step.caption : this.model.caption.at(this.t);
   }
 
   get canControl() {
@@ -60,8 +82,8 @@ export class View {
   }
 
   /**
-   * @param {Partial<Pick<View, "t" | "tab" | "subject" | "selection" | "showsBlockEvents">>}
-   *   changes
+   * @param {Partial<Pick<View, "t" | "tab" | "subject" | "selection" | "showsBlockEvents" |
+   *   "isEnlarged" | "step">>} changes
    */
   set(changes) {
     Object.assign(this, changes);
@@ -102,14 +124,21 @@ export class View {
       const { done, txid } = await send(action);
       if (action.action !== "next") this.#toast(done, false, TOAST_MS);
       else if (byId("toast").textContent === wait) render(byId("toast"));
-      if (txid) this.show({ kind: "transaction", id: txid });
+      // No node keeps a falsified copy, so the original stays open.
+      if (txid && action.action === "pay") this.show({ kind: "transaction", id: txid });
+      this.classroom.refresh();
     } catch (error) {
-      this.#toast(/** @type {Error} */ (error).message, true, ERROR_TOAST_MS);
+      this.report(/** @type {Error} */ (error));
     } finally {
       clearTimeout(slow);
       this.#pending.delete(key);
       document.body.classList.toggle("busy", this.#pending.size > 0);
     }
+  }
+
+  /** @param {Error} error */
+  report(error) {
+    this.#toast(error.message, true, ERROR_TOAST_MS);
   }
 
   /** @param {string} text @param {boolean} isError @param {number} milliseconds */

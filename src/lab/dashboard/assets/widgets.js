@@ -19,6 +19,9 @@ const ICONS = {
   payment: "M4 12h15M13 6l6 6-6 6",
   past: "M12 7v5l3 2M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18",
   theme: "M20 14.5A8.5 8.5 0 0 1 9.5 4 8.5 8.5 0 1 0 20 14.5",
+  enlarge: "M14 4h6v6M20 4l-6 6M10 20H4v-6M4 20l6-6",
+  shrink: "M20 10h-6V4M14 10l6-6M4 14h6v6M10 14l-6 6",
+  withheld: "M6 11h12v9H6zM8.5 11V8a3.5 3.5 0 0 1 7 0v3",
   close: "M6 6l12 12M18 6L6 18",
 };
 
@@ -107,6 +110,15 @@ export const numberField = (label, name, value, limits) =>
     }),
   );
 
+/** An amount of coins that may stay empty, for the lab's default. */
+export const feeField = (label = "Fee") =>
+  h(
+    "label",
+    { title: "In coins, such as 0.0001" },
+    label,
+    h("input.fee", { type: "number", name: "fee", min: 0, step: "any", placeholder: "default" }),
+  );
+
 /**
  * @param {View} view
  * @param {string} label
@@ -115,7 +127,7 @@ export const numberField = (label, name, value, limits) =>
  */
 export function nodeField(view, label, name, chosen) {
   const options = view.snapshot.nodes.map(({ node, name }) =>
-    h("option", { value: node, selected: node === chosen }, name),
+    h("option", { key: node, value: node, selected: node === chosen }, name),
   );
   return h("label", null, label, h("select", { name, "aria-label": label }, options));
 }
@@ -133,8 +145,11 @@ export const empty = (text) => h("p.empty", null, text);
 
 /**
  * A link to a page of a node's explorer.
+ * @param {View} view
  * @param {string | null | undefined} base
  * @param {string} path
  */
-export const explorerLink = (base, path) =>
-  !!base && h("a", { href: base + path, target: "_blank", rel: "noreferrer" }, "Explorer ↗");
+export const explorerLink = (view, base, path) =>
+  !view.isSaved &&
+  !!base &&
+  h("a", { href: base + path, target: "_blank", rel: "noreferrer" }, "Explorer ↗");

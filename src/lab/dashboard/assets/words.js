@@ -49,6 +49,21 @@ export const bandwidth = (bits) =>
 export const coins = (amount) =>
   `${amount.replace(/(\.\d*?)0*$/, "$1").replace(/\.$/, "")} coins`.replace(/^1 coins/, "1 coin");
 
+/**
+ * Rounds an amount of coins to two decimals, for a small space.
+ * @param {string} value
+ */
+export const amount = (value) => Number(value).toLocaleString("en", { maximumFractionDigits: 2 });
+
+/**
+ * Formats a balance as "10 coins", or as "10 (+2) coins" while 2 more are unconfirmed.
+ * @param {import("./records.js").BalanceRecord} balance
+ */
+export function holdings({ confirmed, pending }) {
+  const text = amount(confirmed) + (Number(pending) > 0 ? ` (+${amount(pending)})` : "");
+  return `${text} ${text === "1" ? "coin" : "coins"}`;
+}
+
 /** @param {string} id A txid, an outpoint or an address. */
 export const abbreviate = (id) => `${id.slice(0, 6)}…${id.slice(-6)}`;
 

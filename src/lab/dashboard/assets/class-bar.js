@@ -1,0 +1,103 @@
+// The controls of the whole class, and the notice about a student who mines too fast.
+
+import { download } from "./api.js";
+import { h } from "./dom.js";
+import { joinCode, joinUrl, qrCode } from "./invitation.js";
+import { actionButton, icon } from "./widgets.js";
+import { count, names } from "./words.js";
+
+/** @typedef {import("./view.js").View} View */
+
+/**
+ * A lesson needs the bar's space, so the header and the Class tab then take over its parts.
+ * @param {View} view
+ */
+export const hasClassBar = (view) => view.classroom.isOwner && !view.model.caption.latest;
+
+/** @param {View} view @param {import("./dom.js").Child} content */
+export const invitationButton = (view, content) =>
+  h(
+    "button.invite",
+    {
+      key: "invite",
+      "aria-label": "Show the QR code",
+      title: "Show the QR code",
+      onclick: () => view.classroom.showInvitation(true),
+    },
+    content,
+  );
+
+/** @param {View} view */
+export function classControls(view) {
+  const settings = view.model.class.latest;
+  if (!view.hasAccess || !settings) return null;
+  /** @param {"locked" | "paused" | "attacks"} name @param {string} on @param {string} off */
+  const toggle = (name, on, off) =>
+    actionButton(view, settings[name] ? off : on, { action: "class", [name]: !settings[name] });
+  const onclick = () => download("class/export", "class.csv").catch((error) => view.report(error));
+  return h(
+    "div.class-controls",
+    null,
+    toggle("locked", "Lock joining", "Unlock joining"),
+    toggle("paused", "Pause the class", "Resume the class"),
+    toggle("attacks", "Allow attacks", "Forbid attacks"),
+    h("button.button", { disabled: view.connection !== "live", onclick }, "Export CSV"),
+  );
+}
+
+/** @param {View} view */
+export function attendance({ classroom: { students }, snapshot }) {
+  const online = students.filter((student) => student.online).length;
+  const mining = students.filter((student) => student.mining).length;
+  return h(
+    "div.attendance",
+    null,
+    h("span", null, `${count(students.length, "student")} · ${online} online · ${mining} mining`),
+    snapshot.class?.locked && h("span.badge", null, "Locked"),
+    snapshot.class?.paused && h("span.badge.warn", null, "Class paused"),
+    snapshot.class?.attacks && h("span.badge.bad", null, "Attacks allowed"),
+  );
+}
+
+/** @param {View} view */
+export function classBar(view) {
+  const { showsInvitation, modules } = view.classroom;
+  return [
+    !showsInvitation && [
+      invitationButton(view, qrCode(modules) || "QR code"),
+      h("p", null, h("span.muted", null, "Join at"), joinUrl(view)),
+      h("p", null, h("span.muted", null, "Code"), joinCode(view)),
+    ],
+    h("div.class-state", { key: "state" }, attendance(view), classControls(view)),
+  ];
+}
+
+/** @param {View} view */
+export function fastNotice(view) {
+  const fast = view.classroom.students.filter((student) => student.fast && student.may_mine);
+  if (!fast.length) return null;
+  const [verb, miner] = fast.length === 1 ? ["mines", "A miner"] : ["mine", "Miners"];
+  return h(
+    "div.card",
+    null,
+    icon("warning"),
+    h(
+      "p",
+      null,
+      h("strong", null, `A 51% attack? ${names(fast)} ${verb} far faster than a browser may. `),
+      `${miner} with most of the hash rate can rewrite the chain and undo payments.`,
+    ),
+    view.hasAccess &&
+      fast.map(({ name }) =>
+        h(
+          "button.button.danger",
+          {
+            key: name,
+            disabled: view.connection !== "live",
+            onclick: () => view.act({ action: "student", student: name, mining: false }),
+          },
+          `Stop ${name}’s mining`,
+        ),
+      ),
+  );
+}
