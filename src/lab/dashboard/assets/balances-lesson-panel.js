@@ -38,7 +38,12 @@ export function balancesLessonPanel(view) {
     return h(
       "li",
       { key: node.node, "data-node": node.node, "data-confirmed": node.balance?.confirmed },
-      h("span.lp-who", null, nodeChip(view, node.node), branch && h("small", null, `branch ${branch.letter}`)),
+      h(
+        "span.lp-who",
+        null,
+        nodeChip(view, node.node),
+        branch && h("small", null, `branch ${branch.letter}`),
+      ),
       h(
         "span.lp-track",
         { style: { "--color": node.color } },
@@ -50,7 +55,12 @@ export function balancesLessonPanel(view) {
         "span.lp-changes",
         null,
         Math.abs(change) >= 0.005 &&
-          h(change > 0 ? "b.good" : "b.bad", null, change > 0 ? "+" : "−", rounded(Math.abs(change))),
+          h(
+            change > 0 ? "b.good" : "b.bad",
+            null,
+            change > 0 ? "+" : "−",
+            rounded(Math.abs(change)),
+          ),
         pending > 0 && h("small", null, `${rounded(pending)} unconfirmed`),
       ),
     );

@@ -81,7 +81,8 @@ export function blockLessonPanel(original, falsified, { name, redraw, tamper }, 
   const real = original.block;
   if (!real) return h("p.lp-empty", null, "The payment is in no block yet.");
   /** @param {string} amount */
-  const fill = (amount) => Object.assign(edit, { text: trimmed(amount), version: edit.version + 1 });
+  const fill = (amount) =>
+    Object.assign(edit, { text: trimmed(amount), version: edit.version + 1 });
   const latest = falsified ?? original;
   const subject = `${latest.kind} ${latest.block?.hash}`;
   if (edit.subject !== subject) fill(latest.amount).subject = subject;
@@ -116,7 +117,13 @@ export function blockLessonPanel(original, falsified, { name, redraw, tamper }, 
   /** @param {string} label @param {string} what */
   const submit = (label, what) => {
     const amount = `${satoshis / 10n ** 8n}.${String(satoshis % 10n ** 8n).padStart(8, "0")}`;
-    const action = { action: "tamper", payment: original.payment, what, amount, via: original.from };
+    const action = {
+      action: "tamper",
+      payment: original.payment,
+      what,
+      amount,
+      via: original.from,
+    };
     const disabled = !isChanged || !typed;
     return h("button.button", { type: "button", disabled, onclick: () => tamper?.(action) }, label);
   };
@@ -127,7 +134,13 @@ export function blockLessonPanel(original, falsified, { name, redraw, tamper }, 
       "div.lp-payment",
       null,
       h("h3", null, `Block ${real.height}`),
-      h("span", null, h("bdi", null, name(original.from)), " pays ", h("bdi", null, name(original.to))),
+      h(
+        "span",
+        null,
+        h("bdi", null, name(original.from)),
+        " pays ",
+        h("bdi", null, name(original.to)),
+      ),
       h("label", null, field, " coins"),
       edit.text !== trimmed(original.amount) &&
         h("button.button", { type: "button", onclick: undo }, "Undo"),

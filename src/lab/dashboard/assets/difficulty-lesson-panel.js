@@ -50,7 +50,11 @@ function controls(view, factor) {
   const button = (label, by) => {
     const isTooFar = by > 1 ? factor * by > MAX_FACTOR : factor * by < MIN_FACTOR;
     const onclick = () => view.act({ action: "hash_rate", factor: by });
-    return h("button.button", { type: "button", disabled: !view.canControl || isTooFar, onclick }, label);
+    return h(
+      "button.button",
+      { type: "button", disabled: !view.canControl || isTooFar, onclick },
+      label,
+    );
   };
   return h("div.lp-actions", null, "Hash rate:", button("Double", 2), button("Halve", 0.5));
 }
@@ -78,7 +82,9 @@ export function difficultyLessonPanel(view) {
   const visible = (points) => points.filter(([t]) => t >= start);
   /** @param {Point[]} points @param {number} top */
   const place = (points, top) =>
-    visible(points).map(([t, value]) => `${x(t)} ${(100 - 100 * Math.min(1, value / top)).toFixed(2)}`);
+    visible(points).map(
+      ([t, value]) => `${x(t)} ${(100 - 100 * Math.min(1, value / top)).toFixed(2)}`,
+    );
   /** @param {Point[]} points @param {number} top */
   const line = (points, top) =>
     place(points, top)
@@ -89,7 +95,11 @@ export function difficultyLessonPanel(view) {
     h(
       "div.lp-plot",
       null,
-      h("div.lp-ticks", null, ticks.map((tick) => h("span", null, tick))),
+      h(
+        "div.lp-ticks",
+        null,
+        ticks.map((tick) => h("span", null, tick)),
+      ),
       h(
         "svg",
         { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" },
@@ -121,8 +131,20 @@ export function difficultyLessonPanel(view) {
       ),
       plot(
         [`${duration(slowest)}+`, duration(2 * target), duration(target), "0"],
-        h("path.guide", { d: line([[start, target], [start + span, target]], slowest) }),
-        h("path.dots", { d: place(intervals, slowest).map((point) => `M${point}h0`).join("") }),
+        h("path.guide", {
+          d: line(
+            [
+              [start, target],
+              [start + span, target],
+            ],
+            slowest,
+          ),
+        }),
+        h("path.dots", {
+          d: place(intervals, slowest)
+            .map((point) => `M${point}h0`)
+            .join(""),
+        }),
         h("path.curve", { d: line(means, slowest) }),
       ),
     ),
@@ -140,7 +162,13 @@ export function difficultyLessonPanel(view) {
         h("path.curve", { d: line(difficulties, top) }),
       ),
       h("div.lp-marks", null, marks),
-      h("div.lp-axis", null, h("span", null, clock(start)), h("span", null, "│ the hash rate changes"), h("span", null, clock(start + span))),
+      h(
+        "div.lp-axis",
+        null,
+        h("span", null, clock(start)),
+        h("span", null, "│ the hash rate changes"),
+        h("span", null, clock(start + span)),
+      ),
     ),
     view.hasAccess && model.caption.at(view.t)?.task && controls(view, factorAt(now)),
   ];

@@ -30,7 +30,9 @@ const fee = ({ payment }) => payment?.fee?.replace(/\.?0+$/, "") ?? "?";
 const bumped = ({ model }, tx) =>
   model
     .rivals(tx)
-    .findLast((old) => old.t < tx.t && old.payment?.to === tx.payment?.to && feeRate(old) < feeRate(tx));
+    .findLast(
+      (old) => old.t < tx.t && old.payment?.to === tx.payment?.to && feeRate(old) < feeRate(tx),
+    );
 
 /** @param {View} view @param {Transaction} tx */
 const title = (view, tx) =>
@@ -45,7 +47,9 @@ const title = (view, tx) =>
 function queue(view, waiting) {
   if (!waiting.length) return h("p.lp-empty", null, "No payment is waiting.");
   const shown = waiting.slice(0, MAX_QUEUED);
-  const replaced = shown.flatMap((tx) => bumped(view, tx) ?? []).slice(0, MAX_QUEUED - shown.length);
+  const replaced = shown
+    .flatMap((tx) => bumped(view, tx) ?? [])
+    .slice(0, MAX_QUEUED - shown.length);
   const top = feeRate(shown[0]) || 1;
   const rows = [...shown, ...replaced].sort(byFeeRate).map((tx) => {
     const position = shown.indexOf(tx) + 1;
@@ -56,16 +60,26 @@ function queue(view, waiting) {
     };
     return h(
       "li",
-      { key: tx.txid, "data-txid": tx.txid, "data-state": position ? "waiting" : "replaced", "data-bump": isBump },
+      {
+        key: tx.txid,
+        "data-txid": tx.txid,
+        "data-state": position ? "waiting" : "replaced",
+        "data-bump": isBump,
+      },
       h("span.muted", null, position || ""),
       title(view, tx),
-      h("span.lp-track", null, position ? h("span.lp-bar", { style }) : h("small", null, "replaced")),
+      h(
+        "span.lp-track",
+        null,
+        position ? h("span.lp-bar", { style }) : h("small", null, "replaced"),
+      ),
       h("span.lp-fee", null, isBump && "↑ ", fee(tx)),
     );
   });
   return [
     h("ol.lp-queue", null, rows),
-    waiting.length > shown.length && h("p.lp-note", null, `${waiting.length - shown.length} more are waiting.`),
+    waiting.length > shown.length &&
+      h("p.lp-note", null, `${waiting.length - shown.length} more are waiting.`),
   ];
 }
 
@@ -114,7 +128,11 @@ export function mempoolLessonPanel(view) {
       "section",
       null,
       h("h3", null, `${count(waiting.length, "payment")} waiting at `, h("bdi", null, node.name)),
-      h("p.lp-note", null, "The highest fee per byte is first. Fees are in coins; ↑ is a fee bump."),
+      h(
+        "p.lp-note",
+        null,
+        "The highest fee per byte is first. Fees are in coins; ↑ is a fee bump.",
+      ),
       queue(view, waiting),
     ),
     h("section", null, h("h3", null, "The latest blocks"), h("ol.lp-blocks", null, blocks)),

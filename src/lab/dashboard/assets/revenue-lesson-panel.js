@@ -20,7 +20,9 @@ const bar = (kind, label, fraction) =>
     h(
       "span.lp-track",
       null,
-      h(kind === "share" ? "span.lp-bar.hatched" : "span.lp-bar", { style: { width: `${100 * fraction}%` } }),
+      h(kind === "share" ? "span.lp-bar.hatched" : "span.lp-bar", {
+        style: { width: `${100 * fraction}%` },
+      }),
     ),
     h("strong", null, part(fraction)),
   );
@@ -37,12 +39,18 @@ export function revenueLessonPanel(view) {
     const own = mined.filter(({ miner }) => numbers.has(miner ?? 0));
     const inChain = own.filter((block) => snapshot.best.has(block)).length;
     const withheld = own.filter((block) => snapshot.withheld.has(block)).length;
-    const stale = own.filter((block) => !snapshot.withheld.has(block) && snapshot.stateOf(block) === "stale").length;
+    const stale = own.filter(
+      (block) => !snapshot.withheld.has(block) && snapshot.stateOf(block) === "stale",
+    ).length;
     const [{ node, color, isStudent }] = nodes;
     // The lab sets no share for a browser, so only the blocks that it has found can be compared.
     const comparison = isStudent
       ? bar("share", "blocks found", own.length / (mined.length || 1))
-      : bar("share", "hash rate", shares.find((other) => other.node.node === node)?.share ?? nodes[0].share);
+      : bar(
+          "share",
+          "hash rate",
+          shares.find((other) => other.node.node === node)?.share ?? nodes[0].share,
+        );
     return h(
       "li",
       { key: node, "data-node": node, "data-blocks": inChain, style: { "--color": color } },
@@ -50,7 +58,12 @@ export function revenueLessonPanel(view) {
         "span.lp-who",
         null,
         name,
-        h("small", null, `${inChain} kept, ${stale} stale`, withheld > 0 && h("b", null, `, ${withheld} withheld`)),
+        h(
+          "small",
+          null,
+          `${inChain} kept, ${stale} stale`,
+          withheld > 0 && h("b", null, `, ${withheld} withheld`),
+        ),
       ),
       h("div.lp-pair", null, comparison, bar("revenue", "revenue", inChain / (kept.length || 1))),
     );
@@ -68,7 +81,11 @@ export function revenueLessonPanel(view) {
     h(
       "p.lp-note",
       { "data-field": "sample" },
-      h("strong", null, `The best chain has ${kept.length} of the ${count(mined.length, "block")} found.`),
+      h(
+        "strong",
+        null,
+        `The best chain has ${kept.length} of the ${count(mined.length, "block")} found.`,
+      ),
       kept.length < SMALL_SAMPLE && " With so few, luck can explain a large difference.",
     ),
   ];
