@@ -12,7 +12,7 @@
  * @typedef {{title: string, text: string, step: number, steps: number, show?: string | null,
  *   task?: Task | null}} Caption
  * @typedef {{name: string, title: string, caption: Caption | null, met: number,
- *   inspections: Parameters<typeof import("./inspection-panel.js").inspectionPanel>[1]}} Lesson
+ *   inspections: import("./records.js").InspectionRecord[]}} Lesson
  * @typedef {{version: string, name: string, node: number | null,
  *   state: import("./records.js").NodeState | null, paused: boolean, attacks: boolean,
  *   away: boolean, may_mine: boolean, fast: boolean, block_time: number,

@@ -29,7 +29,8 @@ export function banners({ me, isLost }) {
   return [
     me.paused && banner("paused", "The teacher has paused the class. Nobody can pay or mine."),
     state !== "up" && banner("node", NODE_STATES[state]),
-    me.away && banner("away", "You have left the network. Nobody sees your blocks until you return."),
+    me.away &&
+      banner("away", "You have left the network. Nobody sees your blocks until you return."),
     me.fast &&
       banner(
         "fast",

@@ -7,7 +7,7 @@ import { coins, count } from "./words.js";
 /** @typedef {import("./student-api.js").Me} Me */
 
 /** The explorer has the rest. */
-const SHOWN_BLOCKS = 6;
+const SHOWN_BLOCKS = 5;
 
 /** A hash with a colour of its own, which shows where it occurs again. @param {string} label @param {string} hash */
 const hashLine = (label, hash) =>

@@ -5,7 +5,7 @@ import { explorer } from "./student-widgets.js";
 
 /**
  * @typedef {import("./student-api.js").Me} Me
- * @typedef {{hash: string, height: number, isStale: boolean}} Find
+ * @typedef {{hash: string, height: number, isStale: boolean, isPrivate: boolean}} Find
  */
 
 const MAX_FINDS = 5;
@@ -15,6 +15,7 @@ export class Finds {
   list = [];
   /** @type {string | null} */
   #tip = null;
+  #isAway = false;
   #notices;
 
   /** @param {import("./student-notices.js").Notices} notices */
@@ -29,7 +30,8 @@ export class Finds {
 
   /** @param {{hash: string, height: number, best: boolean}} block The node's response. */
   add({ hash, height, best }) {
-    this.list = [{ hash, height, isStale: !best }, ...this.list].slice(0, MAX_FINDS);
+    const find = { hash, height, isStale: !best, isPrivate: this.#isAway };
+    this.list = [find, ...this.list].slice(0, MAX_FINDS);
     if (best) this.#notices.show("found", hash, `You found block ${height}!`);
     else this.#notices.show("stale", hash, `You found block ${height}, but another came first.`);
   }
@@ -42,6 +44,8 @@ export class Finds {
 
   /** Compares the finds with the student's chain. @param {Me} me */
   update(me) {
+    this.#isAway = me.away;
+    for (const find of this.list) find.isPrivate &&= me.away;
     if (me.tip === this.#tip || !me.blocks.length) return;
     const isExtension = me.blocks.some((block) => block.parent === this.#tip);
     this.#tip = me.tip;

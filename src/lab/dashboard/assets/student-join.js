@@ -14,7 +14,8 @@ const ADVICE = {
   removed: "The teacher has removed you from the class.",
   unknown_token:
     "This browser is no longer signed in, because this is a new class or the teacher released your name. Join again. A released name keeps its coins.",
-  [LOST]: "The class cannot be reached. Check that you are on the class’s Wi-Fi. This page keeps trying.",
+  [LOST]:
+    "The class cannot be reached. Check that you are on the class’s Wi-Fi. This page keeps trying.",
 };
 
 /** @type {[import("./student-widgets.js").Tab, string, string][]} */

@@ -32,9 +32,10 @@ function taskView(me, { hint, learner, goals }, met) {
 /** @param {Me} me @param {import("./student-api.js").Lesson} lesson @param {() => void} redraw */
 export function lessonView(me, { name, title, caption, inspections, met }, redraw) {
   const show = caption?.show;
+  const host = { name: (/** @type {number} */ node) => nameOf(me, node), redraw };
   const panel =
     (show === "block" || show === "signature") &&
-    inspectionPanel(show, inspections, { name: (node) => nameOf(me, node), redraw });
+    h("div", { id: "inspection" }, inspectionPanel(show, inspections, host));
   return [
     h("p.step", null, title, caption?.step ? ` · ${caption.step} of ${caption.steps}` : ""),
     h(
@@ -43,9 +44,11 @@ export function lessonView(me, { name, title, caption, inspections, met }, redra
       h("h2", null, caption?.title ?? "The lesson is starting…"),
       h("p", null, caption?.text),
     ),
-    caption?.task &&
-      h("div", { key: `${name} ${caption.step}` }, taskView(me, caption.task, met)),
-    panel && h("div", { id: "inspection" }, panel),
+    caption?.task && h("div", { key: `${name} ${caption.step}` }, taskView(me, caption.task, met)),
+    // In a task, the panel would push the student's controls far below the screen.
+    panel && caption?.task
+      ? h("details", null, h("summary", null, `Show the lesson’s ${show}`), panel)
+      : panel,
     h(
       "p.safe",
       null,

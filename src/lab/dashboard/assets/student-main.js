@@ -126,6 +126,8 @@ function update() {
   const { me } = session;
   const chain = me ? `${me.lesson?.name} ${me.node}` : "";
   if (chain !== shownChain) {
+    // A task may need a chain on which nobody mines yet.
+    if (shownChain && (!me || me.lesson)) miner.turn(false);
     shownChain = chain;
     for (const part of [notices, finds, miner, form]) part.reset();
     actions.clear();

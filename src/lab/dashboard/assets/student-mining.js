@@ -19,8 +19,18 @@ const whole = (number) => Math.round(number).toLocaleString("en");
 const triesFor = (limit) => 2 ** 256 / (Number(BigInt(`0x${limit}`)) + 1);
 
 /** @param {Child} label @param {string | undefined} hash @param {import("./dom.js").Props} [props] */
-const hashRow = (label, hash, props) =>
-  h("li", props, h("span", null, label), hash && zeros(hash));
+const hashRow = (label, hash, props) => h("li", props, h("span", null, label), hash && zeros(hash));
+
+const introduction = () => [
+  h(
+    "ol.steps",
+    null,
+    h("li", null, "Your node puts new payments into a block, with a reward for you."),
+    h("li", null, "Your browser changes one number in it, the nonce, and computes the hash."),
+    h("li", null, "If the hash starts with enough zeros, you win. If not, it tries again."),
+  ),
+  h("p.muted", null, "Your browser mines slowly, and only while you can see this page."),
+];
 
 /** @param {Miner} miner @param {Work} work */
 function race({ recent, best }, { target }) {
@@ -50,13 +60,14 @@ function odds({ tries }, { target, rate }) {
   /** @param {string} value @param {string} label @param {import("./dom.js").Props} [props] */
   const figure = (value, label, props) => h("li", props, h("strong", null, value), label);
   const wait = triesFor(target) / rate;
+  const unit = wait < 120 ? 1 : 60;
   return [
     h(
       "ul.figures",
       null,
       figure(whole(tries), "tries so far", { id: "tries", "data-count": tries }),
       figure(rate < 10 ? rate.toPrecision(2) : whole(rate), "tries a second"),
-      figure(duration(wait < 120 ? Math.max(1, Math.round(wait)) : wait), "average wait"),
+      figure(duration(Math.max(1, Math.round(wait / unit)) * unit), "average wait"),
     ),
     h(
       "p.muted",
@@ -99,15 +110,16 @@ function headerCard({ recent }, work) {
 
 /** @param {Me} me @param {import("./student-finds.js").Find[]} finds */
 function findsCard(me, finds) {
-  const kept = me.away ? "Private" : "In the chain";
-  const rows = finds.map(({ hash, height, isStale }) =>
+  const rows = finds.map(({ hash, height, isStale, isPrivate }) =>
     h(
       "li",
       { key: hash, "data-hash": hash, "data-state": isStale ? "stale" : "kept" },
       link(
         explorer(me, `block/${hash}`),
         h("span.title", null, `Block ${height}`),
-        isStale ? h("span.badge.warn", null, "Stale") : h("span.badge.good", null, kept),
+        isStale
+          ? h("span.badge.warn", null, "Stale")
+          : h("span.badge.good", null, isPrivate ? "Private" : "In the chain"),
         zeros(hash),
       ),
     ),
@@ -140,8 +152,7 @@ export function miningPanel(me, miner, finds) {
         key: "switch",
       }),
       h("p.result", { role: "status", "data-tone": "warn" }, problem),
-      work ? [race(miner, work), odds(miner, work)] : null,
-      !work && h("p.muted", null, "Your browser mines slowly, and only while this page is open."),
+      work ? [race(miner, work), odds(miner, work)] : introduction(),
     ),
     (finds.length > 0 || (!me.lesson && me.blocks_found > 0)) && findsCard(me, finds),
     work && headerCard(miner, work),

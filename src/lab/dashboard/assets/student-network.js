@@ -79,7 +79,7 @@ export function networkPanel(me) {
     drawing(me, peers),
     h(
       "p.result",
-      { id: "reach", "data-tone": cutOff.length ? "warn" : "good" },
+      { id: "reach", "data-tone": me.away || cutOff.length ? "warn" : "good" },
       reach(me, running.length - cutOff.length, running.length),
     ),
     group(me, "Your peers", peers),

@@ -1,6 +1,7 @@
 // Short messages about what has just happened to the student.
 
 import { h } from "./dom.js";
+import { isReplaced } from "./student-wallet.js";
 import { who } from "./student-widgets.js";
 import { icon } from "./widgets.js";
 import { coins } from "./words.js";
@@ -32,6 +33,7 @@ function arrival(me, { from, amount, label }) {
 
 /** @param {Me} me @param {import("./student-api.js").Payment} payment @returns {Child} */
 function reversal(me, { from, to, amount }) {
+  if (from === to) return `Your attempt to take back ${coins(amount)} has failed.`;
   const party = from === me.node ? [" to ", who(me, to)] : [" from ", who(me, from)];
   return [`The payment of ${coins(amount)}`, party, " was reversed."];
 }
@@ -101,9 +103,10 @@ export class Notices {
       const before = this.#states.get(txid);
       this.#states.set(txid, state);
       if (isFirstLook && !(label === "welcome" && state === "pending")) continue;
-      if (state === before || from === to) continue;
-      if (state === "reversed") this.show("reversed", txid, reversal(me, payment));
-      else if (to === me.node && (!before || before === "reversed"))
+      if (state === before) continue;
+      if (state === "reversed") {
+        if (!isReplaced(me, payment)) this.show("reversed", txid, reversal(me, payment));
+      } else if (to === me.node && from !== to && (!before || before === "reversed"))
         this.show("received", txid, arrival(me, payment));
     }
   }

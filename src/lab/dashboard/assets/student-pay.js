@@ -95,7 +95,10 @@ export class PayForm {
         this.#rivalNote(me),
         this.#field("Pay to", "to", { placeholder: "Type or tap a name" }),
         this.#picker(me),
-        this.#field("Amount", "amount", { inputmode: "decimal", placeholder: "Coins, such as 1.5" }),
+        this.#field("Amount", "amount", {
+          inputmode: "decimal",
+          placeholder: "Coins, such as 1.5",
+        }),
         !this.#rival && this.#fees(),
         me.attacks && this.#directBox(),
         h("button.button.primary", { "aria-disabled": String(!this.#actions.isReady) }, label),
@@ -234,7 +237,8 @@ export class PayForm {
     const fee = this.#rival ? undefined : this.#fee.fee;
     const { confirmed = "0", pending = "0" } = me.balance ?? {};
     if (to === undefined) return reject("Tap the name of the person you want to pay.");
-    if (!amount) return reject("Enter an amount above 0, such as 2 or 0.5, with at most 8 decimals.");
+    if (!amount)
+      return reject("Enter an amount above 0, such as 2 or 0.5, with at most 8 decimals.");
     if (!this.#rival && satoshis(amount) + (satoshis(fee) || 1) > satoshis(confirmed)) {
       const later = satoshis(pending) ? " Coins on their way count once they are in a block." : "";
       return reject(`You have ${coins(confirmed)}, too few for this amount and its fee.${later}`);

@@ -90,16 +90,19 @@ export class Session {
       try {
         const { token } = await request("POST", "api/class/join", { body: attempt, seconds: 60 });
         save("quarry.token", token);
+        save("quarry.attempt", null);
         this.attempt = null;
         this.#follow(token);
       } catch (error) {
-        this.rejection = { code: codeOf(error), message: messageOf(error) };
-        if (codeOf(error) !== LOST) this.attempt = null;
+        const code = codeOf(error);
+        this.rejection = { code, message: messageOf(error) };
+        // After these the student may have a node already, which only this token can claim.
+        if (![LOST, "too_fast", ""].includes(code)) save("quarry.attempt", null);
+        if (code !== LOST) this.attempt = null;
         this.onChange();
         if (this.attempt) await sleep(2 * RETRY_GAP);
       }
     }
-    save("quarry.attempt", null);
   }
 
   /** Polls until the lab rejects the token. @param {string} token */

@@ -25,9 +25,29 @@ export const balanceView = ({ confirmed, pending }) =>
     h("small", null, Number(pending) ? `+ ${coins(pending)} on the way` : "Your balance"),
   );
 
-/** @param {Payment} payment */
-function stateBadge({ state, confirmations }) {
-  if (state === "confirmed") return h("span.badge.good", null, count(confirmations, "confirmation"));
+/**
+ * Returns true if a copy with a higher fee has taken the place of a reversed payment.
+ * @param {Me} me
+ * @param {Payment} payment
+ */
+export function isReplaced(me, payment) {
+  const newer = me.payments.slice(0, me.payments.indexOf(payment));
+  return newer.some(
+    ({ from, to, amount, fee, state }) =>
+      state !== "reversed" &&
+      from === payment.from &&
+      to === payment.to &&
+      amount === payment.amount &&
+      Number(fee) > Number(payment.fee),
+  );
+}
+
+/** @param {Me} me @param {Payment} payment */
+function stateBadge(me, payment) {
+  const { state, confirmations } = payment;
+  if (state === "reversed" && isReplaced(me, payment)) return h("span.badge", null, "Replaced");
+  if (state === "confirmed")
+    return h("span.badge.good", null, count(confirmations, "confirmation"));
   if (state === "reversed") return h("span.badge.bad", null, "Reversed");
   return h("span.badge.warn", null, state === "pending" ? "Waiting for a block" : "Handed over");
 }
@@ -59,7 +79,7 @@ function row(me, actions, payment) {
       explorer({ ...me, node: state === "elsewhere" ? to : me.node }, `tx/${txid}`),
       h("span.title", null, dotOf(me, direction === "in" ? from : to), h("span", null, title)),
       h("strong", null, sign, coins(amount)),
-      stateBadge(payment),
+      stateBadge(me, payment),
       direction !== "in" && fee && h("small", null, `fee ${coins(fee)}`),
     ),
     me.attacks && direction === "out" && state === "pending" && bumpButton(me, actions, payment),

@@ -1,0 +1,286 @@
+"""The student's page: joining, paying, mining, and what it shows when something goes wrong."""
+
+import hashlib
+import socket
+
+import pytest
+from class_support import ScriptedStudent
+from playwright.sync_api import expect
+
+SMALL_PHONE = {"width": 360, "height": 740}
+GENESIS_HEADER = (
+    "01000000"
+    + "00" * 32
+    + "3ba3edfd7a7b12b27ac72c3e67768f617fc81bc3888a51323a9fb8aa4b1e5e4a29ab5f49ffff001d1dac2b7c"
+)
+GENESIS_HASH = "000000000019d6689c085ae165831e934ff763ae46a2a6c172b3f1b60a8ce26f"
+HASH_ALL = """async (messages) => {
+    const {sha256d, fromHex, displayHash} = await import("./assets/sha256.js");
+    return messages.map((hex) => displayHash(sha256d(fromHex(hex))));
+}"""
+BLOCK_STORAGE = """for (const name of ["localStorage", "sessionStorage"]) {
+    Object.defineProperty(window, name, {get() { throw new DOMException("", "SecurityError"); }});
+}"""
+# A headless browser never hides a tab.
+SET_HIDDEN = """(hidden) => {
+    Object.defineProperty(document, "hidden", {value: hidden, configurable: true});
+    document.dispatchEvent(new Event("visibilitychange"));
+}"""
+FLAGS = ("--nodes", 1, "--block-time", "1s")
+
+
+@pytest.fixture
+def lab(start_class):
+    return start_class(*FLAGS)
+
+
+@pytest.fixture
+def phone(open_phone):
+    return open_phone(viewport=SMALL_PHONE)
+
+
+@pytest.fixture
+def ada(phone, lab):
+    """The phone of a student who has joined and can spend her first coins."""
+    join(phone, lab, "Ada")
+    return phone
+
+
+def button(page, name):
+    return page.get_by_role("button", name=name, exact=True)
+
+
+def banner(page, kind):
+    return page.locator(f'#banners [data-kind="{kind}"]')
+
+
+def submit_name(page, name):
+    page.get_by_label("Your name").fill(name)
+    button(page, "Join the class").click()
+
+
+def join(page, lab, name):
+    page.goto(lab.join_url())
+    submit_name(page, name)
+    expect(page.locator("#balance")).to_have_text("10 coins")
+
+
+def fill_payment(page, name, amount):
+    page.get_by_label("Pay to").fill(name)
+    page.get_by_label("Amount").fill(amount)
+
+
+def start_mining(page):
+    button(page, "Mine").click()
+    button(page, "Start mining").click()
+    expect(page.locator("#mine")).to_have_attribute("data-state", "mining")
+
+
+def roster(lab):
+    return [student["name"] for student in lab.classroom()["students"]]
+
+
+def test_sha256d_matches_the_genesis_block_and_hashlib(phone, lab):
+    phone.goto(lab.join_url())
+    assert phone.evaluate(HASH_ALL, [GENESIS_HEADER]) == [GENESIS_HASH]
+
+    # These lengths cover each position of the padding, in up to four blocks.
+    messages = [bytes(range(255, 255 - length, -1)) for length in range(200)]
+    digests = [hashlib.sha256(hashlib.sha256(message).digest()).digest() for message in messages]
+    actual = phone.evaluate(HASH_ALL, [message.hex() for message in messages])
+    assert actual == [digest[::-1].hex() for digest in digests]
+
+
+def test_each_rejected_join_says_why(phone, start_class):
+    lab = start_class(*FLAGS, "--class-size", 2)
+    ScriptedStudent(lab, "Bob")
+    code, alert = lab.classroom()["code"], phone.get_by_role("alert")
+    phone.goto(lab.join_url())
+    expect(phone.get_by_label("Class code")).to_have_value(code)
+
+    phone.get_by_label("Class code").fill(code + "X")
+    submit_name(phone, "Ada")
+    expect(alert).to_contain_text("not the class code")
+
+    phone.get_by_label("Class code").fill(code.lower())
+    submit_name(phone, "Bob")
+    expect(alert).to_contain_text("That name is taken")
+
+    submit_name(phone, "A" * 200)
+    expect(alert).to_have_attribute("data-code", "bad_name")
+    expect(alert).to_contain_text("name")
+
+    lab.act(action="class", locked=True)
+    submit_name(phone, "Ada")
+    expect(alert).to_contain_text("The class is closed")
+
+    lab.act(action="class", locked=False)
+    ScriptedStudent(lab, "Carol")
+    submit_name(phone, "Ada")
+    expect(alert).to_contain_text("full")
+    assert roster(lab) == ["Bob", "Carol"]
+
+
+def test_released_student_gets_the_coins_back_and_removed_student_is_told(ada, lab):
+    lab.act(action="student", student="Ada", release=True)
+    expect(ada.get_by_role("alert")).to_contain_text("no longer signed in")
+    submit_name(ada, "Ada")
+    expect(ada.locator("#balance")).to_have_text("10 coins")
+    assert roster(lab) == ["Ada"]
+
+    lab.act(action="student", student="Ada", remove=True)
+    expect(ada.get_by_role("alert")).to_contain_text("has removed you")
+    expect(ada.locator("#balance")).to_have_count(0)
+
+
+def test_pause_and_stopped_node_are_explained_while_they_last(ada, lab):
+    lab.act(action="class", paused=True)
+    expect(banner(ada, "paused")).to_contain_text("paused the class")
+    expect(button(ada, "Pay")).to_be_disabled()
+    lab.act(action="class", paused=False)
+    expect(button(ada, "Pay")).to_be_enabled()
+
+    node = lab.classroom()["students"][0]["node"]
+    lab.act(action="stop", node=node)
+    expect(banner(ada, "node")).to_contain_text("Your node is stopped")
+    lab.act(action="start", node=node)
+    expect(ada.locator("#banners")).to_be_empty()
+
+
+@pytest.mark.parametrize("is_storage_blocked", [False, True])
+def test_reload_keeps_the_student_signed_in(phone, lab, is_storage_blocked):
+    if is_storage_blocked:
+        phone.add_init_script(BLOCK_STORAGE)
+    join(phone, lab, "Ada")
+    phone.reload()
+    expect(phone.locator("#name")).to_have_text("Ada")
+    expect(phone.locator("#balance")).to_have_text("10 coins")
+    expect(banner(phone, "storage")).to_have_count(int(is_storage_blocked))
+
+
+def test_join_whose_response_is_lost_completes_after_a_reload(phone, lab):
+    def lose_response(route):
+        route.fetch()
+        route.abort()
+
+    phone.goto(lab.join_url())
+    phone.route("**/api/class/join", lose_response)
+    submit_name(phone, "Ada")
+    expect(phone.get_by_role("alert")).to_contain_text("cannot be reached")
+    phone.unroute_all(behavior="wait")
+    phone.reload()
+    expect(phone.locator("#balance")).to_have_text("10 coins")
+    assert roster(lab) == ["Ada"]
+
+
+def test_page_recovers_by_itself_when_the_lab_restarts(phone, quarry):
+    with socket.create_server(("127.0.0.1", 0)) as reserved:
+        listen = f"127.0.0.1:{reserved.getsockname()[1]}"
+    join(phone, quarry.start_class(*FLAGS, listen=listen), "Ada")
+    phone.get_by_label("Amount").fill("2,5")
+
+    quarry.run("network", "down")
+    expect(banner(phone, "lost")).to_contain_text("connection to the class is lost")
+    expect(button(phone, "Pay")).to_be_disabled()
+
+    quarry.start_class(*FLAGS, listen=listen)
+    expect(button(phone, "Pay")).to_be_enabled()
+    expect(phone.locator("#banners")).to_be_empty()
+    expect(phone.locator("#balance")).to_have_text("10 coins")
+    expect(phone.get_by_label("Amount")).to_have_value("2,5")
+
+
+def test_hostile_name_stays_text(ada, open_phone, lab):
+    name = "<img src=x onerror=a()>"
+    mallory = open_phone(viewport=SMALL_PHONE)
+    join(mallory, lab, name)
+    expect(mallory.locator("#name")).to_have_text(name)
+    expect(button(ada, name)).to_be_visible()
+
+    fill_payment(mallory, "Ada", "1")
+    button(mallory, "Pay").click()
+    expect(ada.locator("#notices")).to_contain_text(f"{name} paid you 1 coin.")
+    expect(ada.locator("#payments")).to_contain_text(f"From {name}")
+    for page in (ada, mallory):
+        for tab in ("Wallet", "Mine", "Chain", "Network"):
+            button(page, tab).click()
+            assert page.evaluate("document.documentElement.scrollWidth") == SMALL_PHONE["width"]
+        expect(page.locator("img")).to_have_count(0)
+
+
+def test_form_explains_mistakes_keeps_its_text_and_pays_once(ada, lab):
+    bob, result = ScriptedStudent(lab, "Bob"), ada.locator("#pay-result")
+    expect(button(ada, "Bob")).to_be_visible()
+    for name, amount, message in [
+        ("Nobody", "1", "Tap the name"),
+        ("Bob", "-1", "Enter an amount"),
+        ("Bob", "10", "too few"),
+        ("Bob", "0.000000001", "Enter an amount"),
+    ]:
+        fill_payment(ada, name, amount)
+        button(ada, "Pay").click()
+        expect(result).to_contain_text(message)
+
+    ada.get_by_label("Medium fee").check()
+    fill_payment(ada, "bob", "1,")
+    lab.act(action="student", student="Bob", name="Bobby")
+    expect(button(ada, "Bobby")).to_be_visible()
+    expect(ada.get_by_label("Amount")).to_be_focused()
+    ada.keyboard.type("5")
+    button(ada, "Bobby").click()
+    ada.locator("#wallet form").evaluate("form => { form.requestSubmit(); form.requestSubmit(); }")
+    expect(result).to_have_text("You sent 1.5 coins to Bobby.")
+    expect(ada.locator('#payments [data-direction="out"][data-state="confirmed"]')).to_have_count(1)
+    expect(ada.locator("#balance")).to_have_text("8.499 coins")
+    assert [paid["to"] for paid in lab.events("payment") if paid["label"] is None] == [bob.node]
+
+
+def test_miner_finds_a_block_that_the_network_accepts(ada, lab):
+    start_mining(ada)
+    find = ada.locator("#finds li").last
+    expect(find).to_be_visible()
+    button(ada, "Stop mining").click()
+    with ada.context.expect_page() as opened:
+        found = find.get_attribute("data-hash")
+        find.get_by_role("link").click()
+    expect(opened.value.locator("body")).to_contain_text(found)
+
+
+def test_only_one_visible_tab_mines(ada, lab):
+    start_mining(ada)
+    ada.evaluate(SET_HIDDEN, True)
+    expect(ada.locator("#mine")).to_have_attribute("data-state", "waiting")
+    expect(ada.locator("#mine")).to_contain_text("when this page is visible")
+    with ada.expect_request("**/api/class/work"):
+        ada.evaluate(SET_HIDDEN, False)
+
+    second = ada.context.new_page()
+    second.goto(lab.join_url())
+    start_mining(second)
+    expect(ada.locator("#mine")).to_have_attribute("data-state", "off")
+    expect(ada.locator("#mine")).to_contain_text("Another tab is mining")
+
+
+def test_browser_that_cannot_hash_requests_no_work(ada):
+    requested = []
+    ada.on("request", lambda request: requested.append(request.url))
+    ada.context.route("**/miner-worker.js", lambda route: route.abort())
+    button(ada, "Mine").click()
+    button(ada, "Start mining").click()
+    expect(ada.locator("#mine")).to_contain_text("cannot run the miner")
+    assert not [url for url in requested if url.endswith("/work")]
+
+
+def test_block_mined_in_private_is_shown_as_stale_after_a_deep_reorg(ada, lab):
+    lab.act(action="class", attacks=True)
+    button(ada, "Attack").click()
+    button(ada, "Leave the network").click()
+    button(ada, "Mine in private").click()
+    expect(ada.locator("#finds li").first).to_contain_text("Private")
+    button(ada, "Stop mining").click()
+
+    # This is more blocks than the page gets of its chain.
+    lab.act(action="mine", node=1, count=30)
+    button(ada, "Attack").click()
+    button(ada, "Return to the network").click()
+    expect(ada.locator("#finds li").first).to_have_attribute("data-state", "stale")
