@@ -3,6 +3,7 @@
 import re
 
 import pytest
+from class_support import ScriptedStudent
 from harness import PHONE
 from playwright.sync_api import expect
 
@@ -104,23 +105,26 @@ def test_timeline_scrubs_back_to_a_fork_that_has_ended(page, lab):
     expect(blocks(page, "stale")).to_have_count(1)
 
 
-def test_double_spend_lesson_needs_only_the_next_button(page, start_lab):
+def test_double_spend_lesson_needs_only_next_and_its_task_only_the_page(page, start_lab):
     page.goto(start_lab("--scenario", "double-spend").control_url)
     lesson = page.get_by_role("region", name="Lesson")
-    complete = lesson.get_by_text("Lesson complete")
-    progress = lesson.locator(".progress")
-    while True:
-        expect(complete.or_(button(page, "Next"))).to_be_visible()
-        if complete.is_visible():
-            break
-        for part in ["#lesson", "#tree", "#topology"]:
-            expect(page.locator(part)).to_be_in_viewport(ratio=1)
-        step = progress.inner_text()
-        button(page, "Next").click()
-        expect(complete.or_(progress.filter(has_not_text=step)).first).to_be_visible()
-
+    task = lesson.locator(".task")
     rivals = page.get_by_role("tabpanel", name="Double spend").get_by_role("article")
-    expect(rivals).to_contain_text(["Lost", "Winner"])
+    for step in range(1, 8):
+        expect(lesson).to_have_attribute("data-step", str(step))
+        expect(button(page, "Next")).to_be_enabled()
+        for part in ["#lesson", "#lesson-panel", "#tree", "#topology"]:
+            expect(page.locator(part)).to_be_in_viewport(ratio=1)
+        if step == 7:
+            expect(rivals).to_contain_text(["Lost", "Winner"])
+        button(page, "Next").click()
+
+    expect(task).to_contain_text("0 of 2 done")
+    page.get_by_label("To", exact=True).select_option(label="shop")
+    button(page, "Pay").click()
+    expect(task).to_contain_text("1 of 2 done")
+    button(page, "Spend again").click()
+    expect(lesson.get_by_text("Lesson complete")).to_be_visible()
 
 
 def test_controls_fail_without_the_token(page, lab):
@@ -270,3 +274,75 @@ def test_page_keeps_the_last_state_of_a_lab_that_is_gone(page, quarry, lab):
     expect(page.get_by_role("heading", level=1)).to_contain_text("The lab has stopped")
     expect(blocks(page, "fork")).to_have_count(3)
     expect(button(page, "Heal")).to_be_disabled()
+
+
+def test_address_selects_a_node_and_loses_only_the_token(page, lab):
+    visit(page, f"{lab.control_url}&node=2")
+    expect(page.get_by_role("tabpanel", name=lab.nodes()[1]["name"])).to_be_visible()
+    assert page.url == f"{lab.url}#node=2"
+    page.goto(f"{lab.url}#node=3")
+    expect(node(page, 3)).to_have_attribute("aria-pressed", "true")
+
+
+def test_payment_has_the_chosen_fee_which_can_be_raised(page, lab):
+    visit(page, lab.control_url)
+    page.get_by_role("tab", name="Payments").click()
+    page.get_by_label("Fee").fill("0.0001")
+    button(page, "Pay").click()
+    page.get_by_label("New fee").fill("0.0005")
+    button(page, "Raise the fee").click()
+    expect(page.get_by_role("article")).to_contain_text(["fee 0.0001 coins", "fee 0.0005 coins"])
+
+
+def test_hash_rate_is_multiplied_from_the_mining_tab(page, start_lab):
+    lab = start_lab("--no-mine", "--block-time", "5s")
+    visit(page, lab.control_url)
+    page.get_by_role("tab", name="Mining").click()
+    page.get_by_label("Factor").fill("0.5")
+    button(page, "Multiply").click()
+    expect(page.get_by_role("tabpanel")).to_contain_text("The total is 0.5 times")
+
+
+def test_teacher_invites_and_manages_a_class(page, start_class):
+    lab = start_class()
+    page.goto(lab.control_url)
+    invitation = page.get_by_role("region", name="Join the class")
+    expect(invitation).to_contain_text(lab.classroom()["code"])
+    dana = ScriptedStudent(lab, "Dana")
+    expect(invitation).to_contain_text("1 student has joined.")
+    button(page, "Hide the QR code").click()
+
+    for on, off, setting in [
+        ("Lock joining", "Unlock joining", "locked"),
+        ("Pause the class", "Resume the class", "paused"),
+        ("Allow attacks", "Forbid attacks", "attacks"),
+    ]:
+        button(page, on).click()
+        expect(button(page, off)).to_be_visible()
+        assert lab.classroom()[setting]
+
+    node(page, dana.node).locator(".body").click()
+    expect(button(page, "Mine a block")).to_be_visible()
+    expect(page.get_by_label(re.compile("share", re.IGNORECASE))).to_have_count(0)
+    page.get_by_role("tab", name="Class").click()
+    button(page, "Manage Dana").click()
+    page.get_by_label("Name").fill("Dora")
+    button(page, "Rename").click()
+    button(page, "Manage Dora").click()
+    row = page.locator('[data-student="Dora"]')
+    button(page, "Stop mining").click()
+    expect(row).to_contain_text("stopped")
+    button(page, "Release").click()
+    expect(row).to_contain_text("released")
+    with page.expect_download() as download:
+        button(page, "Export CSV").click()
+    assert "Dora" in download.value.path().read_text()
+    assert lab.token not in page.content() + page.url
+
+    button(page, "Remove").click()
+    button(page, "Cancel").click()
+    button(page, "Remove").click()
+    assert len(lab.classroom()["students"]) == 1
+    button(page, "Remove Dora").click()
+    expect(row).to_have_count(0)
+    expect(page.locator("#topology .node")).to_have_count(3)

@@ -134,3 +134,59 @@ def test_idle_page_requests_no_frames(page, log):
         log.send()
     expect(page.locator("#scrubber time")).to_have_text("1:06")
     assert page.evaluate("[requests, document.getAnimations().length]") == [0, 0]
+
+
+def test_branch_with_more_work_leads_although_it_is_shorter(page, log):
+    log.start(["Alice", "Bob"])
+    log.extend(1, 1)
+    log.mine("heavy", "b1", 1, [])
+    log.mine("light2", "b1", 2, [])
+    log.mine("light3", "light2", 2, [])
+    work = {"b1": 10, "heavy": 50, "light2": 20, "light3": 30}
+    for record in log.records:
+        if record["type"] == "block":
+            record["chain_work"] = work[record["hash"]]
+    log.send()
+    expect(page.locator("h1")).to_have_text(
+        "The chain has forked after block 1: branch A has more work."
+    )
+
+
+def test_attacker_is_no_partition_and_its_blocks_are_withheld_until_published(page, log):
+    log.start(["Alice", "Bob", "Mallory"])
+    log.records = [record for record in log.records if record.get("b") != 3]
+    log.add("attackers", nodes=[3])
+    log.extend(1, 1)
+    log.send()
+    expect(page.locator("h1")).to_have_text("All 3 nodes are on one chain.")
+
+    log.mine("b2", "b1", 3, [])
+    log.send()
+    expect(page.locator("h1")).to_have_text("Mallory is withholding 1 block.")
+    expect(block(page, "b2")).to_have_attribute("data-state", "withheld")
+    expect(page.get_by_role("list", name="Legend").get_by_text("Withheld")).to_be_visible()
+
+    for node in (1, 2):
+        log.add("block_seen", hash="b2", node=node, mined=False)
+        log.add("tip", hash="b2", node=node, height=2)
+    log.send()
+    expect(block(page, "b2")).to_have_attribute("data-state", "active")
+
+
+def test_student_who_is_away_is_no_partition_and_a_removed_one_vanishes(page, log):
+    log.start(["Alice", "Bob", "Dana"])
+    log.add("class", locked=False, paused=False, attacks=True)
+    log.extend(1, 1)
+    log.add("student", node=3, away=True, removed=False)
+    log.send()
+    expect(page.locator("h1")).to_have_text(
+        "All 2 connected nodes are on one chain. Dana is away from the network."
+    )
+    expect(page.locator("#topology .side")).to_have_count(0)
+    expect(page.get_by_role("button", name="Split in half")).to_be_visible()
+
+    log.add("student", node=3, away=False, removed=True)
+    log.add("node", node=3, name="Dana", color="#3366cc", state="stopped")
+    log.send()
+    expect(page.locator("h1")).to_have_text("All 2 nodes are on one chain.")
+    expect(page.locator("#topology .node")).to_have_count(2)

@@ -466,7 +466,7 @@ def test_qr_code_is_large_and_dark_on_white_with_a_quiet_zone(page: Page) -> Non
     assert page.evaluate(FIND_FAULTS, False) == []
 
 
-@pytest.mark.parametrize("panel", ["block", "mempool", "difficulty", "revenue", "balances"])
+@pytest.mark.parametrize("panel", ["block", "mempool", "revenue", "balances"])
 def test_task_its_panel_the_tree_and_the_network_fit_a_projector(page: Page, panel: str) -> None:
     log = Log(4)
     log.give_balances()

@@ -46,7 +46,7 @@ export function miningControls(view) {
         "section",
         null,
         h("h3", null, "Change the hash rate"),
-        h("p.muted", null, `The total is ${factor} × that at the start.`),
+        h("p.muted", null, `The total is ${factor} times that at the start.`),
         hashRate,
       ),
     h(

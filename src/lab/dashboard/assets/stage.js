@@ -16,8 +16,8 @@ function layoutOf(view, show) {
   if (!show) return "";
   // A lesson about forks needs the tree and the network at their full size.
   if (show === "balances") return "corner";
-  // A task needs the network and the forms in view.
-  return view.caption?.task && view.hasAccess ? "task" : "tall";
+  // A task needs the network and the forms in view, unless its panel has the controls.
+  return view.caption?.task && view.hasAccess && show !== "difficulty" ? "task" : "tall";
 }
 
 /**

@@ -1,0 +1,172 @@
+"""Back, Next, a presenter's keys, tasks and the list of lessons."""
+
+import pytest
+from playwright.sync_api import expect
+
+TASK = {"hint": "Use the Pay form.", "learner": 1, "goals": 2, "attacks": False, "coins": None}
+
+
+def button(page, name):
+    return page.get_by_role("button", name=name, exact=True)
+
+
+def caption(page):
+    return page.locator("#lesson h2")
+
+
+def add_caption(log, step, waiting=True, **fields):
+    fields = {"title": f"Caption {step}", "text": "Text.", "steps": 4, "focus": None, **fields}
+    log.add("caption", step=step, waiting=waiting, **fields)
+
+
+def add_progress(log, node, met):
+    log.add("task", step=4, title="Caption 4", node=node, met=met, goals=2)
+
+
+@pytest.fixture
+def actions(page, log):
+    """Shows the third caption of a lesson, each with one more block. Collects what the page sends."""
+    sent = []
+
+    def respond(route):
+        sent.append(route.request.post_data_json)
+        route.fulfill(json={"done": "done"})
+
+    page.route("**/api/action", respond)
+    log.start(["Alice", "Bob", "Carol"])
+    for step in (1, 2, 3):
+        add_caption(log, step)
+        log.extend(step, step)
+        log.t += 1
+        if step < 3:
+            add_caption(log, step, waiting=False)
+    log.send()
+    expect(button(page, "Next")).to_be_enabled()
+    return sent
+
+
+def test_back_shows_the_past_and_next_returns_without_an_action(page, actions):
+    for name, step in [("Back", 2), ("Back", 1), ("Next", 2), ("Next", 3)]:
+        button(page, name).click()
+        expect(caption(page)).to_have_text(f"Caption {step}")
+        expect(page.locator(".tree-block")).to_have_count(step)
+        expect(button(page, "Back")).to_be_enabled(enabled=step > 1)
+    expect(page.get_by_text("Replay at")).to_have_count(0)
+    assert actions == []
+    with page.expect_response("**/api/action"):
+        button(page, "Next").click()
+    assert actions == [{"action": "next"}]
+
+
+def test_back_passes_captions_of_one_moment_one_by_one(page, log):
+    log.start(["Alice"])
+    for step in (1, 2, 3, 4):
+        add_caption(log, step, waiting=False)
+    log.send()
+    for step in (3, 2, 1):
+        button(page, "Back").click()
+        expect(caption(page)).to_have_text(f"Caption {step}")
+
+
+def test_presenter_keys_step_also_after_a_click_on_a_button(page, actions):
+    button(page, "Back").click()
+    expect(caption(page)).to_have_text("Caption 2")
+    pairs = [("PageUp", "PageDown"), ("ArrowLeft", "ArrowRight"), ("ArrowUp", "Space")]
+    for backward, forward in pairs:
+        page.keyboard.press(backward)
+        expect(caption(page)).to_have_text("Caption 1")
+        page.keyboard.press(forward)
+        expect(caption(page)).to_have_text("Caption 2")
+    page.keyboard.press("PageDown")
+    with page.expect_response("**/api/action"):
+        page.keyboard.press("PageDown")
+    assert actions == [{"action": "next"}]
+
+
+def test_held_key_takes_one_step(page, actions):
+    for _ in range(3):
+        page.keyboard.down("PageUp")
+    page.keyboard.up("PageUp")
+    page.evaluate("new Promise(requestAnimationFrame)")
+    expect(caption(page)).to_have_text("Caption 2")
+
+
+def test_keys_are_left_to_fields_the_slider_and_buttons(page, actions):
+    page.get_by_role("tab", name="Payments").click()
+    page.get_by_label("Coins").press("ArrowUp")
+    page.get_by_label("Coins").press("PageDown")
+    page.get_by_role("slider").press("PageUp")
+    page.get_by_role("tab", name="Payments").press("ArrowRight")
+    with page.expect_response("**/api/action"):
+        button(page, "Add node").press("Space")
+    assert actions == [{"action": "add"}]
+    expect(caption(page)).to_have_text("Caption 3")
+
+
+def test_task_shows_its_hint_and_progress_and_completes_the_lesson(page, log, actions):
+    add_caption(log, 4, waiting=False, task=TASK)
+    add_progress(log, 1, 1)
+    log.send()
+    task = page.locator(".task")
+    expect(task).to_contain_text("Task for Alice: 1 of 2 done")
+    expect(task).not_to_contain_text(TASK["hint"])
+    expect(page.get_by_text("Lesson complete")).to_have_count(0)
+    button(page, "Hint").click()
+    expect(task).to_contain_text(TASK["hint"])
+
+    log.t = 83
+    add_progress(log, 1, 2)
+    log.send()
+    expect(task).to_contain_text("Done at 1:23")
+    expect(page.get_by_text("Lesson complete")).to_be_visible()
+
+
+def test_task_counts_the_students_who_have_finished(page, log, actions):
+    for node in (2, 3):
+        log.add("student", node=node, away=False, removed=False)
+    add_caption(log, 4, waiting=False, task=TASK)
+    add_progress(log, 2, 2)
+    add_progress(log, 3, 1)
+    log.send()
+    expect(page.locator(".task-class")).to_have_text("1 of 2 students has finished")
+    add_progress(log, 3, 2)
+    log.send()
+    expect(page.get_by_text("Lesson complete")).to_be_visible()
+
+
+def test_list_leads_through_the_lessons_and_back_to_the_lab(page, start_lab):
+    lab = start_lab("--nodes", 2, "--no-mine")
+    lessons = [lesson["name"] for lesson in lab.request("api/lessons")["lessons"]]
+    page.goto(lab.control_url)
+    button(page, "Lessons").click()
+    page.locator('[data-lesson="double-spend"]').click()
+    expect(caption(page)).to_have_text("Four nodes agree")
+
+    lesson = page.locator("#lesson")
+    for step in range(1, 20):
+        expect(lesson).to_have_attribute("data-step", str(step))
+        expect(button(page, "Next").or_(button(page, "Next lesson"))).to_be_enabled()
+        if button(page, "Next lesson").is_visible():
+            break
+        page.keyboard.press("PageDown")
+    button(page, "Next lesson").click()
+    expect(lesson).to_have_attribute("data-step", "1")
+    following = lessons[lessons.index("double-spend") + 1]
+    expect(page.locator("[aria-current]")).to_have_attribute("data-lesson", following)
+
+    button(page, "Lessons").click()
+    button(page, "Back to the lab").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text("All 2 nodes are on one chain.")
+    expect(lesson).to_be_hidden()
+
+
+def test_scenario_without_captions_restarts(page, start_lab, tmp_path):
+    scenario = tmp_path / "silent.toml"
+    scenario.write_text('[network]\nmining = false\n[[step]]\naction = "mine"\nnode = 1\n')
+    lab = start_lab("--scenario", scenario)
+    page.goto(lab.control_url)
+    expect(page.locator(".tree-block")).to_have_count(2)
+    lab.act(action="mine", node=1, count=2)
+    expect(page.locator(".tree-block")).to_have_count(4)
+    button(page, "Restart").click()
+    expect(page.locator(".tree-block")).to_have_count(2)
