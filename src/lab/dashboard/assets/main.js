@@ -24,6 +24,8 @@ import { View } from "./view.js";
 const SLOW_REDRAW_MS = 200;
 /** Wallets follow the chain with a delay, so heartbeats still redraw this long after a record. */
 const SETTLE_SECONDS = 3;
+/** These records do not change the tree, and a class sends hundreds of them in a second. */
+const UNHURRIED = new Set(["clock", "mempool", "balance", "transaction", "payment", "shares"]);
 
 /** The event log of a saved run. */
 const saved = document.getElementById("records")?.textContent;
@@ -53,6 +55,10 @@ function schedule(everything) {
   if (!frame) frame = requestAnimationFrame(draw);
 }
 
+function scheduleSlowly() {
+  if (!slowTimer) slowTimer = setTimeout(() => schedule(true), slowDue - performance.now());
+}
+
 function draw() {
   frame = 0;
   if (view.t < view.model.horizon) view.t = view.model.horizon;
@@ -69,7 +75,7 @@ function draw() {
   const start = performance.now();
   if (!drawsEverything) {
     // In a later frame, so that a new block does not wait for the charts.
-    if (!slowTimer) slowTimer = setTimeout(() => schedule(true), slowDue - start);
+    scheduleSlowly();
     return;
   }
   drawsEverything = false;
@@ -137,7 +143,8 @@ function update(records) {
   if (story === view.story) {
     if (records.some((record) => record.type === "class")) view.classroom.refresh();
     if (records.some((record) => record.type !== "clock")) lastChange = view.model.now;
-    if (view.model.now < lastChange + SETTLE_SECONDS * view.model.second) schedule(false);
+    if (records.some(({ type }) => !UNHURRIED.has(type))) schedule(false);
+    else if (view.model.now < lastChange + SETTLE_SECONDS * view.model.second) scheduleSlowly();
     else if (!document.hidden) drawScrubber(byId("scrubber"), view);
   } else if (state === "live") {
     const before = view.model.lab;
