@@ -58,7 +58,7 @@ const LAYERS: [(&str, &str); 21] = [
 ];
 
 /// Each module of `src/lab/` and the modules of the lab that it may import, lowest layer first.
-const LAB_LAYERS: [(&str, &str); 12] = [
+const LAB_LAYERS: [(&str, &str); 13] = [
     ("error", ""),
     ("statistics", ""),
     ("model", "error statistics"),
@@ -68,14 +68,15 @@ const LAB_LAYERS: [(&str, &str); 12] = [
     ("scenario", "error statistics model"),
     ("program", "error model scenario"),
     ("report", "error statistics model scenario"),
-    ("dashboard", "error model directory"),
+    ("class", "error model directory nodes"),
+    ("dashboard", "error model directory class"),
     (
         "experiment",
-        "error statistics model directory nodes simulator scenario report",
+        "error statistics model directory nodes simulator scenario report dashboard",
     ),
     (
         "session",
-        "error model directory nodes simulator scenario report dashboard",
+        "error model directory nodes simulator scenario report class dashboard",
     ),
 ];
 

@@ -91,6 +91,10 @@ impl LabError {
         Self::invalid("there is no lesson to restart: the network was started without --scenario")
     }
 
+    pub(crate) fn no_class() -> Self {
+        Self::invalid("there is no class: the network was started without --class")
+    }
+
     pub(crate) fn no_miners() -> Self {
         Self::invalid(
             "these nodes mine only on request; start the network with --block-time to give them \

@@ -17,10 +17,12 @@
 //! | `scenario` | scenario files, mining strategies and the player, on any back end |
 //! | `program` | a strategy that is a program of the user's |
 //! | `report` | theory, measurements and result files, from what a player observed |
+//! | `class` | students who each control a real node from a browser |
 //! | `dashboard` | the HTTP server with the page, on any back end, and the CLI's client for it |
 //! | `experiment` | headless runs of a scenario: one, or a sweep |
 //! | `session` | a live lab with its dashboard, from its start to its shutdown |
 
+pub(crate) mod class;
 pub(crate) mod dashboard;
 pub(crate) mod directory;
 pub(crate) mod error;

@@ -294,6 +294,17 @@ impl CoinbaseReserve {
         sigops: 100,
     };
 
+    /// Returns [`Self::EXTERNAL`], or a fifth of the block if that would leave less than half of it.
+    pub(crate) fn external(spec: &ChainSpec) -> Self {
+        match u64::from(spec.max_block_size) {
+            size if size < 2 * Self::EXTERNAL.bytes => Self {
+                bytes: size / 5,
+                ..Self::EXTERNAL
+            },
+            _ => Self::EXTERNAL,
+        }
+    }
+
     /// Reserve for Quarry's own coinbase at `height`: one P2PKH output, and a push-only scriptSig
     /// without sigops.
     fn own(height: u32) -> Self {

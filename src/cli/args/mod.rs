@@ -3,6 +3,7 @@
 //! A command is selected by its name or a unique prefix. The most common commands also have their
 //! first letter as an alias, which takes priority over prefixes: `s` is `send`, not `status`.
 
+pub(crate) mod class;
 mod examples;
 mod help;
 pub(crate) mod network;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use clap::builder::RangedU64ValueParser;
 
+use super::class::{ClassArgs, ClassCommand};
 use super::network_run::RunArgs;
 use super::strategy::StrategyArgs;
 use super::{UpArgs, one_or_more};
@@ -35,6 +36,8 @@ pub(crate) struct NetworkArgs {
     /// Simulated seconds per real second, such as 60 or 0.1 [default: 1]
     #[arg(long, requires = "simulate", value_name = "FACTOR")]
     pub(crate) speed: Option<Speed>,
+    #[command(flatten)]
+    pub(crate) class: Box<ClassArgs>,
     #[command(subcommand)]
     pub(crate) command: Option<NetworkCommand>,
 }
@@ -136,6 +139,8 @@ pub(crate) enum NetworkCommand {
     /// Show the nodes of the running network, and the dashboard's URL
     Status,
     /// Partition the network, so that the chain forks
+    // Without the alias, `c` would also be a prefix of `class`.
+    #[command(alias = "c")]
     #[command(after_help = "Examples:\n  quarry network cut\n  quarry network cut 1,2 3-5")]
     Cut {
         /// Groups of nodes, such as 1,2 or 3-5; the remaining nodes form one more [default: halves]
@@ -148,6 +153,8 @@ pub(crate) enum NetworkCommand {
     /// Restore the topology, and wait until the nodes agree
     Heal,
     /// Change the link between two nodes, in both directions
+    // Without the alias, `l` would also be a prefix of `lesson`.
+    #[command(alias = "l")]
     #[command(after_help = "Example:\n  quarry network link 1 2 --latency 200ms --bandwidth 1mbit")]
     Link(LinkArgs),
     /// Set each node's percentage of the hash rate
@@ -236,6 +243,21 @@ pub(crate) enum NetworkCommand {
     Next,
     /// Start the running lesson or scenario again, on a new chain
     Restart,
+    /// Replace the network with that of a lesson, or return to the lab's own network
+    Lesson {
+        /// A lesson, such as hashing [default: the lab's own network]
+        name: Option<String>,
+    },
+    /// Show how students join and who has joined, or control the class
+    Class {
+        #[command(subcommand)]
+        command: Option<ClassCommand>,
+    },
+    /// Write one HTML file that replays the dashboard offline
+    Save {
+        /// The file to write, such as run.html
+        file: PathBuf,
+    },
     /// Stop the network and keep its chains and wallets; attached nodes keep running
     Down,
     /// Run the lab and its dashboard on nodes that are already running, such as containers
@@ -291,6 +313,9 @@ pub(crate) struct PayArgs {
     /// Amount in coins
     #[arg(allow_negative_numbers = true)]
     pub(crate) amount: Coins,
+    /// Fee in coins [default: 2 satoshis per byte]
+    #[arg(long, value_name = "COINS", allow_negative_numbers = true)]
+    pub(crate) fee: Option<Coins>,
     /// Name of the payment in the dashboard
     #[arg(long, value_name = "TEXT")]
     pub(crate) label: Option<String>,

@@ -41,9 +41,7 @@ pub(super) enum Shown<'a> {
 impl Audience {
     /// Classifies a request without the token to the dashboard at `own_url`.
     pub(super) fn of(request: &Request, own_url: &str, directory: &Path) -> Self {
-        let host = request.headers().get(HOST);
-        let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();
-        let url = format!("http://{host}/");
+        let url = requested_url(request);
         let (_, port) = own_url.rsplit_once(':').unwrap_or_default();
         let is_own_url = url == own_url
             || ["localhost", "127.0.0.1"]
@@ -54,8 +52,14 @@ impl Audience {
         if http::is_local(request) && is_own_url && request.version() != Version::HTTP_10 {
             return Self::Owner;
         }
-        let directory = directory.display().to_string();
-        Self::Guest { url, directory }
+        Self::guest(request, directory)
+    }
+
+    pub(super) fn guest(request: &Request, directory: &Path) -> Self {
+        Self::Guest {
+            url: requested_url(request),
+            directory: directory.display().to_string(),
+        }
     }
 
     pub(super) fn status(&self, mut status: Status) -> Status {
@@ -68,6 +72,10 @@ impl Audience {
             (node.datadir, node.pid, node.rpc) = (None, None, None);
             node.explorer = (node.up && has_explorers).then(|| explorer_url(url, node.node));
             node.reason = node.reason.as_deref().map(|reason| self.text(reason));
+        }
+        if let Some(class) = &mut status.class {
+            (class.code, class.url, class.join_url) = (None, None, None);
+            class.students.clear();
         }
         status
     }
@@ -87,10 +95,9 @@ impl Audience {
         if let Some(text) = value[key].as_str().filter(|_| !is_authored) {
             value[key] = self.text(text).into();
         }
-        if let Event::Node { node, state, .. } = record.event
-            && has_explorers
-        {
-            value["explorer"] = json!((state == NodeState::Up).then(|| explorer_url(url, node)));
+        if let Event::Node { node, state, .. } = record.event {
+            let has_explorer = has_explorers && state == NodeState::Up;
+            value["explorer"] = json!(has_explorer.then(|| explorer_url(url, node)));
         }
         Shown::Redacted(value)
     }
@@ -100,7 +107,10 @@ impl Audience {
         let Self::Guest { directory, .. } = self else {
             return text.to_owned();
         };
-        let text = text.replace(directory, "/lab");
+        let text = match directory.as_str() {
+            "" => text.to_owned(),
+            directory => text.replace(directory, "/lab"),
+        };
         let mut previous = "";
         let parts = text.split_inclusive(char::is_whitespace).map(|part| {
             let word = part.trim_matches(|c: char| c.is_whitespace() || "'\"`(),.:;".contains(c));
@@ -114,6 +124,12 @@ impl Audience {
         });
         parts.collect()
     }
+}
+
+fn requested_url(request: &Request) -> String {
+    let host = request.headers().get(HOST);
+    let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();
+    format!("http://{host}/")
 }
 
 /// Returns true for a path, a multiaddr, a URL, an IP address or `HOST:PORT`.

@@ -14,6 +14,8 @@ use crate::lab::model::status::Status;
 
 /// Timeout for connecting, and for requests that the lab answers from memory.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum size of a response in bytes. A saved run can have tens of megabytes.
+const MAX_RESPONSE: u64 = 1 << 30;
 
 /// A connection to a running lab.
 pub(crate) struct Client {
@@ -102,20 +104,36 @@ impl Client {
         )
     }
 
+    /// Returns the saved run.
+    pub(crate) fn replay(&self) -> Result<String, LabError> {
+        let request = agent().get(format!("{}api/replay", self.endpoint.url));
+        self.read_text(
+            request
+                .header("Authorization", self.endpoint.bearer())
+                .call(),
+        )
+    }
+
+    fn failed(&self, error: io::Error) -> LabError {
+        LabError::io(format!("reach the network at {}", self.endpoint.url))(error)
+    }
+
     fn read<T: DeserializeOwned>(
         &self,
         response: Result<Response<ureq::Body>, ureq::Error>,
     ) -> Result<T, LabError> {
-        let failed = |error: io::Error| {
-            LabError::io(format!("reach the network at {}", self.endpoint.url))(error)
-        };
-        let mut response = response.map_err(|error| failed(error.into_io()))?;
-        let text = response
-            .body_mut()
-            .read_to_string()
-            .map_err(|error| failed(error.into_io()))?;
+        serde_json::from_str(&self.read_text(response)?).map_err(|error| self.failed(error.into()))
+    }
+
+    fn read_text(
+        &self,
+        response: Result<Response<ureq::Body>, ureq::Error>,
+    ) -> Result<String, LabError> {
+        let mut response = response.map_err(|error| self.failed(error.into_io()))?;
+        let body = response.body_mut().with_config().limit(MAX_RESPONSE);
+        let text = (body.read_to_string()).map_err(|error| self.failed(error.into_io()))?;
         if response.status().is_success() {
-            return serde_json::from_str(&text).map_err(|error| failed(error.into()));
+            return Ok(text);
         }
         let body = serde_json::from_str::<ErrorBody>(&text);
         let message = body.map_or_else(|_| text.trim().to_owned(), |body| body.error);

@@ -1,14 +1,17 @@
 //! The dashboard's HTTP server, with the page, the event log, the control API and the explorers; and
 //! the CLI's client for it.
 //!
-//! Anyone who can reach the port can watch. An action needs the token, and every request must pass
-//! the `Host` and `Origin` checks, so that no other site can use the viewer's browser.
+//! Anyone who can reach the port can watch. An action needs the token, or a student's for that
+//! student's node. Every request must pass the `Host` and `Origin` checks, so that no other site can use the viewer's browser.
 
+mod addresses;
 mod assets;
 mod audience;
+mod class;
 mod client;
 mod events;
 mod explorers;
+pub(crate) mod replay;
 mod response;
 mod routes;
 mod server;

@@ -1,9 +1,18 @@
-//! The error responses of the dashboard's API.
+//! The error responses of the dashboard's API, and the request bodies that can cause them.
+
+use std::time::Duration;
 
 use axum::Json;
+use axum::body::Bytes;
+use axum::extract::{FromRequest, Request};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+/// Time that a client has to send a body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct ErrorBody {
@@ -20,4 +29,17 @@ pub(super) fn busy() -> Response {
         StatusCode::SERVICE_UNAVAILABLE,
         "the lab is busy; try again",
     )
+}
+
+/// Reads a JSON body, whatever its content type.
+pub(super) async fn read_json<T: DeserializeOwned>(request: Request) -> Result<T, Response> {
+    let late = |_| {
+        error(
+            StatusCode::REQUEST_TIMEOUT,
+            "the action did not arrive in time",
+        )
+    };
+    let body = timeout(BODY_TIMEOUT, Bytes::from_request(request, &())).await;
+    let body = body.map_err(late)?.map_err(IntoResponse::into_response)?;
+    serde_json::from_slice(&body).map_err(|invalid| error(StatusCode::BAD_REQUEST, invalid))
 }

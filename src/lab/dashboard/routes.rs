@@ -1,25 +1,27 @@
 //! The dashboard's routes, and the checks that every request passes.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
-use axum::body::Bytes;
-use axum::extract::{DefaultBodyLimit, FromRequest, Path, Request, State};
+use axum::body::{Body, HttpBody};
+use axum::extract::{ConnectInfo, DefaultBodyLimit, Path, Request, State};
 use axum::http::header::{
-    CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+    CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY,
+    X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
-use tokio::time::timeout;
+use futures::StreamExt;
 
 use super::audience::Audience;
-use super::response::{busy, error};
+use super::response::{busy, error, read_json};
 use super::site::Site;
-use super::{assets, events, explorers};
+use super::{assets, class, events, explorers, replay};
 use crate::http;
+use crate::lab::class::Code;
 use crate::lab::model::action::Action;
 use crate::lab::model::details::Query;
 
@@ -27,8 +29,6 @@ use crate::lab::model::details::Query;
 const MAX_BODY: usize = 64 << 10;
 /// The same for a simulation, whose actions can list a number for each of 100,000 nodes.
 const MAX_SIMULATION_BODY: usize = 4 << 20;
-/// Time that a client has to send an action.
-const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Headers added to every response that lacks them. An explorer's page has a policy of its own.
 const HEADERS: [(HeaderName, &str); 4] = [
@@ -56,11 +56,23 @@ pub(super) fn router(site: Arc<Site>) -> Router {
             "/assets/{*name}",
             get(async |Path(name): Path<String>, headers: HeaderMap| asset(&headers, &name)),
         )
+        .route(
+            "/join",
+            get(async |headers: HeaderMap| asset(&headers, "join.html")),
+        )
         .route("/healthy", get(async || "ok\n"))
         .route("/api/events", get(events::events))
         .route("/api/status", get(status))
         .route("/api/access", get(access))
         .route("/api/action", post(action))
+        .route("/api/lessons", get(lessons))
+        .route("/api/replay", get(saved_run))
+        .route("/api/class/join", post(class::join))
+        .route("/api/class/me", get(class::me))
+        .route("/api/class/work", post(class::work))
+        .route("/api/class/block", post(class::block))
+        .route("/api/class/qr", get(class::qr))
+        .route("/api/class/export", get(class::export))
         .route("/api/{kind}/{id}", get(query))
         .route("/explorer/{*rest}", get(explorers::explorer))
         .fallback(async || error(StatusCode::NOT_FOUND, "no such page"))
@@ -72,12 +84,14 @@ pub(super) fn router(site: Arc<Site>) -> Router {
 async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {
     let audience = if site.has_token(request.headers()) {
         Audience::Owner
+    } else if site.has_student_token(request.headers()) {
+        Audience::guest(&request, &site.lab.path())
     } else {
         Audience::of(&request, &site.endpoint.url, &site.lab.path())
     };
-    request.extensions_mut().insert(audience);
+    request.extensions_mut().insert(audience.clone());
     let mut response = match site.hosts.check(request.headers()) {
-        Ok(()) => next.run(request).await,
+        Ok(()) => limit_address(&site, &audience, request, next).await,
         Err(rejection) => error(StatusCode::FORBIDDEN, rejection),
     };
     for (name, value) in HEADERS {
@@ -87,6 +101,35 @@ async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) 
             .or_insert(HeaderValue::from_static(value));
     }
     response
+}
+
+/// Runs a request, unless its device has made too many during a class.
+async fn limit_address(
+    site: &Site,
+    audience: &Audience,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let client = request.extensions().get::<ConnectInfo<SocketAddr>>();
+    let limited = (site.addresses.as_ref().zip(client))
+        .map(|(limits, client)| (limits, client.ip().to_canonical()))
+        .filter(|(limits, address)| *audience != Audience::Owner && limits.applies_to(*address));
+    (request.extensions_mut()).insert(class::Device(limited.map(|(_, address)| address)));
+    let Some((limits, address)) = limited else {
+        return next.run(request).await;
+    };
+    let Some(permit) = limits.admit(address) else {
+        let message = "This device has sent too many requests. Try again in a moment.";
+        return class::reject(site, audience, Code::TooFast.because(message)).await;
+    };
+    next.run(request)
+        .await
+        .map(|body| match body.size_hint().exact() {
+            Some(_) => body,
+            None => Body::from_stream(body.into_data_stream().inspect(move |_| {
+                let _held = &permit;
+            })),
+        })
 }
 
 fn asset(headers: &HeaderMap, name: &str) -> Response {
@@ -109,22 +152,21 @@ async fn access(State(site): State<Arc<Site>>, headers: HeaderMap) -> Response {
         .unwrap_or_else(|| StatusCode::NO_CONTENT.into_response())
 }
 
-async fn action(State(site): State<Arc<Site>>, request: Request) -> Response {
+async fn action(
+    State(site): State<Arc<Site>>,
+    Extension(audience): Extension<Audience>,
+    request: Request,
+) -> Response {
     // The token comes first, so that nobody else can hold a connection with an unfinished body.
     if let Some(rejection) = site.reject(request.headers()) {
+        if site.has_student_token(request.headers()) {
+            return class::action(&site, &audience, request)
+                .await
+                .into_response();
+        }
         return rejection;
     }
-    let body = match timeout(BODY_TIMEOUT, Bytes::from_request(request, &())).await {
-        Ok(Ok(body)) => body,
-        Ok(Err(rejection)) => return rejection.into_response(),
-        Err(_) => {
-            return error(
-                StatusCode::REQUEST_TIMEOUT,
-                "the action did not arrive in time",
-            );
-        }
-    };
-    match serde_json::from_slice::<Action>(&body) {
+    match read_json::<Action>(request).await {
         // This one ends the slow actions, so it must not wait behind them.
         Ok(down @ Action::Down {}) => {
             Json(site.network.apply(&down).unwrap_or_default()).into_response()
@@ -135,7 +177,45 @@ async fn action(State(site): State<Arc<Site>>, request: Request) -> Response {
             })
             .await
         }
-        Err(invalid) => error(StatusCode::BAD_REQUEST, invalid),
+        Err(invalid) => invalid,
+    }
+}
+
+async fn lessons(
+    State(site): State<Arc<Site>>,
+    Extension(audience): Extension<Audience>,
+) -> Response {
+    let Ok(_waiting) = site.waiting.try_acquire() else {
+        return busy();
+    };
+    (site.respond(&site.queries, &audience, |network| Ok(network.lessons()))).await
+}
+
+async fn saved_run(State(site): State<Arc<Site>>, headers: HeaderMap) -> Response {
+    let (permits, _waiting) = match site.has_token(&headers) {
+        true => (&site.actions, None),
+        false => match site.waiting.try_acquire() {
+            Ok(waiting) => (&site.replays, Some(waiting)),
+            Err(_) => return busy(),
+        },
+    };
+    let Some(permit) = permits.acquire().await else {
+        return busy();
+    };
+    let (log, directory) = (site.network.log().clone(), site.lab.path());
+    let headers = [
+        (CONTENT_TYPE, "text/html; charset=utf-8"),
+        (
+            CONTENT_DISPOSITION,
+            "attachment; filename=\"quarry-run.html\"",
+        ),
+    ];
+    match permit
+        .run(move || replay::render(&log, Some(&directory)))
+        .await
+    {
+        Ok(page) => (headers, page).into_response(),
+        Err(panic) => error(StatusCode::INTERNAL_SERVER_ERROR, panic),
     }
 }
 

@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 use super::routes::router;
 use super::site::Site;
 use crate::http::{self, Limits};
+use crate::lab::class::Class;
 use crate::lab::directory::{Endpoint, Lab, reachable};
 use crate::lab::error::LabError;
 use crate::lab::model::backend::LiveNetwork;
@@ -19,6 +20,8 @@ use crate::node::ListenAt;
 const DEFAULT_PORT: u16 = 7660;
 /// Maximum open connections.
 const MAX_CONNECTIONS: usize = 512;
+/// What each seat of a class adds to that: a page's requests in flight, and its join.
+const CONNECTIONS_PER_STUDENT: usize = 8;
 
 /// Who may use a dashboard.
 #[derive(Clone, Default)]
@@ -58,6 +61,7 @@ impl Dashboard {
         network: Arc<dyn LiveNetwork>,
         listener: TcpListener,
         access: Access,
+        class: Option<Arc<Class>>,
     ) -> Result<Self, LabError> {
         let address = listener
             .local_addr()
@@ -77,10 +81,14 @@ impl Dashboard {
         };
         endpoint.publish(&lab.endpoint_file())?;
         let stop = network.stop_token().clone();
-        let site = Site::new(lab.clone(), network, endpoint.clone(), access.hosts);
+        let seats = class.as_ref().map_or(0, |class| class.settings().size);
         let limits = Limits {
-            connections: MAX_CONNECTIONS,
+            connections: MAX_CONNECTIONS + CONNECTIONS_PER_STUDENT * seats,
         };
+        if let Some(class) = &class {
+            class.set_url(endpoint.share_url().unwrap_or_else(|| endpoint.url.clone()));
+        }
+        let site = Site::new(lab.clone(), network, endpoint.clone(), access.hosts, class);
         let task =
             http::serve_browsers("dashboard", listener, router(Arc::new(site)), limits, stop);
         Ok(Self {

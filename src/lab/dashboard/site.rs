@@ -10,10 +10,13 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use subtle::ConstantTimeEq;
 use tokio::sync::Semaphore;
+use tokio::time::sleep;
 
+use super::addresses::AddressLimits;
 use super::audience::Audience;
 use super::response::{busy, error};
 use crate::http::{HostPolicy, PermitPool};
+use crate::lab::class::Class;
 use crate::lab::directory::{Endpoint, Lab};
 use crate::lab::error::LabError;
 use crate::lab::model::backend::LiveNetwork;
@@ -28,6 +31,17 @@ const MAX_RUNNING: u16 = 8;
 /// How long a request waits for its turn.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Maximum students whose nodes start at the same time. With more, each takes longer.
+const MAX_STARTING: u16 = 8;
+/// How long a student waits for that. A class of 200 on a slow machine needs most of it.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(120);
+/// Maximum joins in flight, including those that wait.
+const MAX_JOINING: usize = 224;
+/// How long the response to a client that floods is delayed. Most clients wait for it.
+const PENALTY: Duration = Duration::from_millis(250);
+/// Maximum responses that are delayed. Each holds a connection.
+const MAX_PENALTIES: usize = 96;
+
 /// State shared by all request handlers.
 pub(super) struct Site {
     pub(super) hosts: HostPolicy,
@@ -39,6 +53,24 @@ pub(super) struct Site {
     /// Separate pools, so that viewers without the token cannot delay an action.
     pub(super) actions: PermitPool,
     pub(super) queries: PermitPool,
+    /// A saved run takes up to a second and 100 MB, so guests get one at a time.
+    pub(super) replays: PermitPool,
+    pub(super) class: Option<Arc<Class>>,
+    /// Set if there is a class whose students have addresses of their own.
+    pub(super) addresses: Option<AddressLimits>,
+    pub(super) joining: Semaphore,
+    pub(super) joins: PermitPool,
+    pub(super) student_actions: PermitPool,
+    pub(super) mining: PermitPool,
+    penalties: Semaphore,
+}
+
+/// Returns the token of a request, or an empty one.
+pub(super) fn bearer_token(headers: &HeaderMap) -> &str {
+    let value = headers.get(AUTHORIZATION).and_then(|own| own.to_str().ok());
+    value
+        .and_then(|own| own.strip_prefix("Bearer "))
+        .unwrap_or_default()
 }
 
 impl Site {
@@ -47,7 +79,11 @@ impl Site {
         network: Arc<dyn LiveNetwork>,
         endpoint: Endpoint,
         hosts: Vec<String>,
+        class: Option<Arc<Class>>,
     ) -> Self {
+        let per_address = class
+            .as_ref()
+            .and_then(|own| own.settings().seats_per_address());
         Self {
             hosts: HostPolicy::new(hosts),
             network,
@@ -57,6 +93,14 @@ impl Site {
             waiting: Semaphore::new(MAX_WAITING),
             actions: PermitPool::new(MAX_RUNNING, QUEUE_TIMEOUT),
             queries: PermitPool::new(MAX_RUNNING, QUEUE_TIMEOUT),
+            replays: PermitPool::new(1, QUEUE_TIMEOUT),
+            class,
+            addresses: per_address.map(AddressLimits::new),
+            joining: Semaphore::new(MAX_JOINING),
+            joins: PermitPool::new(MAX_STARTING, JOIN_TIMEOUT),
+            student_actions: PermitPool::new(4 * MAX_RUNNING, QUEUE_TIMEOUT),
+            mining: PermitPool::new(4 * MAX_RUNNING, QUEUE_TIMEOUT),
+            penalties: Semaphore::new(MAX_PENALTIES),
         }
     }
 
@@ -69,8 +113,32 @@ impl Site {
 
     /// Returns the response for a request without the right token.
     pub(super) fn reject(&self, headers: &HeaderMap) -> Option<Response> {
+        (!self.has_token(headers)).then(Self::needs_token)
+    }
+
+    pub(super) fn needs_token() -> Response {
         let message = "controls need the token: open the URL that `quarry network status` prints";
-        (!self.has_token(headers)).then(|| error(StatusCode::FORBIDDEN, message))
+        error(StatusCode::FORBIDDEN, message)
+    }
+
+    pub(super) fn has_student_token(&self, headers: &HeaderMap) -> bool {
+        let token = bearer_token(headers);
+        !token.is_empty() && self.class.as_ref().is_some_and(|class| class.knows(token))
+    }
+
+    /// Delays the response to a client that floods, which would otherwise keep a core busy.
+    pub(super) async fn slow_down(&self) {
+        if let Ok(_penalty) = self.penalties.try_acquire() {
+            sleep(PENALTY).await;
+        }
+    }
+
+    pub(super) fn failure(audience: &Audience, failure: &LabError) -> Response {
+        let status = match failure {
+            LabError::Invalid(_) => StatusCode::BAD_REQUEST,
+            _ => StatusCode::CONFLICT,
+        };
+        error(status, audience.text(&failure.to_string()))
     }
 
     /// Runs `work` on a blocking thread, and responds with its result.
@@ -86,13 +154,7 @@ impl Site {
         let network = Arc::clone(&self.network);
         match permit.run(move || work(&*network)).await {
             Ok(Ok(result)) => Json(result).into_response(),
-            Ok(Err(failure)) => {
-                let status = match failure {
-                    LabError::Invalid(_) => StatusCode::BAD_REQUEST,
-                    _ => StatusCode::CONFLICT,
-                };
-                error(status, audience.text(&failure.to_string()))
-            }
+            Ok(Err(failure)) => Self::failure(audience, &failure),
             Err(panic) => error(StatusCode::INTERNAL_SERVER_ERROR, panic),
         }
     }

@@ -35,7 +35,8 @@ pub(crate) fn reachable(mut address: SocketAddr) -> SocketAddr {
     address
 }
 
-/// Returns this machine's address on its default route.
+/// Returns this machine's address on its default route or, on a network without the Internet, its
+/// first IPv4 address that other machines can reach.
 fn own_address(listen: IpAddr) -> Option<IpAddr> {
     // Connecting a UDP socket selects a route and sends nothing. Both addresses are reserved for
     // documentation, so only a default route leads to them.
@@ -44,7 +45,12 @@ fn own_address(listen: IpAddr) -> Option<IpAddr> {
         socket.connect(outside).ok()?;
         Some(socket.local_addr().ok()?.ip()).filter(|ip| !ip.is_unspecified() && !ip.is_loopback())
     };
-    match source("0.0.0.0:0", "203.0.113.1:9") {
+    let of_interface = || {
+        let interfaces = if_addrs::get_if_addrs().ok()?.into_iter();
+        let mut usable = interfaces.filter(|own| own.is_oper_up() && !own.is_loopback());
+        usable.find(|own| own.ip().is_ipv4()).map(|own| own.ip())
+    };
+    match source("0.0.0.0:0", "203.0.113.1:9").or_else(of_interface) {
         None if listen.is_ipv6() => source("[::]:0", "[2001:db8::1]:9"),
         found => found,
     }
@@ -73,7 +79,7 @@ impl Endpoint {
     }
 
     /// Returns the URL at which other machines can watch, unless the dashboard listens on loopback.
-    /// If this machine has no default route, the URL has a placeholder for the address.
+    /// If this machine has no such address, the URL has a placeholder for the address.
     pub(crate) fn share_url(&self) -> Option<String> {
         let listen = self.listen.filter(|listen| !listen.ip().is_loopback())?;
         let (ip, port) = (listen.ip(), listen.port());

@@ -7,6 +7,7 @@ use super::cross_check::CrossCheck;
 use super::settings::Progress;
 use crate::lab::error::LabError;
 use crate::lab::model::event::Record;
+use crate::lab::model::log::Log;
 use crate::lab::nodes::Controller;
 use crate::lab::report::highlights::Highlights;
 use crate::lab::report::run_files::RunFiles;
@@ -23,6 +24,8 @@ const MAX_SKIPPED: u32 = 63;
 
 pub(super) struct Recording<'a> {
     pub(super) files: RunFiles,
+    /// The records for the replay, if the run writes one. A long run keeps only its last ones.
+    pub(super) replay: Option<Log>,
     pub(super) highlights: Highlights,
     pub(super) traffic: TrafficPeriods,
     /// Set if the nodes are real.
@@ -39,6 +42,7 @@ pub(super) struct Recording<'a> {
 impl<'a> Recording<'a> {
     pub(super) fn new(files: RunFiles, progress: &'a mut dyn Progress) -> Self {
         Self {
+            replay: files.has_replay().then(Log::in_simulated_time),
             files,
             highlights: Highlights::default(),
             traffic: TrafficPeriods::default(),
@@ -74,6 +78,9 @@ impl Recorder for Recording<'_> {
         self.traffic.apply(record, self.payments_sent(record.t));
         if let Some((_, cross_check)) = &mut self.nodes {
             cross_check.add(record);
+        }
+        if let Some(log) = &self.replay {
+            log.push_at(record.t, record.event.clone());
         }
         let written = self.files.record(record, seen);
         self.check(written)

@@ -7,6 +7,7 @@ use super::cross_check::CrossCheck;
 use super::recording::Recording;
 use super::scratch::Scratch;
 use super::settings::{Progress, Settings};
+use crate::lab::dashboard::replay;
 use crate::lab::directory::Lab;
 use crate::lab::error::LabError;
 use crate::lab::model::backend::{Backend, LiveNetwork};
@@ -56,7 +57,7 @@ fn play_on_nodes(
         Controller::open(&lab, config, NodeSource::Processes(options), stop)?
     };
     recording.nodes = Some((Arc::clone(&controller), CrossCheck::default()));
-    let started = controller.bring_up();
+    let started = controller.bring_up(None);
     let mut driver = Driver::new(&controller);
     let played = match started {
         Ok(()) => play(scenario, &mut driver, Mode::Headless(recording)),
@@ -182,6 +183,10 @@ pub(super) fn run_into(
         ended,
         results,
     };
+    if let Some(log) = &recording.replay {
+        log.set_time(ended);
+        recording.files.write_replay(replay::render(log, None))?;
+    }
     recording.files.finish(&run)?;
     recording.progress.finish(&run_lines(&run));
     let summary = RunSummary::new(&run);

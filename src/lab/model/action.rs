@@ -7,6 +7,7 @@ use std::str::FromStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::inspection::Forgery;
 use super::topology::Edge;
 use super::values::{
     Bandwidth, Coins, Delay, Factor, LinkShape, NodeRef, NumberOrString, Percent, TEXT_NEWTYPE,
@@ -37,7 +38,9 @@ macro_rules! define_action {
 /// The actions and keys that scenario files cannot use. The actions control the lab that plays it,
 /// and a scenario gives a node coins with a `fund` step. Every other variant of [`Action`] is a valid
 /// step, with its fields as keys and its doc comments as their descriptions.
-pub(crate) const NOT_IN_SCENARIOS: [&str; 5] = ["speed", "next", "restart", "down", "cut.fund"];
+pub(crate) const NOT_IN_SCENARIOS: [&str; 10] = [
+    "speed", "next", "restart", "lesson", "class", "student", "leave", "return", "down", "cut.fund",
+];
 
 // The variants without fields keep their braces: serde accepts unknown keys beside a unit variant.
 define_action!(
@@ -96,6 +99,23 @@ define_action!(
             /// The node that gets the block reward.
             node: NodeRef,
         },
+        /// Logs a payment's bytes, signature and block as an `inspection` record. It needs real nodes.
+        Inspect {
+            /// The label of an earlier payment. Outside a scenario file, the txid works too.
+            payment: String,
+        },
+        /// Submits a falsified copy of a payment or of its block, and logs the node's response as an
+        /// `inspection` record. A rejection is not an error. It needs real nodes.
+        Tamper {
+            /// The label of an earlier payment. Outside a scenario file, the txid works too.
+            payment: String,
+            /// What is falsified.
+            what: Forgery,
+            /// The amount that the copy pays, in coins.
+            amount: Coins,
+            /// The node to which the copy is submitted.
+            via: NodeRef,
+        },
         /// Adds a node.
         Add {},
         /// Shuts a node down.
@@ -124,6 +144,33 @@ define_action!(
         Next {},
         /// Plays the lab's scenario again from its start.
         Restart {},
+        /// Replaces the network with that of a lesson, or returns to the lab's own network.
+        Lesson {
+            /// A name from `/api/lessons`. Without it, the lab returns to its own network.
+            name: Option<String>,
+        },
+        /// Changes what the students of a class may do. A setting that is omitted keeps its value.
+        Class {
+            /// `true` admits no new student.
+            locked: Option<bool>,
+            /// `true` stops the students' payments and all mining, and `false` resumes them.
+            paused: Option<bool>,
+            /// `true` lets students spend a coin twice and leave the network. `false` also returns
+            /// those who have left.
+            attacks: Option<bool>,
+        },
+        /// Changes one student of a class.
+        Student(StudentChange),
+        /// Disconnects a student's node from all other nodes.
+        Leave {
+            /// The student's node.
+            node: NodeRef,
+        },
+        /// Connects a student's node again.
+        Return {
+            /// The student's node.
+            node: NodeRef,
+        },
         /// Shuts the lab down.
         Down {},
     }
@@ -165,6 +212,25 @@ pub(crate) struct LinkChange {
     pub(crate) up: Option<bool>,
 }
 
+/// A change to one student of a class. A setting that is omitted keeps its value.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct StudentChange {
+    /// The student's name, or the number of the student's node.
+    pub(crate) student: NodeRef,
+    /// A new name.
+    pub(crate) name: Option<String>,
+    /// `false` rejects the student's blocks, and `true` accepts them again.
+    pub(crate) mining: Option<bool>,
+    /// `true` invalidates the student's token. The next student who joins with this name gets the
+    /// node and its coins.
+    #[serde(default)]
+    pub(crate) release: bool,
+    /// `true` invalidates the student's token, stops the node and frees the name.
+    #[serde(default)]
+    pub(crate) remove: bool,
+}
+
 /// A payment between the default wallets of two nodes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -175,6 +241,10 @@ pub(crate) struct Payment {
     pub(crate) to: NodeRef,
     /// The amount in coins, without the fee.
     pub(crate) amount: Coins,
+    /// The fee in coins. The default is 2 satoshis per byte or, for a double spend, twice the fee of
+    /// the earlier payment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) fee: Option<Coins>,
     /// A name by which the dashboard shows the payment and later actions refer to it.
     pub(crate) label: Option<String>,
     /// The node to which the transaction is submitted, if not the sender.

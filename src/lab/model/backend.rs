@@ -14,7 +14,7 @@ use super::chain_event::ChainEvent;
 use super::details::{Details, Query};
 use super::event::{Event, Level, Record};
 use super::log::Log;
-use super::status::Status;
+use super::status::{Lessons, Status};
 use crate::lab::error::LabError;
 use crate::primitives::BlockHash;
 
@@ -74,6 +74,9 @@ pub(crate) trait Backend {
     /// bring about. A simulator then reports every such arrival at its exact time.
     fn follow_arrivals(&mut self, _is_wanted: bool) {}
 
+    /// Starts to log the balance of each node, now and whenever it changes.
+    fn follow_balances(&mut self) {}
+
     /// Returns a time before which messages are known to be in flight.
     fn busy_until(&self) -> f64 {
         0.0
@@ -102,6 +105,11 @@ pub(crate) trait LiveNetwork: Send + Sync {
 
     /// Takes a snapshot without blocking. `dashboard` is the dashboard's URL.
     fn status(&self, dashboard: &str) -> Status;
+
+    /// Returns the lessons to which the lab can switch.
+    fn lessons(&self) -> Lessons {
+        Lessons::default()
+    }
 
     /// Looks up details, and blocks while it does.
     fn details(&self, query: &Query) -> Result<Details, LabError>;

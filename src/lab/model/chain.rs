@@ -13,6 +13,9 @@ use crate::primitives::{Amount, BlockHash, CompactTarget};
 /// The name of the chain on which scenarios run. Its data is deleted at each start.
 pub(crate) const SCENARIO_CHAIN: &str = "scenario";
 
+/// The name of the chain of a class.
+pub(crate) const CLASS_CHAIN: &str = "class";
+
 /// The longest target spacing that a chain can have, in seconds. The lab paces the miners itself.
 pub(crate) const MAX_SPACING: u32 = 86_400;
 /// The fixed target of a chain that a lab creates: 65,537 hashes per block. That is enough for block

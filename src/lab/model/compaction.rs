@@ -18,7 +18,12 @@ pub(super) type Numbered = (u64, Arc<Record>);
 /// Returns the piece of state that an event sets, or `None` if the event is only history.
 fn state_key(event: &Event) -> Option<(Discriminant<Event>, usize, usize)> {
     let (a, b) = match event {
-        Event::Node { node, .. } | Event::Tip { node, .. } => (*node, 0),
+        Event::Node { node, .. }
+        | Event::Tip { node, .. }
+        | Event::Balance { node, .. }
+        | Event::Student { node, .. } => (*node, 0),
+        Event::Task { step, node, .. } => (*step, node.unwrap_or(0)),
+        Event::Inspection(inspection) => (inspection.kind.is_some().into(), 0),
         Event::Link { a, b, .. } | Event::Connection { a, b, .. } => (*a, *b),
         Event::Lab { .. }
         | Event::Speed(_)
@@ -28,6 +33,8 @@ fn state_key(event: &Event) -> Option<(Discriminant<Event>, usize, usize)> {
         | Event::HashRate { .. }
         | Event::Difficulty { .. }
         | Event::Traffic { .. }
+        | Event::Attackers { .. }
+        | Event::Class { .. }
         | Event::Started
         | Event::Caption { .. } => (0, 0),
         _ => return None,

@@ -1,7 +1,7 @@
 //! The desired state of a lab: its links, partition and hash shares. A back end makes the nodes follow
 //! it. A method that fails changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
 use std::mem;
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use super::limits::{
 };
 use super::names::{NodeNames, format_groups};
 use super::regions::Placement;
+use super::students::{StudentNode, Students};
 use super::topology::{Edge, Topology, components, edge};
 use super::values::{LinkShape, NodeRef, Percent};
 use crate::lab::error::LabError;
@@ -38,6 +39,7 @@ pub(crate) struct DesiredState {
     /// The total hash rate, as a multiple of that at the start.
     pub(crate) hash_rate: f64,
     pub(crate) mining: bool,
+    pub(crate) students: Students,
     /// The rule by which an added node is linked.
     pub(crate) topology: Topology,
     /// The shape of a new link, without the latency between its regions.
@@ -134,6 +136,7 @@ impl DesiredState {
             shares,
             hash_rate: 1.0,
             mining: false,
+            students: Students::default(),
             topology: config.topology.clone(),
             shape: config.link,
             placement: config.placement.clone(),
@@ -168,6 +171,11 @@ impl DesiredState {
             .map(|node| self.resolve(node))
             .transpose()?
             .map(|node| node - 1);
+        if index.is_some_and(|index| self.students.contains(index + 1)) {
+            return Err(LabError::invalid(
+                "all students have the same hash rate; change that of a teacher's node, or of all",
+            ));
+        }
         let share = index.map_or(1.0, |index| self.shares[index]);
         if share == 0.0 {
             return Err(LabError::invalid(
@@ -180,6 +188,7 @@ impl DesiredState {
         if let Some(index) = index {
             self.shares[index] *= factor;
             self.shares.iter_mut().for_each(|share| *share /= growth);
+            self.students.adopt(&mut self.shares)?;
         }
         Ok(self.hash_rate)
     }
@@ -209,6 +218,25 @@ impl DesiredState {
         Ok(miners.flat_map(split).collect())
     }
 
+    /// Sets the shares as [`Self::fractions`] reads them. In a class, they may leave out the students.
+    pub(crate) fn set_shares(&mut self, shares: &[Percent]) -> Result<(), LabError> {
+        let (nodes, students) = (self.names.len(), self.students.nodes.len());
+        let mut fractions = if students > 0 && shares.len() == nodes - students {
+            let mut given = fractions(shares, shares.len())?.into_iter();
+            let is_teachers = (1..=nodes).map(|node| !self.students.contains(node));
+            let share = |is_teachers: bool| is_teachers.then(|| given.next()).flatten();
+            is_teachers
+                .map(share)
+                .map(Option::unwrap_or_default)
+                .collect()
+        } else {
+            self.fractions(shares)?
+        };
+        self.students.adopt(&mut fractions)?;
+        self.shares = fractions;
+        Ok(())
+    }
+
     /// Makes the links that are up now the ones that a heal restores.
     fn keep_as_topology(&mut self) {
         for link in self.links.values_mut() {
@@ -222,6 +250,11 @@ impl DesiredState {
         for (index, group) in self.groups.iter().enumerate() {
             for node in group {
                 side[*node] = index;
+            }
+        }
+        for node in self.students.nodes.keys() {
+            if self.students.is_absent(*node) {
+                side[*node] = self.groups.len() + node;
             }
         }
         let links = self.links.iter();
@@ -292,6 +325,7 @@ impl DesiredState {
             ));
         }
         self.groups = resolved;
+        self.connect_students();
         Ok(())
     }
 
@@ -317,6 +351,7 @@ impl DesiredState {
     pub(crate) fn heal(&mut self) -> bool {
         let mut was_broken = !self.groups.is_empty();
         self.groups.clear();
+        was_broken |= self.return_students();
         for link in self.links.values_mut().filter(|link| link.in_topology) {
             was_broken |= !mem::replace(&mut link.up, true);
         }
@@ -341,17 +376,114 @@ impl DesiredState {
             self.links.insert(edge, self.new_link(edge));
         }
         Arc::make_mut(&mut self.names).push_free(name);
-        let share = 1.0 / number as f64;
+        let share = 1.0 / (number - self.students.nodes.len()) as f64;
+        let own = match self.students.nodes.len() {
+            0 => 1.0,
+            _ => self.students.teacher_shares(&self.shares).sum(),
+        };
         self.shares = self
             .shares
             .iter()
             .map(|old| old * (1.0 - share))
-            .chain([share])
+            .chain([share * own])
             .collect();
+        self.students.rebalance(&mut self.shares);
         if let Some(first) = self.groups.first_mut() {
             first.push(number);
         }
         Ok(number)
+    }
+
+    /// The teacher's nodes to which students are linked. A node with a strategy has no link, and so is
+    /// not among them.
+    pub(crate) fn hosts(&self) -> Vec<usize> {
+        let ends = (self.links.iter().filter(|(_, link)| link.up)).flat_map(|((a, b), _)| [*a, *b]);
+        let hosts = BTreeSet::from_iter(ends.filter(|node| !self.students.contains(*node)));
+        match hosts.len() {
+            0 => vec![1],
+            _ => Vec::from_iter(hosts),
+        }
+    }
+
+    /// Adds a student's node on the first side of a partition, and returns its number. It is linked
+    /// to one of the teacher's nodes and to two earlier students: a mesh of 60 would cost too much.
+    pub(crate) fn add_student(&mut self, name: &str) -> Result<usize, LabError> {
+        let number = self.names.len() + 1;
+        check_node_count(number, self.backend)?;
+        let present = self
+            .students
+            .nodes
+            .iter()
+            .filter(|(_, own)| !own.is_removed);
+        let (earlier, hosts) = (Vec::from_iter(present.map(|(node, _)| *node)), self.hosts());
+        let others = [earlier.last(), earlier.get(earlier.len() / 2)];
+        let host = &hosts[earlier.len() % hosts.len()];
+        let name = self.names.free_variant(name, None);
+        Arc::make_mut(&mut self.names).push(name)?;
+        for other in others.into_iter().flatten().chain([host]) {
+            let edge = (*other, number);
+            self.links.insert(edge, self.new_link(edge));
+        }
+        self.students.nodes.insert(number, StudentNode::default());
+        self.shares.push(0.0);
+        if let Some(first) = self.groups.first_mut() {
+            first.push(number);
+        }
+        self.connect_students();
+        Ok(number)
+    }
+
+    /// Changes the state of a student's node.
+    pub(crate) fn change_student(
+        &mut self,
+        node: usize,
+        change: impl FnOnce(&mut StudentNode),
+    ) -> Result<(), LabError> {
+        let student = self.students.nodes.get_mut(&node);
+        let student = student.filter(|student| !student.is_removed);
+        let not_a_student = || LabError::invalid(format!("node {node} is not a student's node"));
+        let student = student.ok_or_else(not_a_student)?;
+        let before = *student;
+        change(student);
+        let after = *student;
+        if after.is_removed {
+            let own = (self.links.iter_mut()).filter(|((a, b), _)| [*a, *b].contains(&node));
+            own.for_each(|(_, link)| (link.up, link.in_topology) = (false, false));
+        }
+        if (before.is_away, before.is_removed) != (after.is_away, after.is_removed) {
+            self.connect_students();
+        }
+        self.students.rebalance(&mut self.shares);
+        Ok(())
+    }
+
+    /// Returns all students to the network. Returns false if none had left.
+    pub(crate) fn return_students(&mut self) -> bool {
+        let students = self.students.nodes.values_mut();
+        let returned = students.fold(false, |any, own| mem::take(&mut own.is_away) || any);
+        self.connect_students();
+        returned
+    }
+
+    /// Adds the links that let each student reach its side of a partition. Students have so few links
+    /// that a side would otherwise fall into parts.
+    fn connect_students(&mut self) {
+        if self.students.nodes.is_empty() {
+            return;
+        }
+        let (all, hosts) = (Vec::from_iter(1..=self.names.len()), self.hosts());
+        let sides = Some(self.groups.clone()).filter(|groups| !groups.is_empty());
+        for side in sides.unwrap_or_else(|| vec![all]) {
+            let present = side.iter().filter(|node| !self.students.is_absent(**node));
+            let mut parts = self.components(present.copied());
+            parts.retain(|part| part.iter().all(|node| self.students.contains(*node)));
+            let host = hosts.iter().find(|host| side.contains(host)).copied();
+            let firsts = Vec::from_iter(host.into_iter().chain(parts.iter().map(|part| part[0])));
+            for other in firsts.iter().skip(1) {
+                let edge = edge(firsts[0], *other);
+                self.links.insert(edge, self.new_link(edge));
+            }
+        }
     }
 
     /// Returns the events that lead from `before` to this desired state, or that describe all of it.
@@ -371,7 +503,8 @@ impl DesiredState {
                 bandwidth: link.shape.bandwidth,
                 up: link.up,
             });
-        let mut events: Vec<_> = links.collect();
+        let students = (self.students).events_since(before.map(|before| &before.students));
+        let mut events: Vec<_> = students.chain(links).collect();
         if before.is_some_and(|before| before.groups != self.groups) {
             events.push(Event::Partition {
                 groups: self.groups.clone(),

@@ -7,6 +7,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::inspection::Inspection;
 use crate::primitives::{BlockHash, Txid};
 
 /// An event with its time.
@@ -150,8 +151,8 @@ pub(crate) enum Event {
         /// Whether this node found the block.
         mined: bool,
     },
-    /// The lab had blocks mined before a partition, to give coins to the nodes. These blocks say
-    /// nothing about the miners' hash rates.
+    /// The lab had blocks mined to give coins to the nodes, before a partition or for students. These
+    /// blocks say nothing about the miners' hash rates.
     Funding {
         /// The hashes of the blocks.
         blocks: Vec<BlockHash>,
@@ -201,7 +202,25 @@ pub(crate) enum Event {
         amount: String,
         /// The label that the action gave the payment, if any.
         label: Option<String>,
+        /// The fee in coins, with eight decimals. A simulated payment has none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        fee: Option<String>,
+        /// The transaction's size, in bytes. A simulated payment has none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        size: Option<usize>,
     },
+    /// The balance of a node's default wallet has changed. Only classes, lessons with an audience and
+    /// scenarios with a condition on `balance` have this record.
+    Balance {
+        /// The node's number.
+        node: usize,
+        /// The coins in its chain and its own unconfirmed change, less what it has spent.
+        confirmed: String,
+        /// The coins that others have paid it, and that are still in its mempool.
+        pending: String,
+    },
+    /// An `inspect` or a `tamper` action has examined a payment.
+    Inspection(Box<Inspection>),
     /// A transaction that has a `transaction` record has entered or left a node's mempool.
     Mempool {
         /// The transaction's ID.
@@ -230,6 +249,48 @@ pub(crate) enum Event {
         /// Present if the title and the text come from the lab, and not from the scenario.
         #[serde(skip_serializing_if = "Option::is_none")]
         status: Option<LessonStatus>,
+        /// The panel that the dashboard shows beside the caption, if any.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        show: Option<Panel>,
+        /// Present if the step is a task.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        task: Option<Box<TaskTerms>>,
+    },
+    /// A learner has met one more goal of a task. The task is done when `met` equals `goals`.
+    Task {
+        /// The number of the task's caption.
+        step: usize,
+        /// The task's title.
+        title: String,
+        /// The learner's node. It is null if the task has no `learner`.
+        node: Option<usize>,
+        /// The number of goals that have been met.
+        met: usize,
+        /// The number of goals.
+        goals: usize,
+    },
+    /// These nodes follow a mining strategy, and have no links.
+    Attackers {
+        /// The numbers of the nodes.
+        nodes: Vec<usize>,
+    },
+    /// The lab has a class, or the teacher has changed what its students may do.
+    Class {
+        /// Whether new students are turned away.
+        locked: bool,
+        /// Whether the class is paused.
+        paused: bool,
+        /// Whether the teacher allows attacks.
+        attacks: bool,
+    },
+    /// A student has got a node, or that node has left the network, returned or been removed.
+    Student {
+        /// The node's number.
+        node: usize,
+        /// Whether the node has left the network.
+        away: bool,
+        /// Whether the teacher has removed the student.
+        removed: bool,
     },
     /// A message for the user.
     Note {
@@ -276,6 +337,39 @@ pub(crate) enum LessonStatus {
     Stopped,
     /// The lab is about to end, and the lesson to start again.
     Restarting,
+}
+
+/// A panel that illustrates a caption.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Panel {
+    /// The block of the latest `inspect` or `tamper` action, with an amount that viewers can edit.
+    Block,
+    /// The check of that payment's signature, step by step.
+    Signature,
+    /// The unconfirmed payments, in the order of their fee rates.
+    Mempool,
+    /// The block interval and the difficulty over time.
+    Difficulty,
+    /// Each miner's part of the best chain, beside its share of the hash rate.
+    Revenue,
+    /// The balance of each node.
+    Balances,
+}
+
+/// What a learner needs to know about a task.
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
+pub(crate) struct TaskTerms {
+    /// The hint, if there is one.
+    pub(crate) hint: Option<String>,
+    /// The node that the learner controls. In a class, each student's node takes its place.
+    pub(crate) learner: Option<usize>,
+    /// The number of goals.
+    pub(crate) goals: usize,
+    /// Whether students may attack during the task.
+    pub(crate) attacks: bool,
+    /// The coins that each student is paid at the start, with eight decimals.
+    pub(crate) coins: Option<String>,
 }
 
 /// The severity of a note.

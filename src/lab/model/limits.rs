@@ -18,6 +18,9 @@ pub(crate) const YEAR: Duration = Duration::from_secs(365 * 86_400);
 pub(crate) const TRY_SIMULATOR: &str = "; that limit applies to real nodes, so add --simulate";
 /// The message about a key that real nodes cannot honour at all.
 pub(crate) const ONLY_SIMULATED: &str = "real nodes cannot honour this, so add --simulate";
+/// The message about a key or an action that only real nodes can honour.
+pub(crate) const NO_TRANSACTIONS: &str =
+    "a simulated payment has no bytes, signature or fee; run this without --simulate";
 
 struct Limits {
     nodes: usize,

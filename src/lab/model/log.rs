@@ -156,6 +156,12 @@ impl Log {
         !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
     }
 
+    /// Returns the records that the log has now.
+    pub(crate) fn records(&self) -> Vec<Arc<Record>> {
+        let inner = lock(&self.0.inner);
+        Vec::from_iter(inner.records.iter().map(|(_, record)| Arc::clone(record)))
+    }
+
     /// Returns a reader that starts at the first record.
     pub(crate) fn subscribe(&self) -> Reader {
         Reader {

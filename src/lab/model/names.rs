@@ -11,7 +11,7 @@ use crate::util::format;
 use crate::util::input::is_direction_mark;
 
 /// Maximum length of a node's name, in characters.
-const MAX_NAME_LENGTH: usize = 32;
+pub(crate) const MAX_NAME_LENGTH: usize = 32;
 
 /// How many groups, and how many ranges of each, a message about a large network lists.
 const MAX_LISTED: usize = 5;
@@ -41,7 +41,7 @@ pub(crate) const fn color(number: usize) -> &'static str {
     COLORS[(number - 1) % COLORS.len()]
 }
 
-fn check_name(name: &str) -> Result<(), LabError> {
+pub(crate) fn check_name(name: &str) -> Result<(), LabError> {
     let fault = if !(1..=MAX_NAME_LENGTH).contains(&name.chars().count()) {
         format!("must have 1 to {MAX_NAME_LENGTH} characters")
     } else if name.chars().any(|c| c.is_control() || c == ',') || name.trim() != name {
@@ -118,6 +118,30 @@ impl NodeNames {
         let mut candidates = wanted.map(str::to_owned).into_iter().chain(defaults);
         let is_named = candidates.any(|name| self.push(name).is_ok());
         assert!(is_named, "there are more candidates than names in use");
+    }
+
+    /// Returns `wanted` if no node or group has that name, and otherwise a variant such as `Ada (2)`.
+    /// The name of the node `except` counts as free.
+    pub(crate) fn free_variant(&self, wanted: &str, except: Option<usize>) -> String {
+        let stem = String::from_iter(wanted.chars().take(MAX_NAME_LENGTH - " (999)".len()));
+        let numbered = (2..=self.index.len() + 2).map(|number| format!("{stem} ({number})"));
+        let is_free = |name: &String| {
+            let used = self.index.get(&name.to_ascii_lowercase());
+            used.is_none_or(|nodes| except.is_some_and(|node| *nodes == (node..=node)))
+        };
+        let mut candidates = std::iter::once(wanted.to_owned()).chain(numbered);
+        (candidates.find(is_free)).expect("there are more candidates than names in use")
+    }
+
+    /// Gives a node a name that is valid, or a variant of it that is free.
+    pub(crate) fn rename(&mut self, node: usize, wanted: &str) -> Result<(), LabError> {
+        let name = self.free_variant(wanted, Some(node));
+        check_name(&name)?;
+        self.index
+            .remove(&self.names[node - 1].to_ascii_lowercase());
+        self.index.insert(name.to_ascii_lowercase(), node..=node);
+        self.names[node - 1] = name;
+        Ok(())
     }
 
     /// Adds a group whose nodes come after those of the earlier groups.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::event::{Census, Event, NodeState, Pace};
 use super::topology::components;
-use crate::primitives::BlockHash;
+use crate::primitives::{Amount, BlockHash};
 
 /// What the events say about one node.
 #[derive(Debug, Clone, PartialEq)]
@@ -21,6 +21,8 @@ pub(crate) struct ObservedNode {
     pub(crate) peers: BTreeSet<usize>,
     /// Blocks that it has mined since the lab started, stale ones included.
     pub(crate) blocks_found: u64,
+    /// The `confirmed` of its latest `balance` record.
+    pub(crate) balance: Option<Amount>,
 }
 
 /// What the events say about the whole lab.
@@ -40,6 +42,10 @@ pub(crate) struct ObservedState {
     pub(crate) pace: Option<Pace>,
     /// Present if only a sample of the nodes has records. The others stay `Starting`.
     pub(crate) census: Option<Census>,
+    /// The nodes of the students of a class.
+    pub(crate) students: BTreeSet<usize>,
+    /// The nodes of the students whom the teacher has removed.
+    pub(crate) removed: BTreeSet<usize>,
 }
 
 impl ObservedState {
@@ -107,6 +113,7 @@ impl ObservedState {
                         tip: BlockHash::ZERO,
                         peers: BTreeSet::new(),
                         blocks_found: 0,
+                        balance: None,
                     });
                 }
                 self.update(*node, |node| {
@@ -134,6 +141,17 @@ impl ObservedState {
             Event::BlockSeen {
                 node, mined: true, ..
             } => self.update(*node, |node| node.blocks_found += 1),
+            Event::Balance {
+                node, confirmed, ..
+            } => self.update(*node, |node| node.balance = confirmed.parse().ok()),
+            Event::Student { node, removed, .. } => {
+                if *removed {
+                    self.students.remove(node);
+                    self.removed.insert(*node);
+                } else {
+                    self.students.insert(*node);
+                }
+            }
             Event::Partition { groups } => self.groups.clone_from(groups),
             Event::Shares { shares, mining } => {
                 self.shares.clone_from(shares);

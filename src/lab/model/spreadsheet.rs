@@ -1,4 +1,6 @@
-//! Reads CSV text in the forms in which spreadsheets save it.
+//! Reads CSV text in the forms in which spreadsheets save it, and writes cells that they read as text.
+
+use std::borrow::Cow;
 
 use csv::{ReaderBuilder, StringRecord};
 
@@ -15,6 +17,17 @@ pub(crate) fn delimiters(text: &str) -> impl Iterator<Item = u8> {
         _ => None,
     };
     stated.into_iter().chain(*b",;\t|")
+}
+
+/// Quotes a CSV cell if it needs that, and keeps a spreadsheet from reading it as a formula.
+pub(crate) fn cell(text: &str) -> Cow<'_, str> {
+    let is_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r']);
+    // Spreadsheets in many locales split at semicolons, where a formula could start as well.
+    if !is_formula && !text.contains([',', ';', '"', '\n', '\r', '\t']) {
+        return Cow::Borrowed(text);
+    }
+    let guard = if is_formula { "'" } else { "" };
+    Cow::Owned(format!("\"{guard}{}\"", text.replace('"', "\"\"")))
 }
 
 /// The start of a cell, for an error message.

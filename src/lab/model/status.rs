@@ -37,6 +37,9 @@ pub(crate) struct Status {
     /// Present if the network is simulated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) simulation: Option<SimulationStatus>,
+    /// Present if the lab has a class.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) class: Option<ClassStatus>,
 }
 
 impl Status {
@@ -106,6 +109,92 @@ pub(crate) struct NodeStatus {
     /// How far the node's clock is ahead of the lab's, in seconds. The lab subtracts this from the
     /// times of the node's events. It is null while the node is down.
     pub(crate) clock_offset: Option<f64>,
+}
+
+/// The state of a class.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct ClassStatus {
+    /// The code with which students join. It is null for a guest.
+    pub(crate) code: Option<String>,
+    /// The URL of the students' page. It is null for a guest.
+    pub(crate) url: Option<String>,
+    /// That URL with the code, as the QR code has it. It is null for a guest.
+    pub(crate) join_url: Option<String>,
+    /// The greatest number of students.
+    pub(crate) size: usize,
+    /// Whether new students are turned away.
+    pub(crate) locked: bool,
+    /// Whether the class is paused.
+    pub(crate) paused: bool,
+    /// Whether the teacher allows attacks.
+    pub(crate) attacks: bool,
+    /// The students, in the order in which they joined. The array is empty for a guest.
+    pub(crate) students: Vec<StudentStatus>,
+}
+
+/// One student of a class. The counts and the balance are those of the class network, also during a
+/// lesson.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct StudentStatus {
+    /// The student's name.
+    pub(crate) name: String,
+    /// The number of the student's node. It is null during a lesson, until its task begins.
+    pub(crate) node: Option<usize>,
+    /// Whether the student has made a request in the last 10 seconds.
+    pub(crate) online: bool,
+    /// Whether the student is mining.
+    pub(crate) mining: bool,
+    /// Whether the teacher lets the student mine.
+    pub(crate) may_mine: bool,
+    /// Whether the student finds blocks far faster than a browser's hash rate explains.
+    pub(crate) fast: bool,
+    /// Whether the student's node has left the network.
+    pub(crate) away: bool,
+    /// Whether the student has no token, so that the next one to join with this name gets the node.
+    pub(crate) released: bool,
+    /// The number of blocks that the student has found, including stale blocks.
+    pub(crate) blocks: u64,
+    /// The number of payments that the student has made.
+    pub(crate) payments_sent: u64,
+    /// The number of payments that others have made to the student, without the first coins.
+    pub(crate) payments_received: u64,
+    /// The student's coins, confirmed or not, with eight decimals.
+    pub(crate) balance: String,
+    /// The tasks that the student has completed.
+    pub(crate) tasks: Vec<CompletedTask>,
+}
+
+/// A task that a student has completed.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct CompletedTask {
+    /// The name of the lesson.
+    pub(crate) lesson: String,
+    /// The title of the task.
+    pub(crate) title: String,
+    /// When the student first completed it, as Unix time in seconds.
+    pub(crate) done_at: u64,
+}
+
+/// The lessons to which a lab can switch.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, JsonSchema)]
+pub(crate) struct Lessons {
+    /// The lessons, in the order of a course. An attached lab has none.
+    pub(crate) lessons: Vec<LessonEntry>,
+    /// The name of the scenario that the lab plays now, if any.
+    pub(crate) current: Option<String>,
+    /// Whether the lab has a network of its own to return to.
+    pub(crate) has_home: bool,
+}
+
+/// One lesson.
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
+pub(crate) struct LessonEntry {
+    /// The name for the `lesson` action.
+    pub(crate) name: String,
+    /// The lesson's title.
+    pub(crate) title: String,
+    /// What the lesson shows.
+    pub(crate) description: String,
 }
 
 /// Returns the URL at which the dashboard at `dashboard` relays a node's explorer.

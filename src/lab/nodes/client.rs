@@ -14,9 +14,9 @@ use super::attach::running_node::RunningNode;
 use crate::lab::directory::reachable;
 use crate::lab::error::LabError;
 use crate::node::NetworkDir;
-use crate::primitives::BlockHash;
-use crate::rpc::Client;
-use crate::rpc::results::{GetMempoolInfo, GetMiningStatus};
+use crate::primitives::{Amount, BlockHash};
+use crate::rpc::results::{GetBalances, GetMempoolInfo, GetMiningStatus};
+use crate::rpc::{Client, code};
 use crate::util::sync::lock;
 
 /// Timeout of an RPC call, so that a frozen node cannot block the lab.
@@ -41,6 +41,8 @@ pub(super) struct NodeClient {
     pub(super) payout: Option<String>,
     /// The parameters of the last successful call of each control method.
     pub(super) applied: Mutex<BTreeMap<&'static str, Value>>,
+    /// The confirmed and the pending balance that were logged last.
+    pub(super) balance: Mutex<Option<[Amount; 2]>>,
     /// Whether its event stream is open. A node closes it as soon as it begins to shut down.
     pub(super) is_streaming: AtomicBool,
     /// Set if the lab has not started the node.
@@ -72,6 +74,7 @@ impl NodeClient {
             attached: None,
             stream: Mutex::default(),
             applied: Mutex::default(),
+            balance: Mutex::default(),
             is_streaming: AtomicBool::new(false),
         })
     }
@@ -85,6 +88,7 @@ impl NodeClient {
             peer_id: node.peer_id.clone(),
             payout: node.payout.clone(),
             applied: Mutex::default(),
+            balance: Mutex::default(),
             is_streaming: AtomicBool::new(false),
             explorer: node.explorer,
             stream: Mutex::default(),
@@ -160,6 +164,18 @@ impl NodeClient {
             node: self.number,
             source,
         })
+    }
+
+    /// Returns the confirmed and the pending balance of the default wallet.
+    pub(super) fn balances(&self) -> Result<[Amount; 2], LabError> {
+        match self.get("getbalances", json!([])) {
+            Ok(GetBalances { mine, .. }) => Ok([mine.trusted.0, mine.untrusted_pending.0]),
+            // A node that has never mined or been paid has no wallet.
+            Err(LabError::Rpc { source, .. }) if source.code() == Some(code::WALLET_NOT_FOUND) => {
+                Ok([Amount::ZERO; 2])
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Returns a block in hex, as `submitblock` takes it.

@@ -93,7 +93,15 @@ impl Cluster {
 
     pub(super) fn node(&self, node: &NodeRef) -> Result<Arc<Node>, LabError> {
         let nodes = lock(&self.nodes);
-        let number = names::resolve(node, nodes.iter().map(|node| node.name.as_str()))?;
+        // The lab itself refers to nodes by number, many times a second.
+        let by_number = node.0.parse().ok();
+        let number = match by_number.filter(|number| (1..=nodes.len()).contains(number)) {
+            Some(number) => number,
+            None => {
+                let all = Vec::from_iter(nodes.iter().map(|node| node.name()));
+                names::resolve(node, all.iter().map(String::as_str))?
+            }
+        };
         Ok(Arc::clone(&nodes[number - 1]))
     }
 

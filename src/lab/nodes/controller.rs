@@ -19,7 +19,8 @@ use super::convergence::Convergence;
 use super::node::Node;
 use super::parallel::for_each;
 use super::payments::history::History;
-use super::payments::wallets::Wallets;
+use super::payments::inspection::Inspector;
+use super::payments::wallets::{Shortfall, Wallets};
 use super::process::launcher::{Launcher, ProcessOptions};
 use super::process::supervisor::ProcessSupervisor;
 use super::reconciler::Reconciler;
@@ -39,6 +40,7 @@ use crate::lab::model::log::Log;
 use crate::lab::model::status::Status;
 use crate::lab::model::topology::Topology;
 use crate::node::raise_fd_limit;
+use crate::primitives::Amount;
 
 /// How long the start waits for the stored chains of the nodes to converge.
 const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(10);
@@ -63,7 +65,7 @@ pub(crate) struct Controller {
     pub(super) reconciler: Reconciler,
     supervisor: Supervisor,
     traffic: Traffic,
-    payments: Mutex<History>,
+    pub(super) payments: Mutex<History>,
 }
 
 impl Controller {
@@ -101,20 +103,25 @@ impl Controller {
         Ok(Self::new(config, desired, supervisor, locks, stop))
     }
 
-    /// Returns a lab that starts again from the configuration of this one, which has been shut
-    /// down. The lab's directory stays locked in between.
-    pub(crate) fn successor(&self, stop: CancellationToken) -> Result<Arc<Self>, LabError> {
+    /// Returns the lab that follows this one, which has been shut down. The lab's directory stays
+    /// locked in between.
+    pub(crate) fn successor(
+        &self,
+        config: LabConfig,
+        stop: CancellationToken,
+    ) -> Result<Arc<Self>, LabError> {
+        let mut desired = DesiredState::initial(&config)?;
         let supervisor = match &self.supervisor {
             Supervisor::Processes(old) => {
-                old.launcher.prepare(false)?;
-                Supervisor::Processes(Box::new(ProcessSupervisor::new(old.launcher.clone())))
+                let supervisor = ProcessSupervisor::new(old.launcher.successor(&config)?);
+                supervisor.include_added_nodes(&mut desired);
+                Supervisor::Processes(Box::new(supervisor))
             }
             Supervisor::Attached(old) => {
                 Supervisor::Attached(Box::new(AttachSupervisor::new(old.attachment().clone())))
             }
         };
-        let (config, locks) = (self.config().clone(), self.reconciler.locks.clone());
-        let desired = DesiredState::initial(&config)?;
+        let locks = self.reconciler.locks.clone();
         Ok(Self::new(config, desired, supervisor, locks, stop))
     }
 
@@ -144,17 +151,14 @@ impl Controller {
         &self.reconciler.cluster
     }
 
-    pub(crate) const fn config(&self) -> &LabConfig {
-        &self.cluster().config
-    }
-
     /// Returns the number of background payments that nodes have accepted.
     pub(crate) fn payments_sent(&self) -> u64 {
         self.traffic.sent()
     }
 
-    /// Starts or finds the nodes, links them, funds the traffic and starts mining.
-    pub(crate) fn bring_up(self: &Arc<Self>) -> Result<(), LabError> {
+    /// Starts or finds the nodes, links them, funds the traffic and starts mining. Before that,
+    /// node 1 mines until it has the coins in `reserve`.
+    pub(crate) fn bring_up(self: &Arc<Self>, reserve: Option<Amount>) -> Result<(), LabError> {
         let (reconciler, cluster) = (&self.reconciler, self.cluster());
         match &self.supervisor {
             Supervisor::Processes(processes) => processes.start_all(reconciler)?,
@@ -174,6 +178,10 @@ impl Controller {
         }
         if cluster.config.retargeting == Retargeting::Quarry {
             self.mine_first_block()?;
+        }
+        if let Some(amount) = reserve {
+            Wallets::new(reconciler).reserve(&*cluster.client(&1.into())?, amount)?;
+            reconciler.wait_for_convergence(INITIAL_SYNC_TIMEOUT)?;
         }
         self.traffic.set_rate(reconciler, cluster.config.traffic)?;
         reconciler.start_mining()?;
@@ -225,7 +233,7 @@ impl Controller {
         self.processes()?.has_ended(self.cluster())
     }
 
-    fn processes(&self) -> Option<&ProcessSupervisor> {
+    pub(super) fn processes(&self) -> Option<&ProcessSupervisor> {
         match &self.supervisor {
             Supervisor::Processes(processes) => Some(processes),
             Supervisor::Attached(_) => None,
@@ -269,12 +277,28 @@ impl Controller {
             }
             Action::Mine { node, count } => wallets.mine(&*cluster.client(node)?, count.get()),
             Action::Fund { node } => wallets.fund(&*cluster.client(node)?),
-            Action::Pay(payment) => wallets.pay(payment, &self.payments),
+            Action::Pay(payment) => wallets.pay(payment, &self.payments, Shortfall::Mine),
+            Action::Inspect { payment } => {
+                Inspector::new(cluster, &self.payments, payment)?.inspect()
+            }
+            Action::Tamper {
+                payment,
+                what,
+                amount,
+                via,
+            } => {
+                let inspector = Inspector::new(cluster, &self.payments, payment)?;
+                inspector.tamper(*what, amount.0, &*cluster.client(via)?)
+            }
+            Action::Leave { node } => network_actions::set_away(reconciler, node, true),
+            Action::Return { node } => network_actions::set_away(reconciler, node, false),
             Action::Add {} => processes("add")?.add(reconciler),
             Action::Start { node } => processes("start")?.start(reconciler, node),
             Action::Stop { node } => processes("stop")?.stop(cluster, node, false),
             Action::Kill { node } => processes("kill")?.stop(cluster, node, true),
-            // A session that plays a scenario handles these two itself.
+            // A session handles these itself, if it has a scenario or a class.
+            Action::Class { .. } | Action::Student(_) => Err(LabError::no_class()),
+            Action::Lesson { .. } => Err(LabError::Unavailable("lesson")),
             Action::Next {} => Err(LabError::no_lesson_waiting()),
             Action::Restart {} => Err(LabError::no_lesson_to_restart()),
             Action::Speed { .. } => Err(LabError::invalid(

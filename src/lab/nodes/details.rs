@@ -11,7 +11,7 @@ use crate::lab::model::details::{BlockTransaction, Details, TransactionAtNode, T
 use crate::lab::model::event::NodeState;
 use crate::lab::model::values::NodeRef;
 use crate::primitives::{Amount, BlockHash, Txid};
-use crate::rpc::results::{GetBalances, GetBlock, GetMempoolInfo, GetRawTransaction};
+use crate::rpc::results::{GetBlock, GetMempoolInfo, GetRawTransaction};
 
 /// Maximum number of a block's transactions that are described.
 const MAX_TRANSACTIONS: usize = 200;
@@ -20,11 +20,7 @@ const MAX_TRANSACTIONS: usize = 200;
 pub(super) fn node(cluster: &Cluster, node: &NodeRef) -> Result<Details, LabError> {
     let client = cluster.client(node)?;
     let mempool: GetMempoolInfo = client.get("getmempoolinfo", json!([]))?;
-    let [balance, unconfirmed] = match client.get("getbalances", json!([])) {
-        Ok(GetBalances { mine, .. }) => [mine.trusted.0, mine.untrusted_pending.0],
-        // A node that has never mined or been paid has no wallet.
-        Err(_) => [Amount::ZERO; 2],
-    };
+    let [balance, unconfirmed] = client.balances().unwrap_or([Amount::ZERO; 2]);
     Ok(Details::Node {
         balance: balance.to_decimal_string8(),
         unconfirmed: unconfirmed.to_decimal_string8(),

@@ -179,6 +179,11 @@ impl Backend for Driver {
         self.controller.log().push(event);
     }
 
+    fn follow_balances(&mut self) {
+        let cluster = self.controller.cluster();
+        cluster.observer.follow_balances(&cluster.clients());
+    }
+
     fn check(&mut self) -> Result<(), LabError> {
         let cluster = self.controller.cluster();
         if !cluster.is_attached {

@@ -14,6 +14,7 @@
 //! | `network_actions` | partitions, links and hash shares |
 //! | `maintenance`, `status`, `details` | periodic checks; what viewers ask for |
 //! | `controller` | composes all of these, and dispatches actions |
+//! | `template`, `students` | blocks for a miner outside a node; presents the controller to a class |
 //! | `driver` | presents the controller to a scenario's player |
 
 mod attach;
@@ -33,6 +34,8 @@ mod payments;
 mod process;
 mod reconciler;
 mod status;
+mod students;
+mod template;
 mod traffic;
 
 pub(crate) use attach::attachment::Attachment;
@@ -41,3 +44,5 @@ pub(crate) use attach::target::Target;
 pub(crate) use controller::{Controller, NodeSource};
 pub(crate) use driver::Driver;
 pub(crate) use process::launcher::ProcessOptions;
+pub(crate) use students::StudentNodes;
+pub(crate) use template::Template;

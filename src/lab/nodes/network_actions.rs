@@ -30,7 +30,9 @@ pub(super) fn cut(
     // A partition that is impossible must not mine anything.
     let mut trial = reconciler.desired().clone();
     partition(&mut trial)?;
-    let funded = if fund.unwrap_or(trial.mining && !cluster.has_scenario) {
+    // Students have their first coins already.
+    let needs_coins = trial.mining && !cluster.has_scenario && trial.students.nodes.is_empty();
+    let funded = if fund.unwrap_or(needs_coins) {
         Wallets::new(reconciler).fund_before_split()?
     } else {
         Vec::new()
@@ -87,10 +89,32 @@ pub(super) fn link(reconciler: &Reconciler, change: &LinkChange) -> Result<Outco
     Ok(Outcome::link(edge, link.up, link.shape))
 }
 
+/// Disconnects a student's node, or connects it again.
+pub(super) fn set_away(
+    reconciler: &Reconciler,
+    node: &NodeRef,
+    is_away: bool,
+) -> Result<Outcome, LabError> {
+    let number = reconciler.cluster.node(node)?.number;
+    reconciler.change(|desired| desired.change_student(number, |own| own.is_away = is_away))?;
+    // Other students come and go meanwhile, so only this node's connections are awaited.
+    let is_alone = reconciler.sides().contains(&vec![number]);
+    let has_followed = |observed: &ObservedState| {
+        (observed.node(number)).is_some_and(|node| node.peers.is_empty() == is_alone)
+    };
+    reconciler
+        .cluster
+        .wait_until(SETTLE_TIMEOUT, has_followed)?;
+    let verb = if is_away { "left" } else { "returned to" };
+    Ok(Outcome::done(format!(
+        "node {number} has {verb} the network"
+    )))
+}
+
 pub(super) fn set_shares(reconciler: &Reconciler, shares: &[Percent]) -> Result<Outcome, LabError> {
     require_miners(&reconciler.cluster)?;
     reconciler.change(|desired| {
-        desired.shares = desired.fractions(shares)?;
+        desired.set_shares(shares)?;
         Ok(Outcome::shares(&desired.shares))
     })
 }

@@ -37,7 +37,7 @@ struct Connection {
 
 pub(super) struct Node {
     pub(super) number: usize,
-    pub(super) name: String,
+    name: Mutex<String>,
     /// `None` for an attached node.
     pub(super) datadir: Option<DataDir>,
     pub(super) log: Log,
@@ -48,10 +48,25 @@ impl Node {
     pub(super) fn new(number: usize, name: String, datadir: Option<DataDir>, log: Log) -> Self {
         Self {
             number,
-            name,
+            name: Mutex::new(name),
             datadir,
             log,
             connection: Mutex::default(),
+        }
+    }
+
+    pub(super) fn name(&self) -> String {
+        lock(&self.name).clone()
+    }
+
+    /// Changes the node's name, and logs it.
+    pub(super) fn rename(&self, name: String) {
+        *lock(&self.name) = name;
+        // Without this lock, the record could undo that of a node that has just come up.
+        let _connection = lock(&self.connection);
+        let seen = (self.log).observed(|observed| observed.node(self.number).cloned());
+        if let Some(seen) = seen {
+            self.report(seen.state, seen.explorer, seen.reason);
         }
     }
 
@@ -104,7 +119,7 @@ impl Node {
             if is_frozen {
                 let reason = format!("no response for {} s", PROBE_TIMEOUT.as_secs());
                 self.report(NodeState::Unresponsive, None, Some(reason));
-                let (number, name) = (self.number, &self.name);
+                let (number, name) = (self.number, self.name());
                 let text = format!(
                     "node {number} ({name}) is not responding; the lab goes on without it until \
                      it does"
@@ -133,7 +148,7 @@ impl Node {
         explorer: Option<String>,
         reason: Option<String>,
     ) {
-        let (node, name) = (self.number, self.name.clone());
+        let (node, name) = (self.number, self.name());
         self.log.push(Event::Node {
             node,
             name,

@@ -73,6 +73,33 @@ impl Reconciler {
             .components(running.iter().map(|client| client.number))
     }
 
+    /// Changes the desired state, and logs the difference.
+    fn edit<T>(
+        &self,
+        desired: &mut DesiredState,
+        change: impl FnOnce(&mut DesiredState) -> Result<T, LabError>,
+    ) -> Result<T, LabError> {
+        let before = desired.clone();
+        let result = change(desired);
+        for event in desired.events_since(Some(&before)) {
+            self.cluster.log.push(event);
+        }
+        result
+    }
+
+    /// Like [`Self::change`], but the nodes follow only with the next change.
+    pub(super) fn change_later<T>(
+        &self,
+        change: impl FnOnce(&mut DesiredState) -> Result<T, LabError>,
+    ) -> Result<T, LabError> {
+        self.edit(&mut self.desired(), change)
+    }
+
+    /// Returns the total hash rate at the start. It is 0 if the nodes have no miners.
+    pub(super) fn hash_rate(&self) -> f64 {
+        self.hash_rate.get().copied().unwrap_or(0.0)
+    }
+
     /// Changes the desired state, logs the difference, and makes the running nodes follow.
     pub(super) fn change<T>(
         &self,
@@ -80,12 +107,7 @@ impl Reconciler {
     ) -> Result<T, LabError> {
         let cluster = &self.cluster;
         let mut desired = self.desired();
-        let before = desired.clone();
-        let result = change(&mut desired);
-        for event in desired.events_since(Some(&before)) {
-            cluster.log.push(event);
-        }
-        let result = result?;
+        let result = self.edit(&mut desired, change)?;
         // Nothing may follow the calls that restore an attached node.
         cluster.check_running()?;
         let locks = self.locks.as_deref();
@@ -96,7 +118,7 @@ impl Reconciler {
         if locks.is_some_and(AttachedLabLocks::has_scenario_run) {
             self.forget_controls();
         }
-        let hash_rate = self.hash_rate.get().copied().unwrap_or(0.0);
+        let hash_rate = self.hash_rate();
         let errors = controls::follow(&desired, &cluster.clients(), hash_rate, cluster.config.seed);
         // A node that has gone gets its controls when it returns.
         errors

@@ -55,5 +55,6 @@ pub(super) fn snapshot(
         traffic: observed.traffic,
         partition: observed.groups,
         simulation: None,
+        class: None,
     }
 }

@@ -4,6 +4,7 @@ pub(super) const ARRIVALS: &str = "arrivals.csv";
 pub(super) const BLOCKS: &str = "blocks.csv";
 pub(super) const EVENTS: &str = "events.jsonl";
 pub(super) const REORGS: &str = "reorgs.csv";
+pub(super) const REPLAY: &str = "replay.html";
 pub(crate) const REPORT: &str = "report.html";
 pub(super) const RESULTS: &str = "results.csv";
 pub(super) const RUNS: &str = "runs.csv";
@@ -12,8 +13,8 @@ pub(super) const SUMMARY: &str = "summary.json";
 pub(super) const TIPS: &str = "tips.csv";
 pub(super) const TRAFFIC: &str = "traffic.csv";
 pub(super) const TRIALS: &str = "trials.csv";
-pub(super) const RUN_FILES: [&str; 9] = [
-    SUMMARY, REPORT, BLOCKS, ARRIVALS, EVENTS, TIPS, REORGS, TRIALS, TRAFFIC,
+pub(super) const RUN_FILES: [&str; 10] = [
+    SUMMARY, REPORT, BLOCKS, ARRIVALS, EVENTS, TIPS, REORGS, TRIALS, TRAFFIC, REPLAY,
 ];
 pub(super) const SWEEP_FILES: [&str; 4] = [SUMMARY, REPORT, RESULTS, RUNS];
 

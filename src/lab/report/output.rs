@@ -1,6 +1,5 @@
 //! Writes result files. It never replaces a file, and its errors name the file.
 
-use std::borrow::Cow;
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -13,17 +12,6 @@ use crate::lab::error::LabError;
 
 pub(super) fn failed(action: &str, path: &Path) -> impl FnOnce(io::Error) -> LabError + use<> {
     LabError::io(format!("{action} {}", path.display()))
-}
-
-/// Quotes a CSV cell if it needs that, and keeps a spreadsheet from reading it as a formula.
-pub(super) fn cell(text: &str) -> Cow<'_, str> {
-    let is_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r']);
-    // Spreadsheets in many locales split at semicolons, where a formula could start as well.
-    if !is_formula && !text.contains([',', ';', '"', '\n', '\r', '\t']) {
-        return Cow::Borrowed(text);
-    }
-    let guard = if is_formula { "'" } else { "" };
-    Cow::Owned(format!("\"{guard}{}\"", text.replace('"', "\"\"")))
 }
 
 /// A file with the number of bytes that were written to it.

@@ -7,12 +7,13 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::files::{
-    ARRIVAL_COLUMNS, ARRIVALS, BLOCK_COLUMNS, BLOCKS, EVENTS, REORG_COLUMNS, REORGS, REPORT,
-    RESULT_COLUMNS, RESULTS, RUN_COLUMNS, RUN_FILES, RUNS, STATE, SUMMARY, TIP_COLUMNS, TIPS,
-    TRAFFIC, TRAFFIC_COLUMNS, TRIAL_COLUMNS, TRIALS,
+    ARRIVAL_COLUMNS, ARRIVALS, BLOCK_COLUMNS, BLOCKS, EVENTS, REORG_COLUMNS, REORGS, REPLAY,
+    REPORT, RESULT_COLUMNS, RESULTS, RUN_COLUMNS, RUN_FILES, RUNS, STATE, SUMMARY, TIP_COLUMNS,
+    TIPS, TRAFFIC, TRAFFIC_COLUMNS, TRIAL_COLUMNS, TRIALS,
 };
 use super::page;
 use super::state::Marker;
+use crate::lab::model::replay::is_replay;
 
 /// The columns that earlier versions wrote.
 const OLD_BLOCK_COLUMNS: [&str; 2] = [
@@ -65,6 +66,7 @@ fn is_result(name: &str, text: &str) -> bool {
             ) && (has_keys(text, &["swept", "points"])
                 || has_keys(text, &["mining_started", "measurements"]))
         }
+        REPLAY => is_replay(text),
         REPORT => page::is_report(text),
         _ => false,
     }

@@ -5,16 +5,17 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::files::{
-    ARRIVAL_COLUMNS, ARRIVALS, BLOCK_COLUMNS, BLOCKS, EVENTS, REORG_COLUMNS, REORGS, REPORT,
-    TIP_COLUMNS, TIPS, TRAFFIC, TRAFFIC_COLUMNS, TRIAL_COLUMNS, TRIALS,
+    ARRIVAL_COLUMNS, ARRIVALS, BLOCK_COLUMNS, BLOCKS, EVENTS, REORG_COLUMNS, REORGS, REPLAY,
+    REPORT, TIP_COLUMNS, TIPS, TRAFFIC, TRAFFIC_COLUMNS, TRIAL_COLUMNS, TRIALS,
 };
-use super::output::{Output, cell, failed, write, write_summary};
+use super::output::{Output, failed, write, write_summary};
 use super::record_level::RecordLevel;
 use super::run::Run;
 use super::run_page;
 use super::summary::RunSummary;
 use crate::lab::error::LabError;
 use crate::lab::model::event::{Event, Record};
+use crate::lab::model::spreadsheet::cell;
 use crate::lab::scenario::cycles::Mined;
 use crate::lab::scenario::observations::Observations;
 use crate::util::format;
@@ -73,6 +74,15 @@ impl RunFiles {
 
     pub(crate) fn with_report(self, has_report: bool) -> Self {
         Self { has_report, ..self }
+    }
+
+    /// Whether the run writes a replay of its events.
+    pub(crate) const fn has_replay(&self) -> bool {
+        self.events.is_some() && self.has_report
+    }
+
+    pub(crate) fn write_replay(&self, page: String) -> Result<(), LabError> {
+        write(&self.directory, REPLAY, page)
     }
 
     fn check_size(&self) -> Result<(), LabError> {

@@ -4,11 +4,12 @@ use std::fmt::Display;
 use std::path::Path;
 
 use super::files::{LAST_RUN_COLUMNS, REPORT, RESULT_COLUMNS, RESULTS, RUN_COLUMNS, RUNS};
-use super::output::{Output, cell, write, write_summary};
+use super::output::{Output, write, write_summary};
 use super::summary::SweepSummary;
 use super::sweep::Sweep;
 use super::sweep_page;
 use crate::lab::error::LabError;
+use crate::lab::model::spreadsheet::cell;
 use crate::lab::statistics::Level;
 
 /// A number with six decimals, or an empty cell.

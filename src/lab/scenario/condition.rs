@@ -5,7 +5,8 @@ use std::fmt::{self, Display};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::observations::Observations;
+use super::observations::{Observations, Receipt};
+use crate::primitives::COIN;
 
 /// A number that describes the run so far.
 #[derive(
@@ -53,6 +54,17 @@ pub(super) enum Metric {
     Reachable,
     /// The difficulty of the best tip, as a multiple of that at the start.
     Difficulty,
+    /// The coins of `node`: those in its chain and its own unconfirmed change, less what it has spent.
+    Balance,
+    /// The coins that `node` has paid to others, in payments that the recipient has in its mempool or
+    /// its chain. With `peer`, only payments to that node count.
+    Paid,
+    /// Like `"paid"`, but only payments in the recipient's chain count.
+    PaidConfirmed,
+    /// Like `"paid"`, but for the payments that the recipient has had and has lost again.
+    Reversed,
+    /// The number of falsified copies from `tamper` actions that nodes have rejected.
+    Rejections,
 }
 
 /// Whether a metric takes an argument.
@@ -69,6 +81,7 @@ impl Metric {
             Self::Share | Self::Revenue | Self::Confirmations | Self::Peers | Self::Reachable => {
                 Need::Always
             }
+            Self::Balance | Self::Paid | Self::PaidConfirmed | Self::Reversed => Need::Always,
             Self::Height | Self::Blocks | Self::Reorgs | Self::DeepestReorg | Self::Seen => {
                 Need::Optional
             }
@@ -78,7 +91,7 @@ impl Metric {
 
     pub(super) const fn peer(self) -> Need {
         match self {
-            Self::Reachable => Need::Optional,
+            Self::Reachable | Self::Paid | Self::PaidConfirmed | Self::Reversed => Need::Optional,
             _ => Need::Never,
         }
     }
@@ -112,6 +125,11 @@ impl Metric {
                 );
             }
             Self::Difficulty => return Some(seen.tip_difficulty()),
+            Self::Balance => return Some(coins(seen.network.node(node?)?.balance?.units())),
+            Self::Paid | Self::PaidConfirmed | Self::Reversed => {
+                return Some(self.paid(seen, node?, None));
+            }
+            Self::Rejections => seen.rejections,
             Self::SuccessRate => return seen.success_rate().value(),
             Self::Height => {
                 let height = match node {
@@ -137,6 +155,22 @@ impl Metric {
         };
         Some(count as f64)
     }
+
+    /// The coins that this metric counts of the payments from one node to another, or to any other.
+    fn paid(self, seen: &Observations, from: usize, to: Option<usize>) -> f64 {
+        let counts = |receipt: Receipt| match self {
+            Self::PaidConfirmed => receipt == Receipt::Chain,
+            Self::Reversed => receipt == Receipt::Lost,
+            _ => matches!(receipt, Receipt::Mempool | Receipt::Chain),
+        };
+        let payments = seen.payments_of(from, to);
+        let counted = payments.filter_map(|(units, receipt)| counts(receipt).then_some(units));
+        coins(counted.fold(0, u64::saturating_add))
+    }
+}
+
+fn coins(satoshis: u64) -> f64 {
+    satoshis as f64 / COIN as f64
 }
 
 /// The running nodes that `node` can reach, with itself. A node that is down reaches none.
@@ -151,7 +185,7 @@ pub(super) struct Condition {
     pub(super) metric: Metric,
     /// A node's number and name.
     pub(super) node: Option<(usize, String)>,
-    /// The only node that [`Metric::Reachable`] counts, with its name.
+    /// The only node that the metric counts, with its name.
     pub(super) peer: Option<(usize, String)>,
     /// A payment's label.
     pub(super) payment: Option<String>,
@@ -173,10 +207,32 @@ impl Condition {
 
     pub(super) fn measure(&self, seen: &Observations) -> Option<f64> {
         let node = self.node.as_ref().map(|(number, _)| *number);
-        if let Some((peer, _)) = &self.peer {
-            return Some(reachable(seen, node?).contains(peer).into());
+        match (self.metric, &self.peer) {
+            (Metric::Reachable, Some((peer, _))) => {
+                Some(reachable(seen, node?).contains(peer).into())
+            }
+            (metric, Some((peer, _))) => Some(metric.paid(seen, node?, Some(*peer))),
+            (metric, None) => metric.measure(seen, node, self.payment.as_deref()),
         }
-        self.metric.measure(seen, node, self.payment.as_deref())
+    }
+
+    /// The same condition with `node` in place of `written`.
+    pub(super) fn for_node(&self, written: usize, node: usize) -> Self {
+        let mut copy = self.clone();
+        let named = copy.node.iter_mut().chain(&mut copy.peer);
+        for (number, _) in named.filter(|(number, _)| *number == written) {
+            *number = node;
+        }
+        copy
+    }
+
+    /// Whether a payment that is in neither a mempool nor a chain for a moment can make it true.
+    pub(super) const fn is_transient(&self) -> bool {
+        match self.metric {
+            Metric::Reversed => true,
+            Metric::Paid | Metric::Balance => self.max.is_some(),
+            _ => false,
+        }
     }
 
     /// Whether it can change when a block that extends the only tip reaches one more node.
@@ -184,6 +240,7 @@ impl Condition {
         match self.metric {
             Metric::Height => self.node.is_some(),
             Metric::Tips | Metric::Confirmations => true,
+            Metric::Balance | Metric::Paid | Metric::PaidConfirmed | Metric::Reversed => true,
             _ => false,
         }
     }

@@ -1,7 +1,7 @@
 //! A scenario that has been loaded and validated.
 
 use super::attacker::Role;
-use super::condition::Condition;
+use super::condition::{Condition, Metric};
 use super::error::ScenarioError;
 use super::file::{self, GivenProgram};
 use super::roster::Roster;
@@ -121,6 +121,15 @@ impl Scenario {
         Err(LabError::invalid(format!(
             "the scenario cannot run on attached nodes: {reason}"
         )))
+    }
+
+    /// Whether one of its conditions is about a balance.
+    pub(super) fn needs_balances(&self) -> bool {
+        let of_steps = self.steps.iter().flat_map(|step| {
+            let claims = step.caption.iter().flat_map(|caption| &caption.claims);
+            step.until.iter().chain(&step.assert).chain(claims)
+        });
+        (of_steps.chain(&self.assertions)).any(|condition| condition.metric == Metric::Balance)
     }
 
     /// Returns true if the file has an `[end]`.

@@ -90,6 +90,8 @@ impl<'a> Lesson<'a> {
                     waiting,
                     focus: label.and_then(|label| seen.labels.get(label).copied()),
                     status: None,
+                    show: caption.show,
+                    task: (caption.task.as_ref()).map(|task| Box::new(task.terms.clone())),
                 },
             );
             self.since = backend.now();
@@ -199,6 +201,8 @@ impl<'a> Lesson<'a> {
                 waiting,
                 focus: None,
                 status: Some(status),
+                show: None,
+                task: None,
             },
         );
     }

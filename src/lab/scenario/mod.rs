@@ -7,6 +7,7 @@
 //! | `definition`, `timeline` | the validated scenario and its steps |
 //! | `player` | plays the timeline on a back end |
 //! | `lesson`, `wording`, `next_button` | what an audience sees: the captions, and why one is missing |
+//! | `task` | a step that waits for the learner, and each learner's progress |
 //! | `observations`, `tips`, `condition` | what has happened so far, and conditions on it |
 //! | `cycles`, `tally`, `earnings`, `contests`, `ideal`, `excerpt` | the statistics of the blocks, in bounded memory |
 //! | `forecast`, `replay` | how many blocks a scenario needs; a scenario that repeats a run |
@@ -33,13 +34,14 @@ pub(super) mod roster;
 mod source;
 pub(crate) mod strategy;
 pub(super) mod tally;
+mod task;
 #[cfg(test)]
 mod tests;
 pub(super) mod timeline;
 mod tips;
 mod wording;
 
-pub(crate) use builtin::{BUILT_IN, built_in_names};
+pub(crate) use builtin::{BUILT_IN, LESSONS, built_in_names};
 pub(crate) use definition::Scenario;
 pub(crate) use error::ScenarioError;
 pub(crate) use file::GivenProgram;

@@ -17,7 +17,7 @@ use crate::lab::model::observed::ObservedState;
 use crate::lab::model::tree::Tree;
 use crate::lab::model::window::{BlockId, Window};
 use crate::lab::statistics::{Histogram, Moments, Sample};
-use crate::primitives::{BlockHash, Txid};
+use crate::primitives::{Amount, BlockHash, Txid};
 
 /// Maximum number of blocks in a run on real nodes, which then holds about 60 MB.
 pub(crate) const MAX_BLOCKS: usize = 200_000;
@@ -83,6 +83,27 @@ pub(super) struct Payment {
     final_height: Option<u32>,
     /// The nodes that have had it in their mempool or in a block.
     pub(super) seen_by: BTreeSet<usize>,
+    /// The nodes that have it in their mempool.
+    mempools: BTreeSet<usize>,
+    /// The nodes that have removed it from there for a block, whose `tip` record may follow later.
+    confirming: BTreeSet<usize>,
+}
+
+/// A payment that a `pay` action has made.
+#[derive(Debug)]
+struct Transfer {
+    txid: Txid,
+    to: usize,
+    satoshis: u64,
+}
+
+/// Where the recipient of a payment has it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Receipt {
+    Unseen,
+    Mempool,
+    Chain,
+    Lost,
 }
 
 /// Changes whenever a record arrives, a block is found or the best tip changes.
@@ -123,6 +144,10 @@ pub(crate) struct Observations {
     /// The height that conditions count from: 0, unless the nodes are attached or the chain retargets.
     pub(super) base_height: u32,
     payments: HashMap<Txid, Payment>,
+    /// The payments of each sender.
+    transfers: HashMap<usize, Vec<Transfer>>,
+    /// The falsified copies that nodes have rejected.
+    pub(super) rejections: usize,
     /// The payments of each block that has any.
     included: HashMap<BlockId, Vec<Txid>>,
     pub(super) labels: HashMap<String, Txid>,
@@ -157,6 +182,8 @@ impl Observations {
             started: None,
             base_height: 0,
             payments: HashMap::new(),
+            transfers: HashMap::new(),
+            rejections: 0,
             included: HashMap::new(),
             labels: HashMap::new(),
             arrival_delays: Histogram::default(),
@@ -218,15 +245,33 @@ impl Observations {
             } if self.started.is_some() => self.on_reorg(*node, *disconnected),
             Event::Payment {
                 txid,
-                label: Some(label),
+                from,
+                to,
+                amount,
+                label,
                 ..
             } => {
-                self.labels.insert(label.clone(), *txid);
+                self.labels.extend(label.clone().zip(Some(*txid)));
                 self.payments.entry(*txid).or_default();
+                self.transfers.entry(*from).or_default().push(Transfer {
+                    txid: *txid,
+                    to: *to,
+                    satoshis: amount.parse().map_or(0, Amount::units),
+                });
             }
-            Event::Mempool { txid, node, .. } => {
+            Event::Mempool { txid, node, state } => {
                 let payment = self.payments.entry(*txid).or_default();
                 payment.seen_by.insert(*node);
+                payment.mempools.remove(node);
+                match state.as_str() {
+                    "added" => payment.mempools.insert(*node),
+                    "confirmed" => payment.confirming.insert(*node),
+                    _ => payment.confirming.remove(node),
+                };
+            }
+            Event::Inspection(inspection) => {
+                let response = inspection.response.as_ref();
+                self.rejections += usize::from(response.is_some_and(|own| !own.accepted));
             }
             _ => {}
         }
@@ -345,6 +390,9 @@ impl Observations {
 
     fn on_reorg(&mut self, node: usize, disconnected: u32) {
         self.node_mut(node).reorgs.add(disconnected);
+        for payment in self.payments.values_mut() {
+            payment.confirming.remove(&node);
+        }
         if self.is_public(node) {
             self.reorgs.add(disconnected);
             *self.reorg_depths.entry(disconnected).or_default() += 1;
@@ -549,7 +597,35 @@ impl Observations {
     }
 
     pub(super) fn confirmations(&self, label: &str, node: usize) -> Option<u32> {
-        let (tip, payment) = (self.tip(node)?, self.payment(label)?);
+        self.confirmations_of(self.payment(label)?, node)
+    }
+
+    /// The satoshis of each payment from one node to another, or to any other, and where the
+    /// recipient has it.
+    pub(super) fn payments_of(
+        &self,
+        from: usize,
+        to: Option<usize>,
+    ) -> impl Iterator<Item = (u64, Receipt)> {
+        let transfers = self.transfers.get(&from).into_iter().flatten();
+        let is_meant = move |own: &&Transfer| own.to != from && to.is_none_or(|to| to == own.to);
+        transfers.filter(is_meant).filter_map(|transfer| {
+            let (payment, node) = (self.payments.get(&transfer.txid)?, transfer.to);
+            let receipt = if self.confirmations_of(payment, node) > Some(0) {
+                Receipt::Chain
+            } else if payment.mempools.contains(&node) || payment.confirming.contains(&node) {
+                Receipt::Mempool
+            } else if payment.seen_by.contains(&node) {
+                Receipt::Lost
+            } else {
+                Receipt::Unseen
+            };
+            Some((transfer.satoshis, receipt))
+        })
+    }
+
+    fn confirmations_of(&self, payment: &Payment, node: usize) -> Option<u32> {
+        let tip = self.tip(node)?;
         let mut blocks = payment.blocks.iter();
         let block = blocks.find(|block| self.tree.contains(tip, **block));
         let height = (payment.final_height).or(block.map(|block| self.tree.height(*block)));

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use super::condition::{Condition, Metric};
+use super::task::Task;
 use crate::lab::model::action::Action;
+use crate::lab::model::event::Panel;
 
 /// One entry of the timeline. Its parts take effect in the order of the fields.
 #[derive(Debug, Clone)]
@@ -26,6 +28,9 @@ pub(super) struct Caption {
     pub(super) focus: Option<String>,
     /// What must be true while an audience sees it: its `holds`, and its step's `assert`.
     pub(super) claims: Vec<Condition>,
+    pub(super) show: Option<Panel>,
+    /// Only an audience sees a caption that has a task.
+    pub(super) task: Option<Task>,
 }
 
 /// A run ends at the first of these limits or, without any, after its last step.

@@ -12,6 +12,7 @@ pub(super) const fn doing(action: &Action) -> &'static str {
         Action::Link(_) => "changing a link",
         Action::Mine { .. } | Action::Fund { .. } => "mining, and waits for the blocks to arrive",
         Action::Pay(_) | Action::Traffic { .. } => "making payments",
+        Action::Inspect { .. } | Action::Tamper { .. } => "examining a payment",
         Action::Add {} | Action::Start { .. } => "starting a node, and waits for it to sync",
         Action::Stop { .. } | Action::Kill { .. } => "stopping a node",
         _ => "changing the nodes' settings",
@@ -23,6 +24,7 @@ fn subject(condition: &Condition) -> String {
     let node = condition.node.as_ref().map(|(_, name)| name.as_str());
     let with = |word: &str| node.map_or_else(String::new, |node| format!(" {word} {node}"));
     let payment = condition.payment.as_deref().unwrap_or_default();
+    let to_peer = (condition.peer.as_ref()).map_or_else(String::new, |(_, to)| format!(" to {to}"));
     match condition.metric {
         Metric::Height => format!("the height{}", with("of")),
         Metric::Blocks => format!("the number of blocks found{}", with("by")),
@@ -44,6 +46,11 @@ fn subject(condition: &Condition) -> String {
         Metric::Trials => "the number of trials".to_owned(),
         Metric::SuccessRate => "the attacker's success rate".to_owned(),
         Metric::Difficulty => "the difficulty".to_owned(),
+        Metric::Balance => format!("the balance{}", with("of")),
+        Metric::Paid => format!("the amount paid{}{to_peer}", with("by")),
+        Metric::PaidConfirmed => format!("the confirmed amount paid{}{to_peer}", with("by")),
+        Metric::Reversed => format!("the reversed amount paid{}{to_peer}", with("by")),
+        Metric::Rejections => "the number of rejected copies".to_owned(),
         Metric::Peers => format!("the number of peers{}", with("of")),
         Metric::Reachable => format!("the number of nodes in the network{}", with("of")),
     }

@@ -1,4 +1,4 @@
-//! The order in which a live lab starts, restarts its lesson, and stops.
+//! The order in which a live lab starts, changes or restarts its lesson, and stops.
 
 use std::io;
 use std::sync::Arc;
@@ -10,8 +10,10 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio_util::sync::CancellationToken;
 
+use super::course::{Course, Program};
 use super::playback::{Network, Playback};
 use super::simulation::Simulation;
+use crate::lab::class::{Class, ClassSettings, erase_roster};
 use crate::lab::dashboard::{Access, Dashboard};
 use crate::lab::directory::{Endpoint, Lab};
 use crate::lab::error::LabError;
@@ -43,6 +45,9 @@ pub(crate) struct SessionConfig {
     pub(crate) config: LabConfig,
     pub(crate) source: Source,
     pub(crate) scenario: Option<Scenario>,
+    /// The lab's own network, to which it can return from a lesson. Without a scenario, it is `config`.
+    pub(crate) home: Option<LabConfig>,
+    pub(crate) class: Option<ClassSettings>,
     /// The dashboard's address.
     pub(crate) listen: ListenAt,
     pub(crate) access: Access,
@@ -88,6 +93,17 @@ impl Session {
         let listener = Dashboard::bind(settings.listen).await?;
         let listener = listener.into_std().map_err(LabError::io(KEEP_PORT))?;
         let (config, own_stop) = (settings.config, stop.child_token());
+        let program = Program {
+            config: config.clone(),
+            scenario: settings.scenario,
+        };
+        let (is_attached, is_fresh) = match &settings.source {
+            Source::Nodes(NodeSource::Processes(options)) => (false, options.fresh),
+            Source::Nodes(NodeSource::Attached(_)) => (true, false),
+            Source::Simulator { .. } => (false, false),
+        };
+        let backend = (!is_attached).then_some(config.backend);
+        let course = Course::new(settings.home, program.scenario.clone(), backend);
         let network = match settings.source {
             Source::Nodes(nodes) => {
                 Network::Nodes(Controller::open(&lab, config, nodes, own_stop)?)
@@ -96,11 +112,16 @@ impl Session {
                 Network::Simulated(Box::new(Simulation::open(&lab, config, speed, own_stop)?))
             }
         };
+        if is_fresh {
+            erase_roster(&lab)?;
+        }
+        let class = settings.class.map(|class| Class::open(&lab, class));
+        let class = class.transpose()?.map(Arc::new);
         Ok(Self {
             lab,
             listener,
             access: settings.access,
-            playback: Playback::new(network, settings.scenario),
+            playback: Playback::new(network, program, Arc::new(course), class),
             stop,
         })
     }
@@ -140,8 +161,8 @@ impl Session {
     fn serve(&self) -> Result<Dashboard, LabError> {
         let listener = self.listener.try_clone().and_then(TcpListener::from_std);
         let listener = listener.map_err(LabError::io(KEEP_PORT))?;
-        let network = Arc::clone(&self.playback);
-        Dashboard::serve(&self.lab, network, listener, self.access.clone())
+        let (network, class) = (Arc::clone(&self.playback), self.playback.class.clone());
+        Dashboard::serve(&self.lab, network, listener, self.access.clone(), class)
     }
 }
 

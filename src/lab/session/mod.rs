@@ -4,10 +4,12 @@
 //! | module | purpose |
 //! |---|---|
 //! | `lifecycle`, `playback` | start, restart and shutdown; one pass, with its lesson |
+//! | `course` | the networks between which a lab can switch |
 //! | `simulation`, `pacer`, `clock` | a simulation as a live network; its thread; its speed |
 //! | `publisher`, `sample` | what the log gets of a simulation; the nodes that a large one shows |
 
 mod clock;
+mod course;
 mod lifecycle;
 mod pacer;
 mod playback;

@@ -238,6 +238,10 @@ impl Backend for Pacer<'_> {
         self.simulator.follow_arrivals(is_wanted);
     }
 
+    fn follow_balances(&mut self) {
+        self.simulator.follow_balances();
+    }
+
     fn busy_until(&self) -> f64 {
         self.simulator.busy_until()
     }

@@ -1,27 +1,29 @@
 //! One pass of a live lab, from the start of its nodes to their shutdown. It adds the actions that
-//! concern a lesson, `next` and `restart`, to those of the nodes.
+//! concern a lesson or a class to those of the nodes.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::sleep;
+use std::sync::{Arc, Mutex};
+use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 
+use super::course::{Course, Program, entry};
 use super::simulation::Simulation;
+use crate::lab::class::{self, Class};
 use crate::lab::error::LabError;
 use crate::lab::model::action::{Action, Outcome};
 use crate::lab::model::backend::LiveNetwork;
 use crate::lab::model::details::{Details, Query};
 use crate::lab::model::event::{Event, LessonStatus, Level, Pace};
 use crate::lab::model::log::Log;
-use crate::lab::model::status::Status;
+use crate::lab::model::status::{Lessons, Status};
 use crate::lab::nodes::{Controller, Driver};
 use crate::lab::report::analysis::Analysis;
 use crate::lab::scenario::Scenario;
 use crate::lab::scenario::next_button::NextButton;
 use crate::lab::scenario::player::{Mode, Played, play};
+use crate::util::sync::lock;
 
 /// How long `next` waits for the first caption of a lesson that has just started.
 const FIRST_CAPTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -36,19 +38,31 @@ pub(super) enum Network {
 
 pub(super) struct Playback {
     network: Network,
-    scenario: Option<Scenario>,
+    program: Program,
+    course: Arc<Course>,
+    pub(super) class: Option<Arc<Class>>,
     next: NextButton,
-    /// Whether the lab stops because of [`Action::Restart`].
-    is_restarting: AtomicBool,
+    /// What follows, if the lab stops because of [`Action::Restart`] or [`Action::Lesson`].
+    successor: Mutex<Option<Program>>,
 }
 
 impl Playback {
-    pub(super) fn new(network: Network, scenario: Option<Scenario>) -> Arc<Self> {
+    pub(super) fn new(
+        network: Network,
+        program: Program,
+        course: Arc<Course>,
+        class: Option<Arc<Class>>,
+    ) -> Arc<Self> {
+        if let (Network::Nodes(controller), Some(class)) = (&network, &class) {
+            class::begin(class, controller, program.scenario.as_ref().map(entry));
+        }
         Arc::new(Self {
             network,
-            scenario,
+            program,
+            course,
+            class,
             next: NextButton::default(),
-            is_restarting: AtomicBool::new(false),
+            successor: Mutex::default(),
         })
     }
 
@@ -62,10 +76,17 @@ impl Playback {
     /// Brings the network up, and plays the scenario if there is one. A simulation needs this thread
     /// until the lab stops.
     pub(super) fn run(&self) -> Result<(), LabError> {
+        let scenario = self.program.scenario.as_ref();
         match &self.network {
             Network::Nodes(controller) => {
-                controller.bring_up()?;
-                if let Some(scenario) = &self.scenario {
+                if let Some(class) = self.class.clone() {
+                    let thread = thread::Builder::new().name("class".to_owned());
+                    let spawned = thread.spawn(move || class::follow(&class));
+                    spawned.map_err(LabError::io("start a thread"))?;
+                }
+                let class = self.class.as_deref().filter(|_| scenario.is_none());
+                controller.bring_up(class.map(class::needed_coins))?;
+                if let Some(scenario) = scenario {
                     let mut driver = Driver::new(controller);
                     let played = play(scenario, &mut driver, Mode::Audience(&self.next));
                     driver.finish();
@@ -73,8 +94,8 @@ impl Playback {
                 }
                 Ok(())
             }
-            Network::Simulated(simulation) => simulation.run(self.scenario.as_ref(), |backend| {
-                if let Some(scenario) = &self.scenario {
+            Network::Simulated(simulation) => simulation.run(scenario, |backend| {
+                if let Some(scenario) = scenario {
                     self.report(
                         scenario,
                         &play(scenario, backend, Mode::Audience(&self.next)),
@@ -111,25 +132,32 @@ impl Playback {
         }
     }
 
-    /// Shuts the nodes down. After [`Action::Restart`], returns the pass that replaces this one,
-    /// unless `stop` has been cancelled.
+    /// Shuts the nodes down. After [`Action::Restart`] or [`Action::Lesson`], returns the pass that
+    /// replaces this one, unless `stop` has been cancelled.
     pub(super) fn end(&self, stop: CancellationToken) -> Result<Option<Arc<Self>>, LabError> {
-        // The nodes of a lesson that restarts are deleted, so it does not matter how they end.
+        // The nodes of a lesson that is left are deleted, so it does not matter how they end.
+        let kills = lock(&self.successor).is_some() && self.program.scenario.is_some();
         let stopped = match &self.network {
-            Network::Nodes(nodes) => nodes.shutdown(self.is_restarting.load(Ordering::SeqCst)),
+            Network::Nodes(nodes) => nodes.shutdown(kills),
             Network::Simulated(simulation) => {
                 simulation.stop_token().cancel();
                 Ok(())
             }
         };
-        if !self.is_restarting.load(Ordering::SeqCst) || stop.is_cancelled() {
-            return stopped.map(|()| None);
-        }
-        let network = match &self.network {
-            Network::Nodes(controller) => Network::Nodes(controller.successor(stop)?),
-            Network::Simulated(old) => Network::Simulated(Box::new(old.successor(stop))),
+        let saved = self.class.as_ref().map_or(Ok(()), |class| class.save());
+        let Some(program) = lock(&self.successor)
+            .clone()
+            .filter(|_| !stop.is_cancelled())
+        else {
+            return stopped.and(saved).map(|()| None);
         };
-        Ok(Some(Self::new(network, self.scenario.clone())))
+        let config = program.config.clone();
+        let network = match &self.network {
+            Network::Nodes(controller) => Network::Nodes(controller.successor(config, stop)?),
+            Network::Simulated(old) => Network::Simulated(Box::new(old.successor(config, stop))),
+        };
+        let (course, class) = (Arc::clone(&self.course), self.class.clone());
+        Ok(Some(Self::new(network, program, course, class)))
     }
 
     fn next(&self) -> Result<Outcome, LabError> {
@@ -156,21 +184,50 @@ impl Playback {
         })
     }
 
-    fn restart(&self) -> Outcome {
-        if !self.is_restarting.swap(true, Ordering::SeqCst) {
+    /// Announces the network that replaces this one, and stops this one.
+    fn switch(&self, program: Program, title: &str, done: String) -> Outcome {
+        let text = match program.scenario {
+            Some(_) => "The lab is setting its nodes up for the first step.",
+            None => "The lab is starting its own nodes again.",
+        };
+        let is_first = lock(&self.successor).replace(program).is_none();
+        if is_first {
             self.log().push(Event::Caption {
-                title: "The lesson starts again".to_owned(),
-                text: "The lab is setting its nodes up for the first step.".to_owned(),
+                title: title.to_owned(),
+                text: text.to_owned(),
                 step: 0,
                 steps: 0,
                 waiting: false,
                 focus: None,
                 status: Some(LessonStatus::Restarting),
+                show: None,
+                task: None,
             });
             sleep(RESTART_NOTICE);
             self.stop_token().cancel();
         }
-        Outcome::done("the lesson starts again")
+        Outcome::done(done)
+    }
+
+    fn restart(&self) -> Outcome {
+        let done = "the lesson starts again".to_owned();
+        self.switch(self.program.clone(), "The lesson starts again", done)
+    }
+
+    fn start_lesson(&self, name: Option<&str>) -> Result<Outcome, LabError> {
+        let program = self.course.find(name)?;
+        let (title, done) = match (&program.scenario, &self.program.scenario) {
+            (None, None) => return Ok(Outcome::done("the lab runs its own network already")),
+            (None, Some(_)) => {
+                let done = "the lab returns to its own network".to_owned();
+                ("The lesson ends".to_owned(), done)
+            }
+            (Some(scenario), _) => {
+                let lesson = entry(scenario);
+                (lesson.title, format!("the lesson {} starts", lesson.name))
+            }
+        };
+        Ok(self.switch(program, &title, done))
     }
 }
 
@@ -184,11 +241,20 @@ impl LiveNetwork for Playback {
     }
 
     fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
+        let has_scenario = self.program.scenario.is_some();
+        let own_class = || self.class.as_deref().ok_or_else(LabError::no_class);
         match action {
-            Action::Next {} if self.scenario.is_some() => self.next(),
-            Action::Restart {} if self.scenario.is_some() => Ok(self.restart()),
+            Action::Next {} if has_scenario => self.next(),
+            Action::Restart {} if has_scenario => Ok(self.restart()),
+            Action::Lesson { name } => self.start_lesson(name.as_deref()),
+            Action::Class {
+                locked,
+                paused,
+                attacks,
+            } => class::change_class(own_class()?, [*locked, *paused, *attacks]),
+            Action::Student(change) => class::change_student(own_class()?, change),
             Action::Down {} => {
-                self.is_restarting.store(false, Ordering::SeqCst);
+                lock(&self.successor).take();
                 self.network().apply(action)
             }
             _ => self.network().apply(action),
@@ -196,7 +262,16 @@ impl LiveNetwork for Playback {
     }
 
     fn status(&self, dashboard: &str) -> Status {
-        self.network().status(dashboard)
+        // A class that is ready has all its nodes in the status that is taken after this.
+        let is_ready = self.class.as_deref().is_none_or(Class::is_ready);
+        let mut status = self.network().status(dashboard);
+        status.ready &= is_ready;
+        status.class = self.class.as_deref().map(class::status);
+        status
+    }
+
+    fn lessons(&self) -> Lessons {
+        self.course.list(self.program.scenario.as_ref())
     }
 
     fn details(&self, query: &Query) -> Result<Details, LabError> {

@@ -52,10 +52,10 @@ impl Simulation {
         Ok(Self::new(config, speed, Arc::new(lab.lock()?), stop))
     }
 
-    /// Returns a simulation that starts again, at the present speed.
-    pub(super) fn successor(&self, stop: CancellationToken) -> Self {
+    /// Returns the simulation that follows this one, at the present speed.
+    pub(super) fn successor(&self, config: LabConfig, stop: CancellationToken) -> Self {
         let speed = self.log.observed(|observed| self.pace(observed).speed);
-        Self::new(self.config.clone(), speed, Arc::clone(&self.lab_lock), stop)
+        Self::new(config, speed, Arc::clone(&self.lab_lock), stop)
     }
 
     fn new(config: LabConfig, speed: f64, lab_lock: Arc<File>, stop: CancellationToken) -> Self {
@@ -186,6 +186,7 @@ impl LiveNetwork for Simulation {
                     paused,
                     census: observed.census.clone(),
                 }),
+                class: None,
             }
         })
     }

@@ -7,6 +7,7 @@ use crate::lab::model::action::{Action, Outcome, Payment, check_label};
 use crate::lab::model::chain_event::{simulated_outpoint, simulated_txid};
 use crate::lab::model::desired::DesiredState;
 use crate::lab::model::event::{Event, Level, NodeState, Output};
+use crate::lab::model::limits::NO_TRANSACTIONS;
 use crate::lab::model::names::format_groups;
 use crate::lab::model::values::NodeRef;
 use crate::primitives::Amount;
@@ -78,10 +79,19 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
         }
         Action::Stop { node } => Ok(set_up(world, running(world, node)?, false, "stopped")),
         Action::Kill { node } => Ok(set_up(world, running(world, node)?, false, "killed")),
+        Action::Inspect { .. } | Action::Tamper { .. } => Err(LabError::invalid(NO_TRANSACTIONS)),
+        Action::Class { .. }
+        | Action::Student(_)
+        | Action::Leave { .. }
+        | Action::Return { .. } => Err(LabError::no_class()),
         // The session of a live simulation handles these.
-        Action::Next {} | Action::Restart {} | Action::Down {} | Action::Speed { .. } => Err(
-            LabError::invalid("a simulated network cannot do this itself"),
-        ),
+        Action::Next {}
+        | Action::Restart {}
+        | Action::Lesson { .. }
+        | Action::Down {}
+        | Action::Speed { .. } => Err(LabError::invalid(
+            "a simulated network cannot do this itself",
+        )),
     }
 }
 
@@ -194,6 +204,15 @@ pub(super) fn balance(world: &World, node: usize) -> u64 {
     rewards.saturating_add(received).saturating_sub(paid)
 }
 
+/// The satoshis that the payments in a node's mempool pay it.
+pub(super) fn pending(world: &World, node: usize) -> u64 {
+    let payments = &world.network.payments;
+    let mempool = payments.in_mempool(node).into_iter();
+    let incoming = mempool.map(|at| &payments.all[at].terms);
+    let incoming = incoming.filter(|terms| terms.to == node);
+    incoming.fold(0, |sum, terms| sum.saturating_add(terms.amount))
+}
+
 pub(super) fn coins(satoshis: u64) -> Amount {
     Amount::from_units(satoshis).unwrap_or(Amount::MAX)
 }
@@ -245,6 +264,9 @@ fn pay(world: &mut World, payment: &Payment) -> Result<Outcome, LabError> {
     let relay = running(world, payment.via.as_ref().unwrap_or(&payment.from))?;
     let (amount, label) = (payment.amount.0, payment.label.clone());
     label.as_deref().map_or(Ok(()), check_label)?;
+    if payment.fee.is_some() {
+        return Err(LabError::invalid(NO_TRANSACTIONS));
+    }
     let (coin, fee) = if let Some(name) = &payment.double_spend {
         rival_of(world, name, from, amount)?
     } else {
@@ -293,6 +315,8 @@ fn pay(world: &mut World, payment: &Payment) -> Result<Outcome, LabError> {
         to: to + 1,
         amount: text,
         label,
+        fee: None,
+        size: None,
     });
     Ok(Outcome::paid(txid, from + 1, to + 1, amount))
 }

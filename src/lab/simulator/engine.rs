@@ -45,6 +45,8 @@ pub(crate) struct Simulator {
     /// Set while an operation runs.
     goal: Option<Goal>,
     follows_arrivals: bool,
+    /// The balances that were reported last, if the player wants them.
+    balances: Option<Vec<Option<[u64; 2]>>>,
     stop: CancellationToken,
     instants: u32,
 }
@@ -100,6 +102,7 @@ impl Simulator {
             world,
             goal: None,
             follows_arrivals: false,
+            balances: None,
             stop: options.stop,
             instants: 0,
         })
@@ -109,6 +112,25 @@ impl Simulator {
     pub(crate) fn apply(&mut self, action: &Action) -> Result<Outcome, LabError> {
         self.world.resume_nodes();
         actions::apply(&mut self.world, action)
+    }
+
+    /// Reports the balances that have changed, and returns the first of those records.
+    #[cold]
+    fn report_balances(&mut self) -> Option<Update> {
+        let (world, reported) = (&mut self.world, self.balances.as_mut()?);
+        reported.resize(world.network.nodes.len(), None);
+        for (node, old) in reported.iter_mut().enumerate() {
+            let new = [actions::balance(world, node), actions::pending(world, node)];
+            if old.replace(new) != Some(new) {
+                let [confirmed, pending] = new.map(|own| actions::coins(own).to_decimal_string8());
+                world.network.output.record(Event::Balance {
+                    node: node + 1,
+                    confirmed,
+                    pending,
+                });
+            }
+        }
+        world.network.output.take()
     }
 
     fn has_reached(&self, goal: &Goal) -> bool {
@@ -168,6 +190,11 @@ impl Backend for Simulator {
         if let Some(update) = self.world.network.output.take() {
             return Ok(update);
         }
+        if self.balances.is_some()
+            && let Some(update) = self.report_balances()
+        {
+            return Ok(update);
+        }
         if self
             .goal
             .as_ref()
@@ -224,6 +251,10 @@ impl Backend for Simulator {
 
     fn follow_arrivals(&mut self, is_wanted: bool) {
         self.follows_arrivals = is_wanted;
+    }
+
+    fn follow_balances(&mut self) {
+        self.balances.get_or_insert_default();
     }
 
     fn busy_until(&self) -> f64 {

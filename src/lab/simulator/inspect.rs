@@ -5,7 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::actions::{balance, coins};
+use super::actions::{balance, coins, pending};
 use super::engine::Simulator;
 use super::payments::{Holding, Payment};
 use crate::lab::error::LabError;
@@ -166,14 +166,10 @@ impl Simulator {
         if !network.nodes[index].is_up {
             return Err(LabError::NodeDown(node));
         }
-        let mempool = network.payments.in_mempool(index);
-        let terms = mempool.iter().map(|at| &network.payments.all[*at].terms);
-        let incoming = terms.filter(|terms| terms.to == index);
-        let unconfirmed = incoming.fold(0_u64, |sum, terms| sum.saturating_add(terms.amount));
         Ok(Details::Node {
             balance: coins(balance(&self.world, index)).to_decimal_string8(),
-            unconfirmed: coins(unconfirmed).to_decimal_string8(),
-            mempool: mempool.len(),
+            unconfirmed: coins(pending(&self.world, index)).to_decimal_string8(),
+            mempool: network.payments.in_mempool(index).len(),
         })
     }
 

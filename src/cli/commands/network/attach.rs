@@ -119,7 +119,7 @@ fn config(context: &Context, flags: &LabArgs, targets: usize) -> CliResult<LabCo
 }
 
 /// Reads the dashboard's token from the environment. The error does not repeat it.
-fn token() -> CliResult<Option<String>> {
+pub(super) fn token() -> CliResult<Option<String>> {
     let text = env::var_os(TOKEN_VARIABLE).unwrap_or_default();
     let text = text.to_string_lossy();
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');

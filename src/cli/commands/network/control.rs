@@ -9,8 +9,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::{explain, table};
+use super::save::write_own_file;
+use super::{class, explain, table};
 use crate::cli::args::NetworkCommand;
+use crate::cli::args::class::ClassCommand;
 use crate::cli::args::network::SpeedChange;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
@@ -21,6 +23,7 @@ use crate::lab::model::action::{Action, LinkChange, Payment};
 use crate::lab::model::config::BackendKind;
 use crate::lab::model::limits::check_action;
 use crate::lab::model::names::resolve;
+use crate::lab::model::replay::is_replay;
 use crate::lab::model::status::Status;
 use crate::lab::model::values::NodeRef;
 
@@ -51,15 +54,12 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
     }
     let client = client.map_err(explain)?;
     let Some(action) = action else {
-        let status = client.status().map_err(explain)?;
-        return context
-            .out
-            .line(format_status(context, &client.endpoint, &status));
+        return show(context, &client, command);
     };
     let outcome = client.apply(&action).map_err(explain)?;
     if action == (Action::Down {}) {
         wait_for_exit(context)?;
-    } else if action == (Action::Restart {}) {
+    } else if matches!(action, Action::Restart {} | Action::Lesson { .. }) {
         wait_until_ready(context, &client)?;
     }
     context.out.show(
@@ -70,6 +70,23 @@ pub(super) fn run(context: &Context, command: &NetworkCommand) -> CliResult {
                 .map_or_else(|| outcome.done.clone(), |txid| txid.to_string())
         },
     )
+}
+
+/// Runs a subcommand that changes nothing in the network.
+fn show(context: &Context, client: &Client, command: &NetworkCommand) -> CliResult {
+    let explain = |error| explain(context, error);
+    if let NetworkCommand::Save { file } = command {
+        return write_own_file(context, file, &client.replay().map_err(explain)?, is_replay);
+    }
+    let status = client.status().map_err(explain)?;
+    let NetworkCommand::Class { command } = command else {
+        return (context.out).line(format_status(context, &client.endpoint, &status));
+    };
+    let own = status.class.ok_or_else(LabError::no_class)?;
+    match command {
+        Some(ClassCommand::Export { file }) => class::write_csv(context, &own, file.as_deref()),
+        _ => context.out.show(|| json!(own), || class::table(&own)),
+    }
 }
 
 /// Returns the action that a subcommand sends, if it sends one.
@@ -114,6 +131,7 @@ fn action(command: &NetworkCommand) -> Option<Action> {
             from: pay.from.clone(),
             to: pay.to.clone(),
             amount: pay.amount,
+            fee: pay.fee,
             label: pay.label.clone(),
             via: pay.via.clone(),
             double_spend: pay.double_spend.clone(),
@@ -124,6 +142,8 @@ fn action(command: &NetworkCommand) -> Option<Action> {
         NetworkCommand::Start { node } => Action::Start { node: node.clone() },
         NetworkCommand::Next => Action::Next {},
         NetworkCommand::Restart => Action::Restart {},
+        NetworkCommand::Lesson { name } => Action::Lesson { name: name.clone() },
+        NetworkCommand::Class { command } => class::action(command.as_ref()?)?,
         NetworkCommand::Down => Action::Down {},
         _ => return None,
     })
@@ -139,8 +159,8 @@ pub(super) fn format_status(context: &Context, endpoint: &Endpoint, status: &Sta
     };
     let text = || {
         let (nodes, summary) = (table::nodes(&status.nodes), table::summary(status));
-        let share = table::share_line(endpoint).map(|line| format!("\n{line}"));
-        let (url, share) = (endpoint.control_url(), share.unwrap_or_default());
+        let share = table::share_lines(endpoint, status).map(|line| format!("\n{line}"));
+        let (url, share) = (endpoint.control_url(), String::from_iter(share));
         let groups = table::census(status).map(|table| format!("{table}\n"));
         let groups = groups.unwrap_or_default();
         format!("{groups}{nodes}\n{summary}\nDashboard: {url}{share}")

@@ -1,7 +1,9 @@
 //! The `network` command: runs a network with [`crate::lab`], and controls it.
 
 mod attach;
+mod class;
 mod control;
+mod save;
 mod scenario;
 mod start;
 mod table;
@@ -21,6 +23,12 @@ pub(super) fn run(context: Context, args: &NetworkArgs, caller: Option<Caller>) 
         return Err(CliError::usage(
             "`network --simulate` starts a simulation, and takes no command; control it without the \
              flag, or write `network run SCENARIO --simulate`",
+        ));
+    }
+    if args.class.class && args.command.is_some() {
+        return Err(CliError::usage(
+            "`network --class` starts a class on nodes of its own, and takes no command; control \
+             it with `network class`",
         ));
     }
     match &args.command {

@@ -1,16 +1,19 @@
 //! Turns the flags of `network` into the configuration of a live lab.
 
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use super::terminal;
+use super::{attach, terminal};
 use crate::cli::args::NetworkArgs;
+use crate::cli::args::class::ClassArgs;
 use crate::cli::args::network::LabArgs;
 use crate::cli::context::Context;
 use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::consensus::ChainSpec;
+use crate::lab::class::{ClassSettings, DEFAULT_SIZE};
 use crate::lab::dashboard::Access;
-use crate::lab::model::chain::{ChainParameters, Retargeting, lab_chain};
+use crate::lab::model::chain::{CLASS_CHAIN, ChainParameters, Retargeting, lab_chain};
 use crate::lab::model::config::{self, BackendKind, LabConfig, LabNodeConfig, Model};
 use crate::lab::model::desired::DesiredState;
 use crate::lab::model::names::default_name;
@@ -23,6 +26,8 @@ use crate::util::input::clean;
 use crate::util::units::format_duration;
 
 const DEFAULT_NODES: usize = 3;
+/// The default block time of a class, and the target spacing of its stored chain.
+const CLASS_BLOCK_TIME: Duration = Duration::from_secs(10);
 /// Default payments per second.
 const DEFAULT_TRAFFIC: f64 = 1.0;
 /// There is no default traffic on a chain with a longer coinbase maturity, because funding it would
@@ -42,9 +47,13 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
         BackendKind::Nodes
     };
     let scenario = scenario(flags, backend)?;
-    let config = match &scenario {
-        Some(scenario) => scenario.config(),
-        None => config(context, flags, backend)?,
+    let class_network = (args.class.class)
+        .then(|| class_config(context, flags))
+        .transpose()?;
+    let config = match (&scenario, &class_network) {
+        (Some(scenario), _) => scenario.config(),
+        (None, Some(config)) => config.clone(),
+        (None, None) => config(context, flags, backend)?,
     };
     DesiredState::initial(&config).map_err(CliError::usage)?;
     let source = match backend {
@@ -57,8 +66,40 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
             log_level: context.settings.log_level.clone(),
         })),
     };
-    let session = session_config(flags, config, source, scenario);
+    let mut session = session_config(flags, config, source, scenario);
+    if class_network.is_some() {
+        let ClassArgs { class_url: url, .. } = &*args.class;
+        session.home = class_network;
+        session
+            .listen
+            .ip
+            .get_or_insert(Ipv4Addr::UNSPECIFIED.into());
+        session.access.token = attach::token()?;
+        (session.access.hosts).extend(url.iter().map(|url| url.host.clone()));
+        session.class = Some(ClassSettings {
+            size: args.class.class_size.unwrap_or(DEFAULT_SIZE),
+            url: url.clone(),
+            per_address: args.class.class_per_address,
+        });
+    }
     terminal::run(context, flags, session, caller)
+}
+
+/// Returns the network of a class. Its chain is the same for every block time, so that the students
+/// keep their coins if the teacher changes that.
+fn class_config(context: &Context, flags: &LabArgs) -> CliResult<LabConfig> {
+    if context.settings.chain.is_some() {
+        return Err(CliError::usage(
+            "--class creates a chain of its own and cannot be combined with --chain",
+        ));
+    }
+    let chain = lab_chain(CLASS_CHAIN, CLASS_BLOCK_TIME, ChainParameters::default())?;
+    Ok(LabConfig {
+        block_time: flags.block_time.or(Some(CLASS_BLOCK_TIME)),
+        // The payments on the dashboard should be the students' own.
+        traffic: flags.traffic.map_or(0.0, |rate| rate.0),
+        ..config_on(chain, flags, DEFAULT_NODES, BackendKind::Nodes)?
+    })
 }
 
 /// Adds the dashboard's flags to the other parts of a session.
@@ -70,6 +111,8 @@ pub(super) fn session_config(
 ) -> SessionConfig {
     let hosts = flags.allow_host.iter().map(|name| clean(name).to_owned());
     SessionConfig {
+        home: scenario.is_none().then(|| config.clone()),
+        class: None,
         config,
         source,
         scenario,

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use super::class::join_line;
 use crate::lab::directory::Endpoint;
 use crate::lab::model::names::format_groups;
 use crate::lab::model::status::{NodeStatus, Status};
@@ -126,9 +127,20 @@ pub(super) fn census(status: &Status) -> Option<String> {
     Some(lines.join("\n"))
 }
 
-/// Returns the line with the URL at which other machines can watch, if they can.
-pub(super) fn share_line(endpoint: &Endpoint) -> Option<String> {
-    Some(format!("Share (read-only): {}", endpoint.share_url()?))
+/// Returns the lines that say where other machines can watch or join, if they can.
+pub(super) fn share_lines(endpoint: &Endpoint, status: &Status) -> impl Iterator<Item = String> {
+    let open = endpoint.listen.filter(|listen| !listen.ip().is_loopback());
+    let first = match &status.class {
+        Some(_) => open.map(|listen| {
+            format!("The lab listens on the LAN ({listen}): anyone who can reach it can watch")
+        }),
+        None => endpoint
+            .share_url()
+            .map(|url| format!("Share (read-only): {url}")),
+    };
+    first
+        .into_iter()
+        .chain(status.class.as_ref().map(join_line))
 }
 
 /// Describes the network in one line.

@@ -167,7 +167,11 @@ impl Terminal<'_> {
         if self.args.open {
             open_browser(endpoint, note);
         }
-        let added = status.nodes.len().saturating_sub(self.configured_nodes);
+        let students = status.class.as_ref().map_or(0, |own| own.students.len());
+        let added = status
+            .nodes
+            .len()
+            .saturating_sub(self.configured_nodes + students);
         if added > 0 && !status.attached {
             let added = format::count(added, "node");
             note(&format!(

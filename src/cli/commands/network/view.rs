@@ -137,6 +137,7 @@ impl<'a> View<'a> {
                 steps,
                 waiting,
                 status,
+                task,
                 ..
             } if *waiting || step == steps || status.is_some() => {
                 let next = match (self.screen, waiting, status) {
@@ -150,6 +151,20 @@ impl<'a> View<'a> {
                     _ => format!("{step}/{steps} "),
                 };
                 self.message(&format!("{progress}{title}: {text}{next}"));
+                if let Some(hint) = task.as_ref().and_then(|task| task.hint.as_ref()) {
+                    self.message(&format!("Hint: {hint}"));
+                }
+            }
+            Event::Task {
+                title,
+                node,
+                met,
+                goals,
+                ..
+            } if met == goals => {
+                let learner = node.and_then(|node| self.observed.node(node));
+                let by = learner.map(|node| format!(" by {}", node.name));
+                self.message(&format!("Task done{}: {title}", by.unwrap_or_default()));
             }
             Event::Note {
                 level: Level::Info,
@@ -176,7 +191,7 @@ impl<'a> View<'a> {
 
     fn print_banner(&self, status: &Status, endpoint: &Endpoint) -> CliResult {
         let dashboard = format!("Dashboard: {}", endpoint.printed_url());
-        let share = table::share_line(endpoint);
+        let share = table::share_lines(endpoint, status);
         let Some(screen) = self.screen else {
             for line in [dashboard].into_iter().chain(share) {
                 // With --json, every line of standard output describes a node.
@@ -188,7 +203,7 @@ impl<'a> View<'a> {
             }
             return Ok(());
         };
-        let share = share.map(|line| format!("\n{line}")).unwrap_or_default();
+        let share = String::from_iter(share.map(|line| format!("\n{line}")));
         let (place, example) = if status.attached {
             ("attached".to_owned(), "network status")
         } else if status.simulation.is_some() {

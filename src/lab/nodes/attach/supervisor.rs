@@ -128,7 +128,8 @@ impl AttachSupervisor {
                     continue;
                 }
                 let nodes = cluster.nodes();
-                let names = nodes.iter().map(|node| node.name.as_str());
+                let names = Vec::from_iter(nodes.iter().map(|node| node.name()));
+                let names = names.iter().map(String::as_str);
                 if (running.name.as_ref()).is_some_and(|name| skips_a_number(name, names))
                     && waiting_since.get_or_insert_with(Instant::now).elapsed() < TURN_TIMEOUT
                 {
@@ -156,7 +157,7 @@ impl AttachSupervisor {
             let mut down = followers
                 .iter()
                 .filter(|follower| follower.running().is_none());
-            down.find(|follower| running.name.as_ref() == Some(&follower.node.name))
+            down.find(|follower| running.name == Some(follower.node.name()))
         };
         match by_id.or_else(by_name) {
             Some(follower) => self.attach_again(reconciler, follower, running),

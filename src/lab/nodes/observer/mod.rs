@@ -8,13 +8,15 @@ mod recent;
 
 use std::collections::{HashMap, HashSet};
 use std::io::{self, BufRead};
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use serde_json::json;
 
 use self::connections::Connections;
 use self::recent::Recent;
 use super::client::NodeClient;
+use super::parallel::for_each;
 use crate::explorer::{StreamEvent, StreamRecord};
 use crate::lab::error::LabError;
 use crate::lab::model::event::{Event, Level, Output};
@@ -28,6 +30,9 @@ use crate::util::sync::lock;
 
 /// Maximum number of a node's stored blocks that are logged when the lab connects to it.
 const HISTORY: usize = 200;
+
+/// Maximum number of a transaction's recipients whose balances are logged before it is confirmed.
+const MAX_RECIPIENTS: usize = 4;
 
 /// The mempool state of a transaction that a node has.
 const ADDED: &str = "added";
@@ -47,6 +52,11 @@ pub(super) struct Observer {
     blocks: Recent<BlockHash, ()>,
     /// Whether each transaction is logged, which background traffic is not.
     transactions: Recent<Txid, bool>,
+    /// The first nodes that each logged transaction pays, padded with zeros.
+    recipients: Recent<Txid, [usize; MAX_RECIPIENTS]>,
+    /// The nodes for which blocks were mined outside them. A node reports such a block as received.
+    miners: Recent<BlockHash, usize>,
+    follows_balances: AtomicBool,
     owners: Mutex<HashMap<String, Owner>>,
     pub(super) connections: Connections,
     /// The logged transactions that each node has in its mempool, according to the log.
@@ -62,6 +72,9 @@ impl Observer {
             log,
             blocks: Recent::new(),
             transactions: Recent::new(),
+            recipients: Recent::new(),
+            miners: Recent::new(),
+            follows_balances: AtomicBool::new(false),
             owners: Mutex::default(),
             mempools: Mutex::default(),
             history: Mutex::default(),
@@ -71,6 +84,43 @@ impl Observer {
     /// Records that an address belongs to a node's default wallet or to its traffic wallet.
     pub(super) fn add_address(&self, address: String, node: usize, is_traffic: bool) {
         lock(&self.owners).insert(address, Owner { node, is_traffic });
+    }
+
+    /// Records that a block, which is about to be submitted to `node`, was mined for that node.
+    pub(super) fn credit_block(&self, hash: BlockHash, node: usize) {
+        self.miners.set(hash, node);
+    }
+
+    /// Starts to log the balances of the nodes, beginning with those of `clients`.
+    pub(super) fn follow_balances(&self, clients: &[Arc<NodeClient>]) {
+        self.follows_balances.store(true, Ordering::SeqCst);
+        for_each(clients, |client| self.log_balance(client));
+    }
+
+    /// Logs a node's balance if it has changed. It precedes the record of its cause, so that a
+    /// scenario that has seen the cause has the balance too.
+    pub(super) fn log_balance(&self, client: &NodeClient) {
+        if !self.follows_balances.load(Ordering::SeqCst) {
+            return;
+        }
+        let mut logged = lock(&client.balance);
+        // A node that does not respond is asked again with its next event.
+        if let Ok(balances) = client.balances()
+            && logged.replace(balances) != Some(balances)
+        {
+            let [confirmed, pending] = balances.map(Amount::to_decimal_string8);
+            self.log.push(Event::Balance {
+                node: client.number,
+                confirmed,
+                pending,
+            });
+        }
+    }
+
+    fn log_recipient_balance(&self, client: &NodeClient, txid: Txid) {
+        if (self.recipients.peek(txid)).is_some_and(|nodes| nodes.contains(&client.number)) {
+            self.log_balance(client);
+        }
     }
 
     /// Logs a node's current state, calls `ready`, and logs its events until its stream ends.
@@ -109,10 +159,12 @@ impl Observer {
         let event = match record.event {
             StreamEvent::BlockSeen { hash, mined, .. } => {
                 self.describe_block(client, hash, t)?;
+                let mined = mined || self.miners.peek(hash) == Some(node);
                 Event::BlockSeen { hash, node, mined }
             }
             StreamEvent::Tip { hash, height } => {
                 self.describe_block(client, hash, t)?;
+                self.log_balance(client);
                 Event::Tip { node, hash, height }
             }
             StreamEvent::Reorg {
@@ -133,12 +185,14 @@ impl Observer {
             StreamEvent::TxAdded { txid, .. }
                 if self.describe_transaction(client, txid, None, t)? =>
             {
+                self.log_recipient_balance(client, txid);
                 self.log_mempool(t, node, txid, ADDED);
                 return Ok(());
             }
             StreamEvent::TxRemoved { txid, reason }
                 if self.transactions.get(txid) == Some(true) =>
             {
+                self.log_recipient_balance(client, txid);
                 self.log_mempool(t, node, txid, &reason);
                 return Ok(());
             }
@@ -194,6 +248,7 @@ impl Observer {
         let chain: GetBlockchainInfo = client.get("getblockchaininfo", json!([]))?;
         let (hash, height) = (chain.bestblockhash, chain.blocks);
         self.log_history(client, hash)?;
+        self.log_balance(client);
         self.log.push(Event::Tip { node, hash, height });
         self.log_mempool_changes(client)?;
         let peers: Vec<PeerEntry> = client.get("getpeerinfo", json!([]))?;
@@ -260,6 +315,9 @@ impl Observer {
             if outputs.iter().all(is_traffic) {
                 return Ok(false);
             }
+            let mut nodes = outputs.iter().filter_map(|output| output.node);
+            let recipients = [(); MAX_RECIPIENTS].map(|()| nodes.next().unwrap_or(0));
+            self.recipients.set(txid, recipients);
             self.log.push_at(
                 t,
                 Event::Transaction {

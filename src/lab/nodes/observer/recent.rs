@@ -38,6 +38,10 @@ impl<K: Copy + Eq + Hash, V: Copy> Recent<K, V> {
         *lock(&self.slot(key))
     }
 
+    pub(super) fn set(&self, key: K, value: V) {
+        *lock(&self.slot(key)) = Some(value);
+    }
+
     /// Like [`Self::get`], but does not start to remember an unknown key.
     pub(super) fn peek(&self, key: K) -> Option<V> {
         let slot = lock(&self.0)

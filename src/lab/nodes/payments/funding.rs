@@ -23,14 +23,22 @@ pub(super) struct Funding {
 
 impl Funding {
     /// Selects the largest of `utxos`. If they do not suffice, returns their total instead.
-    pub(super) fn select(mut utxos: Vec<Utxo>, amount: Amount) -> Result<Self, Amount> {
+    /// Without `fee`, the fee follows from the size.
+    pub(super) fn select(
+        mut utxos: Vec<Utxo>,
+        amount: Amount,
+        fee: Option<Amount>,
+    ) -> Result<Self, Amount> {
+        let fee = fee.map(Amount::units);
         utxos.sort_by_key(|utxo| utxo.amount);
         let mut inputs = Vec::new();
         while let Some(utxo) = utxos.pop() {
             inputs.push(utxo);
             // The network's minimum fee is zero, so a node can pay all that it has.
-            if let Some(left) = total(&inputs).checked_sub(amount.units()) {
-                let fee = left.min(FEE_RATE * size(inputs.len(), 2));
+            if let Some(left) = total(&inputs).checked_sub(amount.units())
+                && left >= fee.unwrap_or(0)
+            {
+                let fee = fee.unwrap_or_else(|| left.min(FEE_RATE * size(inputs.len(), 2)));
                 return Ok(Self { inputs, fee });
             }
         }

@@ -1,4 +1,4 @@
-//! The recent payments of a lab, whose coins a double spend can use again.
+//! The recent payments of a lab, which can be inspected, and whose coins a double spend can use again.
 
 use std::collections::VecDeque;
 
@@ -11,11 +11,15 @@ use crate::primitives::{Amount, Txid};
 const REMEMBERED: usize = 1_000;
 
 /// A payment that was made.
-struct Made {
-    txid: Txid,
-    label: Option<String>,
-    sender: usize,
-    funding: Funding,
+#[derive(Clone)]
+pub(super) struct Made {
+    pub(super) txid: Txid,
+    pub(super) label: Option<String>,
+    pub(super) sender: usize,
+    pub(super) recipient: usize,
+    pub(super) funding: Funding,
+    /// The signed transaction.
+    pub(super) hex: String,
 }
 
 /// The recent payments, whose coins can be spent again.
@@ -23,20 +27,17 @@ struct Made {
 pub(crate) struct History(VecDeque<Made>);
 
 impl History {
-    pub(super) fn add(
-        &mut self,
-        txid: Txid,
-        label: Option<String>,
-        sender: usize,
-        funding: Funding,
-    ) {
+    pub(super) fn add(&mut self, made: Made) {
         self.0.truncate(REMEMBERED - 1);
-        self.0.push_front(Made {
-            txid,
-            label,
-            sender,
-            funding,
-        });
+        self.0.push_front(made);
+    }
+
+    /// Returns the latest payment with this txid or label.
+    pub(super) fn find(&self, payment: &str) -> Result<&Made, LabError> {
+        let txid = payment.trim().parse().ok();
+        let is_meant =
+            |made: &&Made| Some(made.txid) == txid || made.label.as_deref() == Some(payment);
+        (self.0.iter().find(is_meant)).ok_or_else(|| LabError::unknown_payment(payment))
     }
 
     /// Returns the coins of the latest payment with this txid or label, for a rival of `amount`.
@@ -45,25 +46,24 @@ impl History {
         payment: &str,
         sender: usize,
         amount: Amount,
+        fee: Option<Amount>,
     ) -> Result<Funding, LabError> {
-        let txid = payment.trim().parse().ok();
-        let Some(earlier) = self
-            .0
-            .iter()
-            .find(|made| Some(made.txid) == txid || made.label.as_deref() == Some(payment))
-        else {
-            return Err(LabError::unknown_payment(payment));
-        };
+        let earlier = self.find(payment)?;
         if earlier.sender != sender {
             return Err(LabError::other_sender(earlier.sender));
         }
-        let Funding { inputs, fee } = earlier.funding.clone();
-        match total(&inputs).checked_sub(amount.units()) {
-            Some(left) => Ok(Funding {
-                inputs,
-                fee: left.min(fee.saturating_mul(2)),
-            }),
-            None => Err(LabError::rival_too_large(amount)),
+        let inputs = earlier.funding.inputs.clone();
+        let needed = with_fee(amount, fee);
+        if total(&inputs) < needed.units() {
+            return Err(LabError::rival_too_large(needed));
         }
+        let doubled = (total(&inputs) - amount.units()).min(earlier.funding.fee.saturating_mul(2));
+        let fee = fee.map_or(doubled, Amount::units);
+        Ok(Funding { inputs, fee })
     }
+}
+
+/// Returns what a payment costs, if the user has chosen its fee.
+pub(super) fn with_fee(amount: Amount, fee: Option<Amount>) -> Amount {
+    (amount.checked_add(fee.unwrap_or(Amount::ZERO))).unwrap_or(Amount::MAX)
 }

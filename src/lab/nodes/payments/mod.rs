@@ -2,6 +2,7 @@
 
 mod funding;
 pub(super) mod history;
+pub(super) mod inspection;
 mod rejection;
 pub(super) mod transaction;
 pub(super) mod wallet_rpc;

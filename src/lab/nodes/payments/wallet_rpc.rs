@@ -47,7 +47,12 @@ pub(crate) fn mine(
 
 /// Returns the coins that a node's default wallet can spend, the oldest first.
 pub(crate) fn spendable(client: &NodeClient) -> Result<Vec<Utxo>, LabError> {
-    let mut unspent: Vec<UnspentEntry> = client.get("listunspent", json!([0]))?;
+    confirmed(client, 0)
+}
+
+/// Like [`spendable`], but only the coins that have this many confirmations.
+pub(super) fn confirmed(client: &NodeClient, confirmations: u32) -> Result<Vec<Utxo>, LabError> {
+    let mut unspent: Vec<UnspentEntry> = client.get("listunspent", json!([confirmations]))?;
     unspent.retain(|entry| entry.spendable);
     unspent.sort_by_key(|entry| std::cmp::Reverse(entry.confirmations));
     Ok(unspent.into_iter().map(Utxo::from).collect())

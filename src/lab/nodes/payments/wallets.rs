@@ -9,8 +9,8 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::funding::Funding;
-use super::history::History;
-use super::transaction::Utxo;
+use super::history::{History, Made, with_fee};
+use super::transaction::{Utxo, total};
 use super::{rejection, wallet_rpc};
 use crate::lab::error::LabError;
 use crate::lab::model::action::{Outcome, Payment, check_label};
@@ -34,6 +34,21 @@ const FUNDING_ATTEMPTS: usize = 5;
 /// Maximum number of a sender's coins that are looked up on the other sides of a partition.
 const MAX_LOOKUPS: usize = 200;
 
+/// Maximum number of those sides. Each student who has left the network is one.
+const MAX_SIDES: usize = 8;
+/// The confirmations that the coins of a class's payment should have, from best to worst. A recent
+/// block reward can become stale, and chains of unconfirmed payments have a limit.
+const SAFE_CONFIRMATIONS: [u32; 3] = [3, 1, 0];
+
+/// What happens if the sender of a payment has too few coins.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Shortfall {
+    /// The sender mines a block reward, if that is enough.
+    Mine,
+    /// The payment fails, as a student's must.
+    Fail,
+}
+
 /// The actions that use the wallets of a lab's nodes.
 pub(crate) struct Wallets<'a> {
     reconciler: &'a Reconciler,
@@ -48,7 +63,7 @@ impl<'a> Wallets<'a> {
         }
     }
 
-    fn address(&self, client: &NodeClient) -> Result<String, LabError> {
+    pub(crate) fn address(&self, client: &NodeClient) -> Result<String, LabError> {
         let address = wallet_rpc::wallet_address(client)?;
         let observer = &self.cluster.observer;
         observer.add_address(address.clone(), client.number, false);
@@ -89,6 +104,20 @@ impl<'a> Wallets<'a> {
         let outcome = self.mine(client, self.maturity())?;
         self.reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
         Ok(outcome)
+    }
+
+    /// Mines until the node can spend `amount`, or the subsidy has ended.
+    pub(crate) fn reserve(&self, client: &NodeClient, amount: Amount) -> Result<(), LabError> {
+        let address = self.address(client)?;
+        let missing = (amount.units()).saturating_sub(total(&wallet_rpc::spendable(client)?));
+        let subsidy = self.next_subsidy(client)?.units();
+        if missing > 0 && subsidy > 0 {
+            let rewards = u32::try_from(missing.div_ceil(subsidy)).unwrap_or(u32::MAX);
+            let count = rewards.saturating_add(self.maturity() - 1);
+            let blocks = wallet_rpc::mine(client, count, &address)?;
+            self.cluster.log.push(Event::Funding { blocks });
+        }
+        Ok(())
     }
 
     /// Gives the first nodes that have less than half a block reward a whole one, while the network
@@ -170,16 +199,39 @@ impl<'a> Wallets<'a> {
         &self,
         sender: &NodeClient,
         amount: Amount,
+        fee: Option<Amount>,
+        confirmations: u32,
     ) -> Result<Result<Funding, Amount>, LabError> {
-        let coins = wallet_rpc::spendable(sender)?;
-        let others = self.other_sides(sender.number);
+        let coins = wallet_rpc::confirmed(sender, confirmations)?;
+        let mut others = self.other_sides(sender.number);
+        others.truncate(MAX_SIDES);
         if !others.is_empty() {
             let shared = self.shared(&coins, &others);
-            if let Ok(funding) = Funding::select(shared.cloned().collect(), amount) {
+            if let Ok(funding) = Funding::select(shared.cloned().collect(), amount, fee) {
                 return Ok(Ok(funding));
             }
         }
-        Ok(Funding::select(coins, amount))
+        Ok(Funding::select(coins, amount, fee))
+    }
+
+    /// Selects the safest coins that suffice for a payment.
+    fn own_funding(
+        &self,
+        sender: &NodeClient,
+        amount: Amount,
+        fee: Option<Amount>,
+    ) -> Result<Funding, LabError> {
+        let mut balance = Amount::ZERO;
+        for confirmations in SAFE_CONFIRMATIONS {
+            match self.select(sender, amount, fee, confirmations)? {
+                Ok(funding) => return Ok(funding),
+                Err(total) => balance = total,
+            }
+        }
+        let cost = with_fee(amount, fee);
+        Err(LabError::invalid(format!(
+            "the wallet has {balance} coins, and the payment needs {cost}; pay less, or mine a block"
+        )))
     }
 
     /// Returns true if every running node has the same tip.
@@ -210,15 +262,20 @@ impl<'a> Wallets<'a> {
     }
 
     /// Selects coins for a payment. A sender that one block reward would help mines it first.
-    fn funding(&self, sender: &NodeClient, amount: Amount) -> Result<Funding, LabError> {
-        let node = sender.number;
-        let too_poor = |balance| LabError::too_poor(node, balance, amount);
-        let balance = match self.select(sender, amount)? {
+    fn funding(
+        &self,
+        sender: &NodeClient,
+        amount: Amount,
+        fee: Option<Amount>,
+    ) -> Result<Funding, LabError> {
+        let (node, cost) = (sender.number, with_fee(amount, fee));
+        let too_poor = |balance| LabError::too_poor(node, balance, cost);
+        let balance = match self.select(sender, amount, fee, 0)? {
             Ok(funding) => return Ok(funding),
             Err(balance) => balance,
         };
         let with_reward = balance.checked_add(self.next_subsidy(sender)?);
-        if with_reward.is_some_and(|sum| sum < amount) {
+        if with_reward.is_some_and(|sum| sum < cost) {
             return Err(too_poor(balance));
         }
         let others = self.other_sides(node);
@@ -234,7 +291,7 @@ impl<'a> Wallets<'a> {
         let text =
             format!("node {node} had too few coins for a payment, and mined {blocks}{detail}");
         self.cluster.log.note(Level::Info, text);
-        self.select(sender, amount)?.map_err(too_poor)
+        self.select(sender, amount, fee, 0)?.map_err(too_poor)
     }
 
     /// Pays from one node's wallet to another's. `history` is locked meanwhile, so that two
@@ -243,32 +300,50 @@ impl<'a> Wallets<'a> {
         &self,
         payment: &Payment,
         history: &Mutex<History>,
+        shortfall: Shortfall,
     ) -> Result<Outcome, LabError> {
         let client = |node| self.cluster.client(node);
         let (sender, recipient) = (client(&payment.from)?, client(&payment.to)?);
         let relay = client(payment.via.as_ref().unwrap_or(&payment.from))?;
         let (from, to, amount) = (sender.number, recipient.number, payment.amount.0);
-        let label = &payment.label;
+        let (label, fee) = (&payment.label, payment.fee.map(|fee| fee.0));
         label.as_deref().map_or(Ok(()), check_label)?;
         let mut history = lock(history);
         let rival = (payment.double_spend.as_ref())
-            .map(|earlier| history.funding_of_rival(earlier, from, amount))
+            .map(|earlier| history.funding_of_rival(earlier, from, amount, fee))
             .transpose()?;
         let is_rival = rival.is_some();
         let addresses = [self.address(&sender)?, self.address(&recipient)?];
-        let funding = rival.map_or_else(|| self.funding(&sender, amount), Ok)?;
+        let funding = match (rival, shortfall) {
+            (Some(rival), _) => rival,
+            (None, Shortfall::Mine) => self.funding(&sender, amount, fee)?,
+            (None, Shortfall::Fail) => self.own_funding(&sender, amount, fee)?,
+        };
         let chain = &self.cluster.config.chain;
         let hex = funding.sign(&sender, chain, [&addresses[0], &addresses[1]], amount)?;
+        // The second parameter lifts the limit on the fee rate, because the user has chosen the fee.
         let txid = relay
-            .get("sendrawtransaction", json!([hex]))
+            .get("sendrawtransaction", json!([hex, 0]))
             .map_err(|error| rejection::explain(error, &relay, &hex, &funding, is_rival))?;
-        history.add(txid, label.clone(), from, funding);
+        let (fee, size) = (Amount::from_units(funding.fee).ok(), hex.len() / 2);
+        history.add(Made {
+            txid,
+            label: label.clone(),
+            sender: from,
+            recipient: to,
+            funding,
+            hex,
+        });
+        // A payment without change pays nothing to its sender, whose balance changes all the same.
+        self.cluster.observer.log_balance(&sender);
         self.cluster.log.push(Event::Payment {
             txid,
             from,
             to,
             amount: amount.to_decimal_string8(),
             label: label.clone(),
+            fee: fee.map(Amount::to_decimal_string8),
+            size: Some(size),
         });
         Ok(Outcome::paid(txid, from, to, amount))
     }

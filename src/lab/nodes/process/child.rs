@@ -6,7 +6,7 @@ use std::thread::{self, sleep};
 use std::time::Duration;
 
 use super::datadirs::log_file;
-use super::launcher::Launcher;
+use super::launcher::{Launcher, Owner};
 use crate::lab::directory::fatal_error;
 use crate::lab::error::LabError;
 use crate::lab::model::event::{Level, NodeState};
@@ -30,14 +30,16 @@ struct State {
 /// A node that the lab starts, across all of its runs.
 pub(super) struct NodeProcess {
     pub(super) node: Arc<Node>,
+    pub(super) owner: Owner,
     /// Held while a start or an exit is logged, so that the log has them in order.
     state: Mutex<State>,
 }
 
 impl NodeProcess {
-    pub(super) fn new(node: Arc<Node>) -> Self {
+    pub(super) fn new(node: Arc<Node>, owner: Owner) -> Self {
         Self {
             node,
+            owner,
             state: Mutex::default(),
         }
     }
@@ -68,20 +70,22 @@ impl NodeProcess {
             };
             return Err(LabError::invalid(format!("node {number} {problem}")));
         }
-        let datadir = launcher.datadir(number);
-        let dirs = (datadir.clone(), launcher.network_dir(number));
-        let started = launcher
-            .spawn(number, &node.name)
-            .and_then(|(child, ignored)| {
-                let (process, observer, pid) = (Arc::clone(self), Arc::clone(observer), child.id());
-                let thread = thread::Builder::new().name(format!("node-{number}"));
-                let spawned =
-                    thread.spawn(move || process.follow(&observer, pid, &dirs.0, &dirs.1));
-                // On an error, dropping the child closes its pipe, which stops it.
-                spawned
-                    .map_err(LabError::io("start a thread"))
-                    .map(|_| (child, ignored))
-            });
+        let datadir = launcher.datadir(self.owner);
+        let dirs = (datadir.clone(), launcher.network_dir(self.owner));
+        let started =
+            launcher
+                .spawn(number, self.owner, &node.name())
+                .and_then(|(child, ignored)| {
+                    let (process, observer, pid) =
+                        (Arc::clone(self), Arc::clone(observer), child.id());
+                    let thread = thread::Builder::new().name(format!("node-{number}"));
+                    let spawned =
+                        thread.spawn(move || process.follow(&observer, pid, &dirs.0, &dirs.1));
+                    // On an error, dropping the child closes its pipe, which stops it.
+                    spawned
+                        .map_err(LabError::io("start a thread"))
+                        .map(|_| (child, ignored))
+                });
         let (child, ignored) = started
             .inspect_err(|error| node.report(NodeState::Failed, None, Some(error.to_string())))?;
         *state = State {

@@ -65,14 +65,16 @@ pub(super) fn check_node(node: &DataDir) -> Result<(), LabError> {
     Ok(())
 }
 
-/// Returns the `node-N` directories in `root`, with their numbers.
+/// Returns the `node-N` and `student-N` directories in `root`, with their numbers.
 pub(super) fn node_dirs(root: &Path) -> Vec<(usize, DataDir)> {
     let entries = fs::read_dir(root).into_iter().flatten().flatten();
     let dirs = entries.filter_map(|entry| {
         let name = entry.file_name();
-        let number: usize = name.to_str()?.strip_prefix("node-")?.parse().ok()?;
+        let (kind, digits) = name.to_str()?.split_once('-')?;
+        let number: usize = digits.parse().ok()?;
         // The lab never writes `node-01` or `node-+1`.
-        (name == format!("node-{number}").as_str()).then(|| (number, DataDir::new(entry.path())))
+        let is_own = matches!(kind, "node" | "student") && digits == number.to_string();
+        is_own.then(|| (number, DataDir::new(entry.path())))
     });
     dirs.collect()
 }

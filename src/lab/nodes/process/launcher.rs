@@ -15,7 +15,7 @@ use super::datadirs::{self, log_file, node_dirs};
 use crate::consensus::ChainSpec;
 use crate::lab::directory::Lab;
 use crate::lab::error::LabError;
-use crate::lab::model::chain::SCENARIO_CHAIN;
+use crate::lab::model::chain::{CLASS_CHAIN, SCENARIO_CHAIN};
 use crate::lab::model::config::LabConfig;
 use crate::node::{DataDir, NetworkDir, read_small_file};
 use crate::os::signals::spawn_in_own_group;
@@ -41,6 +41,16 @@ pub(crate) struct ProcessOptions {
     pub(crate) log_level: Option<String>,
 }
 
+/// Whose a node is. It names the node's directory, which therefore stays the same when students come
+/// and go and the node gets another number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Owner {
+    /// The node is the lab's own, and this is its number among those.
+    Lab(usize),
+    /// The node belongs to the student with this ID.
+    Student(usize),
+}
+
 /// Starts the nodes of one lab, whose lock it holds.
 #[derive(Clone)]
 pub(crate) struct Launcher {
@@ -50,7 +60,7 @@ pub(crate) struct Launcher {
     spec: ChainSpec,
     has_miners: bool,
     options: ProcessOptions,
-    _lock: Arc<File>,
+    lock: Arc<File>,
 }
 
 impl Launcher {
@@ -60,10 +70,28 @@ impl Launcher {
         config: &LabConfig,
         options: &ProcessOptions,
     ) -> Result<Self, LabError> {
+        Self::with_lock(lab, Arc::new(lab.lock()?), config, options)
+    }
+
+    /// Returns the launcher of the network that follows this one in the same lab.
+    pub(crate) fn successor(&self, config: &LabConfig) -> Result<Self, LabError> {
+        let options = ProcessOptions {
+            fresh: false,
+            ..self.options.clone()
+        };
+        Self::with_lock(&self.lab, Arc::clone(&self.lock), config, &options)
+    }
+
+    fn with_lock(
+        lab: &Lab,
+        lock: Arc<File>,
+        config: &LabConfig,
+        options: &ProcessOptions,
+    ) -> Result<Self, LabError> {
         let is_scenario = config.chain.name == SCENARIO_CHAIN;
         let scenario_dir = lab.path().join(SCENARIO_CHAIN);
         let launcher = Self {
-            _lock: Arc::new(lab.lock()?),
+            lock,
             lab: lab.clone(),
             root: if is_scenario {
                 scenario_dir
@@ -76,15 +104,16 @@ impl Launcher {
         };
         launcher.prepare(options.fresh)?;
         for number in 1..=config.nodes.len() {
-            datadirs::check_node(&launcher.datadir(number))?;
+            datadirs::check_node(&launcher.datadir(Owner::Lab(number)))?;
         }
         Ok(launcher)
     }
 
     /// Deletes the chains and wallets of the last scenario if this is one, and with `fresh` all.
-    pub(crate) fn prepare(&self, fresh: bool) -> Result<(), LabError> {
+    fn prepare(&self, fresh: bool) -> Result<(), LabError> {
         let scenario_dir = self.lab.path().join(SCENARIO_CHAIN);
-        let (own, of_scenario) = (node_dirs(&self.lab.path()), node_dirs(&scenario_dir));
+        let (mut own, of_scenario) = (node_dirs(&self.lab.path()), node_dirs(&scenario_dir));
+        own.extend(node_dirs(&self.lab.path().join(CLASS_CHAIN)));
         let begin = Instant::now();
         for (number, dir) in own.iter().chain(&of_scenario) {
             self.wait_until_unlocked(*number, dir, begin)?;
@@ -96,13 +125,19 @@ impl Launcher {
     }
 
     /// Returns a node's data directory.
-    pub(super) fn datadir(&self, number: usize) -> DataDir {
-        DataDir::new(self.root.join(format!("node-{number}")))
+    pub(super) fn datadir(&self, owner: Owner) -> DataDir {
+        DataDir::new(match owner {
+            Owner::Lab(number) => self.root.join(format!("node-{number}")),
+            Owner::Student(id) if self.root == self.lab.path() => {
+                self.root.join(CLASS_CHAIN).join(format!("student-{id}"))
+            }
+            Owner::Student(id) => self.root.join(format!("student-{id}")),
+        })
     }
 
     /// Returns the directory of a node's chain.
-    pub(super) fn network_dir(&self, number: usize) -> NetworkDir {
-        self.datadir(number).network(&self.spec)
+    pub(super) fn network_dir(&self, owner: Owner) -> NetworkDir {
+        self.datadir(owner).network(&self.spec)
     }
 
     fn wait_until_unlocked(
@@ -137,9 +172,15 @@ impl Launcher {
     pub(super) fn spawn(
         &self,
         number: usize,
+        owner: Owner,
         name: &str,
     ) -> Result<(Child, Vec<&'static str>), LabError> {
-        let datadir = self.datadir(number);
+        let datadir = self.datadir(owner);
+        // A student's name can change, and the node would show the old one in its explorer.
+        let (is_student, name) = match owner {
+            Owner::Lab(_) => (false, name.to_owned()),
+            Owner::Student(id) => (true, format!("student-{id}")),
+        };
         datadirs::check_node(&datadir)?;
         let action = format!("create directory {}", datadir.path().display());
         datadir
@@ -161,7 +202,7 @@ impl Launcher {
         }
         command.args(["network", "node", "--no-mdns", "--allow-peer", "none"]);
         command.arg("--datadir").arg(datadir.path());
-        if self.has_miners {
+        if self.has_miners && !is_student {
             command.args(["--hash-rate", "0"]);
         } else {
             command.arg("--no-mine");
@@ -172,7 +213,7 @@ impl Launcher {
         // A flag would override the node's own file. The node reports a file that is invalid.
         let own = read_small_file(&datadir.settings_file()).unwrap_or_default();
         let own: toml::Table = own.parse().unwrap_or_default();
-        let listen = if self.options.free_ports {
+        let listen = if self.options.free_ports || is_student {
             "127.0.0.1:0"
         } else {
             "127.0.0.1"
@@ -183,7 +224,7 @@ impl Launcher {
             ("explorer-listen", listen),
             ("port-offset", &(PORT_STRIDE * number).to_string()),
             ("threads", "1"),
-            ("node-name", name),
+            ("node-name", &name),
         ] {
             if !own.contains_key(key) {
                 command.arg(format!("--{key}={value}"));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::child::NodeProcess;
 use super::datadirs;
-use super::launcher::Launcher;
+use super::launcher::{Launcher, Owner};
 use crate::lab::error::LabError;
 use crate::lab::model::action::Outcome;
 use crate::lab::model::config::NODES;
@@ -42,7 +42,7 @@ impl ProcessSupervisor {
     }
 
     fn is_added(&self, number: usize) -> bool {
-        datadirs::is_added(&self.launcher.network_dir(number))
+        datadirs::is_added(&self.launcher.network_dir(Owner::Lab(number)))
     }
 
     /// Extends `desired` by the nodes that `add` created in an earlier lab.
@@ -55,7 +55,7 @@ impl ProcessSupervisor {
         let cluster = &reconciler.cluster;
         let names = reconciler.desired().names.clone();
         self.report_added_nodes(cluster, names.len());
-        (names.iter()).try_for_each(|name| self.start_new(cluster, name).map(drop))
+        (names.iter()).try_for_each(|name| self.start_new(cluster, name, None).map(drop))
     }
 
     /// Says which nodes that an earlier lab added are among the `count` that start, and which not.
@@ -78,13 +78,39 @@ impl ProcessSupervisor {
     }
 
     /// Adds a node to the cluster, and starts its process.
-    fn start_new(&self, cluster: &Cluster, name: &str) -> Result<Arc<Node>, LabError> {
+    fn start_new(
+        &self,
+        cluster: &Cluster,
+        name: &str,
+        student: Option<usize>,
+    ) -> Result<Arc<NodeProcess>, LabError> {
         let mut processes = lock(&self.processes);
-        let node = cluster.add_node(name, |number| Some(self.launcher.datadir(number)));
-        let process = processes.push_mut(Arc::new(NodeProcess::new(Arc::clone(&node))));
+        let own = (processes.iter()).filter(|process| matches!(process.owner, Owner::Lab(_)));
+        let owner = student.map_or_else(|| Owner::Lab(own.count() + 1), Owner::Student);
+        let node = cluster.add_node(name, |_| Some(self.launcher.datadir(owner)));
+        let process = processes.push_mut(Arc::new(NodeProcess::new(node, owner)));
         cluster.check_running()?;
         process.start(&self.launcher, &cluster.observer)?;
-        Ok(node)
+        Ok(Arc::clone(process))
+    }
+
+    /// Starts the node of the student with this ID, and returns its number. The log shows whether it
+    /// comes up.
+    pub(crate) fn add_student(
+        &self,
+        reconciler: &Reconciler,
+        id: usize,
+        name: &str,
+    ) -> Result<usize, LabError> {
+        // The other nodes get their controls once this one is up.
+        reconciler.change_later(|desired| {
+            let number = desired.add_student(name)?;
+            let name = &desired.names[number - 1];
+            if let Err(error) = self.start_new(&reconciler.cluster, name, Some(id)) {
+                tracing::debug!(%error, node = number, "cannot start a student's node");
+            }
+            Ok(number)
+        })
     }
 
     fn process(&self, cluster: &Cluster, node: &NodeRef) -> Result<Arc<NodeProcess>, LabError> {
@@ -100,14 +126,14 @@ impl ProcessSupervisor {
     /// Adds a node to the running lab.
     pub(crate) fn add(&self, reconciler: &Reconciler) -> Result<Outcome, LabError> {
         let cluster = &reconciler.cluster;
-        let node = reconciler.change(|desired| {
+        let process = reconciler.change(|desired| {
             let number = desired.add_node(None)?;
-            self.start_new(cluster, &desired.names[number - 1])
+            self.start_new(cluster, &desired.names[number - 1], None)
         })?;
         if !cluster.has_scenario {
-            datadirs::mark_added(&self.launcher.network_dir(node.number))?;
+            datadirs::mark_added(&self.launcher.network_dir(process.owner))?;
         }
-        link_and_sync(reconciler, &node, "added")
+        link_and_sync(reconciler, &process.node, "added")
     }
 
     /// Restarts a node that is down.
@@ -133,7 +159,7 @@ impl ProcessSupervisor {
         kill: bool,
     ) -> Result<Outcome, LabError> {
         let process = self.process(cluster, node)?;
-        let Node { number, name, .. } = &*process.node;
+        let (number, name) = (&process.node.number, process.node.name());
         let is_killed = process.terminate(kill)?;
         let is_down = |observed: &ObservedState| {
             observed
@@ -197,7 +223,7 @@ fn link_and_sync(reconciler: &Reconciler, node: &Node, verb: &str) -> Result<Out
     reconciler.cluster.wait_until_up(node)?;
     reconciler.send_controls()?;
     reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
-    let done = format!("{verb} node {} ({})", node.number, node.name);
+    let done = format!("{verb} node {} ({})", node.number, node.name());
     Ok(Outcome {
         node: Some(node.number),
         ..Outcome::done(done)

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use crate::lab::model::config::BackendKind;
 use crate::lab::model::event::{Event, NodeState, Record};
 use crate::lab::model::load::Load;
+use crate::lab::model::spreadsheet::cell;
 use crate::lab::report::analysis::Analysis;
 use crate::lab::report::files::{RUN_FILES, SWEEP_FILES};
 use crate::lab::report::highlights::Highlights;
-use crate::lab::report::output::cell;
 use crate::lab::report::recognition::results_in;
 use crate::lab::report::record_level::RecordLevel;
 use crate::lab::report::run::{Results, Run, Totals};
@@ -158,9 +158,9 @@ impl Script {
         self.files.finish(&run).unwrap();
         let directory = self.directory;
         assert_eq!(
-            results_in(directory.path()).len() + 1,
+            results_in(directory.path()).len() + 2,
             RUN_FILES.len(),
-            "all but the events, which lack the lab's record, are recognised"
+            "all but the replay, and the events, which lack the lab's record, are recognised"
         );
         move |name| fs::read_to_string(directory.path().join(name)).unwrap()
     }

@@ -1,7 +1,7 @@
 //! The scenarios that are compiled into the program.
 
 /// The name and text of each built-in scenario.
-pub(crate) const BUILT_IN: [(&str, &str); 13] = [
+pub(crate) const BUILT_IN: [(&str, &str); 18] = [
     ("partition", include_str!("partition.toml")),
     ("double-spend", include_str!("double-spend.toml")),
     ("stale-rate", include_str!("stale-rate.toml")),
@@ -18,6 +18,23 @@ pub(crate) const BUILT_IN: [(&str, &str); 13] = [
     ("hash-rate-shock", include_str!("hash-rate-shock.toml")),
     ("block-size", include_str!("block-size.toml")),
     ("miner-advantage", include_str!("miner-advantage.toml")),
+    ("hashing", include_str!("hashing.toml")),
+    ("signatures", include_str!("signatures.toml")),
+    ("fees", include_str!("fees.toml")),
+    ("difficulty", include_str!("difficulty.toml")),
+    ("selfish", include_str!("selfish.toml")),
+];
+
+/// The names of the lessons among them, in the order of a course.
+pub(crate) const LESSONS: [&str; 8] = [
+    "hashing",
+    "signatures",
+    "fees",
+    "difficulty",
+    "partition",
+    "double-spend",
+    "eclipse",
+    "selfish",
 ];
 
 /// The names of the built-in scenarios, separated by commas.

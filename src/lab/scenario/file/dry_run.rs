@@ -15,12 +15,14 @@ use super::values::{OneOrList, Quantity};
 use crate::lab::error::LabError;
 use crate::lab::model::action::{Action, Payment, check_label};
 use crate::lab::model::chain::Retargeting;
-use crate::lab::model::config::{BackendKind, LabConfig};
+use crate::lab::model::config::{BackendKind, LabConfig, NODES};
 use crate::lab::model::desired::DesiredState;
-use crate::lab::model::limits::check_traffic;
+use crate::lab::model::event::TaskTerms;
+use crate::lab::model::limits::{NO_TRANSACTIONS, check_traffic};
 use crate::lab::model::values::{NodeRef, Percent};
 use crate::lab::scenario::attacker::Role;
 use crate::lab::scenario::condition::{Condition, Metric, Need};
+use crate::lab::scenario::task::Task;
 use crate::lab::scenario::timeline::{Caption, End, Step, Timeline};
 
 /// Maximum blocks of one `mine` step.
@@ -118,7 +120,7 @@ impl DryRun<'_> {
             if let Some(limit) = limit {
                 let cursor = cursor.at(metric.into());
                 counts.push((metric, limit.read(cursor, self.backend)?));
-                self.check_strategy(metric, cursor)?;
+                self.check_metric(metric, cursor)?;
             }
         }
         Ok(End { time, counts })
@@ -166,14 +168,12 @@ impl DryRun<'_> {
         assert: Option<Condition>,
         cursor: Cursor<'_>,
     ) -> Parsed<Option<Caption>> {
-        let mut claims = match &step.holds {
-            None if step.title.is_none() && step.text.is_none() && step.focus.is_none() => {
-                return Ok(None);
-            }
-            None => Vec::new(),
-            Some(OneOrList::One(holds)) => vec![self.condition(holds, cursor.at("holds"))?],
-            Some(OneOrList::List(holds)) => self.conditions(holds, cursor.at("holds"))?,
-        };
+        let task = self.task(&step, cursor)?;
+        let keys = ["title", "text", "focus", "holds", "show", "task"];
+        if keys.iter().all(|key| cursor.get(key).is_none()) {
+            return Ok(None);
+        }
+        let mut claims = self.one_or_more(step.holds.as_ref(), cursor.at("holds"))?;
         claims.extend(assert);
         let title = step.title.ok_or_else(|| cursor.missing("title"))?;
         if let Some(label) = &step.focus {
@@ -184,7 +184,68 @@ impl DryRun<'_> {
             text: step.text.unwrap_or_default(),
             focus: step.focus,
             claims,
+            show: step.show,
+            task,
         }))
+    }
+
+    fn task(&self, step: &StepTable, cursor: Cursor<'_>) -> Parsed<Option<Task>> {
+        for (key, needed) in [
+            ("hint", "task"),
+            ("learner", "task"),
+            ("coins", "learner"),
+            ("attacks", "learner"),
+        ] {
+            if let Some(given) = cursor.get(key).filter(|_| cursor.get(needed).is_none()) {
+                return Err(given.invalid(format!("only a step with a `{needed}` can have this")));
+            }
+        }
+        let goals = self.one_or_more(step.task.as_ref(), cursor.at("task"))?;
+        if goals.is_empty() {
+            let empty = cursor.get("task");
+            return empty.map_or(Ok(None), |list| Err(list.invalid("it needs a condition")));
+        }
+        let learner = (step.learner.as_ref())
+            .map(|node| self.running(node, cursor.at("learner")))
+            .transpose()?;
+        let is_about = |learner: usize| {
+            let mut named = goals
+                .iter()
+                .flat_map(|goal| goal.node.iter().chain(&goal.peer));
+            named.any(|(node, _)| *node == learner)
+        };
+        if learner.is_some_and(|learner| !is_about(learner)) {
+            let reason = "no condition of the task names this node";
+            return Err(cursor.at("learner").invalid(reason));
+        }
+        let terms = TaskTerms {
+            hint: step.hint.clone(),
+            learner,
+            goals: goals.len(),
+            attacks: step.attacks.unwrap_or(false),
+            coins: step.coins.map(|coins| coins.0.to_decimal_string8()),
+        };
+        Ok(Some(Task { goals, terms }))
+    }
+
+    fn one_or_more(
+        &self,
+        tables: Option<&OneOrList<ConditionTable>>,
+        cursor: Cursor<'_>,
+    ) -> Parsed<Vec<Condition>> {
+        match tables {
+            None => Ok(Vec::new()),
+            Some(OneOrList::One(table)) => Ok(vec![self.condition(table, cursor)?]),
+            Some(OneOrList::List(tables)) => self.conditions(tables, cursor),
+        }
+    }
+
+    /// Rejects what needs the bytes of a transaction, unless the nodes are real.
+    fn check_real_nodes(&self, cursor: Cursor<'_>) -> Parsed<()> {
+        match self.backend {
+            BackendKind::Nodes => Ok(()),
+            BackendKind::Simulator => Err(cursor.invalid(NO_TRANSACTIONS)),
+        }
     }
 
     /// The sender of the earlier payment that has this label.
@@ -260,6 +321,15 @@ impl DryRun<'_> {
                 self.running(node, step.at("node"))?;
             }
             Action::Pay(payment) => self.pay(payment, step)?,
+            Action::Inspect { payment } => {
+                self.check_real_nodes(name)?;
+                self.sender(payment, step.at("payment"))?;
+            }
+            Action::Tamper { payment, via, .. } => {
+                self.check_real_nodes(name)?;
+                self.sender(payment, step.at("payment"))?;
+                self.running(via, step.at("via"))?;
+            }
             Action::Add {} => {
                 if self.names().is_attacker(1) {
                     return Err(name.invalid(
@@ -291,6 +361,9 @@ impl DryRun<'_> {
 
     fn pay(&mut self, payment: &Payment, step: Cursor<'_>) -> Parsed<()> {
         let from = self.running(&payment.from, step.at("from"))?;
+        if let Some(fee) = step.get("fee") {
+            self.check_real_nodes(fee)?;
+        }
         if let Some(label) = &payment.double_spend {
             let cursor = step.at("double_spend");
             let sender = self.sender(label, cursor)?;
@@ -313,11 +386,15 @@ impl DryRun<'_> {
         Ok(())
     }
 
-    fn check_strategy(&self, metric: Metric, cursor: Cursor<'_>) -> Parsed<()> {
+    fn check_metric(&self, metric: Metric, cursor: Cursor<'_>) -> Parsed<()> {
         let has_race = self.attackers.iter().any(|role| role.kind.is_race());
         match metric {
             Metric::Trials | Metric::SuccessRate if !has_race => {
                 Err(cursor.invalid("no node has strategy = \"race\""))
+            }
+            Metric::Balance if self.desired.names.len() as u64 > *NODES.end() => {
+                let most = NODES.end();
+                Err(cursor.invalid(format!("balances are followed for at most {most} nodes")))
             }
             _ => Ok(()),
         }
@@ -332,7 +409,7 @@ impl DryRun<'_> {
 
     fn condition(&self, table: &ConditionTable, cursor: Cursor<'_>) -> Parsed<Condition> {
         let metric = table.metric;
-        self.check_strategy(metric, cursor.at("metric"))?;
+        self.check_metric(metric, cursor.at("metric"))?;
         for (key, need) in [
             ("node", metric.node()),
             ("peer", metric.peer()),
@@ -377,6 +454,7 @@ fn bounds(table: &ConditionTable, cursor: Cursor<'_>) -> Parsed<(Option<f64>, Op
             bound.fraction()
         }
         Metric::Difficulty => bound.number(),
+        Metric::Balance | Metric::Paid | Metric::PaidConfirmed | Metric::Reversed => bound.number(),
         _ => bound.whole::<u32, _>(0, u32::MAX.into()).map(f64::from),
     };
     let read = |bound: &Option<Quantity>, key| {

@@ -11,6 +11,7 @@ use super::values::{Bounds, Fraction, Limited, OneOrList, Quantity, Size, Time, 
 use crate::lab::model::action::LinkChange;
 use crate::lab::model::chain::Retargeting;
 use crate::lab::model::config::{NODES, Relay};
+use crate::lab::model::event::Panel;
 use crate::lab::model::limits::MAX_SIMULATED_NODES;
 use crate::lab::model::topology::Topology;
 use crate::lab::model::values::{Bandwidth, Coins, Delay, NodeRef, TrafficRate};
@@ -264,6 +265,20 @@ pub(super) struct StepTable {
     pub(super) focus: Option<String>,
     /// A condition, or a list of conditions, that must be true for the caption to be correct.
     pub(super) holds: Option<OneOrList<ConditionTable>>,
+    /// The panel that the dashboard shows beside the caption.
+    pub(super) show: Option<Panel>,
+    /// Makes the caption a task: a condition, or a list of conditions, that the learner must bring
+    /// about one after the other. A run without an audience skips it.
+    pub(super) task: Option<OneOrList<ConditionTable>>,
+    /// For a task: the help that the learner can ask for.
+    pub(super) hint: Option<String>,
+    /// For a task: the node that the learner controls. In a class, each student gets a node that takes
+    /// its place in the conditions.
+    pub(super) learner: Option<NodeRef>,
+    /// For a task with a `learner`: the coins that each student is paid at the start.
+    pub(super) coins: Option<Coins>,
+    /// For a task with a `learner`: whether students may spend a coin twice and leave the network.
+    pub(super) attacks: Option<bool>,
 }
 
 /// The run ends at the first of these limits that is reached.
@@ -288,7 +303,7 @@ pub(super) struct ConditionTable {
     pub(super) metric: Metric,
     /// The node at which to measure.
     pub(super) node: Option<NodeRef>,
-    /// For `"reachable"`: the only node that counts.
+    /// For `"reachable"`, `"paid"`, `"paid_confirmed"` and `"reversed"`: the only node that counts.
     pub(super) peer: Option<NodeRef>,
     /// For `"confirmations"` and `"seen"`: the label of an earlier payment.
     pub(super) payment: Option<String>,

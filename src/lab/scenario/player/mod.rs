@@ -14,11 +14,13 @@ use super::lesson::{Activity, Lesson};
 use super::next_button::NextButton;
 use super::observations::{MAX_BLOCKS, Observations};
 use super::strategy::{Kind, Trial};
+use super::task::Progress;
 use super::timeline::{Caption, Step};
 use crate::lab::error::LabError;
 use crate::lab::model::action::Action;
 use crate::lab::model::backend::{Backend, Operation, Update};
 use crate::lab::model::chain_event::ChainEvent;
+use crate::lab::model::config::NODES;
 use crate::lab::model::event::{Event, Level, NodeState, Record};
 use crate::util::format;
 
@@ -130,13 +132,14 @@ struct Player<'a> {
     is_mining: Option<bool>,
 }
 
-fn count_captions(steps: &[Step]) -> usize {
-    steps.iter().filter(|step| step.caption.is_some()).count()
+fn count_captions(steps: &[Step], with_tasks: bool) -> usize {
+    let captions = steps.iter().filter_map(|step| step.caption.as_ref());
+    (captions.filter(|caption| with_tasks || caption.task.is_none())).count()
 }
 
 impl<'a> Player<'a> {
     fn new(scenario: &'a Scenario, backend: &'a mut dyn Backend, mode: Mode<'a>) -> Self {
-        let captions = count_captions(&scenario.steps);
+        let captions = count_captions(&scenario.steps, true);
         let has_lesson = matches!(mode, Mode::Audience(_)) && captions > 0;
         let now = backend.now();
         let mut seen = Observations::new(scenario.roster());
@@ -179,6 +182,15 @@ impl<'a> Player<'a> {
             self.read_records(f64::INFINITY)?;
         }
         self.backend.check()?;
+        if !self.attackers.is_empty() {
+            let nodes = scenario.attacker_nodes();
+            self.backend.emit(Event::Attackers { nodes });
+        }
+        let shows_all_nodes = scenario.config.nodes.len() as u64 <= *NODES.end();
+        if self.lesson.is_some() && shows_all_nodes || scenario.needs_balances() {
+            self.backend.follow_balances();
+            self.read_records(f64::NEG_INFINITY)?;
+        }
         for step in &scenario.steps {
             let number = self.done + 1;
             match self.step(step) {
@@ -271,7 +283,7 @@ impl<'a> Player<'a> {
             (caption, _) => {
                 let checks = step.assert.iter().map(|assert| assert.check(&self.seen));
                 self.checks.extend(checks);
-                if let Some(caption) = caption {
+                if let Some(caption) = caption.as_ref().filter(|own| own.task.is_none()) {
                     self.log_caption(caption);
                 }
             }
@@ -317,20 +329,23 @@ impl<'a> Player<'a> {
         self.backend.emit(Event::Caption {
             title: caption.title.clone(),
             text: caption.text.clone(),
-            step: count_captions(&self.scenario.steps[..=self.done]),
-            steps: count_captions(&self.scenario.steps),
+            step: count_captions(&self.scenario.steps[..=self.done], false),
+            steps: count_captions(&self.scenario.steps, false),
             waiting: false,
             focus: label.and_then(|label| self.seen.labels.get(label).copied()),
             status: None,
+            show: caption.show,
+            task: None,
         });
     }
 
-    /// Shows a caption to the audience, while its claims hold, and waits for Next.
+    /// Shows a caption to the audience, while its claims hold, and waits for Next. A task also ends
+    /// when all learners have done it, unless it is the last step, to which more of them can come.
     fn teach(&mut self, caption: &'a Caption, next: &NextButton) -> Result<(), LabError> {
         let scenario = self.scenario;
         let is_last = self.done + 1 == scenario.steps.len();
         let is_ending = is_last && self.ends_with_caption();
-        let claims = if is_ending && caption.claims.is_empty() {
+        let claims = if is_ending && caption.claims.is_empty() && caption.task.is_none() {
             &scenario.assertions
         } else {
             &caption.claims
@@ -342,6 +357,9 @@ impl<'a> Player<'a> {
         if let Some(lesson) = &mut self.lesson {
             lesson.advance(self.backend, caption, claims);
         }
+        let step = count_captions(&scenario.steps[..=self.done], true);
+        let task = caption.task.as_ref();
+        let mut progress = task.map(|task| Progress::new(task, &caption.title, step));
         while let Some(lesson) = &mut self.lesson {
             if !is_last && !next.is_enabled() {
                 lesson.leave(self.backend);
@@ -349,7 +367,14 @@ impl<'a> Player<'a> {
             }
             // The audience can still bring the ending about by hand, unless the run has to go on.
             let holds = lesson.present(self.backend, &self.seen, !is_last);
-            if is_last && (holds || !is_ending && lesson.has_reported()) {
+            if let Some(progress) = &mut progress {
+                progress.check(self.backend, &self.seen);
+                if progress.is_done() && is_last && scenario.end.is_set() {
+                    break;
+                } else if progress.is_done() {
+                    next.press();
+                }
+            } else if is_last && (holds || !is_ending && lesson.has_reported()) {
                 break;
             }
             self.read_records(f64::INFINITY)?;

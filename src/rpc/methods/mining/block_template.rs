@@ -109,7 +109,7 @@ fn template(call: &Call<'_>) -> RpcResult {
         Some(&context.mempool),
         PubkeyHash::ZERO,
         now,
-        CoinbaseReserve::EXTERNAL,
+        CoinbaseReserve::external(context.spec()),
     )
     .map_err(|error| RpcError::new(code::MISC_ERROR, error.to_string()))?;
     Ok(describe_template(context.spec(), &template, changes, now))

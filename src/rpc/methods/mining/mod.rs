@@ -127,7 +127,7 @@ fn getmininginfo(call: &Call<'_>) -> RpcResult {
     })?;
     if let Some((count, bytes)) = call.context.mempool.last_template_blocking() {
         // Bitcoin Core counts the space reserved for the coinbase, not the coinbase itself.
-        let bytes = bytes + CoinbaseReserve::EXTERNAL.bytes();
+        let bytes = bytes + CoinbaseReserve::external(call.context.spec()).bytes();
         let bytes = bytes.min(call.context.spec().max_block_size.into());
         info.currentblockweight = Some(bytes * core_types::WEIGHT as u64);
         info.currentblocktx = Some(count);

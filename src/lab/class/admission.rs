@@ -1,0 +1,229 @@
+//! Gives a student a seat, a node that has synced, and the first coins.
+//!
+//! Each step can be repeated, and does nothing for a student who has been through it. A join that
+//! was interrupted is therefore completed by the next one, or by the class's upkeep.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::thread;
+
+use serde::{Deserialize, Serialize};
+
+use super::miner::Miner;
+use super::rejection::{Code, Rejection};
+use super::roster::{hash, random_bytes, tidy_name};
+use super::state::{Class, Member, State, WELCOME};
+use crate::lab::error::LabError;
+use crate::lab::model::backend::LiveNetwork;
+use crate::lab::model::config::NODES;
+use crate::lab::nodes::StudentNodes;
+use crate::util::sync::lock;
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct JoinRequest {
+    code: String,
+    name: String,
+    /// A token that the client has chosen, with which it can repeat the request.
+    token: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Joined {
+    node: Option<usize>,
+    token: String,
+}
+
+impl JoinRequest {
+    /// Fails if the student cannot have a seat. It takes no time, so that requests which will fail
+    /// need not wait behind those that start a node.
+    pub(crate) fn check(&self, class: &Class, address: Option<IpAddr>) -> Result<(), Rejection> {
+        self.find_seat(class, &class.state(), address).map(drop)
+    }
+
+    /// Returns the student's name, and the ID of the seat if it exists.
+    fn find_seat(
+        &self,
+        class: &Class,
+        state: &State,
+        address: Option<IpAddr>,
+    ) -> Result<(String, Option<usize>), Rejection> {
+        let roster = &state.roster;
+        if let Some(token) = &self.token {
+            if !(32..=64).contains(&token.len()) || hex::decode(token).is_err() {
+                return Err(LabError::invalid("a token has 32 to 64 hex digits").into());
+            } else if roster.with_token(token).is_some() {
+                let id = state.identify(token)?;
+                return Ok((roster.seat(id).name.clone(), Some(id)));
+            }
+        }
+        if !roster.has_code(&self.code) {
+            let message = "That code is wrong. Check the code on the teacher's screen.";
+            return Err(Code::WrongCode.because(message));
+        }
+        let name = tidy_name(&self.name)?;
+        let taken = roster.with_name(&name);
+        if taken.is_some_and(|id| roster.seat(id).token_hash.is_none()) {
+            return Ok((name, taken));
+        }
+        let network = state.network()?;
+        let (nodes, is_node_name) = network.nodes.controller().log().observed(|observed| {
+            let mut names = observed.nodes.iter().map(|node| &node.name);
+            (
+                names.len(),
+                names.any(|own| own.eq_ignore_ascii_case(&name)),
+            )
+        });
+        let has_address = |(id, _): &(usize, _)| {
+            address.is_some() && state.devices.get(id).and_then(|own| own.address) == address
+        };
+        let seats_of_address = roster.present().filter(has_address).count();
+        Err(if roster.locked {
+            Code::Locked.because("The class is closed. Ask the teacher to let you in.")
+        } else if taken.is_some() || is_node_name && network.lesson.is_none() {
+            Code::NameTaken.because(format!(
+                "The name {name} is taken. Choose another, or if it was you, ask the teacher to \
+                 release it."
+            ))
+        } else if roster.present().count() >= class.settings.size || nodes as u64 >= *NODES.end() {
+            Code::Full.because("The class is full. Ask the teacher for a seat.")
+        } else if (class.settings.seats_per_address()).is_some_and(|most| seats_of_address >= most)
+        {
+            Code::Full.because(
+                "Too many students have joined from this device's address. If the class shares \
+                 one address, the teacher can allow more with --class-per-address.",
+            )
+        } else {
+            return Ok((name, None));
+        })
+    }
+}
+
+/// Seats a student, and waits until the student's node has synced. `address` is that of the
+/// student's device, unless many students may share it.
+pub(crate) fn join(
+    class: &Class,
+    request: &JoinRequest,
+    address: Option<IpAddr>,
+) -> Result<Joined, Rejection> {
+    let token = match &request.token {
+        Some(token) => token.clone(),
+        None => hex::encode(random_bytes::<16>()?),
+    };
+    let nodes = class.state().network()?.nodes.clone();
+    nodes.wait_until_started()?;
+    let seating = lock(&class.seating);
+    let mut state = class.state();
+    let (name, id) = request.find_seat(class, &state, address)?;
+    let id = id.unwrap_or_else(|| state.roster.add(name));
+    state.roster.seat_mut(id).token_hash = Some(hash(&token));
+    state.devices.entry(id).or_default().address = address;
+    drop(state);
+    if let Err(error) = class.save() {
+        // The student does not learn the token, and must be able to use the name again.
+        class.state().roster.seat_mut(id).token_hash = None;
+        return Err(error.into());
+    }
+    drop(seating);
+    // From here on the seat is the student's, whose page shows the state of the node.
+    if let Err(error) = admit(class, &nodes, &[id]) {
+        tracing::debug!(%error, id, "cannot prepare a student's node");
+    }
+    let node = class.state().member(id).map(|member| member.node);
+    Ok(Joined { node, token })
+}
+
+/// Gives these students their nodes and coins, if the network has students.
+pub(super) fn admit(class: &Class, nodes: &StudentNodes, ids: &[usize]) -> Result<(), LabError> {
+    start_nodes(class, nodes)?;
+    let prepared = thread::scope(|scope| {
+        let spawn = |id: &usize| {
+            let id = *id;
+            scope.spawn(move || prepare(class, nodes, id))
+        };
+        let threads = Vec::from_iter(ids.iter().map(spawn));
+        Vec::from_iter(threads.into_iter().flat_map(|thread| thread.join()))
+    });
+    give_coins(class, nodes, ids)?;
+    prepared.into_iter().collect()
+}
+
+/// Starts the nodes that are missing, in the order of the seats. A student's node therefore has the
+/// same number after a restart, unless the teacher has removed students or added nodes.
+fn start_nodes(class: &Class, nodes: &StudentNodes) -> Result<(), LabError> {
+    let _seating = lock(&class.seating);
+    let mut state = class.state();
+    let network = state.network_of(nodes)?;
+    let (has_students, is_lesson) = (network.has_students(), network.lesson.is_some());
+    let mut seats = Vec::from_iter(state.roster.present().map(|(id, seat)| (id, seat.clone())));
+    seats.retain(|(id, _)| has_students && state.member(*id).is_none());
+    drop(state);
+    for (id, seat) in seats {
+        let member = Member {
+            node: nodes.add(id, &seat.name)?,
+            payout: None,
+            preparing: Arc::default(),
+            has_coins: seat.funded && !is_lesson,
+            is_away: false,
+            miner: Miner::new(nodes.block_time()),
+            met: 0,
+        };
+        class.state().network_of(nodes)?.members.insert(id, member);
+    }
+    Ok(())
+}
+
+fn prepare(class: &Class, nodes: &StudentNodes, id: usize) -> Result<(), LabError> {
+    let unprepared = || -> Result<_, LabError> {
+        let mut state = class.state();
+        let member = state.network_of(nodes)?.members.get(&id);
+        let member = member.filter(|member| member.payout.is_none());
+        Ok(member.map(|member| (member.node, Arc::clone(&member.preparing))))
+    };
+    let Some((node, preparing)) = unprepared()? else {
+        return Ok(());
+    };
+    let _preparing = lock(&preparing);
+    if unprepared()?.is_some() {
+        let payout = nodes.prepare(node)?;
+        let mut state = class.state();
+        if let Some(member) = state.network_of(nodes)?.members.get_mut(&id) {
+            member.payout = Some(payout);
+        }
+        state.notify(id);
+    }
+    Ok(())
+}
+
+fn give_coins(class: &Class, nodes: &StudentNodes, ids: &[usize]) -> Result<(), LabError> {
+    let _giving = lock(&class.giving);
+    let mut state = class.state();
+    let network = state.network_of(nodes)?;
+    let (Some(amount), is_lesson) = (network.gift(), network.lesson.is_some()) else {
+        return Ok(());
+    };
+    let members = network.members.iter().filter(|(id, _)| ids.contains(id));
+    let poor = members.filter(|(_, member)| member.payout.is_some() && !member.has_coins);
+    let poor = Vec::from_iter(poor.map(|(id, member)| (*id, member.node)));
+    drop(state);
+    if poor.len() > 1 {
+        nodes.reserve(amount, poor.len())?;
+    }
+    let mut gifts = Vec::new();
+    for (id, node) in poor {
+        let Some(txid) = nodes.give(node, amount, WELCOME)? else {
+            continue;
+        };
+        gifts.push(txid);
+        let mut state = class.state();
+        state.roster.seat_mut(id).funded |= !is_lesson;
+        if let Some(member) = state.network_of(nodes)?.members.get_mut(&id) {
+            member.has_coins = true;
+        }
+    }
+    // A lesson may have small blocks, or no miner.
+    if is_lesson && !gifts.is_empty() {
+        nodes.confirm(&gifts)?;
+    }
+    Ok(())
+}

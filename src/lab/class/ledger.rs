@@ -1,0 +1,356 @@
+//! The blocks and the payments of a network, and what each node knows of them, from the log.
+
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::hash::Hash;
+use std::iter;
+
+use serde::Serialize;
+
+use crate::lab::model::event::Event;
+use crate::primitives::{Amount, BlockHash, Txid};
+
+/// The number of blocks, and of transactions, that are kept. A class of three hours has fewer.
+const CAPACITY: usize = 20_000;
+/// The number of a node's own payments that are kept.
+const OWN_PAYMENTS: usize = 20;
+
+/// A map that drops its oldest entries.
+struct Bounded<K, V> {
+    values: HashMap<K, V>,
+    order: VecDeque<K>,
+}
+
+impl<K, V> Default for Bounded<K, V> {
+    fn default() -> Self {
+        Self {
+            values: HashMap::new(),
+            order: VecDeque::new(),
+        }
+    }
+}
+
+impl<K: Copy + Eq + Hash, V> Bounded<K, V> {
+    fn entry(&mut self, key: K, create: impl FnOnce() -> V) -> &mut V {
+        if !self.values.contains_key(&key) {
+            self.order.push_back(key);
+            if self.order.len() > CAPACITY {
+                self.order.pop_front().map(|old| self.values.remove(&old));
+            }
+        }
+        self.values.entry(key).or_insert_with(create)
+    }
+}
+
+#[derive(Debug, Clone, Serialize)]
+pub(super) struct BlockEntry {
+    pub(super) hash: BlockHash,
+    parent: BlockHash,
+    pub(super) height: u32,
+    /// It is unknown for a block of an earlier run.
+    miner: Option<usize>,
+    transactions: usize,
+    #[serde(skip)]
+    payments: Vec<Txid>,
+}
+
+/// What a `payment` record says.
+#[derive(Debug, Clone, Serialize)]
+pub(super) struct Terms {
+    txid: Txid,
+    from: usize,
+    to: usize,
+    amount: String,
+    pub(super) fee: Option<String>,
+    label: Option<String>,
+}
+
+#[derive(Default)]
+struct TransactionEntry {
+    terms: Option<Terms>,
+    /// The blocks that contain it, on any branch, with their heights.
+    blocks: Vec<(BlockHash, u32)>,
+    /// The nodes that have had it in their mempool or in a block.
+    seen_by: BTreeSet<usize>,
+}
+
+/// What a `balance` record says.
+#[derive(Debug, Clone, Serialize)]
+pub(super) struct Balance {
+    confirmed: String,
+    pending: String,
+}
+
+impl Balance {
+    /// In satoshis.
+    pub(super) fn total(&self) -> u64 {
+        let units = |amount: &String| amount.parse().map_or(0, Amount::units);
+        units(&self.confirmed) + units(&self.pending)
+    }
+}
+
+#[derive(Default)]
+struct NodeEntry {
+    tip: Option<BlockHash>,
+    balance: Option<Balance>,
+    mempool: HashSet<Txid>,
+    /// The transactions that have left the mempool for a block whose `tip` record is still to come.
+    confirming: HashSet<Txid>,
+    /// Those that it has made or received, the newest first.
+    payments: VecDeque<Txid>,
+}
+
+/// Where a node has one of its own payments.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum PaymentState {
+    Pending,
+    Confirmed,
+    /// The node has had it, and has lost it.
+    Reversed,
+    /// The sender has handed it to another node, and its own has not received it.
+    Elsewhere,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct OwnPayment {
+    #[serde(flatten)]
+    terms: Terms,
+    state: PaymentState,
+    confirmations: u32,
+}
+
+#[derive(Default)]
+pub(super) struct Ledger {
+    blocks: Bounded<BlockHash, BlockEntry>,
+    transactions: Bounded<Txid, TransactionEntry>,
+    nodes: HashMap<usize, NodeEntry>,
+}
+
+impl Ledger {
+    fn transaction(&mut self, txid: Txid) -> &mut TransactionEntry {
+        self.transactions.entry(txid, TransactionEntry::default)
+    }
+
+    /// Applies the next event, and returns the nodes whose chain, balance or payments it has changed.
+    pub(super) fn apply(&mut self, event: &Event) -> Vec<usize> {
+        match event {
+            Event::Block {
+                hash,
+                parent,
+                height,
+                transactions,
+                payments,
+                ..
+            } => {
+                for txid in payments {
+                    self.transaction(*txid).blocks.push((*hash, *height));
+                }
+                self.blocks.entry(*hash, || BlockEntry {
+                    hash: *hash,
+                    parent: *parent,
+                    height: *height,
+                    miner: None,
+                    transactions: *transactions,
+                    payments: payments.clone(),
+                });
+            }
+            Event::BlockSeen { hash, node, mined } => {
+                if let Some(block) = self.blocks.values.get_mut(hash) {
+                    block.miner = block.miner.or(mined.then_some(*node));
+                    for txid in block.payments.clone() {
+                        self.transaction(txid).seen_by.insert(*node);
+                    }
+                }
+            }
+            Event::Tip { node, hash, .. } => {
+                let entry = self.nodes.entry(*node).or_default();
+                entry.tip = Some(*hash);
+                entry.confirming.clear();
+                return vec![*node];
+            }
+            Event::Balance {
+                node,
+                confirmed,
+                pending,
+            } => {
+                self.nodes.entry(*node).or_default().balance = Some(Balance {
+                    confirmed: confirmed.clone(),
+                    pending: pending.clone(),
+                });
+                return vec![*node];
+            }
+            Event::Mempool { txid, node, state } => {
+                self.transaction(*txid).seen_by.insert(*node);
+                let entry = self.nodes.entry(*node).or_default();
+                entry.mempool.remove(txid);
+                match state.as_str() {
+                    "added" => entry.mempool.insert(*txid),
+                    "confirmed" => entry.confirming.insert(*txid),
+                    _ => false,
+                };
+                return Vec::from_iter(entry.payments.contains(txid).then_some(*node));
+            }
+            Event::Payment {
+                txid,
+                from,
+                to,
+                amount,
+                fee,
+                label,
+                ..
+            } => {
+                self.transaction(*txid).terms = Some(Terms {
+                    txid: *txid,
+                    from: *from,
+                    to: *to,
+                    amount: amount.clone(),
+                    fee: fee.clone(),
+                    label: label.clone(),
+                });
+                for node in [*from, *to] {
+                    let own = &mut self.nodes.entry(node).or_default().payments;
+                    if !own.contains(txid) {
+                        own.truncate(OWN_PAYMENTS - 1);
+                        own.push_front(*txid);
+                    }
+                }
+                return vec![*from, *to];
+            }
+            _ => {}
+        }
+        Vec::new()
+    }
+
+    pub(super) fn balance(&self, node: usize) -> Option<&Balance> {
+        self.nodes.get(&node)?.balance.as_ref()
+    }
+
+    /// The blocks of a node's chain, the newest first.
+    pub(super) fn chain(&self, node: usize) -> impl Iterator<Item = &BlockEntry> {
+        let blocks = &self.blocks.values;
+        let tip = self
+            .nodes
+            .get(&node)
+            .and_then(|node| blocks.get(&node.tip?));
+        iter::successors(tip, |block| blocks.get(&block.parent))
+    }
+
+    /// The number of transactions in a node's mempool, and the payments among them.
+    pub(super) fn mempool(&self, node: usize) -> (usize, Vec<&Terms>) {
+        let txids = self
+            .nodes
+            .get(&node)
+            .into_iter()
+            .flat_map(|own| &own.mempool);
+        let terms = |txid: &Txid| self.transactions.values.get(txid)?.terms.as_ref();
+        let mut payments = Vec::from_iter(txids.clone().filter_map(terms));
+        payments.sort_by_key(|terms| terms.txid);
+        (txids.count(), payments)
+    }
+
+    /// The payments that a node has made or seen arrive, the newest first.
+    pub(super) fn payments(&self, node: usize) -> Vec<OwnPayment> {
+        let Some(own) = self.nodes.get(&node) else {
+            return Vec::new();
+        };
+        let entries = (own.payments.iter()).filter_map(|txid| self.transactions.values.get(txid));
+        let heights = entries.clone().flat_map(|entry| &entry.blocks);
+        let lowest = heights.map(|(_, height)| *height).min().unwrap_or(u32::MAX);
+        let chain = Vec::from_iter(self.chain(node).take_while(|block| block.height >= lowest));
+        let confirmations = |(hash, height): &(BlockHash, u32)| {
+            let depth = chain.first()?.height.checked_sub(*height)?;
+            (chain.get(depth as usize)?.hash == *hash).then_some(depth + 1)
+        };
+        let describe = |entry: &TransactionEntry| {
+            let terms = entry.terms.clone()?;
+            let confirmations = entry.blocks.iter().find_map(confirmations);
+            let state = if confirmations.is_some() {
+                PaymentState::Confirmed
+            } else if own.mempool.contains(&terms.txid) || own.confirming.contains(&terms.txid) {
+                PaymentState::Pending
+            } else if entry.seen_by.contains(&node) {
+                PaymentState::Reversed
+            } else if terms.from == node && !entry.seen_by.is_empty() {
+                PaymentState::Elsewhere
+            } else {
+                return None;
+            };
+            Some(OwnPayment {
+                terms,
+                state,
+                confirmations: confirmations.unwrap_or(0),
+            })
+        };
+        entries.filter_map(describe).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn payment_follows_the_node_through_mempool_block_and_reorg() {
+        let (txid, hash) = (Txid::from_bytes([9; 32]), |n| {
+            BlockHash::from_bytes([n; 32])
+        });
+        let block = |own, parent, height, payments: &[Txid]| Event::Block {
+            hash: hash(own),
+            parent: hash(parent),
+            height,
+            transactions: 1 + payments.len(),
+            size: 0,
+            payments: payments.to_vec(),
+            chain_work: 0,
+        };
+        let tip = |own| Event::Tip {
+            node: 2,
+            hash: hash(own),
+            height: 0,
+        };
+        let mempool = |state: &str| Event::Mempool {
+            txid,
+            node: 2,
+            state: state.to_owned(),
+        };
+        let payment = Event::Payment {
+            txid,
+            from: 1,
+            to: 2,
+            amount: "1.00000000".to_owned(),
+            label: None,
+            fee: None,
+            size: None,
+        };
+        let mut ledger = Ledger::default();
+        for (events, expected) in [
+            (vec![payment], None),
+            (vec![mempool("added")], Some((PaymentState::Pending, 0))),
+            (
+                vec![block(1, 0, 1, &[txid]), mempool("confirmed")],
+                Some((PaymentState::Pending, 0)),
+            ),
+            (vec![tip(1)], Some((PaymentState::Confirmed, 1))),
+            (
+                vec![block(2, 1, 2, &[]), tip(2)],
+                Some((PaymentState::Confirmed, 2)),
+            ),
+            (
+                vec![
+                    block(3, 0, 1, &[]),
+                    block(4, 3, 2, &[]),
+                    block(5, 4, 3, &[]),
+                    tip(5),
+                ],
+                Some((PaymentState::Reversed, 0)),
+            ),
+        ] {
+            for event in &events {
+                ledger.apply(event);
+            }
+            let shown = ledger.payments(2).pop();
+            assert_eq!(shown.map(|own| (own.state, own.confirmations)), expected);
+        }
+        assert_eq!(ledger.payments(1)[0].state, PaymentState::Elsewhere);
+    }
+}

@@ -1,0 +1,41 @@
+//! A class: students who join with a code, and each control one real node from a browser.
+//!
+//! The class outlasts the networks of a lab. Its own network is stored, and a lesson replaces that
+//! for a while. A student therefore has a seat, and in each network perhaps a node.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `rejection`, `settings` | why a request fails; what the teacher has chosen at the start |
+//! | `roster` | the seats, as they are stored |
+//! | `permissions`, `allowance` | which actions a student may send, and how many requests |
+//! | `miner` | the work and the finds of one browser |
+//! | `ledger` | the blocks and payments of the present network, from its log |
+//! | `state` | all of that behind one lock |
+//! | `admission`, `upkeep` | gives students their seats, nodes and coins; follows a network |
+//! | `page`, `overview` | what one student sees; what the teacher sees and exports |
+//! | `student`, `teacher` | the requests of each |
+
+mod admission;
+mod allowance;
+mod ledger;
+mod miner;
+mod overview;
+mod page;
+mod permissions;
+mod rejection;
+mod roster;
+mod settings;
+mod state;
+mod student;
+mod teacher;
+mod upkeep;
+
+pub(crate) use admission::{JoinRequest, join};
+pub(crate) use overview::{EXPORT_COLUMNS, export, status};
+pub(crate) use rejection::{Code, Rejection};
+pub(crate) use roster::erase_roster;
+pub(crate) use settings::{ClassSettings, DEFAULT_SIZE, MAX_SIZE, PublicUrl};
+pub(crate) use state::Class;
+pub(crate) use student::{Find, Student};
+pub(crate) use teacher::{change_class, change_student};
+pub(crate) use upkeep::{begin, follow, needed_coins};

@@ -1,0 +1,85 @@
+//! Which actions a student may send. Everything that is not listed here is the teacher's.
+
+use super::rejection::{Code, Rejection};
+use crate::lab::model::action::{Action, Payment};
+use crate::lab::model::values::NodeRef;
+
+/// An action that a student may send for the student's own node.
+#[derive(Debug, PartialEq)]
+pub(super) enum Permitted<'a> {
+    Pay(&'a Payment),
+    SetAway(bool),
+}
+
+/// `own` is the student's node, and `resolve` gives the number of a node that exists.
+pub(super) fn check<'a>(
+    action: &'a Action,
+    own: Option<usize>,
+    allows_attacks: bool,
+    resolve: impl Fn(&NodeRef) -> Option<usize>,
+) -> Result<Permitted<'a>, Rejection> {
+    let forbidden = |message: &str| Err(Code::Forbidden.because(message));
+    let is_own = |node: &NodeRef| own.is_some() && resolve(node) == own;
+    let (node, permitted, is_attack) = match action {
+        Action::Leave { node } => (node, Permitted::SetAway(true), true),
+        Action::Return { node } => (node, Permitted::SetAway(false), true),
+        Action::Pay(payment) if payment.label.is_some() => {
+            return forbidden("Only the teacher can label a payment.");
+        }
+        Action::Pay(payment) => {
+            let via = payment.via.as_ref().filter(|via| !is_own(via));
+            if via.is_some_and(|via| resolve(via) != resolve(&payment.to)) {
+                return forbidden("You can hand a payment only to its recipient.");
+            }
+            let is_attack = via.is_some() || payment.double_spend.is_some();
+            (&payment.from, Permitted::Pay(payment), is_attack)
+        }
+        _ => return forbidden("Only the teacher can do that."),
+    };
+    if !is_own(node) {
+        forbidden("You can control only your own node.")
+    } else if is_attack && !allows_attacks {
+        forbidden("The teacher has not allowed attacks.")
+    } else {
+        Ok(permitted)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn student_controls_one_node_and_attacks_only_when_allowed() {
+        let pay = |more: serde_json::Value| {
+            let mut action = json!({ "action": "pay", "from": 4, "to": 5, "amount": 1 });
+            let keys = more.as_object().unwrap().clone();
+            action.as_object_mut().unwrap().extend(keys);
+            action
+        };
+        // Whether it is permitted without attacks, and with them.
+        for (action, expected) in [
+            (pay(json!({})), [true, true]),
+            (pay(json!({ "fee": 0.1, "via": 4 })), [true, true]),
+            (pay(json!({ "via": 5 })), [false, true]),
+            (pay(json!({ "double_spend": "x" })), [false, true]),
+            (json!({ "action": "leave", "node": 4 }), [false, true]),
+            (json!({ "action": "return", "node": 4 }), [false, true]),
+            (pay(json!({ "via": 6 })), [false, false]),
+            (pay(json!({ "from": 5, "to": 4 })), [false, false]),
+            (pay(json!({ "from": "nobody" })), [false, false]),
+            (pay(json!({ "label": "welcome" })), [false, false]),
+            (json!({ "action": "leave", "node": 5 }), [false, false]),
+            (json!({ "action": "mine", "node": 4 }), [false, false]),
+        ] {
+            let parsed: Action = serde_json::from_value(action.clone()).unwrap();
+            let resolve = |node: &NodeRef| node.0.parse().ok();
+            let found =
+                [false, true].map(|attacks| check(&parsed, Some(4), attacks, resolve).is_ok());
+            assert_eq!(found, expected, "{action}");
+            assert!(check(&parsed, None, true, resolve).is_err(), "{action}");
+        }
+    }
+}

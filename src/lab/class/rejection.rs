@@ -1,0 +1,53 @@
+//! Why a student's request fails. The messages are written for someone who holds a phone.
+
+use serde::Serialize;
+
+use crate::lab::error::LabError;
+
+/// The reasons by which a page or a script can act.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Code {
+    NoClass,
+    WrongCode,
+    Locked,
+    Full,
+    BadName,
+    NameTaken,
+    UnknownToken,
+    Removed,
+    Forbidden,
+    Paused,
+    NoNode,
+    MiningStopped,
+    BadWork,
+    TooFast,
+}
+
+#[derive(Debug)]
+pub(crate) enum Rejection {
+    Class(Code, String),
+    Lab(LabError),
+}
+
+impl Code {
+    pub(crate) fn because(self, message: impl Into<String>) -> Rejection {
+        Rejection::Class(self, message.into())
+    }
+}
+
+impl From<LabError> for Rejection {
+    fn from(error: LabError) -> Self {
+        Self::Lab(error)
+    }
+}
+
+/// The teacher's actions share some checks with the students' requests.
+impl From<Rejection> for LabError {
+    fn from(rejection: Rejection) -> Self {
+        match rejection {
+            Rejection::Class(_, message) => Self::Invalid(message),
+            Rejection::Lab(error) => error,
+        }
+    }
+}

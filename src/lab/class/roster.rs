@@ -1,0 +1,230 @@
+//! The seats of a class, and `class.json`, in which they outlast the lab.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+
+use super::rejection::{Code, Rejection};
+use crate::lab::directory::Lab;
+use crate::lab::error::LabError;
+use crate::lab::model::names::{MAX_NAME_LENGTH, check_name};
+use crate::lab::model::status::CompletedTask;
+use crate::os::files::{Readers, write_atomic};
+use crate::primitives::sha256;
+use crate::util::input::is_invisible;
+
+const VERSION: u32 = 1;
+/// The characters of a code. They cannot be mistaken for each other, and spell no word.
+const ALPHABET: &[u8; 24] = b"34679BCDFGHJKMNPQRTVWXYZ";
+/// There are 190 million codes of this length.
+const CODE_LENGTH: usize = 6;
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Seat {
+    pub(super) name: String,
+    /// The SHA-256 of the student's token, in hex. A released seat has none.
+    pub(super) token_hash: Option<String>,
+    pub(super) removed: bool,
+    pub(super) may_mine: bool,
+    /// Whether the student has had the first coins on the class network.
+    pub(super) funded: bool,
+    pub(super) blocks: u64,
+    pub(super) payments_sent: u64,
+    pub(super) payments_received: u64,
+    /// In satoshis, confirmed or not.
+    pub(super) balance: u64,
+    pub(super) tasks: Vec<CompletedTask>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Roster {
+    /// The version of the format.
+    quarry_class: u32,
+    pub(super) code: String,
+    pub(super) locked: bool,
+    pub(super) attacks: bool,
+    /// A student's ID is the position here, counted from 1. It names the node's directory, so a seat
+    /// is never deleted.
+    seats: Vec<Seat>,
+}
+
+pub(super) fn path(lab: &Lab) -> PathBuf {
+    lab.path().join("class.json")
+}
+
+pub(super) fn random_bytes<const N: usize>() -> Result<[u8; N], LabError> {
+    let mut bytes = [0; N];
+    let filled = getrandom::fill(&mut bytes).map_err(io::Error::other);
+    filled.map_err(LabError::io("generate a token"))?;
+    Ok(bytes)
+}
+
+pub(super) fn hash(token: &str) -> String {
+    hex::encode(sha256(token.as_bytes()))
+}
+
+/// Deletes the roster of a lab whose nodes have been deleted. Any other file of that name stays.
+pub(crate) fn erase_roster(lab: &Lab) -> Result<(), LabError> {
+    let path = path(lab);
+    let start = br#"{"quarry_class":"#;
+    if fs::read(&path).is_ok_and(|bytes| bytes.starts_with(start)) {
+        fs::remove_file(&path).map_err(LabError::io(format!("delete {}", path.display())))?;
+    }
+    Ok(())
+}
+
+/// Returns a name without the spaces and invisible characters by which two names would look alike.
+pub(super) fn tidy_name(name: &str) -> Result<String, Rejection> {
+    let visible = String::from_iter(name.chars().filter(|c| !is_invisible(*c)));
+    let name = Vec::from_iter(visible.split_whitespace()).join(" ");
+    let problem = if name.is_empty() {
+        "Enter a name.".to_owned()
+    } else if name.chars().count() > MAX_NAME_LENGTH {
+        format!("A name can have at most {MAX_NAME_LENGTH} characters.")
+    } else if check_name(&name).is_err() || name.parse::<usize>().is_ok() {
+        "A name cannot be a number, and cannot have a comma or a control character.".to_owned()
+    } else {
+        return Ok(name);
+    };
+    Err(Code::BadName.because(problem))
+}
+
+impl Roster {
+    /// Reads the roster, or creates one with a new code if the file does not exist.
+    pub(super) fn load(path: &Path) -> Result<Self, LabError> {
+        let bytes = match fs::read(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Self::new(),
+            read => read.map_err(LabError::io(format!("read {}", path.display())))?,
+        };
+        let reason = match serde_json::from_slice::<Self>(&bytes) {
+            Ok(roster) if roster.quarry_class == VERSION => return Ok(roster),
+            Ok(roster) => format!(
+                "a later Quarry wrote it, in version {}",
+                roster.quarry_class
+            ),
+            Err(error) => error.to_string(),
+        };
+        Err(LabError::invalid(format!(
+            "{} is not a class roster that this Quarry can read ({reason}); restore the file, or \
+             move it away to start a new class",
+            path.display()
+        )))
+    }
+
+    fn new() -> Result<Self, LabError> {
+        let letter = |byte: u8| char::from(ALPHABET[usize::from(byte) % ALPHABET.len()]);
+        Ok(Self {
+            quarry_class: VERSION,
+            code: String::from_iter(random_bytes::<CODE_LENGTH>()?.map(letter)),
+            locked: false,
+            attacks: false,
+            seats: Vec::new(),
+        })
+    }
+
+    /// Writes the file, which only the user can read because it holds the code.
+    pub(super) fn save(&self, path: &Path) -> Result<(), LabError> {
+        let bytes = serde_json::to_vec(self).map_err(io::Error::other);
+        let written = bytes.and_then(|bytes| write_atomic(path, &bytes, Readers::Owner));
+        written.map_err(LabError::io(format!("write {}", path.display())))
+    }
+
+    /// Case, spaces and dashes do not matter.
+    pub(super) fn has_code(&self, typed: &str) -> bool {
+        let letters = typed.chars().filter(|c| c.is_alphanumeric());
+        letters
+            .map(|c| c.to_ascii_uppercase())
+            .eq(self.code.chars())
+    }
+
+    pub(super) fn seat(&self, id: usize) -> &Seat {
+        &self.seats[id - 1]
+    }
+
+    pub(super) fn seat_mut(&mut self, id: usize) -> &mut Seat {
+        &mut self.seats[id - 1]
+    }
+
+    /// The students who have not been removed, with their IDs.
+    pub(super) fn present(&self) -> impl Iterator<Item = (usize, &Seat)> {
+        (1..).zip(&self.seats).filter(|(_, seat)| !seat.removed)
+    }
+
+    pub(super) fn with_name(&self, name: &str) -> Option<usize> {
+        let name = name.to_lowercase();
+        let found = self
+            .present()
+            .find(|(_, seat)| seat.name.to_lowercase() == name);
+        found.map(|(id, _)| id)
+    }
+
+    /// Also finds a student who has been removed.
+    pub(super) fn with_token(&self, token: &str) -> Option<usize> {
+        let hash = Some(hash(token));
+        let index = self.seats.iter().position(|seat| seat.token_hash == hash);
+        index.map(|index| index + 1)
+    }
+
+    /// Adds a seat, and returns its ID.
+    pub(super) fn add(&mut self, name: String) -> usize {
+        self.seats.push(Seat {
+            name,
+            may_mine: true,
+            ..Seat::default()
+        });
+        self.seats.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_that_look_alike_are_the_same() {
+        let mut roster = Roster::new().unwrap();
+        let id = roster.add(tidy_name("  Zoë \u{200b} Ek\u{202e}").unwrap());
+        assert_eq!(roster.seat(id).name, "Zoë Ek");
+        assert_eq!(roster.with_name("ZOË EK"), Some(id));
+        for name in [
+            "",
+            " \u{200b}",
+            "12",
+            "+4",
+            "1-3",
+            "a,b",
+            "a\u{1b}[2J",
+            &"x".repeat(33),
+        ] {
+            let rejection = tidy_name(name);
+            assert!(
+                matches!(rejection, Err(Rejection::Class(Code::BadName, _))),
+                "{name:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn version_1_opens_and_other_files_are_rejected_and_kept() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("class.json");
+        let text = r#"{"quarry_class":1,"code":"BCDFGH","locked":true,"attacks":false,"seats":[
+            {"name":"Ada","token_hash":null,"removed":false,"may_mine":true,"funded":true,
+            "blocks":2,"payments_sent":3,"payments_received":4,"balance":5,
+            "tasks":[{"lesson":"fees","title":"Pay","done_at":6}]}]}"#;
+        fs::write(&path, text).unwrap();
+        let roster = Roster::load(&path).unwrap();
+        assert!(roster.has_code("bcd-fgh ") && !roster.has_code("BCDFG"));
+        assert_eq!(roster.seat(1).tasks[0].done_at, 6);
+        roster.save(&path).unwrap();
+        assert_eq!(Roster::load(&path).unwrap(), roster);
+
+        for other in [&text.replace("\":1,", "\":2,"), "{}", &text[..50]] {
+            fs::write(&path, other).unwrap();
+            let error = Roster::load(&path).unwrap_err().to_string();
+            assert!(error.contains("is not a class roster"), "{error}");
+            assert_eq!(fs::read_to_string(&path).unwrap(), other);
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! What the teacher chooses when a class starts.
+
+use std::str::FromStr;
+
+use axum::http::Uri;
+
+pub(crate) const DEFAULT_SIZE: usize = 80;
+/// With the teacher's nodes and some removed students, a lab then reaches its limit of nodes.
+pub(crate) const MAX_SIZE: usize = 200;
+/// The seats that one device may take by default. A few allow for a shared laptop.
+const DEFAULT_PER_ADDRESS: usize = 4;
+
+#[derive(Debug, Clone)]
+pub(crate) struct ClassSettings {
+    /// The greatest number of students.
+    pub(crate) size: usize,
+    pub(crate) url: Option<PublicUrl>,
+    /// The greatest number of students from one IP address, if the teacher has chosen it.
+    pub(crate) per_address: Option<usize>,
+}
+
+impl ClassSettings {
+    /// The greatest number of students from one IP address. There is none behind a public URL, where
+    /// a proxy or Docker may give all students the same address.
+    pub(crate) fn seats_per_address(&self) -> Option<usize> {
+        (self.per_address).or(self.url.is_none().then_some(DEFAULT_PER_ADDRESS))
+    }
+}
+
+/// The URL at which students reach the dashboard.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct PublicUrl {
+    /// With a trailing slash.
+    pub(crate) base: String,
+    pub(crate) host: String,
+}
+
+impl FromStr for PublicUrl {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let invalid = || "expected a URL such as http://192.0.2.7:7660".to_owned();
+        let text = text.trim();
+        let scheme = if text.contains("://") { "" } else { "http://" };
+        let uri: Uri = format!("{scheme}{text}").parse().map_err(|_| invalid())?;
+        let (Some(scheme @ ("http" | "https")), Some(authority)) =
+            (uri.scheme_str(), uri.authority())
+        else {
+            return Err(invalid());
+        };
+        let has_bad_port = authority.port().is_none() && authority.as_str() != authority.host();
+        if authority.host().is_empty() || has_bad_port || text.contains(['?', '#', '@']) {
+            return Err(invalid());
+        }
+        let path = uri.path().trim_end_matches('/');
+        let path = path.strip_suffix("/join").unwrap_or(path);
+        Ok(Self {
+            base: format!("{scheme}://{authority}{path}/"),
+            host: authority.host().to_owned(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn public_url_is_read_in_the_forms_that_teachers_type() {
+        for (text, base) in [
+            ("192.0.2.7:7660", "http://192.0.2.7:7660/"),
+            (" http://room.example/join/ ", "http://room.example/"),
+            ("https://room.example/lab", "https://room.example/lab/"),
+            ("http://[2001:db8::1]:80", "http://[2001:db8::1]:80/"),
+        ] {
+            assert_eq!(text.parse::<PublicUrl>().unwrap().base, base);
+        }
+        for text in ["", "http://:7660", "ftp://a", "a:port", "a/#token=1", "a b"] {
+            assert!(text.parse::<PublicUrl>().is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,252 @@
+//! The state of a class. No node is called and no file is written while its lock is held.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+
+use super::allowance::Allowance;
+use super::ledger::Ledger;
+use super::miner::Miner;
+use super::rejection::{Code, Rejection};
+use super::roster::{self, Roster};
+use super::settings::ClassSettings;
+use crate::lab::directory::Lab;
+use crate::lab::error::LabError;
+use crate::lab::model::event::{Event, Record, TaskTerms};
+use crate::lab::model::status::LessonEntry;
+use crate::lab::nodes::StudentNodes;
+use crate::primitives::{Amount, COIN, PubkeyHash};
+use crate::util::sync::lock;
+
+/// The label of the payment with a student's first coins.
+pub(super) const WELCOME: &str = "welcome";
+
+/// A student's device. Unlike a seat, it is not stored.
+#[derive(Default)]
+pub(super) struct Device {
+    pub(super) allowance: Allowance,
+    /// The address from which the student has joined, unless many students may share it.
+    pub(super) address: Option<IpAddr>,
+    pub(super) last_request: Option<Duration>,
+    /// Counts the changes of the student's page.
+    pub(super) version: watch::Sender<u64>,
+}
+
+/// A student's node in one network.
+pub(super) struct Member {
+    pub(super) node: usize,
+    /// The address of the node's wallet. It is set once the node has synced.
+    pub(super) payout: Option<PubkeyHash>,
+    /// Held while the node is prepared.
+    pub(super) preparing: Arc<Mutex<()>>,
+    pub(super) has_coins: bool,
+    pub(super) is_away: bool,
+    pub(super) miner: Miner,
+    /// The goals of the present task that the student has met.
+    pub(super) met: usize,
+}
+
+/// A lesson as the students follow it.
+pub(super) struct Lesson {
+    pub(super) entry: LessonEntry,
+    pub(super) caption: Option<Arc<Record>>,
+    /// The latest original, and then the latest falsified copy of it.
+    pub(super) inspections: Vec<Arc<Record>>,
+    /// The task of the present step.
+    pub(super) task: Option<TaskTerms>,
+    /// Whether a task has given the students nodes, which they keep until the lesson ends.
+    pub(super) has_students: bool,
+}
+
+/// The network that the lab runs now.
+pub(super) struct Network {
+    pub(super) nodes: StudentNodes,
+    /// `None` for the class network.
+    pub(super) lesson: Option<Lesson>,
+    pub(super) ledger: Ledger,
+    /// By the students' IDs.
+    pub(super) members: BTreeMap<usize, Member>,
+    /// Whether the students who had joined before have their nodes.
+    pub(super) is_ready: bool,
+    pub(super) is_paused: bool,
+    /// Whether the pause has also stopped the teacher's miners.
+    pub(super) has_paused_mining: bool,
+}
+
+impl Network {
+    pub(super) fn has_students(&self) -> bool {
+        self.lesson.as_ref().is_none_or(|own| own.has_students)
+    }
+
+    /// Returns the ID of the student who has this node.
+    pub(super) fn student_at(&self, node: usize) -> Option<usize> {
+        let found = self.members.iter().find(|(_, member)| member.node == node);
+        found.map(|(id, _)| *id)
+    }
+
+    /// The coins that each student gets in this network.
+    pub(super) fn gift(&self) -> Option<Amount> {
+        match &self.lesson {
+            Some(lesson) => lesson.task.as_ref()?.coins.as_ref()?.parse().ok(),
+            None => Some(first_coins()),
+        }
+    }
+}
+
+/// The coins that each student gets on the class network.
+pub(super) fn first_coins() -> Amount {
+    Amount::from_units(10 * COIN).expect("ten coins are below the supply")
+}
+
+pub(super) struct State {
+    pub(super) roster: Roster,
+    /// By the students' IDs.
+    pub(super) devices: HashMap<usize, Device>,
+    /// It is set before the dashboard serves a request.
+    pub(super) network: Option<Network>,
+    /// The URL at which students reach the dashboard, with a trailing slash.
+    pub(super) url: String,
+}
+
+impl State {
+    pub(super) fn network(&self) -> Result<&Network, LabError> {
+        self.network.as_ref().ok_or(LabError::Stopping)
+    }
+
+    pub(super) fn network_mut(&mut self) -> Result<&mut Network, LabError> {
+        self.network.as_mut().ok_or(LabError::Stopping)
+    }
+
+    /// Returns the present network if it is that of `nodes`. A request can outlast a network.
+    pub(super) fn network_of(&mut self, nodes: &StudentNodes) -> Result<&mut Network, LabError> {
+        let current = self.network.as_mut().filter(|own| own.nodes == *nodes);
+        current.ok_or(LabError::Stopping)
+    }
+
+    pub(super) fn member(&self, id: usize) -> Option<&Member> {
+        self.network.as_ref()?.members.get(&id)
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        self.network.as_ref().is_some_and(|own| own.is_paused)
+    }
+
+    pub(super) fn allows_attacks(&self) -> bool {
+        let lesson = self.network.as_ref().and_then(|own| own.lesson.as_ref());
+        let task = lesson.and_then(|lesson| lesson.task.as_ref());
+        self.roster.attacks || task.is_some_and(|task| task.attacks)
+    }
+
+    /// Returns the ID of the student who has this token.
+    pub(super) fn identify(&self, token: &str) -> Result<usize, Rejection> {
+        match self.roster.with_token(token) {
+            Some(id) if self.roster.seat(id).removed => {
+                Err(Code::Removed.because("The teacher has removed you from the class."))
+            }
+            Some(id) => Ok(id),
+            None => Err(Code::UnknownToken.because("This class does not know you. Join again.")),
+        }
+    }
+
+    /// Wakes the page of one student.
+    pub(super) fn notify(&mut self, id: usize) {
+        let device = self.devices.entry(id).or_default();
+        device.version.send_modify(|version| *version += 1);
+    }
+
+    pub(super) fn notify_all(&mut self) {
+        for device in self.devices.values() {
+            device.version.send_modify(|version| *version += 1);
+        }
+    }
+
+    /// The record that describes what the students may do.
+    pub(super) fn event(&self) -> Event {
+        Event::Class {
+            locked: self.roster.locked,
+            paused: self.is_paused(),
+            attacks: self.roster.attacks,
+        }
+    }
+}
+
+/// A class. Any thread may use it.
+pub(crate) struct Class {
+    pub(super) settings: ClassSettings,
+    state: Mutex<State>,
+    /// Held while seats or nodes are added or changed, so that both have the same order and names.
+    pub(super) seating: Mutex<()>,
+    /// Held while students are paid their first coins, so that nobody gets them twice.
+    pub(super) giving: Mutex<()>,
+    /// The roster as the file has it. Held while the file is written.
+    saved: Mutex<Option<Roster>>,
+    path: PathBuf,
+    opened: Instant,
+}
+
+impl Class {
+    /// Reads or creates the class of a lab, whose lock the caller holds.
+    pub(crate) fn open(lab: &Lab, settings: ClassSettings) -> Result<Self, LabError> {
+        let path = roster::path(lab);
+        let class = Self {
+            settings,
+            state: Mutex::new(State {
+                roster: Roster::load(&path)?,
+                devices: HashMap::new(),
+                network: None,
+                url: String::new(),
+            }),
+            seating: Mutex::default(),
+            giving: Mutex::default(),
+            saved: Mutex::default(),
+            path,
+            opened: Instant::now(),
+        };
+        class.save()?;
+        Ok(class)
+    }
+
+    pub(crate) const fn settings(&self) -> &ClassSettings {
+        &self.settings
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+
+    /// The time on the clock of leases and rate limits.
+    pub(super) fn now(&self) -> Duration {
+        self.opened.elapsed()
+    }
+
+    /// Sets the URL of the dashboard, unless the teacher has given one.
+    pub(crate) fn set_url(&self, url: String) {
+        let given = self.settings.url.as_ref();
+        self.state().url = given.map_or(url, |given| given.base.clone());
+    }
+
+    /// Whether the students who had joined before have their nodes.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.state().network().is_ok_and(|own| own.is_ready)
+    }
+
+    /// Whether this is the token of a student, also of one who has been removed.
+    pub(crate) fn knows(&self, token: &str) -> bool {
+        self.state().roster.with_token(token).is_some()
+    }
+
+    /// Writes the roster if it has changed.
+    pub(crate) fn save(&self) -> Result<(), LabError> {
+        let mut saved = lock(&self.saved);
+        let roster = self.state().roster.clone();
+        if saved.as_ref() != Some(&roster) {
+            roster.save(&self.path)?;
+            *saved = Some(roster);
+        }
+        Ok(())
+    }
+}

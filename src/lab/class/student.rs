@@ -1,0 +1,194 @@
+//! The requests of one student.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::timeout;
+
+use super::page::Page;
+use super::permissions::{self, Permitted};
+use super::rejection::{Code, Rejection};
+use super::roster::random_bytes;
+use super::state::{Class, Member, State};
+use crate::lab::model::action::{Action, Outcome};
+use crate::lab::model::backend::LiveNetwork;
+use crate::lab::model::event::Level;
+use crate::lab::nodes::StudentNodes;
+use crate::primitives::{BlockHash, PubkeyHash};
+
+/// The longest wait for a change. A page then gets what has happened to the other students.
+const POLL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The greatest integer that JavaScript reads exactly.
+const MAX_JOB: u64 = (1 << 53) - 1;
+
+/// A header for a browser to hash.
+#[derive(Serialize)]
+pub(crate) struct Work {
+    job: u64,
+    header: String,
+    target: String,
+    height: u32,
+    parent: BlockHash,
+    transactions: usize,
+    reward: String,
+    /// In hashes per second.
+    rate: f64,
+}
+
+/// A nonce that a browser has found.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Find {
+    job: u64,
+    nonce: u32,
+}
+
+#[derive(Serialize)]
+pub(crate) struct Accepted {
+    hash: BlockHash,
+    height: u32,
+    /// Whether the block has become the tip of the student's node.
+    best: bool,
+}
+
+/// One request of a student whose token and allowance have been checked.
+pub(crate) struct Student {
+    class: Arc<Class>,
+    id: usize,
+    _in_flight: OwnedSemaphorePermit,
+}
+
+/// The node of a student who may use it now.
+struct OwnNode {
+    nodes: StudentNodes,
+    node: usize,
+    payout: PubkeyHash,
+}
+
+fn no_node() -> Rejection {
+    Code::NoNode.because("You have no node at the moment. It comes by itself.")
+}
+
+impl Student {
+    pub(crate) fn new(class: &Arc<Class>, token: &str) -> Result<Self, Rejection> {
+        let (mut state, now) = (class.state(), class.now());
+        let id = state.identify(token)?;
+        let device = state.devices.entry(id).or_default();
+        device.last_request = Some(now);
+        Ok(Self {
+            class: Arc::clone(class),
+            id,
+            _in_flight: device.allowance.request(now)?,
+        })
+    }
+
+    /// Returns the student's page. If its version is still `after`, first waits a moment for a change.
+    pub(crate) async fn page(&self, after: Option<&str>) -> Result<Page, Rejection> {
+        let mut version = (self
+            .class
+            .state()
+            .devices
+            .entry(self.id)
+            .or_default()
+            .version)
+            .subscribe();
+        let is_new = |version: &u64| Some(version.to_string().as_str()) != after;
+        // After a timeout, the page is sent all the same.
+        drop(timeout(POLL_TIMEOUT, version.wait_for(is_new)).await);
+        let state = self.class.state();
+        let version = *version.borrow();
+        Ok(Page::new(&state, self.id, version)?)
+    }
+
+    fn own_node(&self, state: &State) -> Result<OwnNode, Rejection> {
+        if state.is_paused() {
+            return Err(Code::Paused.because("The teacher has paused the class."));
+        }
+        let member = state.member(self.id).ok_or_else(no_node)?;
+        Ok(OwnNode {
+            nodes: state.network()?.nodes.clone(),
+            node: member.node,
+            payout: member.payout.ok_or_else(no_node)?,
+        })
+    }
+
+    fn own_miner(&self, state: &State) -> Result<OwnNode, Rejection> {
+        let own = self.own_node(state)?;
+        if !state.roster.seat(self.id).may_mine {
+            return Err(Code::MiningStopped.because("The teacher has stopped your mining."));
+        }
+        Ok(own)
+    }
+
+    fn member<'a>(&self, state: &'a mut State, own: &OwnNode) -> Result<&'a mut Member, Rejection> {
+        let members = &mut state.network_of(&own.nodes)?.members;
+        members.get_mut(&self.id).ok_or_else(no_node)
+    }
+
+    /// Applies an action if the student may send it, and blocks until it has taken effect.
+    pub(crate) fn act(&self, action: &Action) -> Result<Outcome, Rejection> {
+        let mut state = self.class.state();
+        let nodes = state.network()?.nodes.clone();
+        let node = state.member(self.id).map(|member| member.node);
+        let resolve = |node: &_| nodes.resolve(node).ok();
+        let permitted = permissions::check(action, node, state.allows_attacks(), resolve)?;
+        let own = self.own_node(&state)?;
+        let device = state.devices.entry(self.id).or_default();
+        device.allowance.action(self.class.now())?;
+        drop(state);
+        Ok(match permitted {
+            Permitted::Pay(payment) => own.nodes.pay(payment)?,
+            Permitted::SetAway(is_away) => own.nodes.set_away(own.node, is_away)?,
+        })
+    }
+
+    /// Returns new work from the template of the student's node.
+    pub(crate) fn work(&self) -> Result<Work, Rejection> {
+        let own = self.own_miner(&self.class.state())?;
+        let paused = || Code::MiningStopped.because("The teacher has paused mining.");
+        let rate = own.nodes.hash_rate(own.node).ok_or_else(paused)?;
+        let job = u64::from_le_bytes(random_bytes()?) & MAX_JOB;
+        let template = own.nodes.template(own.node, own.payout, job)?;
+        let header = &template.block.header;
+        let work = Work {
+            job,
+            header: hex::encode(header.to_array()),
+            target: hex::encode(template.target.to_be_bytes()),
+            height: template.height,
+            parent: header.prev_block,
+            transactions: template.block.transactions.len(),
+            reward: template.reward.to_decimal_string8(),
+            rate,
+        };
+        let mut state = self.class.state();
+        // The teacher may have stopped the student meanwhile.
+        self.own_miner(&state)?;
+        let miner = &mut self.member(&mut state, &own)?.miner;
+        miner.assign(self.class.now(), job, template, rate);
+        Ok(work)
+    }
+
+    /// Submits a block through the student's node.
+    pub(crate) fn submit(&self, find: &Find) -> Result<Accepted, Rejection> {
+        let mut state = self.class.state();
+        let own = self.own_miner(&state)?;
+        let miner = &mut self.member(&mut state, &own)?.miner;
+        let was_fast = miner.is_fast();
+        let template = miner.solve(self.class.now(), find.job, find.nonce)?;
+        if miner.is_fast() && !was_fast {
+            let text = format!(
+                "{} finds blocks far faster than a browser may hash, which can become a 51 % attack",
+                state.roster.seat(self.id).name
+            );
+            own.nodes.controller().log().note(Level::Warning, text);
+        }
+        drop(state);
+        Ok(Accepted {
+            hash: template.block.hash(),
+            height: template.height,
+            best: own.nodes.submit(own.node, &template.block)?,
+        })
+    }
+}

@@ -1,0 +1,136 @@
+//! The teacher's actions on a class and on one student.
+
+use super::rejection::Code;
+use super::roster::tidy_name;
+use super::state::{Class, State};
+use crate::lab::error::LabError;
+use crate::lab::model::action::{Action, Outcome, StudentChange};
+use crate::lab::model::backend::LiveNetwork;
+use crate::lab::model::values::NodeRef;
+use crate::util::sync::lock;
+
+/// Changes what the students may do. A setting that is `None` keeps its value.
+pub(crate) fn change_class(
+    class: &Class,
+    [locked, paused, attacks]: [Option<bool>; 3],
+) -> Result<Outcome, LabError> {
+    let _seating = lock(&class.seating);
+    let mut state = class.state();
+    let before = state.event();
+    state.roster.locked = locked.unwrap_or(state.roster.locked);
+    state.roster.attacks = attacks.unwrap_or(state.roster.attacks);
+    let network = state.network_mut()?;
+    let nodes = network.nodes.clone();
+    let controller = nodes.controller();
+    // A lesson's own miners follow its steps.
+    let is_mining = network.lesson.is_none() && controller.log().observed(|own| own.mining);
+    let mining = match paused {
+        Some(true) if is_mining => Some(false),
+        Some(false) if network.has_paused_mining => Some(true),
+        _ => None,
+    };
+    network.is_paused = paused.unwrap_or(network.is_paused);
+    network.has_paused_mining = mining.map_or(network.has_paused_mining, |is_on| !is_on);
+    if network.is_paused {
+        (network.members.values_mut()).for_each(|member| member.miner.stop());
+    }
+    if state.event() != before {
+        controller.log().push(state.event());
+    }
+    state.notify_all();
+    let pick = |is_set: bool, set: &'static str, unset| if is_set { set } else { unset };
+    let done = format!(
+        "the class is {} and {}, and attacks are {}",
+        pick(state.roster.locked, "locked", "open"),
+        pick(state.is_paused(), "paused", "running"),
+        pick(state.roster.attacks, "allowed", "forbidden"),
+    );
+    let ends_attacks = attacks == Some(false) && !state.allows_attacks();
+    drop(state);
+    class.save()?;
+    if let Some(on) = mining {
+        controller.apply(&Action::Mining { on })?;
+    }
+    if ends_attacks {
+        nodes.return_all()?;
+    }
+    Ok(Outcome::done(done))
+}
+
+fn find(state: &State, student: &NodeRef) -> Result<usize, LabError> {
+    let by_node = || state.network.as_ref()?.student_at(student.0.parse().ok()?);
+    let found = state.roster.with_name(&student.0).or_else(by_node);
+    found.ok_or_else(|| {
+        LabError::invalid(format!(
+            "no student has the name or the node '{student}'; `quarry network class` lists them"
+        ))
+    })
+}
+
+pub(crate) fn change_student(class: &Class, change: &StudentChange) -> Result<Outcome, LabError> {
+    let seating = lock(&class.seating);
+    let mut state = class.state();
+    let (id, nodes) = (
+        find(&state, &change.student)?,
+        state.network()?.nodes.clone(),
+    );
+    let (old_name, mut done) = (state.roster.seat(id).name.clone(), Vec::new());
+    let node = state.member(id).map(|member| member.node);
+    let name = change.name.as_deref().map(tidy_name).transpose()?;
+    if let Some(name) = &name {
+        let is_seat_name = state
+            .roster
+            .with_name(name)
+            .is_some_and(|other| other != id);
+        let other_node = nodes
+            .resolve(&NodeRef(name.clone()))
+            .ok()
+            .filter(|own| Some(*own) != node);
+        if is_seat_name || other_node.is_some() {
+            return Err(Code::NameTaken
+                .because(format!("the name {name} is taken"))
+                .into());
+        }
+        state.roster.seat_mut(id).name.clone_from(name);
+        done.push(format!("is now called {name}"));
+    }
+    let seat = state.roster.seat_mut(id);
+    if let Some(may_mine) = change.mining {
+        seat.may_mine = may_mine;
+        done.push(format!("may {}mine", if may_mine { "" } else { "not " }));
+    }
+    if change.release {
+        seat.token_hash = None;
+        done.push("can join again with the same name".to_owned());
+    }
+    if change.remove {
+        seat.removed = true;
+        done.push("has been removed".to_owned());
+    }
+    if done.is_empty() {
+        return Err(LabError::invalid(
+            "give `name`, `mining`, `release` or `remove`",
+        ));
+    }
+    let members = &mut state.network_mut()?.members;
+    if change.remove {
+        members.remove(&id);
+    } else if let Some(member) = members
+        .get_mut(&id)
+        .filter(|_| change.mining == Some(false))
+    {
+        member.miner.stop();
+    }
+    state.notify_all();
+    drop(state);
+    class.save()?;
+    if let Some((node, name)) = node.zip(name) {
+        nodes.rename(node, &name)?;
+    }
+    // Others can join while the node shuts down.
+    drop(seating);
+    if let Some(node) = node.filter(|_| change.remove) {
+        nodes.remove(node)?;
+    }
+    Ok(Outcome::done(format!("{old_name} {}", done.join(", and "))))
+}

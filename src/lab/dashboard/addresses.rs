@@ -1,0 +1,67 @@
+//! Limits the requests from each IP address while a class listens on the LAN, so that one device
+//! cannot take all connections.
+
+use std::collections::HashMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::util::TokenBucket;
+use crate::util::sync::lock;
+
+/// The requests of each student at an address within [`PERIOD`]. Loading the dashboard takes about 60.
+const REQUESTS: u64 = 100;
+const PERIOD: Duration = Duration::from_secs(5);
+/// The requests and streams that each student at an address may have in flight. A browser opens six
+/// connections.
+const CONCURRENT: usize = 6;
+/// The addresses that are remembered. Beyond that, those without a request in flight are dropped.
+const MAX_ADDRESSES: usize = 4_096;
+
+struct Allowance {
+    requests: TokenBucket,
+    in_flight: Arc<Semaphore>,
+}
+
+pub(super) struct AddressLimits {
+    /// The students who may share one address.
+    students: usize,
+    /// This machine's addresses, from which a proxy or a script can act for a whole class.
+    own: Vec<IpAddr>,
+    allowances: Mutex<HashMap<IpAddr, Allowance>>,
+    started: Instant,
+}
+
+impl AddressLimits {
+    pub(super) fn new(students: usize) -> Self {
+        let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+        let loopback = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
+        Self {
+            students,
+            own: (interfaces.iter().map(|own| own.ip()).chain(loopback)).collect(),
+            allowances: Mutex::default(),
+            started: Instant::now(),
+        }
+    }
+
+    pub(super) fn applies_to(&self, address: IpAddr) -> bool {
+        !self.own.contains(&address)
+    }
+
+    /// Returns a permit that the request holds until its response has ended, or `None` if the address
+    /// has made too many.
+    pub(super) fn admit(&self, address: IpAddr) -> Option<OwnedSemaphorePermit> {
+        let mut allowances = lock(&self.allowances);
+        if allowances.len() >= MAX_ADDRESSES {
+            allowances.retain(|_, own| Arc::strong_count(&own.in_flight) > 1);
+        }
+        let own = allowances.entry(address).or_insert_with(|| Allowance {
+            requests: TokenBucket::new(REQUESTS * self.students as u64, PERIOD),
+            in_flight: Arc::new(Semaphore::new(CONCURRENT * self.students)),
+        });
+        let permit = Arc::clone(&own.in_flight).try_acquire_owned().ok()?;
+        (own.requests.try_acquire(self.started.elapsed(), 1)).then_some(permit)
+    }
+}

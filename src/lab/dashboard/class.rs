@@ -1,0 +1,191 @@
+//! `/api/class/…`: joining, a student's page and miner, and the teacher's QR code and export.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use axum::extract::{Query, Request, State};
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use qrcode::{Color, QrCode};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::audience::Audience;
+use super::response::{busy, error, read_json};
+use super::site::{Site, bearer_token};
+use crate::http::PermitPool;
+use crate::lab::class::{self, Class, Code, Find, JoinRequest, Rejection, Student};
+use crate::lab::model::action::Action;
+use crate::lab::model::event::Event;
+
+/// The address of a request's device, unless many students may share it.
+#[derive(Clone, Copy)]
+pub(super) struct Device(pub(super) Option<IpAddr>);
+
+type Handled = Result<Response, Response>;
+
+const fn status_of(code: Code) -> StatusCode {
+    match code {
+        Code::NoClass => StatusCode::NOT_FOUND,
+        Code::BadName | Code::BadWork => StatusCode::BAD_REQUEST,
+        Code::WrongCode | Code::Locked | Code::UnknownToken | Code::Removed | Code::Forbidden => {
+            StatusCode::FORBIDDEN
+        }
+        Code::Full | Code::NameTaken | Code::Paused | Code::NoNode | Code::MiningStopped => {
+            StatusCode::CONFLICT
+        }
+        Code::TooFast => StatusCode::TOO_MANY_REQUESTS,
+    }
+}
+
+pub(super) async fn reject(site: &Site, audience: &Audience, rejection: Rejection) -> Response {
+    match rejection {
+        Rejection::Lab(failure) => Site::failure(audience, &failure),
+        Rejection::Class(code, message) => {
+            if matches!(code, Code::TooFast | Code::WrongCode | Code::UnknownToken) {
+                site.slow_down().await;
+            }
+            let body = json!({ "error": message, "code": code });
+            (status_of(code), Json(body)).into_response()
+        }
+    }
+}
+
+/// Turns a rejection into the response of a handler.
+async fn checked<T>(
+    site: &Site,
+    audience: &Audience,
+    result: Result<T, Rejection>,
+) -> Result<T, Response> {
+    match result {
+        Ok(value) => Ok(value),
+        Err(rejection) => Err(reject(site, audience, rejection).await),
+    }
+}
+
+fn class_of(site: &Site) -> Result<&Arc<Class>, Rejection> {
+    let message = "This lab has no class. The teacher starts one with --class.";
+    (site.class.as_ref()).ok_or_else(|| Code::NoClass.because(message))
+}
+
+async fn student(
+    site: &Site,
+    audience: &Audience,
+    headers: &HeaderMap,
+) -> Result<Student, Response> {
+    let found = class_of(site).and_then(|class| Student::new(class, bearer_token(headers)));
+    checked(site, audience, found).await
+}
+
+/// Runs `work` on a blocking thread, and responds with its result.
+async fn respond<T: Serialize + Send + 'static>(
+    site: &Site,
+    audience: &Audience,
+    permits: &PermitPool,
+    work: impl FnOnce() -> Result<T, Rejection> + Send + 'static,
+) -> Handled {
+    let permit = permits.acquire().await.ok_or_else(busy)?;
+    let result = permit.run(work).await;
+    let result = result.map_err(|panic| error(StatusCode::INTERNAL_SERVER_ERROR, panic))?;
+    Ok(Json(checked(site, audience, result).await?).into_response())
+}
+
+pub(super) async fn join(
+    State(site): State<Arc<Site>>,
+    Extension(audience): Extension<Audience>,
+    Extension(Device(address)): Extension<Device>,
+    request: Request,
+) -> Handled {
+    let class = Arc::clone(checked(&site, &audience, class_of(&site)).await?);
+    // This request needs no token, so anyone could hold connections with unfinished bodies.
+    let _joining = site.joining.try_acquire().map_err(|_| busy())?;
+    let request: JoinRequest = read_json(request).await?;
+    checked(&site, &audience, request.check(&class, address)).await?;
+    let work = move || class::join(&class, &request, address);
+    respond(&site, &audience, &site.joins, work).await
+}
+
+#[derive(Deserialize)]
+pub(super) struct After {
+    after: Option<String>,
+}
+
+pub(super) async fn me(
+    State(site): State<Arc<Site>>,
+    Extension(audience): Extension<Audience>,
+    Query(After { after }): Query<After>,
+    headers: HeaderMap,
+) -> Handled {
+    let student = student(&site, &audience, &headers).await?;
+    let mut page = checked(&site, &audience, student.page(after.as_deref()).await).await?;
+    // The lab's own messages can quote an error.
+    let caption = page.lesson.as_mut().and_then(|own| own.caption.as_mut());
+    if let Some(Event::Caption {
+        text,
+        status: Some(_),
+        ..
+    }) = caption.map(|record| &mut record.event)
+    {
+        *text = audience.text(text);
+    }
+    Ok(Json(page).into_response())
+}
+
+pub(super) async fn work(
+    State(site): State<Arc<Site>>,
+    Extension(audience): Extension<Audience>,
+    headers: HeaderMap,
+) -> Handled {
+    let student = student(&site, &audience, &headers).await?;
+    respond(&site, &audience, &site.mining, move || student.work()).await
+}
+
+pub(super) async fn block(
+    State(site): State<Arc<Site>>,
+    Extension(audience): Extension<Audience>,
+    request: Request,
+) -> Handled {
+    let student = student(&site, &audience, &request.headers().clone()).await?;
+    let find: Find = read_json(request).await?;
+    respond(&site, &audience, &site.mining, move || {
+        student.submit(&find)
+    })
+    .await
+}
+
+/// Handles `/api/action` for a student's token.
+pub(super) async fn action(site: &Site, audience: &Audience, request: Request) -> Handled {
+    let student = student(site, audience, &request.headers().clone()).await?;
+    let action: Action = read_json(request).await?;
+    let work = move || student.act(&action);
+    respond(site, audience, &site.student_actions, work).await
+}
+
+/// The owner gets it without the token too, so that the projector needs none.
+pub(super) async fn qr(
+    State(site): State<Arc<Site>>,
+    Extension(audience): Extension<Audience>,
+) -> Handled {
+    if audience != Audience::Owner {
+        return Err(Site::needs_token());
+    }
+    let status = class::status(checked(&site, &audience, class_of(&site)).await?);
+    let code = QrCode::new(status.join_url.unwrap_or_default());
+    let code = code.map_err(|failure| error(StatusCode::CONFLICT, failure))?;
+    let digit = |color: &Color| color.select('1', '0');
+    let colors = code.to_colors();
+    let rows = (colors.chunks(code.width())).map(|row| String::from_iter(row.iter().map(digit)));
+    Ok(Json(json!({ "modules": Vec::from_iter(rows) })).into_response())
+}
+
+pub(super) async fn export(State(site): State<Arc<Site>>, headers: HeaderMap) -> Handled {
+    site.reject(&headers).map_or(Ok(()), Err)?;
+    let status = class::status(checked(&site, &Audience::Owner, class_of(&site)).await?);
+    let headers = [
+        (CONTENT_TYPE, "text/csv; charset=utf-8"),
+        (CONTENT_DISPOSITION, "attachment; filename=\"class.csv\""),
+    ];
+    Ok((headers, class::export(&status)).into_response())
+}

@@ -1,0 +1,266 @@
+//! Presents a lab of real nodes to a class: it adds the students' nodes, and pays and mines for them.
+//!
+//! Unlike the teacher's actions, these calls wait only for the nodes that they concern, so that one
+//! frozen node does not stop a whole class.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::cluster::{Cluster, START_TIMEOUT};
+use super::controller::Controller;
+use super::network_actions;
+use super::payments::wallets::{Shortfall, Wallets};
+use super::process::supervisor::ProcessSupervisor;
+use super::reconciler::{Reconciler, SETTLE_TIMEOUT};
+use super::template::Template;
+use crate::keys::Address;
+use crate::lab::error::LabError;
+use crate::lab::model::action::{Outcome, Payment};
+use crate::lab::model::chain::BLOCK_WORK;
+use crate::lab::model::event::Event;
+use crate::lab::model::observed::ObservedState;
+use crate::lab::model::values::{Coins, NodeRef};
+use crate::primitives::{Amount, Block, Encode, PubkeyHash, Txid};
+
+/// The block time of the browsers in a lesson whose own nodes have no miners.
+const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(5);
+/// The fee of a student's first coins, in satoshis. It puts them ahead of any queue of a lesson.
+const GIFT_FEE: u64 = 100_000;
+
+#[derive(Clone)]
+pub(crate) struct StudentNodes(Arc<Controller>);
+
+impl PartialEq for StudentNodes {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl StudentNodes {
+    /// Also makes the lab log the balances of its nodes.
+    pub(crate) fn new(controller: &Arc<Controller>) -> Self {
+        let cluster = controller.cluster();
+        cluster.observer.follow_balances(&cluster.clients());
+        Self(Arc::clone(controller))
+    }
+
+    pub(crate) fn controller(&self) -> &Controller {
+        &self.0
+    }
+
+    fn cluster(&self) -> &Cluster {
+        self.0.cluster()
+    }
+
+    fn reconciler(&self) -> &Reconciler {
+        &self.0.reconciler
+    }
+
+    fn processes(&self) -> Result<&ProcessSupervisor, LabError> {
+        self.0.processes().ok_or(LabError::Unavailable("class"))
+    }
+
+    /// Returns the number of the node with this number or name.
+    pub(crate) fn resolve(&self, node: &NodeRef) -> Result<usize, LabError> {
+        Ok(self.cluster().node(node)?.number)
+    }
+
+    /// The mean time between blocks, if all miners have their rates.
+    pub(crate) fn block_time(&self) -> Duration {
+        (self.cluster().config.interval()).unwrap_or(DEFAULT_BLOCK_TIME)
+    }
+
+    pub(crate) fn wait_until_started(&self) -> Result<(), LabError> {
+        let has_started =
+            (self.cluster()).wait_until(START_TIMEOUT, |observed| observed.started)?;
+        let timeout = || LabError::Timeout("the network to start".to_owned());
+        has_started.then_some(()).ok_or_else(timeout)
+    }
+
+    /// Starts the node of the student with this ID without waiting for it, and returns its number.
+    pub(crate) fn add(&self, id: usize, name: &str) -> Result<usize, LabError> {
+        self.processes()?.add_student(self.reconciler(), id, name)
+    }
+
+    /// Links a node that is starting, creates its wallet, and waits until it has synced. Returns the
+    /// wallet's address.
+    pub(crate) fn prepare(&self, node: usize) -> Result<PubkeyHash, LabError> {
+        let (cluster, reconciler) = (self.cluster(), self.reconciler());
+        cluster.wait_until_up(&*cluster.node(&node.into())?)?;
+        reconciler.send_controls()?;
+        let address = Wallets::new(reconciler).address(&*cluster.client(&node.into())?)?;
+        let mut sides = reconciler.sides().into_iter();
+        let side = sides.find(|side| side.contains(&node)).unwrap_or_default();
+        let height = |observed: &ObservedState, node| observed.node(node).map(|own| own.height);
+        let target = (cluster.log)
+            .observed(|observed| side.iter().filter_map(|node| height(observed, *node)).max());
+        let has_synced = |observed: &ObservedState| {
+            let is_linked = observed.node(node).is_some_and(|own| !own.peers.is_empty());
+            side.len() <= 1 || is_linked && height(observed, node) >= target
+        };
+        // The teacher may cut the node off meanwhile. It then syncs later.
+        cluster.wait_until(SETTLE_TIMEOUT, has_synced)?;
+        let parsed = Address::parse(&address, cluster.config.chain.address_version);
+        (parsed.map(|address| address.pubkey_hash()))
+            .map_err(|error| LabError::invalid(error.to_string()))
+    }
+
+    /// Returns the coins that it takes to give `amount` to this many students.
+    pub(crate) fn cost_of_gifts(amount: Amount, students: usize) -> Amount {
+        let units = (amount.units() + GIFT_FEE).saturating_mul(students as u64);
+        Amount::from_units(units).unwrap_or(Amount::MAX)
+    }
+
+    /// The first of the teacher's nodes that is running and can reach `student`, or any student.
+    fn host(&self, student: Option<usize>) -> Option<usize> {
+        let mut sides = self.reconciler().sides();
+        sides.retain(|side| student.is_none_or(|student| side.contains(&student)));
+        let mut hosts = self.reconciler().desired().hosts().into_iter();
+        hosts.find(|host| sides.iter().any(|side| side.contains(host)))
+    }
+
+    /// Lets one of the teacher's nodes mine the coins for the gifts to this many students.
+    pub(crate) fn reserve(&self, amount: Amount, students: usize) -> Result<(), LabError> {
+        let host = self.host(None).ok_or(LabError::NodeDown(1))?;
+        let host = self.cluster().client(&host.into())?;
+        Wallets::new(self.reconciler()).reserve(&host, Self::cost_of_gifts(amount, students))
+    }
+
+    /// Pays a student from one of the teacher's nodes. Returns `None` if the student can reach none.
+    pub(crate) fn give(
+        &self,
+        node: usize,
+        amount: Amount,
+        label: &str,
+    ) -> Result<Option<Txid>, LabError> {
+        let Some(host) = self.host(Some(node)) else {
+            return Ok(None);
+        };
+        let (client, wallets) = (
+            self.cluster().client(&host.into())?,
+            Wallets::new(self.reconciler()),
+        );
+        wallets.reserve(&client, Self::cost_of_gifts(amount, 1))?;
+        let payment = Payment {
+            from: host.into(),
+            to: node.into(),
+            amount: Coins(amount),
+            fee: Amount::from_units(GIFT_FEE).ok().map(Coins),
+            label: Some(label.to_owned()),
+            via: None,
+            double_spend: None,
+        };
+        self.pay(&payment).map(|outcome| outcome.txid)
+    }
+
+    /// Lets one of the teacher's nodes mine until its mempool has none of these gifts.
+    pub(crate) fn confirm(&self, gifts: &[Txid]) -> Result<(), LabError> {
+        let host = self.host(None).ok_or(LabError::NodeDown(1))?;
+        let host = self.cluster().client(&host.into())?;
+        for _ in gifts {
+            let mempool: BTreeSet<Txid> = host.get("getrawmempool", json!([]))?;
+            if !gifts.iter().any(|gift| mempool.contains(gift)) {
+                break;
+            }
+            let blocks = Wallets::new(self.reconciler()).mine(&host, 1)?.blocks;
+            self.cluster().log.push(Event::Funding { blocks });
+        }
+        Ok(())
+    }
+
+    /// Pays from the coins that the sender has.
+    pub(crate) fn pay(&self, payment: &Payment) -> Result<Outcome, LabError> {
+        let paid = Wallets::new(self.reconciler()).pay(payment, &self.0.payments, Shortfall::Fail);
+        paid.map_err(|error| self.cluster().explain_rpc_error(error))
+    }
+
+    pub(crate) fn set_away(&self, node: usize, is_away: bool) -> Result<Outcome, LabError> {
+        network_actions::set_away(self.reconciler(), &node.into(), is_away)
+    }
+
+    pub(crate) fn return_all(&self) -> Result<(), LabError> {
+        (self
+            .reconciler()
+            .change(|desired| Ok(desired.return_students())))
+        .map(drop)
+    }
+
+    pub(crate) fn rename(&self, node: usize, name: &str) -> Result<(), LabError> {
+        self.reconciler().change_later(|desired| {
+            Arc::make_mut(&mut desired.names).rename(node, name)?;
+            let name = desired.names[node - 1].clone();
+            self.cluster().node(&node.into())?.rename(name);
+            Ok(())
+        })
+    }
+
+    /// Stops a student's node for good, and frees its name. Its directory stays.
+    pub(crate) fn remove(&self, node: usize) -> Result<(), LabError> {
+        self.rename(node, &format!("removed-{node}"))?;
+        self.reconciler().change(|desired| {
+            desired.change_student(node, |own| {
+                (own.is_removed, own.is_away, own.is_mining) = (true, false, false);
+            })
+        })?;
+        match self.processes()?.stop(self.cluster(), &node.into(), false) {
+            Ok(_) | Err(LabError::NodeDown(_)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Divides the hash rate between the teacher's nodes and the browsers of these nodes.
+    pub(crate) fn set_miners(&self, miners: &BTreeSet<usize>) -> Result<(), LabError> {
+        self.reconciler().change(|desired| {
+            for (node, state) in desired.students.nodes.clone() {
+                let is_mining = miners.contains(&node);
+                if !state.is_removed && state.is_mining != is_mining {
+                    desired.change_student(node, |own| own.is_mining = is_mining)?;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Returns the hashes per second of a student's browser, or `None` if mining is paused.
+    pub(crate) fn hash_rate(&self, node: usize) -> Option<f64> {
+        let total = match self.reconciler().hash_rate() {
+            0.0 => BLOCK_WORK as f64 / DEFAULT_BLOCK_TIME.as_secs_f64(),
+            total => total,
+        };
+        let desired = self.reconciler().desired();
+        // On a network that starts without continuous mining, the students are the only miners.
+        let is_paused = self.cluster().config.mining && !desired.mining;
+        let share = desired.students.browser_share(node, &desired.shares);
+        (!is_paused).then_some(total * desired.hash_rate * share)
+    }
+
+    /// Returns a block from the template of a student's node, which pays `payout`.
+    pub(crate) fn template(
+        &self,
+        node: usize,
+        payout: PubkeyHash,
+        extra_nonce: u64,
+    ) -> Result<Template, LabError> {
+        Template::request(&*self.cluster().client(&node.into())?, payout, extra_nonce)
+    }
+
+    /// Submits a block through a student's node. Returns false if it is stored on a side branch.
+    pub(crate) fn submit(&self, node: usize, block: &Block) -> Result<bool, LabError> {
+        let client = self.cluster().client(&node.into())?;
+        self.cluster().observer.credit_block(block.hash(), node);
+        let data = hex::encode(block.to_bytes());
+        match client
+            .get::<Option<String>>("submitblock", json!([data]))?
+            .as_deref()
+        {
+            None => Ok(true),
+            Some("inconclusive" | "duplicate") => Ok(false),
+            Some(reason) => Err(LabError::Rejected(format!(
+                "node {node} rejects the block: {reason}"
+            ))),
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Builds a block from a node's template, for a miner outside that node.
+
+use serde::Deserialize;
+use serde_json::json;
+
+use super::client::NodeClient;
+use crate::consensus::height_push;
+use crate::lab::error::LabError;
+use crate::primitives::{
+    Amount, Block, BlockHash, BlockHeader, CompactTarget, Decode, MerkleRoot, OutPoint, PubkeyHash,
+    SEQUENCE_FINAL, Script, Target, Transaction, TxIn, TxOut,
+};
+
+/// The keys of `getblocktemplate` that a block needs.
+#[derive(Deserialize)]
+struct GetBlockTemplate {
+    version: i32,
+    previousblockhash: BlockHash,
+    transactions: Vec<TemplateEntry>,
+    coinbasevalue: u64,
+    curtime: u32,
+    bits: String,
+    height: u32,
+}
+
+#[derive(Deserialize)]
+struct TemplateEntry {
+    data: String,
+}
+
+/// A block that lacks only its nonce.
+#[derive(Debug, Clone)]
+pub(crate) struct Template {
+    pub(crate) block: Block,
+    pub(crate) height: u32,
+    pub(crate) target: Target,
+    /// The subsidy and the fees.
+    pub(crate) reward: Amount,
+}
+
+impl Template {
+    /// Requests a node's template. Each `extra_nonce` gives another header.
+    pub(super) fn request(
+        node: &NodeClient,
+        payout: PubkeyHash,
+        extra_nonce: u64,
+    ) -> Result<Self, LabError> {
+        let template = node.get("getblocktemplate", json!([]))?;
+        Self::build(&template, payout, extra_nonce).ok_or_else(|| {
+            LabError::invalid(format!("node {} has sent an invalid template", node.number))
+        })
+    }
+
+    fn build(template: &GetBlockTemplate, payout: PubkeyHash, extra_nonce: u64) -> Option<Self> {
+        let reward = Amount::from_units(template.coinbasevalue).ok()?;
+        let extra_nonce = extra_nonce.to_le_bytes();
+        let push = [extra_nonce.len() as u8];
+        let script = [&height_push(template.height)[..], &push, &extra_nonce].concat();
+        let mut transactions = vec![Transaction {
+            version: 2,
+            inputs: vec![TxIn {
+                previous_output: OutPoint::NULL,
+                script_sig: Script::from(script),
+                sequence: SEQUENCE_FINAL,
+            }],
+            outputs: vec![TxOut {
+                value: reward.into(),
+                script_pubkey: Script::p2pkh(&payout),
+            }],
+            lock_time: 0,
+        }];
+        for entry in &template.transactions {
+            transactions.push(Transaction::from_bytes(&hex::decode(&entry.data).ok()?).ok()?);
+        }
+        let header = BlockHeader {
+            version: template.version,
+            prev_block: template.previousblockhash,
+            merkle_root: MerkleRoot::ZERO,
+            time: template.curtime,
+            bits: CompactTarget(u32::from_str_radix(&template.bits, 16).ok()?),
+            nonce: 0,
+        };
+        let mut block = Block {
+            header,
+            transactions,
+        };
+        block.header.merkle_root = block.compute_merkle_root().0;
+        Some(Self {
+            target: header.bits.to_target().ok()?,
+            height: template.height,
+            block,
+            reward,
+        })
+    }
+}

@@ -1,0 +1,115 @@
+//! The networks between which a live lab can switch: its own, and those of the lessons.
+
+use std::path::Path;
+use std::sync::OnceLock;
+
+use crate::lab::error::LabError;
+use crate::lab::model::config::{BackendKind, LabConfig};
+use crate::lab::model::status::{LessonEntry, Lessons};
+use crate::lab::scenario::{LESSONS, Scenario};
+
+/// What one pass of a lab runs.
+#[derive(Clone)]
+pub(super) struct Program {
+    pub(super) config: LabConfig,
+    pub(super) scenario: Option<Scenario>,
+}
+
+impl From<Scenario> for Program {
+    fn from(scenario: Scenario) -> Self {
+        Self {
+            config: scenario.config(),
+            scenario: Some(scenario),
+        }
+    }
+}
+
+/// Describes a scenario. A file is named without its directory, because guests see the name.
+pub(super) fn entry(scenario: &Scenario) -> LessonEntry {
+    let source = &scenario.source.name;
+    let name = Path::new(source).file_name().unwrap_or_default();
+    let name = name.to_string_lossy().into_owned();
+    LessonEntry {
+        title: scenario.title.replace(source, &name),
+        name,
+        description: scenario.description.clone(),
+    }
+}
+
+pub(super) struct Course {
+    /// The lab's own network, unless the lab was started only for a scenario.
+    home: Option<LabConfig>,
+    /// The scenario with which the lab was started.
+    first: Option<Scenario>,
+    /// `None` for attached nodes, whose network the lab cannot replace.
+    backend: Option<BackendKind>,
+    /// Loading them takes a moment, which a lab that nobody looks at does not spend.
+    lessons: OnceLock<Vec<Scenario>>,
+}
+
+impl Course {
+    pub(super) const fn new(
+        home: Option<LabConfig>,
+        first: Option<Scenario>,
+        backend: Option<BackendKind>,
+    ) -> Self {
+        Self {
+            home,
+            first,
+            backend,
+            lessons: OnceLock::new(),
+        }
+    }
+
+    /// The scenario of the start, and the built-in lessons that the back end can play.
+    fn lessons(&self) -> &[Scenario] {
+        self.lessons.get_or_init(|| {
+            let Some(backend) = self.backend else {
+                return Vec::new();
+            };
+            let load = |name| Scenario::load(name, &[], &[], backend).ok();
+            let mut lessons = Vec::from_iter(LESSONS.into_iter().filter_map(load));
+            if let Some(first) = self.first.clone() {
+                let same = |own: &&mut Scenario| own.source.name == first.source.name;
+                match lessons.iter_mut().find(same) {
+                    Some(own) => *own = first,
+                    None => lessons.insert(0, first),
+                }
+            }
+            lessons
+        })
+    }
+
+    pub(super) fn list(&self, current: Option<&Scenario>) -> Lessons {
+        Lessons {
+            lessons: self.lessons().iter().map(entry).collect(),
+            current: current.map(|scenario| entry(scenario).name),
+            has_home: self.home.is_some() && self.backend.is_some(),
+        }
+    }
+
+    /// Returns the lesson with this name, or without one the lab's own network.
+    pub(super) fn find(&self, name: Option<&str>) -> Result<Program, LabError> {
+        self.backend.ok_or(LabError::Unavailable("lesson"))?;
+        let Some(name) = name else {
+            let config = self.home.clone().ok_or_else(|| {
+                LabError::invalid(
+                    "the lab has no network of its own to return to, because it was started with \
+                     --scenario; name a lesson",
+                )
+            })?;
+            let scenario = None;
+            return Ok(Program { config, scenario });
+        };
+        let mut lessons = self.lessons().iter();
+        let found = lessons.find(|own| entry(own).name.eq_ignore_ascii_case(name.trim()));
+        found.cloned().map(Program::from).ok_or_else(|| {
+            let names = Vec::from_iter(self.lessons().iter().map(|own| entry(own).name));
+            let name = String::from_iter(name.chars().take(80));
+            LabError::invalid(format!(
+                "this lab has no lesson '{name}'; choose one of {}",
+                names.join(", ")
+            ))
+        })
+    }
+}
