@@ -67,7 +67,7 @@ function timeControls(view, { speed, paused }) {
 /** @param {import("./view.js").View} view */
 function lessonControls(view) {
   const { lessons } = view;
-  const hasScenario = lessons?.can_restart ?? Boolean(lessons?.current);
+  const hasScenario = Boolean(lessons?.current);
   const restart = {
     disabled: view.connection !== "live",
     onclick: () => view.act({ action: "restart" }),

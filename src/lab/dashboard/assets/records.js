@@ -72,7 +72,7 @@
  * @typedef {{code: string | null, url: string | null, join_url: string | null, size: number,
  *   locked: boolean, paused: boolean, attacks: boolean, students: Student[]}} ClassStatus
  * @typedef {{lessons: {name: string, title: string, description: string}[],
- *   current: string | null, has_home: boolean, can_restart?: boolean}} LessonsResponse
+ *   current: string | null, has_home: boolean}} LessonsResponse
  */
 
 export {};
