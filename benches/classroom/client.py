@@ -6,6 +6,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 TIMEOUT_SECONDS = 120
+OWN_ADDRESS = "127.0.0.1"
 
 Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
@@ -21,7 +22,7 @@ class RequestError(Exception):
 class Client:
     """Sends JSON requests to one server, from the IP address `source`."""
 
-    def __init__(self, url: str, authorization: str = "", source: str = "127.0.0.1") -> None:
+    def __init__(self, url: str, authorization: str = "", source: str = OWN_ADDRESS) -> None:
         self.authorization = authorization
         self._server = urlsplit(url)
         self._source = source
@@ -40,6 +41,9 @@ class Client:
     async def _request(self, method: str, path: str, body: bytes) -> Any:
         lines = [f"{method} {path} HTTP/1.1", f"Host: {self._server.netloc}"]
         lines += ["Content-Type: application/json", f"Content-Length: {len(body)}"]
+        if self._source != OWN_ADDRESS:
+            # The lab would otherwise take every loopback client for the teacher's own machine.
+            lines.append(f"X-Forwarded-For: {self._source}")
         if self.authorization:
             lines.append(f"Authorization: {self.authorization}")
         request = "\r\n".join([*lines, "", ""]).encode() + body

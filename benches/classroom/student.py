@@ -17,7 +17,8 @@ from mining import find_nonce
 FIRST_ADDRESS = ipaddress.ip_address("127.0.1.1")
 WORK_SECONDS = 2
 HASHING_TICK_SECONDS = 0.1
-POLL_PAUSE_SECONDS = 0.15
+# As in the student's page.
+POLL_PAUSE_SECONDS = 0.3
 RETRY_SECONDS = 1
 # Small enough that a student who never finds a block does not run out of coins.
 AMOUNT = "0.01"
