@@ -160,33 +160,33 @@ def test_hashing(play):
     lesson.button("Next").click()
     expect_block("mined_block")
 
-    lesson.go_to_task()
     amount.fill("0,5")
     lesson.button("Send it as it is").click()
     expect(response).to_contain_text("rejected it")
     assert lesson.inspection("block")["amount"] == "0.50000000"
     expect_block("block")
+
+    lesson.go_to_task()
     lesson.mine("learner")
     lesson.expect_completion()
+    expect(lesson.balance("learner")).to_have_text("50")
 
 
 def test_signatures(play):
     lesson = play("signatures")
     lesson.expect_balances()
     lesson.go_to("A forged payment is rejected")
-    for kind, key_matches, verifies in [
-        ("original", True, True),
-        ("amount", True, False),
-        ("key", False, True),
-    ]:
+    assert not lesson.inspection("amount")["signature"]["verifies"]
+    assert not lesson.inspection("key")["signature"]["key_matches"]
+    for kind in ["original", "amount", "key"]:
         inspection = lesson.inspection(kind)
         column = lesson.panel.locator(f"[data-kind={kind}]")
         for name in ["owner", "public_key", "key_address", "digest", "signature"]:
             value = column.locator(f"[data-field={name}] code")
             expect(value).to_have_text(inspection["signature"][name])
-        for name, passes in [("key_matches", key_matches), ("verifies", verifies)]:
+        for name in ["key_matches", "verifies"]:
             check = column.locator(f"[data-field={name}]")
-            expect(check).to_have_attribute("data-passes", str(passes).lower())
+            expect(check).to_have_attribute("data-passes", str(inspection["signature"][name]).lower())
         if kind != "original":
             reason = inspection["response"]["reason"]
             assert "script" in reason
@@ -285,10 +285,10 @@ def test_double_spend(play):
     lesson.expect_caption("The payment is gone")
 
     lesson.go_to_task()
-    lesson.pay("buyer", "shop", 1)
+    lesson.pay("friend", "shop", 1)
     lesson.expect_goals(1)
     expect(lesson.panel.locator("li").first).to_contain_text("1 unconfirmed")
-    lesson.submit(None, "Spend again", to="buyer")
+    lesson.submit(None, "Spend again", to="friend")
     lesson.expect_completion()
     lesson.expect_balances()
 

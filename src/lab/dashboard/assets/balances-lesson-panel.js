@@ -66,13 +66,12 @@ export function balancesLessonPanel(view) {
     );
   });
   return [
-    h("h3", null, "Coins in each wallet"),
-    h(nodes.length > MAX_LARGE_ROWS ? "ul.lp-balances.many" : "ul.lp-balances", null, rows),
     h(
-      "p.lp-note",
+      "header.lp-title",
       null,
-      "Each wallet believes its own node’s chain. Amounts are rounded",
-      since === undefined ? "." : ", and + and − compare with the previous step.",
+      h("h3", null, "Coins in each wallet"),
+      h("small", null, "± since the last step"),
     ),
+    h(nodes.length > MAX_LARGE_ROWS ? "ul.lp-balances.many" : "ul.lp-balances", null, rows),
   ];
 }

@@ -122,7 +122,7 @@ export function blockLessonPanel(original, falsified, { name, redraw, tamper }, 
       payment: original.payment,
       what,
       amount,
-      via: original.from,
+      via: original.to,
     };
     const disabled = !isChanged || !typed;
     return h("button.button", { type: "button", disabled, onclick: () => tamper?.(action) }, label);

@@ -33,18 +33,21 @@ function nodeResponse({ response }, { name }) {
  * @param {Host} host
  */
 export function inspectionPanel(show, inspections, host) {
-  const start = inspections.findLastIndex(({ kind }) => kind === "original");
-  const [original, ...copies] = start < 0 ? [] : inspections.slice(start);
-  /** @param {Inspection["kind"][]} kinds */
-  const latest = (...kinds) => copies.findLast(({ kind }) => kinds.includes(kind));
+  const original = inspections.findLast(({ kind }) => kind === "original");
   /** @param {Inspection} inspection */
   const respond = (inspection) => nodeResponse(inspection, host);
   /** @param {import("./dom.js").Child} content */
   const panel = (content) => h("div.lp", { key: show, "data-show": show }, content);
 
   if (!original) return panel(h("p.lp-empty", null, "No payment has been inspected yet."));
-  if (show === "block")
-    return panel(blockLessonPanel(original, latest("block", "mined_block"), host, respond));
-  const falsified = [latest("amount"), latest("key")].filter((copy) => copy !== undefined);
-  return panel(signatureLessonPanel(original, falsified, host.name, respond));
+  if (show === "block") {
+    const newer = inspections.slice(inspections.lastIndexOf(original));
+    const copy = newer.findLast(({ kind }) => kind === "block" || kind === "mined_block");
+    return panel(blockLessonPanel(original, copy, host, respond));
+  }
+  const related = inspections.filter(({ payment }) => payment === original.payment);
+  const copies = ["amount", "key"].flatMap(
+    (wanted) => related.findLast(({ kind }) => kind === wanted) ?? [],
+  );
+  return panel(signatureLessonPanel(original, copies, host.name, respond));
 }
