@@ -284,3 +284,26 @@ def test_block_mined_in_private_is_shown_as_stale_after_a_deep_reorg(ada, lab):
     button(ada, "Attack").click()
     button(ada, "Return to the network").click()
     expect(ada.locator("#finds li").first).to_have_attribute("data-state", "stale")
+
+
+def test_recipient_is_told_of_a_reversal_but_not_alarmed_by_a_higher_fee(ada, lab):
+    bob = ScriptedStudent(lab, "Bob")
+    expect(button(ada, "Bob")).to_be_visible()
+    lab.act(action="class", attacks=True)
+    lab.act(action="mining", on=False)
+    lab.act(action="mine", node=bob.node, count=2)
+    reversal = ada.locator('#notices [data-kind="reversed"]')
+
+    def row(txid):
+        return ada.locator(f'#payments [data-txid="{txid}"]')
+
+    first = bob.pay("Ada", "1")
+    expect(row(first)).to_contain_text("Waiting for a block")
+    second = bob.pay("Ada", "1", double_spend=first)
+    expect(row(first)).to_contain_text("Replaced")
+    expect(reversal).to_have_count(0)
+
+    bob.pay(bob.node, "1", double_spend=second)
+    expect(row(second)).to_contain_text("Reversed")
+    expect(reversal.last).to_have_text("The payment of 1 coin from Bob was reversed.")
+    expect(reversal).to_have_count(1)

@@ -14,11 +14,18 @@ import { coins } from "./words.js";
 /** The latest payments are enough for an attack. */
 const MAX_CANDIDATES = 3;
 
-/** @param {string} text @param {import("./dom.js").Child[]} controls */
-const step = (text, ...controls) => h("li", null, h("p", null, text), controls);
+/** The step that sent the latest action, which shows its outcome. */
+let activeStep = "";
+
+/** @param {Page} page @param {string} step @param {object} action @param {string} success */
+function send({ actions }, step, action, success) {
+  activeStep = step;
+  actions.send("attack", action, success);
+}
 
 /** The payments whose coins the student's own chain has not spent yet. @param {Me} me @param {Page} page */
-function candidates(me, { actions, form, open }) {
+function candidates(me, page) {
+  const { actions, form, open } = page;
   const payments = me.payments.filter(
     ({ from, to, state }) =>
       from === me.node && to !== from && (state === "pending" || state === "elsewhere"),
@@ -36,7 +43,7 @@ function candidates(me, { actions, form, open }) {
       "li",
       { key: txid, "data-txid": txid },
       h("strong", null, `${coins(amount)} to `, who(me, to)),
-      button("Take it back", () => actions.send("attack", action, success), {
+      button("Take it back", () => send(page, "spend", action, success), {
         unavailable: !actions.isReady,
       }),
       button("Pay someone else", redirect),
@@ -50,9 +57,18 @@ export function attackPanel(me, page) {
   const { actions, miner, form, open } = page;
   /** @param {string} label @param {"leave" | "return"} action @param {string} success */
   const move = (label, action, success) =>
-    button(label, () => actions.send("attack", { action, node: me.node }, success), {
+    button(label, () => send(page, action, { action, node: me.node }, success), {
       unavailable: !actions.isReady || me.away === (action === "leave"),
     });
+  /** @param {string} name @param {string} text @param {import("./dom.js").Child} control */
+  const step = (name, text, control) =>
+    h(
+      "li",
+      null,
+      h("p", null, text),
+      control,
+      name === activeStep && outcome("attack-result", actions.result("attack")),
+    );
   const prepare = () => {
     form.handOver();
     open("wallet");
@@ -63,28 +79,31 @@ export function attackPanel(me, page) {
   };
   return card(
     "Try to spend a coin twice",
-    "Nodes follow the longest chain. To undo a payment, you must mine faster than everyone else together, so expect to lose.",
+    "If your payment is not in a block yet, step 3 is enough. To undo a block, you must mine faster than everyone else together, so expect to lose.",
     h(
       "ol.steps",
       null,
       step(
+        "leave",
         "Disconnect, so that nobody sees your blocks.",
         move("Leave the network", "leave", "You have left the network."),
       ),
       step(
+        "pay",
         "Hand a payment directly to someone. Your own node does not see it.",
         button("Prepare the payment", prepare),
       ),
-      step("Spend the same coins again.", candidates(me, page)),
+      step("spend", "Spend the same coins again.", candidates(me, page)),
       step(
+        "mine",
         "Mine until your chain is longer than the one on the teacher’s screen.",
         button("Mine in private", mine, { unavailable: !me.away }),
       ),
       step(
+        "return",
         `Show your chain, which ends at block ${me.height}. The longer chain wins.`,
         move("Return to the network", "return", "You are back. Your payments show who won."),
       ),
     ),
-    outcome("attack-result", actions.result("attack")),
   );
 }

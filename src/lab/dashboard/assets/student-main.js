@@ -44,6 +44,8 @@ const form = new PayForm(actions, draw);
 let currentTab = loadForTab("tab") ?? "wallet";
 /** Identifies the chain and the node that the page shows. */
 let shownChain = "";
+/** @type {number | undefined} */
+let shownStep;
 
 /** @param {Tab} tab */
 function open(tab) {
@@ -138,6 +140,9 @@ function update() {
   }
   miner.update();
   draw();
+  const step = me?.lesson?.caption?.step;
+  if (step !== shownStep) scrollTo(0, 0);
+  shownStep = step;
 }
 
 session.start();

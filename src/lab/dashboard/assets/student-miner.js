@@ -1,6 +1,6 @@
 // Runs the mining worker: requests work while the worker can hash, and submits what it finds.
 
-import { messageOf } from "./student-api.js";
+import { codeOf, messageOf } from "./student-api.js";
 import { loadForTab, saveForTab } from "./student-storage.js";
 
 /**
@@ -193,7 +193,8 @@ export class Miner {
     try {
       this.#finds.add(await this.#session.post("class/block", { job, nonce }));
     } catch (error) {
-      this.#finds.fail(error);
+      // The teacher has switched lessons, so the block's chain no longer exists.
+      if (codeOf(error) !== "no_node") this.#finds.fail(error);
     }
     this.#isRequesting = false;
     this.#tip = null;

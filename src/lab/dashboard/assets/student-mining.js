@@ -95,7 +95,7 @@ function headerCard({ recent }, work) {
   ];
   return card(
     "What you are hashing",
-    `This is the header of your block ${work.height}. If it wins, you earn ${coins(work.reward)}, to spend after more blocks have followed.`,
+    `This is the header of your block ${work.height}. If it wins, you earn ${coins(work.reward)}.`,
     h(
       "dl.header",
       null,

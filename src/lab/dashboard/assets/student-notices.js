@@ -72,10 +72,10 @@ export class Notices {
    * @param {Kind} kind
    * @param {string} subject
    * @param {Child} text
+   * @param {boolean} [isLasting] Whether the notice stays until the student dismisses it.
    */
-  show(kind, subject, text) {
-    // The loss of a payment must not go unnoticed.
-    const secondsLeft = kind === "reversed" ? Number.POSITIVE_INFINITY : SECONDS_SHOWN;
+  show(kind, subject, text, isLasting = false) {
+    const secondsLeft = isLasting ? Number.POSITIVE_INFINITY : SECONDS_SHOWN;
     const others = this.#list.filter((notice) => notice.subject !== subject);
     if (others.length >= MAX_NOTICES) {
       const soonest = Math.min(...others.map((notice) => notice.secondsLeft));
@@ -103,10 +103,18 @@ export class Notices {
       const before = this.#states.get(txid);
       this.#states.set(txid, state);
       if (isFirstLook && !(label === "welcome" && state === "pending")) continue;
-      if (state === before) continue;
-      if (state === "reversed") {
-        if (!isReplaced(me, payment)) this.show("reversed", txid, reversal(me, payment));
-      } else if (to === me.node && from !== to && (!before || before === "reversed"))
+      if (state === "reversed" && isReplaced(me, payment)) {
+        this.#remove(this.#list.filter((notice) => notice.subject === txid));
+      } else if (state === "reversed" && before !== state) {
+        // The lab can list the copy with a higher fee one update later than the reversal.
+        if (from === me.node && before !== "reversing") this.#states.set(txid, "reversing");
+        else this.show("reversed", txid, reversal(me, payment), to === me.node);
+      } else if (
+        state !== "reversed" &&
+        to === me.node &&
+        from !== to &&
+        (!before || before === "reversed")
+      )
         this.show("received", txid, arrival(me, payment));
     }
   }

@@ -59,8 +59,9 @@ export class PayForm {
 
   reset() {
     this.#chosen = null;
+    this.#fill("to", "");
     this.#rival = null;
-    this.#isDirect = false;
+    this.#setDirect(false);
   }
 
   /** Prepares a payment that is handed to its recipient. */

@@ -9,7 +9,7 @@ import { load, save } from "./student-storage.js";
  * @typedef {{code: string, name: string, token: string}} Attempt
  */
 
-/** Seconds between two polls, which keeps a student with two windows below the request limit. */
+/** The least seconds between two polls, which keeps a student with two windows below the request limit. */
 const POLL_GAP = 0.3;
 /** The same for a hidden tab, of which a student can have many. */
 const HIDDEN_POLL_GAP = 4;
@@ -26,9 +26,8 @@ function storedAttempt() {
   }
 }
 
-/** Waits before the next poll, but not beyond the moment when a hidden tab is shown. */
-async function pause() {
-  await sleep(POLL_GAP);
+/** Slows a hidden tab's polls, until the tab is shown. */
+async function whileHidden() {
   for (let waited = 0; document.hidden && waited < HIDDEN_POLL_GAP; waited += 1) await sleep(1);
 }
 
@@ -113,6 +112,7 @@ export class Session {
     this.onChange();
     let failures = 0;
     while (!this.rejection) {
+      const gap = sleep(POLL_GAP);
       const after = this.me && !failures ? `?after=${encodeURIComponent(this.me.version)}` : "";
       try {
         this.me = await request("GET", `api/class/me${after}`, { token, seconds: 6 });
@@ -129,7 +129,8 @@ export class Session {
       }
       this.isLost = failures >= FAILURES_UNTIL_LOST;
       this.onChange();
-      await pause();
+      await gap;
+      await whileHidden();
     }
     this.screen = "join";
     this.me = null;

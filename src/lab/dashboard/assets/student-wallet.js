@@ -33,8 +33,7 @@ export const balanceView = ({ confirmed, pending }) =>
 export function isReplaced(me, payment) {
   const newer = me.payments.slice(0, me.payments.indexOf(payment));
   return newer.some(
-    ({ from, to, amount, fee, state }) =>
-      state !== "reversed" &&
+    ({ from, to, amount, fee }) =>
       from === payment.from &&
       to === payment.to &&
       amount === payment.amount &&
