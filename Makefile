@@ -100,10 +100,10 @@ sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (
 
 chaos: chaos-network chaos-dashboard chaos-jobs ## Run both random walks and the parallel CI jobs
 
-chaos-dashboard: ## Random walks through the dashboard in Chromium: SEEDS (10) of STEPS (200) from seed FIRST (1), JOBS (3) at once
+chaos-dashboard: ## Random walks through the dashboard and the student's page: SEEDS (11) of STEPS (200) from seed FIRST (1), JOBS (3) at once
 	@deploy/setup tests browser
 	$(NEXTEST) --no-run
-	$(BROWSER_PYTHON) tests/browser/walk.py --seeds $(or $(SEEDS),10) --steps $(or $(STEPS),200) \
+	$(BROWSER_PYTHON) tests/browser/walk.py --seeds $(or $(SEEDS),11) --steps $(or $(STEPS),200) \
 	  --first $(or $(FIRST),1) --jobs $(or $(JOBS),3)
 
 chaos-jobs: ## Run the README's CI recipe as COUNT (200) jobs, JOBS (8) at once, each with restores and a polling client
@@ -212,7 +212,7 @@ bench-class: ## Measure a class of scripted students; ARGS="load --students 30" 
 	$(CARGO) build --release --locked
 	python3 -B benches/classroom/main.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
 
-screenshot: ## Run a class until its chain forks, and write the README's docs/images/dashboard.png
+screenshot: ## Run a class and a lab until they fork, and write docs/images/classroom.png and dashboard.png
 	@deploy/setup browser
 	$(CARGO) build --release --locked
 	$(BROWSER_PYTHON) tests/browser/screenshot.py

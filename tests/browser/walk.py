@@ -1,10 +1,12 @@
 """A seeded random walk through the dashboard of a real lab (docs/dev/testing.md).
 
-Each step uses one control that the page offers, reloads, or opens, changes or closes a tab. The
-page must then come to agree with the nodes.
+Each step uses one control that the page offers, reloads, or opens, changes or closes a tab. In a
+class, half of the steps are those of a student's phone. Every page must then come to agree with
+the nodes.
 """
 
 import argparse
+import functools
 import random
 import sys
 import tempfile
@@ -13,9 +15,11 @@ from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 
 import walk_checks as checks
-from harness import PROJECTOR, TIMEOUT_SECONDS, Quarry, chromium
+from harness import TIMEOUT_SECONDS, Quarry, chromium, new_context, new_phone
 from playwright.sync_api import Error as BrowserError
+from playwright.sync_api import expect
 from walk_nodes import Network
+from walk_student import Phone
 
 # A seed plays the lab at its position, modulo their number.
 LABS = [
@@ -23,8 +27,15 @@ LABS = [
     ["--scenario", "double-spend"],
     ["--block-time", "3s", "--nodes", 4, "--topology", "line"],
     ["--scenario", "eclipse"],
+    ["--class", "--nodes", 2, "--block-time", "3s"],
     ["--scenario", "partition"],
+    ["--class", "--scenario", "hashing"],
+    ["--scenario", "signatures"],
+    ["--class", "--scenario", "fees"],
+    ["--scenario", "difficulty"],
+    ["--scenario", "selfish"],
 ]
+STUDENTS = ["Ada", "<b>Bo</b>"]
 MAX_NODES = 6
 # One more than the connections that a browser opens to one server.
 MAX_TABS = 7
@@ -35,27 +46,38 @@ VALUES = {
     "latency": [0, 0, 20, 200, 3000],
     "jitter": [0, 0, 10],
     "bandwidth": [0, 0, 200, 10000],
+    "fee": [0.00000001, 0.00001, 0.001, 0.01, 100],
+    "factor": [0.5, 1, 2],
+    "count": [1, 1, 3],
 }
+NAMES = ["Cy", "Ada", "<i>Di</i>", "Émile", "shop", "7", " "]
 # How much likelier than other kinds of control these are, so that a walk gets somewhere.
 WEIGHTS = {"Next": 8, "Spend again": 8, "Start": 6, "Back to now": 12, "Pay": 4, "node": 4}
 WEIGHTS |= {"Heal": 3, "Mine a block": 5, "tab": 3, "Stop": 0.7, "Kill": 0.7, "Restart": 0.7}
 WEIGHTS |= {"Add node": 0.4, "reload": 0.5, "new tab": 0.7, "close tab": 0.3, "event": 0.5}
+WEIGHTS |= {"Back": 2, "Allow attacks": 6, "Resume the class": 6, "Unlock joining": 6}
+WEIGHTS |= {"Hide the QR code": 12, "Back to the class": 4, "Lessons": 0.3, "Next lesson": 0.5}
 
+FIELDS = "input:not([type=checkbox]), select"
 LIST_CONTROLS = """() => {
     const selector = "button, a[href], input[type=range], input[type=checkbox], "
-        + ".tree-block, [data-node], [data-link]";
+        + "#lesson-panel input, .tree-block, [data-node], [data-link]";
     const kindOf = (control) => {
         if (control.matches(".tree-block")) return "block";
         if (control.matches("[data-node]")) return "node";
         if (control.matches("[data-link]")) return "link";
         if (control.matches("a")) return "explorer";
+        if (control.matches("[data-lesson]")) return "lesson";
         if (control.matches("input")) return control.type;
         if (control.role === "tab") return "tab";
         if (control.closest("#events li")) return "event";
         if (control.matches(".opener")) return "opener";
-        return (control.ariaLabel ?? control.textContent).replace(/^(Cut off|Link to).*/, "$1");
+        const label = control.ariaLabel ?? control.textContent;
+        return label.replace(/^(Cut off|Link to|Remove).*/, "$1");
     };
-    window.controls = [...document.querySelectorAll(selector)].filter(
+    // An open list covers the page.
+    const root = document.querySelector(":popover-open") ?? document;
+    window.controls = [...root.querySelectorAll(selector)].filter(
         (control) => control.checkVisibility() && !control.matches(":disabled, [aria-disabled=true]"));
     return window.controls.map(kindOf);
 }"""
@@ -75,16 +97,21 @@ EMULATE_TABS = """{
 
 
 class Walk:
-    """One lab, the tabs that show it, and the steps so far."""
+    """One lab, the tabs and phones that show it, and the steps so far."""
 
-    def __init__(self, context, lab, seed):
+    def __init__(self, browser, lab, seed):
         self.random = random.Random(seed)
-        self.context, self.lab = context, lab
-        self.history, self.script_errors, self.tabs = [], [], []
+        self.history, self.problems, self.tabs = [], [], []
+        self.context, self.lab = new_context(browser, self.problems), lab
         self.page = self.caption = None
-        context.add_init_script(EMULATE_TABS)
-        context.on("weberror", lambda error: self.script_errors.append(error.error.stack))
+        self.context.add_init_script(EMULATE_TABS)
         self.open_tab()
+        names = STUDENTS if "class" in lab.status else []
+        self.phones = [Phone(new_phone(browser, self.problems), lab, name) for name in names]
+
+    def close(self):
+        for page in [self.page, *(phone.page for phone in self.phones)]:
+            page.context.close()
 
     def show(self, page):
         if self.page in self.tabs:
@@ -105,7 +132,9 @@ class Walk:
         self.show(self.tabs[-1])
 
     def browser_steps(self):
-        steps = {"reload": self.page.reload, "Escape": lambda: self.page.keyboard.press("Escape")}
+        steps = {"reload": self.page.reload}
+        for key in ("Escape", "PageDown", "PageUp"):
+            steps[key] = functools.partial(self.page.keyboard.press, key)
         if len(self.tabs) < MAX_TABS:
             steps["new tab"] = self.open_tab
         if len(self.tabs) > 1:
@@ -115,6 +144,8 @@ class Walk:
 
     def step(self):
         """Takes one step. Returns false if the chosen control was gone before it could be used."""
+        if self.phones and self.random.random() < 0.5:
+            return self.random.choice(self.phones).step(self.random, self.history)
         kinds, own = self.page.evaluate(LIST_CONTROLS), self.browser_steps()
         choices = sorted({*kinds, *own})
         if kinds.count("node") >= MAX_NODES and "Add node" in choices:
@@ -127,9 +158,7 @@ class Walk:
         index = self.random.choice([at for at, other in enumerate(kinds) if other == kind])
         control = self.page.evaluate_handle("(at) => controls[at]", index).as_element()
         if kind == "explorer":
-            response = self.context.request.get(control.evaluate("(link) => link.href"))
-            # A new block may not have reached the node yet.
-            assert response.status in (200, 404), f"{response.url}: {response.status}"
+            checks.check_link(self.context, control)
             return True
         try:
             self.use(control, kind)
@@ -142,13 +171,20 @@ class Walk:
         if kind == "range":
             control.press(self.random.choice(["ArrowLeft", "Home", "End"]), timeout=2000)
             return
+        if kind == "text":
+            control.fill(
+                str(self.random.choice([*VALUES["amount"], "", "x", "1e99"])), timeout=2000
+            )
+            return
+        if kind == "lesson":
+            self.history[-1] += f" {control.get_attribute('data-lesson')}"
         if kind in ("node", "link", "block"):
             # The middle of a link can be covered by a node, and a block can be out of view.
             self.history[-1] += f" {control.get_attribute('aria-label')}"
             control.dispatch_event("click")
             return
         form = control.evaluate_handle("(control) => control.form ?? null").as_element()
-        for field in form.query_selector_all("input, select") if form else []:
+        for field in form.query_selector_all(FIELDS) if form else []:
             name = field.get_attribute("name")
             # Half of the fields keep what the page proposes.
             if self.random.random() < 0.5:
@@ -156,20 +192,61 @@ class Walk:
             if name in VALUES:
                 value = f"{self.random.choice(VALUES[name]):.8f}".rstrip("0").rstrip(".")
                 field.fill(value, timeout=2000)
+            elif name == "name":
+                field.fill(value := self.random.choice(NAMES), timeout=2000)
             else:
-                value = str(self.random.randint(1, len(field.query_selector_all("option"))))
+                options = field.evaluate("(list) => [...list.options].map(({value}) => value)")
+                value = self.random.choice(options)
                 field.select_option(value, timeout=2000)
             self.history[-1] += f" {name}={value}"
         control.click(timeout=2000)
 
+    def press(self, name):
+        """Uses a button of the lesson."""
+        self.history.append(name)
+        self.page.locator("#lesson").get_by_role("button", name=name, exact=True).click()
+        self.check()
+
+    def start_lesson(self, captions):
+        """Plays up to `captions` captions. Back and Next must then lead through them again."""
+        lesson = self.page.locator("#lesson")
+        expect(lesson).to_have_attribute("data-step", "1")
+        last = self.lab.events("caption")[-1]["steps"]
+        reached = self.random.randint(2, max(2, min(last, captions)))
+        for step in range(2, reached + 1):
+            self.press("Next")
+            expect(
+                self.page.locator(f'#lesson[data-step="{step}"][data-status=""]')
+            ).to_be_visible()
+            self.check()
+        titles = {c["step"]: c["title"] for c in self.lab.events("caption") if "status" not in c}
+        earliest = self.random.randint(max(1, reached - 2), reached - 1)
+        moves = [("Back", step) for step in range(reached - 1, earliest - 1, -1)]
+        for name, step in moves + [("Next", step) for step in range(earliest + 1, reached + 1)]:
+            self.press(name)
+            expect(lesson.locator("h2")).to_have_text(titles[step])
+
+    def restart_lesson(self):
+        """Restart must lead to the first caption of a new run, from wherever the walk has ended."""
+        self.page.reload()
+        self.check()
+        if not self.lab.request("api/lessons")["current"]:
+            return
+        before = self.lab.events("lab")
+        self.press("Restart")
+        self.check(lambda page: self.lab.events("lab") != before and page["lesson"]["step"] == 1)
+
     def compare(self, page):
-        """Fails unless the page has settled and agrees with the nodes."""
+        """Fails unless the pages have settled and agree with the nodes."""
         assert page["connection"] == "live", "the page is not connected"
         assert not page["is_busy"], "an action has not ended"
         network = Network(self.lab)
         assert network.is_ready, "the lab is starting"
+        for phone in self.phones:
+            phone.compare(network)
         if page["is_replay"]:
             return
+        checks.check_roster(page, network)
         checks.check_headline(page, network)
         checks.check_payments(page, network)
         lesson = page["lesson"]
@@ -179,16 +256,21 @@ class Walk:
             checks.check_lesson(lesson, network, is_new)
         self.caption = lesson and lesson["title"]
 
-    def check(self):
-        """Waits until `compare` passes. Errors and raw messages fail at once."""
+    def check(self, condition=None):
+        """Waits until `compare` and `condition` pass. Errors and raw messages fail at once."""
+        # The page draws an action's effect in its next frame.
+        self.page.evaluate("new Promise(requestAnimationFrame)")
         deadline = time.monotonic() + TIMEOUT_SECONDS
         while True:
             page = self.page.evaluate(checks.READ_PAGE)
-            assert not self.script_errors, self.script_errors
-            checks.check_messages(page)
+            assert not self.problems, self.problems
+            checks.check_messages([page["title"], page["reason"], *page["messages"]])
+            for phone in self.phones:
+                phone.check_text(self.history)
             if page["toast"].startswith("Not done") and page["toast"] not in self.history[-2:]:
                 self.history.append(page["toast"])
             try:
+                assert not condition or condition(page), "the step has had no effect"
                 self.compare(page)
             # A node can stop, and the lab restart, between two calls.
             except (AssertionError, KeyError, OSError, RuntimeError, TypeError) as difference:
@@ -202,28 +284,29 @@ class Walk:
 def walk(browser, seed, steps):
     """Walks one lab, and returns the history. A failure names the steps and a screenshot."""
     with Quarry() as quarry:
-        lab = quarry.start_lab(*LABS[seed % len(LABS)])
-        context = browser.new_context(viewport=PROJECTOR, reduced_motion="reduce")
-        context.set_default_timeout(TIMEOUT_SECONDS * 1000)
-        walker, taken = Walk(context, lab, seed), 0
+        flags = LABS[seed % len(LABS)]
+        walker, taken = Walk(browser, quarry.start_lab(*flags), seed), 0
         try:
             walker.check()
+            if "--scenario" in flags:
+                walker.start_lesson(captions=steps // 4)
             for _ in range(3 * steps):
                 taken += walker.step()
-                # The page draws an action's effect in its next frame.
-                walker.page.evaluate("new Promise(requestAnimationFrame)")
                 walker.check()
                 if taken == steps:
+                    walker.restart_lesson()
                     return walker.history
             raise AssertionError("most controls could not be used")
         except (AssertionError, BrowserError) as failure:
             screenshot = Path(tempfile.gettempdir()) / f"quarry-dashboard-walk-{seed}.png"
             walker.page.screenshot(path=screenshot)
+            for number, phone in enumerate(walker.phones, start=1):
+                phone.page.screenshot(path=screenshot.with_suffix(f".phone-{number}.png"))
             last = "\n  ".join(walker.history[-30:])
             message = f"seed {seed}, step {taken}: {failure}\nsee {screenshot}; after\n  {last}"
             raise AssertionError(message) from failure
         finally:
-            context.close()
+            walker.close()
 
 
 def walk_in_own_browser(seed, steps, is_verbose):
@@ -240,7 +323,7 @@ def walk_in_own_browser(seed, steps, is_verbose):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    for name, default in [("seeds", 10), ("steps", 200), ("first", 1), ("jobs", 3)]:
+    for name, default in [("seeds", len(LABS)), ("steps", 200), ("first", 1), ("jobs", 3)]:
         parser.add_argument(f"--{name}", type=int, default=default)
     parser.add_argument("--verbose", action="store_true", help="print every step")
     args = parser.parse_args()

@@ -16,16 +16,20 @@ READ_PAGE = """() => {
         title: text("#headline h1"),
         reason: text("#headline p"),
         toast: text("#toast"),
-        messages: all("#toast p, #lesson p, #events li, #details .empty, #details .reason")
+        messages: all("#toast p, #lesson p, #events li, #details .empty, #details .reason, "
+            + "#lesson-panel p, #class-bar, #notice, .roster td")
             .map((element) => element.textContent),
         lesson: lesson && {
             status: lesson.dataset.status,
             title: text("h2", lesson),
             text: text(".caption p", lesson),
+            step: Number(lesson.dataset.step),
             is_over: text(".badge", lesson) === "Lesson complete",
+            has_task: lesson.querySelector(".task") !== null,
             progress: text(".progress", lesson),
             buttons: all("button", lesson).filter(isUsable).map((button) => button.textContent),
         },
+        students: all("tr[data-student]").map((row) => row.dataset.student),
         payments: all("#details [data-txid]").map((payment) => ({
             txid: payment.dataset.txid,
             badge: text(".badge", payment),
@@ -44,10 +48,26 @@ RAW = re.compile(
 )
 
 
-def check_messages(page):
+def check_messages(messages):
     """A reject reason may follow an explanation in parentheses, but must not replace it."""
-    for message in [page["title"], page["reason"], *page["messages"]]:
+    for message in messages:
         assert not RAW.search(re.sub(r"\([^()]*\)", "", message)), f"raw message: {message}"
+
+
+def check_link(context, link):
+    response = context.request.get(link.evaluate("(link) => link.href"))
+    # A new block may not have reached the node yet, and the node may be down.
+    assert response.status in (200, 404, 503), f"{response.url}: {response.status}"
+
+
+def check_withholding(title, private, network):
+    public = [node for node in network.up if node not in private]
+    withheld = set().union(*(node.withheld(public) for node in private))
+    if len(branch_ends(public)) > 1:
+        assert title.startswith("The chain has forked")
+    elif public and not title.startswith("The chain has forked"):
+        claim = re.search(r"withholding (\d+) block", title)
+        assert (int(claim[1]) if claim else 0) == len(withheld), f"{len(withheld)} are withheld"
 
 
 def check_headline(page, network):
@@ -55,13 +75,17 @@ def check_headline(page, network):
     if not network.up:
         assert title == "No node is running."
         return
+    if private := network.private():
+        check_withholding(title, private, network)
+        return
     ends, parts = branch_ends(network.up), network.parts()
     if network.down:
         assert re.search(r"(is|are) down", title + reason), f"{network.down} are down"
     if len(ends) > 1:
         lead = ends[0].height - ends[1].height
         assert title.startswith(f"The chain has forked after block {fork_height(ends)}:")
-        assert re.search(f"leads by {lead} blocks?\\." if lead else "are tied", title), lead
+        race = f"leads by {lead} blocks?\\." if lead > 0 else "has more work"
+        assert re.search("are tied" if ends[0].work == ends[1].work else race, title), lead
         is_contested = any(len(branch_ends(part)) > 1 for part in parts)
         assert ("cannot hear each other" in reason) != is_contested, f"{is_contested=}"
         return
@@ -105,12 +129,43 @@ def check_payments(page, network):
                 assert re.match(expected, row["text"]), f"{txid} at {name}: {expected}"
 
 
+def check_roster(page, network):
+    if page["students"]:
+        assert sorted(page["students"]) == sorted(student["name"] for student in network.students)
+
+
 def depth(network, label, name):
     return network.by_name[name].confirmations(network.payment(label))
 
 
 def height(network, name):
     return network.by_name[name].height
+
+
+def waiting(network, *labels):
+    """Returns true if the miner has all of these payments in its mempool."""
+    return all(network.by_name["miner"].has_in_mempool(network.payment(label)) for label in labels)
+
+
+def falsified(network):
+    """Returns the latest falsified copy, and the node to which it was submitted."""
+    copy = network.latest("inspection")
+    return copy, network.by_number[copy["response"]["node"]]
+
+
+def lacks_falsified_payment(network):
+    copy, node = falsified(network)
+    return not node.call("getrawtransaction", copy["txid"]) and not copy["response"]["accepted"]
+
+
+def falsified_block_depth(network):
+    """Returns -1 for a block on a side branch, and None for one that its node has not stored."""
+    copy, node = falsified(network)
+    return (node.call("getblockheader", copy["block"]["hash"]) or {}).get("confirmations")
+
+
+def has_stale_block(node):
+    return len(node.call("getchaintips")) > 1
 
 
 # What each caption of the built-in lessons says, written apart from their own assertions.
@@ -140,9 +195,42 @@ CLAIMS = {
     ),
     "One network, one chain": lambda n: len(n.parts()) == 1,
     "Two networks, two chains": lambda n: not n.reach("alice") & {"carol", "dave"},
-    "The branch with more work wins": lambda n: any(
-        len(node.call("getchaintips")) > 1 for node in n.up
+    "The branch with more work wins": lambda n: any(map(has_stale_block, n.up)),
+    "A block is a list of payments": lambda n: depth(n, "rent", "bob") >= 1,
+    "A node rejects the changed block": lambda n: falsified_block_depth(n) is None,
+    "Blocks form a chain": lambda n: depth(n, "rent", "alice") >= 3,
+    "Mined again, it is only a short branch": lambda n: falsified_block_depth(n) == -1,
+    "A coin belongs to a key": lambda n: n.by_name["alice"].balance()[0] >= 50,
+    "Every node checks two things": lambda n: not depth(n, "rent", "miner"),
+    "An altered payment is rejected": lacks_falsified_payment,
+    "A forged payment is rejected": lacks_falsified_payment,
+    "Only the real payment is confirmed": lambda n: depth(n, "rent", "bob") >= 1,
+    "A payment waits for a block": lambda n: waiting(n, "ticket"),
+    "More payments than a block can hold": lambda n: waiting(n, "ticket", "shoes", "bread"),
+    "The highest fees go first": lambda n: depth(n, "shoes", "miner") and waiting(n, "ticket"),
+    "Alice raises her fee": lambda n: waiting(n, "ticket-again") and not waiting(n, "ticket"),
+    "The fee bump has jumped the queue": lambda n: (
+        depth(n, "ticket-again", "miner") and not depth(n, "bread", "miner")
     ),
+    "Two secret blocks": lambda n: height(n, "selfish") == height(n, "alice") + 2,
+    "Alice's work is wasted": lambda n: has_stale_block(n.by_name["alice"]),
+    "Withholding is a risk": lambda n: has_stale_block(n.by_name["selfish"]),
+}
+# These explain something, or speak of chance, and so say nothing that a node could contradict.
+WITHOUT_CLAIM = {
+    "A hash gives every change away",
+    "One hash covers all payments",
+    "The block hash must be small",
+    "Alice signs a payment",
+    "Mining is a lottery",
+    "The difficulty sets the pace",
+    "The hash rate doubles",
+    "The difficulty has followed",
+    "The new machines leave",
+    "The difficulty has come down",
+    "Now luck decides",
+    "Five times as fast",
+    "More than its share",
 }
 
 
@@ -154,6 +242,11 @@ def check_lesson(lesson, network, is_new):
         assert "Restart" in lesson["buttons"], "the lesson offers no way out"
         assert re.search("waits|assumes that|impossible: ", lesson["text"]), "no reason is given"
         return
+    if lesson["has_task"]:
+        assert "Restart" in lesson["buttons"], "the task offers no way out"
+        return
     assert "Next" in lesson["buttons"] or lesson["is_over"], "the lesson is busy without a word"
-    if "Next" in lesson["buttons"] or is_new:
+    if lesson["title"] not in WITHOUT_CLAIM and ("Next" in lesson["buttons"] or is_new):
+        if lesson["title"] not in CLAIMS:
+            raise LookupError(f"walk_checks.py lacks the caption '{lesson['title']}'")
         assert CLAIMS[lesson["title"]](network), f"the caption is false: {lesson['title']}"

@@ -14,13 +14,14 @@ class Node:
     """A running node, with its tip and peers at the moment of creation."""
 
     def __init__(self, status, chain):
-        self.name = status["name"]
+        self.name, self.number = status["name"], status["node"]
         self._url = f"http://{status['rpc']}/"
         directory = Path(status["datadir"]) / chain
         self._cookie = base64.b64encode((directory / ".cookie").read_bytes().strip()).decode()
         self.peer_id = json.loads((directory / "node.json").read_text())["p2p"][0].split("/")[-1]
         info = self.call("getblockchaininfo")
         self.tip, self.height = info["bestblockhash"], info["blocks"]
+        self.work = int(info["chainwork"], 16)
         self.peer_ids = {peer["peerid"] for peer in self.call("getpeerinfo")}
 
     def call(self, method, *params):
@@ -42,9 +43,22 @@ class Node:
     def has_in_mempool(self, txid):
         return self.call("getmempoolentry", txid) is not None
 
+    def balance(self):
+        """Returns the coins that the wallet can rely on, and its unconfirmed incoming coins."""
+        coins = (self.call("getbalances") or {}).get("mine", {})
+        return coins.get("trusted", 0), coins.get("untrusted_pending", 0)
+
+    def withheld(self, others):
+        """Returns the blocks of this node's chain that none of the `others` has."""
+        blocks, block = set(), self.tip
+        while block and not any(other.call("getblock", block) for other in others):
+            blocks.add(block)
+            block = self.call("getblockheader", block).get("previousblockhash")
+        return blocks
+
 
 class Network:
-    """The nodes of a lab. Only their addresses and whether they run come from the lab."""
+    """The nodes of a lab. Only their addresses, their roles and whether they run come from it."""
 
     def __init__(self, lab):
         self._lab = lab
@@ -53,6 +67,19 @@ class Network:
         self.up = [Node(node, status["chain"]) for node in status["nodes"] if node["up"]]
         self.down = [node["name"] for node in status["nodes"] if not node["up"]]
         self.by_name = {node.name: node for node in self.up}
+        self.by_number = {node.number: node for node in self.up}
+        self.classroom = status.get("class")
+        self.students = self.classroom["students"] if self.classroom else []
+
+    def private(self):
+        """Returns the running nodes that mine in private: attackers, and students who have left."""
+        numbers = {student["node"] for student in self.students if student["away"]}
+        numbers.update((self.latest("attackers") or {}).get("nodes", []))
+        return [node for node in self.up if node.number in numbers]
+
+    def latest(self, kind):
+        """Returns the lab's latest record of one type, or None."""
+        return next(reversed(self._lab.events(kind)), None)
 
     def parts(self):
         """Returns the sets of nodes that connections join."""
@@ -77,9 +104,9 @@ class Network:
 
 
 def branch_ends(nodes):
-    """Returns one node for each tip that no other of `nodes` has extended, the highest first."""
+    """Returns one node for each tip that no other of `nodes` has extended, the most work first."""
     ends = []
-    for node in sorted(nodes, key=lambda node: -node.height):
+    for node in sorted(nodes, key=lambda node: -node.work):
         if not any(end.extends(node) for end in ends):
             ends.append(node)
     return ends

@@ -1,0 +1,198 @@
+"""A whole class: the teacher's dashboard and the students' phones, on one lab."""
+
+import csv
+import io
+import re
+
+import pytest
+from class_support import ScriptedStudent
+from playwright.sync_api import expect
+
+NAMES = ["Ada", "Ben", "Cleo"]
+# Some responses have no body that Playwright can read afterwards, so the page collects them.
+RECORD_RESPONSES = """{
+    const send = fetch;
+    window.fetch = async (...request) => {
+        const response = await send(...request);
+        response.clone().text().then((text) => recordResponse([...response.headers] + text), () => {});
+        return response;
+    };
+}"""
+
+
+def button(page, name):
+    return page.get_by_role("button", name=name, exact=True)
+
+
+def join(phone, url, name):
+    phone.goto(url)
+    phone.get_by_label("Your name").fill(name)
+    button(phone, "Join the class").click()
+    expect(phone.locator("#balance")).to_have_text("10 coins")
+    return phone
+
+
+def pay(phone, name, amount):
+    """Pays, and returns the txid."""
+    phone.get_by_label("Pay to").fill(name)
+    phone.get_by_label("Amount").fill(str(amount))
+    with phone.expect_response("**/api/action") as response:
+        button(phone, "Pay").click()
+    assert response.value.ok, response.value.text()
+    return response.value.json()["txid"]
+
+
+def expect_payment(phone, txid, state):
+    expect(phone.locator(f'#payments [data-txid="{txid}"]')).to_have_attribute("data-state", state)
+
+
+def mine_in_browser(phone):
+    """Mines until the student's own chain has a new block of the student."""
+    kept = phone.locator('#finds [data-state="kept"]')
+    before = kept.count()
+    button(phone, "Mine").click()
+    button(phone, "Start mining").click()
+    expect(kept.nth(before)).to_be_attached()
+    button(phone, "Stop mining").click()
+    button(phone, "Wallet").click()
+
+
+def roster(lab):
+    return {student["name"]: student for student in lab.classroom()["students"]}
+
+
+def expect_one_chain(page, lab):
+    for _ in range(900):
+        if len({node["tip"] for node in lab.nodes()}) == 1:
+            return
+        page.wait_for_timeout(200)
+    pytest.fail(f"the nodes have different tips: {lab.nodes()}")
+
+
+def export(page):
+    """Returns the rows of the CSV file by the students' names."""
+    with page.expect_download() as download:
+        button(page, "Export CSV").click()
+    text = download.value.path().read_text(encoding="utf-8-sig")
+    return {row["name"]: row for row in csv.DictReader(io.StringIO(text))}
+
+
+def test_three_students_mine_pay_and_double_spend_across_a_split(page, open_phone, start_class):
+    lab = start_class("--nodes", 2, "--block-time", "1s")
+    page.goto(lab.control_url)
+    headline = page.get_by_role("heading", level=1)
+    expect(page.get_by_role("img", name="QR code")).to_be_visible()
+    code = page.locator("#invitation .join-code").inner_text()
+    ada, ben, cleo = (join(open_phone(), f"{lab.url}join?code={code}", name) for name in NAMES)
+    expect(page.locator("#invitation")).to_contain_text("3 students have joined")
+    button(page, "Hide the QR code").click()
+    node = {name: student["node"] for name, student in roster(lab).items()}
+
+    mine_in_browser(cleo)
+    gift = pay(cleo, "Ada", 2)
+    expect_payment(ada, gift, "confirmed")
+    expect(ada.locator("#balance")).to_have_text("12 coins")
+
+    # From here on, the test decides which side finds a block.
+    button(page, "Pause mining").click()
+    expect(button(page, "Start mining")).to_be_visible()
+    lab.act(action="mine", node=1, count=3)
+    button(page, "Allow attacks").click()
+    expect_one_chain(page, lab)
+    page.locator(f'#topology [data-node="{node["Ada"]}"] .body').click()
+    button(page, "Cut off Ada").click()
+    expect(ada.locator("#reach")).to_contain_text("cannot reach any other node")
+    expect(ben.locator("#reach")).to_contain_text("only 3 of the 4 other nodes")
+
+    ada.get_by_label("Hand it directly to the recipient").check()
+    purchase = pay(ada, "Ben", 5)
+    expect_payment(ben, purchase, "pending")
+    lab.act(action="mine", node=node["Ben"])
+    expect_payment(ben, purchase, "confirmed")
+    button(ada, "Attack").click()
+    button(ada, "Take it back").click()
+    expect(ada.locator("#attack-result")).to_have_attribute("data-tone", "good")
+    lab.act(action="mine", node=node["Ada"], count=2)
+    expect(headline).to_have_text(re.compile("The chain has forked.*leads by 1 block"))
+
+    button(page, "Heal").click()
+    expect_payment(ben, purchase, "reversed")
+    expect(ben.locator("#balance")).to_have_text("10 coins")
+    expect(headline).to_contain_text("Reorg")
+    expect_one_chain(page, lab)
+
+    rows = export(page)
+    assert list(rows) == NAMES
+    assert {name: int(row["node"]) for name, row in rows.items()} == node
+    assert int(rows["Cleo"]["blocks"]) >= 1
+    assert [rows[name]["payments_sent"] for name in ("Ben", "Cleo")] == ["0", "1"]
+    for name, phone in zip(NAMES, (ada, ben, cleo)):
+        expect(phone.locator("#balance")).to_have_attribute("data-confirmed", rows[name]["balance"])
+
+
+def test_student_completes_a_lessons_task_and_returns_with_the_same_coins(
+    page, open_phone, start_class
+):
+    lab = start_class("--nodes", 1, "--block-time", "1s")
+    ada = join(open_phone(), lab.join_url(), "Ada")
+    ben = ScriptedStudent(lab, "Ben")
+    expect_payment(ada, pay(ada, "Ben", 3), "confirmed")
+    expect(ada.locator("#balance")).to_have_text(re.compile(r"^6\.9"))
+    coins = ada.locator("#balance").get_attribute("data-confirmed")
+
+    page.goto(lab.control_url)
+    button(page, "Lessons").click()
+    page.locator('[data-lesson="signatures"]').click()
+    lesson = page.locator("#lesson")
+    expect(lesson).to_have_attribute("data-step", "1")
+    expect(ada.locator("#panels")).to_be_hidden()
+    for step in range(2, lab.events("caption")[-1]["steps"] + 1):
+        expect(ada.locator("#lesson h2")).to_have_text(lesson.locator("h2").inner_text())
+        button(lesson, "Next").click()
+        expect(page.locator(f'#lesson[data-step="{step}"][data-status=""]')).to_be_visible()
+
+    expect(ada.locator("#balance")).to_have_text("10 coins")
+    expect(ada.locator("#task")).to_have_attribute("data-done", "false")
+    pay(ada, "bob", 2)
+    mine_in_browser(ada)
+    expect(ada.locator("#task")).to_have_attribute("data-done", "true")
+    expect(lesson.locator(".task-class")).to_contain_text("1 of 2 students")
+
+    button(page, "Lessons").click()
+    button(page, "Back to the class").click()
+    expect(ada.locator("#lesson")).to_be_hidden()
+    expect(ada.locator("#balance")).to_have_attribute("data-confirmed", coins)
+    assert ben.me()["class_balance"] == "13.00000000"
+    rows = export(page)
+    assert [rows[name]["tasks_completed"] for name in ("Ada", "Ben")] == ["1", "0"]
+    assert rows["Ada"]["balance"] == coins
+
+
+def test_teachers_token_reaches_neither_a_student_nor_the_projector(page, open_phone, start_class):
+    lab = start_class("--nodes", 1, "--block-time", "1s")
+    phone, texts = open_phone(), []
+    phone.context.expose_function("recordResponse", lambda text: texts.append(text))
+    phone.context.add_init_script(RECORD_RESPONSES)
+    join(phone, lab.join_url(), "Ada")
+    expect_payment(phone, pay(phone, lab.nodes()[0]["name"], 1), "confirmed")
+    mine_in_browser(phone)
+    token = phone.evaluate("localStorage['quarry.token']")
+    texts += [phone.content(), phone.evaluate("JSON.stringify([localStorage, sessionStorage])")]
+    assert any('"payments"' in text for text in texts)
+
+    # The phone is on the lab's own machine, which sees the most that a client without it can.
+    node = roster(lab)["Ada"]["node"]
+    paths = ["", "join", "api/status", "api/lessons", "api/replay", "api/class/qr"]
+    paths += ["api/class/export", "api/access", "api/node/1", f"explorer/{node}/"]
+    for path in paths:
+        response = phone.request.get(lab.url + path, headers={"Authorization": f"Bearer {token}"})
+        texts.append(f"{response.headers} {response.text()}")
+    phone.goto(f"{lab.url}#node={node}")
+    expect(phone.get_by_text("Read-only")).to_be_attached()
+    texts.append(phone.content())
+
+    page.goto(lab.control_url)
+    expect(page.locator(".join-code").first).to_have_text(lab.classroom()["code"])
+    texts += [page.url, page.title(), page.content(), lab.classroom()["join_url"]]
+    assert [text for text in texts if lab.token in text] == []
+    assert token not in page.content()
