@@ -148,7 +148,7 @@ def test_list_leads_through_the_lessons_and_back_to_the_lab(page, start_lab):
         expect(button(page, "Next").or_(button(page, "Next lesson"))).to_be_enabled()
         if button(page, "Next lesson").is_visible():
             break
-        page.keyboard.press("PageDown")
+        page.keyboard.press("ArrowRight")
     button(page, "Next lesson").click()
     expect(lesson).to_have_attribute("data-step", "1")
     following = lessons[lessons.index("double-spend") + 1]

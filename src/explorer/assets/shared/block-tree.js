@@ -373,7 +373,8 @@ export class BlockTree {
         if (seen.has(block)) break;
         seen.add(block);
         if (block.height > last) continue;
-        const cell = cells.get(this.#lane(block)) ?? { blocks: [], block, isFold: block !== kept };
+        const isFold = !this.#kept.includes(block);
+        const cell = cells.get(this.#lane(block)) ?? { blocks: [], block, isFold };
         cells.set(this.#lane(block), cell);
         cell.blocks.push(block);
       }

@@ -30,6 +30,8 @@ export function lessonList(view) {
   /** @param {string} [name] */
   const start = (name) => {
     byId("lesson-list").hidePopover();
+    // The focus has returned to the list's button, which would take the presenter's keys.
+    /** @type {HTMLElement | null} */ (document.activeElement)?.blur();
     view.act({ action: "lesson", name });
   };
   const rows = lessons.map(({ name, title, description }, i) =>

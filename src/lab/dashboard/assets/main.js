@@ -107,23 +107,14 @@ function selectLinkedNode() {
   view.show({ kind: "node", id: String(node) });
 }
 
-async function loadLessons() {
-  view.lessons = await get("lessons").then(
-    (response) => (response.lessons ? response : null),
-    () => null,
-  );
-  schedule(true);
-}
-
 async function checkAccess() {
   if (view.isSaved) return;
   adoptToken();
-  view.hasAccess = await hasAccess();
+  const isAllowed = await hasAccess();
+  view.lessons = isAllowed ? await get("lessons").catch(() => null) : null;
+  view.hasAccess = isAllowed;
   // A class on a shared link would congest it, so viewers without the token ask for the history.
-  if (view.hasAccess) {
-    feed.loadHistory();
-    loadLessons();
-  }
+  if (view.hasAccess) feed.loadHistory();
   view.classroom.refresh();
   schedule(true);
 }

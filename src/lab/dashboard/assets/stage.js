@@ -30,7 +30,8 @@ export function drawStage(view) {
   const layout = layoutOf(view, show);
   renderOrHide(byId("invitation"), isInviting && invitation(view));
   renderOrHide(byId("lesson-panel"), show && lessonPanel(view, show));
-  Object.assign(byId("main").dataset, { layout, details: view.subject ? "open" : "closed" });
+  const details = view.subject ? "open" : "closed";
+  Object.assign(byId("main").dataset, { layout, details, panel: show ?? "" });
   byId("events").hidden = layout !== "";
   return layout !== "";
 }

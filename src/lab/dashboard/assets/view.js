@@ -122,7 +122,8 @@ export class View {
     const slow = setTimeout(() => this.#toast(wait, false, Infinity), SLOW_ACTION_MS);
     try {
       const { done, txid } = await send(action);
-      if (action.action !== "next") this.#toast(done, false, TOAST_MS);
+      if (action.action !== "next" && action.action !== "lesson")
+        this.#toast(done, false, TOAST_MS);
       else if (byId("toast").textContent === wait) render(byId("toast"));
       // No node keeps a falsified copy, so the original stays open.
       if (txid && action.action === "pay") this.show({ kind: "transaction", id: txid });
