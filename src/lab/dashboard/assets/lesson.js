@@ -36,8 +36,11 @@ function openDetails(view, { step, focus, status, task, show }) {
   const key = `${view.model.lab?.started_at} ${step} ${focus}`;
   if (status === "restarting") opened = "";
   if (status || opened === key) return;
-  opened = key;
   const { subject } = view;
+  // The node that the address has selected stays open until the next step.
+  const isLinked = !opened && subject?.kind === "node";
+  opened = key;
+  if (isLinked) return;
   const shown = subject?.kind === "transaction" && view.model.transactions.get(subject.id);
   if (focus) view.show({ kind: "transaction", id: focus });
   else if (task && view.hasAccess) {

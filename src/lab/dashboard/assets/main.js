@@ -105,6 +105,8 @@ function selectLinkedNode() {
   if (!view.model.nodes.has(node)) return;
   view.selection = new Set([node]);
   view.show({ kind: "node", id: String(node) });
+  // On a phone, the graph is below the first screen.
+  requestAnimationFrame(() => byId("network").scrollIntoView({ block: "nearest" }));
 }
 
 async function checkAccess() {
