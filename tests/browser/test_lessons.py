@@ -176,9 +176,7 @@ def test_signatures(play):
     lesson = play("signatures")
     lesson.expect_balances()
     lesson.go_to("A forged payment is rejected")
-    assert not lesson.inspection("amount")["signature"]["verifies"]
-    assert not lesson.inspection("key")["signature"]["key_matches"]
-    for kind in ["original", "amount", "key"]:
+    for kind, failure in [("original", None), ("amount", "verifies"), ("key", "key_matches")]:
         inspection = lesson.inspection(kind)
         column = lesson.panel.locator(f"[data-kind={kind}]")
         for name in ["owner", "public_key", "key_address", "digest", "signature"]:
@@ -186,7 +184,7 @@ def test_signatures(play):
             expect(value).to_have_text(inspection["signature"][name])
         for name in ["key_matches", "verifies"]:
             check = column.locator(f"[data-field={name}]")
-            expect(check).to_have_attribute("data-passes", str(inspection["signature"][name]).lower())
+            expect(check).to_have_attribute("data-passes", str(name != failure).lower())
         if kind != "original":
             reason = inspection["response"]["reason"]
             assert "script" in reason
@@ -343,5 +341,5 @@ def test_selfish(play):
 
     lesson.wait_until(shows_a_public_chain)
     lesson.go_to_task()
-    lesson.mine("learner", 3)
+    lesson.mine("learner")
     lesson.expect_completion()

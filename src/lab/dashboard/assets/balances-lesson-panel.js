@@ -25,6 +25,7 @@ export function balancesLessonPanel(view) {
   const { model, snapshot } = view;
   const nodes = snapshot.nodes.filter(({ balance }) => balance);
   if (!nodes.length) return h("p.lp-empty", null, "No wallet has reported a balance.");
+  const isCrowded = nodes.length > MAX_LARGE_ROWS;
   const since = previousStepEnd(view);
   const top = Math.max(
     1,
@@ -61,7 +62,12 @@ export function balancesLessonPanel(view) {
             change > 0 ? "+" : "−",
             rounded(Math.abs(change)),
           ),
-        pending > 0 && h("small", null, `${rounded(pending)} unconfirmed`),
+        pending > 0 &&
+          h(
+            "small",
+            null,
+            isCrowded ? `(+${rounded(pending)})` : `${rounded(pending)} unconfirmed`,
+          ),
       ),
     );
   });
@@ -72,6 +78,6 @@ export function balancesLessonPanel(view) {
       h("h3", null, "Coins in each wallet"),
       h("small", null, "± since the last step"),
     ),
-    h(nodes.length > MAX_LARGE_ROWS ? "ul.lp-balances.many" : "ul.lp-balances", null, rows),
+    h(isCrowded ? "ul.lp-balances.many" : "ul.lp-balances", null, rows),
   ];
 }

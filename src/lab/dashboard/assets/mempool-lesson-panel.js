@@ -9,8 +9,8 @@ import { count } from "./words.js";
  * @typedef {import("./model.js").Transaction} Transaction
  */
 
-const MAX_QUEUED = 11;
-const MAX_BLOCKS = 3;
+const MAX_QUEUED = 10;
+const MAX_BLOCKS = 2;
 const MAX_IN_BLOCK = 4;
 
 /** In coins per byte. @param {Transaction} tx */
