@@ -3,6 +3,7 @@
 mod api;
 mod attach;
 mod bad_input;
+mod class;
 #[allow(dead_code)]
 #[path = "../cli/support.rs"]
 mod cli;
@@ -10,11 +11,13 @@ mod commands;
 mod files;
 #[path = "../shared/harness/mod.rs"]
 mod harness;
+mod lessons;
 mod off_script;
 mod research;
 mod results;
 mod scenarios;
 mod simulated_lab;
 mod simulated_runs;
+mod student;
 mod support;
 mod viewers;

@@ -378,7 +378,7 @@ fn printed_scenario_runs_after_a_windows_editor_has_saved_it() {
     let list = workspace.network("scenarios", 0);
     assert_eq!(
         list.lines().filter(|line| !line.starts_with(' ')).count(),
-        13
+        18
     );
     assert!(
         list.contains("parameters: q=0.3 n=2 give_up=6 trials=300"),

@@ -93,20 +93,7 @@ impl Lab {
         headers: &[(&str, &str)],
         body: Option<&str>,
     ) -> (u16, Value) {
-        let mut request = ureq::http::Request::builder()
-            .method(if body.is_some() { "POST" } else { "GET" })
-            .uri(format!("{}{path}", self.url));
-        for (name, value) in headers {
-            request = request.header(*name, *value);
-        }
-        let mut response = agent()
-            .run(request.body(body.unwrap_or_default()).unwrap())
-            .unwrap();
-        let text = response.body_mut().read_to_string().unwrap();
-        (
-            response.status().as_u16(),
-            serde_json::from_str(&text).unwrap_or_default(),
-        )
+        request(&format!("{}{path}", self.url), headers, body)
     }
 
     /// Returns the records of one type that the event log holds now.
@@ -124,6 +111,24 @@ impl Lab {
             .take_while(|record| record["type"] != "clock");
         replayed.filter(|record| record["type"] == kind).collect()
     }
+}
+
+/// Like [`Lab::request`], with a whole URL.
+pub fn request(url: &str, headers: &[(&str, &str)], body: Option<&str>) -> (u16, Value) {
+    let mut request = ureq::http::Request::builder()
+        .method(if body.is_some() { "POST" } else { "GET" })
+        .uri(url);
+    for (name, value) in headers {
+        request = request.header(*name, *value);
+    }
+    let mut response = agent()
+        .run(request.body(body.unwrap_or_default()).unwrap())
+        .unwrap();
+    let text = response.body_mut().read_to_string().unwrap();
+    (
+        response.status().as_u16(),
+        serde_json::from_str(&text).unwrap_or_default(),
+    )
 }
 
 fn agent() -> ureq::Agent {

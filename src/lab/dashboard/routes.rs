@@ -113,7 +113,9 @@ async fn limit_address(
     let client = request.extensions().get::<ConnectInfo<SocketAddr>>();
     let limited = (site.addresses.as_ref().zip(client))
         .map(|(limits, client)| (limits, client.ip().to_canonical()))
-        .filter(|(limits, address)| *audience != Audience::Owner && limits.applies_to(*address));
+        .filter(|(limits, address)| {
+            limits.applies_to(*address) && !site.has_token(request.headers())
+        });
     (request.extensions_mut()).insert(class::Device(limited.map(|(_, address)| address)));
     let Some((limits, address)) = limited else {
         return next.run(request).await;

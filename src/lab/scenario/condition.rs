@@ -61,7 +61,8 @@ pub(super) enum Metric {
     Paid,
     /// Like `"paid"`, but only payments in the recipient's chain count.
     PaidConfirmed,
-    /// Like `"paid"`, but for the payments that the recipient has had and has lost again.
+    /// Like `"paid"`, but for the payments that the recipient has had and has lost again. A fee
+    /// bump loses nothing.
     Reversed,
     /// The number of falsified copies from `tamper` actions that nodes have rejected.
     Rejections,

@@ -41,6 +41,8 @@ pub(super) mod timeline;
 mod tips;
 mod wording;
 
+#[cfg(test)]
+pub(crate) use builtin::NEED_REAL_NODES;
 pub(crate) use builtin::{BUILT_IN, LESSONS, built_in_names};
 pub(crate) use definition::Scenario;
 pub(crate) use error::ScenarioError;

@@ -83,6 +83,8 @@ pub(super) struct Payment {
     final_height: Option<u32>,
     /// The nodes that have had it in their mempool or in a block.
     pub(super) seen_by: BTreeSet<usize>,
+    /// Its rivals have the same.
+    first_input: Option<String>,
     /// The nodes that have it in their mempool.
     mempools: BTreeSet<usize>,
     /// The nodes that have removed it from there for a block, whose `tip` record may follow later.
@@ -104,6 +106,8 @@ pub(super) enum Receipt {
     Mempool,
     Chain,
     Lost,
+    /// It is lost, but the recipient has a payment from the same coins that pays as much.
+    Bumped,
 }
 
 /// Changes whenever a record arrives, a block is found or the best tip changes.
@@ -268,6 +272,9 @@ impl Observations {
                     "confirmed" => payment.confirming.insert(*node),
                     _ => payment.confirming.remove(node),
                 };
+            }
+            Event::Transaction { txid, inputs, .. } => {
+                self.payments.entry(*txid).or_default().first_input = inputs.first().cloned();
             }
             Event::Inspection(inspection) => {
                 let response = inspection.response.as_ref();
@@ -609,19 +616,34 @@ impl Observations {
     ) -> impl Iterator<Item = (u64, Receipt)> {
         let transfers = self.transfers.get(&from).into_iter().flatten();
         let is_meant = move |own: &&Transfer| own.to != from && to.is_none_or(|to| to == own.to);
-        transfers.filter(is_meant).filter_map(|transfer| {
-            let (payment, node) = (self.payments.get(&transfer.txid)?, transfer.to);
-            let receipt = if self.confirmations_of(payment, node) > Some(0) {
-                Receipt::Chain
-            } else if payment.mempools.contains(&node) || payment.confirming.contains(&node) {
-                Receipt::Mempool
-            } else if payment.seen_by.contains(&node) {
-                Receipt::Lost
-            } else {
-                Receipt::Unseen
+        transfers.clone().filter(is_meant).map(move |transfer| {
+            let coin = |own: &Transfer| self.payments.get(&own.txid).map(|own| &own.first_input);
+            let replaces = |other: &Transfer| {
+                (other.to, coin(other)) == (transfer.to, coin(transfer))
+                    && other.satoshis >= transfer.satoshis
+                    && matches!(self.receipt(other), Receipt::Mempool | Receipt::Chain)
             };
-            Some((transfer.satoshis, receipt))
+            let receipt = match self.receipt(transfer) {
+                Receipt::Lost if transfers.clone().any(replaces) => Receipt::Bumped,
+                receipt => receipt,
+            };
+            (transfer.satoshis, receipt)
         })
+    }
+
+    fn receipt(&self, transfer: &Transfer) -> Receipt {
+        let (Some(payment), node) = (self.payments.get(&transfer.txid), transfer.to) else {
+            return Receipt::Unseen;
+        };
+        if self.confirmations_of(payment, node) > Some(0) {
+            Receipt::Chain
+        } else if payment.mempools.contains(&node) || payment.confirming.contains(&node) {
+            Receipt::Mempool
+        } else if payment.seen_by.contains(&node) {
+            Receipt::Lost
+        } else {
+            Receipt::Unseen
+        }
     }
 
     fn confirmations_of(&self, payment: &Payment, node: usize) -> Option<u32> {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::strategy::Kind;
-use super::{BUILT_IN, Scenario, Source};
+use super::{BUILT_IN, LESSONS, NEED_REAL_NODES, Scenario, Source};
 use crate::lab::model::action::Action;
 use crate::lab::model::config::BackendKind;
 use crate::lab::model::desired::DesiredState;
@@ -39,9 +39,57 @@ fn shares(scenario: &Scenario) -> Vec<f64> {
 #[test]
 fn built_in_scenarios_have_valid_plans() {
     for (name, _) in BUILT_IN {
-        let scenario = Scenario::load(name, &[], &[], BackendKind::Simulator).unwrap();
+        let backend = match NEED_REAL_NODES.contains(&name) {
+            true => BackendKind::Nodes,
+            false => BackendKind::Simulator,
+        };
+        let scenario = Scenario::load(name, &[], &[], backend).unwrap();
         DesiredState::initial(&scenario.config()).unwrap();
         assert!(!scenario.description.is_empty(), "{name}");
+    }
+    for name in NEED_REAL_NODES {
+        let error = Scenario::load(name, &[], &[], BackendKind::Simulator).unwrap_err();
+        assert!(error.to_string().contains("without --simulate"), "{error}");
+    }
+}
+
+#[test]
+fn each_lesson_ends_with_a_task_that_has_a_hint() {
+    for name in LESSONS {
+        let scenario = Scenario::load(name, &[], &[], BackendKind::Nodes).unwrap();
+        let caption = scenario.steps.last().unwrap().caption.as_ref().unwrap();
+        assert!(
+            caption.task.as_ref().unwrap().terms.hint.is_some(),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn incomplete_tasks_are_rejected() {
+    let goal = "task = { metric = 'blocks', node = 1, min = 1 }";
+    for (keys, cause) in [
+        (goal.to_owned(), "`title` is missing"),
+        (
+            "title = 'a'\nhint = 'b'".to_owned(),
+            "only a step with a `task`",
+        ),
+        (
+            format!("title = 'a'\n{goal}\ncoins = 1"),
+            "only a step with a `learner`",
+        ),
+        (
+            format!("title = 'a'\n{goal}\nlearner = 2"),
+            "no condition of the task names",
+        ),
+        ("title = 'a'\ntask = []".to_owned(), "it needs a condition"),
+        (
+            "title = 'a'\ntask = { metric = 'balance', min = 1 }".to_owned(),
+            "`node` is missing",
+        ),
+    ] {
+        let error = load(&format!("[[step]]\n{keys}"), &[]).unwrap_err();
+        assert!(error.to_string().contains(cause), "{error}");
     }
 }
 

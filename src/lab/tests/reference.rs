@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::schema_tables::Tables;
 use crate::lab::model::action::{Action, Outcome};
 use crate::lab::model::event::Record;
-use crate::lab::model::status::Status;
+use crate::lab::model::status::{Lessons, Status};
 use crate::lab::report::summary::{RunSummary, SweepSummary};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/lab.md");
@@ -28,6 +28,7 @@ fn regenerate(page: &str) -> String {
     let mut page = page.to_owned();
     let mut tables = Tables::default();
     for (name, schema, noun) in [
+        ("Lessons", output::<Lessons>(), ""),
         ("Action", schemars::schema_for!(Action).into(), "action"),
         ("Outcome", output::<Outcome>(), ""),
         ("Record", output::<Record>(), "record"),

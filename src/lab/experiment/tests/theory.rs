@@ -5,7 +5,7 @@ use sha2::{Digest, Sha256};
 
 use super::run::{built_in, run, scenario};
 use crate::lab::report::record_level::RecordLevel;
-use crate::lab::scenario::{BUILT_IN, Scenario};
+use crate::lab::scenario::{BUILT_IN, NEED_REAL_NODES, Scenario};
 use crate::lab::simulator::Shortcuts;
 
 fn measurement(scenario: &Scenario, key: &str) -> Value {
@@ -15,7 +15,10 @@ fn measurement(scenario: &Scenario, key: &str) -> Value {
 
 #[test]
 fn built_in_scenarios_pass_without_a_warning() {
-    for (name, _) in BUILT_IN {
+    for (name, _) in BUILT_IN
+        .iter()
+        .filter(|(name, _)| !NEED_REAL_NODES.contains(name))
+    {
         let scenario = built_in(name, &[]);
         let is_short = scenario.expected_blocks() * (scenario.config.nodes.len() as u64) < 100_000;
         let level = if is_short {

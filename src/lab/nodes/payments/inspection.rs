@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::history::{History, Made};
 use super::transaction::{total, unsigned};
-use crate::keys::{Address, SecretKey, parse_script_sig, sign_input, signature_hash, verify};
+use crate::keys::{Address, SIGHASH_ALL, SecretKey, parse_script_sig, signature_hash, verify};
 use crate::lab::error::LabError;
 use crate::lab::model::action::Outcome;
 use crate::lab::model::event::Event;
@@ -161,12 +161,20 @@ impl<'a> Inspector<'a> {
         let key = SecretKey::from_bytes(&sha256(b"Quarry lab forger"));
         let key = key.expect("this hash is below the group order");
         for (index, original) in self.tx.inputs.iter().enumerate() {
-            match what {
-                Forgery::Key => sign_input(&mut tx, index, &key),
-                _ => tx.inputs[index].script_sig = original.script_sig.clone(),
-            }
+            tx.inputs[index].script_sig = match what {
+                Forgery::Key => self.forged_script(&tx, index, &key),
+                _ => original.script_sig.clone(),
+            };
         }
         Ok(tx)
+    }
+
+    /// Signs what the owner would sign, so that nothing is wrong but the key.
+    fn forged_script(&self, tx: &Transaction, input: usize, key: &SecretKey) -> Script {
+        let digest = signature_hash(tx, input, &Script::p2pkh(&self.owner));
+        let signature = [key.sign(&digest).to_der(), vec![SIGHASH_ALL]].concat();
+        let push = |data: &[u8]| [&[data.len() as u8], data].concat();
+        Script::from([push(&signature), push(&key.public_key().to_bytes())].concat())
     }
 
     fn falsified_block(

@@ -37,6 +37,10 @@ pub(crate) const LESSONS: [&str; 8] = [
     "selfish",
 ];
 
+/// The lessons that show the bytes or the fees of payments, which the simulator does not have.
+#[cfg(test)]
+pub(crate) const NEED_REAL_NODES: [&str; 3] = ["hashing", "signatures", "fees"];
+
 /// The names of the built-in scenarios, separated by commas.
 pub(crate) fn built_in_names() -> String {
     BUILT_IN.map(|(name, _)| name).join(", ")
