@@ -16,7 +16,9 @@ export function networkTitle({ model, snapshot }) {
   const size = census
     ? `${nodes.length} of ${count(census.nodes, "node")}`
     : count(links.length, "link");
-  const parts = [model.lab?.topology, size, delay];
+  // Students are linked in a way of their own.
+  const topology = !nodes.some(({ isStudent }) => isStudent) && model.lab?.topology;
+  const parts = [topology, size, delay];
   return [
     h("h2", null, census ? "Sample" : "Network"),
     h("span.muted", null, model.lab && parts.filter(Boolean).join(" · ")),
