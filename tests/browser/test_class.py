@@ -35,7 +35,7 @@ def join(phone, url, name):
 def pay(phone, name, amount):
     """Pays, and returns the txid."""
     phone.get_by_label("Pay to").fill(name)
-    phone.get_by_label("Amount").fill(str(amount))
+    phone.get_by_label("Amount", exact=True).fill(str(amount))
     with phone.expect_response("**/api/action") as response:
         button(phone, "Pay").click()
     assert response.value.ok, response.value.text()

@@ -144,8 +144,9 @@ class Walk:
 
     def step(self):
         """Takes one step. Returns false if the chosen control was gone before it could be used."""
-        if self.phones and self.random.random() < 0.5:
-            return self.random.choice(self.phones).step(self.random, self.history)
+        phone = self.phones and self.random.choice(self.phones)
+        if phone and self.random.random() < phone.share_of_steps():
+            return phone.step(self.random, self.history)
         kinds, own = self.page.evaluate(LIST_CONTROLS), self.browser_steps()
         choices = sorted({*kinds, *own})
         if kinds.count("node") >= MAX_NODES and "Add node" in choices:
@@ -162,8 +163,8 @@ class Walk:
             return True
         try:
             self.use(control, kind)
-        except BrowserError:
-            self.history[-1] += " (gone)"
+        except BrowserError as error:
+            self.history[-1] += f" ({checks.obstacle(error)})"
             return False
         return True
 
@@ -180,7 +181,9 @@ class Walk:
             self.history[-1] += f" {control.get_attribute('data-lesson')}"
         if kind in ("node", "link", "block"):
             # The middle of a link can be covered by a node, and a block can be out of view.
-            self.history[-1] += f" {control.get_attribute('aria-label')}"
+            self.history[-1] += (
+                f" {control.get_attribute(f'data-{kind}') or control.text_content()}"
+            )
             control.dispatch_event("click")
             return
         form = control.evaluate_handle("(control) => control.form ?? null").as_element()

@@ -54,6 +54,12 @@ def check_messages(messages):
         assert not RAW.search(re.sub(r"\([^()]*\)", "", message)), f"raw message: {message}"
 
 
+def obstacle(error):
+    """Returns why a control could not be used, for the history."""
+    cover = re.search(r"- (<.*) intercepts pointer events", error.message)
+    return f"covered by {cover[1]}" if cover else "gone"
+
+
 def check_link(context, link):
     response = context.request.get(link.evaluate("(link) => link.href"))
     # A new block may not have reached the node yet, and the node may be down.

@@ -63,6 +63,10 @@ class Phone:
         page.get_by_role("button", name="Join the class").click()
         expect(page.locator("#name")).to_have_text(name)
 
+    def share_of_steps(self):
+        """While a lesson plays, a phone may offer nothing but a reload."""
+        return 0.5 if self.page.evaluate(LIST_CONTROLS) else 0.1
+
     def step(self, random, history):
         """Takes one step. Returns false if the chosen control was gone before it could be used."""
         kinds = self.page.evaluate(LIST_CONTROLS)
@@ -79,8 +83,8 @@ class Phone:
             return True
         try:
             history[-1] += self._use(control, kind, random)
-        except BrowserError:
-            history[-1] += " (gone)"
+        except BrowserError as error:
+            history[-1] += f" ({checks.obstacle(error)})"
             return False
         return True
 
@@ -101,7 +105,7 @@ class Phone:
             code = random.choice([self._code] * 3 + ["AAAAAA"])
             values = {"Class code": code, "Your name": random.choice([self._name, "Ada", "x" * 99])}
         for label, value in values.items():
-            self.page.get_by_label(label).fill(value, timeout=2000)
+            self.page.get_by_label(label, exact=True).fill(value, timeout=2000)
         entered = f" {control.text_content()}" if kind == "tab" else f" {values or ''}".rstrip()
         control.click(timeout=2000)
         return entered
