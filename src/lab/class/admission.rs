@@ -10,7 +10,7 @@ use std::thread;
 use serde::{Deserialize, Serialize};
 
 use super::miner::Miner;
-use super::rejection::{Code, Rejection};
+use super::rejection::{Reason, Rejection};
 use super::roster::{hash, random_bytes, tidy_name};
 use super::state::{Class, Member, State, WELCOME};
 use crate::lab::error::LabError;
@@ -59,7 +59,7 @@ impl JoinRequest {
         }
         if !roster.has_code(&self.code) {
             let message = "That code is wrong. Check the code on the teacher's screen.";
-            return Err(Code::WrongCode.because(message));
+            return Err(Reason::WrongCode.because(message));
         }
         let name = tidy_name(&self.name)?;
         let taken = roster.with_name(&name);
@@ -79,17 +79,17 @@ impl JoinRequest {
         };
         let seats_of_address = roster.present().filter(has_address).count();
         Err(if roster.locked {
-            Code::Locked.because("The class is closed. Ask the teacher to let you in.")
+            Reason::Locked.because("The class is closed. Ask the teacher to let you in.")
         } else if taken.is_some() || is_node_name && network.lesson.is_none() {
-            Code::NameTaken.because(format!(
+            Reason::NameTaken.because(format!(
                 "The name {name} is taken. Choose another, or if it was you, ask the teacher to \
                  release it."
             ))
         } else if roster.present().count() >= class.settings.size || nodes as u64 >= *NODES.end() {
-            Code::Full.because("The class is full. Ask the teacher for a seat.")
+            Reason::Full.because("The class is full. Ask the teacher for a seat.")
         } else if (class.settings.seats_per_address()).is_some_and(|most| seats_of_address >= most)
         {
-            Code::Full.because(
+            Reason::Full.because(
                 "Too many students have joined from this device's address. If the class shares \
                  one address, the teacher can allow more with --class-per-address.",
             )

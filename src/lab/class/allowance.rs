@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::rejection::{Code, Rejection};
+use super::rejection::{Reason, Rejection};
 use crate::util::TokenBucket;
 
 /// A page makes about two requests per second, and more when blocks or payments arrive.
@@ -36,12 +36,12 @@ impl Allowance {
     pub(super) fn request(&mut self, now: Duration) -> Result<OwnedSemaphorePermit, Rejection> {
         let permit = Arc::clone(&self.in_flight).try_acquire_owned().ok();
         (permit.filter(|_| self.requests.try_acquire(now, 1)))
-            .ok_or_else(|| Code::TooFast.because("That was too fast. Try again in a moment."))
+            .ok_or_else(|| Reason::TooFast.because("That was too fast. Try again in a moment."))
     }
 
     pub(super) fn action(&mut self, now: Duration) -> Result<(), Rejection> {
         let message = "You can do that about once a second. Try again in a moment.";
         (self.actions.try_acquire(now, 1).then_some(()))
-            .ok_or_else(|| Code::TooFast.because(message))
+            .ok_or_else(|| Reason::TooFast.because(message))
     }
 }

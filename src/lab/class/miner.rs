@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::rejection::{Code, Rejection};
+use super::rejection::{Reason, Rejection};
 use crate::lab::nodes::Template;
 use crate::util::TokenBucket;
 
@@ -74,14 +74,16 @@ impl Miner {
     ) -> Result<Template, Rejection> {
         let index = self.jobs.iter().position(|job| job.id == id);
         let old = "That work is too old, or its block has been found already.";
-        let index = index.ok_or_else(|| Code::BadWork.because(old))?;
+        let index = index.ok_or_else(|| Reason::BadWork.because(old))?;
         let Job { template, pace, .. } = &mut self.jobs[index];
         template.block.header.nonce = nonce;
         if !template.target.is_met_by(&template.block.hash()) {
-            return Err(Code::BadWork.because("The hash of that header is above the target."));
+            return Err(Reason::BadWork.because("The hash of that header is above the target."));
         }
         if !self.blocks.try_acquire(now, 1) {
-            return Err(Code::TooFast.because("You have submitted too many blocks. Wait a moment."));
+            return Err(
+                Reason::TooFast.because("You have submitted too many blocks. Wait a moment.")
+            );
         }
         self.finds.truncate(FINDS - 1);
         self.finds.push_front((now, *pace));

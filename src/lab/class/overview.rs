@@ -14,6 +14,7 @@ pub(crate) const EXPORT_COLUMNS: &str =
     "name,node,blocks,payments_sent,payments_received,balance,tasks_completed,tasks";
 
 pub(crate) fn status(class: &Class) -> ClassStatus {
+    let url = format!("{}join", class.url());
     let (state, now) = (class.state(), class.now());
     let roster = &state.roster;
     let students = roster.present().map(|(id, seat)| {
@@ -35,7 +36,7 @@ pub(crate) fn status(class: &Class) -> ClassStatus {
             tasks: seat.tasks.clone(),
         }
     });
-    let (url, code) = (format!("{}join", state.url), &roster.code);
+    let code = &roster.code;
     ClassStatus {
         code: Some(code.clone()),
         join_url: Some(format!("{url}?code={code}")),

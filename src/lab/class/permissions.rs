@@ -1,6 +1,6 @@
 //! Which actions a student may send. Everything that is not listed here is the teacher's.
 
-use super::rejection::{Code, Rejection};
+use super::rejection::{Reason, Rejection};
 use crate::lab::model::action::{Action, Payment};
 use crate::lab::model::values::NodeRef;
 
@@ -18,7 +18,7 @@ pub(super) fn check<'a>(
     allows_attacks: bool,
     resolve: impl Fn(&NodeRef) -> Option<usize>,
 ) -> Result<Permitted<'a>, Rejection> {
-    let forbidden = |message: &str| Err(Code::Forbidden.because(message));
+    let forbidden = |message: &str| Err(Reason::Forbidden.because(message));
     let is_own = |node: &NodeRef| own.is_some() && resolve(node) == own;
     let (node, permitted, is_attack) = match action {
         Action::Leave { node } => (node, Permitted::SetAway(true), true),

@@ -7,7 +7,7 @@ use crate::lab::error::LabError;
 /// The reasons by which a page or a script can act.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Code {
+pub(crate) enum Reason {
     NoClass,
     WrongCode,
     Locked,
@@ -26,11 +26,11 @@ pub(crate) enum Code {
 
 #[derive(Debug)]
 pub(crate) enum Rejection {
-    Class(Code, String),
+    Class(Reason, String),
     Lab(LabError),
 }
 
-impl Code {
+impl Reason {
     pub(crate) fn because(self, message: impl Into<String>) -> Rejection {
         Rejection::Class(self, message.into())
     }

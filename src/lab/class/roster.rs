@@ -5,7 +5,7 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use super::rejection::{Code, Rejection};
+use super::rejection::{Reason, Rejection};
 use crate::lab::directory::Lab;
 use crate::lab::error::LabError;
 use crate::lab::model::names::{MAX_NAME_LENGTH, check_name};
@@ -87,7 +87,7 @@ pub(super) fn tidy_name(name: &str) -> Result<String, Rejection> {
     } else {
         return Ok(name);
     };
-    Err(Code::BadName.because(problem))
+    Err(Reason::BadName.because(problem))
 }
 
 impl Roster {
@@ -199,7 +199,7 @@ mod tests {
         ] {
             let rejection = tidy_name(name);
             assert!(
-                matches!(rejection, Err(Rejection::Class(Code::BadName, _))),
+                matches!(rejection, Err(Rejection::Class(Reason::BadName, _))),
                 "{name:?}"
             );
         }

@@ -11,10 +11,10 @@ use tokio::sync::watch;
 use super::allowance::Allowance;
 use super::ledger::Ledger;
 use super::miner::Miner;
-use super::rejection::{Code, Rejection};
+use super::rejection::{Reason, Rejection};
 use super::roster::{self, Roster};
 use super::settings::ClassSettings;
-use crate::lab::directory::Lab;
+use crate::lab::directory::{Endpoint, Lab};
 use crate::lab::error::LabError;
 use crate::lab::model::event::{Event, Record, TaskTerms};
 use crate::lab::model::status::LessonEntry;
@@ -108,8 +108,7 @@ pub(super) struct State {
     pub(super) devices: HashMap<usize, Device>,
     /// It is set before the dashboard serves a request.
     pub(super) network: Option<Network>,
-    /// The URL at which students reach the dashboard, with a trailing slash.
-    pub(super) url: String,
+    endpoint: Option<Endpoint>,
 }
 
 impl State {
@@ -145,10 +144,10 @@ impl State {
     pub(super) fn identify(&self, token: &str) -> Result<usize, Rejection> {
         match self.roster.with_token(token) {
             Some(id) if self.roster.seat(id).removed => {
-                Err(Code::Removed.because("The teacher has removed you from the class."))
+                Err(Reason::Removed.because("The teacher has removed you from the class."))
             }
             Some(id) => Ok(id),
-            None => Err(Code::UnknownToken.because("This class does not know you. Join again.")),
+            None => Err(Reason::UnknownToken.because("This class does not know you. Join again.")),
         }
     }
 
@@ -198,7 +197,7 @@ impl Class {
                 roster: Roster::load(&path)?,
                 devices: HashMap::new(),
                 network: None,
-                url: String::new(),
+                endpoint: None,
             }),
             seating: Mutex::default(),
             giving: Mutex::default(),
@@ -223,10 +222,19 @@ impl Class {
         self.opened.elapsed()
     }
 
-    /// Sets the URL of the dashboard, unless the teacher has given one.
-    pub(crate) fn set_url(&self, url: String) {
-        let given = self.settings.url.as_ref();
-        self.state().url = given.map_or(url, |given| given.base.clone());
+    pub(crate) fn set_endpoint(&self, endpoint: Endpoint) {
+        self.state().endpoint = Some(endpoint);
+    }
+
+    /// The URL at which students reach the dashboard, with a trailing slash. It follows the machine's
+    /// address, because a teacher may join the room's network after the start.
+    pub(super) fn url(&self) -> String {
+        let endpoint = self.state().endpoint.clone();
+        match (&self.settings.url, endpoint) {
+            (Some(given), _) => given.base.clone(),
+            (None, Some(endpoint)) => endpoint.share_url().unwrap_or(endpoint.url),
+            (None, None) => String::new(),
+        }
     }
 
     /// Whether the students who had joined before have their nodes.

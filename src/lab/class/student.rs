@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::page::Page;
 use super::permissions::{self, Permitted};
-use super::rejection::{Code, Rejection};
+use super::rejection::{Reason, Rejection};
 use super::roster::random_bytes;
 use super::state::{Class, Member, State};
 use crate::lab::model::action::{Action, Outcome};
@@ -68,7 +68,7 @@ struct OwnNode {
 }
 
 fn no_node() -> Rejection {
-    Code::NoNode.because("You have no node at the moment. It comes by itself.")
+    Reason::NoNode.because("You have no node at the moment. It comes by itself.")
 }
 
 impl Student {
@@ -104,7 +104,7 @@ impl Student {
 
     fn own_node(&self, state: &State) -> Result<OwnNode, Rejection> {
         if state.is_paused() {
-            return Err(Code::Paused.because("The teacher has paused the class."));
+            return Err(Reason::Paused.because("The teacher has paused the class."));
         }
         let member = state.member(self.id).ok_or_else(no_node)?;
         Ok(OwnNode {
@@ -117,7 +117,7 @@ impl Student {
     fn own_miner(&self, state: &State) -> Result<OwnNode, Rejection> {
         let own = self.own_node(state)?;
         if !state.roster.seat(self.id).may_mine {
-            return Err(Code::MiningStopped.because("The teacher has stopped your mining."));
+            return Err(Reason::MiningStopped.because("The teacher has stopped your mining."));
         }
         Ok(own)
     }
@@ -147,7 +147,7 @@ impl Student {
     /// Returns new work from the template of the student's node.
     pub(crate) fn work(&self) -> Result<Work, Rejection> {
         let own = self.own_miner(&self.class.state())?;
-        let paused = || Code::MiningStopped.because("The teacher has paused mining.");
+        let paused = || Reason::MiningStopped.because("The teacher has paused mining.");
         let rate = own.nodes.hash_rate(own.node).ok_or_else(paused)?;
         let job = u64::from_le_bytes(random_bytes()?) & MAX_JOB;
         let template = own.nodes.template(own.node, own.payout, job)?;

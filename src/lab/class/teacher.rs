@@ -1,6 +1,6 @@
 //! The teacher's actions on a class and on one student.
 
-use super::rejection::Code;
+use super::rejection::Reason;
 use super::roster::tidy_name;
 use super::state::{Class, State};
 use crate::lab::error::LabError;
@@ -87,7 +87,7 @@ pub(crate) fn change_student(class: &Class, change: &StudentChange) -> Result<Ou
             .ok()
             .filter(|own| Some(*own) != node);
         if is_seat_name || other_node.is_some() {
-            return Err(Code::NameTaken
+            return Err(Reason::NameTaken
                 .because(format!("the name {name} is taken"))
                 .into());
         }

@@ -62,9 +62,9 @@ pub(crate) fn needed_coins(class: &Class) -> Amount {
     StudentNodes::cost_of_gifts(first_coins(), class.settings.size.saturating_sub(funded))
 }
 
-/// Follows the present network until it stops.
-pub(crate) fn follow(class: &Class) -> Result<(), LabError> {
-    let nodes = class.state().network()?.nodes.clone();
+/// Follows a network that has begun, until it stops.
+pub(crate) fn follow(class: &Class, controller: &Arc<Controller>) {
+    let nodes = StudentNodes::new(controller);
     let is_running = || !nodes.controller().stop_token().is_cancelled();
     thread::scope(|scope| {
         scope.spawn(|| {
@@ -91,7 +91,6 @@ pub(crate) fn follow(class: &Class) -> Result<(), LabError> {
         });
         keep_students_admitted(class, &nodes, is_running);
     });
-    Ok(())
 }
 
 fn keep_students_admitted(class: &Class, nodes: &StudentNodes, is_running: impl Fn() -> bool) {

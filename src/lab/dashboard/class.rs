@@ -16,7 +16,7 @@ use super::audience::Audience;
 use super::response::{busy, error, read_json};
 use super::site::{Site, bearer_token};
 use crate::http::PermitPool;
-use crate::lab::class::{self, Class, Code, Find, JoinRequest, Rejection, Student};
+use crate::lab::class::{self, Class, Find, JoinRequest, Reason, Rejection, Student};
 use crate::lab::model::action::Action;
 use crate::lab::model::event::Event;
 
@@ -26,17 +26,21 @@ pub(super) struct Device(pub(super) Option<IpAddr>);
 
 type Handled = Result<Response, Response>;
 
-const fn status_of(code: Code) -> StatusCode {
+const fn status_of(code: Reason) -> StatusCode {
     match code {
-        Code::NoClass => StatusCode::NOT_FOUND,
-        Code::BadName | Code::BadWork => StatusCode::BAD_REQUEST,
-        Code::WrongCode | Code::Locked | Code::UnknownToken | Code::Removed | Code::Forbidden => {
-            StatusCode::FORBIDDEN
-        }
-        Code::Full | Code::NameTaken | Code::Paused | Code::NoNode | Code::MiningStopped => {
-            StatusCode::CONFLICT
-        }
-        Code::TooFast => StatusCode::TOO_MANY_REQUESTS,
+        Reason::NoClass => StatusCode::NOT_FOUND,
+        Reason::BadName | Reason::BadWork => StatusCode::BAD_REQUEST,
+        Reason::WrongCode
+        | Reason::Locked
+        | Reason::UnknownToken
+        | Reason::Removed
+        | Reason::Forbidden => StatusCode::FORBIDDEN,
+        Reason::Full
+        | Reason::NameTaken
+        | Reason::Paused
+        | Reason::NoNode
+        | Reason::MiningStopped => StatusCode::CONFLICT,
+        Reason::TooFast => StatusCode::TOO_MANY_REQUESTS,
     }
 }
 
@@ -44,7 +48,10 @@ pub(super) async fn reject(site: &Site, audience: &Audience, rejection: Rejectio
     match rejection {
         Rejection::Lab(failure) => Site::failure(audience, &failure),
         Rejection::Class(code, message) => {
-            if matches!(code, Code::TooFast | Code::WrongCode | Code::UnknownToken) {
+            if matches!(
+                code,
+                Reason::TooFast | Reason::WrongCode | Reason::UnknownToken
+            ) {
                 site.slow_down().await;
             }
             let body = json!({ "error": message, "code": code });
@@ -67,7 +74,7 @@ async fn checked<T>(
 
 fn class_of(site: &Site) -> Result<&Arc<Class>, Rejection> {
     let message = "This lab has no class. The teacher starts one with --class.";
-    (site.class.as_ref()).ok_or_else(|| Code::NoClass.because(message))
+    (site.class.as_ref()).ok_or_else(|| Reason::NoClass.because(message))
 }
 
 async fn student(

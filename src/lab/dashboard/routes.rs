@@ -21,7 +21,7 @@ use super::response::{busy, error, read_json};
 use super::site::Site;
 use super::{assets, class, events, explorers, replay};
 use crate::http;
-use crate::lab::class::Code;
+use crate::lab::class::Reason;
 use crate::lab::model::action::Action;
 use crate::lab::model::details::Query;
 
@@ -122,7 +122,7 @@ async fn limit_address(
     };
     let Some(permit) = limits.admit(address) else {
         let message = "This device has sent too many requests. Try again in a moment.";
-        return class::reject(site, audience, Code::TooFast.because(message)).await;
+        return class::reject(site, audience, Reason::TooFast.because(message)).await;
     };
     next.run(request)
         .await

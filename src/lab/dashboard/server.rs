@@ -86,7 +86,7 @@ impl Dashboard {
             connections: MAX_CONNECTIONS + CONNECTIONS_PER_STUDENT * seats,
         };
         if let Some(class) = &class {
-            class.set_url(endpoint.share_url().unwrap_or_else(|| endpoint.url.clone()));
+            class.set_endpoint(endpoint.clone());
         }
         let site = Site::new(lab.clone(), network, endpoint.clone(), access.hosts, class);
         let task =

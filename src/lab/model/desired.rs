@@ -460,9 +460,10 @@ impl DesiredState {
     /// Returns all students to the network. Returns false if none had left.
     pub(crate) fn return_students(&mut self) -> bool {
         let students = self.students.nodes.values_mut();
-        let returned = students.fold(false, |any, own| mem::take(&mut own.is_away) || any);
+        let returned = students.filter_map(|own| mem::take(&mut own.is_away).then_some(()));
+        let count = returned.count();
         self.connect_students();
-        returned
+        count > 0
     }
 
     /// Adds the links that let each student reach its side of a partition. Students have so few links

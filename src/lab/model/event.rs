@@ -209,8 +209,8 @@ pub(crate) enum Event {
         #[serde(skip_serializing_if = "Option::is_none")]
         size: Option<usize>,
     },
-    /// The balance of a node's default wallet has changed. Only classes, lessons with an audience and
-    /// scenarios with a condition on `balance` have this record.
+    /// The balance of a node's default wallet has changed. Only classes, lessons with an audience, and
+    /// scenarios that show a balance or have a condition on one, have this record.
     Balance {
         /// The node's number.
         node: usize,

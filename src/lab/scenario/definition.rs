@@ -11,6 +11,7 @@ use crate::consensus::{ChainSpec, Retarget};
 use crate::lab::error::LabError;
 use crate::lab::model::chain::Retargeting;
 use crate::lab::model::config::{BackendKind, LabConfig};
+use crate::lab::model::event::Panel;
 
 /// A validated scenario.
 #[derive(Debug, Clone)]
@@ -121,6 +122,12 @@ impl Scenario {
         Err(LabError::invalid(format!(
             "the scenario cannot run on attached nodes: {reason}"
         )))
+    }
+
+    /// Whether one of its captions has the panel of the balances.
+    pub(super) fn shows_balances(&self) -> bool {
+        let mut captions = self.steps.iter().filter_map(|step| step.caption.as_ref());
+        captions.any(|caption| caption.show == Some(Panel::Balances))
     }
 
     /// Whether one of its conditions is about a balance.

@@ -81,7 +81,8 @@ impl Playback {
             Network::Nodes(controller) => {
                 if let Some(class) = self.class.clone() {
                     let thread = thread::Builder::new().name("class".to_owned());
-                    let spawned = thread.spawn(move || class::follow(&class));
+                    let controller = Arc::clone(controller);
+                    let spawned = thread.spawn(move || class::follow(&class, &controller));
                     spawned.map_err(LabError::io("start a thread"))?;
                 }
                 let class = self.class.as_deref().filter(|_| scenario.is_none());

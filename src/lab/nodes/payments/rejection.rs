@@ -51,7 +51,8 @@ pub(super) fn explain(
         | "replacement-adds-unconfirmed"
         | "too many potential replacements" => {
             "it already has a transaction that spends these coins, and the new one does not pay \
-             enough more to replace it. Choose a node that has not seen that transaction"
+             enough more to replace it. Choose a node that has not seen that transaction, or pay a \
+             higher fee"
         }
         "too-long-mempool-chain" => {
             "too many unconfirmed payments build on each other. Mine a block first"

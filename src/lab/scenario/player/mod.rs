@@ -187,7 +187,8 @@ impl<'a> Player<'a> {
             self.backend.emit(Event::Attackers { nodes });
         }
         let shows_all_nodes = scenario.config.nodes.len() as u64 <= *NODES.end();
-        if self.lesson.is_some() && shows_all_nodes || scenario.needs_balances() {
+        let shows_balances = self.lesson.is_some() || scenario.shows_balances();
+        if shows_balances && shows_all_nodes || scenario.needs_balances() {
             self.backend.follow_balances();
             self.read_records(f64::NEG_INFINITY)?;
         }
