@@ -74,6 +74,21 @@ def mine_in_turn(page, students):
         page.wait_for_timeout(1500)
 
 
+def same_moment(lab, page, phone, others):
+    """Returns screenshots of the dashboard and the phone, between which no block was found."""
+    for _ in range(ATTEMPTS):
+        tips = [node["tip"] for node in lab.nodes()]
+        for student in others:
+            # A request keeps a student online.
+            student.me()
+        page.wait_for_timeout(2000)
+        expect(phone.locator("#notices > *")).to_have_count(0)
+        pictures = page.screenshot(), phone.screenshot()
+        if tips == [node["tip"] for node in lab.nodes()]:
+            return pictures
+    raise SystemExit(f"a block was found during each of {ATTEMPTS} attempts")
+
+
 def side_by_side(browser, dashboard, phone):
     """Returns one picture of two screenshots, each in the frame of its device."""
     sources = [f"data:image/png;base64,{b64encode(png).decode()}" for png in (dashboard, phone)]
@@ -88,14 +103,15 @@ def take_classroom(browser, quarry):
     problems = []
     page = new_context(browser, problems, device_scale_factor=2).new_page()
     page.goto(lab.control_url)
+    page.get_by_role("button", name="Hide the QR code").click()
     phone = new_phone(browser, problems, viewport=PHONE_SCREEN, device_scale_factor=2)
     phone.goto(lab.join_url())
     phone.get_by_label("Your name").fill("Ada")
     phone.get_by_role("button", name="Join the class").click()
-    expect(phone.locator("#balance")).to_have_text("10 coins")
+    expect(phone.locator("#balance")).to_be_visible()
     others = [ScriptedStudent(lab, name) for name in CLASSMATES]
-    page.get_by_role("button", name="Hide the QR code").click()
     lab.act(action="mine", node=1)
+    expect(phone.locator("#balance")).to_have_text("10 coins")
     mine_in_turn(page, others[:2])
     for student, recipient in pairwise(others):
         student.pay(recipient.node, len(student.name))
@@ -107,8 +123,7 @@ def take_classroom(browser, quarry):
     mine_in_turn(page, [others[-1], others[0], others[-2], others[1], others[-3]])
     expect(page.locator("h1")).to_contain_text("has forked")
     expect(phone.locator("#hashes li")).to_have_count(5)
-    expect(phone.locator("#notices > *")).to_have_count(0)
-    picture = side_by_side(browser, page.screenshot(), phone.screenshot())
+    picture = side_by_side(browser, *same_moment(lab, page, phone, others))
     if problems:
         raise SystemExit("\n".join(problems))
     return picture

@@ -83,9 +83,9 @@ def test_three_students_mine_pay_and_double_spend_across_a_split(page, open_phon
     headline = page.get_by_role("heading", level=1)
     expect(page.get_by_role("img", name="QR code")).to_be_visible()
     code = page.locator("#invitation .join-code").inner_text()
-    ada, ben, cleo = (join(open_phone(), f"{lab.url}join?code={code}", name) for name in NAMES)
-    expect(page.locator("#invitation")).to_contain_text("3 students have joined")
     button(page, "Hide the QR code").click()
+    ada, ben, cleo = (join(open_phone(), f"{lab.url}join?code={code}", name) for name in NAMES)
+    expect(page.locator("#class-bar")).to_contain_text("3 students")
     node = {name: student["node"] for name, student in roster(lab).items()}
 
     mine_in_browser(cleo)
