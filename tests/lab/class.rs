@@ -361,3 +361,25 @@ async fn one_device_gets_only_its_share_of_seats_and_streams() {
     assert_eq!(send(5, "GET /api/events", String::new()).await.0, "200");
     assert_eq!(lab.request("api/status", &[], None).0, 200);
 }
+
+#[test]
+fn detached_class_without_miners_returns_with_its_code() {
+    let datadir = super::cli::DataDir::new();
+    let line = format!("network {CLASS} --detach --dashboard-listen 127.0.0.1:0");
+    let started = datadir.run(&Vec::from_iter(line.split_whitespace()));
+    let class = datadir.json(&["network", "class"]);
+    datadir.run(&["network", "down"]).ok();
+    let code = class["code"].as_str().unwrap();
+    assert!(
+        started
+            .ok()
+            .contains(&format!("/join with the code {code}"))
+    );
+}
+
+#[test]
+fn student_can_pay_as_soon_as_the_join_has_returned() {
+    let lab = Lab::start(CLASS);
+    let pay = json!({ "action": "pay", "from": 3, "to": 1, "amount": 9 });
+    assert!(Student::join(&lab, "Ada").act(&lab, pay)["txid"].is_string());
+}

@@ -3,10 +3,10 @@
 //! Each of the three has a thread, so that a node that is slow to start delays no payment on a page.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::iter;
 use std::sync::Arc;
 use std::thread::{self, sleep};
 use std::time::Duration;
+use std::{iter, mem};
 
 use super::admission::admit;
 use super::ledger::Ledger;
@@ -136,7 +136,11 @@ fn admit_all(class: &Class, nodes: &StudentNodes) -> Result<(), LabError> {
     let ids = Vec::from_iter(ids.filter(|id| !is_admitted(id)));
     drop(state);
     let result = admit(class, nodes, &ids);
-    class.state().network_of(nodes)?.is_ready = true;
+    let mut state = class.state();
+    if !mem::replace(&mut state.network_of(nodes)?.is_ready, true) {
+        // The terminal reads the status only after a record.
+        nodes.controller().log().push(state.event());
+    }
     result
 }
 

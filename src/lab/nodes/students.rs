@@ -153,7 +153,12 @@ impl StudentNodes {
             via: None,
             double_spend: None,
         };
-        self.pay(&payment).map(|outcome| outcome.txid)
+        let txid = self.pay(&payment)?.txid;
+        // The student has the coins when the join returns. If this fails, they arrive over a link.
+        let _ = (client.get::<String>("getrawtransaction", json!([txid]))).and_then(|data| {
+            (self.cluster().client(&node.into())?).call("sendrawtransaction", json!([data, 0]))
+        });
+        Ok(txid)
     }
 
     /// Lets one of the teacher's nodes mine until its mempool has none of these gifts.

@@ -240,9 +240,10 @@ export class PayForm {
     if (to === undefined) return reject("Tap the name of the person you want to pay.");
     if (!amount)
       return reject("Enter an amount above 0, such as 2 or 0.5, with at most 8 decimals.");
-    if (!this.#rival && satoshis(amount) + (satoshis(fee) || 1) > satoshis(confirmed)) {
-      const later = satoshis(pending) ? " Coins on their way count once they are in a block." : "";
-      return reject(`You have ${coins(confirmed)}, too few for this amount and its fee.${later}`);
+    const available = satoshis(confirmed) + satoshis(pending);
+    if (!this.#rival && satoshis(amount) + (satoshis(fee) || 1) > available) {
+      const more = satoshis(pending) ? ` and ${coins(pending)} on the way` : "";
+      return reject(`You have ${coins(confirmed)}${more}, too few for this amount and its fee.`);
     }
     const via = me.attacks && this.#isDirect ? to : undefined;
     const double_spend = this.#rival?.txid;
