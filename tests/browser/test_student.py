@@ -121,7 +121,7 @@ def test_each_rejected_join_says_why(phone, start_class):
     assert roster(lab) == ["Bob", "Carol"]
 
 
-def test_released_student_gets_the_coins_back_and_removed_student_is_told(ada, lab):
+def test_released_student_gets_the_coins_back_and_removed_student_is_informed(ada, lab):
     lab.act(action="student", student="Ada", release=True)
     expect(ada.get_by_role("alert")).to_contain_text("no longer signed in")
     submit_name(ada, "Ada")
@@ -286,7 +286,7 @@ def test_block_mined_in_private_is_shown_as_stale_after_a_deep_reorg(ada, lab):
     expect(ada.locator("#finds li").first).to_have_attribute("data-state", "stale")
 
 
-def test_recipient_is_told_of_a_reversal_but_not_alarmed_by_a_higher_fee(ada, lab):
+def test_recipient_is_notified_of_a_reversal_but_not_alarmed_by_a_higher_fee(ada, lab):
     bob = ScriptedStudent(lab, "Bob")
     expect(button(ada, "Bob")).to_be_visible()
     lab.act(action="class", attacks=True)

@@ -11,7 +11,7 @@ use crate::primitives::{Amount, BlockHash, Txid};
 
 /// The number of blocks, and of transactions, that are kept. A class of three hours has fewer.
 const CAPACITY: usize = 20_000;
-/// The number of a node's own payments that are kept.
+/// The number of payments that a page lists for its own node.
 const OWN_PAYMENTS: usize = 20;
 
 /// A map that drops its oldest entries.

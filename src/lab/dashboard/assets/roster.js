@@ -12,7 +12,7 @@ import { amount } from "./words.js";
 
 const TITLES = ["Node", "Student", "State", "Mining", "Coins", "Blocks", "Payments", "Tasks", ""];
 const RELEASE_HINT =
-  "For a lost phone: whoever joins next with this name takes over the node and its coins.";
+  "For a lost phone: the next student to join with this name gets the node and its coins.";
 
 /** The name of the student whose controls are open. */
 let managed = "";
