@@ -246,8 +246,8 @@ fn browsers_share_the_hash_rate_and_a_flood_is_limited_to_its_student() {
     let lab = Lab::start("--class --no-mine --nodes 2 --class-size 4 --block-time 3600s");
     let [ada, ben] = two_students(&lab);
     let work = |student: &Student| student.ok(&lab, "api/class/work", Some(&json!({})));
-    wait_until("two nodes and two browsers each have a quarter", || {
-        let rates = [&ada, &ben].map(|own| work(own)["rate"].as_f64().unwrap() * 3600.0 * 4.0);
+    wait_until("each of the two browsers has half of the hash rate", || {
+        let rates = [&ada, &ben].map(|own| work(own)["rate"].as_f64().unwrap() * 3600.0 * 2.0);
         rates.iter().all(|hashes| (hashes - 65_537.0).abs() < 1.0)
     });
     wait_until("the nodes have the hash rate back", || {
@@ -305,6 +305,10 @@ fn class_does_the_task_of_a_lesson_and_returns_to_its_coins() {
         json!({ "action": "pay", "from": 3, "to": 1, "amount": 2 }),
     );
     ada.wait_for(&lab, "the first goal", |me| me["lesson"]["met"] == 1);
+    // The block with the coins of a late student must not confirm that payment.
+    Student::join(&lab, "Cy").wait_for(&lab, "the late student's coins", |me| {
+        me["balance"]["confirmed"] == "4.00000000"
+    });
     let mut rival = json!({ "action": "pay", "from": 3, "to": 3, "amount": 2 });
     rival["double_spend"] = txid["txid"].clone();
     ada.act(&lab, rival);
@@ -382,4 +386,33 @@ fn student_can_pay_as_soon_as_the_join_has_returned() {
     let lab = Lab::start(CLASS);
     let pay = json!({ "action": "pay", "from": 3, "to": 1, "amount": 9 });
     assert!(Student::join(&lab, "Ada").act(&lab, pay)["txid"].is_string());
+}
+
+#[test]
+fn fee_bump_is_no_attack_and_a_split_gives_students_no_block() {
+    let lab = Lab::start(CLASS);
+    let [ada, ben] = two_students(&lab);
+    let mut pay = json!({ "action": "pay", "from": 3, "to": 4, "amount": 2 });
+    let txid = ada.act(&lab, pay.clone())["txid"].clone();
+    ben.wait_for(&lab, "the payment arrives", |me| {
+        has_payment(me, &txid, "pending")
+    });
+    (pay["double_spend"], pay["fee"]) = (txid, json!(0.01));
+    for (key, value) in [("to", json!(3)), ("amount", json!(1)), ("fee", Value::Null)] {
+        let mut attack = pay.clone();
+        attack[key] = value;
+        assert_eq!(
+            ada.request(&lab, "api/action", Some(&attack)).0,
+            403,
+            "{key}"
+        );
+    }
+    let bump = ada.act(&lab, pay)["txid"].clone();
+    ben.wait_for(&lab, "the bump arrives", |me| {
+        has_payment(me, &bump, "pending")
+    });
+
+    assert_eq!(lab.ok("cut --fund").trim(), "cut: nodes 1, 3 | 2, 4");
+    let found = lab.column("blocks_found");
+    assert_eq!([&found[2], &found[3]], [0, 0]);
 }

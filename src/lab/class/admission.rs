@@ -199,7 +199,7 @@ fn give_coins(class: &Class, nodes: &StudentNodes, ids: &[usize]) -> Result<(), 
     let _giving = lock(&class.giving);
     let mut state = class.state();
     let network = state.network_of(nodes)?;
-    let (Some(amount), is_lesson) = (network.gift(), network.lesson.is_some()) else {
+    let (Some(gift), is_lesson) = (network.gift(), network.lesson.is_some()) else {
         return Ok(());
     };
     let members = network.members.iter().filter(|(id, _)| ids.contains(id));
@@ -207,11 +207,11 @@ fn give_coins(class: &Class, nodes: &StudentNodes, ids: &[usize]) -> Result<(), 
     let poor = Vec::from_iter(poor.map(|(id, member)| (*id, member.node)));
     drop(state);
     if poor.len() > 1 {
-        nodes.reserve(amount, poor.len())?;
+        nodes.reserve(gift, poor.len())?;
     }
     let mut gifts = Vec::new();
     for (id, node) in poor {
-        let Some(txid) = nodes.give(node, amount, WELCOME)? else {
+        let Some(txid) = nodes.give(node, gift, WELCOME)? else {
             continue;
         };
         gifts.push(txid);
@@ -223,7 +223,7 @@ fn give_coins(class: &Class, nodes: &StudentNodes, ids: &[usize]) -> Result<(), 
     }
     // A lesson may have small blocks, or no miner.
     if is_lesson && !gifts.is_empty() {
-        nodes.confirm(&gifts)?;
+        nodes.confirm(gift, &gifts)?;
     }
     Ok(())
 }

@@ -16,6 +16,7 @@ pub(super) fn check<'a>(
     action: &'a Action,
     own: Option<usize>,
     allows_attacks: bool,
+    is_fee_bump: impl Fn(&Payment) -> bool,
     resolve: impl Fn(&NodeRef) -> Option<usize>,
 ) -> Result<Permitted<'a>, Rejection> {
     let forbidden = |message: &str| Err(Reason::Forbidden.because(message));
@@ -31,7 +32,8 @@ pub(super) fn check<'a>(
             if via.is_some_and(|via| resolve(via) != resolve(&payment.to)) {
                 return forbidden("You can hand a payment only to its recipient.");
             }
-            let is_attack = via.is_some() || payment.double_spend.is_some();
+            let is_attack =
+                via.is_some() || payment.double_spend.is_some() && !is_fee_bump(payment);
             (&payment.from, Permitted::Pay(payment), is_attack)
         }
         _ => return forbidden("Only the teacher can do that."),
@@ -76,10 +78,13 @@ mod tests {
         ] {
             let parsed: Action = serde_json::from_value(action.clone()).unwrap();
             let resolve = |node: &NodeRef| node.0.parse().ok();
-            let found =
-                [false, true].map(|attacks| check(&parsed, Some(4), attacks, resolve).is_ok());
+            let found = [false, true]
+                .map(|attacks| check(&parsed, Some(4), attacks, |_| false, resolve).is_ok());
             assert_eq!(found, expected, "{action}");
-            assert!(check(&parsed, None, true, resolve).is_err(), "{action}");
+            assert!(
+                check(&parsed, None, true, |_| true, resolve).is_err(),
+                "{action}"
+            );
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::lab::directory::{Endpoint, Lab};
 use crate::lab::error::LabError;
 use crate::lab::model::event::{Event, Record, TaskTerms};
 use crate::lab::model::status::LessonEntry;
-use crate::lab::nodes::StudentNodes;
+use crate::lab::nodes::{Gift, StudentNodes};
 use crate::primitives::{Amount, COIN, PubkeyHash};
 use crate::util::sync::lock;
 
@@ -89,11 +89,15 @@ impl Network {
     }
 
     /// The coins that each student gets in this network.
-    pub(super) fn gift(&self) -> Option<Amount> {
-        match &self.lesson {
-            Some(lesson) => lesson.task.as_ref()?.coins.as_ref()?.parse().ok(),
-            None => Some(first_coins()),
-        }
+    pub(super) fn gift(&self) -> Option<Gift> {
+        let (amount, payer) = match &self.lesson {
+            Some(lesson) => {
+                let task = lesson.task.as_ref()?;
+                (task.coins.as_ref()?.parse().ok()?, task.payer)
+            }
+            None => (first_coins(), None),
+        };
+        Some(Gift { amount, payer })
     }
 }
 

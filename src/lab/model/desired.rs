@@ -329,10 +329,15 @@ impl DesiredState {
         Ok(())
     }
 
-    /// Partitions the network so that each side has half of the `running` nodes.
+    /// Partitions the network so that each side has half of the `running` nodes. In a class, each has
+    /// half of the teacher's nodes too, so that both go on mining.
     pub(crate) fn cut_in_halves(&mut self, running: &[usize]) -> Result<(), LabError> {
         if running.len() > 1 {
-            let half = running[..running.len().div_ceil(2)].iter();
+            let is_student = |node: &usize| self.students.contains(*node);
+            let (students, own): (Vec<_>, Vec<_>) = running.iter().copied().partition(is_student);
+            let first = own.len().div_ceil(2);
+            let half = own.iter().take(first).chain(&students);
+            let half = half.take(running.len().div_ceil(2).max(first));
             return self.cut(&[half.map(|node| NodeRef::from(*node)).collect()]);
         }
         let stopped = Vec::from_iter((1..=self.names.len()).filter(|node| !running.contains(node)));

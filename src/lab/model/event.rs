@@ -370,6 +370,8 @@ pub(crate) struct TaskTerms {
     pub(crate) attacks: bool,
     /// The coins that each student is paid at the start, with eight decimals.
     pub(crate) coins: Option<String>,
+    /// The node that pays them: the first that no goal names. It is null if there is none.
+    pub(crate) payer: Option<usize>,
 }
 
 /// The severity of a note.

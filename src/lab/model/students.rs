@@ -46,10 +46,15 @@ impl Students {
         (self.weight).unwrap_or_else(|| self.teacher_shares(shares).count() as f64)
     }
 
+    /// The number of browsers that mine, once that of this node does.
+    pub(crate) fn miners_with(&self, node: usize) -> f64 {
+        let is_counted = self.nodes.get(&node).is_some_and(|node| node.is_mining);
+        self.miners() + f64::from(!is_counted)
+    }
+
     /// The share that the browser of this node has while it mines.
     pub(crate) fn browser_share(&self, node: usize, shares: &[f64]) -> f64 {
-        let is_counted = self.nodes.get(&node).is_some_and(|node| node.is_mining);
-        1.0 / (self.weight(shares) + self.miners() + f64::from(!is_counted))
+        1.0 / (self.weight(shares) + self.miners_with(node))
     }
 
     /// Gives each mining browser the same share, and the rest to the teacher's nodes in their present

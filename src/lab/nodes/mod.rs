@@ -44,5 +44,5 @@ pub(crate) use attach::target::Target;
 pub(crate) use controller::{Controller, NodeSource};
 pub(crate) use driver::Driver;
 pub(crate) use process::launcher::ProcessOptions;
-pub(crate) use students::StudentNodes;
+pub(crate) use students::{Gift, StudentNodes};
 pub(crate) use template::Template;

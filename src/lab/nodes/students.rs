@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use super::client::NodeClient;
 use super::cluster::{Cluster, START_TIMEOUT};
 use super::controller::Controller;
 use super::network_actions;
@@ -20,7 +21,6 @@ use crate::keys::Address;
 use crate::lab::error::LabError;
 use crate::lab::model::action::{Outcome, Payment};
 use crate::lab::model::chain::BLOCK_WORK;
-use crate::lab::model::event::Event;
 use crate::lab::model::observed::ObservedState;
 use crate::lab::model::values::{Coins, NodeRef};
 use crate::primitives::{Amount, Block, Encode, PubkeyHash, Txid};
@@ -29,6 +29,16 @@ use crate::primitives::{Amount, Block, Encode, PubkeyHash, Txid};
 const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(5);
 /// The fee of a student's first coins, in satoshis. It puts them ahead of any queue of a lesson.
 const GIFT_FEE: u64 = 100_000;
+/// The bytes of a block that one gift needs, with its part of the header and the coinbase.
+const GIFT_SPACE: u64 = 500;
+
+/// The coins with which each student starts.
+#[derive(Clone, Copy)]
+pub(crate) struct Gift {
+    pub(crate) amount: Amount,
+    /// The node that should pay them.
+    pub(crate) payer: Option<usize>,
+}
 
 #[derive(Clone)]
 pub(crate) struct StudentNodes(Arc<Controller>);
@@ -114,40 +124,39 @@ impl StudentNodes {
         Amount::from_units(units).unwrap_or(Amount::MAX)
     }
 
-    /// The first of the teacher's nodes that is running and can reach `student`, or any student.
-    fn host(&self, student: Option<usize>) -> Option<usize> {
+    /// The node that pays a gift: its payer, or else the first of the teacher's nodes. It must be
+    /// running, and be able to reach `student` if one is given.
+    fn payer(&self, gift: Gift, student: Option<usize>) -> Option<Arc<NodeClient>> {
         let mut sides = self.reconciler().sides();
         sides.retain(|side| student.is_none_or(|student| side.contains(&student)));
-        let mut hosts = self.reconciler().desired().hosts().into_iter();
-        hosts.find(|host| sides.iter().any(|side| side.contains(host)))
+        let hosts = self.reconciler().desired().hosts();
+        let mut payers = gift.payer.into_iter().chain(hosts);
+        let payer = payers.find(|payer| sides.iter().any(|side| side.contains(payer)))?;
+        self.cluster().client(&payer.into()).ok()
     }
 
-    /// Lets one of the teacher's nodes mine the coins for the gifts to this many students.
-    pub(crate) fn reserve(&self, amount: Amount, students: usize) -> Result<(), LabError> {
-        let host = self.host(None).ok_or(LabError::NodeDown(1))?;
-        let host = self.cluster().client(&host.into())?;
-        Wallets::new(self.reconciler()).reserve(&host, Self::cost_of_gifts(amount, students))
+    /// Lets the payer mine the coins for the gifts to this many students.
+    pub(crate) fn reserve(&self, gift: Gift, students: usize) -> Result<(), LabError> {
+        let payer = self.payer(gift, None).ok_or(LabError::NodeDown(1))?;
+        let cost = Self::cost_of_gifts(gift.amount, students);
+        Wallets::new(self.reconciler()).reserve(&payer, cost)
     }
 
     /// Pays a student from one of the teacher's nodes. Returns `None` if the student can reach none.
     pub(crate) fn give(
         &self,
         node: usize,
-        amount: Amount,
+        gift: Gift,
         label: &str,
     ) -> Result<Option<Txid>, LabError> {
-        let Some(host) = self.host(Some(node)) else {
+        let Some(payer) = self.payer(gift, Some(node)) else {
             return Ok(None);
         };
-        let (client, wallets) = (
-            self.cluster().client(&host.into())?,
-            Wallets::new(self.reconciler()),
-        );
-        wallets.reserve(&client, Self::cost_of_gifts(amount, 1))?;
+        Wallets::new(self.reconciler()).reserve(&payer, Self::cost_of_gifts(gift.amount, 1))?;
         let payment = Payment {
-            from: host.into(),
+            from: payer.number.into(),
             to: node.into(),
-            amount: Coins(amount),
+            amount: Coins(gift.amount),
             fee: Amount::from_units(GIFT_FEE).ok().map(Coins),
             label: Some(label.to_owned()),
             via: None,
@@ -155,23 +164,23 @@ impl StudentNodes {
         };
         let txid = self.pay(&payment)?.txid;
         // The student has the coins when the join returns. If this fails, they arrive over a link.
-        let _ = (client.get::<String>("getrawtransaction", json!([txid]))).and_then(|data| {
+        let _ = (payer.get::<String>("getrawtransaction", json!([txid]))).and_then(|data| {
             (self.cluster().client(&node.into())?).call("sendrawtransaction", json!([data, 0]))
         });
         Ok(txid)
     }
 
-    /// Lets one of the teacher's nodes mine until its mempool has none of these gifts.
-    pub(crate) fn confirm(&self, gifts: &[Txid]) -> Result<(), LabError> {
-        let host = self.host(None).ok_or(LabError::NodeDown(1))?;
-        let host = self.cluster().client(&host.into())?;
-        for _ in gifts {
-            let mempool: BTreeSet<Txid> = host.get("getrawmempool", json!([]))?;
-            if !gifts.iter().any(|gift| mempool.contains(gift)) {
-                break;
+    /// Lets the payer mine blocks with these gifts alone. Other payments must stay unconfirmed,
+    /// because a student may be about to replace one.
+    pub(crate) fn confirm(&self, gift: Gift, txids: &[Txid]) -> Result<(), LabError> {
+        let payer = self.payer(gift, None).ok_or(LabError::NodeDown(1))?;
+        let fitting = u64::from(self.cluster().config.chain.max_block_size) / GIFT_SPACE;
+        for txids in txids.chunks(fitting.max(1) as usize) {
+            let mempool: BTreeSet<Txid> = payer.get("getrawmempool", json!([]))?;
+            let txids = Vec::from_iter(txids.iter().copied().filter(|txid| mempool.contains(txid)));
+            if !txids.is_empty() {
+                Wallets::new(self.reconciler()).mine_funding(&payer, &txids)?;
             }
-            let blocks = Wallets::new(self.reconciler()).mine(&host, 1)?.blocks;
-            self.cluster().log.push(Event::Funding { blocks });
         }
         Ok(())
     }
@@ -204,12 +213,12 @@ impl StudentNodes {
 
     /// Stops a student's node for good, and frees its name. Its directory stays.
     pub(crate) fn remove(&self, node: usize) -> Result<(), LabError> {
-        self.rename(node, &format!("removed-{node}"))?;
         self.reconciler().change(|desired| {
             desired.change_student(node, |own| {
                 (own.is_removed, own.is_away, own.is_mining) = (true, false, false);
             })
         })?;
+        self.rename(node, &format!("removed-{node}"))?;
         match self.processes()?.stop(self.cluster(), &node.into(), false) {
             Ok(_) | Err(LabError::NodeDown(_)) => Ok(()),
             Err(error) => Err(error),
@@ -236,10 +245,13 @@ impl StudentNodes {
             total => total,
         };
         let desired = self.reconciler().desired();
-        // On a network that starts without continuous mining, the students are the only miners.
-        let is_paused = self.cluster().config.mining && !desired.mining;
-        let share = desired.students.browser_share(node, &desired.shares);
-        (!is_paused).then_some(total * desired.hash_rate * share)
+        let share = match (desired.mining, self.cluster().config.mining) {
+            (true, _) => desired.students.browser_share(node, &desired.shares),
+            (false, true) => return None,
+            // On a network that starts without continuous mining, the students are the only miners.
+            (false, false) => 1.0 / desired.students.miners_with(node),
+        };
+        Some(total * desired.hash_rate * share)
     }
 
     /// Returns a block from the template of a student's node, which pays `payout`.

@@ -35,7 +35,8 @@ export function networkControls(view) {
   const isSplit = snapshot.groups.length > 0;
   const chosen = snapshot.nodes.filter(({ node }) => selection.has(node));
   // The split in half leads to a double spend, for which the sides must know the same coins.
-  const halves = { action: "cut", fund: !view.model.isInLesson };
+  const hasStudents = [...view.model.nodes.keys()].some((node) => view.model.isStudent(node));
+  const halves = { action: "cut", fund: !view.model.isInLesson && !hasStudents };
   const cut = () => {
     // Existing sides stay apart, so that a second cut makes a third side.
     const sides = (isSplit && view.model.partition.latest) || [];

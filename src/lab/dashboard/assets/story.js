@@ -66,9 +66,9 @@ export class Story {
         break;
       case "node": {
         const [before] = model.nodes.get(record.node)?.record.values.slice(-2, -1) ?? [];
+        if (model.nodes.get(record.node)?.student.latest?.removed) break;
         if (before && before.name !== record.name)
           this.#add(t, "info", `${before.name} is now called ${record.name}.`);
-        if (model.nodes.get(record.node)?.student.latest?.removed) break;
         if (model.isStudent(record.node) && record.state === "up" && before?.state !== "up") {
           const event = this.#merge(t, "info", "join", CROWD_SECONDS, record.node);
           event.text = `${this.#names(event.nodes)} joined the network.`;

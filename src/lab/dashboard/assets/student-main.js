@@ -133,6 +133,9 @@ function update() {
     shownChain = chain;
     for (const part of [notices, finds, miner, form]) part.reset();
     actions.clear();
+    // A task starts on the tab with which it begins.
+    const task = me?.node ? me.lesson?.caption?.task : undefined;
+    if (task) currentTab = task.coins ? "wallet" : task.attacks ? "attack" : "mine";
   }
   if (me) {
     notices.update(me);

@@ -53,8 +53,7 @@ function stateBadge(me, payment) {
 
 /** @param {Me} me @param {Actions} actions @param {Payment} payment */
 function bumpButton(me, actions, { txid, to, amount, fee }) {
-  // Without a fee, the lab doubles the earlier one.
-  const higher = 2 * Number(fee) < Number(HIGH_FEE) ? HIGH_FEE : undefined;
+  const higher = Math.max(2 * Number(fee), Number(HIGH_FEE)).toFixed(8);
   const action = { action: "pay", from: me.node, to, amount, fee: higher, double_spend: txid };
   const success = "A copy with a higher fee has replaced the payment.";
   return button("Raise the fee", () => actions.send("bump", action, success), {
@@ -81,7 +80,7 @@ function row(me, actions, payment) {
       stateBadge(me, payment),
       direction !== "in" && fee && h("small", null, `fee ${coins(fee)}`),
     ),
-    me.attacks && direction === "out" && state === "pending" && bumpButton(me, actions, payment),
+    direction === "out" && state === "pending" && bumpButton(me, actions, payment),
   );
 }
 

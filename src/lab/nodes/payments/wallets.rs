@@ -20,7 +20,7 @@ use crate::lab::nodes::client::NodeClient;
 use crate::lab::nodes::cluster::Cluster;
 use crate::lab::nodes::parallel::for_each;
 use crate::lab::nodes::reconciler::{Reconciler, SETTLE_TIMEOUT};
-use crate::primitives::{Amount, BlockHash};
+use crate::primitives::{Amount, BlockHash, Txid};
 use crate::rpc::results::{GenerateBlock, GetTxOut};
 use crate::util::format;
 use crate::util::sync::lock;
@@ -31,6 +31,8 @@ const MAX_FUNDED: usize = 8;
 const MAX_MATURITY_FOR_SPLIT: u32 = 10;
 /// How often funding is tried, because a miner can make its block stale.
 const FUNDING_ATTEMPTS: usize = 5;
+/// Maximum number of blocks that are mined for the coins of a class at once.
+const MAX_RESERVE_BLOCKS: u64 = 1_000;
 /// Maximum number of a sender's coins that are looked up on the other sides of a partition.
 const MAX_LOOKUPS: usize = 200;
 
@@ -106,24 +108,35 @@ impl<'a> Wallets<'a> {
         Ok(outcome)
     }
 
-    /// Mines until the node can spend `amount`, or the subsidy has ended.
+    /// Mines empty blocks until the node can spend `amount`, or the subsidy has ended.
     pub(crate) fn reserve(&self, client: &NodeClient, amount: Amount) -> Result<(), LabError> {
-        let address = self.address(client)?;
+        // This creates the wallet if necessary.
+        self.address(client)?;
         let missing = (amount.units()).saturating_sub(total(&wallet_rpc::spendable(client)?));
         let subsidy = self.next_subsidy(client)?.units();
         if missing > 0 && subsidy > 0 {
-            let rewards = u32::try_from(missing.div_ceil(subsidy)).unwrap_or(u32::MAX);
-            let count = rewards.saturating_add(self.maturity() - 1);
-            let blocks = wallet_rpc::mine(client, count, &address)?;
-            self.cluster.log.push(Event::Funding { blocks });
+            let blocks = missing.div_ceil(subsidy) + u64::from(self.maturity() - 1);
+            for _ in 0..blocks.min(MAX_RESERVE_BLOCKS) {
+                self.mine_funding(client, &[])?;
+            }
         }
         Ok(())
     }
 
+    /// Mines a block with exactly these transactions, and logs that it serves to give coins to others.
+    pub(crate) fn mine_funding(&self, client: &NodeClient, txids: &[Txid]) -> Result<(), LabError> {
+        let mined: GenerateBlock =
+            client.get("generateblock", json!([self.address(client)?, txids]))?;
+        let blocks = vec![mined.hash];
+        self.cluster.log.push(Event::Funding { blocks });
+        Ok(())
+    }
+
     /// Gives the first nodes that have less than half a block reward a whole one, while the network
-    /// is still connected. Returns their numbers.
+    /// is still connected. Returns their numbers. Students get none, because they earn their blocks.
     pub(crate) fn fund_before_split(&self) -> Result<Vec<usize>, LabError> {
         let nodes = self.cluster.clients();
+        let students = self.reconciler.desired().students.clone();
         let mut funded = Vec::new();
         if self.reconciler.sides().len() != 1 || self.maturity() > MAX_MATURITY_FOR_SPLIT {
             return Ok(funded);
@@ -131,7 +144,8 @@ impl<'a> Wallets<'a> {
         for _ in 0..FUNDING_ATTEMPTS {
             self.reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
             let mut poor = Vec::new();
-            for node in nodes.iter().take(MAX_FUNDED) {
+            let own = nodes.iter().filter(|node| !students.contains(node.number));
+            for node in own.take(MAX_FUNDED) {
                 let (address, enough) = (self.address(node)?, self.next_subsidy(node)?.units() / 2);
                 // While the nodes mine, a reward can be on its way, or on a branch that will lose.
                 let (coins, mut total) = (wallet_rpc::spendable(node)?, 0);

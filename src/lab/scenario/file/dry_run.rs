@@ -208,11 +208,11 @@ impl DryRun<'_> {
         let learner = (step.learner.as_ref())
             .map(|node| self.running(node, cursor.at("learner")))
             .transpose()?;
-        let is_about = |learner: usize| {
+        let is_about = |wanted: usize| {
             let mut named = goals
                 .iter()
                 .flat_map(|goal| goal.node.iter().chain(&goal.peer));
-            named.any(|(node, _)| *node == learner)
+            named.any(|(node, _)| *node == wanted)
         };
         if learner.is_some_and(|learner| !is_about(learner)) {
             let reason = "no condition of the task names this node";
@@ -222,6 +222,8 @@ impl DryRun<'_> {
             hint: step.hint.clone(),
             learner,
             goals: goals.len(),
+            payer: (1..=self.desired.names.len())
+                .find(|node| !is_about(*node) && !self.names().is_attacker(*node)),
             attacks: step.attacks.unwrap_or(false),
             coins: step.coins.map(|coins| coins.0.to_decimal_string8()),
         };
