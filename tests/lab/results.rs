@@ -339,7 +339,7 @@ fn overwrite_replaces_only_results_and_only_with_results() {
     let names = Vec::from_iter(contents(&workspace, "out").into_keys()).join(" ");
     assert_eq!(
         names.replace("out/", ""),
-        "arrivals.csv blocks.csv events.jsonl reorgs.csv report.html run-2 run-2/notes.txt summary.json tips.csv traffic.csv trials.csv"
+        "arrivals.csv blocks.csv events.jsonl reorgs.csv replay.html report.html run-2 run-2/notes.txt summary.json tips.csv traffic.csv trials.csv"
     );
     assert_eq!(workspace.json("out/summary.json")["points"], Value::Null);
 }

@@ -166,6 +166,7 @@ fn lesson_waits_at_each_caption_and_works_a_second_time() {
             [2, 2, 1, 1],
             [2, 2, 3, 3],
             [3, 3, 3, 3],
+            [3, 3, 3, 3],
         ];
         for (step, heights) in (1..).zip(heights) {
             let mut caption = Value::Null;
@@ -174,8 +175,8 @@ fn lesson_waits_at_each_caption_and_works_a_second_time() {
                 caption["step"] == step
             });
             assert_eq!(lab.column("height"), json!(heights), "step {step}");
-            assert_eq!(caption["waiting"], step < 7);
-            assert_eq!(lab.run("next").status == 0, step < 7);
+            assert_eq!(caption["waiting"], step < 8);
+            assert_eq!(lab.run("next").status == 0, step < 8);
         }
         assert_eq!(lab.column("tip")[0], lab.column("tip")[2]);
         datadir = lab.down();

@@ -297,7 +297,7 @@ fn default_record_level_keeps_the_whole_experiment_small() {
     let line = "run stale-rate --simulate --set blocks=1000 --shard 1/5000";
     let mut measurements = Vec::new();
     for (repeat, run, level, count) in [
-        (30, "run-01", "events", 10),
+        (20, "run-01", "events", 11),
         (80, "run-01", "arrivals", 9),
         (300, "run-001", "blocks", 6),
         (2000, "run-0001", "summary", 3),

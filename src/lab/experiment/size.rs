@@ -33,6 +33,8 @@ const BLOCK_EVENT: f64 = 285.0;
 const ARRIVAL_EVENTS: f64 = 270.0;
 const LINK_EVENTS: f64 = 180.0;
 const NODE_EVENTS: f64 = 350.0;
+/// `replay.html` without its records, which repeat those of `events.jsonl`.
+const REPLAY: f64 = 500e3;
 
 /// Whether the run with this index writes `summary.json` and `report.html`.
 pub(super) fn has_report(level: RecordLevel, index: usize) -> bool {
@@ -84,7 +86,10 @@ impl Extent {
             ),
             (level >= RecordLevel::Blocks, self.blocks * BLOCK_ROW),
             (level >= RecordLevel::Arrivals, arrivals * ARRIVAL_ROWS),
-            (level >= RecordLevel::Events, events + setup),
+            (
+                level >= RecordLevel::Events,
+                2.0 * (events + setup) + REPLAY,
+            ),
         ];
         parts
             .iter()

@@ -85,6 +85,6 @@ fn files_of_a_seed_have_a_fixed_digest() {
     digest.update(files.summary()["measurements"].to_string());
     assert_eq!(
         hex::encode(digest.finalize()),
-        "b8f79c6d81081eaa8191647a0c953d1c290e6572e7640ef0b8c069ce494da714"
+        "61101bc68d528289ddc6fbcdfa173e7c20d195483b91da3eb789825b3c700e49"
     );
 }
