@@ -8,7 +8,8 @@
  *   transactions: number}} Block
  * @typedef {{node: number, name: string, color: string, student: boolean, up: boolean,
  *   peer: boolean, reachable: boolean}} Member
- * @typedef {{hint: string | null, learner: number | null, goals: number}} Task
+ * @typedef {{hint: string | null, learner: number | null, goals: number, attacks: boolean,
+ *   coins: string | null}} Task
  * @typedef {{title: string, text: string, step: number, steps: number, show?: string | null,
  *   task?: Task | null}} Caption
  * @typedef {{name: string, title: string, caption: Caption | null, met: number,
