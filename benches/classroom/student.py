@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import ipaddress
+import math
 import random
 import time
 from collections import Counter
@@ -15,13 +16,19 @@ from client import Client, RequestError
 from mining import find_nonce
 
 FIRST_ADDRESS = ipaddress.ip_address("127.0.1.1")
+# As in the student's page: the longest and the shortest time between two requests for work, the
+# interval at which its worker hashes, and the shortest time between two polls.
 WORK_SECONDS = 2
-HASHING_TICK_SECONDS = 0.1
-# As in the student's page.
-POLL_PAUSE_SECONDS = 0.3
+MIN_WORK_SECONDS = 0.4
+HASHING_TICK_SECONDS = 0.05
+POLL_GAP_SECONDS = 0.3
 RETRY_SECONDS = 1
 # Small enough that a student who never finds a block does not run out of coins.
 AMOUNT = "0.01"
+
+
+async def sleep_until(moment: float) -> None:
+    await asyncio.sleep(moment - time.monotonic())
 
 
 @dataclass
@@ -53,6 +60,7 @@ class Student:
         self._code = lab.code
         self._random = random.Random(number)
         self._tip: str | None = None
+        self._polled = asyncio.Event()
 
     async def join(self) -> float:
         """Joins, and returns the seconds until the student saw a wallet on a running node."""
@@ -81,13 +89,15 @@ class Student:
         """Follows the student's state, and records when each payment first appears in it."""
         version = None
         while True:
-            pause: float = RETRY_SECONDS
+            start = time.monotonic()
+            gap: float = RETRY_SECONDS
             with self.counting_errors("me"):
                 me = await self.me(after=version)
-                version, self._tip, pause = me["version"], me["tip"], POLL_PAUSE_SECONDS
+                version, self._tip, gap = me["version"], me["tip"], POLL_GAP_SECONDS
+                self._polled.set()
                 for payment in me["payments"]:
                     self.first_seen.setdefault(payment["txid"], time.monotonic())
-            await asyncio.sleep(pause)
+            await sleep_until(start + gap)
 
     async def mine(self) -> None:
         while True:
@@ -97,17 +107,26 @@ class Student:
             await asyncio.sleep(RETRY_SECONDS)
 
     async def _mine_one_job(self) -> None:
-        """Hashes at the job's rate until a find, a new tip, or the time for new work."""
-        start, tip, hashed = time.monotonic(), self._tip, 0
+        """Mines until a find, a new tip, or the time for new work.
+
+        The hashes are computed at once, and a find is submitted when the job's rate would reach it.
+        """
+        requested, tip = time.monotonic(), self._tip
         work = await self.client.post("/api/class/work")
-        while time.monotonic() - start < WORK_SECONDS and self._tip in (tip, work["parent"]):
-            await asyncio.sleep(HASHING_TICK_SECONDS)
-            due = round((time.monotonic() - start) * work["rate"])
-            nonce, hashed = find_nonce(work, range(hashed, due)), due
-            if nonce is not None:
-                find = {"job": work["job"], "nonce": nonce}
-                self.blocks.append((await self.client.post("/api/class/block", find))["hash"])
-                return
+        nonce, found = find_nonce(work, range(round(WORK_SECONDS * work["rate"]))), math.inf
+        if nonce is not None:
+            ticks = math.ceil((nonce + 1) / work["rate"] / HASHING_TICK_SECONDS)
+            found = time.monotonic() + ticks * HASHING_TICK_SECONDS
+        end = min(found, requested + WORK_SECONDS)
+        while self._tip == tip and (left := end - time.monotonic()) > 0:
+            self._polled.clear()
+            with contextlib.suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(self._polled.wait(), left)
+        await sleep_until(min(end, requested + MIN_WORK_SECONDS))
+        if found <= time.monotonic():
+            find = {"job": work["job"], "nonce": nonce}
+            self.blocks.append((await self.client.post("/api/class/block", find))["hash"])
+            await sleep_until(requested + MIN_WORK_SECONDS)
 
     async def pay(self, students: list["Student"], interval: float, seconds: float) -> None:
         """Pays random classmates for `seconds`, with a mean of `interval` between payments."""
@@ -120,7 +139,7 @@ class Student:
             with self.counting_errors("pay"):
                 txid = (await self.client.post("/api/action", action))["txid"]
                 self.payments.append(Payment(txid, recipient, start, time.monotonic()))
-        await asyncio.sleep(end - time.monotonic())
+        await sleep_until(end)
 
 
 @contextlib.asynccontextmanager

@@ -73,8 +73,9 @@ def export(page):
     """Returns the rows of the CSV file by the students' names."""
     with page.expect_download() as download:
         button(page, "Export CSV").click()
-    text = download.value.path().read_text(encoding="utf-8-sig")
-    return {row["name"]: row for row in csv.DictReader(io.StringIO(text))}
+    text = download.value.path().read_text(encoding="utf-8")
+    assert text[0] == "\ufeff"
+    return {row["name"]: row for row in csv.DictReader(io.StringIO(text[1:]))}
 
 
 def test_three_students_mine_pay_and_double_spend_across_a_split(page, open_phone, start_class):

@@ -261,6 +261,17 @@ def test_only_one_visible_tab_mines(ada, lab):
     expect(ada.locator("#mine")).to_contain_text("Another tab is mining")
 
 
+def test_barred_student_sees_why_mining_cannot_start(ada, lab):
+    lab.act(action="student", student="Ada", mining=False)
+    button(ada, "Mine").click()
+    expect(ada.locator("#mine")).to_contain_text("The teacher has stopped your mining.")
+    expect(button(ada, "Start mining")).to_be_disabled()
+
+    lab.act(action="student", student="Ada", mining=True)
+    expect(button(ada, "Start mining")).to_be_enabled()
+    expect(ada.locator("#mine")).not_to_contain_text("stopped your mining")
+
+
 def test_browser_that_cannot_hash_requests_no_work(ada):
     requested = []
     ada.on("request", lambda request: requested.append(request.url))

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
+use unicode_normalization::UnicodeNormalization;
 
 use super::rejection::{Reason, Rejection};
 use crate::lab::directory::Lab;
@@ -74,9 +75,10 @@ pub(crate) fn erase_roster(lab: &Lab) -> Result<(), LabError> {
     Ok(())
 }
 
-/// Returns a name without the spaces and invisible characters by which two names would look alike.
+/// Returns a name without the spaces and invisible characters by which two names would look alike,
+/// and with its accents composed.
 pub(super) fn tidy_name(name: &str) -> Result<String, Rejection> {
-    let visible = String::from_iter(name.chars().filter(|c| !is_invisible(*c)));
+    let visible = String::from_iter(name.chars().filter(|c| !is_invisible(*c)).nfc());
     let name = Vec::from_iter(visible.split_whitespace()).join(" ");
     let problem = if name.is_empty() {
         "Enter a name.".to_owned()
@@ -187,6 +189,7 @@ mod tests {
         let id = roster.add(tidy_name("  Zoë \u{200b} Ek\u{202e}").unwrap());
         assert_eq!(roster.seat(id).name, "Zoë Ek");
         assert_eq!(roster.with_name("ZOË EK"), Some(id));
+        assert_eq!(tidy_name("Zoe\u{308} Ek").unwrap(), "Zoë Ek");
         for name in [
             "",
             " \u{200b}",

@@ -1,7 +1,7 @@
 //! What the audience of a scenario sees. A caption appears only while its assertions hold;
 //! otherwise the lesson says what differs, what it waits for, or why it has stopped.
 
-use super::condition::Condition;
+use super::condition::{Condition, Metric};
 use super::observations::Observations;
 use super::timeline::Caption;
 use super::wording::{actual, doing, wanted};
@@ -143,12 +143,19 @@ impl<'a> Lesson<'a> {
         }
         let text = match activity {
             Activity::Pause(seconds) => format!("The lesson lets {seconds} s pass."),
-            Activity::Until(condition) => format!(
-                "The lesson waits until {}. {} If the network cannot get there, restart the \
-                 lesson.",
-                wanted(condition),
-                actual(condition, seen)
-            ),
+            Activity::Until(condition) => {
+                let needs_blocks = matches!(
+                    condition.metric,
+                    Metric::Height | Metric::Blocks | Metric::Revenue
+                );
+                let advice = if needs_blocks && seen.network.mining {
+                    "The miners are at work, so this can take a while."
+                } else {
+                    "If the network cannot get there, restart the lesson."
+                };
+                let (wanted, actual) = (wanted(condition), actual(condition, seen));
+                format!("The lesson waits until {wanted}. {actual} {advice}")
+            }
             Activity::Node(node) => {
                 format!(
                     "The lesson waits until {} is running again.",

@@ -64,12 +64,13 @@ export const get = (path) => request(`api/${path}`, token ? { headers: authoriza
  * Saves a response as a file. A link cannot do that, because it cannot send the token.
  * @param {string} path
  * @param {string} name
+ * @param {string} prefix Text that the file has before the response.
  */
-export async function download(path, name) {
+export async function download(path, name, prefix = "") {
   const response = await fetch(`api/${path}`, { headers: authorization() }).catch(() => null);
   if (!response) throw new Error("The lab does not respond.");
   if (!response.ok) throw new Error(`The lab responded with status ${response.status}.`);
-  const href = URL.createObjectURL(await response.blob());
+  const href = URL.createObjectURL(new Blob([prefix, await response.blob()]));
   Object.assign(document.createElement("a"), { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_MS);
 }

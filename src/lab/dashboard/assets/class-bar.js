@@ -34,7 +34,9 @@ export function classControls(view) {
   /** @param {"locked" | "paused" | "attacks"} name @param {string} on @param {string} off */
   const toggle = (name, on, off) =>
     actionButton(view, settings[name] ? off : on, { action: "class", [name]: !settings[name] });
-  const onclick = () => download("class/export", "class.csv").catch((error) => view.report(error));
+  // Without a byte order mark, Excel does not read the names as UTF-8.
+  const onclick = () =>
+    download("class/export", "class.csv", "\ufeff").catch((error) => view.report(error));
   return h(
     "div.class-controls",
     null,

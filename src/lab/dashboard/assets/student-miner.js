@@ -16,13 +16,14 @@ const WORKER_TIMEOUT_MS = 10_000;
 /** Faster changes of the hashes cannot be read. */
 const DRAW_INTERVAL_MS = 200;
 const SHOWN_TRIES = 5;
+export const BARRED = "The teacher has stopped your mining.";
 
 /** Returns the reason why the student cannot mine now. @param {import("./student-session.js").Session} session */
 function obstacle({ me, isLost }) {
   if (isLost) return "Mining continues when the connection is back.";
   if (!me || me.node === null || me.state !== "up") return "Mining continues when your node runs.";
   if (me.paused) return "Mining continues when the teacher resumes the class.";
-  if (!me.may_mine) return "The teacher has stopped your mining.";
+  if (!me.may_mine) return BARRED;
   if (document.hidden) return "Mining continues when this page is visible.";
   return null;
 }

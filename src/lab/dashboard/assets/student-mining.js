@@ -2,6 +2,7 @@
 
 import { h } from "./dom.js";
 import { displayHash, fromHex } from "./sha256.js";
+import { BARRED } from "./student-miner.js";
 import { button, card, explorer, link, zeros } from "./student-widgets.js";
 import { coins, count, duration } from "./words.js";
 
@@ -149,9 +150,10 @@ export function miningPanel(me, miner, finds) {
       "A hash is a number computed from data, and nobody can predict it. The first miner whose block has a hash below the target adds that block to the chain.",
       button(isOn ? "Stop mining" : "Start mining", () => miner.turn(!isOn), {
         primary: !isOn,
+        unavailable: !isOn && !me.may_mine,
         key: "switch",
       }),
-      h("p.result", { role: "status", "data-tone": "warn" }, problem),
+      h("p.result", { role: "status", "data-tone": "warn" }, me.may_mine ? problem : BARRED),
       work ? [race(miner, work), odds(miner, work)] : introduction(),
     ),
     (finds.length > 0 || (!me.lesson && me.blocks_found > 0)) && findsCard(me, finds),
