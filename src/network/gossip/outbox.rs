@@ -14,6 +14,8 @@ use crate::wire::{BlockGossip, encode_transaction_batch};
 const BATCH_DELAY: Duration = Duration::from_millis(100);
 /// The delay doubles after each small batch, up to this limit, to save messages at low volume.
 const MAX_BATCH_DELAY: Duration = Duration::from_millis(500);
+/// After this time without a transaction, the delay starts over: waiting would have saved nothing.
+const QUIET_TIME: Duration = Duration::from_secs(1);
 /// A batch with fewer transactions is small. Larger batches have little overhead per transaction.
 const SMALL_BATCH: usize = 8;
 /// Maximum encoding overhead of a batch with one transaction, in bytes.
@@ -74,6 +76,7 @@ pub(crate) struct Outbox {
     due: Option<Duration>,
     /// Number of consecutive small batches.
     small_batches: u32,
+    last_added: Duration,
     ready: VecDeque<Publication>,
     round: u32,
     /// The latest unpublished block. Older blocks are not worth a retry.
@@ -92,6 +95,9 @@ impl Outbox {
         }
         if self.batch_bytes + bytes > BATCH_TARGET_BYTES {
             self.close_batch();
+        }
+        if now.saturating_sub(std::mem::replace(&mut self.last_added, now)) > QUIET_TIME {
+            self.small_batches = 0;
         }
         self.batch.push(transaction);
         self.batch_bytes += bytes;
@@ -119,6 +125,11 @@ impl Outbox {
                 self.add(now, transaction);
             }
         }
+    }
+
+    /// Whether [`Self::take_ready`] will return a batch, now or when its delay is over.
+    pub(crate) fn has_batch(&self) -> bool {
+        self.due.is_some() || !self.ready.is_empty()
     }
 
     /// Returns the batches that are full or due.
@@ -233,7 +244,7 @@ mod tests {
             outbox.add(ms(now), transaction(0, 100));
             assert!(outbox.take_ready(ms(now + expected - 1)).is_empty());
             assert_eq!(sizes(&outbox.take_ready(ms(now + expected))), [1]);
-            now += 10_000;
+            now += 600;
         }
         for tag in 0..SMALL_BATCH {
             outbox.add(ms(now), transaction(tag, 100));
@@ -241,6 +252,17 @@ mod tests {
         assert_eq!(sizes(&outbox.take_ready(ms(now + 500))), [SMALL_BATCH]);
         outbox.add(ms(now), transaction(0, 100));
         assert_eq!(sizes(&outbox.take_ready(ms(now + 100))), [1]);
+    }
+
+    #[test]
+    fn occasional_transactions_all_get_the_shortest_delay() {
+        let mut outbox = Outbox::default();
+        for now in (0..6).map(|round| round * 1_001) {
+            assert!(!outbox.has_batch());
+            outbox.add(ms(now), transaction(0, 100));
+            assert!(outbox.has_batch());
+            assert_eq!(sizes(&outbox.take_ready(ms(now + 100))), [1]);
+        }
     }
 
     #[test]
