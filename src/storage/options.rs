@@ -20,6 +20,9 @@ const ALL_WRITE_BUFFERS_BYTES: usize = 32 << 20;
 /// the sorted keys of a batch. RocksDB keeps one position per key prefix, here the empty prefix.
 /// The `rocksdb` crate has no setter for this option.
 const INSERT_HINT: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.0";
+/// RocksDB would reserve 22 MiB for the write-ahead log and the manifest of even an empty database.
+/// The `rocksdb` crate has no setter for this option either.
+const NO_PREALLOCATION: &str = "allow_fallocate=false";
 /// Level-0 file count that triggers compaction. Spends touch the whole key range, so each
 /// compaction rewrites the entire next level: hundreds of megabytes at ten million UTXOs. Using 32
 /// instead of RocksDB's default of 4 cuts that work to an eighth, but each lookup checks more Bloom
@@ -39,7 +42,9 @@ const KEEP_LOG_FILES: usize = 2;
 
 /// Database-wide options.
 pub(super) fn database_options() -> Options {
-    let mut options = Options::default();
+    let mut options = Options::default()
+        .get_options_from_string(NO_PREALLOCATION)
+        .expect("RocksDB knows this option");
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);

@@ -44,6 +44,19 @@ fn filled() -> (TempDir, Store) {
     (dir, store)
 }
 
+/// A lab has hundreds of databases, which together would reserve gigabytes.
+#[cfg(unix)]
+#[test]
+fn small_database_reserves_little_disk_space() {
+    use std::os::unix::fs::MetadataExt;
+
+    let (dir, _store) = filled();
+    let files = std::fs::read_dir(dir.path()).unwrap();
+    let sectors = files.map(|file| file.unwrap().metadata().unwrap().blocks());
+    let bytes = 512 * sectors.sum::<u64>();
+    assert!((1..1 << 20).contains(&bytes), "{bytes} bytes");
+}
+
 /// A lock file that cannot be opened, for example one created by root, must not be reported as held
 /// by another process.
 #[test]
