@@ -31,6 +31,10 @@ pub(crate) struct Orphan {
 pub(crate) struct Orphans(Vec<(Duration, Orphan)>);
 
 impl Orphans {
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Adds an announcement. Returns false if there is no room.
     pub(crate) fn add(&mut self, now: Duration, orphan: Orphan) -> bool {
         let bytes: usize = self.0.iter().map(|(_, other)| other.data.len()).sum();

@@ -120,6 +120,10 @@ pub(crate) struct InboundRequests {
 }
 
 impl InboundRequests {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.open.is_empty()
+    }
+
     /// Registers a request. [`Self::enqueue`] or [`Self::defer`] must follow.
     pub(crate) fn begin(
         &mut self,

@@ -47,6 +47,11 @@ impl Timer {
         is_due
     }
 
+    /// The time until the timer is due.
+    pub(super) const fn remaining(&self, now: Duration) -> Duration {
+        self.due.saturating_sub(now)
+    }
+
     /// Makes the timer due no later than `deadline`.
     pub(super) fn advance_to(&mut self, deadline: Duration) {
         self.due = self.due.min(deadline);

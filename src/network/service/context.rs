@@ -209,6 +209,11 @@ impl Context {
         self.outgoing.insert((protocol, version, id), open);
     }
 
+    /// Whether a request to a peer awaits its response.
+    pub(super) fn has_open_requests(&self) -> bool {
+        !self.outgoing.is_empty()
+    }
+
     /// Returns the requests whose responses are arriving in time. Only those of trusted peers count,
     /// because a slow response keeps other peers from being tried.
     pub(super) fn measure_responses(&mut self) -> Vec<(Outgoing, Progress)> {

@@ -451,6 +451,11 @@ impl GossipRelay {
         self.outbox.add(now, transaction);
     }
 
+    /// Whether transactions wait for their batch's delay, or announcements for their parent.
+    pub(super) fn has_waiting_messages(&self) -> bool {
+        self.outbox.has_batch() || !self.orphans.is_empty()
+    }
+
     /// Publishes the transaction batches that are due at `now`.
     pub(super) fn flush(&mut self, ctx: &mut Context, now: Duration) {
         for publication in self.outbox.take_ready(now) {

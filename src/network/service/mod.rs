@@ -47,10 +47,12 @@ mod sync;
 mod task_result;
 #[cfg(test)]
 mod tests;
+mod ticks;
 mod tx_validation;
 mod validation;
 
 use std::io::ErrorKind;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,6 +61,7 @@ use libp2p::request_response::{self, InboundRequestId, Message, OutboundFailure,
 use libp2p::swarm::SwarmEvent;
 use libp2p::{PeerId, Swarm, identify};
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::events::{ChainEvent, Event as NodeEvent, Lagged, MempoolEvent};
@@ -92,8 +95,6 @@ use task_result::TaskResult;
 pub(crate) use start::{canonical_peer_address, start};
 pub use start::{check_external_address, check_free, check_peer_address};
 
-/// Interval of the timer tick, which is also the shortest delay of a transaction batch.
-const TICK: Duration = Duration::from_millis(100);
 /// Interval of peer maintenance: dials, polls and timeouts that are measured in seconds.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between writes of the peers file.
@@ -132,8 +133,7 @@ impl Service {
         cancel: CancellationToken,
     ) -> Result<(), NetworkError> {
         let mut events = self.ctx.chain.subscribe();
-        let mut ticks = tokio::time::interval(TICK);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut tick = pin!(sleep(Duration::ZERO));
         let mut commands_open = true;
         loop {
             tokio::select! {
@@ -160,9 +160,14 @@ impl Service {
                         self.on_node_event(event);
                     }
                 }
-                _ = ticks.tick() => self.on_tick(),
+                () = &mut tick => {
+                    self.on_tick();
+                    let pause = self.maintenance_timer.remaining(self.ctx.now());
+                    tick.as_mut().reset(Instant::now() + pause);
+                }
             }
             self.apply_effects();
+            self.hasten(tick.as_mut());
         }
         self.shut_down().await;
         Ok(())
@@ -729,69 +734,6 @@ impl Service {
     fn set_allowed(&mut self, peers: Option<Vec<AllowedPeer>>) {
         self.allowed
             .set(&mut self.ctx, &mut self.dialing.dialer, peers);
-    }
-
-    fn on_tick(&mut self) {
-        let now = self.ctx.now();
-        self.gossip.flush(&mut self.ctx, now);
-        self.gossip.release_orphans(&mut self.ctx);
-        self.report_progress(now);
-        self.sync.tick(&mut self.ctx);
-        self.drive_compact(CompactBlocks::tick);
-        self.apply_effects();
-        self.server.serve_next(&mut self.ctx, &self.compact.machine);
-        self.status
-            .send_due(&mut self.ctx, &self.sync, &self.gossip);
-        if self.maintenance_timer.fire(now) {
-            self.maintain_peers(now);
-        } else if self.ctx.is_restricted() {
-            self.dialing.dial_due(&mut self.ctx, &mut self.discovery);
-        }
-        if self.save_timer.fire(now) {
-            self.discovery.save(&mut self.ctx);
-        }
-        if self.gossip.take_rebroadcast_due(now) {
-            let mempool = self.ctx.mempool.clone();
-            self.ctx
-                .tasks
-                .spawn(tx_validation::own_transactions(mempool));
-        }
-    }
-
-    /// Extends the stall timeouts of the requests whose responses are arriving.
-    fn report_progress(&mut self, now: Duration) {
-        for (purpose, progress) in self.ctx.measure_responses() {
-            match purpose {
-                Outgoing::Sync(request) => self.sync.machine.on_progress(now, request, progress),
-                Outgoing::BlockTransactions(fill) => {
-                    self.compact.machine.on_progress(fill, progress)
-                }
-                Outgoing::Status | Outgoing::Mempool | Outgoing::Addresses => {}
-            }
-        }
-    }
-
-    fn maintain_peers(&mut self, now: Duration) {
-        let ctx = &mut self.ctx;
-        self.reporter.sample_activity(ctx);
-        dialing::check_mdns_flood(ctx);
-        bans::expire(ctx, &mut self.discovery.store, &mut self.dialing.dialer);
-        self.dialing.dial_due(ctx, &mut self.discovery);
-        status_exchange::check_handshakes(ctx, now);
-        connections::check_restarted(ctx, now);
-        connections::close_duplicates(ctx, now);
-        if !self.sync.is_behind() {
-            self.mempool_sync.request_pages(ctx, now);
-            self.readded.look_up(ctx, now);
-        }
-        status_exchange::count_poll_discoveries(ctx, &self.gossip, now);
-        if !ctx.is_restricted() {
-            discovery::request_addresses(ctx, now);
-            self.discovery.kademlia_tick(ctx, now);
-        }
-        self.gossip.check_liveness(ctx, now);
-        self.diagnoser.update(ctx, &self.dialing.dialer, &self.sync);
-        self.publish_status();
     }
 
     fn drive_compact<A: IntoIterator<Item = CompactAction>>(

@@ -38,6 +38,11 @@ pub(super) struct RequestServer {
 }
 
 impl RequestServer {
+    /// Whether a request of a peer awaits its response.
+    pub(super) fn has_open_requests(&self) -> bool {
+        !self.requests.is_empty()
+    }
+
     /// Starts serving an admitted request.
     pub(super) fn serve(
         &mut self,

@@ -239,6 +239,12 @@ impl Dialer {
         }
     }
 
+    /// Whether a target that the user has given is neither connected nor being dialled.
+    pub(crate) fn lacks_given(&self, connected: impl Fn(&PeerId) -> bool) -> bool {
+        let is_lacking = |target: &Target| target.is_ready(Duration::MAX, &connected);
+        (self.targets.values()).any(|target| target.source <= Source::OneShot && is_lacking(target))
+    }
+
     /// Returns the targets to dial now. The caller must dial each and report the outcome.
     ///
     /// Except in small networks, known and advertised targets share the outbound slots equally by

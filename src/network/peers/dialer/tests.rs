@@ -187,6 +187,21 @@ fn connected_peers_are_not_dialed() {
 }
 
 #[test]
+fn given_target_is_lacking_unless_it_is_dialed_or_connected() {
+    let mut dialer = Dialer::default();
+    let peer = PeerId::random();
+    assert!(!dialer.lacks_given(|_| false));
+    let id = dialer.add(Source::Manual, route(1), ms(0)).unwrap();
+    assert!(dialer.lacks_given(|_| false));
+    assert_eq!(dialer.due(ms(0), 0, &[], |_| false).len(), 1);
+    assert!(!dialer.lacks_given(|_| false));
+    dialer.connected(ms(0), id, peer);
+    assert!(!dialer.lacks_given(|other| *other == peer));
+    dialer.ended(ms(1_000), &peer, DisconnectReason::Lost);
+    assert!(dialer.lacks_given(|_| false));
+}
+
+#[test]
 fn manual_target_can_be_removed_before_connecting() {
     let mut dialer = Dialer::default();
     assert_eq!(dialer.remove(&route(1)), None);
