@@ -29,8 +29,16 @@ pub(crate) fn run_until_stopped<W: Future<Output = CliResult>>(
     work: impl FnOnce(CancellationToken) -> W,
 ) -> CliResult {
     let cores = available_parallelism().map_or(1, NonZeroUsize::get);
+    run_with_workers(cores.min(MAX_WORKERS), work)
+}
+
+/// Like [`run_until_stopped`], with this many worker threads.
+pub(crate) fn run_with_workers<W: Future<Output = CliResult>>(
+    workers: usize,
+    work: impl FnOnce(CancellationToken) -> W,
+) -> CliResult {
     let runtime = Builder::new_multi_thread()
-        .worker_threads(cores.min(MAX_WORKERS))
+        .worker_threads(workers)
         .enable_all()
         .build()
         .or_fail_to("start the async runtime")?;

@@ -45,6 +45,8 @@ pub(super) struct NodeClient {
     pub(super) balance: Mutex<Option<[Amount; 2]>>,
     /// Whether its event stream is open. A node closes it as soon as it begins to shut down.
     pub(super) is_streaming: AtomicBool,
+    /// Whether it has sent an event since the lab last checked that it responds.
+    pub(super) has_sent_event: AtomicBool,
     /// Set if the lab has not started the node.
     pub(super) attached: Option<Arc<RunningNode>>,
     /// Where the lab reaches its explorer.
@@ -76,6 +78,7 @@ impl NodeClient {
             applied: Mutex::default(),
             balance: Mutex::default(),
             is_streaming: AtomicBool::new(false),
+            has_sent_event: AtomicBool::new(false),
         })
     }
 
@@ -90,6 +93,7 @@ impl NodeClient {
             applied: Mutex::default(),
             balance: Mutex::default(),
             is_streaming: AtomicBool::new(false),
+            has_sent_event: AtomicBool::new(false),
             explorer: node.explorer,
             stream: Mutex::default(),
             attached: Some(node),

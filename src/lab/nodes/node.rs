@@ -95,10 +95,12 @@ impl Node {
         false
     }
 
-    /// Finds out whether the node has frozen, or responds again.
+    /// Finds out whether the node has frozen, or responds again. An event saves the call.
     pub(super) fn check_responsiveness(&self) {
         let client = lock(&self.connection).client.clone();
-        if let Some(client) = client {
+        if let Some(client) = client
+            && (!client.has_sent_event.swap(false, Ordering::Relaxed) || self.is_unresponsive())
+        {
             self.probe(&client);
         }
     }

@@ -27,6 +27,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum response size. A maximum-size block with all transactions decoded is well below it.
 const MAX_RESPONSE_BYTES: u64 = 256 << 20;
+/// Size of each of a connection's two buffers. A lab keeps connections to hundreds of nodes.
+const BUFFER_BYTES: usize = 16 << 10;
 
 /// Why an RPC call failed.
 #[derive(Debug, thiserror::Error)]
@@ -358,6 +360,8 @@ fn agent() -> ureq::Agent {
         .max_redirects(0)
         .http_status_as_error(false)
         .timeout_connect(Some(CONNECT_TIMEOUT))
+        .input_buffer_size(BUFFER_BYTES)
+        .output_buffer_size(BUFFER_BYTES)
         .build()
         .into()
 }

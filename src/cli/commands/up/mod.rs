@@ -20,7 +20,7 @@ use crate::cli::backend::other_network_hint;
 use crate::cli::context::Context;
 use crate::cli::detach::{Caller, WaitingCaller};
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::cli::foreground::{run_until_stopped, start_output};
+use crate::cli::foreground::{run_until_stopped, run_with_workers, start_output};
 use crate::cli::term::keyboard;
 use crate::cli::term::screen::Screen;
 use crate::cli::wallet_access;
@@ -135,7 +135,8 @@ fn leave_ephemeral(context: &mut Context) -> CliResult {
 pub(super) fn run_as_child(mut context: Context) -> CliResult {
     check_regtest_flags(&context)?;
     leave_ephemeral(&mut context)?;
-    run_until_stopped(|stop| async move {
+    // The nodes of a lab share the cores, so a second worker would only add wakeups and memory.
+    run_with_workers(1, |stop| async move {
         stop_with_input(stop.clone()).or_fail_to("watch standard input")?;
         start_and_run(Arc::new(context), None, &mut Report::default(), stop).await
     })

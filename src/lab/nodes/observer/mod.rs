@@ -138,6 +138,7 @@ impl Observer {
         for line in stream.lines() {
             let line = line.map_err(failed())?;
             if let Some(event) = line.strip_prefix("event:") {
+                client.has_sent_event.store(true, Ordering::Relaxed);
                 event.trim().clone_into(&mut name);
             } else if let Some(data) = line.strip_prefix("data:") {
                 let record = StreamRecord::parse(&name, data).map_err(io::Error::from);
