@@ -35,6 +35,8 @@ def join(phone, url, name):
 def pay(phone, name, amount):
     """Pays, and returns the txid."""
     phone.get_by_label("Pay to").fill(name)
+    # A classmate who has just joined is listed only after the page's next poll.
+    expect(phone.locator('.picker [aria-pressed="true"] bdi')).to_have_text(name)
     phone.get_by_label("Amount", exact=True).fill(str(amount))
     with phone.expect_response("**/api/action") as response:
         button(phone, "Pay").click()
