@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import statistics
 import time
 from argparse import Namespace
 
@@ -28,12 +29,23 @@ async def report_blocks(
         return
     mean = seconds / len(heights)
     print(
-        f"    block interval: mean {mean:.2f} s, {mean / setting - 1:+.1%} from its setting "
+        f"    interval of the best chain: mean {mean:.2f} s, {mean / setting - 1:+.1%} from its setting "
         f"(n={len(heights)}, standard error {1 / math.sqrt(len(heights)):.1%}; target: 20 %)"
     )
     best = {block["hash"] for block in await lab.best_chain()}
-    found = {block for student in students for block in student.blocks}
-    print(f"    students found {len(found)} blocks, of which {len(found - best)} are stale")
+    found = {block: at for student in students for block, at in student.blocks.items()}
+    print(f"    students found {len(found)} blocks, of which {len(found.keys() - best)} are stale")
+    delays = [
+        at - found[parent]
+        for student in students
+        for parent, at in student.first_work.items()
+        if parent in found
+    ]
+    if delays:
+        print(
+            f"    from a find until a student mines on top of it: "
+            f"mean {1000 * statistics.mean(delays):.0f} ms (n={len(delays)})"
+        )
 
 
 async def report_outcome(lab: Lab, students: list[Student]) -> None:

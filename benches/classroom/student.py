@@ -13,13 +13,13 @@ from typing import Any
 
 from class_lab import Lab, eventually
 from client import Client, RequestError
-from mining import find_nonce
+from mining import Worker
 
 FIRST_ADDRESS = ipaddress.ip_address("127.0.1.1")
-# As in the student's page: the longest and the shortest time between two requests for work, the
-# interval at which its worker hashes, and the shortest time between two polls.
+# As in the student's page: the longest time between two requests for work, the time in which it
+# makes at most two, the interval at which its worker hashes, and the shortest time between polls.
 WORK_SECONDS = 2
-MIN_WORK_SECONDS = 0.4
+WORK_WINDOW_SECONDS = 0.8
 HASHING_TICK_SECONDS = 0.05
 POLL_GAP_SECONDS = 0.3
 RETRY_SECONDS = 1
@@ -53,14 +53,16 @@ class Student:
         self.name = f"Student {number + 1}"
         self.client = Client(lab.url, source=str(FIRST_ADDRESS + number))
         self.node = 0
-        self.blocks: list[str] = []
+        # When the student found each block, and first got work on top of each block.
+        self.blocks: dict[str, float] = {}
+        self.first_work: dict[str, float] = {}
         self.payments: list[Payment] = []
         self.first_seen: dict[str, float] = {}
         self.errors: Counter[str] = Counter()
         self._code = lab.code
         self._random = random.Random(number)
         self._tip: str | None = None
-        self._polled = asyncio.Event()
+        self._worker = Worker()
 
     async def join(self) -> float:
         """Joins, and returns the seconds until the student saw a wallet on a running node."""
@@ -94,39 +96,41 @@ class Student:
             with self.counting_errors("me"):
                 me = await self.me(after=version)
                 version, self._tip, gap = me["version"], me["tip"], POLL_GAP_SECONDS
-                self._polled.set()
                 for payment in me["payments"]:
                     self.first_seen.setdefault(payment["txid"], time.monotonic())
             await sleep_until(start + gap)
 
     async def mine(self) -> None:
-        while True:
-            with self.counting_errors("mining"):
-                await self._mine_one_job()
-                continue
-            await asyncio.sleep(RETRY_SECONDS)
+        """Hashes at the lab's rate. Like the page, it keeps its job until the next one arrives."""
+        earlier, latest, tip = -math.inf, -math.inf, None
+        request: asyncio.Task[None] | None = None
+        try:
+            while True:
+                await asyncio.sleep(HASHING_TICK_SECONDS)
+                if request and request.done():
+                    request.result()
+                    request = None
+                due = latest + WORK_SECONDS if tip == self._tip else earlier + WORK_WINDOW_SECONDS
+                if find := self._worker.tick():
+                    await self._submit(find)
+                    tip = None
+                elif not request and time.monotonic() >= due:
+                    earlier, latest, tip = latest, time.monotonic(), self._tip
+                    request = asyncio.create_task(self._request_work())
+        finally:
+            if request:
+                request.cancel()
 
-    async def _mine_one_job(self) -> None:
-        """Mines until a find, a new tip, or the time for new work.
+    async def _request_work(self) -> None:
+        with self.counting_errors("mining"):
+            work = await self.client.post("/api/class/work")
+            self._worker.assign(work)
+            self.first_work.setdefault(work["parent"], time.monotonic())
 
-        The hashes are computed at once, and a find is submitted when the job's rate would reach it.
-        """
-        requested, tip = time.monotonic(), self._tip
-        work = await self.client.post("/api/class/work")
-        nonce, found = find_nonce(work, range(round(WORK_SECONDS * work["rate"]))), math.inf
-        if nonce is not None:
-            ticks = math.ceil((nonce + 1) / work["rate"] / HASHING_TICK_SECONDS)
-            found = time.monotonic() + ticks * HASHING_TICK_SECONDS
-        end = min(found, requested + WORK_SECONDS)
-        while self._tip == tip and (left := end - time.monotonic()) > 0:
-            self._polled.clear()
-            with contextlib.suppress(asyncio.TimeoutError):
-                await asyncio.wait_for(self._polled.wait(), left)
-        await sleep_until(min(end, requested + MIN_WORK_SECONDS))
-        if found <= time.monotonic():
-            find = {"job": work["job"], "nonce": nonce}
-            self.blocks.append((await self.client.post("/api/class/block", find))["hash"])
-            await sleep_until(requested + MIN_WORK_SECONDS)
+    async def _submit(self, find: dict[str, int]) -> None:
+        found = time.monotonic()
+        with self.counting_errors("mining"):
+            self.blocks[(await self.client.post("/api/class/block", find))["hash"]] = found
 
     async def pay(self, students: list["Student"], interval: float, seconds: float) -> None:
         """Pays random classmates for `seconds`, with a mean of `interval` between payments."""

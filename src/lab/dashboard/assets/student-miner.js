@@ -9,8 +9,11 @@ import { loadForTab, saveForTab } from "./student-storage.js";
  */
 
 const WORK_INTERVAL_MS = 2000;
-/** Blocks can arrive in bursts, and a student's requests are limited. */
-const MIN_WORK_INTERVAL_MS = 400;
+/**
+ * The page requests work at most twice in this time, because a student's requests are limited. A
+ * pause after every request would often keep the worker on an old tip.
+ */
+const WORK_WINDOW_MS = 800;
 /** A worker that has not reported for this long is replaced. */
 const WORKER_TIMEOUT_MS = 10_000;
 /** Faster changes of the hashes cannot be read. */
@@ -51,7 +54,8 @@ export class Miner {
   #isRequesting = false;
   /** The tip for which work was last requested, or null if new work is needed. @type {string | null} */
   #tip = null;
-  #requestedAt = Number.NEGATIVE_INFINITY;
+  /** The times of the last two requests for work, the earlier one first. */
+  #requestedAt = [Number.NEGATIVE_INFINITY, Number.NEGATIVE_INFINITY];
   #reportedAt = 0;
   #drawnAt = 0;
 
@@ -157,8 +161,9 @@ export class Miner {
     }
     if (found && best) this.#submit(job, best.nonce);
     const isCurrent = this.#tip === this.#session.me?.tip;
-    const interval = isCurrent ? WORK_INTERVAL_MS : MIN_WORK_INTERVAL_MS;
-    if (!found && !this.#isRequesting && now - this.#requestedAt >= interval) this.#requestWork();
+    const [earlier, latest] = this.#requestedAt;
+    const due = isCurrent ? latest + WORK_INTERVAL_MS : earlier + WORK_WINDOW_MS;
+    if (!found && !this.#isRequesting && now >= due) this.#requestWork();
     if (count && (found || now - this.#drawnAt >= DRAW_INTERVAL_MS)) {
       this.#drawnAt = now;
       this.onChange();
@@ -168,7 +173,7 @@ export class Miner {
   async #requestWork() {
     const worker = this.#worker;
     this.#isRequesting = true;
-    this.#requestedAt = performance.now();
+    this.#requestedAt = [this.#requestedAt[1], performance.now()];
     this.#tip = this.#session.me?.tip ?? null;
     /** @type {Work | null} */
     let work = null;
