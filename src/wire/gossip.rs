@@ -17,7 +17,7 @@ use crate::primitives::{
 pub enum BlockGossip {
     /// A full block of at most [`MAX_GOSSIP_BLOCK`] bytes.
     Whole(Block),
-    /// A larger block, announced with short transaction IDs.
+    /// A block announced with short transaction IDs.
     Compact(CompactBlock),
     /// A header only. The receiver fetches the block by hash.
     Header(BlockHeader),
@@ -51,6 +51,11 @@ impl BlockGossip {
         if block.encoded_len() <= MAX_GOSSIP_BLOCK {
             return Self::Whole(block.clone());
         }
+        Self::abbreviate(block, nonce)
+    }
+
+    /// Like [`Self::announce`], but never sends the block in full.
+    pub(crate) fn abbreviate(block: &Block, nonce: Option<u64>) -> Self {
         let (Some(nonce), Some((coinbase, others))) = (nonce, block.transactions.split_first())
         else {
             return Self::Header(block.header);

@@ -116,3 +116,12 @@ fn block_gossiped_in_full_is_not_also_downloaded() {
     let block = network.mine(SMALL_BLOCK);
     assert_arrives_once(&network, &block, STATUS_ALLOWANCE);
 }
+
+/// In full, these blocks would queue for longer than the miner holds its status back.
+#[test]
+fn burst_of_small_blocks_is_sent_once() {
+    let (_nodes, network) = start(2, link(500));
+    network.connect(&[(0, 1)]);
+    let blocks = network.mine_burst(LARGE_BLOCK, 10);
+    assert_arrives_once(&network, &blocks, 0);
+}

@@ -178,17 +178,25 @@ impl Network {
 
     /// Mines a block of about `size` bytes on node 0. The coins suffice for one call.
     pub fn mine(&self, size: u64) -> MinedBlock {
+        self.mine_burst(size, 1)
+    }
+
+    /// Like [`Self::mine`], but divides the bytes among `count` blocks. Returns the last block, with
+    /// the size of all.
+    pub fn mine_burst(&self, size: u64, count: usize) -> MinedBlock {
         let outputs = (size as usize / TX_COUNT - TX_BASE_BYTES) / OUTPUT_BYTES;
         let encoded = |coin: &OutPoint| hex::encode(spend(*coin, outputs).to_bytes());
         let transactions: Vec<String> = self.coins.iter().map(encoded).collect();
         let miner = &self.nodes[0];
         let traffic_before = self.traffic();
-        let block = call(miner, "generateblock", json!([address(), transactions]));
+        let generate =
+            |part: &[String]| text(&call(miner, "generateblock", json!([address(), part]))["hash"]);
+        let mut hashes = Vec::from_iter(transactions.chunks(TX_COUNT / count).map(generate));
         let mined_at = Instant::now();
-        let hash = text(&block["hash"]);
+        let size = |hash: &String| number(&call(miner, "getblock", json!([hash]))["size"]);
         MinedBlock {
-            size: number(&call(miner, "getblock", json!([hash]))["size"]),
-            hash,
+            size: hashes.iter().map(size).sum(),
+            hash: hashes.pop().expect("a block was mined"),
             mined_at,
             traffic_before,
         }

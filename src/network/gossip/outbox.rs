@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::recent::Form;
 use super::settings::MAX_TRANSACTION_MESSAGE;
-use crate::primitives::{Block, BlockHash, Encode, Transaction};
+use crate::primitives::{BlockHash, Encode, Transaction};
 use crate::wire::limits::{BATCH_TARGET_BYTES, MAX_BATCH_TRANSACTIONS};
 use crate::wire::{BlockGossip, encode_transaction_batch};
 
@@ -43,13 +43,11 @@ pub(crate) enum Publication {
 }
 
 impl Publication {
-    /// Encodes the announcement of `block`. A large block becomes a compact block if `nonce` is
-    /// given, which takes milliseconds.
-    pub(crate) fn block(hash: BlockHash, block: &Block, nonce: Option<u64>) -> Self {
-        let message = BlockGossip::announce(block, nonce);
+    /// Encodes the announcement of the block with this hash.
+    pub(crate) fn block(hash: BlockHash, message: &BlockGossip) -> Self {
         Self::Block {
             hash,
-            form: Form::of(&message),
+            form: Form::of(message),
             data: message.encode(),
         }
     }

@@ -15,6 +15,8 @@ const BYTE_TIME: Duration = Duration::from_micros(40);
 /// Longest time allowed for sending an announcement. A peer that gossip has missed learns of the
 /// block this much later.
 const MAX_SENDING_TIME: Duration = Duration::from_secs(3);
+/// A block up to this size is always published in full, because a request would cost as much.
+const TINY_BLOCK: usize = 1 << 10;
 
 /// The form of a block announcement. Each form is relayed once per block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +45,8 @@ impl Form {
 pub(crate) struct RecentBlocks {
     announced: VecDeque<(BlockHash, Form)>,
     sent_at: Duration,
+    /// When the blocks that we have published in full would have left a slow link, one after another.
+    backlog_ends: Duration,
 }
 
 impl RecentBlocks {
@@ -60,9 +64,24 @@ impl RecentBlocks {
 
     /// Records that we start to send an announcement of `bytes`.
     pub(crate) fn note_sending(&mut self, now: Duration, bytes: usize) {
-        let sending = BYTE_TIME.saturating_mul(u32::try_from(bytes).unwrap_or(u32::MAX));
-        let sent_at = now + (MIN_SENDING_TIME + sending).min(MAX_SENDING_TIME);
+        let sent_at = now + (MIN_SENDING_TIME + sending_time(bytes)).min(MAX_SENDING_TIME);
         self.sent_at = self.sent_at.max(sent_at);
+    }
+
+    /// Returns whether a block of `bytes` may be published in full, and if so counts it.
+    ///
+    /// A peer cannot see the blocks that are queued for it. If they take longer than our status
+    /// waits, it downloads them too.
+    pub(crate) fn try_publish_in_full(&mut self, now: Duration, bytes: usize) -> bool {
+        if bytes <= TINY_BLOCK {
+            return true;
+        }
+        let ends = self.backlog_ends.max(now) + sending_time(bytes);
+        let fits = ends <= now + MAX_SENDING_TIME;
+        if fits {
+            self.backlog_ends = ends;
+        }
+        fits
     }
 
     /// When the announcements have probably been sent. A status that overtook one would make the
@@ -77,9 +96,26 @@ impl RecentBlocks {
     }
 }
 
+fn sending_time(bytes: usize) -> Duration {
+    BYTE_TIME.saturating_mul(u32::try_from(bytes).unwrap_or(u32::MAX))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::network::testing::ms;
+    use crate::wire::limits::MAX_GOSSIP_BLOCK;
+
+    #[test]
+    fn blocks_are_published_in_full_only_as_fast_as_a_slow_link_sends_them() {
+        let mut recent = RecentBlocks::default();
+        assert!(recent.try_publish_in_full(ms(0), 50_000));
+        assert!(!recent.try_publish_in_full(ms(999), 50_000));
+        assert!(recent.try_publish_in_full(ms(1_000), 50_000));
+        assert!(!recent.try_publish_in_full(ms(1_000), TINY_BLOCK + 1));
+        assert!(recent.try_publish_in_full(ms(1_000), TINY_BLOCK));
+        assert!(recent.try_publish_in_full(ms(4_000), MAX_GOSSIP_BLOCK));
+    }
 
     #[test]
     fn each_announcement_form_is_new_once() {

@@ -432,18 +432,25 @@ impl GossipRelay {
     /// Announces a block. For a large block, a background task computes the short IDs.
     pub(super) fn publish_block(&mut self, ctx: &mut Context, hash: BlockHash, block: Arc<Block>) {
         let (now, bytes) = (ctx.now(), block.encoded_len());
-        if bytes <= MAX_GOSSIP_BLOCK {
-            self.recent_blocks.note_sending(now, bytes);
-            self.publish(ctx, Publication::block(hash, &block, None));
-            return;
-        }
-        let bytes = block.transactions.len() * size_of::<ShortId>();
-        self.recent_blocks.note_sending(now, bytes);
         // Without a nonce, only the header is announced.
         let nonce = getrandom::u64().ok().filter(|_| ctx.config.compact_blocks);
-        ctx.tasks.spawn_blocking(move || {
-            TaskResult::Announcement(Publication::block(hash, &block, nonce))
-        });
+        if bytes > MAX_GOSSIP_BLOCK {
+            let bytes = block.transactions.len() * size_of::<ShortId>();
+            self.recent_blocks.note_sending(now, bytes);
+            ctx.tasks.spawn_blocking(move || {
+                let message = BlockGossip::abbreviate(&block, nonce);
+                TaskResult::Announcement(Publication::block(hash, &message))
+            });
+            return;
+        }
+        let message = if self.recent_blocks.try_publish_in_full(now, bytes) {
+            BlockGossip::announce(&block, nonce)
+        } else {
+            BlockGossip::abbreviate(&block, nonce)
+        };
+        self.recent_blocks
+            .note_sending(now, announced_bytes(&message));
+        self.publish(ctx, Publication::block(hash, &message));
     }
 
     /// Adds a transaction to the next outgoing batch.
