@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the commands in the section "The lab on macOS and Windows" of docs/containers.md, on a
 # terminal. Only the image's name is replaced. If PowerShell is installed, it runs them too.
-# tests/containers.rs runs this:
+# It also runs the command of docs/classroom.md, on loopback. tests/containers.rs runs this:
 #
 #     desktop.sh RELEASE_DIR
 #
@@ -142,6 +142,40 @@ test_lesson_with_linux_options() {
     check "docker stop ends the lesson and removes the container" ends_cleanly
 }
 
+# student_is FILTER: checks the page of the student whose token is $student.
+student_is() {
+    http --fail --header "Authorization: Bearer $student" --header "Host: ${class_url#http://}" \
+        "${dashboard}api/class/me" | jq --exit-status "$1" > /dev/null
+}
+
+# The class gets the lab's container name and a directory for its volume, so that `finish` removes both.
+test_class() {
+    enter class
+    local command class_url code student
+    command=$(section=$(< "$root/docs/classroom.md") documented '^docker run ') ||
+        fail "the classroom's page has exactly one docker run"
+    class_url=${command##* }
+    command=${command/--name quarry-class -p /--name $container -p 127.0.0.1:}
+    command=${command/-v quarry-class:/-v $PWD:}
+    command=${command/ quarry network/ $image network}
+    check "the class is published on loopback" grep --quiet -- '-p 127.0.0.1:' <<< "$command"
+    start "$command"
+    docker exec "$container" quarry network status --json > "$scratch/status"
+    code=$(jq --raw-output .class.code "$scratch/status")
+    check "the join URL has the public address" \
+        test "$(jq --raw-output .class.join_url "$scratch/status")" = "$class_url/join?code=$code"
+    student=$(http --fail --header "Host: ${class_url#http://}" --header "Origin: $class_url" \
+        --data "{\"code\":\"$code\",\"name\":\"Ada\"}" "${dashboard}api/class/join" | jq --raw-output .token)
+    check "a student joins and gets coins" eventually student_is '.balance.confirmed == "10.00000000"'
+    check "the student is no teacher" test "$(act "$student" '{"action":"heal"}')" = 403
+    quietly bash -c "$stop_lab"
+    check "docker stop ends the class" ends_cleanly
+    start "$command"
+    check "the student has the coins in a new container" eventually student_is '.balance.confirmed == "10.00000000"'
+    quietly bash -c "$stop_lab"
+    check "docker stop ends that class too" ends_cleanly
+}
+
 test_powershell() {
     shell="pwsh -NoProfile -NonInteractive"
     enter "a lab in PowerShell"
@@ -182,6 +216,7 @@ trap finish EXIT
 shell=bash
 test_lab
 test_lesson_with_linux_options
+test_class
 if command -v pwsh > /dev/null; then test_powershell; else say "PowerShell is not installed"; fi
 check "a container with neither a node nor a lab is unhealthy" fails_health_check
 say passed
