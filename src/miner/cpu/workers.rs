@@ -26,6 +26,9 @@ use crate::primitives::{BlockHash, BlockHeader};
 /// long ones waste more hashes when the tip changes, so the slice grows with the age of the tip.
 const MIN_SLICE: Duration = Duration::from_millis(20);
 const MAX_SLICE: Duration = Duration::from_millis(250);
+/// The fewest attempts in a slice. They cost less than waking the thread does, and last a small
+/// miner of a large lab until its next template.
+const MIN_SLICE_ATTEMPTS: u64 = 256;
 
 /// A message from a mining thread to the controller.
 #[derive(Debug)]
@@ -174,7 +177,7 @@ impl Worker {
                 if left == 0 {
                     let slice = tip_since.elapsed().clamp(MIN_SLICE, MAX_SLICE);
                     left = shared.with_schedule(generation, |schedule| {
-                        schedule.plan(Instant::now(), slice)
+                        schedule.plan(Instant::now(), slice).max(MIN_SLICE_ATTEMPTS)
                     })?;
                 }
                 let nonces = u32::try_from(left.div_ceil(HASHES_PER_NONCE)).unwrap_or(u32::MAX);
