@@ -1,11 +1,13 @@
 //! Benchmark of the lab: `make bench-lab`. `QUARRY_BENCH` selects among the parts `start`, `large`,
-//! `ring`, `latency` and `shares`; the default is all of them, which takes about ten minutes.
+//! `largest`, `ring`, `latency` and `shares`; the default is all of them, which takes about 15 minutes.
 
 #[path = "../tests/shared/harness/mod.rs"]
 mod harness;
 
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use std::{env, fs};
@@ -18,9 +20,10 @@ const Z_99: f64 = 2.576;
 
 fn main() {
     let chosen = env::var("QUARRY_BENCH").unwrap_or_default();
-    let parts: [(&str, fn()); 5] = [
+    let parts: [(&str, fn()); 6] = [
         ("start", start),
         ("large", large),
+        ("largest", largest),
         ("ring", ring),
         ("latency", latency),
         ("shares", shares),
@@ -133,32 +136,67 @@ fn start() {
     println!("8 nodes, linked, funded and served: {} s", spread(times));
 }
 
+/// Returns the number after `name` in a file of a process's directory in `/proc`.
+fn proc_field(pid: u64, file: &str, name: &str) -> u64 {
+    let text = fs::read_to_string(format!("/proc/{pid}/{file}")).expect("the process runs");
+    let line = text.lines().find_map(|line| line.strip_prefix(name));
+    let number = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
+    number.expect("the field")
+}
+
+/// Returns the disk space of a file or of a directory tree, including reserved space.
+fn disk_bytes(path: &Path) -> u64 {
+    // A running node can delete a file at any time.
+    let own = fs::symlink_metadata(path).map_or(0, |metadata| metadata.blocks() * 512);
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    own + entries.map(|entry| disk_bytes(&entry.path())).sum::<u64>()
+}
+
 fn large() {
+    const WATCHED: Duration = Duration::from_secs(60);
     let lab = Lab::start("--nodes 200 --topology random:4 --block-time 5s");
-    sleep(Duration::from_secs(60));
-    let pss = |node: &Value| {
-        let text = fs::read_to_string(format!("/proc/{}/smaps_rollup", node["pid"]))
-            .expect("the node runs");
-        let line = text
-            .lines()
-            .find_map(|line| line.strip_prefix("Pss:"))
-            .expect("a Pss line");
-        line.trim_end_matches("kB")
-            .trim()
-            .parse::<f64>()
-            .expect("a number")
-            / 1024.0
-    };
-    let memory = spread(lab.nodes().iter().map(pss).collect());
+    let pid = |node: &Value| node["pid"].as_u64().expect("the node runs");
+    let pids = Vec::from_iter(lab.nodes().iter().map(pid));
+    let lab_pid = proc_field(pids[0], "status", "PPid:");
+    let all = || pids.iter().chain([&lab_pid]);
+    let cpu = || all().map(harness::process_cpu).sum::<f64>();
+    let before = cpu();
+    sleep(WATCHED);
+    let cores = (cpu() - before) / WATCHED.as_secs_f64();
+    let pss = |pid: &u64| proc_field(*pid, "smaps_rollup", "Pss:") as f64 / 1024.0;
+    let memory = spread(pids.iter().map(pss).collect());
+    let disk = (disk_bytes(lab.dir.path()) >> 10) as f64 / 1024.0 / pids.len() as f64;
     lab.run("pause");
     lab.run("mine 1");
     let healed = lab.run("heal");
     println!(
-        "200 nodes: up in {:.1} s; after 60 s, PSS {memory} MiB, height {}",
+        "200 nodes: up in {:.1} s; {cores:.2} cores for 60 s; then PSS {memory} MiB, \
+         disk {disk:.2} MiB per node, height {}",
         lab.startup,
         lab.nodes()[199]["height"]
     );
     println!("200 nodes: {}", healed["done"]);
+}
+
+fn largest() {
+    const SCENARIO: &str = r#"
+        network = { nodes = 500, topology = "random:4", block_time = "10s", traffic = 1 }
+        step = [{ height = 20 }, { until = { metric = "tips", equals = 1 } }]
+    "#;
+    let dir = TempDir::new().expect("a temporary directory");
+    fs::write(dir.path().join("largest.toml"), SCENARIO).expect("a writable directory");
+    let mut command = harness::quarry();
+    let words = "--datadir data --json network run largest.toml --out results";
+    let begin = Instant::now();
+    let output = harness::stdout_of(command.current_dir(dir.path()).args(words.split(' ')));
+    let summary: Value = serde_json::from_str(&output).expect("JSON");
+    println!(
+        "500 nodes, height 20 and then one tip: {} after {:.0} s; overloaded: {}; load: {}",
+        summary["status"],
+        begin.elapsed().as_secs_f64(),
+        summary["overloaded"],
+        summary["load"]
+    );
 }
 
 fn ring() {

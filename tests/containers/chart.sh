@@ -92,7 +92,7 @@ test_invalid_values() {
     rejects topology --set dashboard.topology=tree
     rejects blockTime --set blockTime=2
     rejects '20ms to 60m' --set blockTime=5ms
-    rejects dashboard.enabled=false --set nodes=257
+    rejects dashboard.enabled=false --set nodes=513
     check "rejects a release name that no Service can have" \
         fails_with 'release name' helm template 1.net "$chart"
 }

@@ -11,7 +11,7 @@ use super::support::Lab;
 fn impossible_network_is_rejected_before_anything_is_written() {
     let datadir = DataDir::new();
     for (flags, cause) in [
-        ("--nodes 257", "add --simulate"),
+        ("--nodes 513", "add --simulate"),
         ("--hash-shares 50,30", "add up to 80, not 100"),
         (
             "--nodes 3 --hash-shares 50,50",

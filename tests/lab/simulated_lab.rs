@@ -278,7 +278,7 @@ fn misplaced_and_impossible_flags_are_usage_errors() {
     let datadir = DataDir::new();
     for (words, cause) in [
         ("--speed 60", "--simulate"),
-        ("--nodes 257", "add --simulate"),
+        ("--nodes 513", "add --simulate"),
         ("--simulate --speed 0", "from 0.001 to 1000000"),
         ("--simulate --speed NaN", "from 0.001 to 1000000"),
         ("--simulate --nodes 100001", "100000"),

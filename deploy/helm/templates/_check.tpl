@@ -24,7 +24,7 @@
 {{- end }}
 {{- end }}
 
-{{- if and .Values.dashboard.enabled (gt (int .Values.nodes) 256) }}
-{{- fail (printf "nodes is %d, but the dashboard controls at most 256: set dashboard.enabled=false" (int .Values.nodes)) }}
+{{- if and .Values.dashboard.enabled (gt (int .Values.nodes) 512) }}
+{{- fail (printf "nodes is %d, but the dashboard controls at most 512: set dashboard.enabled=false" (int .Values.nodes)) }}
 {{- end }}
 {{- end }}

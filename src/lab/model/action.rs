@@ -297,7 +297,7 @@ pub(crate) fn check_label(label: &str) -> Result<(), LabError> {
     Ok(())
 }
 
-/// Only a simulation can have more nodes, and their shares would fill a screen.
+/// The shares of more nodes would fill a screen.
 const MAX_LISTED_SHARES: usize = 256;
 
 /// The result of an action.

@@ -16,7 +16,10 @@ use crate::lab::error::LabError;
 use crate::util::format;
 
 /// The allowed counts of real nodes, which are also the possible node numbers.
-pub(crate) const NODES: RangeInclusive<u64> = 1..=256;
+pub(crate) const NODES: RangeInclusive<u64> = 1..=512;
+/// In a larger network, reports and messages name groups instead of each node, and a simulation
+/// shows a sample.
+pub(crate) const MAX_LISTED_NODES: usize = 256;
 /// How far from 100 the sum of the shares may be, so that 33.3,33.3,33.3 is accepted.
 const SHARES_TOLERANCE: f64 = 0.5;
 
@@ -145,7 +148,7 @@ pub(crate) fn remaining_group(
     groups: &[NodeGroup],
     described: usize,
 ) -> Option<NodeGroup> {
-    if nodes.len() as u64 <= *NODES.end() {
+    if nodes.len() <= MAX_LISTED_NODES {
         return None;
     }
     let mut runs = nodes.get(described..)?.chunk_by(|a, b| a.share == b.share);

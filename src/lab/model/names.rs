@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::ops::{Deref, RangeInclusive};
 
-use super::config::{LabConfig, NODES, NodeGroup};
+use super::config::{LabConfig, MAX_LISTED_NODES, NodeGroup};
 use super::values::NodeRef;
 use crate::lab::error::LabError;
 use crate::util::format;
@@ -239,7 +239,7 @@ pub(crate) fn resolve<'a>(
 /// Formats groups of nodes, as in `1-2 | 3, 5`. For a large network, it lists only the first few.
 pub(crate) fn format_groups(groups: &[Vec<usize>]) -> String {
     let nodes: usize = groups.iter().map(Vec::len).sum();
-    let is_large = nodes as u64 > *NODES.end();
+    let is_large = nodes > MAX_LISTED_NODES;
     let most = if is_large { MAX_LISTED } else { usize::MAX };
     let ranges = |group: &Vec<usize>| {
         let runs = group.chunk_by(|one, next| one + 1 == *next).take(most);

@@ -45,7 +45,7 @@ use crate::primitives::Amount;
 /// How long the start waits for the stored chains of the nodes to converge.
 const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 /// File descriptors to ask for: a pipe and a few sockets per node, and the dashboard's connections.
-const FILE_DESCRIPTORS: u64 = 4_096;
+const FILE_DESCRIPTORS: u64 = 8_192;
 
 /// Where a lab's nodes come from.
 pub(crate) enum NodeSource {

@@ -3,14 +3,12 @@
 use std::collections::BTreeSet;
 
 use crate::lab::model::action::Action;
-use crate::lab::model::config::{LabConfig, NODES};
+use crate::lab::model::config::{LabConfig, MAX_LISTED_NODES};
 use crate::lab::model::event::Event;
 use crate::lab::model::names::default_name;
 use crate::lab::model::values::NodeRef;
 use crate::lab::simulator::Simulator;
 
-/// A page shows at most as many nodes as a lab of real nodes can have.
-const MAX_SHOWN: usize = *NODES.end() as usize;
 /// The nodes that are spread evenly over the numbers. With one peer each, they leave a little room
 /// below the 16 nodes that the page's graph can label.
 const SPREAD: usize = 6;
@@ -27,7 +25,7 @@ impl Sample {
         simulator: &Simulator,
     ) -> Option<Self> {
         let count = config.nodes.len();
-        if count <= MAX_SHOWN {
+        if count <= MAX_LISTED_NODES {
             return None;
         }
         let spread = (0..SPREAD).map(|step| 1 + step * (count - 1) / (SPREAD - 1));
@@ -50,7 +48,11 @@ impl Sample {
         });
         let ends = groups.flat_map(|nodes| [*nodes.start(), *nodes.end()]);
         let mut sample = Self {
-            nodes: attackers.iter().copied().take(MAX_SHOWN / 2).collect(),
+            nodes: attackers
+                .iter()
+                .copied()
+                .take(MAX_LISTED_NODES / 2)
+                .collect(),
         };
         for node in spread.chain(named).chain(ends).chain(peers) {
             sample.add(node);
@@ -64,7 +66,7 @@ impl Sample {
 
     /// Returns true if the node is new, and there was room for it.
     pub(super) fn add(&mut self, node: usize) -> bool {
-        self.nodes.len() < MAX_SHOWN && self.nodes.insert(node)
+        self.nodes.len() < MAX_LISTED_NODES && self.nodes.insert(node)
     }
 
     /// Returns false for an event that concerns a node outside the sample. Every find is shown.

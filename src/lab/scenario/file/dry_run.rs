@@ -15,7 +15,7 @@ use super::values::{OneOrList, Quantity};
 use crate::lab::error::LabError;
 use crate::lab::model::action::{Action, Payment, check_label};
 use crate::lab::model::chain::Retargeting;
-use crate::lab::model::config::{BackendKind, LabConfig, NODES};
+use crate::lab::model::config::{BackendKind, LabConfig, MAX_LISTED_NODES};
 use crate::lab::model::desired::DesiredState;
 use crate::lab::model::event::TaskTerms;
 use crate::lab::model::limits::{NO_TRANSACTIONS, check_traffic};
@@ -394,8 +394,8 @@ impl DryRun<'_> {
             Metric::Trials | Metric::SuccessRate if !has_race => {
                 Err(cursor.invalid("no node has strategy = \"race\""))
             }
-            Metric::Balance if self.desired.names.len() as u64 > *NODES.end() => {
-                let most = NODES.end();
+            Metric::Balance if self.desired.names.len() > MAX_LISTED_NODES => {
+                let most = MAX_LISTED_NODES;
                 Err(cursor.invalid(format!("balances are followed for at most {most} nodes")))
             }
             _ => Ok(()),

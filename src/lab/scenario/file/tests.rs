@@ -57,11 +57,11 @@ fn rounded(numbers: impl Iterator<Item = f64>) -> Vec<f64> {
 fn real_nodes_name_the_simulator_for_what_only_it_can_honour() {
     let link = "[[step]]\naction = 'link'\na = 1\nb = 2";
     for (marked, limit) in [
-        ("[network]\nnodes = ^257", "from 1 to 256, not 257"),
-        ("[[node]]\ncount = ^257", "from 1 to 256, not 257"),
+        ("[network]\nnodes = ^513", "from 1 to 512, not 513"),
+        ("[[node]]\ncount = ^513", "from 1 to 512, not 513"),
         (
-            "[[node]]\ncount = 200\n[[node]]\ncount = ^57",
-            "1 to 256 nodes, not 257",
+            "[[node]]\ncount = 500\n[[node]]\ncount = ^13",
+            "1 to 512 nodes, not 513",
         ),
         (
             "[network]\nnodes = 72\ntopology = ^'mesh'",

@@ -20,7 +20,7 @@ use crate::lab::error::LabError;
 use crate::lab::model::action::Action;
 use crate::lab::model::backend::{Backend, Operation, Update};
 use crate::lab::model::chain_event::ChainEvent;
-use crate::lab::model::config::NODES;
+use crate::lab::model::config::MAX_LISTED_NODES;
 use crate::lab::model::event::{Event, Level, NodeState, Record};
 use crate::util::format;
 
@@ -186,7 +186,7 @@ impl<'a> Player<'a> {
             let nodes = scenario.attacker_nodes();
             self.backend.emit(Event::Attackers { nodes });
         }
-        let shows_all_nodes = scenario.config.nodes.len() as u64 <= *NODES.end();
+        let shows_all_nodes = scenario.config.nodes.len() <= MAX_LISTED_NODES;
         let shows_balances = self.lesson.is_some() || scenario.shows_balances();
         if shows_balances && shows_all_nodes || scenario.needs_balances() {
             self.backend.follow_balances();
