@@ -3,23 +3,16 @@
 //! The log is a ring buffer bounded by event count and memory. A subscriber that falls behind gets
 //! [`Lagged`] and resumes at the oldest retained event. Subscribers never slow down publishers.
 
-use std::collections::VecDeque;
+mod ring;
+
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
 use tokio::sync::watch;
 
-use crate::primitives::{Amount, Block, BlockHash, Encode, Transaction, Txid};
-
-/// Maximum number of retained events. A subscriber that lags further misses events.
-const MAX_EVENTS: usize = 8_192;
-/// Number of mempool removals that count as one event towards `MAX_EVENTS`. They hold no
-/// transaction data, and a full block can cause 20,000 of them.
-const REMOVALS_PER_EVENT: usize = 4;
-/// Maximum serialized size of the blocks and transactions held by retained events.
-const MAX_BYTES: usize = 32 << 20;
-/// The same limit while the log has no subscriber, as during an offline import or a reindex.
-const MAX_BYTES_UNSUBSCRIBED: usize = 1 << 20;
+use self::ring::Ring;
+use crate::primitives::{Amount, Block, BlockHash, Transaction, Txid};
 
 /// An event from any component of the node.
 #[derive(Debug, Clone)]
@@ -165,13 +158,37 @@ pub(crate) struct BlockSeen {
     pub(crate) time: SystemTime,
 }
 
+/// What `/events` says about a connected block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct BlockSummary {
+    pub(crate) hash: BlockHash,
+    pub(crate) height: u32,
+    pub(crate) transactions: usize,
+    /// The header's timestamp.
+    pub(crate) time: u32,
+}
+
+impl BlockSummary {
+    pub(crate) const fn new(hash: BlockHash, height: u32, block: &Block) -> Self {
+        Self {
+            hash,
+            height,
+            transactions: block.transactions.len(),
+            time: block.header.time,
+        }
+    }
+}
+
 /// An entry of the log. [`Event`] is a public enum and cannot gain variants, so
-/// [`EventReader::next`] skips the other entries.
+/// [`EventReader::next`] returns no other entries.
 #[derive(Debug, Clone)]
 pub(crate) enum Entry {
     /// An event and the system time at which it was published.
     Event(Arc<Event>, SystemTime),
     BlockSeen(Arc<BlockSeen>),
+    /// A [`ChainEvent::Connected`] without its block. Only a subscription that starts in the past
+    /// can find one, and [`EventReader::next`] reports it as missed.
+    Released(Arc<BlockSummary>, SystemTime),
 }
 
 impl From<Event> for Entry {
@@ -189,58 +206,13 @@ pub struct Lagged {
     pub missed: u64,
 }
 
-struct Retained {
-    entry: Entry,
-    bytes: usize,
-    /// Cost towards the count limit: 1 for a mempool removal or a [`BlockSeen`], and
-    /// `REMOVALS_PER_EVENT` otherwise.
-    cost: usize,
-}
-
-#[derive(Default)]
-struct Ring {
-    retained: VecDeque<Retained>,
-    bytes: usize,
-    cost: usize,
-    /// Sequence number of the next event. The retained events immediately precede it.
-    next: u64,
-}
-
-impl Ring {
-    fn first(&self) -> u64 {
-        self.next - self.retained.len() as u64
-    }
-
-    fn push(&mut self, entry: Entry, max_bytes: usize) {
-        let (bytes, cost) = match &entry {
-            Entry::Event(event, _) => match &**event {
-                Event::Mempool(MempoolEvent::Removed { .. }) => (0, 1),
-                event => (payload_size(event), REMOVALS_PER_EVENT),
-            },
-            Entry::BlockSeen(_) => (0, 1),
-        };
-        self.retained.push_back(Retained { entry, bytes, cost });
-        self.bytes += bytes;
-        self.cost += cost;
-        self.next += 1;
-        // The newest event stays even if it alone is over the limit.
-        while self.retained.len() > 1
-            && (self.cost > MAX_EVENTS * REMOVALS_PER_EVENT || self.bytes > max_bytes)
-        {
-            if let Some(oldest) = self.retained.pop_front() {
-                self.bytes -= oldest.bytes;
-                self.cost -= oldest.cost;
-            }
-        }
-    }
-}
-
 /// The event log. Clones share the same log.
 #[derive(Clone)]
 pub struct EventLog {
     ring: Arc<Mutex<Ring>>,
     /// Sequence number of the next event, used to wake subscribers.
     next: watch::Sender<u64>,
+    tip_changes: watch::Sender<()>,
 }
 
 impl Default for EventLog {
@@ -248,6 +220,7 @@ impl Default for EventLog {
         Self {
             ring: Arc::default(),
             next: watch::Sender::new(0),
+            tip_changes: watch::Sender::new(()),
         }
     }
 }
@@ -260,7 +233,17 @@ impl EventLog {
 
     /// Appends an event and wakes the subscribers.
     pub fn publish(&self, event: Event) {
+        let is_new_tip = matches!(event, Event::Chain(ChainEvent::TipChanged { .. }));
         self.append(event.into());
+        if is_new_tip {
+            self.tip_changes.send_replace(());
+        }
+    }
+
+    /// Returns a channel that changes with the tip. Unlike a subscription, it does not wake for other
+    /// events, and keeps no block in memory.
+    pub(crate) fn tip_changes(&self) -> watch::Receiver<()> {
+        self.tip_changes.subscribe()
     }
 
     /// Announces a stored block and wakes the subscribers.
@@ -269,13 +252,9 @@ impl EventLog {
     }
 
     fn append(&self, entry: Entry) {
-        let max_bytes = match self.next.receiver_count() {
-            0 => MAX_BYTES_UNSUBSCRIBED,
-            _ => MAX_BYTES,
-        };
         let next = {
             let mut ring = self.ring();
-            ring.push(entry, max_bytes);
+            ring.push(entry);
             ring.next
         };
         self.next.send_replace(next);
@@ -288,12 +267,12 @@ impl EventLog {
     pub fn publish_all(&self, events: impl IntoIterator<Item = Event>, own: &mut EventReader) {
         let next = {
             let mut ring = self.ring();
-            let has_read_all = own.next == ring.next;
+            let has_read_all = own.position() == ring.next;
             for event in events {
-                ring.push(event.into(), MAX_BYTES);
+                ring.push(event.into());
             }
             if has_read_all {
-                own.next = ring.next;
+                own.next.store(ring.next, Ordering::Relaxed);
             }
             ring.next
         };
@@ -302,14 +281,13 @@ impl EventLog {
 
     /// Subscribes to all future events.
     pub fn subscribe(&self) -> EventReader {
-        let next = self.ring().next;
-        self.subscribe_from(next)
+        self.subscribe_from(u64::MAX)
     }
 
     /// Subscribes from sequence number `from`, or from the next event if `from` is in the future.
     pub fn subscribe_from(&self, from: u64) -> EventReader {
         EventReader {
-            next: from.min(self.ring().next),
+            next: self.ring().add_cursor(from),
             wake: self.next.subscribe(),
             log: self.clone(),
         }
@@ -321,21 +299,11 @@ impl EventLog {
     }
 }
 
-/// Serialized size of the block or transaction that an event holds.
-fn payload_size(event: &Event) -> usize {
-    match event {
-        Event::Chain(
-            ChainEvent::Connected { block, .. } | ChainEvent::Disconnected { block, .. },
-        ) => block.encoded_len(),
-        Event::Mempool(MempoolEvent::Added { tx, .. }) => tx.encoded_len(),
-        Event::Chain(_) | Event::Mempool(_) | Event::Peer(_) => 0,
-    }
-}
-
 /// A subscription: a cursor into the [`EventLog`].
 pub struct EventReader {
     log: EventLog,
-    next: u64,
+    /// Changes only while the ring is locked.
+    next: Arc<AtomicU64>,
     wake: watch::Receiver<u64>,
 }
 
@@ -346,26 +314,20 @@ impl EventReader {
     /// [`Lagged`] if the next event was already dropped. The following call resumes after the gap.
     pub async fn next(&mut self) -> Result<(u64, Arc<Event>), Lagged> {
         loop {
-            if let (number, Entry::Event(event, _)) = self.next_entry().await? {
-                return Ok((number, event));
+            if let Some(event) = only_event(self.next_entry().await) {
+                return event;
             }
         }
     }
 
     /// Returns the next event and its sequence number, if it has been published.
     pub fn try_next(&mut self) -> Option<Result<(u64, Arc<Event>), Lagged>> {
-        loop {
-            match self.try_next_entry()? {
-                Ok((number, Entry::Event(event, _))) => return Some(Ok((number, event))),
-                Ok((_, Entry::BlockSeen(_))) => {}
-                Err(lagged) => return Some(Err(lagged)),
-            }
-        }
+        std::iter::from_fn(|| self.try_next_entry()).find_map(only_event)
     }
 
     /// The sequence number of the next entry that this reader returns.
-    pub(crate) const fn position(&self) -> u64 {
-        self.next
+    pub(crate) fn position(&self) -> u64 {
+        self.next.load(Ordering::Relaxed)
     }
 
     /// Like [`Self::next`], for entries of every kind.
@@ -385,23 +347,23 @@ impl EventReader {
 
     /// Like [`Self::try_next`], for entries of every kind.
     pub(crate) fn try_next_entry(&mut self) -> Option<Result<(u64, Entry), Lagged>> {
-        let ring = self.log.ring();
-        let first = ring.first();
-        if self.next < first {
-            let missed = first - self.next;
-            self.next = first;
-            return Some(Err(Lagged { missed }));
-        }
-        let at = usize::try_from(self.next - first).ok()?;
-        let entry = ring.retained.get(at)?.entry.clone();
-        let number = self.next;
-        self.next += 1;
-        Some(Ok((number, entry)))
+        self.log.ring().read(&self.next)
+    }
+}
+
+/// What a reader of public events gets for an entry, if anything.
+fn only_event(entry: Result<(u64, Entry), Lagged>) -> Option<Result<(u64, Arc<Event>), Lagged>> {
+    match entry {
+        Ok((number, Entry::Event(event, _))) => Some(Ok((number, event))),
+        Ok((_, Entry::BlockSeen(_))) => None,
+        Ok((_, Entry::Released(..))) => Some(Err(Lagged { missed: 1 })),
+        Err(lagged) => Some(Err(lagged)),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::ring::{MAX_EVENTS, RELEASE_BYTES};
     use super::*;
     use crate::primitives::{Decode, HEADER_LEN, TxOut};
 
@@ -429,14 +391,14 @@ mod tests {
     }
 
     #[test]
-    fn log_without_subscribers_releases_blocks_early() {
+    fn blocks_are_retained_until_every_subscriber_has_read_them() {
         let mut block = Block::from_bytes(&[0; HEADER_LEN + 1]).unwrap();
         block.transactions.push(Transaction {
             version: 1,
             inputs: Vec::new(),
             outputs: vec![TxOut {
                 value: Amount::ZERO.into(),
-                script_pubkey: vec![0; MAX_BYTES_UNSUBSCRIBED].into(),
+                script_pubkey: vec![0; RELEASE_BYTES].into(),
             }],
             lock_time: 0,
         });
@@ -453,8 +415,23 @@ mod tests {
             Arc::strong_count(&block) - 1
         };
         assert_eq!(retained_after_three_blocks(), 1);
-        let _subscriber = log.subscribe();
-        assert_eq!(retained_after_three_blocks(), 4);
+        let (mut fast, slow) = (log.subscribe(), log.subscribe());
+        assert_eq!(retained_after_three_blocks(), 3);
+        assert!((0..3).all(|_| fast.try_next().unwrap().is_ok()));
+        assert_eq!(retained_after_three_blocks(), 6);
+        drop(slow);
+        assert_eq!(retained_after_three_blocks(), 6);
+        assert!((0..6).all(|_| fast.try_next().unwrap().is_ok()));
+
+        let mut resumed = log.subscribe_from(1);
+        let Some(Ok((1, Entry::Released(summary, _)))) = resumed.try_next_entry() else {
+            panic!("a resumed stream must have no gap");
+        };
+        assert_eq!((summary.height, summary.transactions), (1, 1));
+        assert!(matches!(
+            resumed.try_next(),
+            Some(Err(Lagged { missed: 1 }))
+        ));
     }
 
     #[test]

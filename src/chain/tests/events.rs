@@ -13,6 +13,7 @@ fn unread(events: &mut EventReader) -> Vec<String> {
     let names = entries.filter_map(|entry| match entry.unwrap().1 {
         Entry::BlockSeen(seen) if seen.mined => Some(format!("mined {}", seen.height)),
         Entry::BlockSeen(seen) => Some(format!("seen {}", seen.height)),
+        Entry::Released(..) => None,
         Entry::Event(event, _) => match &*event {
             Event::Chain(ChainEvent::TipChanged { height, .. }) => Some(format!("tip {height}")),
             _ => None,

@@ -26,7 +26,8 @@ use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::events::{
-    ChainEvent, Entry, Event, EventReader, Lagged, MempoolEvent, PeerEvent, RemovalReason,
+    BlockSummary, ChainEvent, Entry, Event, EventReader, Lagged, MempoolEvent, PeerEvent,
+    RemovalReason,
 };
 
 use super::server::Site;
@@ -167,6 +168,7 @@ fn timestamp(time: SystemTime) -> f64 {
 fn describe_entry(entry: &Entry) -> StreamRecord {
     let (event, time) = match entry {
         Entry::Event(event, time) => (describe(event), *time),
+        Entry::Released(block, time) => (connected(block), *time),
         Entry::BlockSeen(seen) => {
             let event = StreamEvent::BlockSeen {
                 hash: seen.hash,
@@ -213,18 +215,22 @@ fn describe(event: &Event) -> StreamEvent {
     }
 }
 
+const fn connected(block: &BlockSummary) -> StreamEvent {
+    StreamEvent::BlockConnected {
+        hash: block.hash,
+        height: block.height,
+        transactions: block.transactions,
+        time: block.time,
+    }
+}
+
 fn chain(event: &ChainEvent) -> StreamEvent {
     match *event {
         ChainEvent::Connected {
             hash,
             height,
             ref block,
-        } => StreamEvent::BlockConnected {
-            hash,
-            height,
-            transactions: block.transactions.len(),
-            time: block.header.time,
-        },
+        } => connected(&BlockSummary::new(hash, height, block)),
         ChainEvent::Disconnected { hash, height, .. } => {
             StreamEvent::BlockDisconnected { hash, height }
         }

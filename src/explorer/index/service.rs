@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::branch::Branch;
 use super::builder::{index_branch, index_side_branches};
 use crate::chain::{ChainReader, Tip};
-use crate::events::{ChainEvent, Event, EventLog, EventReader};
+use crate::events::EventLog;
 use crate::explorer::error::RequestError;
 use crate::storage::{IndexStore, StorageError};
 
@@ -125,17 +125,17 @@ impl Index {
         let mut requested = self.requested.subscribe();
         let mut store = None;
         let mut served = 0;
-        let mut tips = events.subscribe();
+        let mut tips = events.tip_changes();
         loop {
             let is_following = store.is_some();
             tokio::select! {
                 biased;
                 () = self.cancel.cancelled() => break,
                 _ = requested.wait_for(|requested| *requested > served) => {}
-                () = next_tip(&mut tips), if is_following => {}
+                _ = tips.changed(), if is_following => {}
             }
-            // This pass covers all earlier events.
-            tips = events.subscribe();
+            // This pass covers all earlier changes.
+            tips.mark_unchanged();
             served = *requested.borrow();
             let index = Arc::clone(&self);
             let pass = spawn_blocking(move || (index.pass(&mut store), store));
@@ -205,14 +205,5 @@ fn close(slot: &mut Option<Arc<IndexStore>>) {
     while let Some(Err(shared)) = slot.take().map(Arc::try_unwrap) {
         *slot = Some(shared);
         std::thread::sleep(RELEASE_POLL);
-    }
-}
-
-/// Waits until the tip changes, or may have changed in a gap of the event log.
-async fn next_tip(events: &mut EventReader) {
-    while let Ok((_, event)) = events.next().await {
-        if matches!(*event, Event::Chain(ChainEvent::TipChanged { .. })) {
-            return;
-        }
     }
 }
