@@ -1,76 +1,117 @@
 //! In-memory UTXO cache, which saves disk reads for recently created coins during IBD.
 
-use std::collections::{HashMap, VecDeque};
+use std::cmp::Reverse;
+use std::hash::BuildHasher;
 
-use crate::primitives::{Coin, OutPoint, UtxoDiff};
+use crate::primitives::{Amount, Coin, CoinHasher, CoinMap, OutPoint, PubkeyHash, UtxoDiff};
 
-/// Maximum coins per generation: the capacity of a hash table with 2^18 slots, about 21 MB. Small
-/// in tests, so that they exercise eviction.
-const GENERATION: usize = if cfg!(test) { 4 } else { (1 << 18) / 8 * 7 };
-/// Maximum number of generations. Each saves database reads, and adds a probe to every lookup.
-const GENERATIONS: usize = 4;
+/// Number of hash tables. A single table would double the whole cache's memory at a time.
+const SHARDS: usize = if cfg!(test) { 2 } else { 256 };
+/// Maximum coins per shard: the capacity of a table with 2^13 slots. All shards together then hold
+/// 1.8 million coins in 138 MiB. Small in tests, so that they exercise eviction.
+const SHARD_COINS: usize = if cfg!(test) { 7 } else { (1 << 13) / 8 * 7 };
+/// Number of coins that an eviction leaves in a shard.
+const KEPT_COINS: usize = SHARD_COINS * 7 / 8;
 
-type Generation = HashMap<OutPoint, Coin>;
+/// A [`Coin`] without padding, which makes a table entry 68 bytes instead of 80.
+#[derive(Clone, Copy)]
+#[repr(Rust, packed(4))]
+struct PackedCoin {
+    value: Amount,
+    pubkey_hash: PubkeyHash,
+    /// Twice the height, plus 1 for a coinbase.
+    code: u32,
+}
 
-/// The most recently created coins of the stored UTXO set. The cache grows by whole generations,
-/// because a single table would double its memory at a time.
+impl PackedCoin {
+    fn new(coin: &Coin) -> Option<Self> {
+        Some(Self {
+            value: coin.value,
+            pubkey_hash: coin.pubkey_hash,
+            code: coin.height.checked_mul(2)? + u32::from(coin.is_coinbase),
+        })
+    }
+
+    const fn unpack(self) -> Coin {
+        Coin {
+            value: self.value,
+            pubkey_hash: self.pubkey_hash,
+            height: self.code / 2,
+            is_coinbase: self.code % 2 == 1,
+        }
+    }
+}
+
+/// The most recently created coins of the UTXO set.
 ///
 /// # Invariants
-/// Every cached coin equals the stored coin. After each commit, the caller must therefore pass the
-/// diff to [`CoinCache::apply`] or clear the cache.
+/// Every cached coin is in the UTXO set of the last staged block, or of the tip if no block is
+/// staged. Whoever changes that set must pass the diff to [`CoinCache::apply`] or clear the cache.
 #[derive(Default)]
 pub(super) struct CoinCache {
-    /// Newest first. A coin in a newer generation hides one in an older generation.
-    generations: VecDeque<Generation>,
+    /// Empty until the first diff.
+    shards: Vec<CoinMap<PackedCoin>>,
+    hasher: CoinHasher,
 }
 
 impl CoinCache {
     pub fn get(&self, outpoint: &OutPoint) -> Option<Coin> {
-        let mut generations = self.generations.iter();
-        generations.find_map(|coins| coins.get(outpoint)).copied()
+        let shard = self.shards.get(self.shard_of(outpoint))?;
+        shard.get(outpoint).map(|coin| coin.unpack())
     }
 
-    /// Applies a committed UTXO diff.
+    /// Applies a change of the UTXO set.
     pub fn apply(&mut self, diff: &UtxoDiff) {
-        for coins in &mut self.generations {
-            for (outpoint, _) in diff.spent() {
-                coins.remove(outpoint);
-            }
+        self.shards.resize_with(SHARDS, CoinMap::default);
+        for (outpoint, _) in diff.spent() {
+            let at = self.shard_of(outpoint);
+            self.shards[at].remove(outpoint);
         }
         for (outpoint, coin) in diff.created() {
-            if self.generations.front().is_none_or(is_full) {
-                self.start_generation();
+            let at = self.shard_of(outpoint);
+            let shard = &mut self.shards[at];
+            // Removals leave tombstones, so a table can be full well below its original capacity.
+            if shard.len() == shard.capacity() && shard.len() >= SHARD_COINS / 2 {
+                make_room(shard);
             }
-            self.generations[0].insert(*outpoint, *coin);
+            match PackedCoin::new(coin) {
+                Some(coin) => shard.insert(*outpoint, coin),
+                None => shard.remove(outpoint),
+            };
         }
     }
 
-    /// Adds an empty generation. At the limit, it takes over the memory of the oldest one.
-    fn start_generation(&mut self) {
-        let is_at_limit = self.generations.len() == GENERATIONS;
-        let oldest = self.generations.pop_back_if(|_| is_at_limit);
-        let mut coins = oldest.unwrap_or_default();
-        coins.clear();
-        self.generations.push_front(coins);
+    /// The first shard gets twice the share of the last. Equal shards would all double their memory
+    /// at the same time.
+    fn shard_of(&self, outpoint: &OutPoint) -> usize {
+        const ONE: u64 = 1 << 16;
+        let x = self.hasher.hash_one(outpoint) % ONE;
+        (SHARDS as u64 * x * (x + 2 * ONE) / (3 * ONE * ONE)) as usize
     }
 
     /// Empties the cache and frees its memory.
     pub fn clear(&mut self) {
-        *self = Self::default();
+        self.shards = Vec::new();
     }
 }
 
-/// Removals leave tombstones that reduce a table's capacity. A generation therefore also counts as
-/// full if the next insertion would double its table beyond the intended size.
-fn is_full(coins: &Generation) -> bool {
-    let len = coins.len();
-    len >= GENERATION || (len > GENERATION / 2 && len == coins.capacity())
+/// Rebuilds a full table at the maximum size, without tombstones and without its oldest coins.
+fn make_room(shard: &mut CoinMap<PackedCoin>) {
+    let mut coins = Vec::from_iter(shard.drain());
+    if coins.len() > KEPT_COINS {
+        coins.select_nth_unstable_by_key(KEPT_COINS, |(_, coin)| Reverse(coin.code));
+        coins.truncate(KEPT_COINS);
+    }
+    shard.reserve(SHARD_COINS);
+    shard.extend(coins);
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::HashMap;
+
     use super::*;
-    use crate::primitives::{Amount, PubkeyHash, Txid};
+    use crate::primitives::Txid;
     use proptest::prelude::*;
 
     fn coin(height: u32) -> Coin {
@@ -78,7 +119,7 @@ mod tests {
             value: Amount::ZERO,
             pubkey_hash: PubkeyHash::ZERO,
             height,
-            is_coinbase: false,
+            is_coinbase: height.is_multiple_of(3),
         }
     }
 
@@ -108,8 +149,7 @@ mod tests {
                     }
                 }
                 cache.apply(&diff);
-                let cached: usize = cache.generations.iter().map(HashMap::len).sum();
-                prop_assert!(cached <= GENERATIONS * GENERATION);
+                prop_assert!(cache.shards.iter().all(|shard| shard.capacity() <= SHARD_COINS));
                 for number in 0..=40 {
                     if let Some(found) = cache.get(&outpoint(number)) {
                         prop_assert_eq!(stored.get(&outpoint(number)), Some(&found));
@@ -117,5 +157,20 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn eviction_keeps_the_newest_coins() {
+        let mut cache = CoinCache::default();
+        for number in 0..200 {
+            let mut diff = UtxoDiff::default();
+            diff.create(outpoint(number), coin(number.into()));
+            cache.apply(&diff);
+        }
+        assert_eq!(cache.get(&outpoint(0)), None);
+        for number in (0..200).rev().take(KEPT_COINS) {
+            assert_eq!(cache.get(&outpoint(number)), Some(coin(number.into())));
+        }
+        assert_eq!(size_of::<(OutPoint, PackedCoin)>(), 68);
     }
 }

@@ -13,7 +13,8 @@ use super::script_pool::{PendingScripts, Urgency};
 use super::state::SharedState;
 use crate::consensus::{CheckedBlock, ConnectContext, RuleError, connect_block};
 use crate::primitives::{
-    Block, BlockHash, BlockUndo, Coin, CoinStats, OutPoint, PubkeyHash, Txid, UtxoDiff, coins_of,
+    Block, BlockHash, BlockUndo, Coin, CoinMap, CoinStats, OutPoint, PubkeyHash, Txid, UtxoDiff,
+    UtxoView, coin_map, coins_of,
 };
 use crate::storage::{Batch, BodyState, HeaderRecord, StorageError, Store};
 
@@ -75,10 +76,19 @@ pub(super) struct CoinsView<'a> {
     pub store: &'a Store,
 }
 
+/// The existing coins among those that a block spends.
+struct FetchedCoins(CoinMap<Coin>);
+
+impl UtxoView for FetchedCoins {
+    fn coin(&self, outpoint: &OutPoint) -> Option<Coin> {
+        self.0.get(outpoint).copied()
+    }
+}
+
 impl CoinsView<'_> {
     /// Fetches the coins that the block spends, with one batched database read.
-    fn fetch(&self, block: &CheckedBlock) -> Result<HashMap<OutPoint, Coin>, StorageError> {
-        let mut found = HashMap::with_capacity(block.spent_outpoints().count());
+    fn fetch(&self, block: &CheckedBlock) -> Result<FetchedCoins, StorageError> {
+        let mut found = coin_map(block.spent_outpoints().count());
         let mut missing = Vec::new();
         for outpoint in block.spent_outpoints() {
             let changed = self.changes.iter().find_map(|diff| diff.get(&outpoint));
@@ -93,7 +103,7 @@ impl CoinsView<'_> {
         let stored = self.store.coins(&missing)?;
         let stored = missing.into_iter().zip(stored);
         found.extend(stored.filter_map(|(outpoint, coin)| Some((outpoint, coin?))));
-        Ok(found)
+        Ok(FetchedCoins(found))
     }
 }
 
@@ -386,18 +396,17 @@ pub(super) fn stored_block(store: &Store, hash: &BlockHash) -> Result<CheckedBlo
 pub(super) fn touched_addresses(block: &Block, undo: &BlockUndo) -> Vec<(PubkeyHash, u32)> {
     let mut spent = undo.spent.iter();
     let mut touched = Vec::new();
+    let mut addresses = Vec::new();
     for (index, tx) in (0_u32..).zip(&block.transactions) {
-        let paid = tx
-            .outputs
-            .iter()
-            .filter_map(|output| output.script_pubkey.as_p2pkh());
-        touched.extend(paid.map(|address| (address, index)));
+        let outputs = tx.outputs.iter();
+        addresses.extend(outputs.filter_map(|output| output.script_pubkey.as_p2pkh()));
         if index > 0 {
             let coins = spent.by_ref().take(tx.inputs.len());
-            touched.extend(coins.map(|coin| (coin.pubkey_hash, index)));
+            addresses.extend(coins.map(|coin| coin.pubkey_hash));
         }
+        addresses.sort_unstable();
+        addresses.dedup();
+        touched.extend(addresses.drain(..).map(|address| (address, index)));
     }
-    touched.sort_unstable();
-    touched.dedup();
     touched
 }

@@ -275,7 +275,7 @@ impl Engine {
                 hints: block.offered_hints().cloned(),
             }),
             defer_sync: block.is_sync_deferred(),
-            raw: block.into_raw(),
+            raw: block.take_raw(),
             changed,
         };
         let rejected = self.activate(Some(&pending), now)?;

@@ -3,7 +3,8 @@
 //! Old blocks that extend the tip are staged in a [`Segment`]: their coins go into a UTXO diff,
 //! and their scripts to the script pool. A segment is committed in one write batch when it is full
 //! or no more blocks arrive. A second segment fills meanwhile, so that script verification overlaps
-//! with disk writes. A coin that is created and spent within one segment is never written.
+//! with disk writes. While the chain thread commits one segment, the thread `chain-batch` encodes
+//! the next. A coin that is created and spent within one segment is never written.
 //!
 //! # Invariants
 //! - A segment is a run of blocks on top of the active tip, so a crash leaves a prefix of the
@@ -13,7 +14,9 @@
 //! - Committing a segment gives the same state as connecting its blocks one at a time. Forks,
 //!   invalid blocks and recent blocks take the single-block path, after all segments are committed.
 
+use std::panic::resume_unwind;
 use std::sync::Arc;
+use std::thread;
 
 use super::block_index::BlockIndex;
 use super::connect::{
@@ -28,15 +31,15 @@ use super::script_pool::{PendingScripts, Urgency};
 use super::state::SharedState;
 use crate::consensus::CheckedBlock;
 use crate::events::ChainEvent;
-use crate::primitives::{BlockHash, BlockUndo, UtxoDiff};
+use crate::primitives::{BlockHash, BlockUndo, CoinStats, UtxoDiff};
 use crate::storage::{Batch, BodyState, Durability, HeaderRecord, StorageError};
 
 /// Serialized size of the blocks at which a segment is committed. Larger segments avoid writing
 /// more short-lived coins, but need about ten times their size in memory.
-const SEGMENT_BYTES: usize = 1_400_000;
+const SEGMENT_BYTES: usize = 1_000_000;
 /// Number of coins spent or created at which a segment is committed. Each has three database
 /// entries, and blocks of many outputs would otherwise need much more memory than their size says.
-const SEGMENT_COINS: usize = 18_000;
+const SEGMENT_COINS: usize = 14_000;
 /// Upper estimate of the size of a write batch per coin, with its index entries.
 const BATCH_BYTES_PER_COIN: usize = 300;
 /// Block count at which a segment is committed. Small in tests, so that they span several segments.
@@ -61,11 +64,17 @@ struct Segment {
     blocks: Vec<Staged>,
 }
 
+/// A segment's write batch, which lacks only the signature hints, and the resulting statistics.
+struct Encoded<'s> {
+    batch: Batch<'s>,
+    stats: CoinStats,
+}
+
 /// The uncommitted segments: one being filled, and at most one being verified.
 pub(super) struct IbdPipeline<'s> {
     shared: &'s SharedState,
     /// A full segment that is waiting for script verification.
-    full: Option<Segment>,
+    full: Option<(Segment, Encoded<'s>)>,
     open: Segment,
 }
 
@@ -73,37 +82,58 @@ pub(super) struct IbdPipeline<'s> {
 pub(super) type NotStaged = (PreparedBlock, Reply<BlockAccepted>);
 
 impl Segment {
-    /// An empty segment with room for the coins of this one, so that its diff rarely has to grow.
-    fn successor(&self) -> Self {
-        let (spent, created) = (self.diff.spent(), self.diff.created());
-        Self {
-            diff: UtxoDiff::with_capacity(spent.size_hint().0, created.size_hint().0),
-            ..Self::default()
-        }
-    }
-
     fn is_full(&self) -> bool {
         self.blocks.len() >= SEGMENT_BLOCKS
             || self.bytes >= SEGMENT_BYTES
             || self.coins >= SEGMENT_COINS
     }
 
-    /// A batch with the entries of all blocks, except their UTXO changes. The scripts must be
-    /// verified.
-    fn batch<'s>(&mut self, shared: &'s SharedState) -> Batch<'s> {
+    /// An empty batch with room for this segment. The chain thread allocates all of them, because
+    /// glibc would retain that much memory for each other thread.
+    fn empty_batch<'s>(&self, shared: &'s SharedState) -> Batch<'s> {
         // Hints and undo data are smaller than their block.
         let capacity = 2 * self.bytes + self.coins * BATCH_BYTES_PER_COIN;
         let mut batch = shared.store.batch_with_capacity(capacity);
-        for staged in &mut self.blocks {
-            let (hash, height) = (staged.checked.hash(), staged.record.height);
-            batch.put_body(&hash, height, staged.block.raw());
-            put_connected(&mut batch, &staged.checked, &staged.undo, &staged.record);
-            // The transactions stay out of the signature cache: old blocks are rarely disconnected.
-            if let Some(scripts) = &staged.scripts {
-                put_hints(&mut batch, shared, &hash, height, scripts);
-            }
-        }
+        let transactions = self.blocks.iter().map(|it| it.checked.txids().len());
+        batch.reserve_indexes(self.coins, transactions.sum());
         batch
+    }
+
+    /// Encodes a segment that is not empty, on top of a UTXO set with the statistics `before`.
+    fn encode<'s>(
+        &mut self,
+        mut batch: Batch<'s>,
+        before: CoinStats,
+    ) -> Result<Encoded<'s>, StorageError> {
+        let (mut tip, mut height) = (before.tip, before.height);
+        for staged in &mut self.blocks {
+            (tip, height) = (staged.checked.hash(), staged.record.height);
+            batch.put_body(&tip, height, &staged.block.take_raw());
+            put_connected(&mut batch, &staged.checked, &staged.undo, &staged.record);
+        }
+        batch.encode_indexes();
+        let stats = before.after(&self.diff, tip, height);
+        let stats = stats.ok_or_else(|| missing("a consistent UTXO statistics record", &tip))?;
+        batch.apply(&self.diff, &stats);
+        Ok(Encoded { batch, stats })
+    }
+
+    /// Waits for the verification of the segment's scripts.
+    fn has_valid_scripts(&self) -> bool {
+        let mut scripts = self.blocks.iter().flat_map(|staged| &staged.scripts);
+        scripts.all(|scripts| scripts.wait().is_ok())
+    }
+
+    /// Sends each submitter the result of the segment's commit, and returns that result.
+    fn respond(self, written: Result<(), StorageError>) -> Result<(), SubmitError> {
+        let written = written.map_err(SubmitError::from);
+        for staged in self.blocks {
+            let height = staged.record.height;
+            let result = written.clone().map(|()| BlockAccepted::NewTip { height });
+            // The submitter may have dropped its receiver.
+            let _ = staged.reply.send(result);
+        }
+        written
     }
 }
 
@@ -127,7 +157,7 @@ impl<'s> IbdPipeline<'s> {
     }
 
     fn staged(&self) -> impl DoubleEndedIterator<Item = &Staged> {
-        let full = self.full.iter().flat_map(|segment| &segment.blocks);
+        let full = self.full.iter().flat_map(|(segment, _)| &segment.blocks);
         full.chain(&self.open.blocks)
     }
 
@@ -149,7 +179,7 @@ impl<'s> IbdPipeline<'s> {
             return Ok(Some((block, reply)));
         };
         let changes: Vec<&UtxoDiff> = std::iter::once(&self.open.diff)
-            .chain(self.full.as_ref().map(|segment| &segment.diff))
+            .chain(self.full.as_ref().map(|(segment, _)| &segment.diff))
             .collect();
         let coins = CoinsView {
             changes: &changes,
@@ -191,6 +221,8 @@ impl<'s> IbdPipeline<'s> {
         segment.bytes += checked.encoded_len();
         segment.coins += diff.created().size_hint().0 + diff.spent().size_hint().0;
         segment.diff.merge(&diff);
+        // The spent coins have just been looked up, so their entries are in the processor's cache.
+        engine.coins.apply(&diff);
         segment.blocks.push(Staged {
             block,
             checked,
@@ -200,12 +232,7 @@ impl<'s> IbdPipeline<'s> {
             reply,
         });
         if segment.is_full() {
-            self.commit_full(engine, now)?;
-            let next = self.open.successor();
-            let full = std::mem::replace(&mut self.open, next);
-            if !full.blocks.is_empty() {
-                self.full = Some(full);
-            }
+            self.advance(engine, now)?;
         }
         Ok(None)
     }
@@ -268,62 +295,64 @@ impl<'s> IbdPipeline<'s> {
 
     /// Commits all staged blocks.
     pub fn commit_all(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
-        self.commit_full(engine, now)?;
-        let open = std::mem::take(&mut self.open);
-        if !open.blocks.is_empty() {
-            self.full = Some(open);
+        while !self.is_empty() {
+            self.advance(engine, now)?;
         }
-        self.commit_full(engine, now)
+        self.open = Segment::default();
+        Ok(())
     }
 
-    /// Waits for the full segment's scripts, commits it and responds to the submitters. If a script
+    /// Commits the full segment, and puts the open one in its place. If a script of the full segment
     /// fails, all staged blocks are resubmitted one at a time.
-    fn commit_full(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
-        let Some(mut segment) = self.full.take() else {
-            return Ok(());
-        };
-        let scripts = segment
-            .blocks
-            .iter()
-            .filter_map(|staged| staged.scripts.as_ref());
-        if scripts
-            .map(PendingScripts::wait)
-            .any(|outcome| outcome.is_err())
-        {
-            let open = std::mem::take(&mut self.open);
-            let mut blocks = segment.blocks;
-            blocks.extend(open.blocks);
-            return resubmit_individually(engine, blocks, now);
+    fn advance(&mut self, engine: &mut Engine, now: u64) -> Result<(), SubmitError> {
+        let (shared, mut open) = (self.shared, std::mem::take(&mut self.open));
+        let mut next = None;
+        if let Some((mut full, encoded)) = self.full.take() {
+            let (batch, before) = (open.empty_batch(shared), encoded.stats);
+            let written = thread::scope(|scope| {
+                let thread = thread::Builder::new().name("chain-batch".into());
+                let encoding = (!open.blocks.is_empty())
+                    .then(|| thread.spawn_scoped(scope, || open.encode(batch, before)));
+                let is_valid = full.has_valid_scripts();
+                let written = is_valid.then(|| write(engine, encoded, &full.blocks));
+                // Without a thread, the segment is encoded below.
+                if let Some(Ok(encoding)) = encoding {
+                    next = Some(encoding.join().unwrap_or_else(|panic| resume_unwind(panic)));
+                }
+                written
+            });
+            let Some(written) = written else {
+                engine.coins.clear();
+                full.blocks.extend(open.blocks);
+                return resubmit_individually(engine, full.blocks, now);
+            };
+            // New tables of this size would cost a page fault for every fifty coins.
+            self.open.diff = std::mem::take(&mut full.diff);
+            self.open.diff.clear();
+            full.respond(written)?;
         }
-        let batch = segment.batch(self.shared);
-        let Segment { diff, blocks, .. } = segment;
-        let written = write(engine, batch, &diff, &blocks, now).map_err(SubmitError::from);
-        for staged in blocks {
-            let height = staged.record.height;
-            let result = written.clone().map(|()| BlockAccepted::NewTip { height });
-            // The submitter may have dropped its receiver.
-            let _ = staged.reply.send(result);
+        if !open.blocks.is_empty() {
+            match next.unwrap_or_else(|| open.encode(open.empty_batch(shared), engine.stats)) {
+                Ok(encoded) => self.full = Some((open, encoded)),
+                Err(error) => return open.respond(Err(error)),
+            }
         }
-        written
+        Ok(())
     }
 }
 
 /// Commits blocks whose scripts are verified and publishes their events. The caller responds to the
 /// submitters.
-fn write(
-    engine: &mut Engine,
-    mut batch: Batch<'_>,
-    diff: &UtxoDiff,
-    blocks: &[Staged],
-    now: u64,
-) -> Result<(), StorageError> {
+fn write(engine: &mut Engine, encoded: Encoded<'_>, blocks: &[Staged]) -> Result<(), StorageError> {
     let shared = Arc::clone(engine.shared());
-    let last = blocks.last().expect("a full segment has blocks");
-    let (tip, record) = (last.checked.hash(), last.record);
-    let stats = engine.stats.after(diff, tip, record.height);
-    let stats = stats.ok_or_else(|| missing("a consistent UTXO statistics record", &tip))?;
-    batch.apply(diff, &stats);
-    let time = u64::from(record.header.time);
+    let Encoded { mut batch, stats } = encoded;
+    for staged in blocks {
+        // The transactions stay out of the signature cache: old blocks are rarely disconnected.
+        if let Some(scripts) = &staged.scripts {
+            let (hash, height) = (staged.checked.hash(), staged.record.height);
+            put_hints(&mut batch, &shared, &hash, height, scripts);
+        }
+    }
     let count = u32::try_from(blocks.len()).unwrap_or(u32::MAX);
     let durability = engine.durability(count, true);
     shared.store.commit(batch, durability)?;
@@ -341,7 +370,6 @@ fn write(
         }
         block_index.set_active(engine.stats.height, &hashes);
     }
-    engine.update_coin_cache(diff, time, now);
     engine.stats = stats;
     for staged in blocks {
         let seen = staged.block.seen(staged.record.height);
@@ -353,8 +381,8 @@ fn write(
         });
     }
     engine.publish(ChainEvent::TipChanged {
-        hash: tip,
-        height: record.height,
+        hash: stats.tip,
+        height: stats.height,
     });
     Ok(())
 }

@@ -135,16 +135,9 @@ impl PreparedBlock {
         checked.clone()
     }
 
-    /// The consensus serialization, computed on first use.
-    pub(super) fn raw(&mut self) -> &[u8] {
-        let block = &self.block;
-        self.raw.get_or_insert_with(|| block.to_bytes())
-    }
-
-    /// Consumes the block and returns its consensus serialization.
-    pub(super) fn into_raw(self) -> Vec<u8> {
-        let block = self.block;
-        self.raw.unwrap_or_else(|| block.to_bytes())
+    /// Takes the cached consensus serialization, or computes it.
+    pub(super) fn take_raw(&mut self) -> Vec<u8> {
+        self.raw.take().unwrap_or_else(|| self.block.to_bytes())
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use serde::{Deserialize, Serialize};
 
 use super::amount::Amount;
+use super::coin_map::{CoinMap, coin_map};
 use super::hash::{PubkeyHash, Txid};
 use super::transaction::{OutPoint, Transaction};
 
@@ -76,17 +77,23 @@ impl UtxoView for HashMap<OutPoint, Coin> {
 /// transaction to another height, so spends must be applied first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UtxoDiff {
-    spent: HashMap<OutPoint, Coin>,
-    created: HashMap<OutPoint, Coin>,
+    spent: CoinMap<Coin>,
+    created: CoinMap<Coin>,
 }
 
 impl UtxoDiff {
     /// An empty diff with room for the given numbers of spent and created coins.
     pub(crate) fn with_capacity(spent: usize, created: usize) -> Self {
         Self {
-            spent: HashMap::with_capacity(spent),
-            created: HashMap::with_capacity(created),
+            spent: coin_map(spent),
+            created: coin_map(created),
         }
+    }
+
+    /// Empties the diff, and keeps its memory.
+    pub(crate) fn clear(&mut self) {
+        self.spent.clear();
+        self.created.clear();
     }
 
     /// Records the creation of a coin.

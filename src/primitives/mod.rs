@@ -8,6 +8,7 @@ mod block;
 mod clock;
 mod codec;
 mod coin;
+mod coin_map;
 mod coin_stats;
 mod hash;
 mod json_schema;
@@ -24,6 +25,7 @@ pub use block::{Block, BlockHeader, HEADER_LEN};
 pub use clock::unix_now;
 pub use codec::{Decode, DecodeError, Encode, Reader, compact_size_len, write_compact_size};
 pub use coin::{BlockUndo, Coin, UtxoDiff, UtxoView, coins_of};
+pub(crate) use coin_map::{CoinHasher, CoinMap, coin_map};
 pub use coin_stats::{CoinAccumulator, CoinStats};
 pub use hash::{
     BlockHash, ChainId, HashParseError, MerkleRoot, PubkeyHash, Txid, hash160, sha256, sha256d,

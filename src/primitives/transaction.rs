@@ -28,14 +28,13 @@ impl OutPoint {
     };
 }
 
-/// One write instead of the three of a derived implementation. It covers the whole txid, because a
+/// Two writes instead of the three of a derived implementation. It covers the whole txid, because a
 /// peer can choose the outpoints of an invalid transaction freely.
 impl Hash for OutPoint {
+    #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let mut bytes = [0; OUTPOINT_LEN];
-        bytes[..32].copy_from_slice(self.txid.as_bytes());
-        bytes[32..].copy_from_slice(&self.vout.to_le_bytes());
-        state.write(&bytes);
+        state.write(self.txid.as_bytes());
+        state.write_u32(self.vout);
     }
 }
 

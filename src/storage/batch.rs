@@ -20,6 +20,10 @@ use crate::primitives::{
 /// `None` for a deletion.
 type Changes<const KEY_LEN: usize, V> = Vec<([u8; KEY_LEN], Option<V>)>;
 
+/// Number of changes that are copied into key order at a time. In a loop that does nothing else,
+/// the processor overlaps their cache misses.
+const GATHERED: usize = 128;
+
 /// A set of changes that [`Store::commit`] writes atomically.
 #[must_use = "a batch does nothing until it is committed"]
 pub struct Batch<'s> {
@@ -50,8 +54,20 @@ impl<'s> Batch<'s> {
             + size_of_val(&self.transactions[..])
     }
 
-    /// Adds the index entries and returns the complete batch.
+    /// Makes room for entries of the address history and of the transaction index.
+    pub(crate) fn reserve_indexes(&mut self, history: usize, transactions: usize) {
+        self.history.reserve(history);
+        self.transactions.reserve(transactions);
+    }
+
+    /// Returns the complete batch.
     pub(super) fn finish(mut self) -> WriteBatch {
+        self.encode_indexes();
+        self.inner
+    }
+
+    /// Sorts and encodes the index entries so far, which the commit would otherwise do.
+    pub(crate) fn encode_indexes(&mut self) {
         let history = std::mem::take(&mut self.history);
         self.write_sorted(column::ADDRESS_HISTORY, history, |txid, out| {
             out.extend_from_slice(txid.as_bytes());
@@ -61,7 +77,6 @@ impl<'s> Batch<'s> {
             out.extend_from_slice(record.block.as_bytes());
             out.extend_from_slice(&record.index.to_be_bytes());
         });
-        self.inner
     }
 
     pub(super) fn put(&mut self, column: &'static str, key: &[u8], value: &[u8]) {
@@ -90,7 +105,7 @@ impl<'s> Batch<'s> {
     }
 
     /// Writes changes in key order. Of several changes to one key, the last one takes effect.
-    fn write_sorted<const KEY_LEN: usize, V>(
+    fn write_sorted<const KEY_LEN: usize, V: Copy>(
         &mut self,
         column: &'static str,
         changes: Changes<KEY_LEN, V>,
@@ -106,10 +121,14 @@ impl<'s> Batch<'s> {
             same_prefix.sort_unstable_by_key(|(_, at)| (&changes[*at].0, *at));
         }
         let handle = self.store.column(column);
-        for (_, at) in order {
-            match &changes[at] {
-                (key, Some(value)) => self.put_with(column, handle, key, |out| encode(value, out)),
-                (key, None) => self.inner.delete_cf(handle, key),
+        let mut run = Vec::with_capacity(GATHERED.min(order.len()));
+        for positions in order.chunks(GATHERED) {
+            run.extend(positions.iter().map(|(_, at)| changes[*at]));
+            for (key, value) in run.drain(..) {
+                match value {
+                    Some(value) => self.put_with(column, handle, &key, |out| encode(&value, out)),
+                    None => self.inner.delete_cf(handle, key),
+                }
             }
         }
     }
@@ -171,15 +190,11 @@ impl<'s> Batch<'s> {
     /// statistics.
     pub fn apply(&mut self, diff: &UtxoDiff, stats: &CoinStats) {
         let by_outpoint = coin_changes(diff, |outpoint, _| keys::outpoint(outpoint));
-        self.write_sorted(column::COINS, by_outpoint, |coin, out| {
-            encode_coin(coin, out)
-        });
+        self.write_sorted(column::COINS, by_outpoint, encode_coin);
         let by_address = coin_changes(diff, |outpoint, coin| {
             keys::address_coin(&coin.pubkey_hash, outpoint)
         });
-        self.write_sorted(column::ADDRESS_COINS, by_address, |coin, out| {
-            encode_coin(coin, out)
-        });
+        self.write_sorted(column::ADDRESS_COINS, by_address, encode_coin);
         self.put(column::META, meta::COIN_STATS, &encode_stats(stats));
     }
 }
@@ -189,8 +204,10 @@ impl<'s> Batch<'s> {
 fn coin_changes<const KEY_LEN: usize>(
     diff: &UtxoDiff,
     key: impl Fn(&OutPoint, &Coin) -> [u8; KEY_LEN],
-) -> Changes<KEY_LEN, &Coin> {
+) -> Changes<KEY_LEN, Coin> {
     let spent = diff.spent().map(|(at, coin)| (key(at, coin), None));
-    let created = diff.created().map(|(at, coin)| (key(at, coin), Some(coin)));
+    let created = diff
+        .created()
+        .map(|(at, coin)| (key(at, coin), Some(*coin)));
     spent.chain(created).collect()
 }

@@ -1,6 +1,10 @@
 //! RocksDB options.
 
-use rocksdb::{BlockBasedOptions, Cache, DBRecoveryMode, LruCacheOptions, Options};
+use std::sync::LazyLock;
+
+use rocksdb::{
+    BlockBasedOptions, Cache, DBRecoveryMode, LruCacheOptions, Options, WriteBufferManager,
+};
 
 use super::keys::column;
 
@@ -16,6 +20,16 @@ const WRITE_BUFFER_BYTES: usize = 16 << 20;
 /// Total memtable size across all column families. Memory use reaches twice this while a flush is
 /// running. Each flush adds a level-0 file, so a smaller size means more compactions.
 const ALL_WRITE_BUFFERS_BYTES: usize = 32 << 20;
+/// The same for a new database, whose few files are cheap to compact.
+const MIN_WRITE_BUFFERS_BYTES: usize = 16 << 20;
+/// Between these two limits, the memtables grow by this much for each entry ever written.
+const WRITE_BUFFER_BYTES_PER_ENTRY: u64 = 8;
+/// Memtables per column family at which writes wait. With the default of 2, one slow fsync of a
+/// flush stalls them.
+const MAX_MEMTABLES: i32 = 3;
+/// The unit in which a memtable allocates. With the default of 1 MiB, the unused ends of nine
+/// memtables would count for much of their total size.
+const ARENA_BLOCK_BYTES: usize = 256 << 10;
 /// Makes a memtable start each insertion from the position of the previous one, which is fast for
 /// the sorted keys of a batch. RocksDB keeps one position per key prefix, here the empty prefix.
 /// The `rocksdb` crate has no setter for this option.
@@ -64,6 +78,25 @@ pub(super) fn database_options() -> Options {
     options
 }
 
+/// Limits the total size of a chain database's memtables, according to the size of that database.
+pub(super) struct WriteBuffers(WriteBufferManager);
+
+impl WriteBuffers {
+    /// Replaces the fixed limit in `options`.
+    pub(super) fn install(options: &mut Options) -> Self {
+        let manager = WriteBufferManager::new_write_buffer_manager(ALL_WRITE_BUFFERS_BYTES, false);
+        options.set_write_buffer_manager(&manager);
+        Self(manager)
+    }
+
+    /// Adapts the limit to a database to which `entries` entries have been written.
+    pub(super) fn resize(&self, entries: u64) {
+        let bytes = usize::try_from(entries.saturating_mul(WRITE_BUFFER_BYTES_PER_ENTRY));
+        let bytes = bytes.unwrap_or(usize::MAX);
+        (self.0).set_buffer_size(bytes.clamp(MIN_WRITE_BUFFERS_BYTES, ALL_WRITE_BUFFERS_BYTES));
+    }
+}
+
 fn max_open_files() -> i32 {
     #[cfg(unix)]
     let allowed = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
@@ -84,9 +117,14 @@ pub(super) fn column_options(name: &str) -> Options {
     if matches!(name, column::COINS | column::TRANSACTIONS) {
         table.set_bloom_filter(10.0, false);
     }
-    let mut options = Options::default()
-        .get_options_from_string(INSERT_HINT)
-        .expect("RocksDB knows this option");
+    // Parsing one option serializes all the others, so it is done once.
+    static BASE: LazyLock<Options> = LazyLock::new(|| {
+        let parsed = Options::default().get_options_from_string(INSERT_HINT);
+        parsed.expect("RocksDB knows this option")
+    });
+    let mut options = BASE.clone();
+    options.set_arena_block_size(ARENA_BLOCK_BYTES);
+    options.set_max_write_buffer_number(MAX_MEMTABLES);
     options.set_block_based_table_factory(&table);
     options.set_write_buffer_size(WRITE_BUFFER_BYTES);
     options.set_level_zero_file_num_compaction_trigger(L0_COMPACTION_TRIGGER);
@@ -119,4 +157,18 @@ pub(super) fn shared_cache() -> Cache {
             Cache::new_lru_cache_opts(&options)
         })
         .clone()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn memtables_grow_with_the_database() {
+        let buffers = WriteBuffers::install(&mut Options::default());
+        for (entries, mib) in [(0, 16), (3 << 20, 24), (10_000_000, 32), (u64::MAX, 32)] {
+            buffers.resize(entries);
+            assert_eq!(buffers.0.get_buffer_size(), mib << 20);
+        }
+    }
 }

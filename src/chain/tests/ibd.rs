@@ -161,6 +161,11 @@ fn invalid_block_in_batch_is_rejected_as_if_submitted_alone() {
         assert_eq!(tip(&chain), blocks[5].hash());
         assert_consistent(&chain);
         outcomes.push(active_state(&chain));
+        // The invalid block's coins were in the cache while it was staged.
+        let txid = blocks[6].transactions[1].txid();
+        let spend = pay(1, &[OutPoint { txid, vout: 1 }], &[(2, 10)]);
+        let result = chain.submit(&chain.block_on(tip(&chain), vec![spend], 0));
+        assert!(matches!(result, Err(SubmitError::Invalid(_))), "{result:?}");
         // The chain can still be extended.
         chain.extend(2);
         assert_consistent(&chain);

@@ -18,7 +18,7 @@ use super::checksum;
 use super::codec;
 use super::error::StorageError;
 use super::keys::{self, column, meta};
-use super::options::{column_options, database_options, shared_cache};
+use super::options::{WriteBuffers, column_options, database_options, shared_cache};
 use super::records::{HeaderRecord, TransactionRecord, decode_header, decode_stats};
 use crate::primitives::{
     Block, BlockHash, BlockUndo, ChainId, Coin, CoinStats, Decode, OutPoint, PubkeyHash,
@@ -58,6 +58,8 @@ type Entry = (Box<[u8]>, Vec<u8>);
 pub struct Store {
     db: DB,
     path: PathBuf,
+    /// `None` for a database that is opened for inspection or repair.
+    write_buffers: Option<WriteBuffers>,
 }
 
 impl Store {
@@ -72,13 +74,15 @@ impl Store {
             path: path.to_owned(),
             source,
         })?;
-        let options = database_options();
+        let mut options = database_options();
+        let write_buffers = Some(WriteBuffers::install(&mut options));
         let columns =
             column::ALL.map(|name| ColumnFamilyDescriptor::new(name, column_options(name)));
         let db = DB::open_cf_descriptors(&options, path, columns)
             .map_err(|error| StorageError::from_open(error, path))?;
         let store = Self {
             db,
+            write_buffers,
             path: path.to_owned(),
         };
         store.check_identity(id, spec)?;
@@ -190,6 +194,9 @@ impl Store {
     /// After any error the process must exit: only a restart reveals whether the batch reached the
     /// disk.
     pub fn commit(&self, batch: Batch<'_>, durability: Durability) -> Result<(), StorageError> {
+        if let Some(write_buffers) = &self.write_buffers {
+            write_buffers.resize(self.sequence());
+        }
         let mut options = WriteOptions::default();
         options.set_sync(durability == Durability::Synced);
         Ok(self.db.write_opt(batch.finish(), &options)?)

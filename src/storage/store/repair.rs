@@ -430,6 +430,7 @@ impl Store {
     fn from_db(db: DB, path: &Path) -> Self {
         Self {
             db,
+            write_buffers: None,
             path: path.to_owned(),
         }
     }
