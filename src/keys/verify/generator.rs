@@ -2,8 +2,10 @@
 
 use std::sync::LazyLock;
 
-use k256::Scalar;
+use k256::elliptic_curve::point::AffineCoordinates;
+use k256::{ProjectivePoint, Scalar};
 
+use super::field::Element;
 use super::point::{Affine, Jacobian, to_affine};
 use super::sums::{Summand, sum_all};
 
@@ -13,8 +15,11 @@ const DIGITS: usize = 33;
 /// Largest magnitude of a digit.
 const MAGNITUDES: usize = 128;
 
-/// Row i holds 1, 2, …, 128 times 256^i · G: 264 KiB in all. Every node that verifies a signature
-/// builds it, and a lab runs hundreds of nodes, so wider digits would not be worth their memory.
+/// Fewest scalars for which the table is used. Fewer do not repay the inversions of its sums, and a
+/// node that verifies only single transactions, as in a lab, never builds the table.
+const MIN_SCALARS: usize = 5;
+
+/// Row i holds 1, 2, …, 128 times 256^i · G: 264 KiB in all.
 static TABLE: LazyLock<Vec<Affine>> = LazyLock::new(|| {
     let mut table = Vec::with_capacity(DIGITS * MAGNITUDES);
     let mut base = Affine::GENERATOR;
@@ -34,6 +39,9 @@ static TABLE: LazyLock<Vec<Affine>> = LazyLock::new(|| {
 
 /// Returns k · G for each scalar k, with `None` for infinity.
 pub(super) fn multiples(scalars: &[Scalar]) -> Vec<Option<Affine>> {
+    if scalars.len() < MIN_SCALARS {
+        return scalars.iter().map(multiple_by_k256).collect();
+    }
     let mut summands = Vec::with_capacity(scalars.len() * DIGITS);
     for (sum, scalar) in scalars.iter().enumerate() {
         let mut carry = 0;
@@ -47,4 +55,15 @@ pub(super) fn multiples(scalars: &[Scalar]) -> Vec<Option<Affine>> {
         }
     }
     sum_all(scalars.len(), &TABLE, &summands)
+}
+
+fn multiple_by_k256(scalar: &Scalar) -> Option<Affine> {
+    if *scalar == Scalar::ZERO {
+        return None;
+    }
+    let point = ProjectivePoint::mul_by_generator_vartime(scalar).to_affine();
+    Some(Affine {
+        x: Element::from_bytes(&point.x().into())?,
+        y: Element::from_bytes(&point.y().into())?,
+    })
 }

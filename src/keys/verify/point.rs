@@ -58,7 +58,10 @@ impl Affine {
 
     #[inline(always)]
     pub(super) fn negate_if(self, condition: bool) -> Self {
-        let y = select_unpredictable(condition, -self.y, self.y);
+        // Selecting a whole element would pass it through memory, which stalls the next load.
+        let (Element(negated), Element(same)) = (-self.y, self.y);
+        let limb = |i: usize| select_unpredictable(condition, negated[i], same[i]);
+        let y = Element([limb(0), limb(1), limb(2), limb(3)]);
         Self { y, ..self }
     }
 

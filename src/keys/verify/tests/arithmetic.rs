@@ -195,6 +195,7 @@ fn every_table_entry_and_extreme_multiple_of_the_generator_matches_k256() {
     }));
     for (k, multiple) in scalars.iter().zip(generator::multiples(&scalars)) {
         assert_eq!(multiple, convert(times_g(*k)), "{k:?}");
+        assert_eq!(generator::multiples(&[*k]), [multiple], "{k:?}");
     }
 }
 
