@@ -6,7 +6,7 @@ use std::time::Duration;
 use libp2p::gossipsub::{
     Behaviour, ConfigBuilder, IdentTopic, IdentityTransform, MaxCountSubscriptionFilter, Message,
     MessageAuthenticity, MessageId, PeerScoreParams, PeerScoreThresholds, TopicScoreParams,
-    ValidationMode, WhitelistSubscriptionFilter, score_parameter_decay,
+    ValidationMode, WhitelistSubscriptionFilter, score_parameter_decay_with_base,
 };
 
 use super::deliveries::record_delivery;
@@ -48,11 +48,18 @@ const QUEUE_TIME: Duration = Duration::from_secs(20);
 /// within this time, or the message is not forwarded.
 const HISTORY: usize = 12;
 const HEARTBEAT: Duration = Duration::from_millis(700);
+/// The same two for [`MeshSize::Unused`].
+const SLOW_HISTORY: usize = 4;
+const SLOW_HEARTBEAT: Duration = Duration::from_millis(2_400);
+/// Interval at which scores decay. Each decay wakes two threads, and the scores last for minutes.
+const DECAY_INTERVAL: Duration = Duration::from_secs(6);
 /// Time for a peer to respond to an IWANT. The penalty grows with the square of the number of late
 /// messages. With the default of 3 s, two dozen messages delayed by a brief wireless outage would
 /// graylist an honest peer for minutes. This value exceeds the message cache lifetime.
 const IWANT_TIMEOUT: Duration = Duration::from_secs(10);
 const _: () = assert!(IWANT_TIMEOUT.as_millis() > HISTORY as u128 * HEARTBEAT.as_millis());
+const _: () =
+    assert!(IWANT_TIMEOUT.as_millis() > SLOW_HISTORY as u128 * SLOW_HEARTBEAT.as_millis());
 
 /// Maximum size of a published batch: the target size plus the transaction that exceeds it. Larger
 /// single transactions propagate only in blocks.
@@ -86,6 +93,9 @@ pub(crate) enum MeshSize {
     Small,
     /// For larger networks.
     Large,
+    /// For a node that starts with a list of allowed peers, which are all outside the mesh. If the
+    /// list is lifted, the node has a small mesh with a slow heartbeat.
+    Unused,
 }
 
 impl MeshSize {
@@ -114,8 +124,12 @@ pub(crate) fn build(topics: &Topics, mesh: MeshSize) -> Result<GossipBehaviour, 
         reason,
     };
     let (target, low, high, outbound) = match mesh {
-        MeshSize::Small => (4, 2, 8, 1),
+        MeshSize::Small | MeshSize::Unused => (4, 2, 8, 1),
         MeshSize::Large => (8, 5, 12, 3),
+    };
+    let (heartbeat, history) = match mesh {
+        MeshSize::Small | MeshSize::Large => (HEARTBEAT, HISTORY),
+        MeshSize::Unused => (SLOW_HEARTBEAT, SLOW_HISTORY),
     };
     let config = ConfigBuilder::default()
         .validation_mode(ValidationMode::Anonymous)
@@ -128,14 +142,14 @@ pub(crate) fn build(topics: &Topics, mesh: MeshSize) -> Result<GossipBehaviour, 
         .max_control_messages_sent(MAX_CONTROL_IDS)
         .max_control_message_size(MAX_CONTROL_BYTES)
         .max_publish_messages(64)
-        .heartbeat_interval(HEARTBEAT)
+        .heartbeat_interval(heartbeat)
         .heartbeat_initial_delay(Duration::from_millis(500))
         .mesh_n(target)
         .mesh_n_low(low)
         .mesh_n_high(high)
         .mesh_outbound_min(outbound)
-        .history_length(HISTORY)
-        .history_gossip(3)
+        .history_length(history)
+        .history_gossip(history / 4)
         .iwant_followup_time(IWANT_TIMEOUT)
         .duplicate_cache_time(Duration::from_secs(120))
         .connection_handler_queue_len(256)
@@ -195,16 +209,21 @@ fn score_params(topics: &Topics) -> PeerScoreParams {
         ip_colocation_factor_weight: 0.0,
         behaviour_penalty_weight: -10.0,
         behaviour_penalty_threshold: 6.0,
-        behaviour_penalty_decay: score_parameter_decay(Duration::from_secs(600)),
-        decay_interval: Duration::from_secs(1),
+        behaviour_penalty_decay: decay_within(Duration::from_secs(600)),
+        decay_interval: DECAY_INTERVAL,
         // With the default of one hour, an attacker cycling through peer IDs would exhaust memory.
         // Our own misbehavior scores outlive the connection instead.
         retain_score: Duration::from_secs(60),
         slow_peer_weight: -1.0,
         slow_peer_threshold: 20.0,
-        slow_peer_decay: 0.9,
+        slow_peer_decay: decay_within(Duration::from_secs(40)),
         ..PeerScoreParams::default()
     }
+}
+
+/// The factor per [`DECAY_INTERVAL`] that reduces a score to 1 % within `time`.
+fn decay_within(time: Duration) -> f64 {
+    score_parameter_decay_with_base(time, DECAY_INTERVAL, 0.01)
 }
 
 /// `first` and `first_cap` reward first deliveries (P2); `invalid` weights invalid messages (P4).
@@ -216,13 +235,13 @@ fn topic_score(first: f64, first_cap: f64, invalid: f64) -> TopicScoreParams {
         time_in_mesh_quantum: Duration::from_secs(12),
         time_in_mesh_cap: 10.0,
         first_message_deliveries_weight: first,
-        first_message_deliveries_decay: score_parameter_decay(Duration::from_secs(3_600)),
+        first_message_deliveries_decay: decay_within(Duration::from_secs(3_600)),
         first_message_deliveries_cap: first_cap,
         // P3 assumes steady traffic. At one block per minute it would score every peer -200.
         mesh_message_deliveries_weight: 0.0,
         mesh_failure_penalty_weight: 0.0,
         invalid_message_deliveries_weight: invalid,
-        invalid_message_deliveries_decay: score_parameter_decay(Duration::from_secs(3_600)),
+        invalid_message_deliveries_decay: decay_within(Duration::from_secs(3_600)),
         ..TopicScoreParams::default()
     }
 }
@@ -236,8 +255,8 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_valid_for_both_mesh_sizes() {
-        for mesh in [MeshSize::Small, MeshSize::Large] {
+    fn settings_are_valid_for_all_mesh_sizes() {
+        for mesh in [MeshSize::Small, MeshSize::Large, MeshSize::Unused] {
             build(&topics(), mesh).unwrap();
         }
     }

@@ -1,7 +1,7 @@
 //! Framing of requests and responses: a 4-byte big-endian length, then a protobuf message.
 //!
-//! The length is checked against the protocol's maximum before allocating, and the buffer grows
-//! only as data arrives. A false length prefix therefore cannot exhaust memory.
+//! The length is checked against the protocol's maximum before allocating, and the buffer's pages
+//! are touched only as data arrives. A false length prefix therefore cannot exhaust memory.
 
 use std::io;
 
@@ -90,6 +90,10 @@ where
     let mut frame = Vec::new();
     while frame.len() < length {
         let start = frame.len();
+        // A peer that has sent this much gets the whole buffer. Its pages stay untouched for now.
+        if start == STEP {
+            frame.reserve_exact(length - start);
+        }
         frame.resize(length.min(start + STEP), 0);
         read_exact(io, &mut frame[start..], &mut deadline, received).await?;
     }

@@ -513,6 +513,10 @@ impl GossipRelay {
         }
     }
 
+    pub(super) const fn until_rebroadcast(&self, now: Duration) -> Duration {
+        self.rebroadcast_timer.remaining(now)
+    }
+
     /// Returns whether a rebroadcast of our own transactions is due, and if so schedules the next.
     pub(super) fn take_rebroadcast_due(&mut self, now: Duration) -> bool {
         let is_due = self.rebroadcast_timer.fire(now);

@@ -53,6 +53,10 @@ impl MempoolSyncDriver {
         }
     }
 
+    pub(super) fn has_work(&self) -> bool {
+        self.schedule.has_work()
+    }
+
     /// Requests mempool pages from peers that have our tip.
     pub(super) fn request_pages(&mut self, ctx: &mut Context, now: Duration) {
         let tip = ctx.chain.reader().tip().hash;

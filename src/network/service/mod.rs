@@ -32,6 +32,7 @@ mod clock;
 mod compact;
 mod connections;
 mod context;
+mod decoder;
 mod diagnosis;
 mod dialing;
 mod discovery;
@@ -162,8 +163,7 @@ impl Service {
                 }
                 () = &mut tick => {
                     self.on_tick();
-                    let pause = self.maintenance_timer.remaining(self.ctx.now());
-                    tick.as_mut().reset(Instant::now() + pause);
+                    tick.as_mut().reset(Instant::now() + ticks::MAX_PAUSE);
                 }
             }
             self.apply_effects();
@@ -411,9 +411,10 @@ impl Service {
         }
         let query = match request {
             Request::Status(status) => {
-                let response = Response::Status(ctx.own_status());
+                let own = ctx.own_status();
+                let (tip, response) = (own.best_hash, Response::Status(own));
                 ctx.send_response(id, protocol, channel, response);
-                status_exchange::on_request(ctx, &self.sync, &self.gossip, id, status);
+                status_exchange::on_request(ctx, &self.sync, &self.gossip, id, status, tip);
                 return;
             }
             Request::Addresses(max) => {

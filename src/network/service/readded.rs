@@ -39,6 +39,10 @@ impl ReaddedTransactions {
         self.inputs.truncate(MAX_CANDIDATES);
     }
 
+    pub(super) const fn has_work(&self) -> bool {
+        self.due.is_some()
+    }
+
     /// Looks up the recorded transactions in the mempool, if that is due.
     pub(super) fn look_up(&mut self, ctx: &mut Context, now: Duration) {
         if self.due.take_if(|due| *due <= now).is_some() {

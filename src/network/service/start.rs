@@ -71,7 +71,10 @@ pub(crate) fn start(
     let book = PeerStore::load(&config.peers_file);
     let known = book.tried();
     let id = chain.reader().spec().chain_id();
-    let mesh = MeshSize::for_known_peers(book.address_book().len());
+    let mesh = match config.controls.allowed {
+        Some(_) => MeshSize::Unused,
+        None => MeshSize::for_known_peers(book.address_book().len()),
+    };
     let bandwidth = Bandwidth::default();
     let mut swarm = behaviour::build(
         &config,

@@ -19,6 +19,7 @@ use crate::network::behaviour::protocol_id;
 use crate::network::peers::{Peer, StatusRequest};
 use crate::network::req_resp::Version;
 use crate::network::sync::{PeerStatus, SyncEvent};
+use crate::primitives::BlockHash;
 use crate::util::TokenBucket;
 use crate::wire::{Protocol, Request, Status};
 
@@ -110,18 +111,22 @@ fn send_status(ctx: &mut Context, id: PeerId, is_poll: bool) {
     ctx.send_request(id, request, Outgoing::Status);
 }
 
-/// Handles a status that a peer has sent by itself.
+/// Handles a status that a peer has sent by itself, and that we have answered with the tip `answer`.
 pub(super) fn on_request(
     ctx: &mut Context,
     sync: &SyncDriver,
     gossip: &GossipRelay,
     id: PeerId,
     status: Status,
+    answer: BlockHash,
 ) {
     if let Some(peer) = ctx.peers.get_mut(&id) {
         peer.polled_tip = None;
         if let Some(request) = &mut peer.status_request {
             request.is_crossed = true;
+        } else if status.best_hash == answer && gossip.is_recent(&answer) {
+            // The peer has our tip, and repeats its request if our response does not arrive.
+            peer.tip_due = None;
         }
     }
     on_status(ctx, sync, gossip, id, status);
@@ -262,9 +267,15 @@ pub(super) fn incompatibility(ctx: &Context, info: &identify::Info) -> Option<St
     })
 }
 
-/// Interval between status polls of a peer: the target spacing, clamped.
+/// Interval between status polls of a peer: the target spacing, clamped. A node with a list of
+/// allowed peers doubles the spacing, so that the reports of new blocks replace most polls.
 fn poll_interval(ctx: &Context) -> Duration {
     let spacing = u64::from(ctx.chain.reader().spec().target_spacing);
+    let spacing = if ctx.is_restricted() {
+        2 * spacing
+    } else {
+        spacing
+    };
     Duration::from_secs(spacing).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)
 }
 

@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 use super::block_responses;
 use super::chain_snapshot::SnapshotSource;
 use super::context::{Context, Effect, Outgoing};
+use super::decoder::Decoder;
 use super::hint_sources::HintSources;
 use super::task_result::TaskResult;
 use super::validation::{self, SubmitOrder};
@@ -26,7 +27,7 @@ use crate::wire::{HeadersRequest, Protocol, Request, Response};
 /// all submitted blocks would let the chain run idle before sync submits more.
 const TASK_BLOCKS: usize = 256;
 /// Bytes at which a validation task is full.
-const TASK_BYTES: usize = 2 << 20;
+const TASK_BYTES: usize = 256 << 10;
 
 /// Owns the sync state machine and keeps it supplied with chain snapshots.
 pub(super) struct SyncDriver {
@@ -41,6 +42,7 @@ pub(super) struct SyncDriver {
     /// Our tip when we fell more than one block behind; `None` once we are synced.
     behind_since: Option<BlockHash>,
     hint_sources: HintSources,
+    decoder: Decoder,
     /// The chain's count of manual validity changes that the state machine knows of.
     validity_changes: u64,
 }
@@ -56,6 +58,7 @@ impl SyncDriver {
             blocks_sent: None,
             behind_since: None,
             hint_sources: HintSources::default(),
+            decoder: Decoder::default(),
             validity_changes: 0,
         }
     }
@@ -96,6 +99,9 @@ impl SyncDriver {
         self.check_validity_changes(ctx);
         let actions = self.machine.on_tick(ctx.now());
         self.apply(ctx, actions);
+        if self.machine.is_idle() {
+            self.decoder.release();
+        }
         for peer in self.hint_sources.take_failed() {
             if ctx.may_log() {
                 tracing::warn!(%peer, "peer sent wrong signature hints; verifying its blocks without them");
@@ -116,8 +122,11 @@ impl SyncDriver {
                 let spec = Arc::clone(ctx.chain.reader().spec());
                 let source = self.hint_sources.of(peer);
                 // The request stays in flight until the result arrives, which bounds these tasks.
-                ctx.tasks.spawn_blocking(move || {
-                    let result = block_responses::decode(&spec, version, bytes, &source);
+                let decode = move || block_responses::decode(&spec, version, bytes, &source);
+                let decoded = self.decoder.run(decode);
+                ctx.tasks.spawn(async move {
+                    // The event loop reports this panic like that of any other task.
+                    let result = decoded.await.expect("the thread that decodes blocks runs");
                     TaskResult::BlocksDecoded(request, result)
                 });
             }

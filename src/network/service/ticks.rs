@@ -15,16 +15,39 @@ use crate::util::millis;
 
 /// Interval of the fast ticks, which is also the shortest delay of a transaction batch.
 const TICK: Duration = Duration::from_millis(100);
+/// Interval of the ticks of a node whose allowed peers are all connected and have nothing new.
+pub(super) const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 impl Service {
-    /// Moves `tick` to the next multiple of [`TICK`] if work is waiting for it.
+    /// Moves `tick` forward if work is waiting for it.
     pub(super) fn hasten(&self, tick: Pin<&mut Sleep>) {
-        let since_tick = millis(self.ctx.now()) % millis(TICK);
-        let next = Instant::now() + (TICK - Duration::from_millis(since_tick));
-        // The clocks are read one after the other, so the same multiple can differ a little.
-        if tick.deadline() > next + TICK / 2 && self.has_short_deadline() {
-            tick.reset(next);
+        let now = self.ctx.now();
+        // The clocks are read one after the other, so the same deadline can differ a little.
+        let left = (tick.deadline()).saturating_duration_since(Instant::now() + TICK / 2);
+        let to_multiple = TICK - Duration::from_millis(millis(now) % millis(TICK));
+        if left <= to_multiple {
+            return;
         }
+        let pause = if self.has_short_deadline() {
+            to_multiple
+        } else if self.needs_maintenance() {
+            self.maintenance_timer.remaining(now)
+        } else {
+            self.gossip.until_rebroadcast(now)
+        };
+        if pause < left {
+            tick.reset(Instant::now() + pause);
+        }
+    }
+
+    /// A node with a list of allowed peers discovers none, so it usually has nothing to maintain.
+    fn needs_maintenance(&self) -> bool {
+        let ctx = &self.ctx;
+        let has_work_for_peers = !self.sync.machine.is_idle()
+            || self.mempool_sync.has_work()
+            || self.readded.has_work()
+            || !self.compact.machine.reconstructions().is_empty();
+        !ctx.is_restricted() || has_work_for_peers && ctx.peers.iter().next().is_some()
     }
 
     fn has_short_deadline(&self) -> bool {

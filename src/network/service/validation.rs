@@ -11,7 +11,9 @@ use tokio::sync::oneshot;
 
 use super::chain_snapshot::{SnapshotSource, chain_up_to};
 use super::task_result::{AnnouncementResult, TaskResult};
-use crate::chain::{BlockAccepted, ChainHandle, ChainReader, PreparedBlock, SubmitError};
+use crate::chain::{
+    BlockAccepted, ChainHandle, ChainReader, HeaderInfo, PreparedBlock, SubmitError,
+};
 use crate::consensus::{RuleError, check_header_context_free};
 use crate::network::gossip::Form;
 use crate::network::peers::Misbehavior;
@@ -23,12 +25,18 @@ use crate::primitives::{Block, BlockHeader, Work};
 use crate::wire::limits::MAX_HEADERS;
 use crate::wire::{BlockGossip, HeadersRequest, Response};
 
-/// Runs [`SnapshotSource::read`] on a blocking thread.
+/// Runs [`SnapshotSource::read`] on a blocking thread, unless it needs only a few lookups because
+/// the node has all blocks but one.
 async fn read_snapshot(
     chain: &ChainHandle,
     snapshots: Arc<SnapshotSource>,
 ) -> Result<ChainSnapshot, String> {
     let reader = chain.reader().clone();
+    let (best, tip) = (reader.best_header(), reader.tip().hash);
+    let is_next = |info: HeaderInfo| info.header.prev_block == tip;
+    if best.hash == tip || reader.header_info(&best.hash).is_some_and(is_next) {
+        return Ok(snapshots.read(&reader));
+    }
     tokio::task::spawn_blocking(move || snapshots.read(&reader))
         .await
         .map_err(|error| error.to_string())

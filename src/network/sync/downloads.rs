@@ -12,12 +12,17 @@ use crate::primitives::{Block, BlockHash, Encode};
 /// Maximum bytes of blocks and signature hints buffered or in flight. The next block in order is
 /// always fetched.
 const WINDOW_BYTES: usize = 32 << 20;
+/// Bytes of consecutive downloaded blocks from which validation, and not the network, limits sync.
+const BACKLOG_BYTES: usize = 2 << 20;
+/// The limit for new requests during such a backlog, including the blocks under validation.
+/// Downloading further ahead would only cost memory: a decoded block takes three times its size.
+const BACKLOG_WINDOW_BYTES: usize = 7 << 20;
 /// Maximum blocks under validation. The chain reports results only when it commits a segment of up
 /// to 500 blocks, and fills a second one meanwhile. With fewer than that it would wait for blocks
 /// while sync waits for results.
 pub(super) const MAX_VALIDATING: usize = 1_536;
-/// Maximum bytes under validation. A larger block is submitted once nothing else is pending.
-const MAX_VALIDATING_BYTES: usize = 16 << 20;
+/// Bytes under validation from which further blocks wait. They fill three of the chain's segments.
+const MAX_VALIDATING_BYTES: usize = 4 << 20;
 /// Initial estimate of the average block size, in bytes.
 const INITIAL_BLOCK_SIZE: usize = 64 << 10;
 
@@ -273,6 +278,9 @@ impl Downloads {
     pub(super) fn arrived(&mut self, peer: PeerKey, downloads: Vec<Download>) {
         if !downloads.is_empty() {
             self.detached.retain(|_, wanted| wanted.is_absent());
+            // The estimate rises at once, because too low an estimate overfills the window.
+            let bytes: usize = downloads.iter().map(|download| download.bytes).sum();
+            self.average = self.average.max(bytes / downloads.len());
         }
         let mut held = self.held_bytes();
         for download in downloads {
@@ -365,6 +373,22 @@ impl Downloads {
             .sum()
     }
 
+    /// The limit on [`Self::load`] for new requests.
+    fn window(&self) -> usize {
+        let (mut validating, mut ready) = (0, 0);
+        for wanted in self.wanted.values() {
+            match wanted.stage {
+                Stage::Validating { bytes } => validating += bytes,
+                Stage::Ready { bytes, .. } => ready += bytes,
+                Stage::Open { .. } | Stage::Requested(_) => break,
+            }
+        }
+        if validating + ready < BACKLOG_BYTES {
+            return WINDOW_BYTES;
+        }
+        (BACKLOG_WINDOW_BYTES.saturating_sub(validating)).max(2 * self.average)
+    }
+
     /// Selects the blocks to request from `peer` now, in chain order.
     pub(super) fn choose(
         &self,
@@ -374,7 +398,7 @@ impl Downloads {
         max: usize,
     ) -> Vec<BlockHash> {
         let first = self.first_height();
-        let mut load = self.load();
+        let (mut load, window) = (self.load(), self.window());
         let mut chosen = Vec::new();
         for (height, wanted) in &self.wanted {
             if chosen.len() >= max || *height > best_height {
@@ -390,7 +414,7 @@ impl Downloads {
             {
                 continue;
             }
-            if load + self.average > WINDOW_BYTES && Some(*height) != first {
+            if load + self.average > window && Some(*height) != first {
                 break;
             }
             load += self.average;
@@ -435,9 +459,7 @@ impl Downloads {
                 }
                 Stage::Ready { block, bytes } => {
                     let bytes = *bytes;
-                    let full = validated >= MAX_VALIDATING
-                        || validated_bytes + bytes > MAX_VALIDATING_BYTES;
-                    if full && validated > 0 {
+                    if validated >= MAX_VALIDATING || validated_bytes >= MAX_VALIDATING_BYTES {
                         return (blocks, true);
                     }
                     blocks.push(Arc::clone(block));
@@ -534,5 +556,31 @@ mod tests {
         let is_kept = |(_, hash): &(u32, BlockHash)| downloads.take_prepared(hash).is_some();
         let kept: Vec<_> = missing.iter().map(is_kept).collect();
         assert_eq!(kept, [true, true, false]);
+    }
+
+    #[test]
+    fn window_shrinks_only_during_a_backlog() {
+        let mut block = ChainSpec::regtest().genesis_block();
+        let mut response = Vec::from_iter((1..=60).map(|nonce| {
+            block.header.nonce = nonce;
+            Download::prepared(PreparedBlock::received(Arc::new(block.clone())), 1 << 20)
+        }));
+        let missing = Vec::from_iter((1..).zip(response.iter().map(|block| block.hash)));
+        let mut downloads = Downloads {
+            average: 1 << 20,
+            ..Downloads::default()
+        };
+        downloads.set_missing(&missing);
+        let requested = |it: &Downloads| it.choose(Duration::ZERO, PeerKey(1), 60, 60).len();
+        assert_eq!(requested(&downloads), 32);
+        response.truncate(5);
+        downloads.arrived(PeerKey(1), response);
+        assert_eq!(downloads.take_ready().0.len(), 4);
+        assert_eq!(requested(&downloads), 2);
+        for (_, hash) in &missing[..4] {
+            downloads.validated(hash, None);
+        }
+        assert_eq!(downloads.take_ready().0.len(), 1);
+        assert_eq!(requested(&downloads), 32);
     }
 }

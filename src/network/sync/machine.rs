@@ -205,6 +205,11 @@ impl Sync {
         out
     }
 
+    /// Whether no block is missing and no peer claims a better chain.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.downloads.is_empty() && !self.peers.values().any(|peer| self.claims_more(peer))
+    }
+
     /// Returns the progress of sync.
     pub fn state(&self) -> SyncState {
         let height = self.snapshot.tip_height;

@@ -104,6 +104,13 @@ impl MempoolSync {
         self.dropped.entry(peer).or_insert(now + TIMEOUT_BACKOFF);
     }
 
+    /// Whether a download has yet to begin or to continue.
+    pub(crate) fn has_work(&self) -> bool {
+        self.downloads.is_empty()
+            || !self.dropped.is_empty()
+            || self.downloads.values().any(|it| it.next.is_some())
+    }
+
     /// Returns the peers to query now, each with its cursor. `synced` are the peers that have our
     /// tip. The newest peers go first, because they may come from the other side of a partition.
     pub(crate) fn due(
