@@ -121,7 +121,12 @@ pub(crate) async fn start(
         chain,
         mempool: None,
     };
-    starting.tasks.spawn_join("chain", move || writer.join());
+    let mut failure = starting.chain.failure();
+    starting.tasks.spawn_join("chain", async move {
+        // The channel changes if the thread fails, and closes when it exits.
+        let _ = failure.changed().await;
+        move || writer.join()
+    });
     match starting.start_components(adjustable, presence).await {
         Ok(parts) => Ok(RunningNode::new(parts, starting.tasks, starting.cancel)),
         Err(error) => {
@@ -267,7 +272,7 @@ impl Starting<'_> {
 
     /// Starts the mempool, which loads its saved transactions in the background.
     fn start_mempool(&mut self, fee_estimate: Option<u64>) -> Result<MempoolHandle, StartError> {
-        let (mempool, task) = mempool::spawn_with_file(
+        let (mempool, mut task) = mempool::spawn_with_file(
             self.chain.clone(),
             Policy::default(),
             self.time.clock(),
@@ -276,7 +281,10 @@ impl Starting<'_> {
         .map_err(system("the mempool"))?;
         mempool.set_fixed_fee_estimate(fee_estimate);
         self.mempool = Some(mempool.clone());
-        self.tasks.spawn_join("mempool", move || task.join());
+        self.tasks.spawn_join("mempool", async move {
+            task.ended().await;
+            move || task.join()
+        });
         Ok(mempool)
     }
 
@@ -349,14 +357,17 @@ impl Starting<'_> {
             // `mining::gate` enables it once the node is synced.
             enabled: false,
         };
-        let (miner, task) = miner::spawn(
+        let (miner, mut task) = miner::spawn(
             settings,
             self.chain.clone(),
             mempool.clone(),
             self.time.clock(),
         )
         .map_err(system("the miner"))?;
-        self.tasks.spawn_join("miner", move || task.join());
+        self.tasks.spawn_join("miner", async move {
+            task.ended().await;
+            move || task.join()
+        });
         miner.set_hash_rate(adjustable.hash_rate);
         miner.set_auto_mining(adjustable.auto_mining);
         Ok(miner)

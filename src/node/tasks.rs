@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::error::Error;
 use std::future::Future;
 
-use tokio::task::{Id, JoinError, JoinSet};
+use tokio::task::{Id, JoinError, JoinSet, spawn_blocking};
 
 /// The error of a task. It keeps its type, so that callers can classify it.
 pub(super) type TaskError = Box<dyn Error + Send + Sync>;
@@ -21,7 +21,7 @@ pub(super) struct TaskExit {
     pub(super) result: Result<(), TaskError>,
 }
 
-/// The running async tasks, and the blocking tasks that join OS threads.
+/// The running async tasks, and those that join OS threads.
 #[derive(Debug, Default)]
 pub(super) struct Tasks {
     set: JoinSet<Result<(), TaskError>>,
@@ -45,14 +45,19 @@ impl Tasks {
         self.names.insert(id, name);
     }
 
-    /// Supervises an OS thread. `join` must block until the thread exits.
-    pub(super) fn spawn_join<E: Into<TaskError>>(
+    /// Supervises an OS thread. `ended` completes when the thread is exiting, and returns the
+    /// function that joins it, so that no second thread has to wait until then.
+    pub(super) fn spawn_join<E: Into<TaskError>, J: FnOnce() -> Result<(), E> + Send + 'static>(
         &mut self,
         name: &'static str,
-        join: impl FnOnce() -> Result<(), E> + Send + 'static,
+        ended: impl Future<Output = J> + Send + 'static,
     ) {
-        let task = move || join().map_err(Into::into);
-        let id = self.set.spawn_blocking(task).id();
+        let task = async move {
+            let join = ended.await;
+            let joined = spawn_blocking(move || join().map_err(Into::into)).await;
+            joined.unwrap_or_else(|error| Err(describe(error).into()))
+        };
+        let id = self.set.spawn(task).id();
         self.names.insert(id, name);
     }
 
@@ -134,7 +139,9 @@ mod tests {
             (ended.name, ended.result.map_err(|error| error.to_string())),
             ("wrong", Err("no luck".to_owned()))
         );
-        tasks.spawn_join("loud", || -> Result<(), String> { panic!("boo {}", 1) });
+        tasks.spawn_join("loud", async {
+            || -> Result<(), String> { panic!("boo {}", 1) }
+        });
         let ended = tasks.next().await.expect("one task");
         assert_eq!(
             (ended.name, ended.result.map_err(|error| error.to_string())),

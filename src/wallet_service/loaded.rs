@@ -1,8 +1,8 @@
 //! A loaded wallet: its unlock timer, sync state and locked coins.
 //!
 //! A mutex serializes spends. Each transaction is in the mempool and the transaction store before
-//! the next coin selection starts, so two spends never pick the same coin. The mutex is only taken
-//! on blocking threads.
+//! the next coin selection starts, so two spends never pick the same coin. Only blocking threads
+//! wait for the mutex.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::chain::Clock;
-use crate::primitives::{ChainId, OutPoint, PubkeyHash};
+use crate::primitives::{ChainId, OutPoint, PubkeyHash, Transaction};
 use crate::wallet::{ListedCoin, OwnedAddress, TxStore, Wallet, WalletError};
 
 use super::address_cache::{AddressCache, AddressDisplay};
@@ -253,6 +253,14 @@ impl LoadedWallet {
             }
         }
         synced.is_ok()
+    }
+
+    /// Whether a new mempool transaction certainly does not concern this wallet. Never blocks.
+    pub(super) fn ignores(&self, coin_type: u32, tx: &Transaction) -> bool {
+        self.inner.state.try_lock().is_ok_and(|state| {
+            let synced = state.sync_state.as_ref().zip(state.wallet.as_ref());
+            synced.is_some_and(|(sync_state, wallet)| sync_state.ignores(wallet, coin_type, tx))
+        })
     }
 
     /// Returns the display data for `hashes`, calling `make` with the index of each cache miss.

@@ -37,7 +37,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fs, io};
 
-use crate::primitives::Amount;
+use crate::primitives::{Amount, Transaction};
 use crate::wallet::{self, Wallet, WalletError};
 
 pub(crate) use address_cache::AddressDisplay;
@@ -209,6 +209,12 @@ impl WalletService {
             is_synced &= wallet.sync(context, should_rebroadcast);
         }
         is_synced
+    }
+
+    /// Whether a new mempool transaction certainly concerns no loaded wallet. Never blocks.
+    pub(super) fn all_ignore(&self, coin_type: u32, tx: &Transaction) -> bool {
+        let loaded = self.inner.loaded.try_lock();
+        loaded.is_ok_and(|loaded| loaded.values().all(|wallet| wallet.ignores(coin_type, tx)))
     }
 
     /// Runs the timers as if `elapsed` had passed (`mockscheduler`): wallets whose unlock timeout

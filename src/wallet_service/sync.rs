@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::events::{ChainEvent, Event, EventReader, MempoolEvent, RemovalReason};
-use crate::primitives::{PubkeyHash, Txid};
+use crate::primitives::{PubkeyHash, Transaction, Txid};
 use crate::wallet::{AddressRanges, GAP_LIMIT, TxStore, Wallet, coinbase_confirmations};
 
 use super::conflicts::find_conflicts;
@@ -119,6 +119,12 @@ impl SyncState {
             return Ok(sync_state.insert(current));
         }
         Err(Error::Rescanning)
+    }
+
+    /// Whether a new mempool transaction would leave the store unchanged.
+    pub(super) fn ignores(&self, wallet: &Wallet, coin_type: u32, tx: &Transaction) -> bool {
+        let owns = |hash: &_| wallet.watches(coin_type, hash) || self.lookahead.contains(hash);
+        self.tx_store.ignores(tx, &owns)
     }
 
     /// Runs a full rescan. Returns `None` if it must be retried because of a reorg or newly
@@ -432,6 +438,28 @@ fn owns(
 }
 
 impl WalletService {
+    /// Waits for an event that a wallet may need soon. The next pass applies the skipped ones too.
+    async fn next_relevant(&self, context: &WalletContext, events: &mut EventReader) {
+        for _ in 0..MAX_SKIPPED_EVENTS {
+            let Ok((_, event)) = events.next().await else {
+                return;
+            };
+            let can_wait = match &*event {
+                Event::Mempool(MempoolEvent::Added { tx, .. }) => {
+                    self.all_ignore(context.spec().coin_type, tx)
+                }
+                Event::Chain(ChainEvent::HeadersAdvanced { .. }) | Event::Peer(_) => true,
+                Event::Mempool(MempoolEvent::Removed { reason, .. }) => {
+                    *reason == RemovalReason::Confirmed
+                }
+                Event::Chain(_) => false,
+            };
+            if !can_wait {
+                return;
+            }
+        }
+    }
+
     /// Keeps every loaded wallet in sync and rebroadcasts periodically, until `cancel` fires.
     ///
     /// # Errors
@@ -457,10 +485,14 @@ impl WalletService {
                 RETRY_DELAY
             };
             let next_trigger = async {
-                sleep(MIN_SYNC_INTERVAL).await;
+                let pause = sleep(MIN_SYNC_INTERVAL);
                 tokio::select! {
-                    _ = events.next() => {}
+                    () = self.next_relevant(&context, &mut events) => {}
                     () = sleep(delay) => {}
+                }
+                // Usually the pause is over by now, and has cost no wakeup of its own.
+                if pause.deadline() > tokio::time::Instant::now() {
+                    pause.await;
                 }
             };
             tokio::select! {
@@ -471,6 +503,8 @@ impl WalletService {
     }
 }
 
+/// Number of events after which a sync pass runs in any case, well before the log drops them.
+const MAX_SKIPPED_EVENTS: usize = 64;
 /// Minimum interval between sync passes, so that events are processed in batches.
 const MIN_SYNC_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between rebroadcasts of inactive outgoing transactions.

@@ -21,6 +21,10 @@ use crate::mempool::pool::Pool;
 use crate::mempool::service::handle::{Mode, PackageResult, TxSource};
 use crate::primitives::{Coin, OutPoint, PubkeyHash, Transaction, Txid, coins_of};
 
+/// Maximum signatures that an idle mempool thread verifies itself. Waking another thread and being
+/// woken by it would take about as long.
+const MAX_INLINE_INPUTS: usize = 4;
+
 /// A transaction in a batch.
 pub(super) struct BatchItem {
     pub(super) txid: Txid,
@@ -129,6 +133,13 @@ impl Batch {
         }
         to_verify
     }
+
+    /// Verifies scripts on this thread.
+    pub(super) fn verify_inline(&mut self, scripts: &[ScriptInput], cache: &SignatureCache) {
+        for (index, result) in verify_job(cache, scripts) {
+            self.scripts[index] = Some(result);
+        }
+    }
 }
 
 /// Fetches the UTXOs that a batch spends. For a transaction with a missing input, also looks up
@@ -174,6 +185,12 @@ impl ScriptVerifier {
 
     pub(super) fn batches_in_flight(&self) -> usize {
         self.verifying.len()
+    }
+
+    /// Returns whether `scripts` are too few to be worth waking a thread.
+    pub(super) fn prefers_inline(&self, scripts: &[ScriptInput]) -> bool {
+        let inputs: usize = scripts.iter().map(|one| one.key_hashes.len()).sum();
+        self.verifying.is_empty() && inputs <= MAX_INLINE_INPUTS
     }
 
     /// Returns whether any of `items` spends from a transaction that is being verified.

@@ -2,7 +2,8 @@
 //!
 //! It runs a single-threaded runtime that waits for commands, chain events and verified batches.
 //! Published chain events are applied before each query or submission. Scripts are verified on the
-//! runtime's blocking threads (`mempool-scripts`, one per core) while other commands proceed.
+//! runtime's blocking threads (`mempool-scripts`, one per core) while other commands proceed. An
+//! idle mempool verifies a few signatures itself.
 
 mod accept;
 mod batch;
@@ -139,6 +140,7 @@ fn start(
         loader: Loader::new(file),
         orphans: OrphanProcessor::default(),
         verifier: ScriptVerifier::new(cores),
+        is_busy: false,
         revision: 0,
         last_expiry: 0,
     };
@@ -170,6 +172,8 @@ struct Task {
     loader: Loader,
     orphans: OrphanProcessor,
     verifier: ScriptVerifier,
+    /// Whether other commands were queued behind the latest one.
+    is_busy: bool,
     /// Counts chain events. A batch's coins are read again if the count has changed.
     revision: u64,
     /// Unix time of the last expiry check after a submission. The check reads every entry, so it
@@ -189,7 +193,10 @@ impl Task {
                 Some(batch) = self.verifier.join_next() => self.on_verified(batch).await?,
                 command = commands.recv(), if self.verifier.batches_in_flight() < MAX_BATCHES_IN_FLIGHT => match command {
                     None | Some(Command::Stop) => break,
-                    Some(command) => self.on_command(command).await?,
+                    Some(command) => {
+                        self.is_busy = !commands.is_empty();
+                        self.on_command(command).await?;
+                    }
                 },
                 () = std::future::ready(()), if self.has_background_work() => self.run_background_work().await?,
             }
@@ -275,7 +282,8 @@ impl Task {
         };
         batch.coins = fetch_coins(&self.pool, &self.reader, &batch.items)?;
         let scripts = batch.first_pass(&self.pool, &self.chain, (self.clock)());
-        if scripts.is_empty() {
+        if scripts.is_empty() || !self.is_busy && self.verifier.prefers_inline(&scripts) {
+            batch.verify_inline(&scripts, self.chain.signature_cache());
             return self.finish(batch).await;
         }
         self.verifier

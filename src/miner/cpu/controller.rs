@@ -1,7 +1,7 @@
 //! The controller thread (`miner`), which publishes templates to the mining threads and submits
 //! their blocks to the chain.
 //!
-//! It publishes a new template when the tip changes, when the mempool changes (polled twice a
+//! It publishes a new template when the tip changes, when the mempool changes (polled up to twice a
 //! second), and every second to update the timestamp. On chains with an emergency difficulty
 //! adjustment, a new timestamp can also change the target.
 //!
@@ -24,7 +24,6 @@ use super::hash_rate::HashRateAverage;
 use super::shared_work::SharedWork;
 use super::workers::{self, Report};
 use crate::chain::{BlockAccepted, ChainHandle, Clock, PreparedBlock};
-use crate::events::EventReader;
 use crate::mempool::MempoolHandle;
 use crate::miner::pending_template::{
     ErrorLog, PendingTemplate, empty_template, is_redundant, is_slow_block,
@@ -34,6 +33,11 @@ use crate::primitives::{BlockHash, BlockHeader, PubkeyHash};
 
 /// Interval at which the mempool and the clock are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The same for a paced miner that needs more than [`RARE_BLOCK`] for a block on average. A large
+/// lab has hundreds of those, and their polling would cost more than their hashing.
+const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const RARE_BLOCK: Duration = Duration::from_secs(100);
 
 /// A fatal miner failure. The node must shut down.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -115,7 +119,7 @@ pub fn spawn(
     };
     let regtest = handle.regtest(&chain, &mempool);
     let controller = Controller {
-        events: chain.events().subscribe(),
+        tip_changes: chain.events().tip_changes(),
         mempool_changed: mempool.changed(),
         mempool,
         chain,
@@ -166,7 +170,7 @@ struct Controller {
     payout: Option<PubkeyHash>,
     shared: Arc<SharedWork>,
     wake: Arc<Notify>,
-    events: EventReader,
+    tip_changes: watch::Receiver<()>,
     current: Option<Arc<Template>>,
     /// The next template, while the mempool selects its transactions.
     pending: Option<PendingTemplate>,
@@ -201,16 +205,14 @@ impl Controller {
                     // All mining threads have exited.
                     None => reporting = false,
                 },
-                // Events only wake the loop, and the tip is read from the chain, so missed events
-                // do not matter.
-                _ = self.events.next() => {
-                    while self.events.try_next().is_some() {}
-                    self.sync_to_tip();
-                }
+                _ = self.tip_changes.changed() => self.sync_to_tip(),
                 template = PendingTemplate::finish(&mut self.pending) => self.on_template(template),
                 _ = ticks.tick(), if !self.is_idle() => {
                     self.sample_hash_rate();
                     self.refresh();
+                    if self.finds_blocks_rarely() {
+                        ticks.reset_after(SLOW_POLL_INTERVAL);
+                    }
                 }
                 () = self.wake.notified() => {
                     if self.shared.is_stopped() {
@@ -230,6 +232,11 @@ impl Controller {
     /// Returns whether there is nothing to poll for: no mining, and no hash rate left to report.
     fn is_idle(&self) -> bool {
         (self.payout.is_none() || !self.shared.wants_work()) && self.measured_rate() == 0.0
+    }
+
+    fn finds_blocks_rarely(&self) -> bool {
+        let work = f64::from_bits(self.shared.work.load(Ordering::Relaxed));
+        (self.pace).is_some_and(|pace| work > pace.get() * RARE_BLOCK.as_secs_f64())
     }
 
     fn measured_rate(&self) -> f64 {

@@ -46,6 +46,8 @@ impl State {
 pub(super) struct SharedWork {
     state: Mutex<State>,
     changed: Condvar,
+    /// The unpaced threads wait here during paced mining, so that its templates do not wake them.
+    pacing_ended: Condvar,
     generation: AtomicU64,
     /// Hashes computed without pacing since startup.
     pub(super) hashes: AtomicU64,
@@ -80,6 +82,7 @@ impl SharedWork {
                 schedule: Schedule::new(Instant::now()),
             }),
             changed: Condvar::new(),
+            pacing_ended: Condvar::new(),
             generation: AtomicU64::new(0),
             hashes: AtomicU64::new(0),
             blocks_found: AtomicU64::new(0),
@@ -102,6 +105,9 @@ impl SharedWork {
     fn advance_generation(&self, mut state: MutexGuard<'_, State>) {
         state.schedule.rewind(Instant::now());
         self.generation.fetch_add(1, Ordering::Release);
+        if state.pace.is_none() || matches!(state.assignment, Assignment::Stop) {
+            self.pacing_ended.notify_all();
+        }
         drop(state);
         self.changed.notify_all();
     }
@@ -241,23 +247,28 @@ impl SharedWork {
 
     /// Blocks until there is unpaced work newer than generation `seen`. Returns `None` on shutdown.
     pub(super) fn wait(&self, seen: Option<u64>) -> Option<Work> {
-        self.wait_for(seen, |state| state.pace.is_none())
+        self.wait_for(seen, false)
     }
 
     /// Like [`Self::wait`], for paced work.
     pub(super) fn wait_paced(&self, seen: Option<u64>) -> Option<Work> {
-        self.wait_for(seen, |state| state.paced_rate() > 0.0)
+        self.wait_for(seen, true)
     }
 
-    fn wait_for(&self, seen: Option<u64>, is_wanted: fn(&State) -> bool) -> Option<Work> {
+    fn wait_for(&self, seen: Option<u64>, is_paced: bool) -> Option<Work> {
         let mut state = self.state();
         loop {
             // The generation is incremented under this lock, so the value read here matches the
             // assignment.
             let generation = self.generation.load(Ordering::Acquire);
+            let (is_wanted, wakeup) = match (is_paced, state.pace) {
+                (true, _) => (state.paced_rate() > 0.0, &self.changed),
+                (false, None) => (true, &self.changed),
+                (false, Some(_)) => (false, &self.pacing_ended),
+            };
             match &state.assignment {
                 Assignment::Stop => return None,
-                Assignment::Mine(template) if seen != Some(generation) && is_wanted(&state) => {
+                Assignment::Mine(template) if seen != Some(generation) && is_wanted => {
                     return Some(Work {
                         template: Arc::clone(template),
                         generation,
@@ -265,10 +276,7 @@ impl SharedWork {
                 }
                 Assignment::Mine(_) | Assignment::Idle => {}
             }
-            state = self
-                .changed
-                .wait(state)
-                .unwrap_or_else(PoisonError::into_inner);
+            state = wakeup.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
     }
 }

@@ -32,6 +32,9 @@ pub struct Kernel {
     scan: Scan,
 }
 
+/// Number of kernels at the start of [`all`] that run on every CPU.
+const PORTABLE_KERNELS: usize = 2;
+
 /// Returns every compiled-in kernel, and whether the local CPU supports it.
 fn all() -> Vec<(Kernel, bool)> {
     let kernel = |name, scan: Scan, works| (Kernel { name, scan }, works);
@@ -56,8 +59,8 @@ impl Kernel {
         working.map(|(kernel, _)| kernel).collect()
     }
 
-    /// Returns the fastest available kernel. The first call in a process runs a benchmark of a few
-    /// milliseconds.
+    /// Returns the fastest available kernel. The first call in a process runs a benchmark of about
+    /// a millisecond.
     ///
     /// A fixed preference order would not work, because the fastest instruction set differs between
     /// CPUs.
@@ -68,6 +71,10 @@ impl Kernel {
                 .into_iter()
                 .map(|kernel| (kernel, Duration::MAX))
                 .collect();
+            // The portable kernels never beat a specialised one, and take the longest to time.
+            if times.len() > PORTABLE_KERNELS {
+                times.drain(..PORTABLE_KERNELS);
+            }
             for _ in 0..TRIALS {
                 for (kernel, shortest) in &mut times {
                     let scanner = NonceScanner::unsolvable(*kernel);

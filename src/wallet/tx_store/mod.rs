@@ -226,6 +226,13 @@ impl TxStore {
         self.update(spenders);
     }
 
+    /// Whether a transaction neither involves the wallet nor spends what one of its unconfirmed
+    /// transactions spends.
+    pub(crate) fn ignores(&self, tx: &Transaction, owns: &dyn Fn(&PubkeyHash) -> bool) -> bool {
+        let mut spenders = inputs(tx).flat_map(|point| self.unconfirmed.spenders(point));
+        spenders.next().is_none() && !self.touches(tx, owns)
+    }
+
     /// Handles a transaction's removal from the mempool. A wallet transaction stays in the store.
     pub fn remove_mempool_tx(&mut self, txid: &Txid) {
         let mut affected = Vec::new();
