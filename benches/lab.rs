@@ -1,5 +1,5 @@
 //! Benchmark of the lab: `make bench-lab`. `QUARRY_BENCH` selects among the parts `start`, `large`,
-//! `largest`, `ring`, `latency` and `shares`; the default is all of them, which takes about 15 minutes.
+//! `largest`, `ring`, `latency` and `shares`; the default is all of them, which takes about 20 minutes.
 
 #[path = "../tests/shared/harness/mod.rs"]
 mod harness;
@@ -179,19 +179,27 @@ fn large() {
 }
 
 fn largest() {
-    const SCENARIO: &str = r#"
-        network = { nodes = 500, topology = "random:4", block_time = "10s", traffic = 1 }
-        step = [{ height = 20 }, { until = { metric = "tips", equals = 1 } }]
-    "#;
+    largest_with(0);
+    largest_with(1);
+}
+
+fn largest_with(traffic: u32) {
+    let scenario = format!(
+        r#"
+        network = {{ nodes = 500, topology = "random:4", block_time = "10s", traffic = {traffic} }}
+        step = [{{ height = 20 }}, {{ until = {{ metric = "tips", equals = 1 }} }}]
+        "#
+    );
     let dir = TempDir::new().expect("a temporary directory");
-    fs::write(dir.path().join("largest.toml"), SCENARIO).expect("a writable directory");
+    fs::write(dir.path().join("largest.toml"), scenario).expect("a writable directory");
     let mut command = harness::quarry();
     let words = "--datadir data --json network run largest.toml --out results";
     let begin = Instant::now();
     let output = harness::stdout_of(command.current_dir(dir.path()).args(words.split(' ')));
     let summary: Value = serde_json::from_str(&output).expect("JSON");
     println!(
-        "500 nodes, height 20 and then one tip: {} after {:.0} s; overloaded: {}; load: {}",
+        "500 nodes, traffic {traffic}, height 20 and then one tip: {} after {:.0} s; \
+         overloaded: {}; load: {}",
         summary["status"],
         begin.elapsed().as_secs_f64(),
         summary["overloaded"],

@@ -26,13 +26,17 @@ mod wallet_access;
 
 use std::ffi::OsString;
 
-use args::Args;
+use args::{Args, LabNodeArgs};
+use error::CliResult;
 use term::output::Output;
 
 /// Runs the program with `arguments`, which start with the program name. Returns the exit code: 0
 /// for success, 1 for a failure and 2 for invalid arguments.
 pub fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     let arguments: Vec<_> = arguments.into_iter().collect();
+    if let Some(node) = LabNodeArgs::read(&arguments) {
+        return finish(Output::new(node.global.json), commands::run_lab_node(node));
+    }
     let args = match Args::read(arguments.iter().cloned()) {
         Ok(args) => args,
         Err(error) => {
@@ -41,8 +45,11 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
             return status;
         }
     };
-    let out = Output::new(args.global.json);
-    let result = commands::run(args);
+    finish(Output::new(args.global.json), commands::run(args))
+}
+
+/// Reports a command's error, and returns its exit code.
+fn finish(out: Output, result: CliResult) -> u8 {
     term::passphrase::discard_typed_secrets();
     match result {
         Ok(()) => 0,

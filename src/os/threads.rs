@@ -26,6 +26,18 @@ pub fn lower_priority(niceness: u8) {
 #[cfg(not(target_os = "linux"))]
 pub const fn lower_priority(_: u8) {}
 
+/// Gives all threads of a new child, which leads its own process group, a nice value of at least
+/// `niceness`.
+pub(crate) fn lower_child_priority(child: &std::process::Child, niceness: u8) {
+    use rustix::process::{Pid, getpriority_process, setpriority_pgrp};
+    let niceness = i32::from(niceness);
+    if getpriority_process(None).is_ok_and(|own| own < niceness)
+        && let Err(error) = setpriority_pgrp(Some(Pid::from_child(child)), niceness)
+    {
+        tracing::debug!(%error, "cannot lower the process's priority");
+    }
+}
+
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;

@@ -6,6 +6,7 @@
 pub(crate) mod class;
 mod examples;
 mod help;
+mod lab_node;
 pub(crate) mod network;
 pub(crate) mod network_run;
 mod normalise;
@@ -29,6 +30,7 @@ use crate::miner::ThreadCount;
 use crate::node::{LogFormat, NodeSettings, chain_choice};
 use crate::primitives::{Amount, Txid};
 use crate::util::input::{clean, seconds};
+pub(crate) use lab_node::LabNodeArgs;
 pub(crate) use network::{NetworkArgs, NetworkCommand};
 pub(crate) use normalise::print_error;
 pub(crate) use send::SendArgs;

@@ -25,7 +25,7 @@ mod up;
 mod verify;
 mod wallet;
 
-use crate::cli::args::{Args, Command, NetworkArgs, NetworkCommand, UpArgs};
+use crate::cli::args::{Args, Command, LabNodeArgs, NetworkArgs, NetworkCommand, UpArgs};
 use crate::cli::context::Context;
 use crate::cli::detach::{self, Caller};
 use crate::cli::error::CliResult;
@@ -56,14 +56,21 @@ pub(super) fn run(args: Args) -> CliResult {
         Command::Man { directory } => return shell::man_pages(directory),
         _ => {}
     }
-    let context = Context::new(&global, own)?;
-    let commands = ["doctor", "reindex", "up"].map(|words| context.command(words));
-    let result = match &command {
+    with_advice(Context::new(&global, own)?, |context| match &command {
         Command::Up(args) => up::run(context, args, caller),
         Command::Network(args) => network::run(context, args, caller),
         other => unless_ephemeral_died(&context, other),
-    };
-    result.map_err(|error| error.with_advice(&commands))
+    })
+}
+
+pub(super) fn run_lab_node(args: LabNodeArgs) -> CliResult {
+    with_advice(Context::new(&args.global, args.up)?, up::run_as_child)
+}
+
+/// Runs a command, and adds to its error the commands that can help.
+fn with_advice(context: Context, run: impl FnOnce(Context) -> CliResult) -> CliResult {
+    let commands = ["doctor", "reindex", "up"].map(|words| context.command(words));
+    run(context).map_err(|error| error.with_advice(&commands))
 }
 
 /// If the command has `--detach`, names what it runs in the background.

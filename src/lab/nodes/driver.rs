@@ -51,6 +51,8 @@ pub(crate) struct Driver {
     /// The records that have been returned since the last other update.
     batch: usize,
     last_probe: Instant,
+    /// The thread of the latest probe. A busy miner responds late, and records must not wait for it.
+    probe: Option<JoinHandle<Option<bool>>>,
     probes: usize,
     load: Load,
 }
@@ -66,6 +68,7 @@ impl Driver {
             carried_at: 0.0,
             batch: 0,
             last_probe: Instant::now(),
+            probe: None,
             probes: 0,
             load: Load::default(),
         }
@@ -108,9 +111,7 @@ impl Driver {
         }
         self.probes += 1;
         let client = cluster.client(&miners[self.probes % miners.len()].into());
-        if let Some(keeps_rate) = client.ok().and_then(|client| keeps_rate(&client)) {
-            self.load.add_probe(keeps_rate);
-        }
+        self.probe = Some(thread::spawn(move || keeps_rate(&*client.ok()?)));
     }
 }
 
@@ -125,7 +126,12 @@ impl Backend for Driver {
             worker.join().unwrap_or_else(|panic| resume_unwind(panic))?;
             self.is_finishing = true;
         }
-        if self.last_probe.elapsed() >= PROBE_INTERVAL {
+        if let Some(probe) = self.probe.take_if(|probe| probe.is_finished())
+            && let Some(keeps_rate) = probe.join().unwrap_or_else(|panic| resume_unwind(panic))
+        {
+            self.load.add_probe(keeps_rate);
+        }
+        if self.probe.is_none() && self.last_probe.elapsed() >= PROBE_INTERVAL {
             self.last_probe = Instant::now();
             self.probe_miner();
         }

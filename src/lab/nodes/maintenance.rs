@@ -1,6 +1,7 @@
 //! The periodic check of the nodes' controls and miners.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
@@ -13,11 +14,27 @@ use crate::lab::model::names::format_groups;
 use crate::rpc::results::GetMiningStatus;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Maximum number of miners that are checked.
+const CHECKED_MINERS: usize = 16;
 
 /// Returns whether a node's miner keeps its hash rate, if the node says so.
 pub(super) fn keeps_rate(client: &NodeClient) -> Option<bool> {
     let status: GetMiningStatus = client.get("getminingstatus", json!([])).ok()?;
     status.keeps_rate
+}
+
+/// The miners with the highest rates, which are the first to fall behind.
+fn largest_miners(reconciler: &Reconciler) -> Vec<Arc<NodeClient>> {
+    let shares = reconciler.desired().shares.clone();
+    let share = |client: &NodeClient| shares.get(client.number - 1).copied().unwrap_or(0.0);
+    let mut miners = reconciler.cluster.clients();
+    miners.retain(|client| client.payout.is_some());
+    miners.sort_by(|a, b| share(b).total_cmp(&share(a)));
+    // Attached nodes do not share a machine, so one says nothing about another.
+    if !reconciler.cluster.is_attached {
+        miners.truncate(CHECKED_MINERS);
+    }
+    miners
 }
 
 /// Until the lab stops, repeats controls that a node has missed, stops the dialling of nodes that
@@ -29,10 +46,9 @@ pub(super) fn run(reconciler: &Reconciler) {
         if let Err(error) = reconciler.send_controls() {
             tracing::debug!(%error, "cannot update a node's controls");
         }
-        let if_slow = |client: &NodeClient| {
-            (client.payout.is_some() && keeps_rate(client) == Some(false)).then_some(client.number)
-        };
-        let now: BTreeSet<_> = for_each(&cluster.clients(), if_slow)
+        let if_slow =
+            |client: &NodeClient| (keeps_rate(client) == Some(false)).then_some(client.number);
+        let now: BTreeSet<_> = for_each(&largest_miners(reconciler), if_slow)
             .into_iter()
             .flatten()
             .collect();

@@ -19,6 +19,7 @@ use crate::lab::model::chain::{CLASS_CHAIN, SCENARIO_CHAIN};
 use crate::lab::model::config::LabConfig;
 use crate::node::{DataDir, NetworkDir, read_small_file};
 use crate::os::signals::spawn_in_own_group;
+use crate::os::threads::{BACKGROUND_NICENESS, lower_child_priority};
 
 /// Difference between the port offsets of consecutive nodes.
 const PORT_STRIDE: usize = 10;
@@ -29,6 +30,12 @@ const UNLOCK_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Settings that the lab must control, and that a node's own `quarry.toml` therefore cannot set.
 const CONTROLLED: [&str; 5] = ["allow-peer", "link", "hash-rate", "peer", "bootnode"];
+/// In a lab with more nodes, all threads of a node get the priority of its chain thread. Otherwise
+/// each block would wait for the network threads of all nodes, and so would the lab itself.
+const MAX_FOREGROUND_NODES: usize = 64;
+/// Variables that make a small node smaller: glibc keeps one arena instead of one per thread, and
+/// mimalloc releases the free pages of a thread that exits.
+const ALLOCATOR_OPTIONS: [&str; 2] = ["MALLOC_ARENA_MAX", "MIMALLOC_ABANDONED_PAGE_PURGE"];
 
 /// How a lab runs its nodes.
 #[derive(Debug, Clone, Default)]
@@ -59,6 +66,7 @@ pub(crate) struct Launcher {
     root: PathBuf,
     spec: ChainSpec,
     has_miners: bool,
+    is_large: bool,
     options: ProcessOptions,
     lock: Arc<File>,
 }
@@ -100,6 +108,7 @@ impl Launcher {
             },
             spec: config.chain.clone(),
             has_miners: config.interval().is_some(),
+            is_large: config.nodes.len() > MAX_FOREGROUND_NODES,
             options: options.clone(),
         };
         launcher.prepare(options.fresh)?;
@@ -200,6 +209,9 @@ impl Launcher {
                 command.env_remove(name);
             }
         }
+        for name in ALLOCATOR_OPTIONS {
+            command.env(name, env::var_os(name).unwrap_or_else(|| "1".into()));
+        }
         command.args(["network", "node", "--no-mdns", "--allow-peer", "none"]);
         command.arg("--datadir").arg(datadir.path());
         if self.has_miners && !is_student {
@@ -237,11 +249,12 @@ impl Launcher {
                 .stdout(Stdio::null())
                 .stderr(log),
         );
+        let child = child.map_err(LabError::io(format!("start node {number}")))?;
+        if self.is_large {
+            lower_child_priority(&child, BACKGROUND_NICENESS);
+        }
         let ignored = CONTROLLED.into_iter().filter(|key| own.contains_key(*key));
-        Ok((
-            child.map_err(LabError::io(format!("start node {number}")))?,
-            ignored.collect(),
-        ))
+        Ok((child, ignored.collect()))
     }
 }
 

@@ -25,6 +25,8 @@ use crate::util::sync::lock;
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval between two checks of whether the nodes respond.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+/// In a large lab, the interval is this long per node.
+const PROBE_INTERVAL_PER_NODE: Duration = Duration::from_millis(30);
 
 pub(crate) struct ProcessSupervisor {
     pub(crate) launcher: Launcher,
@@ -175,7 +177,8 @@ impl ProcessSupervisor {
 
     /// Reports nodes that freeze or respond again, until the lab stops.
     pub(crate) fn watch(cluster: &Cluster) {
-        while cluster.sleep(PROBE_INTERVAL).is_ok() {
+        let scaled = || PROBE_INTERVAL_PER_NODE.mul_f64(cluster.count() as f64);
+        while cluster.sleep(PROBE_INTERVAL.max(scaled())).is_ok() {
             for_each(&cluster.nodes(), Node::check_responsiveness);
         }
     }

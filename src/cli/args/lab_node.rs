@@ -1,0 +1,66 @@
+//! A parser for `network node` alone.
+//!
+//! A lab starts that command hundreds of times, and the description of all commands takes 2 MiB,
+//! which a node's idle main thread would never release.
+
+use std::ffi::OsString;
+
+use clap::{CommandFactory, FromArgMatches, Parser};
+
+use super::{GlobalArgs, UpArgs, normalise};
+
+#[derive(Debug, Parser)]
+pub(crate) struct LabNodeArgs {
+    #[command(flatten)]
+    pub(crate) global: GlobalArgs,
+    #[command(flatten)]
+    pub(crate) up: UpArgs,
+}
+
+impl LabNodeArgs {
+    /// Returns `None` for any other command, and leaves errors and help to the full parser.
+    pub(crate) fn read(arguments: &[OsString]) -> Option<Self> {
+        if arguments.get(1..3)? != ["network", "node"] {
+            return None;
+        }
+        let matches = normalise::values(Self::command()).try_get_matches_from(&arguments[2..]);
+        Self::from_arg_matches_mut(&mut matches.ok()?).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::args::{Args, Command, NetworkCommand};
+
+    fn words(line: &str) -> Vec<OsString> {
+        line.split(' ').map(OsString::from).collect()
+    }
+
+    #[test]
+    fn result_equals_that_of_the_full_parser() {
+        let line = words("quarry network node --allow-peer none --datadir ~/n --hash-rate=0");
+        let short = LabNodeArgs::read(&line).unwrap();
+        let Args { global, command } = Args::read(line).unwrap();
+        let Command::Network(network) = command else {
+            panic!("{command:?}");
+        };
+        let Some(NetworkCommand::Node(up)) = network.command else {
+            panic!("{network:?}");
+        };
+        let full = LabNodeArgs { global, up: *up };
+        assert_eq!(format!("{short:?}"), format!("{full:?}"));
+    }
+
+    #[test]
+    fn everything_else_is_left_to_the_full_parser() {
+        for rest in [
+            "up",
+            "network status",
+            "network node --help",
+            "network node --bogus",
+        ] {
+            assert!(LabNodeArgs::read(&words(&format!("quarry {rest}"))).is_none());
+        }
+    }
+}
