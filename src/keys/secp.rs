@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use k256::Scalar;
 use k256::ecdsa::signature::hazmat::{PrehashSigner, PrehashVerifier};
 use k256::ecdsa::{RecoveryId, Signature as EcdsaSignature, SigningKey, VerifyingKey};
+use k256::{NonZeroScalar, ProjectivePoint, Scalar};
 use zeroize::Zeroizing;
 
 use crate::primitives::{PubkeyHash, hash160};
@@ -109,7 +109,7 @@ impl fmt::Debug for SecretKey {
 }
 
 impl PublicKey {
-    pub(super) fn from_point(point: VerifyingKey) -> Self {
+    pub(crate) fn from_point(point: VerifyingKey) -> Self {
         let mut bytes = [0; 33];
         bytes.copy_from_slice(point.to_sec1_point(true).as_bytes());
         Self { bytes, point }
@@ -130,6 +130,15 @@ impl PublicKey {
         VerifyingKey::from_sec1_bytes(bytes)
             .map(Self::from_point)
             .map_err(|_| KeyError::NotOnCurve)
+    }
+
+    /// Adds `tweak` times the generator, as BIP32 does. Returns `None` if the tweak is not a valid
+    /// secret key, or if the sum is infinity.
+    pub(crate) fn add_tweak(&self, tweak: [u8; 32]) -> Option<Self> {
+        let tweak = NonZeroScalar::from_repr(tweak.into()).into_option()?;
+        let sum = ProjectivePoint::mul_by_generator(&tweak) + self.point.as_affine();
+        let sum = VerifyingKey::from_affine(sum.to_affine()).ok()?;
+        Some(Self::from_point(sum))
     }
 
     /// Returns the 33-byte compressed encoding.

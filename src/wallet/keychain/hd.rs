@@ -6,13 +6,11 @@
 //! exported only on explicit request.
 
 use bip32::{ChildNumber, Prefix, PublicKey as _, XPrv, XPub};
-use k256::ecdsa::VerifyingKey;
-use k256::{NonZeroScalar, ProjectivePoint};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use crate::keys::{PublicKey, SecretKey};
-use crate::primitives::{PubkeyHash, hash160};
+use crate::primitives::PubkeyHash;
 
 use crate::wallet::error::WalletError;
 
@@ -169,13 +167,11 @@ impl BranchPublic {
     /// Derives the public key hash at `index`. Returns `None` for a hardened index.
     pub(crate) fn pubkey_hash(&self, index: u32) -> Option<PubkeyHash> {
         let number = ChildNumber::new(index, false).ok()?;
-        // `XPub::derive_child` does the same without k256's table of multiples of the generator.
+        // `XPub::derive_child` does the same without a table of multiples of the generator.
         let (parent, chain_code) = (self.0.public_key(), &self.0.attrs().chain_code);
         let (tweak, _) = parent.derive_tweak(chain_code, number).ok()?;
-        let tweak = NonZeroScalar::from_repr(tweak.into()).into_option()?;
-        let child = ProjectivePoint::mul_by_generator(&tweak) + parent.as_affine();
-        let child = VerifyingKey::from_affine(child.to_affine()).ok()?;
-        Some(hash160(&child.to_bytes()))
+        let child = PublicKey::from_point(*parent).add_tweak(tweak)?;
+        Some(child.pubkey_hash())
     }
 }
 
