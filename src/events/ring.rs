@@ -21,7 +21,7 @@ pub(super) const RELEASE_BYTES: usize = 1 << 20;
 struct Retained {
     entry: Entry,
     bytes: usize,
-    /// Cost towards the count limit: 1 for a mempool removal or a [`BlockSeen`], and
+    /// Cost towards the count limit: 1 for a mempool removal or an [`Entry::BlockSeen`], and
     /// `REMOVALS_PER_EVENT` otherwise.
     cost: usize,
 }
