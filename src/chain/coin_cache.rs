@@ -46,7 +46,7 @@ impl PackedCoin {
 ///
 /// # Invariants
 /// Every cached coin is in the UTXO set of the last staged block, or of the tip if no block is
-/// staged. Whoever changes that set must pass the diff to [`CoinCache::apply`] or clear the cache.
+/// staged. After each change, the caller must pass the diff to [`CoinCache::apply`] or clear the cache.
 #[derive(Default)]
 pub(super) struct CoinCache {
     /// Empty until the first diff.
