@@ -232,6 +232,8 @@ impl<'s> IbdPipeline<'s> {
             reply,
         });
         if segment.is_full() {
+            // In a batch with the next segment's checks, its last ones would delay its commit.
+            shared.scripts.flush();
             self.advance(engine, now)?;
         }
         Ok(None)

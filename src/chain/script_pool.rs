@@ -26,7 +26,7 @@ use crate::os::threads::{BACKGROUND_NICENESS, lower_priority};
 pub(super) enum Urgency {
     /// At once, on all cores. For a block whose result is needed next.
     Now,
-    /// When later blocks have filled a batch, or when someone waits for the result.
+    /// When later blocks have filled a batch, the pool is flushed, or someone waits for the result.
     Batched,
 }
 
@@ -138,6 +138,11 @@ impl ScriptPool {
             job,
             jobs: Arc::clone(&self.jobs),
         })
+    }
+
+    /// Starts the checks that are waiting for later blocks to fill their batch.
+    pub fn flush(&self) {
+        self.jobs.update(ScriptQueue::flush);
     }
 }
 

@@ -1,8 +1,8 @@
 //! The script pool's queue, which groups the inputs of consecutive blocks into units of work.
 //!
 //! Signatures verify faster in large batches, so the inputs of small blocks are held back until
-//! they fill a unit or someone waits for them. A unit has the hints of one source at most, so that
-//! a wrong hint can be attributed.
+//! they fill a unit, the queue is flushed, or someone waits for them. A unit has the hints of one
+//! source at most, so that a wrong hint can be attributed.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -110,6 +110,11 @@ impl<J> ScriptQueue<J> {
         }
     }
 
+    /// Releases all units that are held back. Nobody waits for them yet, so they stay undivided.
+    pub fn flush(&mut self) {
+        self.ready.extend(self.filling.drain(..));
+    }
+
     /// Drops the unclaimed inputs of `job`.
     pub fn cancel(&mut self, job: &Arc<J>) {
         let keep = |unit: &mut Unit<J>| {
@@ -172,6 +177,18 @@ mod tests {
         queue.release(&d);
         queue.release(&b);
         assert_eq!(drain(&mut queue), [[('d', 10, 15)], [('b', 0, 12)]]);
+    }
+
+    #[test]
+    fn flushed_inputs_do_not_share_a_unit_with_later_ones() {
+        let mut queue = ScriptQueue::new(2);
+        let source = HintSource::default();
+        let [a, b, c] = ['a', 'b', 'c'].map(Arc::new);
+        queue.push_batched(&a, 900, Some(&source));
+        queue.push_batched(&b, 70, None);
+        queue.flush();
+        queue.push_batched(&c, HINTED_BATCH - 1, Some(&source));
+        assert_eq!(drain(&mut queue), [[('a', 0, 900)], [('b', 0, 70)]]);
     }
 
     #[test]
