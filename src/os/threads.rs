@@ -44,6 +44,22 @@ mod tests {
     use rustix::process::getpriority_process;
 
     #[test]
+    fn child_gets_a_nice_value_and_its_parent_keeps_its_own() {
+        use std::os::unix::process::CommandExt;
+        use std::process::{Command, Stdio};
+
+        let own = getpriority_process(None).unwrap();
+        let mut command = Command::new("cat");
+        let command = command.stdin(Stdio::piped()).process_group(0);
+        let mut child = command.spawn().unwrap();
+        lower_child_priority(&child, BACKGROUND_NICENESS);
+        let niceness = getpriority_process(Some(rustix::process::Pid::from_child(&child)));
+        child.wait().unwrap();
+        assert_eq!(niceness, Ok(own.max(5)));
+        assert_eq!(getpriority_process(None), Ok(own));
+    }
+
+    #[test]
     fn higher_nice_value_is_kept() {
         let yields = || {
             [19, BACKGROUND_NICENESS].map(|niceness| {

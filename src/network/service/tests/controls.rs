@@ -49,6 +49,29 @@ fn only_allowed_peers_connect_until_the_restriction_is_lifted() {
     });
 }
 
+/// Idle nodes with allowed peers tick slowly, and omit a status that a response has replaced.
+#[test]
+fn idle_nodes_learn_the_tips_of_their_peers_without_polls() {
+    let nodes = [(); 3].map(|()| Node::isolated());
+    link_in_line(&nodes);
+    let sees = |node: &Node, height| node.peers().iter().all(|peer| peer.height == height);
+    let all_see = |height| nodes.iter().all(|node| sees(node, height));
+    let middle = nodes[1].chain.handle();
+    // Polls alone, one per 30 s, would exceed the timeout.
+    let start = Instant::now();
+    for (height, miner) in (1..=6).zip(nodes.iter().cycle()) {
+        miner.mine(1, 0);
+        let tip = miner.tip();
+        follow(&nodes, miner);
+        until("both ends of each link know", || all_see(height));
+        middle.invalidate_block_blocking(tip).unwrap();
+        until("the lower tip is reported", || sees(&nodes[0], height - 1));
+        middle.reconsider_block_blocking(tip).unwrap();
+        until("the higher tip is reported", || all_see(height));
+    }
+    assert!(start.elapsed() < TIMEOUT);
+}
+
 #[test]
 fn line_converges_after_each_cut_and_heal() {
     let nodes = [(); 4].map(|()| Node::isolated());

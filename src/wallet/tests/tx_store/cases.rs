@@ -81,6 +81,20 @@ fn reorg_of_funding_coinbase_abandons_outgoing_tx() {
 }
 
 #[test]
+fn only_transactions_between_strangers_without_a_conflict_are_ignored() {
+    let (mut model, coin) = model_with_coin();
+    let foreign = first_output(&tx(&[], &[(8, COIN)], 1));
+    let incoming = tx(&[foreign], &[(1, COIN)], 2);
+    let double_spend = tx(&[foreign], &[(8, COIN)], 3);
+    let store = &mut model.store;
+    assert!(!store.ignores(&tx(&[coin], &[(8, COIN)], 4), &owns));
+    assert!(!store.ignores(&incoming, &owns));
+    assert!(store.ignores(&double_spend, &owns));
+    store.add_mempool_tx(&incoming, incoming.txid(), 0, &owns);
+    assert!(!store.ignores(&double_spend, &owns));
+}
+
+#[test]
 fn spend_of_an_orphaned_coinbase_is_abandoned_if_its_removal_is_reported_late() {
     let mut model = Model::new();
     model.mine(0, 0, false);
