@@ -178,6 +178,15 @@ impl ChainSpec {
         Amount::from_units(units).expect("a halved amount is below the amount")
     }
 
+    /// The confirmations after which a wallet spends a coinbase output. This is not a consensus
+    /// rule: as in Bitcoin Core, a wallet waits one block longer, unless the maturity is 1.
+    pub(crate) const fn wallet_maturity(&self) -> u32 {
+        match self.coinbase_maturity {
+            1 => 1,
+            rule => rule.saturating_add(1),
+        }
+    }
+
     /// The proof-of-work limit as a full target.
     ///
     /// # Panics

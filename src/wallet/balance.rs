@@ -17,10 +17,7 @@ use super::spend::coin_selection::WalletCoin;
 /// no extra wait on chains with a coinbase maturity of 1.
 #[must_use]
 pub const fn coinbase_confirmations(spec: &ChainSpec) -> u32 {
-    match spec.coinbase_maturity {
-        1 => 1,
-        rule => rule.saturating_add(1),
-    }
+    spec.wallet_maturity()
 }
 
 /// The chain state needed to determine coinbase maturity.

@@ -37,7 +37,7 @@ impl Scenario {
             }
             mined += f64::from(match &step.action {
                 Some(Action::Mine { count, .. }) => count.get(),
-                Some(Action::Fund { .. }) => self.config.chain.coinbase_maturity.max(1),
+                Some(Action::Fund { .. }) => self.config.chain.wallet_maturity(),
                 _ => 0,
             });
         }

@@ -72,9 +72,9 @@ impl<'a> Wallets<'a> {
         Ok(address)
     }
 
-    /// The number of blocks after which the reward of the first can be spent.
+    /// The number of blocks after which a wallet spends the reward of the first.
     fn maturity(&self) -> u32 {
-        self.cluster.config.chain.coinbase_maturity.max(1)
+        self.cluster.config.chain.wallet_maturity()
     }
 
     fn next_subsidy(&self, client: &NodeClient) -> Result<Amount, LabError> {
@@ -138,7 +138,8 @@ impl<'a> Wallets<'a> {
         let nodes = self.cluster.clients();
         let students = self.reconciler.desired().students.clone();
         let mut funded = Vec::new();
-        if self.reconciler.sides().len() != 1 || self.maturity() > MAX_MATURITY_FOR_SPLIT {
+        let maturity = self.cluster.config.chain.coinbase_maturity;
+        if self.reconciler.sides().len() != 1 || maturity > MAX_MATURITY_FOR_SPLIT {
             return Ok(funded);
         }
         for _ in 0..FUNDING_ATTEMPTS {
@@ -198,7 +199,7 @@ impl<'a> Wallets<'a> {
         coins: &'c [Utxo],
         nodes: &[Arc<NodeClient>],
     ) -> impl Iterator<Item = &'c Utxo> {
-        let maturity = u64::from(self.maturity());
+        let maturity = u64::from(self.cluster.config.chain.coinbase_maturity);
         let is_spendable_at = move |coin: &Utxo, node: &NodeClient| {
             let params = json!([coin.outpoint.txid, coin.outpoint.vout]);
             let output: Option<GetTxOut> = node.get("gettxout", params).unwrap_or_default();
@@ -298,6 +299,11 @@ impl<'a> Wallets<'a> {
             self.fund_on_all_sides(sender, &others)?;
             "; the lab has passed that on to every side, as if it had been mined before the split"
         } else {
+            // The reward of a sender that is still syncing would become stale. A scenario keeps
+            // its own timing.
+            if !self.cluster.has_scenario {
+                self.reconciler.wait_for_convergence(SETTLE_TIMEOUT)?;
+            }
             self.fund(sender)?;
             ""
         };
