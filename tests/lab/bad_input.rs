@@ -105,3 +105,11 @@ fn real_lab_cuts_off_a_group_but_does_not_let_it_mine() {
     assert_eq!(lab.ok("cut pool").trim(), "cut: nodes 2-3 | 1");
     assert_eq!(lab.column("peers"), json!([[], [3], [2]]));
 }
+
+#[test]
+fn lab_with_too_few_file_descriptors_names_the_number_that_it_needs() {
+    let line = "ulimit -n 256; exec \"$quarry\" network --nodes 100 --topology ring \
+                --dashboard-listen 127.0.0.1:0";
+    let run = DataDir::new().shell(line);
+    run.fails(1, &["the limit is 256", "needs 348"]);
+}

@@ -1,7 +1,7 @@
 //! The lab's connection to one run of a node: its RPC and its event stream.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
@@ -25,8 +25,17 @@ const RPC_TIMEOUT: Duration = Duration::from_secs(30);
 /// The socket of an event stream, by which another thread can end it.
 #[derive(Default)]
 struct Stream {
-    socket: Option<TcpStream>,
+    socket: Option<Arc<TcpStream>>,
     is_closed: bool,
+}
+
+/// Reads from the socket of a [`Stream`], without a second file descriptor.
+pub(super) struct SharedSocket(Arc<TcpStream>);
+
+impl Read for SharedSocket {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.as_ref().read(buffer)
+    }
 }
 
 /// The lab's connection to one run of a node.
@@ -110,17 +119,17 @@ impl NodeClient {
     ///
     /// The lab owns the socket, because it must end the stream of a host that has vanished without
     /// closing it. With HTTP/1.0 the response is not chunked.
-    pub(super) fn open_events(&self) -> io::Result<BufReader<TcpStream>> {
-        let mut socket = TcpStream::connect_timeout(&self.explorer, RPC_TIMEOUT)?;
+    pub(super) fn open_events(&self) -> io::Result<BufReader<SharedSocket>> {
+        let socket = Arc::new(TcpStream::connect_timeout(&self.explorer, RPC_TIMEOUT)?);
         let mut stream = lock(&self.stream);
         if stream.is_closed {
             return Err(io::ErrorKind::ConnectionAborted.into());
         }
-        stream.socket = Some(socket.try_clone()?);
+        stream.socket = Some(Arc::clone(&socket));
         drop(stream);
         let request = format!("GET /events HTTP/1.0\r\nHost: {}\r\n\r\n", self.explorer);
-        socket.write_all(request.as_bytes())?;
-        let (mut reader, mut status) = (BufReader::new(socket), String::new());
+        socket.as_ref().write_all(request.as_bytes())?;
+        let (mut reader, mut status) = (BufReader::new(SharedSocket(socket)), String::new());
         reader.read_line(&mut status)?;
         match status.trim().split_once(' ') {
             Some((_, "200 OK")) => Ok(reader),

@@ -25,7 +25,7 @@ use super::process::launcher::{Launcher, ProcessOptions};
 use super::process::supervisor::ProcessSupervisor;
 use super::reconciler::Reconciler;
 use super::traffic::pacing::Traffic;
-use super::{details, maintenance, network_actions, status};
+use super::{details, fd_limit, maintenance, network_actions, status};
 use crate::lab::directory::Lab;
 use crate::lab::error::LabError;
 use crate::lab::model::action::{Action, Outcome};
@@ -39,13 +39,10 @@ use crate::lab::model::limits::check_action;
 use crate::lab::model::log::Log;
 use crate::lab::model::status::Status;
 use crate::lab::model::topology::Topology;
-use crate::node::raise_fd_limit;
 use crate::primitives::Amount;
 
 /// How long the start waits for the stored chains of the nodes to converge.
 const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(10);
-/// File descriptors to ask for: a pipe and a few sockets per node, and the dashboard's connections.
-const FILE_DESCRIPTORS: u64 = 8_192;
 
 /// Where a lab's nodes come from.
 pub(crate) enum NodeSource {
@@ -80,6 +77,8 @@ impl Controller {
         match source {
             NodeSource::Processes(options) => {
                 let mut desired = DesiredState::initial(&config)?;
+                // This comes first, because the launcher may delete the data of an earlier lab.
+                fd_limit::require(desired.names.len())?;
                 let supervisor = ProcessSupervisor::new(Launcher::new(lab, &config, &options)?);
                 supervisor.include_added_nodes(&mut desired);
                 let supervisor = Supervisor::Processes(Box::new(supervisor));
@@ -132,7 +131,7 @@ impl Controller {
         locks: Option<Arc<AttachedLabLocks>>,
         stop: CancellationToken,
     ) -> Arc<Self> {
-        raise_fd_limit(FILE_DESCRIPTORS);
+        fd_limit::raise();
         let (is_attached, has_scenario) = match &supervisor {
             Supervisor::Processes(_) => (false, config.chain.name == SCENARIO_CHAIN),
             Supervisor::Attached(attached) => (true, attached.attachment().is_scenario),

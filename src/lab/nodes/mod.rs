@@ -9,6 +9,7 @@
 //! | `controls`, `convergence` | sends links and hash rates; compares the nodes' tips |
 //! | `reconciler` | owns the desired state, and makes the nodes follow it |
 //! | `process` | starts and stops node processes |
+//! | `fd_limit` | checks that the lab may open enough files for them |
 //! | `attach` | finds and follows nodes that run without the lab |
 //! | `payments`, `traffic` | mining and payments on request; payments in the background |
 //! | `network_actions` | partitions, links and hash shares |
@@ -25,6 +26,7 @@ mod controls;
 mod convergence;
 mod details;
 mod driver;
+mod fd_limit;
 mod maintenance;
 mod network_actions;
 mod node;

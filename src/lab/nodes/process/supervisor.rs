@@ -15,6 +15,7 @@ use crate::lab::model::names::format_groups;
 use crate::lab::model::observed::ObservedState;
 use crate::lab::model::values::NodeRef;
 use crate::lab::nodes::cluster::Cluster;
+use crate::lab::nodes::fd_limit;
 use crate::lab::nodes::node::Node;
 use crate::lab::nodes::parallel::for_each;
 use crate::lab::nodes::reconciler::{Reconciler, SETTLE_TIMEOUT};
@@ -56,6 +57,7 @@ impl ProcessSupervisor {
     pub(crate) fn start_all(&self, reconciler: &Reconciler) -> Result<(), LabError> {
         let cluster = &reconciler.cluster;
         let names = reconciler.desired().names.clone();
+        fd_limit::require(names.len())?;
         self.report_added_nodes(cluster, names.len());
         (names.iter()).try_for_each(|name| self.start_new(cluster, name, None).map(drop))
     }
@@ -106,6 +108,7 @@ impl ProcessSupervisor {
     ) -> Result<usize, LabError> {
         // The other nodes get their controls once this one is up.
         reconciler.change_later(|desired| {
+            fd_limit::require(desired.names.len() + 1)?;
             let number = desired.add_student(name)?;
             let name = &desired.names[number - 1];
             if let Err(error) = self.start_new(&reconciler.cluster, name, Some(id)) {
@@ -129,6 +132,7 @@ impl ProcessSupervisor {
     pub(crate) fn add(&self, reconciler: &Reconciler) -> Result<Outcome, LabError> {
         let cluster = &reconciler.cluster;
         let process = reconciler.change(|desired| {
+            fd_limit::require(desired.names.len() + 1)?;
             let number = desired.add_node(None)?;
             self.start_new(cluster, &desired.names[number - 1], None)
         })?;
