@@ -292,3 +292,21 @@ fn heal_returns_although_new_blocks_are_always_on_their_way() {
     let healed = lab.ok("heal");
     assert!(healed.contains("all nodes are connected"), "{healed}");
 }
+
+#[test]
+fn sender_without_coins_syncs_and_mines_until_its_wallet_spends_the_reward() {
+    let lab = Lab::start("--chain regtest --nodes 2 --no-mine --latency 100ms");
+    lab.ok("mine 1 5");
+    let txid = lab.ok("pay 2 1 1");
+    assert_eq!(lab.rpc(2, "getblockcount"), 5 + 101);
+    assert_eq!(lab.rpc(2, "getrawmempool"), json!([txid]));
+}
+
+#[test]
+fn cut_names_the_nodes_that_lose_their_own_side() {
+    let lab = Lab::start("--nodes 4 --topology star --no-mine");
+    let done = lab.ok("cut");
+    assert!(done.starts_with("cut: nodes 1-2 | 3-4; "), "{done}");
+    assert!(done.ends_with("also cuts off 1 node: 4"), "{done}");
+    assert_eq!(lab.column("peers"), json!([[2], [1], [], []]));
+}

@@ -175,7 +175,11 @@ fn large_simulation_logs_a_sample_and_counts_all_nodes() {
     assert!(first.len() <= 12 && first.contains(&1) && first.contains(&20_000));
     assert_eq!(tips(&lab), json!([[0, [20_000]]]));
     // This request is longer than a lab of real nodes accepts.
-    assert_eq!(lab.ok("cut 1-19990"), "cut: nodes 1-19990 | 19991-20000");
+    assert_eq!(
+        lab.ok("cut 1-19990"),
+        "cut: nodes 1-19990 | 19991-20000; the topology has too few links to keep each side \
+         connected, which also cuts off 9 nodes: 19992-20000"
+    );
     assert!(!first.contains(&777));
     lab.ok("mine 777");
     assert!(sample().contains(&777));

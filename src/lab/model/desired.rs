@@ -1,6 +1,7 @@
 //! The desired state of a lab: its links, partition and hash shares. A back end makes the nodes follow
 //! it. A method that fails changes nothing.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
 use std::mem;
@@ -246,12 +247,7 @@ impl DesiredState {
 
     /// Returns the links that carry data: those that are up and do not cross the partition.
     pub(crate) fn open_links(&self) -> impl Iterator<Item = (Edge, LinkShape)> {
-        let mut side = vec![0; self.names.len() + 1];
-        for (index, group) in self.groups.iter().enumerate() {
-            for node in group {
-                side[*node] = index;
-            }
-        }
+        let mut side = self.group_indexes(&self.groups);
         for node in self.students.nodes.keys() {
             if self.students.is_absent(*node) {
                 side[*node] = self.groups.len() + node;
@@ -265,6 +261,32 @@ impl DesiredState {
     /// Returns the sets of `nodes` that can reach each other without passing other nodes.
     pub(crate) fn components(&self, nodes: impl IntoIterator<Item = usize>) -> Vec<Vec<usize>> {
         components(nodes, self.open_links().map(|(edge, _)| edge))
+    }
+
+    /// Returns the `running` nodes that the partition separates from the largest part of their own
+    /// side, because all their paths to it lead through another side.
+    pub(crate) fn separated_from_own_side(&self, running: &[usize]) -> Vec<usize> {
+        let present = || (running.iter().copied()).filter(|node| !self.students.is_absent(*node));
+        let links = self.links.iter().filter(|(_, link)| link.up);
+        let uncut = self.group_indexes(&components(present(), links.map(|(edge, _)| *edge)));
+        let side = self.group_indexes(&self.groups);
+        let (mut parts, mut seen) = (self.components(present()), BTreeSet::new());
+        parts.sort_by_key(|part| Reverse(part.len()));
+        parts.retain(|part| !seen.insert((side[part[0]], uncut[part[0]])));
+        let mut nodes = parts.concat();
+        nodes.sort_unstable();
+        nodes
+    }
+
+    /// Maps each node's number to the index of its group, or to 0 if it has none.
+    fn group_indexes(&self, groups: &[Vec<usize>]) -> Vec<usize> {
+        let mut indexes = vec![0; self.names.len() + 1];
+        for (index, group) in groups.iter().enumerate() {
+            for node in group {
+                indexes[*node] = index;
+            }
+        }
+        indexes
     }
 
     /// Applies a change, and returns the link that it concerns.
@@ -591,6 +613,18 @@ mod tests {
         assert!(desired.heal());
         assert_eq!(desired, intact);
         assert!(!desired.heal());
+    }
+
+    #[test]
+    fn nodes_that_a_cut_separates_from_their_side_are_found() {
+        let (mut desired, all) = (ring(8), Vec::from_iter(1..=8));
+        desired.cut_in_halves(&all).unwrap();
+        assert!(desired.separated_from_own_side(&all).is_empty());
+        assert_eq!(desired.separated_from_own_side(&[1, 3, 4, 5, 6, 7, 8]), [1]);
+        // Without nodes 2 and 8, node 1 is alone whether or not there is a partition.
+        assert!(desired.separated_from_own_side(&[1, 3, 4, 5]).is_empty());
+        desired.cut(&[vec![1.into(), 3.into(), 4.into()]]).unwrap();
+        assert_eq!(desired.separated_from_own_side(&all), [1, 2]);
     }
 
     #[test]

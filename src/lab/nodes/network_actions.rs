@@ -47,13 +47,13 @@ pub(super) fn cut(
     if !funded.is_empty() {
         let nodes = format_groups(&[funded]);
         let text = format!(
-            "before the split, each node without coins mined a block, so that every side knows \
-             its reward: {nodes}"
+            "before the split, these nodes mined a block, so that they have a coin that every side \
+             knows: {nodes}"
         );
         cluster.log.note(Level::Info, text);
     }
-    let groups = format_groups(&groups);
-    Ok(Outcome::done(format!("cut: nodes {groups}")))
+    let separated = reconciler.desired().separated_from_own_side(&running);
+    Ok(Outcome::cut(&groups, separated))
 }
 
 /// Waits until the nodes converge, so that the user's next command sees the reorg.

@@ -8,7 +8,6 @@ use crate::lab::model::chain_event::{simulated_outpoint, simulated_txid};
 use crate::lab::model::desired::DesiredState;
 use crate::lab::model::event::{Event, Level, NodeState, Output};
 use crate::lab::model::limits::NO_TRANSACTIONS;
-use crate::lab::model::names::format_groups;
 use crate::lab::model::values::NodeRef;
 use crate::primitives::Amount;
 use crate::util::format;
@@ -34,8 +33,8 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
                 _ => desired.cut(groups),
             })?;
             world.follow_desired();
-            let groups = format_groups(&world.desired.groups);
-            Ok(Outcome::done(format!("cut: nodes {groups}")))
+            let separated = world.desired.separated_from_own_side(&running);
+            Ok(Outcome::cut(&world.desired.groups, separated))
         }
         Action::Heal {} => {
             let was_cut = change(world, |desired| Ok(desired.heal()))?;
@@ -175,7 +174,7 @@ fn add(world: &mut World) -> Result<Outcome, LabError> {
 
 /// The number of blocks after which a real node could spend the reward of the first.
 fn maturity(world: &World) -> u32 {
-    world.spec.coinbase_maturity.max(1)
+    world.spec.wallet_maturity()
 }
 
 fn mine(world: &mut World, node: usize, count: u32) -> Result<Outcome, LabError> {

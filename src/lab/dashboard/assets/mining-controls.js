@@ -7,6 +7,7 @@ import { actionForm, nodeField, numberField } from "./widgets.js";
 export function miningControls(view) {
   const { model, snapshot } = view;
   const factor = Number((model.hashRate.at(view.t) ?? 1).toPrecision(3));
+  const change = factor === 1 ? "the same as" : `${factor} times that`;
   // A student's hash rate is that of their browser.
   const miners = snapshot.nodes.filter((node) => !node.isStudent);
   const learner = view.caption?.task?.learner ?? undefined;
@@ -46,7 +47,7 @@ export function miningControls(view) {
         "section",
         null,
         h("h3", null, "Change the hash rate"),
-        h("p.muted", null, `The total is ${factor} times that at the start.`),
+        h("p.muted", null, `The total is ${change} at the start.`),
         hashRate,
       ),
     h(
