@@ -8,7 +8,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::inspection::Forgery;
-use super::names::format_groups;
 use super::topology::Edge;
 use super::values::{
     Bandwidth, Coins, Delay, Factor, LinkShape, NodeRef, NumberOrString, Percent, TEXT_NEWTYPE,
@@ -323,20 +322,6 @@ impl Outcome {
             done: text.into(),
             ..Self::default()
         }
-    }
-
-    /// `separated` are the nodes that cannot reach the largest part of their own group.
-    pub(crate) fn cut(groups: &[Vec<usize>], separated: Vec<usize>) -> Self {
-        let groups = format_groups(groups);
-        if separated.is_empty() {
-            return Self::done(format!("cut: nodes {groups}"));
-        }
-        let count = format::count(separated.len(), "node");
-        Self::done(format!(
-            "cut: nodes {groups}; the topology has too few links to keep each side connected, \
-             which also cuts off {count}: {}",
-            format_groups(&[separated])
-        ))
     }
 
     pub(crate) fn link((a, b): Edge, is_up: bool, shape: LinkShape) -> Self {

@@ -8,7 +8,7 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::action::{Action, LinkChange};
+use super::action::{Action, LinkChange, Outcome};
 use super::config::{BackendKind, LabConfig, LabNodeConfig, fractions};
 use super::event::Event;
 use super::limits::{
@@ -20,6 +20,7 @@ use super::students::{StudentNode, Students};
 use super::topology::{Edge, Topology, components, edge};
 use super::values::{LinkShape, NodeRef, Percent};
 use crate::lab::error::LabError;
+use crate::util::format;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Link {
@@ -263,9 +264,24 @@ impl DesiredState {
         components(nodes, self.open_links().map(|(edge, _)| edge))
     }
 
+    /// Describes the partition into `groups`, and the nodes that it cuts off unasked.
+    pub(crate) fn cut_outcome(&self, groups: &[Vec<usize>], running: &[usize]) -> Outcome {
+        let separated = self.separated_from_own_side(running);
+        let groups = format_groups(groups);
+        if separated.is_empty() {
+            return Outcome::done(format!("cut: nodes {groups}"));
+        }
+        let count = format::count(separated.len(), "node");
+        Outcome::done(format!(
+            "cut: nodes {groups}; the topology has too few links to keep each side connected, \
+             which also cuts off {count}: {}",
+            format_groups(&[separated])
+        ))
+    }
+
     /// Returns the `running` nodes that the partition separates from the largest part of their own
     /// side, because all their paths to it lead through another side.
-    pub(crate) fn separated_from_own_side(&self, running: &[usize]) -> Vec<usize> {
+    fn separated_from_own_side(&self, running: &[usize]) -> Vec<usize> {
         let present = || (running.iter().copied()).filter(|node| !self.students.is_absent(*node));
         let links = self.links.iter().filter(|(_, link)| link.up);
         let uncut = self.group_indexes(&components(present(), links.map(|(edge, _)| *edge)));

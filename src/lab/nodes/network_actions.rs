@@ -52,8 +52,7 @@ pub(super) fn cut(
         );
         cluster.log.note(Level::Info, text);
     }
-    let separated = reconciler.desired().separated_from_own_side(&running);
-    Ok(Outcome::cut(&groups, separated))
+    Ok(reconciler.desired().cut_outcome(&groups, &running))
 }
 
 /// Waits until the nodes converge, so that the user's next command sees the reorg.

@@ -33,8 +33,7 @@ pub(super) fn apply(world: &mut World, action: &Action) -> Result<Outcome, LabEr
                 _ => desired.cut(groups),
             })?;
             world.follow_desired();
-            let separated = world.desired.separated_from_own_side(&running);
-            Ok(Outcome::cut(&world.desired.groups, separated))
+            Ok(world.desired.cut_outcome(&world.desired.groups, &running))
         }
         Action::Heal {} => {
             let was_cut = change(world, |desired| Ok(desired.heal()))?;
