@@ -198,6 +198,22 @@ def test_signatures(play):
     expect(lesson.balance("bob")).to_have_text("12")
 
 
+def test_copy_that_breaks_another_rule_first_is_explained(play):
+    lesson = play("signatures")
+    lesson.go_to("Alice signs a payment")
+    response = lesson.panel.locator("[data-kind=key] .lp-response")
+    forge = {"action": "tamper", "payment": "rent", "what": "key", "via": "miner", "amount": 10}
+    bump = {"from": "alice", "to": "bob", "via": "miner", "amount": 10, "fee": "0.01"}
+
+    lesson.lab.act(action="pay", double_spend="rent", **bump)
+    lesson.lab.act(**forge)
+    expect(response).to_contain_text("another rule than the ones shown here (insufficient fee).")
+    lesson.mine("miner")
+    lesson.lab.act(**forge)
+    expect(response).to_contain_text("rejected it: the coin is already spent")
+    expect(response.locator("code")).to_have_text("bad-txns-inputs-missingorspent")
+
+
 def test_fees(play):
     lesson = play("fees")
     waiting, newest = "[data-state=waiting]", ".lp-block:first-child li"

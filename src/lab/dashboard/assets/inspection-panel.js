@@ -13,6 +13,23 @@ import { signatureLessonPanel } from "./signature-lesson-panel.js";
  * @property {(action: {action: string} & Record<string, unknown>) => void} [tamper] Sends an action.
  */
 
+/** The reject reasons that the panels' own checks of a signature and of a hash explain. */
+const EXPLAINED_REASON = /script-verify-flag|^high-hash/;
+
+/**
+ * A node reports only the first rule that a copy breaks, which may not be the one on display.
+ * @param {string} reason
+ */
+function explainRejection(reason) {
+  if (EXPLAINED_REASON.test(reason)) return h("code", null, reason);
+  const name = reason.replace(/\s*[,:(].*/, "");
+  const why =
+    name === "bad-txns-inputs-missingorspent"
+      ? "the coin is already spent or unknown in its chain, so the signature does not matter"
+      : "the copy breaks another rule than the ones shown here";
+  return h("span", null, `${why} (`, h("code", null, name), ").");
+}
+
 /** @param {Inspection} inspection @param {Host} host */
 function nodeResponse({ response }, { name }) {
   if (!response) return null;
@@ -23,7 +40,7 @@ function nodeResponse({ response }, { name }) {
     { "data-accepted": String(accepted) },
     h("strong", null, "The node ", h("bdi", null, name(node)), " "),
     h("strong", null, accepted ? stored : "rejected it", reason ? ": " : "."),
-    reason && h("code", null, reason),
+    reason && (accepted ? h("code", null, reason) : explainRejection(reason)),
   );
 }
 
