@@ -214,6 +214,20 @@ def test_copy_that_breaks_another_rule_first_is_explained(play):
     expect(response.locator("code")).to_have_text("bad-txns-inputs-missingorspent")
 
 
+@pytest.mark.parametrize(
+    ("name", "node"),
+    [("selfish", "alice"), ("fees", "miner"), ("signatures", "alice"), ("hashing", "bob")],
+)
+def test_caption_about_a_stopped_node_gives_way_until_it_runs_again(play, name, node):
+    lesson = play(name)
+    lesson.lab.act(action="kill", node=node)
+    expect(lesson.page.locator("#lesson")).to_contain_text(
+        f"This step assumes that {node} is running. But {node} is not running."
+    )
+    lesson.lab.act(action="start", node=node)
+    lesson.expect_caption(lesson.titles[0])
+
+
 def test_fees(play):
     lesson = play("fees")
     waiting, newest = "[data-state=waiting]", ".lp-block:first-child li"

@@ -64,6 +64,11 @@ fn statement(condition: &Condition, is_one: bool) -> Option<String> {
             let verb = if is_one { "can" } else { "cannot" };
             Some(format!("{node} {verb} reach {peer}"))
         }
+        // A running node always reaches itself.
+        (Metric::Reachable, None, _) if (condition.min, condition.max) == (Some(1.0), None) => {
+            let verb = if is_one { "is" } else { "is not" };
+            Some(format!("{node} {verb} running"))
+        }
         (Metric::Seen, _, Some(payment)) => {
             let verb = if is_one { "has" } else { "has not" };
             Some(format!("{node} {verb} seen the payment '{payment}'"))
