@@ -208,7 +208,7 @@ def test_copy_that_breaks_another_rule_first_is_explained(play):
     lesson.lab.act(action="pay", double_spend="rent", **bump)
     lesson.lab.act(**forge)
     expect(response).to_contain_text("another rule than the ones shown here (insufficient fee).")
-    lesson.mine("miner")
+    lesson.lab.act(action="mine", node="miner")
     lesson.lab.act(**forge)
     expect(response).to_contain_text("rejected it: the coin is already spent")
     expect(response.locator("code")).to_have_text("bad-txns-inputs-missingorspent")
