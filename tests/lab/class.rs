@@ -71,13 +71,46 @@ fn students_pay_and_mine_and_keep_their_coins_over_a_restart() {
         lab.column("name"),
         json!(["Granite", "Marble", "Slate", "=1+1", "Ben"])
     );
+}
 
-    let lab = Lab::start_in(lab.down(), &format!("{CLASS} --fresh"));
-    assert_eq!(
-        ada.request(&lab, "api/class/me", None).1["code"],
-        "unknown_token"
-    );
-    assert!(!lab.datadir.file("network/class/student-1").exists());
+#[test]
+fn fresh_resets_either_the_class_or_the_plain_lab() {
+    const PLAIN: &str = "--no-mine --nodes 2";
+    let notes = |lab: &Lab| fs::read_to_string(lab.datadir.file("test.log")).unwrap();
+    let state = |lab: &Lab| ["getbestblockhash", "getbalance"].map(|method| lab.rpc(1, method));
+    let lab = Lab::start(PLAIN);
+    lab.ok("mine 1");
+    let lab = Lab::start_in(lab.down(), CLASS);
+    let [ada, _] = two_students(&lab);
+    let of_class = state(&lab);
+
+    let lab = Lab::start_in(lab.down(), &format!("{PLAIN} --fresh"));
+    assert!(notes(&lab).contains("the stored class is kept"));
+    assert_eq!(lab.column("height"), json!([0, 0]));
+    assert_eq!(lab.rpc(1, "getbalance").as_f64(), Some(0.0));
+    lab.ok("mine 1");
+    let of_plain_lab = state(&lab);
+    let lab = Lab::start_in(lab.down(), CLASS);
+    assert_eq!(state(&lab), of_class);
+    ada.wait_for(&lab, "the coins are back", |me| {
+        me["balance"]["confirmed"] == "10.00000000"
+    });
+
+    let mut datadir = lab.down();
+    let roster = fs::read(datadir.file("network/class.json")).unwrap();
+    for backup in ["class.backup-1.json", "class.backup-2.json"] {
+        let lab = Lab::start_in(datadir, &format!("{CLASS} --fresh"));
+        assert!(notes(&lab).contains(backup), "{}", notes(&lab));
+        let (_, rejection) = ada.request(&lab, "api/class/me", None);
+        assert_eq!(rejection["code"], "unknown_token");
+        assert!(!lab.datadir.file("network/class/student-1").exists());
+        assert_ne!(state(&lab)[0], of_class[0]);
+        two_students(&lab);
+        datadir = lab.down();
+    }
+    let backup = fs::read(datadir.file("network/class.backup-1.json")).unwrap();
+    assert_eq!(backup, roster);
+    assert_eq!(state(&Lab::start_in(datadir, PLAIN)), of_plain_lab);
 }
 
 #[test]

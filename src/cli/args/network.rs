@@ -27,7 +27,8 @@ const NETWORK: &str = "The network";
 pub(crate) struct NetworkArgs {
     #[command(flatten)]
     pub(crate) lab: Box<LabArgs>,
-    /// First delete the chains and wallets of this data directory's previous network
+    /// First delete the chains and wallets of this data directory's previous lab or, with --class,
+    /// its stored class
     #[arg(long)]
     pub(crate) fresh: bool,
     /// Run a model of the network in simulated time, instead of real nodes; it stores nothing

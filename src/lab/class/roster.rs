@@ -65,14 +65,24 @@ pub(super) fn hash(token: &str) -> String {
     hex::encode(sha256(token.as_bytes()))
 }
 
-/// Deletes the roster of a lab whose nodes have been deleted. Any other file of that name stays.
-pub(crate) fn erase_roster(lab: &Lab) -> Result<(), LabError> {
-    let path = path(lab);
-    let start = br#"{"quarry_class":"#;
-    if fs::read(&path).is_ok_and(|bytes| bytes.starts_with(start)) {
-        fs::remove_file(&path).map_err(LabError::io(format!("delete {}", path.display())))?;
+/// Returns true if the lab has a `class.json` that Quarry wrote.
+pub(crate) fn has_roster(lab: &Lab) -> bool {
+    fs::read(path(lab)).is_ok_and(|bytes| bytes.starts_with(br#"{"quarry_class":"#))
+}
+
+/// Renames the roster of a class whose nodes have been deleted, and returns its new path. No earlier
+/// backup is replaced, so a repeated reset loses nothing more.
+pub(crate) fn retire_roster(lab: &Lab) -> Result<Option<PathBuf>, LabError> {
+    if !has_roster(lab) {
+        return Ok(None);
     }
-    Ok(())
+    let path = path(lab);
+    let backup = (1..=u64::MAX)
+        .map(|number| path.with_extension(format!("backup-{number}.json")))
+        .find(|backup| backup.symlink_metadata().is_err())
+        .expect("a directory has fewer than 2^64 entries");
+    fs::rename(&path, &backup).map_err(LabError::io(format!("rename {}", path.display())))?;
+    Ok(Some(backup))
 }
 
 /// Returns a name without the spaces and invisible characters by which two names would look alike,

@@ -51,7 +51,7 @@ fn play_on_nodes(
         let lab = Lab::new(DataDir::new(scratch.0.clone()));
         let options = ProcessOptions {
             free_ports: true,
-            fresh: false,
+            reset: None,
             log_level: settings.log_level.clone(),
         };
         Controller::open(&lab, config, NodeSource::Processes(options), stop)?

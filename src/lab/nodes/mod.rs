@@ -45,6 +45,6 @@ pub(crate) use attach::scenario_lock::ScenarioLock;
 pub(crate) use attach::target::Target;
 pub(crate) use controller::{Controller, NodeSource};
 pub(crate) use driver::Driver;
-pub(crate) use process::launcher::ProcessOptions;
+pub(crate) use process::launcher::{ProcessOptions, Reset};
 pub(crate) use students::{Gift, StudentNodes};
 pub(crate) use template::Template;

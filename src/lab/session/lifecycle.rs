@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::course::{Course, Program};
 use super::playback::{Network, Playback};
 use super::simulation::Simulation;
-use crate::lab::class::{Class, ClassSettings, erase_roster};
+use crate::lab::class::{Class, ClassSettings, has_roster, retire_roster};
 use crate::lab::dashboard::{Access, Dashboard};
 use crate::lab::directory::{Endpoint, Lab};
 use crate::lab::error::LabError;
@@ -21,7 +21,7 @@ use crate::lab::model::action::Action;
 use crate::lab::model::backend::LiveNetwork;
 use crate::lab::model::config::LabConfig;
 use crate::lab::model::event::{Level, Record};
-use crate::lab::nodes::{Controller, NodeSource};
+use crate::lab::nodes::{Controller, NodeSource, Reset};
 use crate::lab::scenario::Scenario;
 use crate::node::ListenAt;
 
@@ -84,11 +84,13 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Binds the dashboard's port and locks the lab. Cancelling `stop` ends the session.
+    /// Binds the dashboard's port and locks the lab. Cancelling `stop` ends the session. `note`
+    /// receives a sentence about what a reset has done to a stored class.
     pub(crate) async fn open(
         lab: Lab,
         settings: SessionConfig,
         stop: CancellationToken,
+        note: impl Fn(&str),
     ) -> Result<Self, LabError> {
         let listener = Dashboard::bind(settings.listen).await?;
         let listener = listener.into_std().map_err(LabError::io(KEEP_PORT))?;
@@ -97,10 +99,10 @@ impl Session {
             config: config.clone(),
             scenario: settings.scenario,
         };
-        let (is_attached, is_fresh) = match &settings.source {
-            Source::Nodes(NodeSource::Processes(options)) => (false, options.fresh),
-            Source::Nodes(NodeSource::Attached(_)) => (true, false),
-            Source::Simulator { .. } => (false, false),
+        let (is_attached, reset) = match &settings.source {
+            Source::Nodes(NodeSource::Processes(options)) => (false, options.reset),
+            Source::Nodes(NodeSource::Attached(_)) => (true, None),
+            Source::Simulator { .. } => (false, None),
         };
         let backend = (!is_attached).then_some(config.backend);
         let course = Course::new(settings.home, program.scenario.clone(), backend);
@@ -112,8 +114,20 @@ impl Session {
                 Network::Simulated(Box::new(Simulation::open(&lab, config, speed, own_stop)?))
             }
         };
-        if is_fresh {
-            erase_roster(&lab)?;
+        match reset {
+            Some(Reset::Class) => {
+                if let Some(backup) = retire_roster(&lab)? {
+                    note(&format!(
+                        "--fresh has deleted the previous class, with its students' nodes and \
+                         coins; its roster and completed tasks are kept in {}",
+                        backup.display()
+                    ));
+                }
+            }
+            Some(Reset::Lab) if has_roster(&lab) => {
+                note("the stored class is kept; only --class --fresh deletes it");
+            }
+            _ => {}
         }
         let class = settings.class.map(|class| Class::open(&lab, class));
         let class = class.transpose()?.map(Arc::new);

@@ -35,25 +35,35 @@ impl DataDir {
         spec.is_ok_and(|spec| spec.is_file()) && self.chain(None).is_ok()
     }
 
-    /// Deletes the chains and wallets. `extra` names the caller's own files beside each database.
-    /// No node may be running here.
-    pub(crate) fn erase(&self, extra: &[&str]) -> io::Result<()> {
+    /// Deletes the chains that `is_selected` accepts, and returns true if no chain remains. `extra`
+    /// names the caller's own files beside each database. No node may be running here.
+    pub(crate) fn erase_chains(
+        &self,
+        extra: &[&str],
+        is_selected: impl Fn(&NetworkDir) -> bool,
+    ) -> io::Result<bool> {
         let has_own_spec = self.has_own_spec();
-        for path in entries(self.path())? {
-            let network = NetworkDir(path);
+        let is_chain = |network: &NetworkDir| {
             // A corrupt database cannot show its spec.
             let is_corrupt_chain =
                 || has_own_spec && network.has_chain() && network.path().join("node.key").exists();
-            if is_directory(network.path()) && (is_corrupt_chain() || network.stored_spec().is_ok())
-            {
-                erase_network(&network, extra)?;
-            }
+            is_directory(network.path()) && (is_corrupt_chain() || network.stored_spec().is_ok())
+        };
+        let networks = entries(self.path())?.into_iter().map(NetworkDir);
+        let (selected, kept): (Vec<_>, Vec<_>) = networks.filter(is_chain).partition(is_selected);
+        for network in &selected {
+            erase_network(network, extra)?;
         }
+        Ok(kept.is_empty())
+    }
+
+    /// Deletes the wallets, which all chains of the directory share.
+    pub(crate) fn erase_wallets(&self) -> io::Result<()> {
         let named = wallets_dir(self.path());
         let mut wallets = files_of_wallet(&self.wallet_file());
         let in_named = entries(&named)?;
         wallets.extend(in_named.iter().flat_map(|path| files_of_wallet(path)));
-        if has_own_spec {
+        if self.has_own_spec() {
             wallets.push(self.path().join("startup-wallets.json"));
         }
         wallets.iter().try_for_each(|path| remove(path))?;

@@ -19,7 +19,7 @@ use crate::lab::model::desired::DesiredState;
 use crate::lab::model::names::default_name;
 use crate::lab::model::topology::Topology;
 use crate::lab::model::values::LinkShape;
-use crate::lab::nodes::{NodeSource, ProcessOptions};
+use crate::lab::nodes::{NodeSource, ProcessOptions, Reset};
 use crate::lab::scenario::Scenario;
 use crate::lab::session::{SessionConfig, Source};
 use crate::util::input::clean;
@@ -62,7 +62,10 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
         },
         BackendKind::Nodes => Source::Nodes(NodeSource::Processes(ProcessOptions {
             free_ports: flags.dashboard_listen.is_some_and(|at| at.port == Some(0)),
-            fresh: args.fresh,
+            reset: args.fresh.then_some(match class_network {
+                Some(_) => Reset::Class,
+                None => Reset::Lab,
+            }),
             log_level: context.settings.log_level.clone(),
         })),
     };

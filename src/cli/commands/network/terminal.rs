@@ -48,7 +48,8 @@ pub(super) fn run(
             out.note(format_args!("note: the wallet '{name}' is not used: {why}"));
         }
         let configured_nodes = config.config.nodes.len();
-        let session = Session::open(context.lab(), config, stop.clone()).await;
+        let note = |text: &str| context.out.note(format_args!("note: {text}"));
+        let session = Session::open(context.lab(), config, stop.clone(), note).await;
         let session = session.map_err(|error| explain(context, error))?;
         // The lab is locked by now, so no other one is writing to the log.
         let caller = caller.map(|caller| caller.leave(&create_log(context)?));

@@ -21,8 +21,13 @@ pub(crate) fn log_file(node: &DataDir) -> PathBuf {
     node.path().join("node.log")
 }
 
-/// Deletes the chains, wallets and logs of these nodes. Their settings and all else stay.
-pub(super) fn erase_nodes(lab: &Lab, nodes: &[&DataDir]) -> Result<(), LabError> {
+/// Deletes the selected chains of these nodes. A node that has no chain left also loses its wallets
+/// and its log. Settings and all else stay.
+pub(super) fn erase_nodes(
+    lab: &Lab,
+    nodes: &[&DataDir],
+    is_selected: impl Fn(&NetworkDir) -> bool,
+) -> Result<(), LabError> {
     let root = lab.path();
     let mut below_root =
         (nodes.iter()).flat_map(|node| node.path().ancestors().take_while(|dir| **dir != root));
@@ -34,12 +39,16 @@ pub(super) fn erase_nodes(lab: &Lab, nodes: &[&DataDir]) -> Result<(), LabError>
     }
     nodes.iter().try_for_each(|node| {
         let action = format!("delete the data in {}", node.path().display());
-        erase_node(node).map_err(LabError::io(action))
+        erase_node(node, &is_selected).map_err(LabError::io(action))
     })
 }
 
-fn erase_node(node: &DataDir) -> io::Result<()> {
-    node.erase(&[ADDED])?;
+fn erase_node(node: &DataDir, is_selected: impl Fn(&NetworkDir) -> bool) -> io::Result<()> {
+    let has_no_chain = node.erase_chains(&[ADDED], is_selected)?;
+    if !has_no_chain {
+        return Ok(());
+    }
+    node.erase_wallets()?;
     if node.has_own_spec() {
         for path in [log_file(node), node.spec_file()] {
             if exists(&path) {

@@ -37,13 +37,23 @@ const MAX_FOREGROUND_NODES: usize = 64;
 /// mimalloc releases the free pages of a thread that exits.
 const ALLOCATOR_OPTIONS: [&str; 2] = ["MALLOC_ARENA_MAX", "MIMALLOC_ABANDONED_PAGE_PURGE"];
 
+/// What `--fresh` deletes. A class and the other labs of a data directory have separate chains in
+/// the same `node-N` directories.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reset {
+    /// Everything except the class.
+    Lab,
+    /// The chain of the class, and the students' nodes.
+    Class,
+}
+
 /// How a lab runs its nodes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ProcessOptions {
     /// Lets the OS choose the ports, instead of adding ten to the default ports for each node.
     pub(crate) free_ports: bool,
-    /// Deletes the nodes of earlier labs first.
-    pub(crate) fresh: bool,
+    /// The stored data to delete first.
+    pub(crate) reset: Option<Reset>,
     /// The `--log-level` of the nodes.
     pub(crate) log_level: Option<String>,
 }
@@ -84,7 +94,7 @@ impl Launcher {
     /// Returns the launcher of the network that follows this one in the same lab.
     pub(crate) fn successor(&self, config: &LabConfig) -> Result<Self, LabError> {
         let options = ProcessOptions {
-            fresh: false,
+            reset: None,
             ..self.options.clone()
         };
         Self::with_lock(&self.lab, Arc::clone(&self.lock), config, &options)
@@ -111,26 +121,38 @@ impl Launcher {
             is_large: config.nodes.len() > MAX_FOREGROUND_NODES,
             options: options.clone(),
         };
-        launcher.prepare(options.fresh)?;
+        launcher.prepare(options.reset)?;
         for number in 1..=config.nodes.len() {
             datadirs::check_node(&launcher.datadir(Owner::Lab(number)))?;
         }
         Ok(launcher)
     }
 
-    /// Deletes the chains and wallets of the last scenario if this is one, and with `fresh` all.
-    fn prepare(&self, fresh: bool) -> Result<(), LabError> {
+    /// Deletes what `reset` names. A reset or a new scenario also deletes the last scenario's nodes.
+    fn prepare(&self, reset: Option<Reset>) -> Result<(), LabError> {
         let scenario_dir = self.lab.path().join(SCENARIO_CHAIN);
-        let (mut own, of_scenario) = (node_dirs(&self.lab.path()), node_dirs(&scenario_dir));
-        own.extend(node_dirs(&self.lab.path().join(CLASS_CHAIN)));
+        let (of_lab, of_scenario) = (node_dirs(&self.lab.path()), node_dirs(&scenario_dir));
+        let of_students = node_dirs(&self.lab.path().join(CLASS_CHAIN));
         let begin = Instant::now();
-        for (number, dir) in own.iter().chain(&of_scenario) {
+        for (number, dir) in of_lab.iter().chain(&of_students).chain(&of_scenario) {
             self.wait_until_unlocked(*number, dir, begin)?;
         }
-        let own = own.iter().filter(|_| fresh);
-        let of_scenario = (of_scenario.iter()).filter(|_| fresh || self.root == scenario_dir);
-        let erased = Vec::from_iter(own.chain(of_scenario).map(|(_, dir)| dir));
-        datadirs::erase_nodes(&self.lab, &erased)
+        let groups = match reset {
+            Some(Reset::Class) => vec![&of_scenario, &of_lab, &of_students],
+            Some(Reset::Lab) => vec![&of_scenario, &of_lab],
+            None if self.root == scenario_dir => vec![&of_scenario],
+            None => return Ok(()),
+        };
+        let nodes: Vec<_> = groups.into_iter().flatten().map(|(_, dir)| dir).collect();
+        datadirs::erase_nodes(&self.lab, &nodes, |chain| {
+            let is_of_class = chain.path().ends_with(CLASS_CHAIN);
+            match reset {
+                Some(Reset::Class) => is_of_class || chain.path().starts_with(&scenario_dir),
+                // Without students, a chain of that name may come from the user's own spec.
+                Some(Reset::Lab) => !is_of_class || of_students.is_empty(),
+                None => true,
+            }
+        })
     }
 
     /// Returns a node's data directory.
