@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::{RunningLab, release_files};
+use super::{CLASS, RunningLab, release_files};
 use crate::support::DataDir;
 
 type Facts = BTreeSet<String>;
@@ -20,6 +20,7 @@ fn released_interface_is_still_available() {
     let address = add_offline_json(&datadir, &mut facts);
     add_running_node(&datadir, &address, &mut facts);
     add_running_lab(&mut facts);
+    add_class(&mut facts);
     add_scenarios(&mut facts);
 
     // The input for the next release's file.
@@ -177,12 +178,33 @@ fn add_running_node(datadir: &DataDir, address: &str, facts: &mut Facts) {
 fn add_running_lab(facts: &mut Facts) {
     let datadir = DataDir::new();
     let lab = RunningLab::start(&datadir, &["--nodes", "2", "--no-mine"]);
-    let status = datadir.json(&["network", "status"]);
-    add_json_keys(&status, "network status", facts);
+    add_json_keys(&lab.status, "network status", facts);
     lab.stop();
 }
 
-/// Adds the built-in scenarios, the files of a sweep, and the keys of a lesson's event log.
+/// Adds the keys of the class API and of a class's status, and the columns of its export.
+fn add_class(facts: &mut Facts) {
+    let datadir = DataDir::new();
+    let lab = RunningLab::start(&datadir, &CLASS);
+    let mut add = |route: &str, token: &str, body| {
+        let response = lab.request(route, token, body).unwrap();
+        let keys = response.as_object().unwrap().keys();
+        facts.extend(keys.map(|key| format!("json {route}.{key}")));
+        response
+    };
+    let join = json!({ "code": lab.status["class"]["code"], "name": "student" });
+    let seat = add("/api/class/join", "", Some(join));
+    let token = seat["token"].as_str().unwrap();
+    add("/api/class/me", token, None);
+    add("/api/class/work", token, Some(json!({})));
+    let status = datadir.json(&["network", "status"]);
+    add_json_keys(&status["class"], "network status.class", facts);
+    let export = datadir.run(&["network", "class", "export"]).ok();
+    add_columns(&export, "class export", facts);
+    lab.stop();
+}
+
+/// Adds the built-in scenarios, the files of sweeps, and the keys of a lesson's event log.
 fn add_scenarios(facts: &mut Facts) {
     let datadir = DataDir::new();
     for scenario in datadir.json(&["network", "scenarios"]).as_array().unwrap() {
@@ -198,6 +220,14 @@ fn add_scenarios(facts: &mut Facts) {
     let out = run("stale-rate", &sweep);
     add_result_files(&out, "", facts);
     add_result_files(&out, "run-1/", facts);
+
+    let out = run("selfish-mining", &["--simulate", "--set", "alpha=0.3,0.4"]);
+    let mut simulated = Facts::new();
+    add_result_files(&out, "", &mut simulated);
+    add_result_files(&out, "run-1/", &mut simulated);
+    // Only Quarry reads that file.
+    simulated.retain(|fact| !fact.contains("quarry-state.json"));
+    facts.extend(simulated.iter().map(|fact| format!("simulated {fact}")));
 
     let events = run("double-spend", &[]).join("events.jsonl");
     for line in fs::read_to_string(events).unwrap().lines() {
@@ -222,12 +252,16 @@ fn add_result_files(out: &Path, directory: &str, facts: &mut Facts) {
         let text = fs::read_to_string(entry.path()).unwrap();
         facts.insert(format!("file {name}"));
         if name.ends_with(".csv") {
-            let columns = text.lines().next().unwrap().split(',').enumerate();
-            facts.extend(columns.map(|(index, column)| format!("column {name} {index} {column}")));
+            add_columns(&text, &name, facts);
         } else if name.ends_with(".json") {
             add_json_keys(&serde_json::from_str(&text).unwrap(), &name, facts);
         }
     }
+}
+
+fn add_columns(csv: &str, name: &str, facts: &mut Facts) {
+    let columns = csv.lines().next().unwrap().split(',').enumerate();
+    facts.extend(columns.map(|(index, column)| format!("column {name} {index} {column}")));
 }
 
 fn add_json_keys(value: &Value, path: &str, facts: &mut Facts) {

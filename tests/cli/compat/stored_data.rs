@@ -9,8 +9,8 @@ use std::process::Command;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{RunningLab, release_files};
-use crate::support::DataDir;
+use super::{CLASS, RunningLab, release_files};
+use crate::support::{DataDir, wait_until};
 
 /// One entry of an archive's `expected.json`.
 #[derive(Deserialize)]
@@ -71,16 +71,46 @@ fn released_labs_start_with_their_chains_and_wallets() {
     }
 }
 
+/// An archive's `students.json` pairs the tokens of the stopped class in the directory `class` with
+/// what the release showed to each student.
+#[test]
+fn released_classes_start_with_their_students_and_coins() {
+    for datadir in extract_archives_with("students.json") {
+        let students = fs::read(datadir.file("students.json")).unwrap();
+        let students: Vec<(String, Value)> = serde_json::from_slice(&students).unwrap();
+        assert!(!students.is_empty());
+        fs::rename(datadir.file("class/network"), datadir.file("network")).unwrap();
+        let lab = RunningLab::start(&datadir, &CLASS);
+        for (token, expected) in students {
+            wait_until(&format!("a student's page has {expected}"), || {
+                let page = lab.request("/api/class/me", &token, None);
+                page.is_ok_and(|page| includes(&page, &expected))
+            });
+        }
+        lab.stop();
+    }
+}
+
 #[test]
 fn released_scenario_files_run_and_pass() {
-    for datadir in extract_archives_with("scenarios") {
-        let entries = fs::read_dir(datadir.file("scenarios")).unwrap();
+    run_scenarios("scenarios", &[]);
+}
+
+#[test]
+fn released_scenario_files_pass_in_the_simulator() {
+    run_scenarios("simulated", &["--simulate", "--record", "summary"]);
+}
+
+fn run_scenarios(directory: &str, flags: &[&str]) {
+    for datadir in extract_archives_with(directory) {
+        let entries = fs::read_dir(datadir.file(directory)).unwrap();
         let files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
         assert!(!files.is_empty());
         for file in files {
             let out = file.with_extension("results");
             let (file, out) = (file.to_str().unwrap(), out.to_str().unwrap());
-            let summary = datadir.json(&["network", "run", file, "--out", out]);
+            let words = ["network", "run", file, "--out", out];
+            let summary = datadir.json(&[&words, flags].concat());
             assert_eq!(summary["status"], "passed", "{file}");
         }
     }
