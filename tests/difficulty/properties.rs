@@ -14,6 +14,8 @@ use crate::simulation::{Miners, Simulation, TimestampStrategy};
 const SEEDS: std::ops::Range<u64> = 100..108;
 
 fn holds(what: &str, value: f64, range: std::ops::RangeInclusive<f64>) -> Result<(), String> {
+    // `make difficulty` shows this output.
+    println!("{what}: {value:.3}");
     if range.contains(&value) {
         Ok(())
     } else {
@@ -310,6 +312,12 @@ fn attackers_gain_no_lasting_share_after_a_drop() {
                 .map(|seed| with_attackers(Constants::dev(), seed, share, attack, 0.01, HOUR))
                 .collect();
             let taken = share_of_blocks(&drops, usize::MAX);
+            holds(
+                "share of the first five blocks",
+                share_of_blocks(&drops, 5),
+                0.5..=0.85,
+            )
+            .unwrap();
             holds("share of the first hour", taken, share - 0.03..=most).unwrap();
         }
     }
@@ -329,6 +337,56 @@ fn backdating_into_an_outage_has_bounded_gain() {
             let outcome = Outcome::of((simulation, EVENT + WEEK));
             holds("blocks ahead of schedule", outcome.ahead, 0.0..=160.0).unwrap();
         }
+    }
+}
+
+#[test]
+fn raising_the_difficulty_of_a_private_chain_pays_only_for_a_large_attacker() {
+    for (share, attack, expected) in [
+        (0.3, TimestampStrategy::Early, 0.0..=0.0),
+        (0.4, TimestampStrategy::Honest, 0.0..=0.05),
+        (0.4, TimestampStrategy::Early, 0.15..=0.3),
+    ] {
+        let wins = (0..TRIALS).filter(|seed| private_lead(*seed, share, attack) > 6.0);
+        let what = format!("{share} {attack:?}: share of trials with a lead of over 6 blocks");
+        holds(&what, wins.count() as f64 / TRIALS as f64, expected).unwrap();
+    }
+}
+
+/// The trade-off of decision 18.
+#[test]
+fn longer_half_life_recovers_more_slowly_and_pays_coin_hoppers_less() {
+    for (half_life, minutes, hopping_gain) in [
+        (60, 6.0..=12.0, 0.7..=1.0),
+        (120, 14.0..=24.0, 0.3..=0.45),
+        (240, 28.0..=45.0, 0.1..=0.2),
+    ] {
+        let constants = Constants {
+            half_life,
+            ..Constants::dev()
+        };
+        let drops = SEEDS.map(|seed| Outcome::of((step(constants, seed, 0.01, 2.0 * HOUR), EVENT)));
+        let recovery = drops.map(|drop| drop.recovery / 60.0).sum::<f64>() / SEEDS.count() as f64;
+        holds(
+            &format!("{half_life} s: minutes to recover"),
+            recovery,
+            minutes,
+        )
+        .unwrap();
+        let day = coin_hoppers(
+            constants,
+            SEEDS.start,
+            10.0,
+            (1.0, 1.5),
+            TimestampStrategy::Late,
+            DAY,
+        );
+        holds(
+            &format!("{half_life} s: gain of coin hoppers"),
+            advantage(&day),
+            hopping_gain,
+        )
+        .unwrap();
     }
 }
 

@@ -8,12 +8,13 @@ use crate::simulation::{Found, Miners, Simulation, TimestampStrategy};
 pub const RATE: f64 = 1e8;
 /// Time of each scenario's event, after a one-hour warm-up.
 pub const EVENT: f64 = HOUR;
-pub const MINUTE: f64 = 60.0;
 pub const HOUR: f64 = 3_600.0;
 pub const DAY: f64 = 86_400.0;
 pub const WEEK: f64 = 604_800.0;
+/// The number of seeds of [`private_lead`] that give independent races.
+pub const TRIALS: u64 = 60;
 
-/// The retarget constants that the parameter sweeps vary.
+/// The retarget constants that the properties vary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Constants {
     pub half_life: u32,
@@ -214,6 +215,27 @@ pub fn with_attackers(
     let mut simulation = settled(constants, seed, network(share, attack, factor));
     simulation.run_until(EVENT + length);
     simulation
+}
+
+/// Lets an attacker with `share` of the hash rate mine a private chain for four hours. Returns its
+/// largest lead over the public chain, in units of an ordinary block's work.
+pub fn private_lead(seed: u64, share: f64, attack: TimestampStrategy) -> f64 {
+    let common = step(Constants::dev(), seed, 1.0, 0.0);
+    let race = |seed, share: f64, strategy| {
+        let mut side = common.fork(seed, vec![Miners::steady(strategy, share * RATE)]);
+        side.run_until(EVENT + 4.0 * HOUR);
+        side.blocks
+    };
+    let public = race(seed + TRIALS, 1.0 - share, TimestampStrategy::Honest);
+    let (mut rivals, mut lead, mut best) = (public.iter().peekable(), 0.0, 0.0);
+    for block in race(seed + 2 * TRIALS, share, attack) {
+        lead += block.cost;
+        while let Some(rival) = rivals.next_if(|rival| rival.at <= block.at) {
+            lead -= rival.cost;
+        }
+        best = f64::max(best, lead);
+    }
+    best / (RATE * f64::from(common.spec().target_spacing))
 }
 
 /// Returns the blocks found since the event.

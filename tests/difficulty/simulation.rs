@@ -74,8 +74,6 @@ impl Miners {
 pub struct Found {
     /// True time, in seconds since the simulation began.
     pub at: f64,
-    /// True time since the previous block, in seconds.
-    pub interval: f64,
     /// Index of the miner group that found the block.
     pub by: usize,
     /// Expected hashes at the block's actual target.
@@ -95,8 +93,6 @@ pub struct Simulation {
     /// Timestamps of the latest blocks, for the median time past.
     times: VecDeque<u32>,
     elapsed: f64,
-    /// When the last block was found.
-    found_at: f64,
     start: u64,
     solve: bool,
     parents_time: bool,
@@ -104,8 +100,6 @@ pub struct Simulation {
     cost: (CompactTarget, f64),
     pub miners: Vec<Miners>,
     pub blocks: Vec<Found>,
-    /// History of the total hash rate, as `(start time, H/s)`.
-    pub rates: Vec<(f64, f64)>,
 }
 
 impl Simulation {
@@ -124,14 +118,12 @@ impl Simulation {
             },
             times: VecDeque::from([genesis.time]),
             elapsed: 0.0,
-            found_at: 0.0,
             start: genesis.time.into(),
             solve: false,
             parents_time: false,
             cost: (genesis.bits, cost_of(genesis.bits)),
             miners,
             blocks: Vec::new(),
-            rates: Vec::new(),
             spec,
         }
     }
@@ -181,7 +173,6 @@ impl Simulation {
             times: self.times.clone(),
             miners,
             blocks: Vec::new(),
-            rates: Vec::new(),
             ..*self
         }
     }
@@ -206,9 +197,6 @@ impl Simulation {
             let attempts = self.attempts();
             let hazard: f64 = attempts.iter().map(|attempt| attempt.hazard).sum();
             let total: f64 = attempts.iter().map(|attempt| attempt.rate).sum();
-            if self.rates.last().is_none_or(|(_, last)| *last != total) {
-                self.rates.push((self.elapsed, total));
-            }
             let waited = if hazard * span >= left {
                 left / hazard
             } else {
@@ -319,14 +307,12 @@ impl Simulation {
         let (cost, base_cost) = (self.cost_of(required.bits), self.cost_of(required.base));
         self.blocks.push(Found {
             at: self.elapsed,
-            interval: self.elapsed - self.found_at,
             by,
             cost,
             base_cost,
             rate,
             header,
         });
-        self.found_at = self.elapsed;
         let latest = self.parent.latest_time.max(time);
         self.parent = ParentContext {
             hash: header.hash(),
