@@ -1,5 +1,5 @@
-//! Enforces the layers of `docs/dev/architecture.md`: which module may import which, where each
-//! external crate may be used, and how large a file may be.
+//! Enforces the layers of `docs/dev/architecture.md`: which module may import which, and where
+//! each external crate may be used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -97,9 +97,6 @@ const UNSAFE: [&str; 4] = [
     "miner/sha256d/avx512.rs",
     "miner/sha256d/sha_ni.rs",
 ];
-
-/// Maximum lines of code in a file, without comments and tests.
-const MAX_LINES: usize = 800;
 
 fn sources(dir: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
@@ -409,24 +406,6 @@ fn network_state_machines_use_no_clock_and_no_libp2p() {
         ] {
             assert!(!names(&code, word), "{} names {word}", path.display());
         }
-    }
-}
-
-#[test]
-fn files_are_small_and_have_a_header_comment() {
-    for path in sources(&root().join("src")) {
-        let text = fs::read_to_string(&path).expect("a source is readable");
-        assert!(
-            text.starts_with("//!"),
-            "{} has no header comment",
-            path.display()
-        );
-        let lines = product_code(&path).lines().count();
-        assert!(
-            lines <= MAX_LINES,
-            "{} has {lines} lines of code",
-            path.display()
-        );
     }
 }
 

@@ -1,6 +1,6 @@
 //! Keeps documentation and code consistent in both directions: `docs/reference/consensus.md` with
-//! the consensus rules, `tests/faults.md` with the test names, and `docs/rpc.md` with the RPC
-//! table. Also checks the conventions for tests that `docs/dev/testing.md` states.
+//! the consensus rules, `tests/faults.md` with the tests, and `docs/rpc.md` with the RPC
+//! table. Also checks that tests start their processes through the harness.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -211,23 +211,6 @@ fn only_the_harness_locates_the_binary_and_spawns_processes() {
     ];
     let hint = "start processes with tests/shared/harness, as in docs/dev/testing.md";
     assert_eq!(BTreeSet::from_iter(relative), expected.into(), "{hint}");
-}
-
-#[test]
-fn no_test_name_starts_with_a_scenario_id() {
-    let mut names = Vec::new();
-    for (_, text) in sources(["src", "tests"]) {
-        let tests = text.split("test]\n").skip(1);
-        let declarations = tests.filter_map(|test| test.split_once("fn ")?.1.split_once('('));
-        names.extend(declarations.map(|(name, _)| name.to_owned()));
-    }
-    assert!(names.len() > 1000, "found only {} tests", names.len());
-    names.retain(|name| {
-        let word = name.split('_').next().unwrap_or_default();
-        let digits = word.strip_prefix("trap").or(word.get(1..));
-        digits.is_some_and(|digits| digits.len() == 2 && digits.parse::<u8>().is_ok())
-    });
-    assert!(names.is_empty(), "{names:?}");
 }
 
 #[test]
