@@ -245,19 +245,24 @@ fn niceness_of_threads() -> Vec<(String, i32)> {
 #[cfg(target_os = "linux")]
 #[test]
 fn nice_value_applies_only_to_mining_threads() {
+    // No thread gets a lower value than the one that the tests were started with.
+    let inherited = rustix::process::getpriority_process(None).unwrap();
+    let configured = (inherited + 1).clamp(13, 19);
     let node = unminable();
     let config = MinerConfig {
-        niceness: Niceness::new(13).unwrap(),
+        niceness: Niceness::new(configured.try_into().unwrap()).unwrap(),
         ..paid(2)
     };
     let (miner, task) = mine(&node, config);
     let nice = || {
         let mut threads = niceness_of_threads();
-        threads.retain(|(_, niceness)| *niceness == 13);
+        threads.retain(|(_, niceness)| *niceness == configured);
+        // Under `nice -n 19`, every thread has that value.
+        threads.retain(|(name, _)| inherited < configured || name.starts_with("miner-"));
         threads.sort();
         threads
     };
-    let expected = [("miner-0".to_owned(), 13), ("miner-1".to_owned(), 13)];
+    let expected = ["miner-0", "miner-1"].map(|name| (name.to_owned(), configured));
     wait_until("two nice threads", || nice() == expected);
     miner.stop();
     join(task).unwrap();
