@@ -31,11 +31,12 @@ const TESTS: &str = "#!/bin/sh\necho 'run the tests'\ncat\n";
 /// The P2P ports of the running nodes. libp2p would let two of them share one.
 static P2P_PORTS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-fn recipe() -> &'static str {
-    let mut blocks = include_str!("../../README.md").split("```");
+fn recipe() -> String {
+    let readme = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/README.md")).unwrap();
+    let mut blocks = readme.split("```");
     let block = blocks.find(|block| block.contains("./run-your-tests"));
     let recipe = block.and_then(|block| block.strip_prefix("sh\n"));
-    recipe.expect("the README has a CI recipe")
+    recipe.expect("the README has a CI recipe").to_owned()
 }
 
 /// Prepares a command of the job in `dir`.
@@ -98,7 +99,7 @@ fn run_job() -> u64 {
     fs::set_permissions(dir.join("run-your-tests"), executable).expect("the script exists");
 
     let mut job = command(dir, Path::new("sh"));
-    let job = job.args(["-c", recipe()]).stdin(Stdio::piped());
+    let job = job.args(["-c", &recipe()]).stdin(Stdio::piped());
     let mut job = Process::spawn(job.stdout(Stdio::piped()));
     let lines = job.stdout_lines();
     let tested = catch_unwind(AssertUnwindSafe(|| {

@@ -95,9 +95,9 @@ fn incomplete_tasks_are_rejected() {
 
 #[test]
 fn examples_in_the_manual_are_valid() {
-    let examples = include_str!("../../../docs/scenarios.md")
-        .split("```toml\n")
-        .skip(1);
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/scenarios.md");
+    let page = std::fs::read_to_string(page).unwrap();
+    let examples = page.split("```toml\n").skip(1);
     let loaded = examples.map(|example| load(example.split("```").next().unwrap(), &[]).unwrap());
     assert!(loaded.count() >= 2);
 }

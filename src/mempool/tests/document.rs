@@ -1,12 +1,15 @@
 //! Checks that the tables in `docs/mempool.md` match the code.
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::sync::LazyLock;
 
 use crate::consensus::RuleError;
 use crate::mempool::{Policy, RejectError};
 use crate::primitives::{Amount, OutPoint, Txid};
 
-const DOCUMENT: &str = include_str!("../../../docs/mempool.md");
+const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/mempool.md");
+static DOCUMENT: LazyLock<String> = LazyLock::new(|| fs::read_to_string(PATH).unwrap());
 
 /// Returns the cells of each row of the table whose first column is headed `first`.
 fn table(first: &str) -> Vec<Vec<&'static str>> {

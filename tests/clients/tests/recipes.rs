@@ -8,6 +8,7 @@ mod namespace;
 
 use std::path::Path;
 use std::process::Command;
+use std::sync::LazyLock;
 use std::{env, fs};
 
 use bitcoincore_rpc::{Auth, Client};
@@ -15,7 +16,8 @@ use quarry_clients::harness::{binary, free_ports, output_of, remove_settings, te
 use quarry_clients::{Node, Python, skipped};
 use tempfile::TempDir;
 
-const PAGE: &str = include_str!("../../../docs/clients.md");
+const PAGE_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/clients.md");
+static PAGE: LazyLock<String> = LazyLock::new(|| fs::read_to_string(PAGE_PATH).unwrap());
 /// The argument of `timeout` that ends a recipe which waits for a state that never comes.
 const TIME_LIMIT: &str = "15m";
 

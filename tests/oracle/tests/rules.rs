@@ -36,7 +36,11 @@ fn every_rule_has_a_mutation() {
 /// Every rule that Quarry enforces and Bitcoin Core does not is a documented restriction.
 #[test]
 fn every_restriction_is_documented() {
-    let document = include_str!("../../../docs/reference/consensus.md");
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/reference/consensus.md"
+    );
+    let document = std::fs::read_to_string(path).unwrap();
     let (_, restrictions) = document
         .split_once("\n## Deliberate restrictions\n")
         .expect("there is a section");
