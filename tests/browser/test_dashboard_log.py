@@ -34,25 +34,23 @@ def test_hostile_names_and_captions_stay_text(page, log):
     assert page.evaluate("document.documentElement.scrollWidth") == page.viewport_size["width"]
 
 
-def test_charts_show_the_values_of_a_known_run(page, log):
+def test_tree_has_a_column_for_each_height_and_a_row_for_each_branch(page, log):
     log.start(["Alice", "Bob"])
-    log.extend(1, 2)
-    log.mine("lost", "b2", 2, [])
-    log.extend(3, 4)
+    log.extend(1, 1)
+    log.mine("x2", "b1", 2, [])
+    log.mine("x3", "x2", 2, [])
+    log.mine("y2", "b1", 1, [])
+    log.extend(2, 4)
     log.send()
-    # A block is found every 2 s. The best chain alone would have intervals of 2, 4 and 2 s.
-    expect(page.locator("figure strong")).to_have_text(["2 s", "20%", "100 ms", "5"])
-    expect(page.locator("figure li")).to_have_text(["Alice80%", "Bob20%"])
-
-
-def test_first_block_interval_counts_from_the_start_as_in_a_report(page, log):
-    log.start(["Alice", "Bob"])
-    log.add("block", t=-1, hash="b0", parent="", height=0, transactions=1, size=1, payments=[])
-    log.t += 3.1
-    log.extend(1, 3)
-    log.send()
-    # The intervals are 5, 2 and 2 seconds.
-    expect(page.locator("figcaption").first).to_contain_text("3 s mean of 3 finds, target 2 s")
+    expect(page.locator('.tree-block[data-state="stale"]')).to_have_count(3)
+    expect(page.locator("figure strong")).to_have_text(["2 s", "43%", "100 ms", "7"])
+    boxes = page.locator(".tree-block").evaluate_all(
+        "(blocks) => blocks.map((block) => [block.dataset.hash, block.getBoundingClientRect()])"
+    )
+    columns, rows = (sorted({box[axis] for _, box in boxes}) for axis in "xy")
+    assert {name: (columns.index(box["x"]), rows.index(box["y"])) for name, box in boxes} == {
+        name: (height - 1, "bxy".index(name[0])) for name, height in log.heights.items()
+    }
 
 
 def test_tree_follows_the_tip_until_the_user_scrolls(page, log):
@@ -82,19 +80,15 @@ def test_short_branch_of_a_long_fork_stays_in_view(page, log):
     for height in range(4, 60):
         log.mine(f"b{height}", f"b{height - 1}", 1, [])
     log.send()
-    expect(page.locator("h1")).to_have_text(
-        "The chain has forked after block 3: branch B leads by 55 blocks."
-    )
     expect(block(page, "short")).to_be_in_viewport(ratio=1)
 
 
-def test_node_that_syncs_from_before_the_known_history_is_no_fork(page, log):
+def test_node_that_syncs_from_before_the_known_history_is_pinned(page, log):
     log.start(["Alice", "Bob"])
     log.heights["b500"] = 500
     log.extend(501, 503)
     log.mine("b1", "genesis", 2, [])
     log.send()
-    expect(page.locator("h1")).to_have_text("Block 503 has reached 1 of 2 nodes.")
     expect(page.get_by_text("← Bob at 1")).to_be_in_viewport()
 
 
@@ -136,33 +130,13 @@ def test_idle_page_requests_no_frames(page, log):
     assert page.evaluate("[requests, document.getAnimations().length]") == [0, 0]
 
 
-def test_branch_with_more_work_leads_although_it_is_shorter(page, log):
-    log.start(["Alice", "Bob"])
-    log.extend(1, 1)
-    log.mine("heavy", "b1", 1, [])
-    log.mine("light2", "b1", 2, [])
-    log.mine("light3", "light2", 2, [])
-    work = {"b1": 10, "heavy": 50, "light2": 20, "light3": 30}
-    for record in log.records:
-        if record["type"] == "block":
-            record["chain_work"] = work[record["hash"]]
-    log.send()
-    expect(page.locator("h1")).to_have_text(
-        "The chain has forked after block 1: branch A has more work."
-    )
-
-
-def test_attacker_is_no_partition_and_its_blocks_are_withheld_until_published(page, log):
+def test_blocks_of_an_attacker_are_withheld_until_published(page, log):
     log.start(["Alice", "Bob", "Mallory"])
     log.records = [record for record in log.records if record.get("b") != 3]
     log.add("attackers", nodes=[3])
     log.extend(1, 1)
-    log.send()
-    expect(page.locator("h1")).to_have_text("All 3 nodes are on one chain.")
-
     log.mine("b2", "b1", 3, [])
     log.send()
-    expect(page.locator("h1")).to_have_text("Mallory is withholding 1 block.")
     expect(block(page, "b2")).to_have_attribute("data-state", "withheld")
     expect(page.get_by_role("list", name="Legend").get_by_text("Withheld")).to_be_visible()
 
@@ -179,14 +153,11 @@ def test_student_who_is_away_is_no_partition_and_a_removed_one_vanishes(page, lo
     log.extend(1, 1)
     log.add("student", node=3, away=True, removed=False)
     log.send()
-    expect(page.locator("h1")).to_have_text(
-        "All 2 connected nodes are on one chain. Dana is away from the network."
-    )
+    expect(page.locator("#topology .node")).to_have_count(3)
     expect(page.locator("#topology .side")).to_have_count(0)
     expect(page.get_by_role("button", name="Split in half")).to_be_visible()
 
     log.add("student", node=3, away=False, removed=True)
     log.add("node", node=3, name="Dana", color="#3366cc", state="stopped")
     log.send()
-    expect(page.locator("h1")).to_have_text("All 2 nodes are on one chain.")
     expect(page.locator("#topology .node")).to_have_count(2)

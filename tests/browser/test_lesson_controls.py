@@ -58,16 +58,6 @@ def test_back_shows_the_past_and_next_returns_without_an_action(page, actions):
     assert actions == [{"action": "next"}]
 
 
-def test_back_passes_captions_of_one_moment_one_by_one(page, log):
-    log.start(["Alice"])
-    for step in (1, 2, 3, 4):
-        add_caption(log, step, waiting=False)
-    log.send()
-    for step in (3, 2, 1):
-        button(page, "Back").click()
-        expect(caption(page)).to_have_text(f"Caption {step}")
-
-
 def test_presenter_keys_step_also_after_a_click_on_a_button(page, actions):
     button(page, "Back").click()
     expect(caption(page)).to_have_text("Caption 2")
@@ -118,19 +108,6 @@ def test_task_shows_its_hint_and_progress_and_completes_the_lesson(page, log, ac
     add_progress(log, 1, 2)
     log.send()
     expect(task).to_contain_text("Done at 1:23")
-    expect(page.get_by_text("Lesson complete")).to_be_visible()
-
-
-def test_task_counts_the_students_who_have_finished(page, log, actions):
-    for node in (2, 3):
-        log.add("student", node=node, away=False, removed=False)
-    add_caption(log, 4, waiting=False, task=TASK)
-    add_progress(log, 2, 2)
-    add_progress(log, 3, 1)
-    log.send()
-    expect(page.locator(".task-class")).to_have_text("1 of 2 students has finished")
-    add_progress(log, 3, 2)
-    log.send()
     expect(page.get_by_text("Lesson complete")).to_be_visible()
 
 

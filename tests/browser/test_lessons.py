@@ -323,6 +323,8 @@ def test_double_spend(play):
 
 def test_eclipse(play):
     lesson = play("eclipse")
+    lesson.go_to(lesson.titles[1])
+    expect(lesson.page.locator("#headline")).to_contain_text("victim and attacker are cut off")
     lesson.go_to("Three confirmations that only the victim sees")
     expect(lesson.balance("victim")).to_have_text("10")
     lesson.go_to_task()

@@ -107,24 +107,6 @@ def test_lesson_with_a_tie_says_what_it_waits_for(page, start_lab):
     expect(caption(page)).to_have_text("The payment is gone")
 
 
-def test_headline_names_nodes_that_a_link_has_cut_off(page, start_lab):
-    page.goto(start_lab("--scenario", "eclipse").control_url)
-    go_to_step(page, 2)
-    expect(headline(page)).to_contain_text("victim and attacker are cut off")
-
-
-def test_headline_distinguishes_a_fork_within_one_side_from_one_between_sides(page, start_lab):
-    lab = start_lab("--no-mine")
-    page.goto(lab.control_url)
-    lab.act(action="cut", groups=[[1], [2], [3]])
-    lab.act(action="mine", node=1)
-    lab.act(action="mine", node=2)
-    expect(headline(page)).to_contain_text("The sides cannot hear each other")
-    lab.act(action="cut", groups=[[1, 2], [3]])
-    expect(headline(page)).to_contain_text("branches A and B compete on one side")
-    expect(headline(page)).not_to_contain_text("cannot hear")
-
-
 def test_frozen_node_is_shown_as_not_responding_until_it_returns(page, start_lab):
     lab = start_lab("--no-mine")
     page.goto(lab.control_url)

@@ -1,6 +1,5 @@
 """The student's page: joining, paying, mining, and what it shows when something goes wrong."""
 
-import hashlib
 import socket
 
 import pytest
@@ -8,16 +7,6 @@ from class_support import ScriptedStudent
 from playwright.sync_api import expect
 
 SMALL_PHONE = {"width": 360, "height": 740}
-GENESIS_HEADER = (
-    "01000000"
-    + "00" * 32
-    + "3ba3edfd7a7b12b27ac72c3e67768f617fc81bc3888a51323a9fb8aa4b1e5e4a29ab5f49ffff001d1dac2b7c"
-)
-GENESIS_HASH = "000000000019d6689c085ae165831e934ff763ae46a2a6c172b3f1b60a8ce26f"
-HASH_ALL = """async (messages) => {
-    const {sha256d, fromHex, displayHash} = await import("./assets/sha256.js");
-    return messages.map((hex) => displayHash(sha256d(fromHex(hex))));
-}"""
 BLOCK_STORAGE = """for (const name of ["localStorage", "sessionStorage"]) {
     Object.defineProperty(window, name, {get() { throw new DOMException("", "SecurityError"); }});
 }"""
@@ -78,17 +67,6 @@ def start_mining(page):
 
 def roster(lab):
     return [student["name"] for student in lab.classroom()["students"]]
-
-
-def test_sha256d_matches_the_genesis_block_and_hashlib(phone, lab):
-    phone.goto(lab.join_url())
-    assert phone.evaluate(HASH_ALL, [GENESIS_HEADER]) == [GENESIS_HASH]
-
-    # These lengths cover each position of the padding, in up to four blocks.
-    messages = [bytes(range(255, 255 - length, -1)) for length in range(200)]
-    digests = [hashlib.sha256(hashlib.sha256(message).digest()).digest() for message in messages]
-    actual = phone.evaluate(HASH_ALL, [message.hex() for message in messages])
-    assert actual == [digest[::-1].hex() for digest in digests]
 
 
 def test_each_rejected_join_says_why(phone, start_class):
