@@ -1,8 +1,31 @@
 """The fixtures of the browser tests."""
 
+import ctypes
+import fcntl
+import socket
+import struct
+import sys
+import threading
+
 import pytest
-from fake_log import FAKE_STREAM, Log
-from harness import Quarry, chromium, new_context, new_phone
+from fake_log import FakeLab, Log
+from harness import PROJECTOR, Quarry, chromium, load, new_context, new_phone
+
+CLONE_NEWNET = 0x40000000
+SIOCSIFFLAGS = 0x8914
+IFF_UP = 1
+
+
+@pytest.fixture(scope="session", autouse=True)
+def private_network():
+    """Gives this worker a network namespace with only loopback, if it has the privilege.
+
+    When an address of the machine changes, as when Docker starts a container, Chromium aborts its
+    queued requests with ERR_NETWORK_CHANGED, even those to loopback.
+    """
+    if sys.platform == "linux" and ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0:
+        with socket.socket() as handle:
+            fcntl.ioctl(handle, SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
 
 
 @pytest.fixture(scope="session")
@@ -11,9 +34,35 @@ def browser():
         yield running
 
 
+@pytest.fixture(scope="session")
+def shared_fake_lab(browser):
+    """Loading the dashboard again costs far less than a new profile, so the tests share a tab."""
+    problems = []
+    with FakeLab(new_context(browser, problems).new_page()) as lab:
+        threading.Thread(target=lab.serve_forever, daemon=True).start()
+        yield lab, problems
+        lab.shutdown()
+
+
 @pytest.fixture
-def page(browser):
+def fake_lab(shared_fake_lab):
+    """Stands in for a lab. In a test with this fixture, `page` is the page that it serves."""
+    lab, problems = shared_fake_lab
+    problems.clear()
+    yield lab
+    lab.page.goto("about:blank")
+    lab.page.unroute_all()
+    lab.page.emulate_media(color_scheme="light")
+    lab.page.mouse.move(0, 0)
+    assert not problems
+
+
+@pytest.fixture
+def page(browser, request):
     """A page that fails the test on a script error, a policy violation or an external request."""
+    if "fake_lab" in request.fixturenames:
+        yield request.getfixturevalue("fake_lab").page
+        return
     problems = []
     context = new_context(browser, problems)
     yield context.new_page()
@@ -29,7 +78,7 @@ def open_phone(browser):
     def open_one(url=None, **options):
         phones.append(new_phone(browser, problems, **options))
         if url:
-            phones[-1].goto(url)
+            load(phones[-1], url)
         return phones[-1]
 
     yield open_one
@@ -55,8 +104,6 @@ def start_class(quarry):
 
 
 @pytest.fixture
-def log(page, start_lab):
+def log(fake_lab):
     """Opens the dashboard, which then shows the records that the test sends."""
-    page.add_init_script(FAKE_STREAM)
-    page.goto(start_lab("--nodes", 1, "--no-mine", "--traffic", 0).control_url)
-    return Log(page)
+    return Log(fake_lab.visit(PROJECTOR))

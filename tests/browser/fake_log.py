@@ -1,12 +1,58 @@
-"""Replaces the event stream of the dashboard with records that a test provides."""
+"""The dashboard without a lab: its files come from the source, and its records from the test."""
 
 import json
+import mimetypes
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from harness import POLICY, load, source_file
 
 FAKE_STREAM = """window.EventSource = class {
     constructor() { window.stream = this; }
     close() {}
 };
-setInterval(() => window.isOpen && stream.onmessage({data: "[]"}), 1000);"""
+setInterval(() => window.stream?.onmessage({data: "[]"}), 1000);"""
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def do_GET(self):
+        if file := source_file(self.path):
+            status, kind, body = 200, mimetypes.guess_type(file)[0], file.read_bytes()
+        else:
+            response = self.server.responses.get(self.path.rpartition("/")[2])
+            status = 404 if response is None else 200
+            kind, body = "application/json", json.dumps(response).encode()
+        self.send_response_only(status)
+        self.send_header("Content-Type", kind)
+        self.send_header("Content-Length", len(body))
+        self.send_header("Content-Security-Policy", POLICY)
+        self.send_header("Cache-Control", "max-age=3600" if file else "no-store")
+        self.end_headers()
+        self.wfile.write(body)
+
+
+class FakeLab(ThreadingHTTPServer):
+    """Serves the dashboard to one page, with the lab's content security policy."""
+
+    request_queue_size = 64
+
+    def __init__(self, page):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.page, self.responses = page, {}
+        page.add_init_script(FAKE_STREAM)
+
+    def visit(self, viewport, api=None):
+        """Loads the owner's page. `api` has the lab's responses, by the last part of their paths."""
+        self.responses = {"access": {}, **(api or {})}
+        self.page.set_viewport_size(viewport)
+        load(self.page, f"http://127.0.0.1:{self.server_port}/#token=0")
+        return self.page
+
+
+def send(page, records):
+    page.evaluate("(data) => { stream.onopen(); stream.onmessage({data}); }", json.dumps(records))
 
 
 class Log:
@@ -53,12 +99,5 @@ class Log:
 
     def send(self):
         self.add("clock")
-        self.page.evaluate(
-            """(data) => {
-                if (!window.isOpen) stream.onopen();
-                window.isOpen = true;
-                stream.onmessage({data});
-            }""",
-            json.dumps(self.records),
-        )
+        send(self.page, self.records)
         self.records = []

@@ -7,6 +7,7 @@ import re
 import shutil
 import subprocess
 import tempfile
+import time
 import urllib.error
 import urllib.request
 from pathlib import Path
@@ -18,9 +19,14 @@ ROOT = Path(__file__).resolve().parents[2]
 PROJECTOR = {"width": 1280, "height": 720}
 PHONE = {"width": 390, "height": 844}
 # Only a failing test waits this long.
-TIMEOUT_SECONDS = 180
+TIMEOUT_SECONDS = 30
 ASSET_DIRECTORIES = [ROOT / "src/lab/dashboard/assets", ROOT / "src/explorer/assets/shared"]
 PAGES = {"/": "index.html", "/join": "join.html"}
+POLICY = re.search(
+    r'CONTENT_SECURITY_POLICY,\s*"(.+)"', (ROOT / "src/lab/dashboard/routes.rs").read_text()
+)[1]
+# The headless shell opens a page with about half of the full browser's CPU time.
+BROWSERS = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"]
 
 REPORT_VIOLATIONS = """addEventListener("securitypolicyviolation", (event) => {
     throw new Error(`${event.violatedDirective} blocked ${event.blockedURI}`);
@@ -32,6 +38,20 @@ HIDE_SECURE_APIS = """
     delete Navigator.prototype.clipboard;
     delete Navigator.prototype.wakeLock;
 """
+# Importing a module again waits until it has run, and fails if it or one of its imports has failed.
+AWAIT_MODULES = """async () => {
+    for (const {src} of document.querySelectorAll("script[type=module][src]")) await import(src);
+}"""
+# Waits until its input closes, which also happens when Python is killed. It then ends the commands
+# in its process group, and the lab or node that they have detached.
+CLEAN_UP = """
+    trap : TERM
+    read -r _
+    kill 0
+    "$1" --datadir "$2" network down
+    "$1" --datadir "$2" --chain regtest stop
+    rm -rf "$2"
+"""
 
 expect.set_options(timeout=TIMEOUT_SECONDS * 1000)
 
@@ -39,7 +59,7 @@ expect.set_options(timeout=TIMEOUT_SECONDS * 1000)
 @contextlib.contextmanager
 def chromium():
     """Runs the system's Chromium, or the program that CHROMIUM names."""
-    names = [os.environ.get("CHROMIUM"), "chromium", "chromium-browser", "google-chrome"]
+    names = [os.environ.get("CHROMIUM"), *BROWSERS]
     path = next(filter(None, (shutil.which(name) for name in names if name)), None)
     if not path:
         raise RuntimeError("Chromium is not installed: run `deploy/setup browser`")
@@ -47,15 +67,48 @@ def chromium():
         yield playwright.chromium.launch(executable_path=path)
 
 
-def serve_from_source(route):
-    path = urlsplit(route.request.url).path
+def load(page, url=None):
+    """Opens `url` or reloads, and returns once the page's scripts have run.
+
+    Use this instead of `page.goto`, which also succeeds if a script could not be fetched.
+    """
+    failures = []
+
+    def record(request):
+        if request.resource_type in ("script", "stylesheet"):
+            failures.append(f"{request.url}: {request.failure}")
+
+    page.on("requestfailed", record)
+    if url:
+        page.goto(url)
+    else:
+        page.reload()
+    page.remove_listener("requestfailed", record)
+    assert not failures, f"the page did not load: {failures[0]}"
+    page.evaluate(AWAIT_MODULES)
+
+
+def wait_until(page, condition, describe=lambda: "the condition has not become true"):
+    """Polls `condition`, while `page` handles its events."""
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while not condition():
+        assert time.monotonic() < deadline, describe()
+        page.wait_for_timeout(200)
+
+
+def source_file(url):
+    """Returns the file that a lab serves at `url`, if there is one."""
+    path = urlsplit(url).path
     name = PAGES.get(path) or path.removeprefix("/assets/")
-    for directory in ASSET_DIRECTORIES:
-        if (directory / name).is_file():
-            policy = {"Content-Security-Policy": "default-src 'self'"}
-            route.fulfill(path=directory / name, headers=policy)
-            return
-    route.fallback()
+    files = (directory / name for directory in ASSET_DIRECTORIES if "/" not in name)
+    return next(filter(Path.is_file, files), None)
+
+
+def serve_from_source(route):
+    if file := source_file(route.request.url):
+        route.fulfill(path=file, headers={"Content-Security-Policy": POLICY})
+    else:
+        route.fallback()
 
 
 def new_context(browser, problems, **options):
@@ -88,26 +141,35 @@ def new_phone(browser, problems, **options):
 
 
 class Quarry:
-    """The binary that QUARRY names, with a temporary data directory."""
+    """The binary that QUARRY names, with a temporary data directory. No process outlives it."""
 
     def __init__(self):
         self.binary = os.environ.get("QUARRY", ROOT / "target/release/quarry")
         self.datadir = Path(tempfile.mkdtemp(prefix="quarry-"))
-        self._environment = {k: v for k, v in os.environ.items() if not k.startswith("QUARRY_")}
+        environment = {k: v for k, v in os.environ.items() if not k.startswith("QUARRY_")}
         self._children = []
-        self._has_lab = False
+        self._cleaner = subprocess.Popen(
+            ["sh", "-c", CLEAN_UP, "sh", self.binary, self.datadir],
+            env=environment,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            process_group=0,
+        )
+        self._options = {
+            "env": environment,
+            "stdin": subprocess.DEVNULL,
+            "process_group": self._cleaner.pid,
+        }
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
-        if self._has_lab:
-            # The test may have ended the lab already.
-            self.run("network", "down", check=False)
         for child in self._children:
             child.kill()
             child.wait()
-        shutil.rmtree(self.datadir, ignore_errors=True)
+        self._cleaner.communicate()
 
     def _command(self, args):
         return [self.binary, "--datadir", self.datadir, *map(str, args)]
@@ -116,8 +178,7 @@ class Quarry:
         """Runs a command to its end, and returns its output."""
         result = subprocess.run(
             self._command(args),
-            env=self._environment,
-            stdin=subprocess.DEVNULL,
+            **self._options,
             capture_output=True,
             text=True,
             timeout=TIMEOUT_SECONDS,
@@ -129,13 +190,11 @@ class Quarry:
 
     def spawn(self, *args, **options):
         """Starts a command, which is killed at the end. `options` are those of Popen."""
-        options = {"env": self._environment, "stdin": subprocess.DEVNULL, **options}
-        self._children.append(subprocess.Popen(self._command(args), **options))
+        self._children.append(subprocess.Popen(self._command(args), **self._options | options))
         return self._children[-1]
 
     def start_lab(self, *flags, listen="127.0.0.1:0"):
         """Starts `quarry network`, and returns when its nodes are linked."""
-        self._has_lab = True
         output = self.run("network", "--detach", "--json", "--dashboard-listen", listen, *flags)
         return Lab(json.loads(output))
 

@@ -6,7 +6,7 @@ from base64 import b64encode
 from itertools import pairwise
 
 from class_support import ScriptedStudent
-from harness import PROJECTOR, ROOT, Quarry, chromium, new_context, new_phone
+from harness import PROJECTOR, ROOT, Quarry, chromium, load, new_context, new_phone
 from playwright.sync_api import expect
 
 # Enough for the charts to take shape.
@@ -54,7 +54,7 @@ def take_dashboard(browser, quarry):
         *["--hash-shares", "25,20,10,25,20"],
     )
     page = browser.new_page(viewport=PROJECTOR, device_scale_factor=2, reduced_motion="reduce")
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     mine_until(page, lab, BLOCKS_BEFORE_THE_FORK)
     for _ in range(ATTEMPTS):
         if fork(page, lab):
@@ -102,10 +102,10 @@ def take_classroom(browser, quarry):
     lab = quarry.start_class("--nodes", 2, "--class-url", CLASS_URL)
     problems = []
     page = new_context(browser, problems, device_scale_factor=2).new_page()
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     page.get_by_role("button", name="Hide the QR code").click()
     phone = new_phone(browser, problems, viewport=PHONE_SCREEN, device_scale_factor=2)
-    phone.goto(lab.join_url())
+    load(phone, lab.join_url())
     phone.get_by_label("Your name").fill("Ada")
     phone.get_by_role("button", name="Join the class").click()
     expect(phone.locator("#balance")).to_be_visible()

@@ -4,8 +4,8 @@ import csv
 import io
 import re
 
-import pytest
 from class_support import ScriptedStudent
+from harness import load, wait_until
 from playwright.sync_api import expect
 
 NAMES = ["Ada", "Ben", "Cleo"]
@@ -25,7 +25,7 @@ def button(page, name):
 
 
 def join(phone, url, name):
-    phone.goto(url)
+    load(phone, url)
     phone.get_by_label("Your name").fill(name)
     button(phone, "Join the class").click()
     expect(phone.locator("#balance")).to_have_text("10 coins")
@@ -64,11 +64,7 @@ def roster(lab):
 
 
 def expect_one_chain(page, lab):
-    for _ in range(900):
-        if len({node["tip"] for node in lab.nodes()}) == 1:
-            return
-        page.wait_for_timeout(200)
-    pytest.fail(f"the nodes have different tips: {lab.nodes()}")
+    wait_until(page, lambda: len({node["tip"] for node in lab.nodes()}) == 1, lab.nodes)
 
 
 def export(page):
@@ -82,7 +78,7 @@ def export(page):
 
 def test_three_students_mine_pay_and_double_spend_across_a_split(page, open_phone, start_class):
     lab = start_class("--nodes", 2, "--block-time", "1s")
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     headline = page.get_by_role("heading", level=1)
     expect(page.get_by_role("img", name="QR code")).to_be_visible()
     code = page.locator("#invitation .join-code").inner_text()
@@ -143,7 +139,7 @@ def test_student_completes_a_lessons_task_and_returns_with_the_same_coins(
     expect(ada.locator("#balance")).to_have_text(re.compile(r"^6\.9"))
     coins = ada.locator("#balance").get_attribute("data-confirmed")
 
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     button(page, "Lessons").click()
     page.locator('[data-lesson="signatures"]').click()
     lesson = page.locator("#lesson")
@@ -190,11 +186,11 @@ def test_teachers_token_reaches_neither_a_student_nor_the_projector(page, open_p
     for path in paths:
         response = phone.request.get(lab.url + path, headers={"Authorization": f"Bearer {token}"})
         texts.append(f"{response.headers} {response.text()}")
-    phone.goto(f"{lab.url}#node={node}")
+    load(phone, f"{lab.url}#node={node}")
     expect(phone.get_by_text("Read-only")).to_be_attached()
     texts.append(phone.content())
 
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     expect(page.locator(".join-code").first).to_have_text(lab.classroom()["code"])
     texts += [page.url, page.title(), page.content(), lab.classroom()["join_url"]]
     assert [text for text in texts if lab.token in text] == []

@@ -4,7 +4,7 @@ import re
 
 import pytest
 from class_support import ScriptedStudent
-from harness import PHONE
+from harness import PHONE, load, wait_until
 from playwright.sync_api import expect
 
 
@@ -15,7 +15,7 @@ def lab(start_lab):
 
 
 def visit(page, url):
-    page.goto(url)
+    load(page, url)
     expect(page.get_by_role("heading", level=1)).to_contain_text("nodes are on one chain")
 
 
@@ -37,11 +37,7 @@ def links(page, state):
 
 def wait_for_peers(page, lab, peers):
     """Waits until the nodes themselves report these peers."""
-    for _ in range(900):
-        if [status["peers"] for status in lab.nodes()] == peers:
-            return
-        page.wait_for_timeout(200)
-    pytest.fail(f"the peers are not {peers}: {lab.nodes()}")
+    wait_until(page, lambda: [status["peers"] for status in lab.nodes()] == peers, lab.nodes)
 
 
 def fork(page, lab):
@@ -106,7 +102,7 @@ def test_timeline_scrubs_back_to_a_fork_that_has_ended(page, lab):
 
 
 def test_double_spend_lesson_needs_only_next_and_its_task_only_the_page(page, start_lab):
-    page.goto(start_lab("--scenario", "double-spend").control_url)
+    load(page, start_lab("--scenario", "double-spend").control_url)
     lesson = page.get_by_role("region", name="Lesson")
     task = lesson.locator(".task")
     rivals = page.get_by_role("tabpanel", name="Double spend").get_by_role("article")
@@ -149,7 +145,7 @@ def test_controls_fail_without_the_token(page, lab):
 def test_token_leaves_the_address_bar_and_survives_a_reload(page, lab):
     visit(page, lab.control_url)
     assert page.url == lab.url
-    page.reload()
+    load(page)
     expect(button(page, "Split in half")).to_be_enabled()
 
 
@@ -280,7 +276,7 @@ def test_address_selects_a_node_and_loses_only_the_token(page, lab):
     visit(page, f"{lab.control_url}&node=2")
     expect(page.get_by_role("tabpanel", name=lab.nodes()[1]["name"])).to_be_visible()
     assert page.url == f"{lab.url}#node=2"
-    page.goto(f"{lab.url}#node=3")
+    load(page, f"{lab.url}#node=3")
     expect(node(page, 3)).to_have_attribute("aria-pressed", "true")
 
 
@@ -305,7 +301,7 @@ def test_hash_rate_is_multiplied_from_the_mining_tab(page, start_lab):
 
 def test_teacher_invites_and_manages_a_class(page, start_class):
     lab = start_class()
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     invitation = page.get_by_role("region", name="Join the class")
     expect(invitation).to_contain_text(lab.classroom()["code"])
     dana = ScriptedStudent(lab, "Dana")

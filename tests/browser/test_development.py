@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from harness import PHONE, PROJECTOR
+from harness import PHONE, PROJECTOR, load
 from playwright.sync_api import expect
 
 # The interval at which an open page checks the node.
@@ -33,10 +33,7 @@ class DevelopmentNode:
 
 @pytest.fixture
 def node(quarry):
-    try:
-        yield DevelopmentNode(quarry)
-    finally:
-        quarry.run("--chain", "regtest", "stop", check=False)
+    return DevelopmentNode(quarry)
 
 
 @pytest.fixture(params=[PROJECTOR, PHONE], ids=["desktop", "phone"], autouse=True)
@@ -46,7 +43,7 @@ def width(request, page):
 
 
 def test_open_page_follows_the_automatic_block_settings(page, node, width):
-    page.goto(node.url)
+    load(page, node.url)
     badges = page.locator("#auto-mining .badge")
     expect(badges).to_have_text(["automine"])
     node.run("rpc", "setblocktime", 0.5)
@@ -60,14 +57,14 @@ def test_open_page_follows_the_automatic_block_settings(page, node, width):
 def test_open_page_of_an_idle_chain_shows_changed_settings(page, node):
     # The page fetches itself once more when its event stream opens. After that no event comes.
     with page.expect_response(lambda response: response.request.resource_type == "fetch"):
-        page.goto(node.url)
+        load(page, node.url)
     node.run("rpc", "setautomine", "false")
     node.run("rpc", "setmocktime", 4_000_000_000)
     expect(page.locator("#auto-mining .badge")).to_have_text(["mock time"], timeout=3 * CHECK_MS)
 
 
 def test_labels_of_the_faucet_and_the_accounts_are_not_cut_off(page, node, width):
-    page.goto(f"{node.url}/tx/{node.faucet(page)}")
+    load(page, f"{node.url}/tx/{node.faucet(page)}")
     labels = page.locator("#flow .labelled .badge")
     expect(labels).to_have_text(["faucet", "test account 1", "faucet"])
     for label in labels.all():
@@ -80,7 +77,7 @@ def test_labels_of_the_faucet_and_the_accounts_are_not_cut_off(page, node, width
 
 def test_dropped_transaction_is_listed_explained_and_can_be_submitted_again(page, node):
     txid = node.faucet(page)
-    page.goto(node.url)
+    load(page, node.url)
     printed = node.run("reorg", 1, "--drop", txid)
     page.locator("#dropped").get_by_title(txid).click()
     expect(page.locator("h1")).to_have_text("Transaction dropped")
@@ -95,9 +92,9 @@ def test_dropped_transaction_is_listed_explained_and_can_be_submitted_again(page
 def test_returned_transaction_stays_unconfirmed_until_a_block_is_requested(page, node):
     txid = node.faucet(page)
     assert f"Unconfirmed  {txid}" in node.run("reorg", 1, "--unconfirm", txid)
-    page.goto(node.url)
+    load(page, node.url)
     expect(page.locator("#mempool .badge")).to_have_text("held")
-    page.goto(f"{node.url}/tx/{txid}")
+    load(page, f"{node.url}/tx/{txid}")
     expect(page.locator("h1")).to_have_text("Transaction unconfirmed")
     expect(page.locator("#held")).to_contain_text("quarry mine 1")
     node.run("mine", 1)

@@ -7,7 +7,7 @@ import urllib.request
 from base64 import b64encode
 
 import pytest
-from harness import PHONE, PROJECTOR, TIMEOUT_SECONDS
+from harness import PHONE, PROJECTOR, TIMEOUT_SECONDS, load
 from playwright.sync_api import expect
 
 # The key 1 and its address, and another address.
@@ -90,14 +90,14 @@ def test_every_page_names_the_node_and_fits_the_width(page, node, width):
         (f"/address/{OWNER}", "Address"),
         (f"/tx/{'0' * 64}", "Not Found"),
     ]:
-        page.goto(node.url + path)
+        load(page, node.url + path)
         expect(page.locator("h1")).to_contain_text(heading)
         expect(page.locator("header .node")).to_have_text("alice")
         assert page.evaluate("document.documentElement.scrollWidth") <= width, path
 
 
 def test_stale_block_leads_to_the_double_spend_and_its_rival(page, node):
-    page.goto(node.url)
+    load(page, node.url)
     page.locator(f'.tree-block[data-state="stale"][data-hash="{node.stale}"]').click()
     expect(page.locator("h1")).to_have_text("Block 106 stale")
     expect(page.locator("#rivals a")).to_have_attribute("title", node.active)
@@ -115,7 +115,7 @@ def test_stale_block_leads_to_the_double_spend_and_its_rival(page, node):
 
 
 def test_search_accepts_shortened_hashes(page, node):
-    page.goto(node.url)
+    load(page, node.url)
     search(page, f"…{node.stale[-12:]}")
     expect(page).to_have_url(f"{node.url}/block/{node.stale}")
     search(page, f" {node.lost[-12:]} ")
@@ -125,7 +125,7 @@ def test_search_accepts_shortened_hashes(page, node):
 
 
 def test_tree_follows_the_tip_from_the_start(page, node):
-    page.goto(node.url)
+    load(page, node.url)
     for _ in range(2):
         [tip] = node.mine(1)
         expect(page.locator(f'.tree-block[data-hash="{tip}"]')).to_be_in_viewport(ratio=1)
@@ -133,7 +133,7 @@ def test_tree_follows_the_tip_from_the_start(page, node):
 
 
 def test_live_update_keeps_the_scroll_position_of_the_page_and_the_tree(page, node):
-    page.goto(node.url)
+    load(page, node.url)
     # The leftmost block in view, with its position on the screen.
     in_view = """() => [...document.querySelectorAll(".tree-block")]
         .map((block) => [Math.round(block.getBoundingClientRect().x), block.dataset.hash])
@@ -154,7 +154,7 @@ def test_live_update_keeps_the_scroll_position_of_the_page_and_the_tree(page, no
 
 def test_open_transaction_page_learns_of_its_replacement_and_keeps_its_place(page, node):
     cheap = node.rpc("sendrawtransaction", node.spend(1, 5))
-    page.goto(f"{node.url}/tx/{cheap}")
+    load(page, f"{node.url}/tx/{cheap}")
     expect(page.locator("h1")).to_have_text("Transaction unconfirmed")
     opened = page.locator("#scripts details").last
     opened.locator("summary").click()

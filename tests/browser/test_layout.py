@@ -4,16 +4,14 @@ The page is served from the source tree and reads a made-up event log, so no lab
 """
 
 import itertools
-import json
 import re
 from collections.abc import Iterable, Sequence
-from urllib.parse import urlsplit
 
 import pytest
-from harness import PHONE, PROJECTOR, ROOT
-from playwright.sync_api import Locator, Page, Route, expect
+from fake_log import FakeLab, send
+from harness import PHONE, PROJECTOR
+from playwright.sync_api import Locator, Page, expect
 
-ASSETS = [ROOT / "src/lab/dashboard/assets", ROOT / "src/explorer/assets/shared"]
 NAMES = ["Granite", "Marble", "Slate", "Basalt", "Quartz", "Flint", "Jade", "Onyx", "Pumice"]
 COLORS = ["#3b82f6", "#f59e0b", "#10b981", "#ec4899", "#8b5cf6", "#06b6d4", "#ef4444"]
 TOPOLOGIES = ["mesh", "ring", "line", "star", "random"]
@@ -26,11 +24,6 @@ STUDENT = {"online": True, "mining": True, "may_mine": True, "away": False, "rel
 STUDENT |= {"blocks": 12, "payments_sent": 10, "payments_received": 11, "tasks": []}
 STUDENT |= {"balance": "1209.99990000"}
 TASK = {"hint": CAPTION[:180], "learner": 1, "goals": 4, "attacks": True, "coins": None}
-FAKE_STREAM = """window.EventSource = class {
-    constructor() { window.stream = this; }
-    close() {}
-};
-setInterval(() => window.stream?.onmessage({data: "[]"}), 1000);"""
 
 # Returns a sentence for each pair of things that overlap, and for each thing that is cut. Things
 # are lines of text and the shapes below. What a scrolling element hides does not count as cut.
@@ -216,28 +209,9 @@ class Log:
         }
 
 
-def visit(page: Page, viewport: dict[str, int], api: dict[str, object] | None = None) -> Page:
-    """Opens the page. `api` has the responses of the lab, by the last part of their paths."""
-    responses = {"access": {}, **(api or {})}
-
-    def serve(route: Route) -> None:
-        name = urlsplit(route.request.url).path.rpartition("/")[2] or "index.html"
-        files = [directory / name for directory in ASSETS if (directory / name).is_file()]
-        if files:
-            route.fulfill(path=files[0])
-        else:
-            route.fulfill(json=responses.get(name, {}), status=200 if name in responses else 404)
-
-    page.set_viewport_size(viewport)
-    page.add_init_script(FAKE_STREAM)
-    page.route("**/*", serve)
-    page.goto("http://127.0.0.1/#token=0")
-    return page
-
-
 @pytest.fixture(params=[PROJECTOR, PHONE], ids=["projector", "phone"])
-def dashboard(page: Page, request: pytest.FixtureRequest) -> Page:
-    return visit(page, request.param)
+def dashboard(fake_lab: FakeLab, request: pytest.FixtureRequest) -> Page:
+    return fake_lab.visit(request.param)
 
 
 def show(page: Page, log: Log) -> None:
@@ -245,9 +219,7 @@ def show(page: Page, log: Log) -> None:
     marker = f"Log {next(log.serials)} ends."
     log.add("note", level="info", text=marker)
     log.add("clock")
-    page.evaluate(
-        "(data) => { stream.onopen(); stream.onmessage({data}); }", json.dumps(log.records)
-    )
+    send(page, log.records)
     expect(page.locator("#events")).to_contain_text(marker)
     expect(page.get_by_role("button", name="Add node")).to_be_visible()
     settle(page)
@@ -274,10 +246,11 @@ def assert_in_view(page: Page, blocks: Iterable[str]) -> None:
         expect(block(page, name)).to_be_in_viewport(ratio=1)
 
 
-def test_check_finds_overlapping_and_cut_things(page: Page) -> None:
-    show(visit(page, PROJECTOR), Log(12))
-    page.add_style_tag(content=".node { translate: 99px 99px !important }")
-    page.add_style_tag(content="#header .button { overflow: clip; width: 9px }")
+def test_check_finds_overlapping_and_cut_things(page: Page, fake_lab: FakeLab) -> None:
+    show(fake_lab.visit(PROJECTOR), Log(12))
+    add_rule = "(rule) => document.styleSheets[0].insertRule(rule)"
+    page.evaluate(add_rule, ".node { translate: 99px 99px !important }")
+    page.evaluate(add_rule, "#header .button { overflow: clip; width: 9px }")
     found = page.evaluate(FIND_FAULTS, False)
     assert 'body "" overlaps body ""' in found
     assert any(re.match("name .* overlaps name ", fault) for fault in found)
@@ -359,11 +332,11 @@ def test_lesson_bar_fits_and_warns_when_the_lesson_goes_differently(dashboard: P
     assert colors[None] == colors["pending"] != colors["differs"] == colors["stopped"]
 
 
-def test_link_label_has_the_delay_and_the_bandwidth(page: Page) -> None:
+def test_link_label_has_the_delay_and_the_bandwidth(page: Page, fake_lab: FakeLab) -> None:
     log = Log(3)
     log.shape(1, 2, 2000, 10_000)
     log.shape(1, 3, 0, 200_000)
-    assert faults(visit(page, PROJECTOR), log) == []
+    assert faults(fake_lab.visit(PROJECTOR), log) == []
     labels = page.locator("#topology .latency").all_text_contents()
     assert sorted(labels) == ["100 ms", "2 s, 10 kbit/s", "200 kbit/s"]
 
@@ -436,10 +409,10 @@ def test_markers_of_nodes_that_fell_behind_fit(dashboard: Page) -> None:
 
 
 @pytest.mark.parametrize("viewport", [PROJECTOR, PHONE], ids=["projector", "phone"])
-def test_class_of_sixty_fits(page: Page, viewport: dict[str, int]) -> None:
+def test_class_of_sixty_fits(page: Page, fake_lab: FakeLab, viewport: dict[str, int]) -> None:
     log = Log(63, "random")
     log.give_balances()
-    visit(page, viewport, log.enrol())
+    fake_lab.visit(viewport, log.enrol())
     log.add("student", node=9, away=True, removed=False)
     log.mine("secret", log.trunk, 2, [9])
     show(page, log)
@@ -452,10 +425,12 @@ def test_class_of_sixty_fits(page: Page, viewport: dict[str, int]) -> None:
         assert page.evaluate(FIND_FAULTS, False) == [], name
 
 
-def test_qr_code_is_large_and_dark_on_white_with_a_quiet_zone(page: Page) -> None:
+def test_qr_code_is_large_and_dark_on_white_with_a_quiet_zone(
+    page: Page, fake_lab: FakeLab
+) -> None:
     page.emulate_media(color_scheme="dark")
     log = Log(3)
-    show(visit(page, PROJECTOR, log.enrol()), log)
+    show(fake_lab.visit(PROJECTOR, log.enrol()), log)
     code = page.get_by_role("region", name="Join the class").get_by_role("img", name="QR code")
     expect(code).to_be_in_viewport(ratio=1)
     expect(code.locator("rect")).to_have_css("fill", "rgb(255, 255, 255)")
@@ -467,11 +442,13 @@ def test_qr_code_is_large_and_dark_on_white_with_a_quiet_zone(page: Page) -> Non
 
 
 @pytest.mark.parametrize("panel", ["block", "mempool", "revenue", "balances"])
-def test_task_its_panel_the_tree_and_the_network_fit_a_projector(page: Page, panel: str) -> None:
+def test_task_its_panel_the_tree_and_the_network_fit_a_projector(
+    page: Page, fake_lab: FakeLab, panel: str
+) -> None:
     log = Log(4)
     log.give_balances()
     log.caption(step=7, waiting=False, show=panel, task=TASK)
-    show(visit(page, PROJECTOR), log)
+    show(fake_lab.visit(PROJECTOR), log)
     for part in ["#lesson", "#lesson-panel", "#tree", "#topology", "#details"]:
         expect(page.locator(part)).to_be_in_viewport(ratio=1)
     assert page.evaluate(FIND_FAULTS, False) == []

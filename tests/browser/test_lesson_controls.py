@@ -1,6 +1,7 @@
 """Back, Next, a presenter's keys, tasks and the list of lessons."""
 
 import pytest
+from harness import load
 from playwright.sync_api import expect
 
 TASK = {"hint": "Use the Pay form.", "learner": 1, "goals": 2, "attacks": False, "coins": None}
@@ -114,7 +115,7 @@ def test_task_shows_its_hint_and_progress_and_completes_the_lesson(page, log, ac
 def test_list_leads_through_the_lessons_and_back_to_the_lab(page, start_lab):
     lab = start_lab("--nodes", 2, "--no-mine")
     lessons = [lesson["name"] for lesson in lab.request("api/lessons")["lessons"]]
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     button(page, "Lessons").click()
     page.locator('[data-lesson="double-spend"]').click()
     expect(caption(page)).to_have_text("Four nodes agree")
@@ -141,7 +142,7 @@ def test_scenario_without_captions_restarts(page, start_lab, tmp_path):
     scenario = tmp_path / "silent.toml"
     scenario.write_text('[network]\nmining = false\n[[step]]\naction = "mine"\nnode = 1\n')
     lab = start_lab("--scenario", scenario)
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     expect(page.locator(".tree-block")).to_have_count(2)
     lab.act(action="mine", node=1, count=2)
     expect(page.locator(".tree-block")).to_have_count(4)

@@ -3,11 +3,10 @@
 import tomllib
 
 import pytest
-from harness import ROOT, TIMEOUT_SECONDS
+from harness import ROOT, load, wait_until
 from playwright.sync_api import expect
 
 LESSONS = ROOT / "src/lab/scenario/builtin"
-POLL_MS = 200
 
 
 class Lesson:
@@ -20,7 +19,7 @@ class Lesson:
         self.numbers = {node["name"]: number for number, node in enumerate(lab.nodes(), start=1)}
         self.panel = page.locator("#lesson-panel")
         self._position = 0
-        page.goto(lab.control_url)
+        load(page, lab.control_url)
         self.expect_caption(self.titles[0])
 
     def button(self, name):
@@ -45,11 +44,7 @@ class Lesson:
         assert not any(record["met"] for record in self.lab.events("task"))
 
     def wait_until(self, condition):
-        for _ in range(TIMEOUT_SECONDS * 1000 // POLL_MS):
-            if condition():
-                return
-            self.page.wait_for_timeout(POLL_MS)
-        pytest.fail("the condition has not become true")
+        wait_until(self.page, condition)
 
     def expect_goals(self, met):
         self.wait_until(lambda: any(record["met"] >= met for record in self.lab.events("task")))

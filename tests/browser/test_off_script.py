@@ -5,6 +5,7 @@ import re
 import signal
 
 import pytest
+from harness import load
 from playwright.sync_api import expect
 
 # More rounds repeat the double spend, each on a new lab.
@@ -36,7 +37,7 @@ def go_to_step(page, last):
 @pytest.mark.parametrize("flags", [["--no-mine"], ["--block-time", "1s"]], ids=["idle", "mining"])
 def test_split_pay_spend_again(page, start_lab, flags, mines_first, _round):
     lab = start_lab(*flags)
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     button(page, "Split in half").click()
     expect(button(page, "Heal")).to_be_visible()
     expect(page.get_by_role("status")).to_contain_text("cut: nodes")
@@ -54,7 +55,7 @@ def test_split_pay_spend_again(page, start_lab, flags, mines_first, _round):
 
 def test_lesson_that_was_healed_says_so_and_restarts(page, start_lab):
     lab = start_lab("--scenario", "double-spend")
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     go_to_step(page, 4)
     button(page, "Heal").click()
     expect(page.get_by_role("status")).to_contain_text("healed")
@@ -73,7 +74,7 @@ def test_lesson_that_was_healed_says_so_and_restarts(page, start_lab):
 
 def test_lesson_waits_for_a_node_that_was_killed(page, start_lab):
     lab = start_lab("--scenario", "double-spend")
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     go_to_step(page, 2)
     lab.act(action="kill", node="shop")
     button(page, "Next").click()
@@ -86,7 +87,7 @@ def test_blocks_that_fund_a_split_do_not_count_as_finds(page, start_lab):
     lab = start_lab("--no-mine")
     lab.act(action="cut", fund=True)
     lab.act(action="mine", node=2)
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     expect(page.get_by_role("button", name="found by")).to_have_count(4)
     expect(page.get_by_role("button", name="found by Slate")).to_have_count(1)
     page.get_by_role("tab", name="Nodes").click()
@@ -95,7 +96,7 @@ def test_blocks_that_fund_a_split_do_not_count_as_finds(page, start_lab):
 
 def test_lesson_with_a_tie_says_what_it_waits_for(page, start_lab):
     lab = start_lab("--scenario", "double-spend")
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     go_to_step(page, 6)
     lab.act(action="mine", node="miner")
     expect(caption(page)).to_have_text("This went differently")
@@ -109,7 +110,7 @@ def test_lesson_with_a_tie_says_what_it_waits_for(page, start_lab):
 
 def test_frozen_node_is_shown_as_not_responding_until_it_returns(page, start_lab):
     lab = start_lab("--no-mine")
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     frozen = lab.nodes()[1]
     os.kill(frozen["pid"], signal.SIGSTOP)
     try:

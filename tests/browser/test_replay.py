@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from harness import new_context
+from harness import load, new_context
 from playwright.sync_api import expect
 
 READ_TREE = """(blocks) => blocks
@@ -43,7 +43,7 @@ def open_offline(browser):
     def open_file(path):
         files.append(path.as_uri())
         page = context.new_page()
-        page.goto(path.as_uri())
+        load(page, path.as_uri())
         expect(page.get_by_text("Saved run")).to_be_visible()
         return page
 
@@ -63,7 +63,7 @@ def tree(page):
 
 def test_saved_run_shows_the_same_tree_as_the_live_page(page, start_lab, open_offline, tmp_path):
     lab = start_lab("--nodes", 3, "--no-mine", "--traffic", 0)
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     lab.act(action="pay", to=2, amount=1.5, **{"from": 1})
     lab.act(action="cut", groups=[[1, 2], [3]])
     lab.act(action="mine", node=3)

@@ -2,6 +2,7 @@
 
 import re
 
+from harness import load
 from playwright.sync_api import expect
 
 
@@ -15,7 +16,7 @@ def simulation(lab):
 
 def test_time_is_paused_and_accelerated_from_the_page(page, start_lab):
     lab = start_lab("--simulate", "--nodes", 3, "--latency", "10m", "--no-mine")
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     headline = page.get_by_role("heading", level=1)
     expect(headline).to_have_text("All 3 nodes are on one chain.")
     expect(page.locator(".brand")).to_contain_text("simulation")
@@ -42,7 +43,7 @@ def test_time_is_paused_and_accelerated_from_the_page(page, start_lab):
 
 
 def test_real_lab_has_no_controls_for_time(page, start_lab):
-    page.goto(start_lab("--nodes", 1, "--no-mine").control_url)
+    load(page, start_lab("--nodes", 1, "--no-mine").control_url)
     expect(button(page, "Add node")).to_be_visible()
     expect(button(page, "Pause time")).to_have_count(0)
     expect(page.get_by_label("Speed")).to_have_count(0)
@@ -51,7 +52,7 @@ def test_real_lab_has_no_controls_for_time(page, start_lab):
 def test_ten_thousand_nodes_are_cut_and_healed(page, start_lab):
     flags = ["--nodes", 10_000, "--latency", "50ms", "--block-time", "10m", "--speed", 600]
     lab = start_lab("--simulate", *flags)
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     headline = page.get_by_role("heading", level=1)
     groups = page.get_by_role("tabpanel", name="Groups")
     expect(page.locator(".parameters")).to_have_text("10,000 nodes · a block every 10 min")
@@ -85,7 +86,7 @@ def test_ten_thousand_nodes_are_cut_and_healed(page, start_lab):
 
 def test_double_spend_goes_through_the_other_side_of_a_sampled_network(page, start_lab):
     lab = start_lab("--simulate", "--nodes", 1_000, "--no-mine")
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     button(page, "Split in half").click()
     expect(button(page, "Heal")).to_be_enabled()
     # Few of the sampled nodes are peers, so the graph shows each side in several pieces.
@@ -105,7 +106,7 @@ def test_lesson_offers_to_resume_the_time_that_its_next_step_needs(page, start_l
         '[[step]]\nafter = "1s"\ntitle = "Second"\ntext = "Done."\n'
     )
     lab = start_lab("--simulate", "--scenario", scenario)
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     button(page, "Pause time").click()
     expect(button(page, "Resume time")).to_be_visible()
     button(page, "Next").click()

@@ -4,6 +4,7 @@ import socket
 
 import pytest
 from class_support import ScriptedStudent
+from harness import load
 from playwright.sync_api import expect
 
 SMALL_PHONE = {"width": 360, "height": 740}
@@ -49,7 +50,7 @@ def submit_name(page, name):
 
 
 def join(page, lab, name):
-    page.goto(lab.join_url())
+    load(page, lab.join_url())
     submit_name(page, name)
     expect(page.locator("#balance")).to_have_text("10 coins")
 
@@ -73,7 +74,7 @@ def test_each_rejected_join_says_why(phone, start_class):
     lab = start_class(*FLAGS, "--class-size", 2)
     ScriptedStudent(lab, "Bob")
     code, alert = lab.classroom()["code"], phone.get_by_role("alert")
-    phone.goto(lab.join_url())
+    load(phone, lab.join_url())
     expect(phone.get_by_label("Class code")).to_have_value(code)
 
     phone.get_by_label("Class code").fill(code + "X")
@@ -130,7 +131,7 @@ def test_reload_keeps_the_student_signed_in(phone, lab, is_storage_blocked):
     if is_storage_blocked:
         phone.add_init_script(BLOCK_STORAGE)
     join(phone, lab, "Ada")
-    phone.reload()
+    load(phone)
     expect(phone.locator("#name")).to_have_text("Ada")
     expect(phone.locator("#balance")).to_have_text("10 coins")
     expect(banner(phone, "storage")).to_have_count(int(is_storage_blocked))
@@ -141,12 +142,12 @@ def test_join_whose_response_is_lost_completes_after_a_reload(phone, lab):
         route.fetch()
         route.abort()
 
-    phone.goto(lab.join_url())
+    load(phone, lab.join_url())
     phone.route("**/api/class/join", lose_response)
     submit_name(phone, "Ada")
     expect(phone.get_by_role("alert")).to_contain_text("cannot be reached")
     phone.unroute_all(behavior="wait")
-    phone.reload()
+    load(phone)
     expect(phone.locator("#balance")).to_have_text("10 coins")
     assert roster(lab) == ["Ada"]
 
@@ -233,7 +234,7 @@ def test_only_one_visible_tab_mines(ada, lab):
         ada.evaluate(SET_HIDDEN, False)
 
     second = ada.context.new_page()
-    second.goto(lab.join_url())
+    load(second, lab.join_url())
     start_mining(second)
     expect(ada.locator("#mine")).to_have_attribute("data-state", "off")
     expect(ada.locator("#mine")).to_contain_text("Another tab is mining")

@@ -9,7 +9,7 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 from bench import start_lab as start_lab_with_history
 from bench import visit_slowly
-from harness import Lab, Quarry
+from harness import Lab, Quarry, load, wait_until
 from playwright.sync_api import Browser, Page, expect
 
 # A headless browser never hides a tab.
@@ -30,7 +30,7 @@ def expect_live(page: Page) -> None:
 
 def test_explorer_link_leads_to_working_pages_on_the_dashboards_port(page: Page, lab: Lab) -> None:
     lab.act(action="mine", node=2, count=2)
-    page.goto(lab.url)
+    load(page, lab.url)
     page.locator('#topology [data-node="2"] .body').click()
     requested: list[str] = []
     with page.context.expect_page() as opened:
@@ -60,7 +60,7 @@ def test_explorer_of_an_attached_node_is_relayed(page: Page, quarry: Quarry) -> 
     flags = ["--no-mine", "--no-mdns", "--node-name=alice", f"--rpc-auth={credentials['rpc-auth']}"]
     quarry.spawn("--chain=regtest", "up", *flags, *ports, stdout=subprocess.DEVNULL)
     addresses = quarry.datadir / "regtest/node.json"
-    wait_for(page, addresses.exists)
+    wait_until(page, addresses.exists)
     rpc = json.loads(addresses.read_text())["rpc"]
     flags = ["--user=lab", f"--password-file={password}", "--dashboard-listen=127.0.0.1:0"]
     quarry.spawn("--chain=regtest", "network", "attach", rpc, *flags, stdout=subprocess.DEVNULL)
@@ -68,22 +68,14 @@ def test_explorer_of_an_attached_node_is_relayed(page: Page, quarry: Quarry) -> 
     def status() -> dict:
         return json.loads(quarry.run("network", "status", "--json", check=False) or "{}")
 
-    wait_for(page, lambda: status().get("ready", False))
-    page.goto(f"{status()['dashboard']}explorer/1")
+    wait_until(page, lambda: status().get("ready", False))
+    load(page, f"{status()['dashboard']}explorer/1")
     expect(page.locator("header .node")).to_have_text("alice")
-
-
-def wait_for(page: Page, condition: Callable[[], bool]) -> None:
-    for _ in range(900):
-        if condition():
-            return
-        page.wait_for_timeout(200)
-    pytest.fail("the condition was not met")
 
 
 def test_explorer_says_that_it_has_lost_the_node_and_reconnects(page: Page, lab: Lab) -> None:
     url = f"{lab.url}explorer/2/"
-    page.goto(url)
+    load(page, url)
     notice, height = page.locator("#connection"), page.locator("#status strong").first
     lab.act(action="stop", node=2)
     expect(notice).to_contain_text("The node has stopped")
@@ -104,7 +96,7 @@ def test_explorer_says_that_it_has_lost_the_node_and_reconnects(page: Page, lab:
 def test_hidden_tabs_leave_their_connections_and_resume(page: Page, lab: Lab) -> None:
     tabs = [page, *(page.context.new_page() for _ in range(7))]
     for tab in tabs:
-        tab.goto(lab.url)
+        load(tab, lab.url)
         expect_live(tab)
         tab.evaluate(SET_HIDDEN, True)
     lab.act(action="mine", node=1, count=2)
@@ -119,7 +111,7 @@ def test_page_shows_a_new_lab_that_started_while_it_was_hidden(
     page: Page, quarry: Quarry, lab: Lab
 ) -> None:
     lab.act(action="mine", node=1, count=2)
-    page.goto(lab.url)
+    load(page, lab.url)
     expect(page.locator(".tree-block")).to_have_count(3)
     page.evaluate(SET_HIDDEN, True)
     quarry.run("network", "down")
@@ -148,19 +140,19 @@ def test_page_goes_live_with_few_bytes_and_loads_a_long_history_later(
         label = page.locator(".tree-block:focus").get_attribute("aria-label") or ""
         return int(re.findall(r"\d+", label)[0])
 
-    page.goto(lab.url)
+    load(page, lab.url)
     expect_live(page)
     assert oldest_height() > 3000
     page.get_by_role("button", name="Load history").click()
     expect(page.get_by_role("button", name=re.compile("history"))).to_have_count(0)
-    wait_for(page, lambda: oldest_height() < 1000)
+    wait_until(page, lambda: oldest_height() < 1000)
     lab.act(action="mine", node=1, count=1)
     height = lab.nodes()[0]["height"]
     expect(page.locator("#headline")).to_contain_text(f"block {height}")
 
     # The owner's page loads the history by itself.
     page.goto("about:blank")
-    page.goto(lab.control_url)
+    load(page, lab.control_url)
     expect_live(page)
     expect(page.get_by_role("button", name=re.compile("history"))).to_have_count(0)
-    wait_for(page, lambda: oldest_height() < 1000)
+    wait_until(page, lambda: oldest_height() < 1000)

@@ -15,7 +15,7 @@ from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 
 import walk_checks as checks
-from harness import TIMEOUT_SECONDS, Quarry, chromium, new_context, new_phone
+from harness import TIMEOUT_SECONDS, Quarry, chromium, load, new_context, new_phone
 from playwright.sync_api import Error as BrowserError
 from playwright.sync_api import expect
 from walk_nodes import Network
@@ -124,7 +124,7 @@ class Walk:
             self.page.evaluate("setHidden(true)")
         self.page = self.context.new_page()
         self.tabs.append(self.page)
-        self.page.goto(self.lab.control_url)
+        load(self.page, self.lab.control_url)
 
     def close_tab(self):
         self.tabs.remove(self.page)
@@ -132,7 +132,7 @@ class Walk:
         self.show(self.tabs[-1])
 
     def browser_steps(self):
-        steps = {"reload": self.page.reload}
+        steps = {"reload": lambda: load(self.page)}
         for key in ("Escape", "PageDown", "PageUp"):
             steps[key] = functools.partial(self.page.keyboard.press, key)
         if len(self.tabs) < MAX_TABS:
@@ -231,7 +231,7 @@ class Walk:
 
     def restart_lesson(self):
         """Restart must lead to the first caption of a new run, from wherever the walk has ended."""
-        self.page.reload()
+        load(self.page)
         self.check()
         if not self.lab.request("api/lessons")["current"]:
             return

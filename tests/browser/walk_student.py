@@ -1,7 +1,7 @@
 """A student's phone in the random walk: its steps, and what must be true of its page."""
 
 import walk_checks as checks
-from harness import ApiError, call
+from harness import ApiError, call, load
 from playwright.sync_api import Error as BrowserError
 from playwright.sync_api import expect
 
@@ -58,7 +58,7 @@ class Phone:
         self.page, self._lab, self._name = page, lab, name
         self._code = lab.classroom()["code"]
         self._rejections = set()
-        page.goto(lab.join_url())
+        load(page, lab.join_url())
         page.get_by_label("Your name").fill(name)
         page.get_by_role("button", name="Join the class").click()
         expect(page.locator("#name")).to_have_text(name)
@@ -74,7 +74,7 @@ class Phone:
         (kind,) = random.choices(choices, [WEIGHTS.get(kind, 1) for kind in choices])
         history.append(f"{self._name}: {kind}")
         if kind == "reload":
-            self.page.reload()
+            load(self.page)
             return True
         index = random.choice([at for at, other in enumerate(kinds) if other == kind])
         control = self.page.evaluate_handle("(at) => controls[at]", index).as_element()
