@@ -14,6 +14,12 @@ from harness import PROJECTOR, Quarry, chromium, load, new_context, new_phone
 CLONE_NEWNET = 0x40000000
 SIOCSIFFLAGS = 0x8914
 IFF_UP = 1
+LONG_TEST_SECONDS = 600
+
+
+def pytest_itemcollected(item):
+    if item.get_closest_marker("long"):
+        item.add_marker(pytest.mark.timeout(LONG_TEST_SECONDS))
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -20,6 +20,8 @@ PROJECTOR = {"width": 1280, "height": 720}
 PHONE = {"width": 390, "height": 844}
 # Only a failing test waits this long.
 TIMEOUT_SECONDS = 30
+# For a step that needs many blocks of real miners. Only long variants and walk.py have such steps.
+MINING_TIMEOUT_SECONDS = 180
 ASSET_DIRECTORIES = [ROOT / "src/lab/dashboard/assets", ROOT / "src/explorer/assets/shared"]
 PAGES = {"/": "index.html", "/join": "join.html"}
 POLICY = re.search(
@@ -88,9 +90,9 @@ def load(page, url=None):
     page.evaluate(AWAIT_MODULES)
 
 
-def wait_until(page, condition, describe=lambda: "the condition has not become true"):
+def wait_until(page, condition, describe=lambda: "timed out", seconds=TIMEOUT_SECONDS):
     """Polls `condition`, while `page` handles its events."""
-    deadline = time.monotonic() + TIMEOUT_SECONDS
+    deadline = time.monotonic() + seconds
     while not condition():
         assert time.monotonic() < deadline, describe()
         page.wait_for_timeout(200)

@@ -36,7 +36,11 @@ def node(quarry):
     return DevelopmentNode(quarry)
 
 
-@pytest.fixture(params=[PROJECTOR, PHONE], ids=["desktop", "phone"], autouse=True)
+@pytest.fixture(
+    params=[pytest.param(PROJECTOR, marks=pytest.mark.long), PHONE],
+    ids=["desktop", "phone"],
+    autouse=True,
+)
 def width(request, page):
     page.set_viewport_size(request.param)
     return request.param["width"]
@@ -55,12 +59,14 @@ def test_open_page_follows_the_automatic_block_settings(page, node, width):
 
 
 def test_open_page_of_an_idle_chain_shows_changed_settings(page, node):
+    page.clock.install()
     # The page fetches itself once more when its event stream opens. After that no event comes.
     with page.expect_response(lambda response: response.request.resource_type == "fetch"):
         load(page, node.url)
     node.run("rpc", "setautomine", "false")
     node.run("rpc", "setmocktime", 4_000_000_000)
-    expect(page.locator("#auto-mining .badge")).to_have_text(["mock time"], timeout=3 * CHECK_MS)
+    page.clock.fast_forward(CHECK_MS)
+    expect(page.locator("#auto-mining .badge")).to_have_text(["mock time"])
 
 
 def test_labels_of_the_faucet_and_the_accounts_are_not_cut_off(page, node, width):

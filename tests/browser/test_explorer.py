@@ -67,7 +67,11 @@ def node(quarry):
     return Node(quarry)
 
 
-@pytest.fixture(params=[PROJECTOR, PHONE], ids=["desktop", "phone"], autouse=True)
+@pytest.fixture(
+    params=[pytest.param(PROJECTOR, marks=pytest.mark.long), PHONE],
+    ids=["desktop", "phone"],
+    autouse=True,
+)
 def width(request, page):
     page.set_viewport_size(request.param)
     return request.param["width"]
@@ -78,6 +82,7 @@ def search(page, text):
     page.keyboard.press("Enter")
 
 
+@pytest.mark.parametrize("width", [PROJECTOR, PHONE], ids=["desktop", "phone"], indirect=True)
 def test_every_page_names_the_node_and_fits_the_width(page, node, width):
     for path, heading in [
         ("/", "Overview"),

@@ -11,9 +11,11 @@ import pytest
 from fake_log import FakeLab, send
 from harness import PHONE, PROJECTOR
 from playwright.sync_api import Locator, Page, expect
+from variants import variants
 
 NAMES = ["Granite", "Marble", "Slate", "Basalt", "Quartz", "Flint", "Jade", "Onyx", "Pumice"]
 COLORS = ["#3b82f6", "#f59e0b", "#10b981", "#ec4899", "#8b5cf6", "#06b6d4", "#ef4444"]
+SCREENS = {"projector": PROJECTOR, "phone": PHONE}
 TOPOLOGIES = ["mesh", "ring", "line", "star", "random"]
 CAPTION = (
     "The shop has switched to the branch with more work, as every node must. Its block is stale, "
@@ -209,9 +211,14 @@ class Log:
         }
 
 
-@pytest.fixture(params=[PROJECTOR, PHONE], ids=["projector", "phone"])
-def dashboard(fake_lab: FakeLab, request: pytest.FixtureRequest) -> Page:
-    return fake_lab.visit(request.param)
+@pytest.fixture(params=SCREENS)
+def screen(request: pytest.FixtureRequest) -> str:
+    return request.param
+
+
+@pytest.fixture
+def dashboard(fake_lab: FakeLab, screen: str) -> Page:
+    return fake_lab.visit(SCREENS[screen])
 
 
 def show(page: Page, log: Log) -> None:
@@ -257,7 +264,7 @@ def test_check_finds_overlapping_and_cut_things(page: Page, fake_lab: FakeLab) -
     assert 'button "Add node" is cut' in found
 
 
-@pytest.mark.parametrize("size", [3, 12, 50])
+@variants(screen=SCREENS, size=[3, 12, 50], default=[("projector", 50), ("phone", 12)])
 def test_topologies_fit_whole_and_partitioned(dashboard: Page, size: int) -> None:
     for topology in TOPOLOGIES:
         log = Log(size, topology)
@@ -269,8 +276,11 @@ def test_topologies_fit_whole_and_partitioned(dashboard: Page, size: int) -> Non
         expect(dashboard.locator(".side text")).to_contain_text(["Branch A", "Branch B"])
 
 
-@pytest.mark.parametrize(
-    ("size", "has_long_names"), [(3, True), (12, False), (12, True), (50, True)]
+@variants(
+    screen=SCREENS,
+    size=[3, 12, 50],
+    has_long_names=[False, True],
+    default=[("projector", 12, True)],
 )
 def test_stopped_nodes_a_slow_link_and_a_caption_fit(
     dashboard: Page, size: int, has_long_names: bool
@@ -305,7 +315,7 @@ def test_many_sides_fit(dashboard: Page) -> None:
         expect(dashboard.locator(".side")).to_have_count(sides)
 
 
-@pytest.mark.parametrize("size", [3, 50])
+@variants(screen=SCREENS, size=[3, 50], default=[("projector", 50), ("phone", 3)])
 def test_panels_fit_in_the_dark_theme(dashboard: Page, size: int) -> None:
     dashboard.emulate_media(color_scheme="dark")
     log = Log(size, "random", has_long_names=True)
@@ -349,7 +359,9 @@ def test_title_with_a_long_usual_shape_fits(dashboard: Page) -> None:
     expect(dashboard.locator("#network-title")).to_contain_text("250 ms ± 120 ms, 200 kbit/s")
 
 
-@pytest.mark.parametrize("has_caption", [False, True])
+@variants(
+    screen=SCREENS, has_caption=[False, True], default=[("projector", True), ("phone", False)]
+)
 def test_fork_point_and_all_tips_are_in_view(dashboard: Page, has_caption: bool) -> None:
     for lengths in [[11, 11], [11, 6], [1, 100], [100, 99], [30, 100, 60], [9, 40, 3, 20, 11]]:
         log = Log(12)
@@ -408,11 +420,10 @@ def test_markers_of_nodes_that_fell_behind_fit(dashboard: Page) -> None:
     expect(dashboard.locator(".tree-pinned")).to_contain_text("more")
 
 
-@pytest.mark.parametrize("viewport", [PROJECTOR, PHONE], ids=["projector", "phone"])
-def test_class_of_sixty_fits(page: Page, fake_lab: FakeLab, viewport: dict[str, int]) -> None:
+def test_class_of_sixty_fits(page: Page, fake_lab: FakeLab, screen: str) -> None:
     log = Log(63, "random")
     log.give_balances()
-    fake_lab.visit(viewport, log.enrol())
+    fake_lab.visit(SCREENS[screen], log.enrol())
     log.add("student", node=9, away=True, removed=False)
     log.mine("secret", log.trunk, 2, [9])
     show(page, log)

@@ -3,7 +3,7 @@
 import tomllib
 
 import pytest
-from harness import ROOT, load, wait_until
+from harness import MINING_TIMEOUT_SECONDS, ROOT, TIMEOUT_SECONDS, load, wait_until
 from playwright.sync_api import expect
 
 LESSONS = ROOT / "src/lab/scenario/builtin"
@@ -12,8 +12,8 @@ LESSONS = ROOT / "src/lab/scenario/builtin"
 class Lesson:
     """A lesson that plays in the dashboard."""
 
-    def __init__(self, page, lab, name):
-        self.page, self.lab = page, lab
+    def __init__(self, page, lab, name, timeout_seconds):
+        self.page, self.lab, self._seconds = page, lab, timeout_seconds
         steps = tomllib.loads((LESSONS / f"{name}.toml").read_text())["step"]
         self.titles = [step["title"] for step in steps if "title" in step]
         self.numbers = {node["name"]: number for number, node in enumerate(lab.nodes(), start=1)}
@@ -29,7 +29,7 @@ class Lesson:
         return self.panel.locator(f"[data-field={name}]")
 
     def expect_caption(self, title):
-        expect(self.page.locator("#lesson h2")).to_have_text(title)
+        expect(self.page.locator("#lesson h2")).to_have_text(title, timeout=self._seconds * 1000)
 
     def go_to(self, title):
         """Clicks Next up to a caption. The lab shows each caption only if it is true."""
@@ -44,7 +44,7 @@ class Lesson:
         assert not any(record["met"] for record in self.lab.events("task"))
 
     def wait_until(self, condition):
-        wait_until(self.page, condition)
+        wait_until(self.page, condition, seconds=self._seconds)
 
     def expect_goals(self, met):
         self.wait_until(lambda: any(record["met"] >= met for record in self.lab.events("task")))
@@ -111,7 +111,17 @@ class Lesson:
 
 @pytest.fixture
 def play(page, start_lab):
-    return lambda name: Lesson(page, start_lab("--scenario", name), name)
+    return lambda name: Lesson(page, start_lab("--scenario", name), name, TIMEOUT_SECONDS)
+
+
+@pytest.fixture(params=["simulated", pytest.param("real", marks=pytest.mark.long)])
+def play_with_miners(page, start_lab, request):
+    """Plays a lesson that waits for many blocks, which takes real miners up to minutes."""
+    flags, seconds = {
+        "simulated": (["--simulate", "--speed", 6], TIMEOUT_SECONDS),
+        "real": ([], MINING_TIMEOUT_SECONDS),
+    }[request.param]
+    return lambda name: Lesson(page, start_lab("--scenario", name, *flags), name, seconds)
 
 
 def test_hashing(play):
@@ -254,8 +264,8 @@ def test_fees(play):
     lesson.expect_txids(waiting, [queue[7]])
 
 
-def test_difficulty(play):
-    lesson = play("difficulty")
+def test_difficulty(play_with_miners):
+    lesson = play_with_miners("difficulty")
     lesson.go_to_task()
     marks = lesson.field("difficulty").locator("path.change")
     lesson.wait_until(lambda: marks.get_attribute("d").count("M") == 2)
@@ -280,8 +290,8 @@ def test_difficulty(play):
     assert marks.get_attribute("d").count("M") == len(lesson.lab.events("hash_rate"))
 
 
-def test_partition(play):
-    lesson = play("partition")
+def test_partition(play_with_miners):
+    lesson = play_with_miners("partition")
     lesson.go_to_task()
     lesson.lab.act(action="mining", on=False)
     lesson.cut_off("dave")
@@ -336,8 +346,8 @@ def test_eclipse(play):
     lesson.expect_balances()
 
 
-def test_selfish(play):
-    lesson = play("selfish")
+def test_selfish(play_with_miners):
+    lesson = play_with_miners("selfish")
     withheld = lesson.page.locator(".tree-block[data-state=withheld]")
     expect(withheld).to_have_count(2)
     lesson.go_to("Alice's work is wasted")

@@ -4,11 +4,11 @@ import os
 import re
 import signal
 
-import pytest
 from harness import load
 from playwright.sync_api import expect
+from variants import variants
 
-# More rounds repeat the double spend, each on a new lab.
+# More rounds repeat the double spend, each on a new lab. They are long variants.
 ROUNDS = int(os.environ.get("DOUBLE_SPEND_ROUNDS", "1"))
 
 
@@ -32,11 +32,14 @@ def go_to_step(page, last):
             button(page, "Next").click()
 
 
-@pytest.mark.parametrize("_round", range(ROUNDS))
-@pytest.mark.parametrize("mines_first", [False, True], ids=["new", "forked"])
-@pytest.mark.parametrize("flags", [["--no-mine"], ["--block-time", "1s"]], ids=["idle", "mining"])
-def test_split_pay_spend_again(page, start_lab, flags, mines_first, _round):
-    lab = start_lab(*flags)
+@variants(
+    flag=["--no-mine", "--block-time=1s"],
+    mines_first=[False, True],
+    _round=range(ROUNDS),
+    default=[("--no-mine", False, 0), ("--block-time=1s", True, 0)],
+)
+def test_split_pay_spend_again(page, start_lab, flag, mines_first, _round):
+    lab = start_lab(flag)
     load(page, lab.control_url)
     button(page, "Split in half").click()
     expect(button(page, "Heal")).to_be_visible()

@@ -15,7 +15,7 @@ from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 
 import walk_checks as checks
-from harness import TIMEOUT_SECONDS, Quarry, chromium, load, new_context, new_phone
+from harness import MINING_TIMEOUT_SECONDS, Quarry, chromium, load, new_context, new_phone
 from playwright.sync_api import Error as BrowserError
 from playwright.sync_api import expect
 from walk_nodes import Network
@@ -99,7 +99,8 @@ EMULATE_TABS = """{
 class Walk:
     """One lab, the tabs and phones that show it, and the steps so far."""
 
-    def __init__(self, browser, lab, seed):
+    def __init__(self, browser, lab, seed, timeout_seconds):
+        self.timeout_seconds = timeout_seconds
         self.random = random.Random(seed)
         self.history, self.problems, self.tabs = [], [], []
         self.context, self.lab = new_context(browser, self.problems), lab
@@ -220,7 +221,7 @@ class Walk:
             self.press("Next")
             expect(
                 self.page.locator(f'#lesson[data-step="{step}"][data-status=""]')
-            ).to_be_visible()
+            ).to_be_visible(timeout=self.timeout_seconds * 1000)
             self.check()
         titles = {c["step"]: c["title"] for c in self.lab.events("caption") if "status" not in c}
         earliest = self.random.randint(max(1, reached - 2), reached - 1)
@@ -263,7 +264,7 @@ class Walk:
         """Waits until `compare` and `condition` pass. Errors and raw messages fail at once."""
         # The page draws an action's effect in its next frame.
         self.page.evaluate("new Promise(requestAnimationFrame)")
-        deadline = time.monotonic() + TIMEOUT_SECONDS
+        deadline = time.monotonic() + self.timeout_seconds
         while True:
             page = self.page.evaluate(checks.READ_PAGE)
             assert not self.problems, self.problems
@@ -284,11 +285,11 @@ class Walk:
                 return
 
 
-def walk(browser, seed, steps):
+def walk(browser, seed, steps, timeout_seconds=MINING_TIMEOUT_SECONDS):
     """Walks one lab, and returns the history. A failure names the steps and a screenshot."""
     with Quarry() as quarry:
         flags = LABS[seed % len(LABS)]
-        walker, taken = Walk(browser, quarry.start_lab(*flags), seed), 0
+        walker, taken = Walk(browser, quarry.start_lab(*flags), seed, timeout_seconds), 0
         try:
             walker.check()
             if "--scenario" in flags:
