@@ -9,6 +9,7 @@ With `--kbits`, it measures instead how long a first visit takes to go live over
 import argparse
 import statistics
 import time
+from collections.abc import Sequence
 
 from harness import PROJECTOR, Lab, Quarry, chromium
 from playwright.sync_api import Browser, expect
@@ -41,10 +42,10 @@ DELAYS = """(since) => [...found].filter(([hash, time]) => time > since && shown
 BATCH = 50
 
 
-def start_lab(quarry: Quarry, nodes: int, history: int) -> Lab:
+def start_lab(quarry: Quarry, nodes: int, history: int, flags: Sequence[str] = ()) -> Lab:
     """Starts a lab, and leaves it paused once every node has `history` blocks."""
     topology = "mesh" if nodes < 6 else "random:4"
-    lab = quarry.start_lab("--nodes", nodes, "--topology", topology, "--block-time", "1s")
+    lab = quarry.start_lab("--nodes", nodes, "--topology", topology, "--block-time", "1s", *flags)
     lab.act(action="mining", on=False)
     while (missing := history - lab.nodes()[0]["height"]) > 0:
         lab.act(action="mine", node=1, count=min(missing, BATCH))

@@ -20,6 +20,8 @@ PROJECTOR = {"width": 1280, "height": 720}
 PHONE = {"width": 390, "height": 844}
 # Only a failing test waits this long.
 TIMEOUT_SECONDS = 30
+# A phone needs a few seconds for a block on average, but bad luck must not fail a test.
+FIND_TIMEOUT_MS = 90_000
 # For a step that needs many blocks of real miners. Only long variants and walk.py have such steps.
 MINING_TIMEOUT_SECONDS = 180
 ASSET_DIRECTORIES = [ROOT / "src/lab/dashboard/assets", ROOT / "src/explorer/assets/shared"]
@@ -27,8 +29,10 @@ PAGES = {"/": "index.html", "/join": "join.html"}
 POLICY = re.search(
     r'CONTENT_SECURITY_POLICY,\s*"(.+)"', (ROOT / "src/lab/dashboard/routes.rs").read_text()
 )[1]
-# The headless shell opens a page with about half of the full browser's CPU time.
+# The headless shell opens a page with much less CPU time than the full browser.
 BROWSERS = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"]
+# External requests fail, so that `new_context` need not watch every request, which is slow.
+ONLY_LOOPBACK = ["--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
 
 REPORT_VIOLATIONS = """addEventListener("securitypolicyviolation", (event) => {
     throw new Error(`${event.violatedDirective} blocked ${event.blockedURI}`);
@@ -66,7 +70,7 @@ def chromium():
     if not path:
         raise RuntimeError("Chromium is not installed: run `deploy/setup browser`")
     with sync_playwright() as playwright:
-        yield playwright.chromium.launch(executable_path=path)
+        yield playwright.chromium.launch(executable_path=path, args=ONLY_LOOPBACK)
 
 
 def load(page, url=None):
@@ -127,7 +131,7 @@ def new_context(browser, problems, **options):
         if urlsplit(request.url).hostname not in ("127.0.0.1", None):
             problems.append(f"external request: {request.url}")
 
-    context.on("request", check_host)
+    context.on("requestfailed", check_host)
     context.on("weberror", lambda error: problems.append(error.error.stack))
     if os.environ.get("ASSETS_FROM_SOURCE"):
         context.route(re.compile(r"^http://[^/]+/(join|assets/[^/]+)?(\?.*)?$"), serve_from_source)

@@ -5,7 +5,7 @@ import io
 import re
 
 from class_support import ScriptedStudent
-from harness import load, wait_until
+from harness import FIND_TIMEOUT_MS, load, wait_until
 from playwright.sync_api import expect
 
 NAMES = ["Ada", "Ben", "Cleo"]
@@ -54,7 +54,7 @@ def mine_in_browser(phone):
     before = kept.count()
     button(phone, "Mine").click()
     button(phone, "Start mining").click()
-    expect(kept.nth(before)).to_be_attached()
+    expect(kept.nth(before)).to_be_attached(timeout=FIND_TIMEOUT_MS)
     button(phone, "Stop mining").click()
     button(phone, "Wallet").click()
 

@@ -16,6 +16,8 @@ from variants import variants
 NAMES = ["Granite", "Marble", "Slate", "Basalt", "Quartz", "Flint", "Jade", "Onyx", "Pumice"]
 COLORS = ["#3b82f6", "#f59e0b", "#10b981", "#ec4899", "#8b5cf6", "#06b6d4", "#ef4444"]
 SCREENS = {"projector": PROJECTOR, "phone": PHONE}
+ON_A_PHONE = variants(screen=SCREENS, default=[("phone",)])
+ON_A_PROJECTOR = variants(screen=SCREENS, default=[("projector",)])
 TOPOLOGIES = ["mesh", "ring", "line", "star", "random"]
 CAPTION = (
     "The shop has switched to the branch with more work, as every node must. Its block is stale, "
@@ -211,11 +213,6 @@ class Log:
         }
 
 
-@pytest.fixture(params=SCREENS)
-def screen(request: pytest.FixtureRequest) -> str:
-    return request.param
-
-
 @pytest.fixture
 def dashboard(fake_lab: FakeLab, screen: str) -> Page:
     return fake_lab.visit(SCREENS[screen])
@@ -307,6 +304,7 @@ def assert_drawn(page: Page, *phrases: str) -> None:
         assert phrase in drawn
 
 
+@ON_A_PHONE
 def test_many_sides_fit(dashboard: Page) -> None:
     for size, sides in [(3, 3), (12, 3), (12, 5), (12, 12), (50, 4), (50, 50)]:
         log = Log(size, "random")
@@ -330,6 +328,7 @@ def test_panels_fit_in_the_dark_theme(dashboard: Page, size: int) -> None:
         assert dashboard.evaluate(FIND_FAULTS, True) == [], opener
 
 
+@ON_A_PHONE
 def test_lesson_bar_fits_and_warns_when_the_lesson_goes_differently(dashboard: Page) -> None:
     colors = {}
     for status in [None, "pending", "differs", "stopped"]:
@@ -351,6 +350,7 @@ def test_link_label_has_the_delay_and_the_bandwidth(page: Page, fake_lab: FakeLa
     assert sorted(labels) == ["100 ms", "2 s, 10 kbit/s", "200 kbit/s"]
 
 
+@ON_A_PHONE
 def test_title_with_a_long_usual_shape_fits(dashboard: Page) -> None:
     log = Log(12, "random")
     for a, b in edges("random", 12)[1:]:
@@ -373,6 +373,7 @@ def test_fork_point_and_all_tips_are_in_view(dashboard: Page, has_caption: bool)
         expect(dashboard.locator(".tree-stage .tree-marker")).to_have_count(len(tips))
 
 
+@ON_A_PHONE
 def test_nested_fork_and_a_stopped_node_fit(dashboard: Page) -> None:
     log = Log(6)
     first, second = log.fork([40, 20])
@@ -384,6 +385,7 @@ def test_nested_fork_and_a_stopped_node_fit(dashboard: Page) -> None:
     expect(dashboard.locator(".tree-pinned")).to_have_text("Granite (down) at 52")
 
 
+@ON_A_PHONE
 def test_reorg_keeps_the_abandoned_branch_in_view(dashboard: Page) -> None:
     log = Log(3)
     loser, winner = log.fork([11, 20])
@@ -395,6 +397,7 @@ def test_reorg_keeps_the_abandoned_branch_in_view(dashboard: Page) -> None:
     assert_in_view(dashboard, [log.trunk, loser, winner])
 
 
+@ON_A_PROJECTOR
 def test_fold_counts_its_blocks_and_opens(dashboard: Page) -> None:
     log = Log(3)
     tips = log.fork([100, 100])
@@ -410,6 +413,7 @@ def test_fold_counts_its_blocks_and_opens(dashboard: Page) -> None:
     expect(block(dashboard, "a14")).to_be_focused()
 
 
+@ON_A_PHONE
 def test_markers_of_nodes_that_fell_behind_fit(dashboard: Page) -> None:
     log = Log(12, has_long_names=True)
     log.payments = ["aa" * 32]
@@ -420,6 +424,7 @@ def test_markers_of_nodes_that_fell_behind_fit(dashboard: Page) -> None:
     expect(dashboard.locator(".tree-pinned")).to_contain_text("more")
 
 
+@ON_A_PROJECTOR
 def test_class_of_sixty_fits(page: Page, fake_lab: FakeLab, screen: str) -> None:
     log = Log(63, "random")
     log.give_balances()
@@ -465,6 +470,7 @@ def test_task_its_panel_the_tree_and_the_network_fit_a_projector(
     assert page.evaluate(FIND_FAULTS, False) == []
 
 
+@ON_A_PROJECTOR
 def test_balances_are_at_the_nodes(dashboard: Page) -> None:
     for size in [3, 4, 6]:
         log = Log(size)

@@ -4,7 +4,7 @@ import socket
 
 import pytest
 from class_support import ScriptedStudent
-from harness import load
+from harness import FIND_TIMEOUT_MS, load
 from playwright.sync_api import expect
 
 SMALL_PHONE = {"width": 360, "height": 740}
@@ -217,7 +217,7 @@ def test_form_explains_mistakes_keeps_its_text_and_pays_once(ada, lab):
 def test_miner_finds_a_block_that_the_network_accepts(ada, lab):
     start_mining(ada)
     find = ada.locator("#finds li").last
-    expect(find).to_be_visible()
+    expect(find).to_be_visible(timeout=FIND_TIMEOUT_MS)
     button(ada, "Stop mining").click()
     with ada.context.expect_page() as opened:
         found = find.get_attribute("data-hash")
@@ -266,7 +266,7 @@ def test_block_mined_in_private_is_shown_as_stale_after_a_deep_reorg(ada, lab):
     button(ada, "Attack").click()
     button(ada, "Leave the network").click()
     button(ada, "Mine in private").click()
-    expect(ada.locator("#finds li").first).to_contain_text("Private")
+    expect(ada.locator("#finds li").first).to_contain_text("Private", timeout=FIND_TIMEOUT_MS)
     button(ada, "Stop mining").click()
 
     # This is more blocks than the page gets of its chain.

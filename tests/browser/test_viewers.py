@@ -127,10 +127,13 @@ def test_page_shows_a_new_lab_that_started_while_it_was_hidden(
     expect(page.locator("#topology [data-node]")).to_have_count(1)
 
 
+@pytest.mark.parametrize(
+    "flags", [["--simulate"], pytest.param([], marks=pytest.mark.long)], ids=["simulated", "real"]
+)
 def test_page_goes_live_with_few_bytes_and_loads_a_long_history_later(
-    browser: Browser, page: Page, quarry: Quarry
+    browser: Browser, page: Page, quarry: Quarry, flags: list[str]
 ) -> None:
-    lab = start_lab_with_history(quarry, nodes=2, history=5000)
+    lab = start_lab_with_history(quarry, nodes=2, history=5000, flags=flags)
     # At 400 kbit/s this takes 6 s, which leaves time for the round trips.
     _, size = visit_slowly(browser, lab.url, kbits=100_000, latency_ms=0)
     assert 50_000 < size < 300_000

@@ -15,7 +15,14 @@ from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 
 import walk_checks as checks
-from harness import MINING_TIMEOUT_SECONDS, Quarry, chromium, load, new_context, new_phone
+from harness import (
+    MINING_TIMEOUT_SECONDS,
+    Quarry,
+    chromium,
+    load,
+    new_context,
+    new_phone,
+)
 from playwright.sync_api import Error as BrowserError
 from playwright.sync_api import expect
 from walk_nodes import Network
