@@ -1,4 +1,4 @@
-# Runs .ci/run, which is `make test` and `make lint`, for every change.
+# Runs .ci/run, which is the linters and the tests, for every change.
 name: CI
 
 on:
@@ -36,13 +36,24 @@ jobs:
             --override-channels --channel conda-forge micromamba
           sudo ln -s "$RUNNER_TEMP/conda/bin/micromamba" /usr/local/bin/
 
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: |
             ~/.cargo/registry
             ~/.cache/quarry/rocksdb-*
             ~/.cache/quarry-ci
-          key: ci-${{ hashFiles('**/Cargo.toml', '**/Cargo.lock', 'deploy/rocksdb') }}
+          key: ci-${{ hashFiles('**/Cargo.toml', '**/Cargo.lock', 'tests/checks.toml', 'deploy/rocksdb') }}
           restore-keys: ci-
 
-      - run: .ci/run
+      # Network namespaces, loop devices and mounts need root. With `shell: bash`, a pipe keeps the status.
+      - name: Run .ci/run as root
+        shell: bash
+        run: |
+          sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run 2>&1 | tee "$RUNNER_TEMP/ci.log"
+          sudo chown --recursive "$USER" ~/.cargo ~/.cache
+
+      - name: Check that the tests which need root have run
+        run: |
+          if grep -E 'SKIPPED: (nodes in network namespaces|power loss|full disks)' "$RUNNER_TEMP/ci.log"; then
+            exit 1
+          fi

@@ -51,7 +51,7 @@ jobs:
           dpkg --install target/dist/*.deb
           test "$(quarry --version)" = "quarry ${GITHUB_REF_NAME#v} (${QUARRY_COMMIT:0:7})"
           quarry network run double-spend --out /tmp/results
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: packages-${{ matrix.runner }}
           path: |
@@ -80,7 +80,7 @@ jobs:
           version=${GITHUB_REF_NAME#v}
           docker tag quarry "quarry:$version"
           docker save quarry:latest "quarry:$version" | gzip > "quarry-image-$version-$(uname -m).tar.gz"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: image-${{ matrix.runner }}
           path: quarry-image-*.tar.gz
@@ -94,7 +94,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           merge-multiple: true
       - name: Create the draft release
