@@ -1,12 +1,14 @@
 # Quarry's tasks; `make` lists them. Each one announces and installs its missing dependencies (Debian,
 # Ubuntu). docs/dev/building.md describes the build.
+#
+# `make` lists the tasks that have a ## comment, and `make help-all` also those with a #- comment.
 
 CARGO_BIN := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin
 # Empty after a first installation of Rust, until the user opens a new shell.
 IS_ON_PATH := $(filter $(CARGO_BIN),$(subst :, ,$(PATH)))
-# deploy/setup installs linters here.
+# deploy/setup installs its pinned tools here.
 TOOLS := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/quarry/tools
-export PATH := $(CARGO_BIN):$(PATH):$(TOOLS)/bin
+export PATH := $(TOOLS)/bin:$(CARGO_BIN):$(PATH)
 # tests/clients is a separate workspace. It shares this directory, and finds the binary there.
 export CARGO_TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 export CMAKE_TOOLCHAIN_FILE := $(CURDIR)/tests/oracle/kernel.cmake
@@ -14,23 +16,27 @@ export CMAKE_TOOLCHAIN_FILE := $(CURDIR)/tests/oracle/kernel.cmake
 # Links the cached unity build of RocksDB, and builds it first if necessary.
 CARGO := deploy/rocksdb --run cargo
 CLIENTS := --manifest-path tests/clients/Cargo.toml
-# Every test task selects the same packages and configuration, so that they share one build.
-TEST_BUILD := --release --locked --workspace --config tests/checks.toml
-NEXTEST := $(CARGO) nextest run $(TEST_BUILD) --tests
-TEST_CLIENTS = cargo nextest run --release --locked $(CLIENTS) --no-fail-fast --success-output immediate \
-  $(if $(ARGS),--no-tests warn) $(ARGS)
+# Every test task has the same configuration and features, so that all share one build of the library.
+TEST_BUILD := --release --locked --config tests/checks.toml --features quarry/rule-switches
+NEXTEST := $(CARGO) nextest run $(TEST_BUILD)
+BUILD_BINARY := $(CARGO) build $(TEST_BUILD) --bin quarry
+TEST_CLIENTS = cargo nextest run --release --locked $(CLIENTS) --success-output immediate
 # tests/browser, in the environment that `deploy/setup browser` makes. It leaves no files in the checkout.
 BROWSER_PYTHON := QUARRY="$(CARGO_TARGET_DIR)/release/quarry" "$(TOOLS)/browser/bin/python" -B
 # The words of ARGS that can be part of a test's name. pytest exits with 5 if they select no test.
 NAMES = $(shell printf '%s\n' $(ARGS) | grep -x '[A-Za-z0-9_:]*')
-TEST_BROWSER = $(BROWSER_PYTHON) -m pytest -p no:cacheprovider tests/browser \
+TEST_BROWSER = $(BROWSER_PYTHON) -m pytest tests/browser \
   $(if $(ARGS),-k '$(subst $() , or ,$(or $(NAMES),not_selected))' || [ $$? = 5 ])
+TEST_PAGES = node --import ./tests/pages/loader.mjs --test --test-reporter=spec \
+  $(if $(ARGS),--test-name-pattern='$(subst $() ,|,$(or $(NAMES),not_selected))') tests/pages/*.test.mjs
 
 .DEFAULT_GOAL := help
-.PHONY: $(shell awk -F: '/^[a-z-]+:.*\#\# / { print $$1 }' $(firstword $(MAKEFILE_LIST)))
+.PHONY: $(shell awk -F: '/^[a-z-]+:/ { print $$1 }' $(firstword $(MAKEFILE_LIST)))
 
-help: ## List the tasks
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+list_tasks = awk -F ':.* $(1) ' '/^[a-z-]+:.* $(1) / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+help:
+	@$(call list_tasks,##)
 
 install: ## Build Quarry and install it in ~/.cargo/bin
 	@deploy/setup
@@ -47,50 +53,88 @@ run: ## Build Quarry and start a mining node; ARGS="--no-mine" passes arguments 
 	@deploy/setup
 	$(CARGO) run --release --locked -- up $(ARGS)
 
+check: lint test-pages test-unit ## Run the formatters, the linters and the unit tests
+
 test: ## Run the tests; ARGS="reorg" selects tests by name (tests/README.md)
-	@deploy/setup tests browser
-	$(NEXTEST) $(if $(ARGS),--no-tests warn) $(ARGS)
+	@deploy/setup tests browser node
+	$(TEST_PAGES)
+	$(NEXTEST) -p quarry -p quarry-fuzz --tests $(if $(ARGS),--no-tests warn) $(ARGS)
 	@grep -ho 'SKIPPED: [^<]*' target/nextest/default/junit.xml | sort -u
-	$(TEST_CLIENTS)
+	$(TEST_CLIENTS) $(if $(ARGS),--no-tests warn) $(ARGS)
 	$(TEST_BROWSER)
 
-suite: ## Run one suite of tests/README.md, such as SUITE=cli; ARGS selects tests in it
-	@deploy/setup tests
-	$(NEXTEST) -E 'binary_id(/^(quarry::$(SUITE)|quarry-$(SUITE)(::.*)?|$(SUITE:unit=quarry))$$/)' $(ARGS)
+# These suites are the tasks test-NAME. Each other suite is a test program of the package quarry.
+TASK_SUITES := unit pages browser clients oracle fuzz
+PROGRAM_SUITES := $(patsubst tests/%.rs,%,$(subst /main.rs,.rs,$(wildcard tests/*.rs tests/*/main.rs)))
+SUITES := $(TASK_SUITES) $(PROGRAM_SUITES)
+# SUITE is a regular expression for whole names, such as cli or '(cli|lab)'.
+SELECTED := $(if $(SUITE),$(shell printf '%s\n' $(SUITES) | grep -xE -e '$(SUITE)'))
 
-test-clients: ## Run only the tests with third-party clients
+suite: $(addprefix test-,$(filter $(TASK_SUITES),$(SELECTED))) ## Build and run one suite, such as SUITE=unit, pages or cli; ARGS selects tests in it
+	$(if $(SELECTED),,$(error unknown SUITE '$(SUITE)': expected one of $(SUITES)))
+ifneq ($(filter $(PROGRAM_SUITES),$(SELECTED)),)
 	@deploy/setup tests
-	$(NEXTEST) --no-run
-	$(TEST_CLIENTS)
+	$(NEXTEST) $(addprefix --test ,$(filter $(PROGRAM_SUITES),$(SELECTED))) $(ARGS)
+else
+	@:
+endif
 
-test-browser: ## Run only the tests of the dashboard and the explorer in Chromium; ARGS selects tests by name
+test-unit:
+	@deploy/setup tests
+	$(NEXTEST) --lib $(ARGS)
+
+test-pages:
+	@deploy/setup node
+	$(TEST_PAGES)
+
+test-browser:
+	@deploy/setup browser
+	$(BUILD_BINARY)
+	$(TEST_BROWSER)
+
+test-clients:
+	@deploy/setup tests
+	$(BUILD_BINARY)
+	$(TEST_CLIENTS) $(if $(ARGS),--no-tests warn) $(ARGS)
+
+test-oracle:
+	@deploy/setup tests oracle
+	$(NEXTEST) -p quarry-oracle $(ARGS)
+
+test-fuzz:
+	@deploy/setup tests
+	$(NEXTEST) -p quarry-fuzz --tests $(ARGS)
+
+test-long: #- Run the long variants of the tests in `make test`
 	@deploy/setup tests browser
-	$(NEXTEST) --no-run
-	$(TEST_BROWSER)
+	QUARRY_SIM_SEEDS=32 $(NEXTEST) --tests --ignore-default-filter _long_variant networks_converge
+	$(BROWSER_PYTHON) -m pytest tests/browser -m long
 
-test-electrum: ## Run Electrum and ElectrumX against a node, with the recipe of docs/clients.md
+test-electrum: #- Run Electrum and ElectrumX against a node, with the recipe of docs/clients.md
 	@deploy/setup tests electrum
-	$(NEXTEST) --no-run
-	cargo nextest run --release --locked $(CLIENTS) --success-output immediate --run-ignored only electrum_
+	$(BUILD_BINARY)
+	$(TEST_CLIENTS) --run-ignored only electrum_
 
-test-all: ## Run `make test`, the Electrum, container and package tests, and 5 s of fuzzing per target
+test-all: ## Run `make test`, the oracle, the long variants, Electrum, containers, and 5 s of fuzzing per target
 	$(MAKE) test
+	$(MAKE) test-oracle
+	$(MAKE) test-long
 	$(MAKE) test-electrum
 	$(MAKE) test-containers
 	$(MAKE) fuzz SECONDS=5
 
-test-containers: dist ## Test the image alone and under Compose, the Helm chart and the Debian package; needs Docker
+test-containers: dist #- Test the image alone and under Compose, the Helm chart and the Debian package; needs Docker
 	@deploy/setup tests kubernetes
-	$(NEXTEST) --ignore-default-filter --no-capture -E 'binary(containers)' $(ARGS)
+	$(NEXTEST) --ignore-default-filter --no-capture --test containers $(ARGS)
 
 compat: ## Check the interface, stored data and Rust API of every release (docs/compatibility.md)
 	@deploy/setup tests compat
-	$(NEXTEST) compat::
+	$(NEXTEST) --lib --test cli compat::
 	deploy/rocksdb --run tests/releases/check-api
 
 oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACTIONS (0), SEED (1), JOBS (all cores)
-	@deploy/setup tests
-	$(CARGO) run --release --locked --config tests/checks.toml -p quarry-oracle --bin oracle -- --blocks $(or $(BLOCKS),100000) \
+	@deploy/setup oracle
+	$(CARGO) run $(TEST_BUILD) -p quarry-oracle --bin oracle -- --blocks $(or $(BLOCKS),100000) \
 	  --transactions $(or $(TRANSACTIONS),0) --seed $(or $(SEED),1) --jobs $(or $(JOBS),$(shell nproc))
 
 sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (1)
@@ -100,17 +144,17 @@ sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (
 
 chaos: chaos-network chaos-dashboard chaos-jobs ## Run both random walks and the parallel CI jobs
 
-chaos-dashboard: ## Random walks through the dashboard and the student's page: SEEDS (11) of STEPS (200) from seed FIRST (1), JOBS (3) at once
-	@deploy/setup tests browser
-	$(NEXTEST) --no-run
+chaos-dashboard: #- Random walks through the dashboard and the student's page: SEEDS (11) of STEPS (200) from seed FIRST (1), JOBS (3) at once
+	@deploy/setup browser
+	$(BUILD_BINARY)
 	$(BROWSER_PYTHON) tests/browser/walk.py --seeds $(or $(SEEDS),11) --steps $(or $(STEPS),200) \
 	  --first $(or $(FIRST),1) --jobs $(or $(JOBS),3)
 
-chaos-jobs: ## Run the README's CI recipe as COUNT (200) jobs, JOBS (8) at once, each with restores and a polling client
+chaos-jobs: #- Run the README's CI recipe as COUNT (200) jobs, JOBS (8) at once, each with restores and a polling client
 	@deploy/setup tests
 	QUARRY_CHAOS_COUNT=$(or $(COUNT),200) QUARRY_CHAOS_JOBS=$(or $(JOBS),8) $(CARGO) test $(TEST_BUILD) --test chaos -- --nocapture parallel_ci_jobs
 
-chaos-network: ## Random walks on node processes: SEEDS (20) of STEPS (250) from seed FIRST (1), JOBS (5) at once; LOG is the nodes' log filter
+chaos-network: #- Random walks on node processes: SEEDS (20) of STEPS (250) from seed FIRST (1), JOBS (5) at once; LOG is the nodes' log filter
 	@deploy/setup tests
 	QUARRY_CHAOS_SEEDS=$(or $(SEEDS),20) QUARRY_CHAOS_STEPS=$(or $(STEPS),250) QUARRY_CHAOS_FIRST=$(or $(FIRST),1) \
 	  QUARRY_CHAOS_JOBS=$(or $(JOBS),5) QUARRY_CHAOS_LOG='$(LOG)' \
@@ -127,12 +171,12 @@ crash: ## Long crash, power-loss, full-disk and corruption tests; KILLS (1000), 
 	  $(CARGO) test $(TEST_BUILD) --test durability -- --nocapture --test-threads 1 --skip soak::
 	QUARRY_TEST_EVERY_DAMAGE=1 $(CARGO) test $(TEST_BUILD) --test cli -- --nocapture corruption_of_any_database_file
 
-real-network: ## Run NODES (20) nodes in network namespaces through ROUNDS (3) partitions; needs root
+real-network: #- Run NODES (20) nodes in network namespaces through ROUNDS (3) partitions; needs root
 	@deploy/setup tests
 	QUARRY_TEST_NODES=$(or $(NODES),20) QUARRY_TEST_ROUNDS=$(or $(ROUNDS),3) \
 	  $(CARGO) test $(TEST_BUILD) --test nodes -- --nocapture --test-threads 1 network_converges_after_joins slow_lossy_link
 
-soak: ## Soak test for HOURS (24) at clock SPEED (1), or ROUNDS (1800 an hour) without pauses; writes SOAK (soak.csv)
+soak: #- Soak test for HOURS (24) at clock SPEED (1), or ROUNDS (1800 an hour) without pauses; writes SOAK (soak.csv)
 	@deploy/setup tests
 	QUARRY_TEST_SOAK_SECONDS=$$(awk 'BEGIN { printf "%d", $(or $(HOURS),24) * 3600 / $(or $(SPEED),1) }') \
 	  QUARRY_TEST_SOAK_SPEED=$(or $(SPEED),1) \
@@ -143,81 +187,81 @@ bench: ## Measure startup: time to RPC and to the first mined block, and memory
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench first_minute
 
-bench-import: ## Time block file imports against Bitcoin Core's kernel and QUARRY_BITCOIND; QUARRY_BENCH="payments empty" selects parts
-	@deploy/setup tests
+bench-import: #- Time block file imports against Bitcoin Core's kernel and QUARRY_BITCOIND; QUARRY_BENCH="payments empty" selects parts
+	@deploy/setup oracle
 	$(CARGO) build --release --locked -p quarry-oracle --bin kernel_import
 	QUARRY_KERNEL_IMPORT="$(CARGO_TARGET_DIR)/release/kernel_import" $(CARGO) bench --profile release --locked --bench import
 
-bench-propagation: ## Measure block propagation through ten nodes; QUARRY_BENCH_BLOCKS (20)
+bench-propagation: #- Measure block propagation through ten nodes; QUARRY_BENCH_BLOCKS (20)
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench propagation
 
-bench-slow-link: ## Time a 480 KB block over slow links, and count its bytes; QUARRY_BENCH="200kbit line" selects cases
+bench-slow-link: #- Time a 480 KB block over slow links, and count its bytes; QUARRY_BENCH="200kbit line" selects cases
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench slow_link
 
-bench-payments: ## Relay transactions through five nodes; QUARRY_BENCH_RATE (2000, or "most"), QUARRY_BENCH_SECONDS (60)
+bench-payments: #- Relay transactions through five nodes; QUARRY_BENCH_RATE (2000, or "most"), QUARRY_BENCH_SECONDS (60)
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench payments
 
-bench-sync: ## Time initial block download from one peer; QUARRY_BITCOIND adds Bitcoin Core, QUARRY_BEFORE an older binary
+bench-sync: #- Time initial block download from one peer; QUARRY_BITCOIND adds Bitcoin Core, QUARRY_BEFORE an older binary
 	@deploy/setup
 	QUARRY_BENCH="$(or $(QUARRY_BENCH),sync long-sync)" $(CARGO) bench --profile release --locked --bench import
 
-bench-miner: ## Measure the hash rate of each supported SHA-256d kernel; ARGS="--rounds 21" passes arguments
+bench-miner: #- Measure the hash rate of each supported SHA-256d kernel; ARGS="--rounds 21" passes arguments
 	@deploy/setup
 	$(CARGO) run --release --locked -- bench-miner $(ARGS)
 
-bench-mining: ## Measure mining latency after a tip change, and generated blocks per second
+bench-mining: #- Measure mining latency after a tip change, and generated blocks per second
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench miner
 
-bench-rpc: ## Measure RPC latency while a node mines and imports; QUARRY_BEFORE adds an older binary
+bench-rpc: #- Measure RPC latency while a node mines and imports; QUARRY_BEFORE adds an older binary
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench rpc
 
-bench-mempool: ## Measure mempool throughput by RPC and gossip, and a full 300 MB mempool
+bench-mempool: #- Measure mempool throughput by RPC and gossip, and a full 300 MB mempool
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench mempool
 
-bench-dev-chain: ## Time a detached regtest node's start, a reorg and the restore of a snapshot
+bench-dev-chain: #- Time a detached regtest node's start, a reorg and the restore of a snapshot
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench dev_chain
 
-bench-esplora: ## Measure Esplora API latency for an address with 100,000 transactions
+bench-esplora: #- Measure Esplora API latency for an address with 100,000 transactions
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench esplora
 
-bench-lab: ## Measure the lab: startup, memory per node and the accuracy of its links
+bench-lab: #- Measure the lab: startup, memory per node and the accuracy of its links
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench lab
 
-bench-sim: ## Measure the simulator's speed, memory, and agreement with theory and real nodes; QUARRY_BENCH="theory arrivals large scaling agreement" selects parts
+bench-sim: #- Measure the simulator's speed, memory, and agreement with theory and real nodes; QUARRY_BENCH="theory arrivals large scaling agreement" selects parts
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench simulator
 
-bench-peers: ## Time the simulator against the checkouts in QUARRY_SIMBLOCK and QUARRY_MININGSIMULATION; needs javac and g++
+bench-peers: #- Time the simulator against the checkouts in QUARRY_SIMBLOCK and QUARRY_MININGSIMULATION; needs javac and g++
 	@deploy/setup
 	$(CARGO) build --release --locked
 	python3 -B benches/peers/main.py --quarry "$(CARGO_TARGET_DIR)/release/quarry"
 
-bench-dashboard: ## Time blocks from being found to being on the dashboard; NODES (8), HISTORY (0), BLOCKS (60); KBITS times its loading
+bench-dashboard: #- Time blocks from being found to being on the dashboard; NODES (8), HISTORY (0), BLOCKS (60); KBITS times its loading
 	@deploy/setup browser
 	$(CARGO) build --release --locked
 	$(BROWSER_PYTHON) tests/browser/bench.py --nodes $(or $(NODES),8) --history $(or $(HISTORY),0) --blocks $(or $(BLOCKS),60) \
 	  $(if $(KBITS),--kbits $(KBITS))
 
-bench-class: ## Measure a class of scripted students; ARGS="load --students 30" selects parts (join, load, flood) and sizes
+bench-class: #- Measure a class of scripted students; ARGS="load --students 30" selects parts (join, load, flood) and sizes
 	@deploy/setup
 	$(CARGO) build --release --locked
 	python3 -B benches/classroom/main.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
 
-screenshot: ## Run a class and a lab until they fork, and write docs/images/classroom.png and dashboard.png
+screenshot: #- Run a class and a lab until they fork, and write docs/images/classroom.png and dashboard.png
 	@deploy/setup browser
 	$(CARGO) build --release --locked
 	$(BROWSER_PYTHON) tests/browser/screenshot.py
 
-plot: ## Run the README's simulation of selfish mining, and write docs/images/selfish-mining.png
+plot: #- Run the README's simulation of selfish mining, and write docs/images/selfish-mining.png
 	@deploy/setup browser
 	$(CARGO) build --release --locked
 	$(BROWSER_PYTHON) tests/browser/plot.py
@@ -227,31 +271,33 @@ papers: ## Reproduce the classic results, and write docs/papers.md with its plot
 	$(CARGO) build --release --locked
 	"$(TOOLS)/papers/bin/python" -B benches/papers/main.py --quarry "$(CARGO_TARGET_DIR)/release/quarry"
 
-difficulty: ## Simulate difficulty adjustment; writes the tables and plots of docs/reference/difficulty.md
+difficulty: #- Simulate difficulty adjustment, and print the values behind the bounds of docs/reference/difficulty.md
 	@deploy/setup tests
-	QUARRY_WRITE_DIFFICULTY=1 $(CARGO) test $(TEST_BUILD) --test difficulty
+	$(CARGO) test $(TEST_BUILD) --test difficulty -- --show-output
 
-lint: format clippy doc deny lint-scripts lint-workflows ## Run every check that is not a test
+lint: lint-workflows format deny lint-scripts clippy doc ## Run every check that is not a test, the quickest first
 
-format: ## Check formatting with rustfmt
+format: #- Check formatting with rustfmt
 	@deploy/setup checks
 	cargo fmt --check --all
 	cargo fmt --check $(CLIENTS)
 	.ci/rustfmt-skips
 
-clippy: ## Run Clippy; warnings are errors
-	@deploy/setup tests checks
-	$(CARGO) clippy --release --locked --workspace --all-targets --features quarry-fuzz/libfuzzer -- -D warnings
+# Clippy links nothing, so an override replaces the build script that compiles Bitcoin Core's kernel.
+clippy: #- Run Clippy; warnings are errors
+	@deploy/setup checks
+	$(CARGO) clippy $(TEST_BUILD) --workspace --all-targets --features quarry-fuzz/libfuzzer \
+	  --config "target.$$(rustc --print host-tuple).'libbitcoinkernel.a'.rustc-link-lib=[]" -- -D warnings
 	cargo clippy --release --locked --all-targets $(CLIENTS) -- -D warnings
 
-doc: ## Build the API documentation; warnings are errors
+doc: #- Build the API documentation; warnings are errors
 	@deploy/setup
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --release --locked --no-deps --document-private-items
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(TEST_BUILD) --no-deps --document-private-items
 
 DENY := $(foreach manifest,Cargo.toml tests/clients/Cargo.toml,\
   cargo deny --manifest-path $(manifest) --workspace --all-features check --config .deny.toml CHECKS &&) true
 
-deny: ## Check dependencies for banned versions, licenses, sources and advisories (.deny.toml)
+deny: #- Check dependencies for banned versions, licenses, sources and advisories (.deny.toml)
 	@deploy/setup checks
 	$(subst CHECKS,bans licenses sources,$(DENY))
 	@if reason=$$(timeout 120 cargo deny fetch db 2>&1); then \
@@ -260,10 +306,10 @@ deny: ## Check dependencies for banned versions, licenses, sources and advisorie
 	  echo "skipped: advisories, because their database cannot be fetched:"; echo "$$reason" | tail -n 3; \
 	fi
 
-lint-scripts: ## Lint shell, Python and JavaScript files with ShellCheck, Ruff, mypy, Biome and TypeScript
+lint-scripts: #- Lint shell, Python and JavaScript files with ShellCheck, Ruff, mypy, Biome and TypeScript
 	.ci/lint-scripts
 
-lint-workflows: ## Check the GitHub workflows with actionlint
+lint-workflows: #- Check the GitHub workflows with actionlint
 	@deploy/setup shellcheck actionlint
 	@if command -v actionlint > /dev/null; then actionlint .github/workflows/*.yml; else echo "skipped: actionlint is not installed"; fi
 
@@ -279,3 +325,6 @@ network: ## Start a mining network of NODES (3) containers
 
 network-down: ## Stop that network and keep its chains and wallets
 	deploy/network --down
+
+help-all: ## List these and the specialised tasks: benchmarks, long runs, single linters and pictures
+	@$(call list_tasks,#[#-])

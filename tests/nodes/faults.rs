@@ -58,8 +58,8 @@ fn network_converges_after_joins_restarts_partitions_and_freezes() {
         return;
     };
     let spec = Spec::with_spacing("dev", times.spacing);
-    // All miners together use about one core.
-    let share = format!("{:.3}", 1.0 / count as f64);
+    // All miners together use about half a core.
+    let share = format!("{:.3}", 0.5 / count as f64);
     // At the default niceness, other processes could starve the miners, and difficulty would lag
     // behind the lost hash rate.
     let flags = ["--threads", "1", "--cpu-share", &share, "--miner-nice", "0"];

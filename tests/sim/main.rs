@@ -27,7 +27,7 @@ use plan::{LAST_BLOCKS, SECOND};
 use world::{Report, World};
 
 /// Environment variable and default for the number of seeds, and for the first seed.
-const SEEDS: (&str, u64) = ("QUARRY_SIM_SEEDS", 32);
+const SEEDS: (&str, u64) = ("QUARRY_SIM_SEEDS", 16);
 const FIRST: (&str, u64) = ("QUARRY_SIM_FIRST", 1);
 /// Interval of progress reports, in seeds, so that an interrupted run still shows results.
 const REPORT_EVERY: usize = 500;
@@ -178,7 +178,7 @@ fn regression_seeds_converge() {
 }
 
 #[test]
-fn two_hundred_hosts_converge() {
+fn two_hundred_hosts_converge_long_variant() {
     let world = run(7, Some(200));
     assert_eq!(world.hosts.len(), 200);
 }

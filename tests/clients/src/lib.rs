@@ -1,8 +1,8 @@
 //! Harness for testing Quarry with unmodified Bitcoin Core clients. It starts a `regtest` node and
 //! exposes its RPC address, its cookie file and the URL of its Esplora API.
 //!
-//! The `quarry` binary comes from the target directory shared with the main workspace. Build it
-//! with `cargo build --release`; `make test` does so first.
+//! The `quarry` binary comes from the target directory shared with the main workspace.
+//! `make suite SUITE=clients` builds it first.
 
 #[path = "../../shared/harness/mod.rs"]
 pub mod harness;

@@ -8,7 +8,6 @@ use crate::lab::report::record_level::RecordLevel;
 use crate::lab::scenario::Scenario;
 use crate::lab::simulator::Shortcuts;
 
-const SCENARIOS: u64 = 400;
 const NONE: Shortcuts = Shortcuts {
     drop_messages: false,
     skip_propagation: false,
@@ -153,6 +152,15 @@ fn random_scenario(seed: u64) -> Scenario {
 
 #[test]
 fn each_shortcut_gives_the_same_files_in_random_scenarios() {
+    compare_shortcuts(0..60);
+}
+
+#[test]
+fn each_shortcut_gives_the_same_files_long_variant() {
+    compare_shortcuts(60..400);
+}
+
+fn compare_shortcuts(seeds: std::ops::Range<u64>) {
     let each = [
         Shortcuts::ALL,
         Shortcuts {
@@ -168,7 +176,7 @@ fn each_shortcut_gives_the_same_files_in_random_scenarios() {
             ..NONE
         },
     ];
-    for seed in 0..SCENARIOS {
+    for seed in seeds {
         let scenario = random_scenario(seed);
         let text = &scenario.source.text;
         let plain = run(&scenario, RecordLevel::Blocks, NONE);
@@ -187,7 +195,7 @@ fn each_shortcut_gives_the_same_files_in_random_scenarios() {
 
 #[test]
 fn record_level_changes_only_which_files_are_written() {
-    for seed in 0..SCENARIOS / 20 {
+    for seed in 0..20 {
         let scenario = random_scenario(seed);
         let all = run(&scenario, RecordLevel::Events, Shortcuts::ALL);
         for (level, files) in [

@@ -1,6 +1,6 @@
 //! The report's statistics and block tree for a recorded run.
 //!
-//! The dashboard computes the same things in JavaScript. `tests/browser/test_recorded_run.py`
+//! The dashboard computes the same things in JavaScript. `tests/pages/statistics.test.mjs`
 //! compares them with the same file of expected values, which also explains the differences.
 
 use std::collections::{BTreeMap, BTreeSet};

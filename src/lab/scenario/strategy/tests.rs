@@ -233,7 +233,7 @@ fn revenue_interval_keeps_its_level_at_the_default_length() {
 }
 
 #[test]
-fn revenue_interval_keeps_its_level_in_long_runs() {
+fn revenue_interval_keeps_its_level_long_variant() {
     for alpha in [0.4, 0.45] {
         assert!(check_coverage(alpha, 10_000) < 50);
     }
