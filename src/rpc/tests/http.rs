@@ -242,12 +242,23 @@ fn disconnects_mid_request_are_harmless() {
         node.authorization(),
         BODY.len()
     );
-    for end in 0..=whole.len() {
+    let send = |bytes: &[u8]| {
         let mut stream = TcpStream::connect(node.address).expect("the server listens");
+        stream.write_all(bytes).expect("socket write");
         stream
-            .write_all(&whole.as_bytes()[..end])
-            .expect("socket write");
+    };
+    for end in 0..=whole.len() {
+        let mut stream = send(&whole.as_bytes()[..end]);
+        // Connections that the server has not closed yet would add up to its limit.
+        stream
+            .shutdown(std::net::Shutdown::Write)
+            .expect("the socket is connected");
+        stream
+            .read_to_end(&mut Vec::new())
+            .expect("the server closes the connection");
     }
+    // This client does not wait for its response.
+    drop(send(whole.as_bytes()));
     assert_eq!(node.call("getblockcount", serde_json::json!([])), 0);
 }
 
