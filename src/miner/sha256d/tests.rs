@@ -161,8 +161,12 @@ fn one_hit_is_found_in_every_lane() {
         );
         let hit = all.min_by_key(hash).unwrap();
         let lane = hit.nonce - first;
+        let version = (hit.version ^ header.version) >> 13;
+        if !missing_lanes.contains(&lane) && !missing_versions.contains(&version) {
+            continue;
+        }
         missing_lanes.retain(|missing| *missing != lane);
-        missing_versions.retain(|missing| *missing != (hit.version ^ header.version) >> 13);
+        missing_versions.retain(|missing| *missing != version);
         for scanner in scanners(&header, Target::from_be_bytes(hash(&hit))) {
             for count in 0..=WINDOW {
                 let found = scanner.run(NonceRange { first, count });

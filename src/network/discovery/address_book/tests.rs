@@ -70,9 +70,10 @@ fn new_entries_do_not_displace_tried_entries() {
             peer
         })
         .collect();
-    for source in 0..200_u8 {
+    // The attackers advertise ten times as many addresses as the book holds.
+    for source in 0..50_u8 {
         for advertised in 0..200_u8 {
-            let source = format!("{}.{source}.1.1", 130 + source % 50);
+            let source = format!("{}.{source}.1.1", 130 + source);
             advertise(
                 &mut table,
                 [131 + advertised % 90, advertised, 1, 1],
@@ -80,7 +81,7 @@ fn new_entries_do_not_displace_tried_entries() {
             );
         }
     }
-    assert!(table.addresses() <= MAX_ADDRESSES);
+    assert_eq!(table.addresses(), MAX_ADDRESSES);
     let tried = table.all_tried();
     assert!(
         friends
