@@ -275,7 +275,11 @@ difficulty: #- Simulate difficulty adjustment, and print the values behind the b
 	@deploy/setup tests
 	$(CARGO) test $(TEST_BUILD) --test difficulty -- --show-output
 
-lint: lint-workflows format deny lint-scripts clippy doc ## Run every check that is not a test, the quickest first
+# rustdoc uses one core, so the quick checks run beside it.
+lint: ## Run every check that is not a test
+	@deploy/setup checks shellcheck ruff mypy biome tsc actionlint
+	@printf '%s\n' 'lint-workflows format deny lint-scripts' doc | xargs -P 2 -L 1 $(MAKE) --no-print-directory
+	@$(MAKE) --no-print-directory clippy
 
 format: #- Check formatting with rustfmt
 	@deploy/setup checks
