@@ -25,8 +25,9 @@ TEST_CLIENTS = cargo nextest run --release --locked $(CLIENTS) --success-output 
 BROWSER_PYTHON := QUARRY="$(CARGO_TARGET_DIR)/release/quarry" "$(TOOLS)/browser/bin/python" -B
 # The words of ARGS that can be part of a test's name. pytest exits with 5 if they select no test.
 NAMES = $(shell printf '%s\n' $(ARGS) | grep -x '[A-Za-z0-9_:]*')
-TEST_BROWSER = $(BROWSER_PYTHON) -m pytest tests/browser \
-  $(if $(ARGS),-k '$(subst $() , or ,$(or $(NAMES),not_selected))' || [ $$? = 5 ])
+PYTEST_SELECTION = $(if $(ARGS),-k '$(subst $() , or ,$(or $(NAMES),not_selected))' || [ $$? = 5 ])
+TEST_BROWSER = $(BROWSER_PYTHON) -m pytest tests/browser $(PYTEST_SELECTION)
+TEST_PEER = QUARRY="$(CARGO_TARGET_DIR)/release/quarry" "$(TOOLS)/peer/bin/python" -B -m pytest tests/peer $(PYTEST_SELECTION)
 TEST_PAGES = node --import ./tests/pages/loader.mjs --test --test-reporter=spec \
   $(if $(ARGS),--test-name-pattern='$(subst $() ,|,$(or $(NAMES),not_selected))') tests/pages/*.test.mjs
 
@@ -56,15 +57,16 @@ run: ## Build Quarry and start a mining node; ARGS="--no-mine" passes arguments 
 check: lint test-pages test-unit ## Run the formatters, the linters and the unit tests
 
 test: ## Run the tests; ARGS="reorg" selects tests by name (tests/README.md)
-	@deploy/setup tests browser node
+	@deploy/setup tests browser node peer
 	$(TEST_PAGES)
 	$(NEXTEST) -p quarry -p quarry-fuzz --tests $(if $(ARGS),--no-tests warn) $(ARGS)
 	@grep -ho 'SKIPPED: [^<]*' target/nextest/default/junit.xml | sort -u
 	$(TEST_CLIENTS) $(if $(ARGS),--no-tests warn) $(ARGS)
+	$(TEST_PEER)
 	$(TEST_BROWSER)
 
 # These suites are the tasks test-NAME. Each other suite is a test program of the package quarry.
-TASK_SUITES := unit pages browser clients oracle fuzz
+TASK_SUITES := unit pages browser peer clients oracle fuzz
 PROGRAM_SUITES := $(patsubst tests/%.rs,%,$(subst /main.rs,.rs,$(wildcard tests/*.rs tests/*/main.rs)))
 SUITES := $(TASK_SUITES) $(PROGRAM_SUITES)
 # SUITE is a regular expression for whole names, such as cli or '(cli|lab)'.
@@ -91,6 +93,11 @@ test-browser:
 	@deploy/setup browser
 	$(BUILD_BINARY)
 	$(TEST_BROWSER)
+
+test-peer:
+	@deploy/setup peer
+	$(BUILD_BINARY)
+	$(TEST_PEER)
 
 test-clients:
 	@deploy/setup tests
