@@ -3,7 +3,8 @@
 use std::sync::LazyLock;
 
 use rocksdb::{
-    BlockBasedOptions, Cache, DBRecoveryMode, LruCacheOptions, Options, WriteBufferManager,
+    BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, LruCacheOptions, Options,
+    WriteBufferManager,
 };
 
 use super::keys::column;
@@ -54,11 +55,16 @@ const MAX_OPEN_FILES: i32 = 256;
 /// Number of RocksDB info log files to keep.
 const KEEP_LOG_FILES: usize = 2;
 
+/// RocksDB's default depends on the libraries that it was built with, and a build without them
+/// cannot read compressed files.
+const COMPRESSION: DBCompressionType = DBCompressionType::None;
+
 /// Database-wide options.
 pub(super) fn database_options() -> Options {
     let mut options = Options::default()
         .get_options_from_string(NO_PREALLOCATION)
         .expect("RocksDB knows this option");
+    options.set_compression_type(COMPRESSION);
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);
@@ -123,6 +129,7 @@ pub(super) fn column_options(name: &str) -> Options {
         parsed.expect("RocksDB knows this option")
     });
     let mut options = BASE.clone();
+    options.set_compression_type(COMPRESSION);
     options.set_arena_block_size(ARENA_BLOCK_BYTES);
     options.set_max_write_buffer_number(MAX_MEMTABLES);
     options.set_block_based_table_factory(&table);
@@ -162,6 +169,27 @@ pub(super) fn shared_cache() -> Cache {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_column_family_is_compressed() {
+        let dir = tempfile::tempdir().unwrap();
+        let columns = column::ALL.map(|name| (name, column_options(name)));
+        let columns = columns.into_iter().chain([("index", index_options())]);
+        drop(rocksdb::DB::open_cf_with_opts(&database_options(), &dir, columns).unwrap());
+        let log = std::fs::read_to_string(dir.path().join("LOG")).unwrap();
+        let mut settings = log
+            .lines()
+            .filter(|line| line.contains("Options.compression: "));
+        // The first is the default column family, which stays empty.
+        assert!(
+            settings.next().is_some() && settings.clone().count() > 0,
+            "{log}"
+        );
+        assert!(
+            settings.all(|line| line.ends_with("NoCompression")),
+            "{log}"
+        );
+    }
 
     #[test]
     fn memtables_grow_with_the_database() {

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -34,6 +35,8 @@ pub(crate) struct LoadedWallet {
 
 #[derive(Debug)]
 struct Inner {
+    /// Whether `createwallet` was called with `blank`, which the wallet file does not record.
+    is_created_blank: AtomicBool,
     name: String,
     path: PathBuf,
     state: Mutex<State>,
@@ -176,6 +179,7 @@ impl LoadedWallet {
                 state: Mutex::default(),
                 cache: Mutex::default(),
                 rescan: Mutex::default(),
+                is_created_blank: AtomicBool::new(false),
             }),
         }
     }
@@ -192,6 +196,16 @@ impl LoadedWallet {
     /// The wallet name; empty for the default wallet.
     pub(crate) fn name(&self) -> &str {
         &self.inner.name
+    }
+
+    pub(crate) fn set_created_blank(&self, is_blank: bool) {
+        self.inner
+            .is_created_blank
+            .store(is_blank, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_created_blank(&self) -> bool {
+        self.inner.is_created_blank.load(Ordering::Relaxed)
     }
 
     /// The path of the wallet file.

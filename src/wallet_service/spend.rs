@@ -202,8 +202,8 @@ pub(crate) fn previous_coins(
         .collect())
 }
 
-/// Selects coins and builds the unsigned transaction, trying confirmed coins first. A change
-/// address is revealed only if there is change.
+/// Selects coins and builds the unsigned transaction, trying confirmed coins first and unsafe ones
+/// last. A change address is revealed only if there is change.
 pub(crate) fn prepare(
     context: &WalletContext,
     open: &mut OpenWallet<'_>,
@@ -221,6 +221,12 @@ pub(crate) fn prepare(
         request.confirmations.contains(&coin.confirmations)
             && !fixed.contains(&coin.outpoint)
             && (coin.confirmations > 0 || !is_replacement)
+    });
+    let mut unsafe_coins = BTreeSet::new();
+    let found = found.inspect(|coin| {
+        if !open.is_safe(coin) {
+            unsafe_coins.insert(coin.outpoint);
+        }
     });
     let from = spendable(
         open,
@@ -253,7 +259,18 @@ pub(crate) fn prepare(
         // Confirmed coins may be too small to fit the size limit where one unconfirmed coin would
         // do.
         Err(PaymentError::NotEnoughFunds { .. } | PaymentError::TooLarge { .. }) => {
-            prepare_with_unconfirmed(context, Payment { from, ..payment }, request.max_fee)
+            let with = |from| {
+                let payment = Payment {
+                    from,
+                    ..payment.clone()
+                };
+                prepare_with_unconfirmed(context, payment, request.max_fee)
+            };
+            let mut safe = from.clone();
+            safe.retain(|coin| !unsafe_coins.contains(&coin.outpoint));
+            let preferred = (safe.len() < from.len()).then(|| with(safe).ok()).flatten();
+            preferred
+                .map_or_else(|| with(from), Ok)
                 .map_err(|error| with_stuck_transaction(context, open, error))?
         }
         other => other?,

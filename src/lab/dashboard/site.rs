@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::http::header::AUTHORIZATION;
-use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use subtle::ConstantTimeEq;
@@ -68,9 +68,11 @@ pub(super) struct Site {
 /// Returns the token of a request, or an empty one.
 pub(super) fn bearer_token(headers: &HeaderMap) -> &str {
     let value = headers.get(AUTHORIZATION).and_then(|own| own.to_str().ok());
-    value
-        .and_then(|own| own.strip_prefix("Bearer "))
-        .unwrap_or_default()
+    // The scheme is case-insensitive (RFC 9110, section 11.1).
+    match value.and_then(|value| value.split_once(' ')) {
+        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token.trim_start(),
+        _ => "",
+    }
 }
 
 impl Site {
@@ -105,10 +107,8 @@ impl Site {
     }
 
     pub(super) fn has_token(&self, headers: &HeaderMap) -> bool {
-        let given = headers
-            .get(AUTHORIZATION)
-            .map_or(&[][..], HeaderValue::as_bytes);
-        given.ct_eq(self.endpoint.bearer().as_bytes()).into()
+        let given = bearer_token(headers).as_bytes();
+        !given.is_empty() && bool::from(given.ct_eq(self.endpoint.token.as_bytes()))
     }
 
     /// Returns the response for a request without the right token.
@@ -156,6 +156,26 @@ impl Site {
             Ok(Ok(result)) => Json(result).into_response(),
             Ok(Err(failure)) => Self::failure(audience, &failure),
             Err(panic) => error(StatusCode::INTERNAL_SERVER_ERROR, panic),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scheme_of_a_token_is_case_insensitive() {
+        for (value, token) in [
+            ("Bearer aB", "aB"),
+            ("bearer  aB", "aB"),
+            ("Basic aB", ""),
+            ("aB", ""),
+        ] {
+            let headers = [(AUTHORIZATION, value.parse().unwrap())]
+                .into_iter()
+                .collect();
+            assert_eq!(bearer_token(&headers), token, "{value}");
         }
     }
 }

@@ -50,9 +50,9 @@ These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are lis
 | `getpeerinfo` | `addr_rate_limited` is always 0, because addresses arrive only on request |
 | `generatetoaddress` | Large batches are backdated to end at the current time, unless a mock time is set |
 | `invalidateblock` | Fails with -8 for the genesis block, which Core ignores |
-| Wallets | Names may contain `/`, but are not paths. A wallet with private keys always has a recovery phrase, so `blank` returns a warning. No `avoid_reuse` |
+| Wallets | Names may contain `/`, but are not paths. A wallet with private keys always has a recovery phrase, so `blank` returns a warning. A watch-only wallet reports `blank` only until it is unloaded. No `avoid_reuse` |
 | Wallet fees | Zero, or the mempool's minimum, unless `fee_rate` or `conf_target` is given. `conf_target` needs no `estimate_mode` |
-| Wallet transactions | Inputs and outputs are not shuffled, change is last, and the lock time is always the tip's height. Every input counts as 148 bytes. The unconfirmed change of a fee bump may be spent |
+| Wallet transactions | Inputs and outputs are not shuffled, change is last, and the lock time is always the tip's height. Every input counts as 148 bytes. The unconfirmed change of a fee bump is spent if the safe coins do not suffice |
 | Sending | A transaction that the mempool rejects fails with -4 and is not stored, unless only its lock time is in the future. `sendmany` applies `minconf` |
 | Rebroadcast | Only transactions that spend the wallet's coins: every minute, after a reorg, and as soon as their absolute or relative lock time passes |
 | `abandontransaction` | Also abandons the transactions that the given one replaced |

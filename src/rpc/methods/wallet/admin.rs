@@ -36,8 +36,7 @@ pub(crate) const CREATEWALLET: Method = Method {
             "blank",
             Kind::Boolean,
             "Derive no addresses until one is requested. A wallet with private keys still gets \
-             a recovery phrase, and the result has a warning; a watch-only wallet is always \
-             blank (default: false)",
+             a recovery phrase, and the result has a warning (default: false)",
         ),
         optional(
             "passphrase",
@@ -211,6 +210,7 @@ fn createwallet(call: &Call<'_>) -> RpcResult {
         begin_addresses(call, &mut wallet)?;
     }
     let loaded = call.context.wallet.load(name, wallet)?;
+    loaded.set_created_blank(is_blank);
     update_startup_list(call, name)?;
     let mut response = json!({ "name": loaded.name() });
     let mut warnings = Vec::new();
@@ -313,7 +313,8 @@ fn getwalletinfo(call: &Call<'_>) -> RpcResult {
         let (hash, height) = open.tx_store.tip();
         let sums = open.tx_store.balances();
         let coin_type = call.context.spec().coin_type;
-        let is_blank = !open.wallet.coin_types().contains(&coin_type);
+        let is_blank = !open.wallet.coin_types().contains(&coin_type)
+            && (open.wallet.has_private_keys() || wallet.loaded.is_created_blank());
         // Bitcoin Core's names, in its order. A wallet file stores the xpub of each account.
         let flags = [
             ("last_hardened_xpub_cached", true),

@@ -158,8 +158,10 @@ fn wallet_flags_describe_the_wallet() {
     let (cached, descriptors) = ("last_hardened_xpub_cached", "descriptor_wallet");
     node.call("createwallet", json!(["keys"]));
     assert_eq!(flags("keys"), json!([cached, descriptors]));
-    node.call("createwallet", json!(["watch", true]));
     let no_keys = "disable_private_keys";
+    node.call("createwallet", json!(["empty", true]));
+    assert_eq!(flags("empty"), json!([cached, no_keys, descriptors]));
+    node.call("createwallet", json!(["watch", true, true]));
     assert_eq!(
         flags("watch"),
         json!([cached, no_keys, "blank", descriptors])
@@ -233,4 +235,18 @@ fn outputs_of_a_fee_bump_and_of_its_original_are_unsafe_until_confirmed() {
     node.call("invalidateblock", json!([block["hash"]]));
     assert_eq!(node.call("getrawmempool", json!([])), json!([old]));
     assert_unsafe(&old);
+}
+
+#[test]
+fn safe_coin_is_preferred_to_the_change_of_a_fee_bump() {
+    // Coin selection alone would choose the same size in both cases.
+    for (bumped, other) in [(1, 40), (40, 1)] {
+        let node = Node::new();
+        node.mine_to_wallet("", 2);
+        let send = |coins: u32| node.wallet_call("", "sendtoaddress", json!([EXTERNAL, coins]));
+        node.wallet_call("", "bumpfee", json!([send(bumped)]));
+        let safe = send(other);
+        let last = node.call("getrawtransaction", json!([send(5), true]));
+        assert_eq!((&last["vin"][0]["txid"], last["vin"].get(1)), (&safe, None));
+    }
 }
