@@ -99,7 +99,17 @@ impl Context {
 
     /// Switches from the data of an ephemeral node to the stored data.
     pub(crate) fn use_stored_data(&mut self) -> CliResult {
-        self.datadir = self.selected.clone();
+        self.use_datadir(self.selected.clone())
+    }
+
+    /// Selects another network.
+    pub(crate) fn switch_to(&mut self, spec: ChainSpec) -> CliResult {
+        self.spec = spec;
+        self.use_datadir(self.selected.in_use_for(&self.spec))
+    }
+
+    fn use_datadir(&mut self, datadir: DataDir) -> CliResult {
+        self.datadir = datadir;
         let name = self.wallet.as_deref().unwrap_or_default();
         self.wallet_file = wallet_file(self.datadir.path(), name).or_bad("--wallet")?;
         Ok(())

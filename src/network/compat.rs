@@ -97,6 +97,8 @@ impl From<NetworkConfig> for Config {
             minimum_work: config.minimum_work,
             agent: config.agent,
             controls: Controls::default(),
+            upnp: false,
+            up_command: super::UP_COMMAND.into(),
         }
     }
 }

@@ -7,6 +7,8 @@ use std::time::Duration;
 use super::controls::Controls;
 use crate::primitives::Work;
 
+pub(crate) const UP_COMMAND: &str = "quarry up";
+
 /// Settings of [`start`](super::start).
 #[derive(Debug, Clone)]
 pub(crate) struct Config {
@@ -20,9 +22,13 @@ pub(crate) struct Config {
     pub(crate) mdns: bool,
     /// Discover peers with Kademlia random walks. Useful from about 50 nodes.
     pub(crate) kademlia: bool,
-    /// Our public addresses, advertised ahead of those that peers observe. Each is `IP:port` or a
-    /// multiaddr without a DNS name.
+    /// Our public addresses, advertised ahead of those that peers observe. Each is `host:port` or
+    /// a multiaddr. A DNS name goes only into the invitation, because peers exchange only IPs.
     pub(crate) external: Vec<String>,
+    /// Make the router forward the listen port, with UPnP.
+    pub(crate) upnp: bool,
+    /// The operator's command line before ` --join INVITATION`, for messages about other networks.
+    pub(crate) up_command: String,
     /// Manual peers (`--peer`): always connected, and exempt from limits and bans. Each is
     /// `host:port`, `/ip4/…/tcp/…[/p2p/…]`, `/ip4/…/udp/…/quic-v1[/p2p/…]` or
     /// `/dns4/…/tcp/…[/p2p/…]`.
@@ -80,6 +86,8 @@ impl Config {
             mdns: true,
             kademlia: false,
             external: Vec::new(),
+            upnp: false,
+            up_command: UP_COMMAND.into(),
             peers: Vec::new(),
             bootnodes: Vec::new(),
             network_key_file: None,

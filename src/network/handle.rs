@@ -1,5 +1,6 @@
 //! The handle through which the rest of the node controls the network task.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot, watch};
@@ -10,8 +11,11 @@ use super::error::AddressError;
 use super::info::{
     AddedPeer, BanInfo, Counters, Diagnosis, KnownPeer, NetworkStatus, PeerDetails, PeerInfo,
 };
+use super::invitation::Invitation;
+use super::limits::UPNP_TIMEOUT;
 use super::peers::BanTarget;
 use super::transport::{Bandwidth, ByteCounts, Shaper};
+use crate::primitives::ChainId;
 
 /// A command from a [`NetworkHandle`] to the network task.
 #[derive(Debug)]
@@ -73,6 +77,8 @@ pub struct NetworkHandle {
     pub(super) status: watch::Receiver<NetworkStatus>,
     pub(super) diagnosis: watch::Receiver<Diagnosis>,
     pub(super) local_peer_id: String,
+    pub(super) chain_id: ChainId,
+    pub(super) listen: Arc<[SocketAddr]>,
     pub(super) bandwidth: Bandwidth,
     pub(super) allowed: watch::Receiver<Option<Vec<AllowedPeer>>>,
     pub(super) shaper: Shaper,
@@ -238,6 +244,20 @@ impl NetworkHandle {
     /// Returns our listen multiaddrs, including our peer ID.
     pub fn listen_addresses(&self) -> Vec<String> {
         self.status.borrow().listening.clone()
+    }
+
+    /// Returns the invitation with which other nodes can join this one.
+    pub(crate) fn invitation(&self) -> Option<Invitation> {
+        let external = self.status.borrow().external.clone();
+        Invitation::to_this_node(self.chain_id, &external, &self.listen)
+    }
+
+    /// Waits until the node has an external address, for as long as UPnP may need to find one.
+    pub(crate) async fn wait_for_external_address(&self) {
+        let mut status = self.status();
+        let known = status.wait_for(|status| !status.external.is_empty());
+        // After a timeout, the diagnosis names the cause.
+        let _ = tokio::time::timeout(UPNP_TIMEOUT, known).await;
     }
 
     /// Returns our peer ID.

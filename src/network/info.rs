@@ -119,6 +119,9 @@ pub(crate) struct Counters {
     pub(crate) poll_discoveries: AtomicU64,
     /// Additions to a peer's misbehavior score.
     pub(crate) penalties: AtomicU64,
+    /// Chain snapshots that sync has taken apart from those of its validation tasks.
+    #[cfg(test)]
+    pub(crate) snapshots: AtomicU64,
 }
 
 /// A peer in the address book.

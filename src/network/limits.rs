@@ -69,6 +69,9 @@ pub(super) const MAX_MDNS_PEERS: usize = 10_000;
 /// Lifetime of an mDNS record that is not refreshed.
 pub(super) const MDNS_TTL: Duration = Duration::from_secs(120);
 
+/// Time for a router to forward the port. libp2p searches for the router for 10 s.
+pub(super) const UPNP_TIMEOUT: Duration = Duration::from_secs(11);
+
 /// Maximum requests per peer that are being served or whose responses are unread. Further requests
 /// are rejected; otherwise a peer could queue one per stream.
 pub(super) const MAX_SERVING_PER_PEER: usize = 4;
@@ -103,7 +106,8 @@ pub(super) const COMMAND_BUFFER: usize = 32;
 /// bytes, since large blocks would use too much memory.
 pub(super) const MISSING_WINDOW: usize = 8 * MAX_BLOCKS;
 
-/// Per-peer quota for status requests, by which peers report each new tip.
+/// Per-peer quota for status requests, by which peers report each new tip. The `info`
+/// protocol has a separate quota of the same size.
 pub(super) fn status_quota() -> TokenBucket {
     TokenBucket::new(30, Duration::from_secs(15))
 }

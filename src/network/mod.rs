@@ -16,6 +16,7 @@
 //! | `compact` | compact block reconstruction, as a pure state machine |
 //! | `service` | the event loop and the components that it drives |
 //! | `controls` | allowed peers and link rules, as flags and RPC give them |
+//! | `invitation`, `spec_fetch` | the string of `up --join`; the download of its chain spec |
 //! | `behaviour`, `limits` | the combined libp2p behaviour; limits and quotas |
 //! | `compat` | [`spawn`] and [`NetworkConfig`], the adapters for users of the library |
 //!
@@ -34,24 +35,28 @@ mod error;
 mod gossip;
 mod handle;
 mod info;
+mod invitation;
 mod limits;
 mod peers;
 mod progress;
 mod req_resp;
 mod service;
+mod spec_fetch;
 #[cfg(test)]
 mod testing;
 mod transport;
 
 #[allow(deprecated)]
 pub use compat::*;
-pub(crate) use config::Config;
 pub use config::LinkTimes;
+pub(crate) use config::{Config, UP_COMMAND};
 pub(crate) use controls::{AllowedPeer, ControlError, Controls, LinkRule, Shape};
 pub use error::{AddressError, NetworkError};
 pub use handle::NetworkHandle;
 pub use info::{AddedPeer, BanInfo, KnownPeer, NetworkMetrics, NetworkStatus, PeerInfo};
 pub(crate) use info::{Counters, Diagnosis, PeerDetails};
+pub(crate) use invitation::Invitation;
+pub(crate) use spec_fetch::{FetchError, fetch_spec};
 
 pub use discovery::check_peers_file;
 pub use peers::{BanAction, BanTarget, Misbehavior, Scores, check_identity};

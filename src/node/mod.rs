@@ -11,14 +11,16 @@
 //! | `mock_time` | the clock of a regtest chain that is dated in the future |
 //! | `mining` | pauses mining during sync |
 //! | `funding` | coins for the test accounts on regtest |
-//! | `clock_watch` | warns about a wrong system clock |
+//! | `clock_watch` | warns when the system clock jumps |
 //! | `event_logger`, `telemetry` | logging of node events; log setup |
+//! | `activity` | peers, blocks, payments and reorgs, as they concern the operator |
 //! | `signals` | SIGINT, SIGTERM and SIGHUP |
 //! | `fd_limit` | file descriptor limit and its division among servers |
 //! | `database_error` | recognises database failures in an error chain |
 //! | `block_file` | Bitcoin Core's block file format |
 //! | `compat` | the released entry points and names, as adapters |
 
+mod activity;
 mod block_file;
 mod clock_watch;
 mod compat;
@@ -41,6 +43,8 @@ mod start;
 mod tasks;
 mod telemetry;
 
+pub(crate) use crate::wallet_service::{Payment, PaymentKind};
+pub(crate) use activity::{Activity, ActivityWatch, PaymentState, Reorg};
 pub use block_file::{BlockFileError, BlockFileReader, write_record};
 pub(crate) use block_file::{XorKey, xor_key_beside};
 #[allow(deprecated)]

@@ -6,7 +6,7 @@
 
 use std::io;
 use std::iter;
-use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::net::{Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::OwnedFd;
 
 use tokio::net::TcpSocket;
@@ -15,6 +15,7 @@ use super::config::Config;
 use super::config::ports::{self, ListenAt, Service};
 use super::start::StartError;
 use crate::network::{self, NetworkError};
+use crate::os::interfaces::is_ipv6_preferred;
 
 /// The reserved P2P listen addresses.
 pub(super) struct P2pPorts {
@@ -27,8 +28,8 @@ pub(super) struct P2pPorts {
 
 impl P2pPorts {
     pub(super) fn reserve(config: &Config) -> Result<Self, StartError> {
-        let first = config.listen.first().copied().unwrap_or_default();
-        let others = config.listen.get(1..).unwrap_or_default();
+        let listen = with_defaults(&config.listen);
+        let (first, others) = (listen[0], &listen[1..]);
         // Check the other addresses before binding any, because 0.0.0.0 and [::] conflict.
         for other in others {
             if let Some(port @ 1..) = other.port.or(first.port) {
@@ -36,7 +37,7 @@ impl P2pPorts {
                 network::check_free(other.resolve_secondary(shared), config.quic)?;
             }
         }
-        let is_busy = |address| is_port_busy(&config.listen, config.quic, address);
+        let is_busy = |address| is_port_busy(&listen, config.quic, address);
         let bound = ports::bind_unless(Service::P2p, first, config.port_offset, is_busy)?;
         let primary = bound.address;
         if config.quic {
@@ -57,6 +58,24 @@ impl P2pPorts {
             _reservations: reservations,
         })
     }
+}
+
+/// Returns at least one address. Unless an IP is configured, it adds IPv6 where that is the
+/// machine's way to its network. Elsewhere, peers on the LAN would connect from public IPv6
+/// addresses, and get the limits of peers on the Internet.
+fn with_defaults(configured: &[ListenAt]) -> Vec<ListenAt> {
+    let mut listen = configured.to_vec();
+    if listen.is_empty() {
+        listen.push(ListenAt::default());
+    }
+    let has_ip = listen.iter().any(|at| at.ip.is_some());
+    if !has_ip && is_ipv6_preferred() {
+        listen.push(ListenAt {
+            ip: Some(Ipv6Addr::UNSPECIFIED.into()),
+            port: None,
+        });
+    }
+    listen
 }
 
 /// Lets sockets with `SO_REUSEPORT` bind the port of `listener`.

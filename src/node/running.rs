@@ -8,6 +8,7 @@ use tokio::sync::broadcast;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use super::activity::ActivityWatch;
 use super::config::Endpoints;
 use super::datadir::NetworkDir;
 use super::event_logger::Notice;
@@ -132,7 +133,8 @@ pub struct NodeStatus {
 /// A cloneable handle for querying a node while [`RunningNode::run`] drives it.
 #[derive(Clone)]
 pub struct NodeView {
-    chain: ChainHandle,
+    pub(super) chain: ChainHandle,
+    pub(super) wallets: WalletService,
     mempool: MempoolHandle,
     network: NetworkHandle,
     miner: MinerHandle,
@@ -162,6 +164,20 @@ impl NodeView {
     /// Returns the mock time, if one is set.
     pub(crate) fn mock_time(&self) -> Option<u64> {
         Some(self.time.mock_time()).filter(|time| *time != 0)
+    }
+
+    pub(crate) const fn network(&self) -> &NetworkHandle {
+        &self.network
+    }
+
+    /// Starts to follow the node for the owner of its wallets and of `payout`. Unless it
+    /// `is_polled`, the watch reports only reorgs.
+    pub(crate) fn watch_activity(
+        &self,
+        payout: Option<PubkeyHash>,
+        is_polled: bool,
+    ) -> ActivityWatch {
+        ActivityWatch::new(self.clone(), payout, is_polled)
     }
 
     /// Subscribes to future notices.
@@ -208,6 +224,7 @@ impl RunningNode {
             network: self.parts.network.clone(),
             miner: self.parts.miner.clone(),
             stratum: self.parts.stratum.clone(),
+            wallets: self.parts.wallets.clone(),
             notices: self.parts.notices.clone(),
             time: self.parts.time.clone(),
         }

@@ -184,7 +184,8 @@ impl Starting<'_> {
             self.wait_until_loaded(&mempool).await?;
         }
         let notices = self.start_event_logger();
-        self.start_clock_watch();
+        self.tasks
+            .spawn("clock watch", clock_watch::watch(self.cancel.clone()));
 
         self.check_cancelled()?;
         let listen = servers.p2p.addresses.clone();
@@ -305,12 +306,6 @@ impl Starting<'_> {
         notices
     }
 
-    fn start_clock_watch(&mut self) {
-        let reader = self.chain.reader().clone();
-        let watch = clock_watch::watch(reader, self.time.clone(), self.cancel.clone());
-        self.tasks.spawn("clock watch", watch);
-    }
-
     /// Starts the P2P network on the reserved addresses `listen`.
     fn start_network(
         &mut self,
@@ -324,6 +319,8 @@ impl Starting<'_> {
             mdns: config.mdns,
             kademlia: config.kademlia,
             external: config.external_addresses.clone(),
+            upnp: config.upnp,
+            up_command: config.up_command.clone(),
             peers: config.peers.clone(),
             bootnodes: config.bootnodes.clone(),
             network_key_file: config.network_key_file.clone(),

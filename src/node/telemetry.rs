@@ -3,23 +3,58 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
 
 use serde::Deserialize;
+use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
+use tracing_subscriber::layer::{self, Layer, SubscriberExt};
+use tracing_subscriber::util::SubscriberInitExt;
+
+use crate::util::TokenBucket;
+use crate::util::sync::lock;
 
 /// Default filters for dependencies that are noisy at `info`. Two are also noisy at `warn`:
 /// gossipsub when a block received by gossip is not republished, and yamux when a connection is
 /// lost before it is closed. mDNS logs an error for every packet on an interface without multicast,
 /// which the network reports once.
-const QUIET: [&str; 6] = [
+const QUIET: [&str; 7] = [
     "libp2p=warn",
     "libp2p_gossipsub=error",
+    "libp2p_gossipsub::protocol=warn",
     "libp2p_mdns=off",
     "multistream_select=warn",
     "yamux=error",
     "netlink=warn",
 ];
+
+/// Limits the warnings of gossipsub's decoder, which any peer can trigger. They are the only report
+/// of a message that is dropped for having an author, a signature or a sequence number.
+struct GossipLogLimit {
+    lines: Mutex<TokenBucket>,
+    started: Instant,
+}
+
+impl GossipLogLimit {
+    const LINES_PER_HOUR: u64 = 10;
+
+    fn new() -> Self {
+        let lines = TokenBucket::new(Self::LINES_PER_HOUR, Duration::from_secs(3_600));
+        Self {
+            lines: Mutex::new(lines),
+            started: Instant::now(),
+        }
+    }
+}
+
+impl<S: Subscriber> Layer<S> for GossipLogLimit {
+    fn event_enabled(&self, event: &Event<'_>, _: layer::Context<'_, S>) -> bool {
+        let source = (event.metadata().target(), *event.metadata().level());
+        source != ("libp2p_gossipsub::protocol", Level::WARN)
+            || lock(&self.lines).try_acquire(self.started.elapsed(), 1)
+    }
+}
 
 /// The log output format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, clap::ValueEnum)]
@@ -129,7 +164,7 @@ pub fn init(
             let builder = builder.with_target(false).with_filter_reloading();
             let handle = builder.reload_handle();
             (
-                builder.try_init(),
+                builder.finish().with(GossipLogLimit::new()).try_init(),
                 Box::new(move |filter| drop(handle.reload(filter))),
             )
         }
@@ -137,7 +172,7 @@ pub fn init(
             let builder = builder.json().flatten_event(true).with_filter_reloading();
             let handle = builder.reload_handle();
             (
-                builder.try_init(),
+                builder.finish().with(GossipLogLimit::new()).try_init(),
                 Box::new(move |filter| drop(handle.reload(filter))),
             )
         }

@@ -13,6 +13,7 @@
 //! | `history`, `conflicts` | saving and restoring transactions; conflicts that a rescan misses |
 //! | `rebroadcast` | recording, rebroadcasting and abandoning outgoing transactions |
 //! | `addresses`, `address_cache` | labels, groupings and totals; cached descriptors |
+//! | `payments` | what a transaction means to the wallets' owner |
 //! | `startup` | the list of wallets to load at startup |
 //! | `context`, `error` | the node services that wallets use; errors |
 
@@ -24,6 +25,7 @@ mod error;
 pub(crate) mod fee_bump;
 mod history;
 mod loaded;
+mod payments;
 pub(crate) mod psbt;
 mod rebroadcast;
 mod rescan;
@@ -44,6 +46,7 @@ pub(crate) use address_cache::AddressDisplay;
 pub(crate) use context::WalletContext;
 pub(crate) use error::{BumpError, Error};
 pub(crate) use loaded::{LoadedWallet, OpenWallet};
+pub(crate) use payments::{Payment, PaymentKind};
 pub(crate) use rebroadcast::{abandon, wallet_transaction};
 pub use startup::check_startup_wallets;
 

@@ -10,6 +10,7 @@ mod doctor;
 mod ephemeral;
 #[path = "../shared/harness/mod.rs"]
 mod harness;
+mod join;
 #[path = "../shared/kept_alive.rs"]
 mod kept_alive;
 mod network;

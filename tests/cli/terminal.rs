@@ -25,6 +25,54 @@ fn wait_for(datadir: &DataDir, text: &str) {
     });
 }
 
+#[test]
+fn terminal_reports_peers_blocks_payments_and_the_losses_of_a_reorg() {
+    let [watched, other] = [(); 2].map(|()| {
+        let mut datadir = DataDir::new();
+        datadir.set("QUARRY_CHAIN", "regtest");
+        datadir
+    });
+    watched.run(&["mine", "2"]).ok();
+    other.run(&["mine", "101"]).ok();
+    let [address, other_address] = [&watched, &other].map(|it| it.run(&["list-addresses"]).ok());
+    let peer = other.up(&[]);
+    let _terminal = watched.on_terminal(&format!("exec {UP}"));
+    wait_for(&watched, "stops the node");
+    watched.run(&["mine", "1"]).ok();
+    wait_for(
+        &watched,
+        "This node found block 3. Your reward is 50 coins.",
+    );
+
+    watched
+        .run(&["peers", "add", peer.summary["p2p"].as_str().unwrap()])
+        .ok();
+    wait_for(&watched, "at 127.0.0.1 joined.");
+    wait_for(
+        &watched,
+        "more work replaced 3 blocks after height 0. You lost 150 coins from 3 block rewards.",
+    );
+    watched.run(&["rpc", "waitforblockheight", "101"]).ok();
+    other.run(&["rpc", "sendtoaddress", &address, "12.5"]).ok();
+    wait_for(&watched, "A payment to you of 12.5 coins arrived");
+    other.run(&["mine", "1"]).ok();
+    wait_for(&watched, "to you of 12.5 coins was confirmed in block 102");
+
+    let tip = other.run(&["rpc", "getbestblockhash"]).ok();
+    other.run(&["rpc", "invalidateblock", &tip]).ok();
+    wait_until("a node without a terminal logs its losses", || {
+        let log = fs::read_to_string(other.file("test.log")).unwrap();
+        log.contains("marked invalid. You lost 50 coins from 1 block reward. A payment from you of 12.5 coins is no longer confirmed.")
+    });
+    drop(peer);
+    let txid = watched
+        .run(&["rpc", "sendtoaddress", &other_address, "2"])
+        .ok();
+    watched.run(&["rpc", "bumpfee", &txid]).ok();
+    wait_for(&watched, "A payment from you of 2 coins was replaced");
+    wait_for(&watched, "at 127.0.0.1 left.");
+}
+
 /// The OS suspends a background job that reads the keyboard, so such a node must not enter
 /// interactive mode.
 #[test]

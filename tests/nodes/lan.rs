@@ -20,7 +20,7 @@ pub struct Lan {
     cable: Option<Cable>,
 }
 
-fn ip(words: &str) -> Result<(), String> {
+pub fn ip(words: &str) -> Result<(), String> {
     let output = output_of(Command::new("ip").args(words.split(' ')))
         .map_err(|error| format!("cannot run 'ip': {error}"))?;
     if output.status.success() {
@@ -97,6 +97,20 @@ impl Lan {
         Ok(())
     }
 
+    /// Replaces the IPv4 addresses with fd77::1, fd77::2, …
+    pub fn ipv6_only(self) -> Self {
+        for host in 0..self.hosts {
+            let name = self.host(host);
+            ip(&format!("-n {name} -4 addr flush dev eth0")).unwrap();
+            ip(&format!(
+                "-n {name} addr add fd77::{}/64 dev eth0 nodad",
+                host + 1
+            ))
+            .unwrap();
+        }
+        self
+    }
+
     /// Returns whether a host is in the second half.
     pub fn is_far(&self, host: usize) -> bool {
         host >= self.hosts.div_ceil(2)
@@ -111,7 +125,8 @@ impl Lan {
         format!("{}br", self.prefix)
     }
 
-    fn host(&self, index: usize) -> String {
+    /// Returns the name of a host's namespace.
+    pub fn host(&self, index: usize) -> String {
         format!("{}h{index}", self.prefix)
     }
 

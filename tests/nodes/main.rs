@@ -19,6 +19,8 @@ mod loopback;
 mod lossy_link;
 #[cfg(target_os = "linux")]
 mod namespaces;
+#[cfg(target_os = "linux")]
+mod nat;
 mod reorg;
 #[path = "../shared/shaped_network.rs"]
 mod shaped_network;

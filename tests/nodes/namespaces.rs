@@ -75,6 +75,63 @@ fn unconfigured_nodes_discover_each_other_mine_and_transact() {
     }
 }
 
+#[test]
+fn hosts_join_a_custom_network_with_the_command_that_they_are_given() {
+    if let Some(lan) = Lan::new(3) {
+        join_the_first_host(&lan, "@10.77.0.1:7667");
+    }
+}
+
+#[test]
+fn hosts_join_a_custom_network_on_an_ipv6_only_lan() {
+    if let Some(lan) = Lan::new(3) {
+        join_the_first_host(&lan.ipv6_only(), "@/ip6/fd77::1/tcp/7667");
+    }
+}
+
+fn join_the_first_host(lan: &Lan, its_address: &str) {
+    let [mut first, mut second, mut third] =
+        [0, 1, 2].map(|host| lan.node(host, "", &["--no-mine"]));
+    first.ok(&["c"]);
+    first.ok(&["i", "--address", &first.ok(&["l"])]);
+    for node in [&mut first, &mut second, &mut third] {
+        node.up(&[]);
+    }
+    let info = |node: &Node| node.call("getnetworkinfo", &[]);
+    let invitation = info(&first)["invitation"].as_str().unwrap().to_owned();
+    assert!(invitation.ends_with(its_address), "{invitation}");
+    eventually(
+        60,
+        "each side names the other, and nobody has switched",
+        || {
+            let is_told = |node: &Node| node.log().contains(&format!(" up --join {invitation}\n"));
+            first.log().contains("another network, 'dev'")
+                && is_told(&second)
+                && is_told(&third)
+                && info(&second)["connections"] == 1
+        },
+    );
+    for node in [&mut second, &mut third] {
+        node.stop();
+        node.up(&["--join", &invitation]);
+    }
+    let nodes = [&first, &second, &third];
+    eventually(60, "all are connected, and the warnings have ended", || {
+        let mut all = nodes.into_iter().map(info);
+        all.all(|info| info["connections"] == 2 && info["warnings"].get(0).is_none())
+    });
+    third.ok(&["c"]);
+    let txid = first.ok(&["rpc", "sendtoaddress", &third.ok(&["l"]), "1.5"]);
+    eventually(60, "the payment is relayed", || {
+        second.rpc("getmempoolentry", &[&txid]).is_ok()
+    });
+    second.ok(&["mine", "1"]);
+    eventually(60, "all have one tip", || {
+        nodes.iter().all(|node| node.tip() == second.tip())
+    });
+    assert_eq!(third.call("getbalance", &[]).as_f64(), Some(1.5));
+}
+
 /// Two nodes with a copied data directory share a peer ID, so mDNS hides them from each other. The
 /// node must log why it finds no peer.
 ///

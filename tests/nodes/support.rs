@@ -35,7 +35,8 @@ impl Node {
         )
     }
 
-    /// Creates a stopped node with an empty data directory. Its commands run under `prefix`.
+    /// Creates a stopped node with an empty data directory. Its commands run under `prefix`. An empty
+    /// `chain` leaves the choice to the data directory.
     pub fn new(prefix: &[&str], chain: &str, flags: &[&str]) -> Self {
         Self {
             prefix: prefix.iter().map(|&word| word.to_owned()).collect(),
@@ -50,7 +51,9 @@ impl Node {
         let prefix = Vec::from_iter(self.prefix.iter().map(String::as_str));
         let mut command = harness::quarry_under(&prefix);
         command.arg("--datadir").arg(self.dir.path());
-        command.args(["--chain", &self.chain]);
+        if !self.chain.is_empty() {
+            command.args(["--chain", &self.chain]);
+        }
         command
     }
 

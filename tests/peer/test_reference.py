@@ -2,6 +2,7 @@
 
 import math
 import re
+import tomllib
 from contextlib import asynccontextmanager
 from hashlib import sha256
 
@@ -104,7 +105,20 @@ def test_node_drops_and_logs_message_with_author(node):
             rpc = example_rpc()
             rpc.publish[0].from_id = peer.host.get_id().to_bytes()
             await peer.send(GOSSIPSUB, encode_varint_prefixed(rpc.SerializeToString()))
-            await trio.to_thread.run_sync(wait_for, lambda: "is not anonymous" in node.log())
+            await trio.to_thread.run_sync(wait_for, lambda: "anonymous validation" in node.log())
 
     trio.run(publish)
     assert node.rpc("getblockcount") == "0"
+
+
+def test_info_has_the_time_and_the_chain_spec(node):
+    node.rpc("setmocktime", "1700000000")
+
+    async def request():
+        async with RawPeer(node).connected() as peer:
+            stream = await peer.send("/quarry/info/1", bytes(4))
+            return await read_exactly(stream, int.from_bytes(await read_exactly(stream, 4)))
+
+    frame = trio.run(request)
+    assert int.from_bytes(frame[:8]) == 1700000000
+    assert tomllib.loads(frame[8:].decode())["name"] == "regtest"

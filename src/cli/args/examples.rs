@@ -30,6 +30,7 @@ pub(super) const SEND: &str = "Examples:
 
 pub(super) const UP: &str = "Examples:
   quarry up
+  quarry up --upnp
   quarry up --chain regtest --detach --ephemeral --fund 10
   quarry up --threads 1 --cpu-share 0.25
   quarry up --chain mynet.toml --peer 192.0.2.7:7667 --no-mine";

@@ -27,6 +27,7 @@ use std::time::Duration;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::miner::ThreadCount;
+use crate::network::Invitation;
 use crate::node::{LogFormat, NodeSettings, chain_choice};
 use crate::primitives::{Amount, Txid};
 use crate::util::input::{clean, seconds};
@@ -256,6 +257,10 @@ pub(crate) struct UpArgs {
     /// then, commands for this network use that temporary data
     #[arg(long)]
     pub(crate) ephemeral: bool,
+    /// Join the network of the node that printed this invitation, and remember the network and that
+    /// node for later commands
+    #[arg(long, value_name = "INVITATION", conflicts_with = "ephemeral")]
+    pub(crate) join: Option<Invitation>,
     #[command(flatten)]
     pub(crate) settings: NodeSettings,
 }

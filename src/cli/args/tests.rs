@@ -161,8 +161,8 @@ fn invalid_values_are_rejected_with_the_expected_format() {
             "expected 1 to 65535",
         ),
         (
-            vec!["quarry", "up", "--external-address", "a.example:1"],
-            "DNS names and peer IDs are not allowed",
+            vec!["quarry", "up", "--external-address", "a.example"],
+            "the port is missing",
         ),
         (
             vec!["quarry", "up", "--allow-host", "a b"],

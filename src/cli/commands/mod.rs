@@ -56,7 +56,12 @@ pub(super) fn run(args: Args) -> CliResult {
         Command::Man { directory } => return shell::man_pages(directory),
         _ => {}
     }
-    with_advice(Context::new(&global, own)?, |context| match &command {
+    let mut context = Context::new(&global, own.clone())?;
+    if let Some(invitation) = &own.join {
+        let spec = up::join(&context, invitation)?;
+        context.switch_to(spec)?;
+    }
+    with_advice(context, |context| match &command {
         Command::Up(args) => up::run(context, args, caller),
         Command::Network(args) => network::run(context, args, caller),
         other => unless_ephemeral_died(&context, other),

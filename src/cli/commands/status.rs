@@ -35,6 +35,7 @@ struct NodeStatus {
     uptime: u64,
     peers: usize,
     why_no_peers: Option<String>,
+    invitation: Option<String>,
     warnings: Vec<String>,
     mempool: usize,
     headers: u32,
@@ -107,6 +108,7 @@ fn online_status(client: &Client) -> CliResult<Status> {
             uptime: client.get("uptime", json!([])).or_fail()?,
             peers: network.connections,
             why_no_peers: network.why_no_peers,
+            invitation: network.invitation,
             warnings: network.warnings,
             mempool: mempool.size,
             headers: chain.headers,
@@ -146,6 +148,7 @@ fn format_text(context: &Context, status: &Status) -> String {
                 |at| format!("http://{}/", Endpoints::local(at)),
             );
             rows.push(("Explorer", explorer));
+            rows.extend(node.invitation.clone().map(|text| ("Invitation", text)));
             rows.push(("Peers", peers(node)));
             rows.push(("Mining", mining(node)));
             if let Some(time @ 1..) = node.mocktime {
@@ -170,7 +173,9 @@ fn format_text(context: &Context, status: &Status) -> String {
 /// Formats the number of peers, with the reason for having none unless a warning gives it.
 fn peers(node: &NodeStatus) -> String {
     match &node.why_no_peers {
-        Some(cause) if node.warnings.is_empty() => format!("0 ({cause})"),
+        Some(cause) if !node.warnings.iter().any(|text| text.ends_with(cause)) => {
+            format!("0 ({cause})")
+        }
         Some(_) | None => node.peers.to_string(),
     }
 }

@@ -1,13 +1,14 @@
 //! `lab.json`: the URL and the token of a running lab.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use crate::lab::error::LabError;
 use crate::os::files::{Readers, write_atomic};
+use crate::os::interfaces::own_addresses;
 
 /// The contents of `lab.json`: how to reach a running lab.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -35,25 +36,10 @@ pub(crate) fn reachable(mut address: SocketAddr) -> SocketAddr {
     address
 }
 
-/// Returns this machine's address on its default route or, on a network without the Internet, its
-/// first IPv4 address that other machines can reach.
+/// Returns the address at which other machines reach a wildcard listener, preferably with IPv4.
 fn own_address(listen: IpAddr) -> Option<IpAddr> {
-    // Connecting a UDP socket selects a route and sends nothing. Both addresses are reserved for
-    // documentation, so only a default route leads to them.
-    let source = |any: &str, outside: &str| {
-        let socket = UdpSocket::bind(any).ok()?;
-        socket.connect(outside).ok()?;
-        Some(socket.local_addr().ok()?.ip()).filter(|ip| !ip.is_unspecified() && !ip.is_loopback())
-    };
-    let of_interface = || {
-        let interfaces = if_addrs::get_if_addrs().ok()?.into_iter();
-        let mut usable = interfaces.filter(|own| own.is_oper_up() && !own.is_loopback());
-        usable.find(|own| own.ip().is_ipv4()).map(|own| own.ip())
-    };
-    match source("0.0.0.0:0", "203.0.113.1:9").or_else(of_interface) {
-        None if listen.is_ipv6() => source("[::]:0", "[2001:db8::1]:9"),
-        found => found,
-    }
+    let best = own_addresses().into_iter().min_by_key(IpAddr::is_ipv6);
+    best.filter(|ip| ip.is_ipv4() || listen.is_ipv6())
 }
 
 impl Endpoint {

@@ -3,12 +3,14 @@
 #[cfg(test)]
 mod tests;
 
+use std::net::SocketAddr;
+
 use libp2p::core::upgrade;
 use libp2p::identity::Keypair;
 use libp2p::request_response::{self, ProtocolSupport};
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::{PeerId, StreamProtocol, Swarm, SwarmBuilder, identify, mdns, ping};
+use libp2p::{PeerId, StreamProtocol, Swarm, SwarmBuilder, identify, mdns, ping, upnp};
 
 use super::discovery::{DuplicateIdDetector, Kademlia};
 use super::gossip::{self, MeshSize, NoIpTracking, Topics};
@@ -17,9 +19,10 @@ use super::limits::{
     max_request_time, max_streams,
 };
 use super::peers::ConnectionGate;
-use super::req_resp::{Codec, Version};
+use super::req_resp::{Codec, Version, info};
 use super::transport::{self, Bandwidth, NetworkKey, Shaper};
 use super::{Config, NetworkError};
+use crate::os::interfaces::is_ipv6_preferred;
 use crate::primitives::ChainId;
 use crate::wire::Protocol;
 
@@ -37,10 +40,16 @@ pub(crate) struct Behaviour {
     pub(crate) ping: ping::Behaviour,
     /// Discovers peers on the LAN.
     pub(crate) mdns: Toggle<mdns::tokio::Behaviour>,
+    /// The same over IPv6, if the node listens on it.
+    pub(crate) mdns_ipv6: Toggle<mdns::tokio::Behaviour>,
+    /// Makes the router forward the listen port.
+    pub(crate) upnp: Toggle<upnp::tokio::Behaviour>,
     /// Detects LAN nodes that use our peer ID.
     pub(crate) duplicate_id: Toggle<DuplicateIdDetector>,
     /// Discovers peers in large networks.
     pub(crate) kademlia: Toggle<Kademlia>,
+    /// The chain spec and the time, for nodes of any chain.
+    pub(crate) info: info::Behaviour,
     /// Status handshake and periodic status polls.
     pub(crate) status: request_response::Behaviour<Codec>,
     /// Block headers following a locator.
@@ -61,6 +70,16 @@ pub(crate) struct Behaviour {
 }
 
 impl Behaviour {
+    /// Whether mDNS currently lists `peer`.
+    pub(crate) fn is_on_lan(&self, peer: &PeerId) -> bool {
+        let mut instances = self
+            .mdns
+            .as_ref()
+            .into_iter()
+            .chain(self.mdns_ipv6.as_ref());
+        instances.any(|mdns| mdns.discovered_nodes().any(|listed| listed == peer))
+    }
+
     /// The behaviour of one request-response protocol, for all responses and version 1 requests.
     pub(crate) fn requests(
         &mut self,
@@ -84,7 +103,7 @@ pub(crate) fn protocol_id(chain: &ChainId, protocol: Protocol, version: Version)
         .expect("the protocol ID starts with a slash")
 }
 
-fn requests(chain: &ChainId, protocol: Protocol) -> request_response::Behaviour<Codec> {
+pub(super) fn requests(chain: &ChainId, protocol: Protocol) -> request_response::Behaviour<Codec> {
     versioned_requests(chain, protocol, [(Version::V1, ProtocolSupport::Full)])
 }
 
@@ -109,19 +128,20 @@ fn behaviour(
     mesh: MeshSize,
 ) -> Result<Behaviour, NetworkError> {
     let local = PeerId::from(key.public());
-    let settings = mdns::Config {
+    let settings = |enable_ipv6| mdns::Config {
         ttl: MDNS_TTL,
         query_interval: MDNS_QUERY,
-        enable_ipv6: false,
+        enable_ipv6,
     };
-    let mdns = config
-        .mdns
-        .then(|| mdns::tokio::Behaviour::new(settings.clone(), local))
-        .transpose()
-        .map_err(|error| NetworkError::Setup {
+    let has_ipv6 = config.listen.iter().any(SocketAddr::is_ipv6);
+    let mdns = |is_ipv6: bool| {
+        let is_used = config.mdns && (has_ipv6 || !is_ipv6);
+        let mdns = is_used.then(|| mdns::tokio::Behaviour::new(settings(is_ipv6), local));
+        mdns.transpose().map_err(|error| NetworkError::Setup {
             part: "mDNS",
             reason: error.to_string(),
-        })?;
+        })
+    };
     Ok(Behaviour {
         gate: ConnectionGate::default(),
         identify: identify::Behaviour::new(
@@ -130,13 +150,16 @@ fn behaviour(
                 .with_cache_size(0),
         ),
         ping: ping::Behaviour::new(ping::Config::new().with_interval(PING).with_timeout(PING)),
-        mdns: Toggle::from(mdns),
+        mdns: Toggle::from(mdns(false)?),
+        mdns_ipv6: Toggle::from(mdns(true)?),
+        upnp: Toggle::from(config.upnp.then(upnp::tokio::Behaviour::default)),
         duplicate_id: Toggle::from(
-            config
-                .mdns
-                .then(|| DuplicateIdDetector::new(local, settings)),
+            config.mdns.then(|| {
+                DuplicateIdDetector::new(local, settings(has_ipv6 && is_ipv6_preferred()))
+            }),
         ),
         kademlia: Toggle::from(config.kademlia.then(|| Kademlia::new(chain, local))),
+        info: info::behaviour(ProtocolSupport::Full),
         status: requests(chain, Protocol::Status),
         headers: requests(chain, Protocol::Headers),
         blocks: versioned_requests(

@@ -113,7 +113,7 @@ impl Route {
         })
     }
 
-    fn from_multiaddr(address: &Multiaddr) -> Result<Self, &'static str> {
+    pub(crate) fn from_multiaddr(address: &Multiaddr) -> Result<Self, &'static str> {
         let mut parts = address.iter();
         let host = parts.next();
         let (port, by_quic) = match (parts.next(), is_quic(address)) {

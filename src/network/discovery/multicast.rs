@@ -32,7 +32,7 @@ impl MulticastCheck {
         address: &Multiaddr,
         send: impl FnOnce(IpAddr) -> io::Result<()>,
     ) -> Option<String> {
-        // mDNS runs only on IPv4, and not on loopback.
+        // mDNS does not run on loopback, and chooses its interfaces only with IPv4.
         let ip =
             ip_of(address).filter(|ip| !self.has_warned && ip.is_ipv4() && !ip.is_loopback())?;
         let error = send(ip).err()?;

@@ -1,6 +1,6 @@
 //! Our own addresses: configured, observed by peers, or found by dialing ourselves.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
 
 use libp2p::Multiaddr;
@@ -14,6 +14,8 @@ const MAX_SELF_DIALED: usize = 64;
 pub(crate) struct OwnAddresses {
     /// From `--external-address`.
     given: Vec<Multiaddr>,
+    /// From the router, with `--upnp`.
+    pub(crate) mapped: BTreeSet<Multiaddr>,
     observed: ObservedAddresses,
     /// Addresses at which a dial reached our own peer ID.
     self_dialed: HashSet<Multiaddr>,
@@ -24,20 +26,24 @@ impl OwnAddresses {
     pub(crate) fn new(given: Vec<Multiaddr>) -> Self {
         Self {
             given,
+            mapped: BTreeSet::new(),
             observed: ObservedAddresses::default(),
             self_dialed: HashSet::new(),
         }
     }
 
-    /// Our external addresses: configured ones first, then confirmed observed ones.
+    /// Our external addresses: configured ones first, then mapped ones, then confirmed observed ones.
     pub(crate) fn external(&self) -> impl Iterator<Item = &Multiaddr> {
-        self.given.iter().chain(self.observed.confirmed())
+        self.given
+            .iter()
+            .chain(&self.mapped)
+            .chain(self.observed.confirmed())
     }
 
     /// Records that the peer at `witness` sees us at `address`. Returns `Some` if this confirms an
     /// address that was not configured.
     pub(crate) fn seen(&mut self, address: &Multiaddr, witness: IpAddr) -> Option<Confirmed> {
-        if self.given.contains(address) {
+        if self.given.contains(address) || self.mapped.contains(address) {
             return None;
         }
         self.observed.note(address, witness)

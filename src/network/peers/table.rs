@@ -65,6 +65,10 @@ pub(crate) struct Peer {
     pub(crate) identified: Option<(ConnectionId, Vec<Multiaddr>)>,
     /// Whether the peer's connections come from different nodes with the same identity key.
     pub(crate) has_twin: bool,
+    /// Whether the peer's identify message lists the protocols of another network.
+    pub(crate) is_on_other_network: bool,
+    /// Whether we have responded to an `info` request of the peer.
+    pub(crate) has_our_spec: bool,
     /// Whether either side has requested addresses.
     pub(crate) exchanges_addresses: bool,
     /// Addresses received.
@@ -139,6 +143,7 @@ pub(crate) struct StatusRequest {
 #[derive(Debug)]
 pub(crate) struct Quotas {
     pub(crate) status: TokenBucket,
+    pub(crate) info: TokenBucket,
     /// Bytes of headers and blocks served.
     pub(crate) chain: TokenBucket,
     pub(crate) block_transactions: TokenBucket,
@@ -158,6 +163,8 @@ impl Peer {
             relayed: None,
             identified: None,
             has_twin: false,
+            is_on_other_network: false,
+            has_our_spec: false,
             exchanges_addresses: false,
             addresses_received: 0,
             handshake_until: now + HANDSHAKE_TIMEOUT,
@@ -184,6 +191,7 @@ impl Peer {
             rate_limited: 0,
             quotas: Quotas {
                 status: status_quota(),
+                info: status_quota(),
                 chain: chain_quota(),
                 block_transactions: block_transactions_quota(),
                 mempool: mempool_quota(),

@@ -70,7 +70,7 @@ where
     Ok(())
 }
 
-async fn read_frame<T>(
+pub(super) async fn read_frame<T>(
     io: &mut T,
     limit: usize,
     mut deadline: Deadline,
@@ -101,7 +101,7 @@ where
 }
 
 /// Writes a message given in chunks, freeing each once written, because the peer may read slowly.
-async fn write_frame<T>(
+pub(super) async fn write_frame<T>(
     io: &mut T,
     mut chunks: Vec<Vec<u8>>,
     limit: usize,
@@ -135,7 +135,9 @@ where
 }
 
 /// The error for a malformed message. Its kind distinguishes it from a connection failure.
-fn invalid(reason: impl Into<Box<dyn std::error::Error + Send + std::marker::Sync>>) -> io::Error {
+pub(super) fn invalid(
+    reason: impl Into<Box<dyn std::error::Error + Send + std::marker::Sync>>,
+) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 

@@ -4,12 +4,14 @@
 //! - `deadline`: the timeout of a message in transit.
 //! - `message`: what the codec exchanges with the service.
 //! - `inbound`: the requests that are being served.
+//! - `info`: the one protocol that all chains share.
 //! - `budget`: the memory budget for responses, as a pure state machine.
 
 mod budget;
 mod codec;
 mod deadline;
 mod inbound;
+pub(super) mod info;
 mod message;
 
 pub(super) use budget::{BudgetAction, Ticket};

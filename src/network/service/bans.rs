@@ -88,8 +88,8 @@ impl BanManager {
         ctx.disconnect(id);
     }
 
-    /// Disconnects a peer that is on another chain or is not a Quarry node, and avoids it for an
-    /// hour unless it is a manual peer.
+    /// Disconnects a peer that serves no status or a wrong one, and avoids it for an hour
+    /// unless it is a manual peer.
     pub(super) fn drop_incompatible(
         &mut self,
         ctx: &mut Context,

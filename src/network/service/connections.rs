@@ -14,6 +14,7 @@ use crate::events::{Event as NodeEvent, PeerEvent};
 use crate::network::discovery::{socket_text, strip_peer_id};
 use crate::network::handle::PeerChoice;
 use crate::network::peers::{Connection, Peer, Slots, evict};
+use crate::network::transport::short_reason;
 use crate::util::millis;
 
 /// A peer that accidentally opened a second connection closes it within this time.
@@ -40,15 +41,19 @@ impl ConnectionManager {
         }
     }
 
-    /// In a private network, a failed inbound handshake usually means that the remote node lacks
-    /// the key. Logs a hint about that.
-    pub(super) fn hint_at_network_key(&mut self, ctx: &Context, error: &ListenError) {
-        let now = ctx.now();
-        let is_closed = ctx.config.network_key_file.is_some();
-        let is_cut_off = matches!(error, ListenError::Transport(_));
-        if is_closed && is_cut_off && self.key_hint.fire(now) {
+    /// Logs the likely cause of a failed inbound handshake, which the remote node does not learn.
+    pub(super) fn explain_failed_handshake(&mut self, ctx: &Context, error: &ListenError) {
+        if !matches!(error, ListenError::Transport(_)) || !self.key_hint.fire(ctx.now()) {
+            return;
+        }
+        if ctx.config.network_key_file.is_some() {
             tracing::warn!(
                 "an inbound connection failed the handshake; if it is one of your nodes, give it the same --network-key-file (logged at most every 10 min)"
+            );
+        } else {
+            tracing::info!(
+                reason = short_reason(error),
+                "an inbound connection failed the handshake; a peer needs Noise, Yamux, an Ed25519 or secp256k1 identity, and no network key (logged at most every 10 min)"
             );
         }
     }
@@ -123,7 +128,7 @@ pub(super) fn on_disconnected(
 ) -> Option<Peer> {
     let peer = ctx.peers.disconnect(&id, connection)?;
     tracing::debug!(peer = %id, ?cause, "disconnected");
-    let is_wanted = peer.manual || ctx.is_allowed(&id);
+    let is_wanted = !peer.is_on_other_network && (peer.manual || ctx.is_allowed(&id));
     if peer.status.is_none() && is_wanted && !peer.inbound() && cause.is_some() {
         ctx.last_failure = Some(format!(
             "peer {id} closes the connection; it may have no free slot, may not allow this node, or may be connected to another node with the same node.key"

@@ -3,12 +3,19 @@
 use std::time::Duration;
 
 use libp2p::PeerId;
+use libp2p::request_response::Message;
 use tokio::sync::watch;
 
+use super::clocks::{PeerClocks, future_tip_warning};
 use super::context::Context;
+use super::other_networks::OtherNetworks;
+use super::port_mapping::PortMapping;
 use super::sync::SyncDriver;
+use crate::consensus::ChainSpec;
 use crate::network::Diagnosis;
+use crate::network::discovery::{OwnAddresses, ip_of, is_dialable};
 use crate::network::peers::{Dialer, Peer};
+use crate::network::req_resp::info::Info;
 use crate::network::sync::Obstacle;
 use crate::primitives::Work;
 
@@ -17,35 +24,90 @@ const ALONE_LOG_DELAY: Duration = Duration::from_secs(10);
 
 const SHARED_IDENTITY: &str = "two nodes connect to this one with the same peer ID and miss blocks: one data directory is a copy of the other; stop one of them, delete its node.key and restart it";
 
+/// A fault, in words for the operator.
+pub(super) struct Warning {
+    /// Stays the same while details of the text change, so that the fault is logged once.
+    pub(super) topic: String,
+    pub(super) text: String,
+}
+
+impl From<&str> for Warning {
+    fn from(text: &str) -> Self {
+        Self {
+            topic: text.into(),
+            text: text.into(),
+        }
+    }
+}
+
 /// Owns the published [`Diagnosis`], and logs each cause when it appears.
 pub(super) struct Diagnoser {
+    pub(super) other_networks: OtherNetworks,
+    pub(super) clocks: PeerClocks,
+    pub(super) port_mapping: PortMapping,
     published: watch::Sender<Diagnosis>,
     /// When to log why there are no peers; `None` once that is done.
     log_alone_at: Option<Duration>,
-    /// The warnings about connected peers at the previous update.
-    logged: Vec<&'static str>,
+    /// The topics of the warnings at the previous update.
+    logged: Vec<String>,
 }
 
 impl Diagnoser {
-    pub(super) const fn new(published: watch::Sender<Diagnosis>) -> Self {
+    pub(super) fn new(published: watch::Sender<Diagnosis>) -> Self {
         Self {
+            other_networks: OtherNetworks::default(),
+            clocks: PeerClocks::default(),
+            port_mapping: PortMapping::default(),
             published,
             log_alone_at: Some(ALONE_LOG_DELAY),
             logged: Vec::new(),
         }
     }
 
-    pub(super) fn update(&mut self, ctx: &mut Context, dialer: &Dialer, sync: &SyncDriver) {
+    /// Handles a message of the `info` protocol.
+    pub(super) fn on_info(&mut self, ctx: &mut Context, id: PeerId, message: Message<(), Info>) {
+        match message {
+            Message::Response { response, .. } => {
+                self.clocks.on_time(ctx, &id, response.time);
+                self.other_networks.on_spec(&id, response.spec);
+            }
+            Message::Request { channel, .. } => {
+                let now = ctx.now();
+                if let Some(peer) = ctx.peers.get_mut(&id)
+                    && peer.quotas.info.try_acquire(now, 1)
+                {
+                    let info = Info {
+                        time: ctx.chain.now(),
+                        spec: ChainSpec::clone(ctx.chain.reader().spec()),
+                    };
+                    let sent = ctx.swarm.behaviour_mut().info.send_response(channel, info);
+                    peer.has_our_spec = sent.is_ok();
+                }
+            }
+        }
+    }
+
+    pub(super) fn update(
+        &mut self,
+        ctx: &mut Context,
+        dialer: &Dialer,
+        sync: &SyncDriver,
+        addresses: &OwnAddresses,
+    ) {
         let now = ctx.now();
+        self.other_networks.maintain(ctx, now);
+        self.clocks.request_due(ctx, now);
         let mut diagnosis = Diagnosis {
             has_only_itself: dialer.has_only_itself(),
             ..Diagnosis::default()
         };
-        let mut warnings = Vec::new();
-        if ctx.peers.counts().0 == 0 {
+        let is_alone = ctx.peers.counts().0 == 0;
+        let mut warnings = self.other_networks.warnings(ctx, is_alone);
+        if is_alone {
             let fault = isolation_fault(ctx);
             let cause = fault
                 .clone()
+                .or_else(|| Some(warnings.first()?.text.clone()))
                 .unwrap_or_else(|| why_none_yet(ctx, dialer).into());
             if self.log_alone_at.take_if(|at| now >= *at).is_some() {
                 tracing::info!("no peers are connected: {cause}");
@@ -56,20 +118,23 @@ impl Diagnoser {
         } else {
             self.log_alone_at = Some(now + ALONE_LOG_DELAY);
             let (obstacles, is_stuck) = obstacles(ctx, sync);
-            warnings.extend(obstacles.into_iter().map(describe));
-            diagnosis.stuck = warnings.first().copied().filter(|_| is_stuck);
+            let causes = obstacles.into_iter().map(describe);
+            diagnosis.stuck = causes.clone().next().filter(|_| is_stuck);
             let is_shared = |(id, peer): (&PeerId, &Peer)| peer.has_twin && ctx.is_trusted(id);
-            warnings.extend(ctx.peers.iter().any(is_shared).then_some(SHARED_IDENTITY));
+            let shared = ctx.peers.iter().any(is_shared).then_some(SHARED_IDENTITY);
+            warnings.extend(causes.chain(shared).map(Warning::from));
+            warnings.extend(self.clocks.warning(ctx));
         }
-        for warning in warnings.iter().filter(|new| !self.logged.contains(new)) {
-            if ctx.may_log() {
-                tracing::warn!("{warning}");
+        warnings.extend(future_tip_warning(ctx.chain.reader(), ctx.chain.now()));
+        warnings.extend(self.port_mapping.warning(ctx, addresses, now));
+        let logged = std::mem::take(&mut self.logged);
+        for Warning { topic, text } in warnings {
+            if !logged.contains(&topic) && ctx.may_log() {
+                tracing::warn!("{text}");
             }
+            self.logged.push(topic);
+            diagnosis.warnings.push(text);
         }
-        diagnosis
-            .warnings
-            .extend(warnings.iter().map(|&warning| warning.to_owned()));
-        self.logged = warnings;
         self.published.send_replace(diagnosis);
     }
 }
@@ -132,15 +197,18 @@ fn isolation_fault(ctx: &Context) -> Option<String> {
 
 /// Why a node that has met no failure has no peers.
 fn why_none_yet(ctx: &Context, dialer: &Dialer) -> &'static str {
+    let is_on_lan = |at| is_dialable(at) && ip_of(at).is_some_and(|ip| !ip.is_loopback());
     if ctx.is_restricted() {
         "no allowed peer has connected yet"
     } else if dialer.has_only_itself() {
         "the only configured peer is this node itself"
     } else if dialer.has_targets() {
         "no known peer has responded yet"
-    } else if ctx.swarm.behaviour().mdns.is_enabled() {
+    } else if !ctx.swarm.behaviour().mdns.is_enabled() {
+        "mDNS is off, and no --peer or --bootnode is given"
+    } else if ctx.swarm.listeners().any(is_on_lan) {
         "mDNS has found no other node, and no --peer or --bootnode is given"
     } else {
-        "mDNS is off, and no --peer or --bootnode is given"
+        "the node listens only on loopback or link-local IPv6 addresses, where mDNS does not work, and no --peer or --bootnode is given"
     }
 }

@@ -7,7 +7,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use libp2p::core::ConnectedPoint;
-use libp2p::core::transport::TransportError;
 use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::swarm::{ConnectionId, DialError};
@@ -21,9 +20,9 @@ use crate::network::discovery::{
     NetGroup, Route, ip_of, is_dialable, is_quic, socket_address, strip_peer_id,
 };
 use crate::network::handle::RemoveTarget;
-use crate::network::limits::{DIAL_TIMEOUT, MAX_MDNS_PEERS};
+use crate::network::limits::MAX_MDNS_PEERS;
 use crate::network::peers::{Dialer, Peer, Slots, Source, TargetId, select_surplus};
-use crate::network::transport::{TcpFailure, short_reason};
+use crate::network::transport::why_unreachable;
 use crate::os::pod::is_pod;
 use crate::primitives::unix_now;
 
@@ -512,16 +511,18 @@ fn dial_options(peer: PeerId, addresses: Vec<Multiaddr>, is_allowed: bool) -> Di
 
 /// Disables mDNS if it is flooded, because libp2p stores every record and scans them linearly.
 pub(super) fn check_mdns_flood(ctx: &mut Context) {
-    let mdns = &mut ctx.swarm.behaviour_mut().mdns;
-    let known = mdns
-        .as_ref()
-        .map_or(0, |mdns| mdns.discovered_nodes().len());
-    if known > MAX_MDNS_PEERS {
-        *mdns = Toggle::from(None);
-        tracing::warn!(
-            known,
-            "mDNS reported too many nodes; LAN discovery is disabled until this node restarts"
-        );
+    let behaviour = ctx.swarm.behaviour_mut();
+    for mdns in [&mut behaviour.mdns, &mut behaviour.mdns_ipv6] {
+        let known = mdns
+            .as_ref()
+            .map_or(0, |mdns| mdns.discovered_nodes().len());
+        if known > MAX_MDNS_PEERS {
+            *mdns = Toggle::from(None);
+            tracing::warn!(
+                known,
+                "mDNS reported too many nodes; LAN discovery is disabled until this node restarts"
+            );
+        }
     }
 }
 
@@ -554,33 +555,6 @@ fn is_own_listener(ctx: &Context, address: &Multiaddr) -> bool {
     };
     let mut listeners = ctx.swarm.listeners();
     listeners.any(|own| own == address || is_wildcard && is_this_host && is_alias(own))
-}
-
-/// A short reason for a dial error that suggests a wrong address or network key, if it is one.
-fn why_unreachable(error: &DialError) -> Option<String> {
-    match error {
-        DialError::Transport(ways) => {
-            let (address, error) = ways.first()?;
-            Some(match (TcpFailure::behind(error), error) {
-                (Some(TcpFailure::Socket(reason)), _) => reason.clone(),
-                (Some(TcpFailure::Handshake(reason)), _) => format!(
-                    "the handshake failed: {reason}; the peer may use a different --network-key-file, or may reject this IP address"
-                ),
-                (None, TransportError::Other(_)) if !is_quic(address) => {
-                    format!("timed out after {DIAL_TIMEOUT:?}")
-                }
-                (None, _) => short_reason(error),
-            })
-        }
-        DialError::WrongPeerId { obtained, .. } => {
-            Some(format!("the node there has peer ID {obtained}"))
-        }
-        DialError::LocalPeerId { .. }
-        | DialError::NoAddresses
-        | DialError::DialPeerConditionFalse(_)
-        | DialError::Aborted
-        | DialError::Denied { .. } => None,
-    }
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@
 //! | [`CompactDriver`] | compact block reconstruction |
 //! | [`RequestServer`] | responses to peers' requests |
 //! | [`Reporter`] | status and peer details for handles |
-//! | [`Diagnoser`] | why the node has no peers or is behind them |
+//! | [`Diagnoser`] | why the node has no peers or is behind them: other networks, clocks, UPnP |
 //!
 //! `validation`, `tx_validation`, `block_responses` and `chain_snapshot` contain the background
 //! tasks that call the chain and the mempool; each returns a [`TaskResult`].
@@ -29,6 +29,7 @@ mod bans;
 mod block_responses;
 mod chain_snapshot;
 mod clock;
+mod clocks;
 mod compact;
 mod connections;
 mod context;
@@ -39,6 +40,8 @@ mod discovery;
 mod gossip;
 mod hint_sources;
 mod mempool_sync;
+mod other_networks;
+mod port_mapping;
 mod readded;
 mod reporter;
 mod serving;
@@ -71,7 +74,7 @@ use crate::network::compact::{Action as CompactAction, CompactBlocks};
 use crate::network::gossip::{Delivery, drain_deliveries};
 use crate::network::handle::Command;
 use crate::network::peers::{Misbehavior, Peer, Source};
-use crate::network::req_resp::{Envelope, Query, Received, Reply, Version};
+use crate::network::req_resp::{Envelope, Query, Received, Reply, Version, info};
 use crate::network::sync::{RequestFailure, SyncEvent};
 use crate::network::{AllowedPeer, NetworkError};
 use crate::wire::{Protocol, Request, Response};
@@ -102,6 +105,8 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
 const SAVE_INTERVAL: Duration = Duration::from_secs(300);
 /// Maximum queued chain and mempool events handled per loop iteration.
 const EVENTS_AT_ONCE: usize = 256;
+
+const NO_STATUS: &str = "the peer does not serve Quarry's status protocol";
 
 type RequestEvent = request_response::Event<Received, Reply>;
 
@@ -278,7 +283,7 @@ impl Service {
             }
             SwarmEvent::IncomingConnectionError { error, .. } => {
                 tracing::debug!(%error, "inbound connection failed");
-                self.connections.hint_at_network_key(ctx, &error);
+                self.connections.explain_failed_handshake(ctx, &error);
             }
             // The remaining events are intermediate steps whose outcomes are handled above.
             _ => {}
@@ -313,14 +318,33 @@ impl Service {
                 connections::on_identify(ctx, peer_id, connection_id, info.listen_addrs.clone());
                 sync::on_identify(ctx, &peer_id, &info);
                 let dialer = &mut self.dialing.dialer;
-                match status_exchange::incompatibility(ctx, &info) {
-                    Some(reason) => self.bans.drop_incompatible(ctx, dialer, peer_id, &reason),
-                    None => self.discovery.on_identify(ctx, dialer, peer_id, &info),
+                let ours = ctx.network.chain_id.short();
+                match status_exchange::network_of(&ours, &info) {
+                    Some(net) if net == ours => {
+                        self.diagnoser.clocks.on_identify(ctx.now(), peer_id, &info);
+                        self.discovery.on_identify(ctx, dialer, peer_id, &info);
+                    }
+                    Some(net) => {
+                        let others = &mut self.diagnoser.other_networks;
+                        others.on_identify(ctx, dialer, peer_id, net, &info);
+                    }
+                    None => ctx.emit(Effect::Incompatible(peer_id, NO_STATUS)),
                 }
             }
             BehaviourEvent::Identify(_) => {}
             BehaviourEvent::Ping(event) => connections::on_ping(ctx, event),
-            BehaviourEvent::Mdns(event) => self.dialing.on_mdns(ctx, event),
+            BehaviourEvent::Mdns(event) | BehaviourEvent::MdnsIpv6(event) => {
+                self.dialing.on_mdns(ctx, event)
+            }
+            BehaviourEvent::Upnp(event) => {
+                let addresses = &mut self.discovery.own_addresses;
+                self.diagnoser.port_mapping.on_event(addresses, event);
+                self.publish_status();
+            }
+            BehaviourEvent::Info(info::Event::Message { peer, message, .. }) => {
+                self.diagnoser.on_info(ctx, peer, message)
+            }
+            BehaviourEvent::Info(_) => {}
             BehaviourEvent::DuplicateId(addresses) => {
                 self.dialing
                     .on_own_id_announced(ctx, &self.discovery, &addresses)
@@ -476,13 +500,13 @@ impl Service {
         };
         match purpose {
             Outgoing::Status => {
-                if ctx.peers.get(&peer).is_none() {
-                    return;
-                }
                 status_exchange::on_failed(ctx, &peer);
-                if matches!(error, OutboundFailure::UnsupportedProtocols) {
-                    let reason = "the peer does not support this network's protocol";
-                    ctx.emit(Effect::Incompatible(peer, reason));
+                // A peer without a status may want our chain spec. Its handshake will time out.
+                let Some(has_status) = ctx.peers.get(&peer).map(|it| it.status.is_some()) else {
+                    return;
+                };
+                if has_status && matches!(error, OutboundFailure::UnsupportedProtocols) {
+                    ctx.emit(Effect::Incompatible(peer, NO_STATUS));
                 }
             }
             Outgoing::Sync(request) => {
@@ -540,7 +564,7 @@ impl Service {
                 let (blocks, tip) = (results.len(), snapshot.tip_height);
                 tracing::debug!(blocks, tip, "blocks validated");
                 let event = SyncEvent::BlocksValidated { results, snapshot };
-                self.sync.handle(ctx, event);
+                self.sync.on_validation_ended(ctx, event);
             }
             TaskResult::ResponseBuilt {
                 peer,
@@ -669,7 +693,7 @@ impl Service {
     }
 
     fn on_tip_changed(&mut self) {
-        self.sync.refresh_snapshot(&mut self.ctx);
+        self.sync.on_tip_changed(&mut self.ctx);
         let due = self.gossip.announcements_sent_at().max(self.ctx.now());
         status_exchange::on_tip_changed(&mut self.ctx, due);
     }

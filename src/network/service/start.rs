@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::Multiaddr;
+use libp2p::multiaddr::Protocol;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -151,6 +152,8 @@ pub(crate) fn start(
     let (diagnosis, diagnosed) = watch::channel(Diagnosis::default());
     let (allow_list, listed) = watch::channel(allowed.clone());
     let handle = NetworkHandle {
+        chain_id: id,
+        listen: config.listen.as_slice().into(),
         allowed: listed,
         diagnosis: diagnosed,
         commands,
@@ -194,8 +197,7 @@ pub(crate) fn start(
     Ok((handle, tokio::spawn(task.instrument(span))))
 }
 
-/// Parses the configured external addresses. DNS names are rejected, since peers would have to
-/// resolve them.
+/// Parses the configured external addresses.
 fn external_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, NetworkError> {
     let mut all = Vec::new();
     for text in texts {
@@ -203,18 +205,18 @@ fn external_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, NetworkError> 
             input: text.clone(),
             reason,
         };
-        let route = Route::parse_with(text, None).map_err(refused)?;
-        let Route::Addresses {
-            addresses,
-            peer: None,
-        } = route
-        else {
-            return Err(refused("DNS names and peer IDs are not allowed".into()));
-        };
-        if !addresses.iter().all(is_dialable) {
-            return Err(refused("the address is not dialable".into()));
+        match Route::parse_with(text, None).map_err(refused)? {
+            route if route.peer().is_some() => {
+                return Err(refused("peer IDs are not allowed".into()));
+            }
+            Route::Name { host, port, .. } => {
+                all.push(Multiaddr::from(Protocol::Dns(host.into())).with(Protocol::Tcp(port)))
+            }
+            Route::Addresses { addresses, .. } if addresses.iter().all(is_dialable) => {
+                all.extend(addresses)
+            }
+            Route::Addresses { .. } => return Err(refused("the address is not dialable".into())),
         }
-        all.extend(addresses);
     }
     Ok(all)
 }
@@ -275,6 +277,7 @@ mod tests {
         for good in [
             "203.0.113.5:7667",
             "[2001:db8::1]:7667",
+            "a.example:7667",
             "/ip4/203.0.113.5/udp/7667/quic-v1",
         ] {
             assert_eq!(read(good).expect(good).len(), 1);
@@ -285,7 +288,7 @@ mod tests {
             "0.0.0.0:7667",
             "[::]:7667",
             "224.0.0.1:7667",
-            "a.example:7667",
+            "a.example",
             "/ip4/203.0.113.5/tcp/7667/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN",
         ] {
             let error = read(bad).expect_err(bad).to_string();

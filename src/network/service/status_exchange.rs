@@ -15,13 +15,11 @@ use super::context::{Context, Effect, Outgoing};
 use super::gossip::GossipRelay;
 use super::sync::SyncDriver;
 use crate::events::{Event as NodeEvent, PeerEvent};
-use crate::network::behaviour::protocol_id;
 use crate::network::peers::{Peer, StatusRequest};
-use crate::network::req_resp::Version;
 use crate::network::sync::{PeerStatus, SyncEvent};
 use crate::primitives::BlockHash;
 use crate::util::TokenBucket;
-use crate::wire::{Protocol, Request, Status};
+use crate::wire::{Request, Status};
 
 /// Bounds on the interval between status polls of one peer.
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -248,23 +246,13 @@ fn on_status(
     ctx.emit(Effect::PublishStatus);
 }
 
-/// Checks the protocols in a peer's identify message. Returns why the peer is incompatible, if it
-/// is.
-pub(super) fn incompatibility(ctx: &Context, info: &identify::Info) -> Option<String> {
-    let ours = protocol_id(&ctx.network.chain_id, Protocol::Status, Version::V1);
-    if info.protocols.contains(&ours) {
-        return None;
-    }
-    let theirs = info
-        .protocols
-        .iter()
-        .find(|p| p.as_ref().starts_with("/quarry/") && p.as_ref().ends_with("/status/1"));
-    Some(match theirs {
-        Some(theirs) => {
-            format!("the peer is on another network: its protocol is {theirs}, ours is {ours}")
-        }
-        None => "the peer is not a Quarry node".into(),
-    })
+/// The `<net>` of the status protocol in a peer's identify message: ours if it is listed, and
+/// `None` if the peer is not a Quarry node.
+pub(super) fn network_of<'a>(ours: &str, info: &'a identify::Info) -> Option<&'a str> {
+    let ids = info.protocols.iter().map(AsRef::<str>::as_ref);
+    ids.filter_map(|id| id.strip_prefix("/quarry/")?.strip_suffix("/status/1"))
+        .filter(|net| net.len() == ours.len() && net.bytes().all(|c| c.is_ascii_hexdigit()))
+        .min_by_key(|net| *net != ours)
 }
 
 /// Interval between status polls of a peer: the target spacing, clamped. A node with a list of

@@ -37,6 +37,10 @@ pub(super) struct SyncDriver {
     is_reading: bool,
     /// Whether the chain has changed since that snapshot was started.
     is_stale: bool,
+    /// Tasks that are validating downloaded blocks.
+    validations: usize,
+    /// Whether the tip has changed while such tasks ran.
+    has_tip_changed: bool,
     /// Resolves when the latest batch of blocks has been submitted, so that the next can follow.
     blocks_sent: Option<oneshot::Receiver<()>>,
     /// Our tip when we fell more than one block behind; `None` once we are synced.
@@ -55,6 +59,8 @@ impl SyncDriver {
             source,
             is_reading: false,
             is_stale: false,
+            validations: 0,
+            has_tip_changed: false,
             blocks_sent: None,
             behind_since: None,
             hint_sources: HintSources::default(),
@@ -170,6 +176,25 @@ impl SyncDriver {
         self.handle(ctx, SyncEvent::RequestFailed { request, failure });
     }
 
+    /// A snapshot costs as much as the download window is long, and each recent block changes the
+    /// tip. So while validation tasks run, the snapshots that they return must suffice.
+    pub(super) fn on_tip_changed(&mut self, ctx: &mut Context) {
+        self.has_tip_changed = self.validations > 0;
+        if !self.has_tip_changed {
+            self.refresh_snapshot(ctx);
+        }
+    }
+
+    /// Handles the result of a task that has validated downloaded blocks.
+    pub(super) fn on_validation_ended(&mut self, ctx: &mut Context, result: SyncEvent) {
+        self.validations -= 1;
+        self.handle(ctx, result);
+        if self.has_tip_changed {
+            self.on_tip_changed(ctx);
+        }
+        ctx.emit(Effect::PublishStatus);
+    }
+
     /// Takes a new chain snapshot in the background, at most one at a time.
     pub(super) fn refresh_snapshot(&mut self, ctx: &mut Context) {
         if !self.begin_reading() {
@@ -181,6 +206,10 @@ impl SyncDriver {
 
     /// Handles a snapshot requested by [`Self::refresh_snapshot`].
     pub(super) fn on_snapshot(&mut self, ctx: &mut Context, snapshot: ChainSnapshot) {
+        #[cfg(test)]
+        ctx.counters
+            .snapshots
+            .fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         self.is_reading = false;
         self.handle(ctx, SyncEvent::Snapshot(snapshot));
         if self.is_stale {
@@ -274,6 +303,7 @@ impl SyncDriver {
                 let order = self.next_order();
                 let call = validation::validate_blocks(chain, snapshots, blocks, more, order);
                 ctx.tasks.spawn(call);
+                self.validations += 1;
                 bytes = 0;
             }
         }

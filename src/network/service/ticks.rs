@@ -119,7 +119,9 @@ impl Service {
             self.discovery.kademlia_tick(ctx, now);
         }
         self.gossip.check_liveness(ctx, now);
-        self.diagnoser.update(ctx, &self.dialing.dialer, &self.sync);
+        let addresses = &self.discovery.own_addresses;
+        self.diagnoser
+            .update(ctx, &self.dialing.dialer, &self.sync, addresses);
         self.publish_status();
     }
 }

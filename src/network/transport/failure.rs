@@ -5,7 +5,12 @@
 
 use std::error::Error;
 
+use libp2p::core::transport::TransportError;
+use libp2p::swarm::DialError;
 use thiserror::Error;
+
+use crate::network::discovery::is_quic;
+use crate::network::limits::DIAL_TIMEOUT;
 
 /// The root cause of a failed TCP connection.
 #[derive(Debug, Error)]
@@ -51,4 +56,31 @@ pub(crate) fn short_reason(error: &(dyn Error + 'static)) -> String {
 fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     let chain = std::iter::successors(Some(error), |error| (*error).source());
     chain.last().unwrap_or(error)
+}
+
+/// A short reason for a dial error that suggests a wrong address or network key, if it is one.
+pub(crate) fn why_unreachable(error: &DialError) -> Option<String> {
+    match error {
+        DialError::Transport(ways) => {
+            let (address, error) = ways.first()?;
+            Some(match (TcpFailure::behind(error), error) {
+                (Some(TcpFailure::Socket(reason)), _) => reason.clone(),
+                (Some(TcpFailure::Handshake(reason)), _) => format!(
+                    "the handshake failed: {reason}; the peer may use a different --network-key-file, or may reject this IP address"
+                ),
+                (None, TransportError::Other(_)) if !is_quic(address) => {
+                    format!("timed out after {DIAL_TIMEOUT:?}")
+                }
+                (None, _) => short_reason(error),
+            })
+        }
+        DialError::WrongPeerId { obtained, .. } => {
+            Some(format!("the node there has peer ID {obtained}"))
+        }
+        DialError::LocalPeerId { .. }
+        | DialError::NoAddresses
+        | DialError::DialPeerConditionFalse(_)
+        | DialError::Aborted
+        | DialError::Denied { .. } => None,
+    }
 }

@@ -26,7 +26,7 @@ use go_away::Yamux;
 
 pub(super) use bandwidth::Bandwidth;
 pub use bandwidth::ByteCounts;
-pub(super) use failure::{TcpFailure, short_reason};
+pub(super) use failure::{short_reason, why_unreachable};
 pub(super) use psk::NetworkKey;
 pub use psk::{NetworkKeyError, check_network_key, create_network_key};
 pub(super) use shaping::Shaper;

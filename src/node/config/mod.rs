@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use crate::consensus::ChainSpec;
 use crate::explorer::{BroadcastPolicy, CorsOrigin};
 use crate::miner::{AutoMining, CpuShare, HashRate, Kernel, Niceness, ThreadCount};
-use crate::network::Controls;
+use crate::network::{Controls, UP_COMMAND};
 use crate::node::datadir::{DataDir, NetworkDir};
 use crate::primitives::{Amount, PubkeyHash, Work};
 use crate::rpc::RpcUser;
@@ -49,6 +49,10 @@ pub(crate) struct Config {
     pub(crate) kademlia: bool,
     /// Addresses to advertise to peers, for example behind NAT.
     pub(crate) external_addresses: Vec<String>,
+    /// Makes the router forward the P2P port.
+    pub(crate) upnp: bool,
+    /// The start of a command line that runs another network's node in place of this one.
+    pub(crate) up_command: String,
     /// Manual peers, to which the node stays connected.
     pub(crate) peers: Vec<String>,
     /// Nodes to dial for initial peer discovery.
@@ -113,6 +117,8 @@ impl Config {
             quic: settings.quic.unwrap_or(false),
             kademlia: settings.kademlia.unwrap_or(false),
             external_addresses: settings.external_address.unwrap_or_default(),
+            upnp: settings.upnp.unwrap_or(false),
+            up_command: UP_COMMAND.into(),
             peers: settings.peer.unwrap_or_default(),
             bootnodes: settings.bootnode.unwrap_or_default(),
             network_key_file: settings.network_key_file,

@@ -100,16 +100,21 @@ pub(crate) struct NodeSettings {
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
     pub(crate) no_mdns: Option<bool>,
     /// P2P listen address: IP, PORT or IP:PORT; may be repeated, for example for IPv4 and IPv6
-    /// [default: 0.0.0.0:7667]
+    /// [default: 0.0.0.0:7667, and IPv6 too on a network without IPv4]
     #[arg(long, help_heading = PEERS, env = "QUARRY_LISTEN", value_delimiter = ',', value_name = "IP:PORT")]
     #[serde(deserialize_with = "values::list::<',', _, _>")]
     pub(crate) listen: Option<Vec<ListenAt>>,
-    /// Address to advertise to peers, for example behind NAT: IP:PORT or a multiaddr; may be
-    /// repeated
+    /// Address for peers and for the invitation, for example behind NAT: HOST:PORT or a multiaddr;
+    /// may be repeated
     #[arg(long, help_heading = PEERS, env = "QUARRY_EXTERNAL_ADDRESS", value_delimiter = ',',
         value_parser = external_address, value_name = "ADDRESS")]
     #[serde(deserialize_with = "texts")]
     pub(crate) external_address: Option<Vec<String>>,
+    /// Make the router forward the P2P port to this node with UPnP, so that anyone on the Internet
+    /// can connect
+    #[arg(long, help_heading = PEERS, env = "QUARRY_UPNP", value_parser = BoolishValueParser::new(), value_name = "BOOL",
+        num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
+    pub(crate) upnp: Option<bool>,
     /// Enable QUIC on the same UDP port number as TCP; not available with a pre-shared key
     #[arg(long, help_heading = PEERS, env = "QUARRY_QUIC", value_parser = BoolishValueParser::new(), value_name = "BOOL",
         num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
@@ -278,6 +283,7 @@ impl NodeSettings {
             no_mdns: self.no_mdns.or(other.no_mdns),
             listen: self.listen.or(other.listen),
             external_address: non_empty(self.external_address).or(other.external_address),
+            upnp: self.upnp.or(other.upnp),
             quic: self.quic.or(other.quic),
             kademlia: self.kademlia.or(other.kademlia),
             network_key_file: self.network_key_file.or(other.network_key_file),

@@ -2,13 +2,15 @@
 //!
 //! ```text
 //! quarry.toml             configuration, written by the user
-//! network.toml            chain spec of the default network, written by `init-blockchain`
+//! network.toml            chain spec of the default network, from `init-blockchain` or `up --join`
 //! wallet.json             default wallet, shared by all networks
 //! wallets/                named wallets
 //! startup-wallets.json    named wallets to load at startup
 //! <network>.ephemeral/    data directory of `up --ephemeral`, until it stops normally
 //! <network>.ephemeral.log log of the last ephemeral node that failed
 //! <network>/db            chain database; `reindex` lists its temporary siblings
+//! <network>/joined.toml   the peer and the network key of `up --join`
+//! <network>/network.toml  chain spec of a network that `up --join` has replaced as the default
 //! <network>/snapshots     named snapshots
 //! <network>/.cookie       RPC credentials, regenerated at each start
 //! <network>/node.json     process ID and addresses of the running node

@@ -21,6 +21,7 @@ use crate::node::datadir::lock::lock_holder;
 use crate::node::datadir::reindex::recorded_pid;
 use crate::node::datadir::{DataDir, NetworkDir};
 use crate::primitives::Amount;
+use crate::rpc::results::GetNetworkInfo;
 use crate::rpc::{Client, ClientError};
 use crate::storage::StorageError;
 
@@ -305,6 +306,11 @@ fn check_node(found: &mut DoctorReport, dir: &NetworkDir) -> bool {
                 "Node",
                 format!("running (process {pid}); only some database checks are possible"),
             ));
+            let info = client.get::<GetNetworkInfo>("getnetworkinfo", serde_json::json!([]));
+            for warning in info.map(|info| info.warnings).unwrap_or_default() {
+                let why = "the running node reports this; its stored data is not affected";
+                found.note(warning, why, None);
+            }
             return true;
         }
         Err(ClientError::Stale { .. }) if holder.is_none() => found.note(

@@ -33,6 +33,8 @@ pub(crate) struct GetNetworkInfo {
     pub(crate) warnings: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) why_no_peers: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) invitation: Option<String>,
 }
 
 /// Whether the node can reach the peers of one network, such as `ipv4`.

@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::accounts::Accounts;
 use crate::cli::context::Context;
 use crate::cli::term::screen::Screen;
-use crate::consensus::ChainSpec;
+use crate::network::Invitation;
 use crate::node::{Config, Endpoints};
 
 /// The startup summary. Its serialized fields are the output of `up --json`.
@@ -28,6 +28,7 @@ pub(super) struct Summary {
     esplora: String,
     stratum: Option<String>,
     peer_addresses: Vec<String>,
+    invitation: Option<String>,
     stepped_over: Vec<String>,
     /// The accounts of `--fund`.
     #[serde(flatten)]
@@ -41,12 +42,12 @@ pub(super) struct Summary {
     /// Example commands that address this node.
     #[serde(skip)]
     commands: Vec<String>,
-    /// The command that starts another node on the same network.
+    /// The address in the invitation.
     #[serde(skip)]
-    start_another: &'static str,
-    /// For a custom network, the command that prints the chain spec that another node needs.
+    address: String,
+    /// Whether `--upnp` has found no external address.
     #[serde(skip)]
-    show_network: Option<String>,
+    pub(super) has_upnp_failed: bool,
     /// For a private network, the pre-shared key file that another node needs.
     #[serde(skip)]
     network_key: Option<PathBuf>,
@@ -77,7 +78,6 @@ impl Summary {
         };
         let commands = ["status", wallet, "rpc help", "rpc getblockchaininfo"];
         let spec = &config.spec;
-        let is_custom = ![ChainSpec::dev(), ChainSpec::regtest()].contains(spec);
         Self {
             version: env!("CARGO_PKG_VERSION"),
             pid: std::process::id(),
@@ -101,14 +101,16 @@ impl Summary {
             mocktime: None,
             auto_mining: config.auto_mining.describe(),
             commands: commands.map(|words| context.command(words)).into(),
-            start_another: match spec {
-                _ if is_custom => "quarry --chain NETWORK.toml up",
-                spec if *spec == ChainSpec::regtest() => "quarry --chain regtest up",
-                _ => "quarry up",
-            },
-            show_network: is_custom.then(|| context.command("chain show")),
+            invitation: None,
+            address: String::new(),
+            has_upnp_failed: false,
             network_key: config.network_key_file.clone(),
         }
+    }
+
+    pub(super) fn invite(&mut self, invitation: Option<Invitation>) {
+        self.address = invitation.iter().map(Invitation::address).collect();
+        self.invitation = invitation.as_ref().map(ToString::to_string);
     }
 
     /// Returns the multiaddr to give to other nodes, preferring one that is not on loopback.
@@ -138,6 +140,7 @@ impl Summary {
             explorer = self.explorer,
             stratum = self.stratum.as_deref().unwrap_or("off"),
             peer = self.peer_address().unwrap_or("unknown"),
+            invitation = self.invitation,
             "node is up"
         );
     }
@@ -159,7 +162,7 @@ impl Summary {
         lines.join("\n")
     }
 
-    /// Returns the title and the table of the node's settings and addresses.
+    /// Returns the title and the table of the node's settings and addresses, and its invitation.
     fn facts(&self) -> Vec<String> {
         let mining = match &self.mining_address {
             Some(address) if self.cpu_share < 1.0 => format!(
@@ -201,24 +204,37 @@ impl Summary {
             lines.push(String::new());
             lines.extend(funded.lines());
         }
+        lines.extend(self.invitation_lines());
+        lines
+    }
+
+    fn invitation_lines(&self) -> Vec<String> {
+        let Some(invitation) = &self.invitation else {
+            return Vec::new();
+        };
+        let key = self
+            .network_key
+            .as_ref()
+            .map_or("", |_| " --network-key-file KEY");
+        let mut lines = vec![
+            String::new(),
+            "Another node joins this one with:".to_owned(),
+            format!("  quarry up{key} --join {invitation}"),
+        ];
+        let key = self.network_key.iter();
+        lines.extend(key.map(|key| format!("  KEY is a copy of {}", key.display())));
+        lines.push(format!(
+            "  A node that is already on this network needs only --peer {}",
+            self.address
+        ));
+        if self.has_upnp_failed {
+            lines.push("  note: --upnp has failed, so this address works only on the LAN; the status command gives the cause".to_owned());
+        }
         lines
     }
 
     fn banner(&self) -> String {
         let mut lines = self.facts();
-        if let Some(address) = self.peer_address() {
-            lines.push(String::new());
-            lines.push("Connect another node to this one:".to_owned());
-            let key = match &self.network_key {
-                Some(_) => " --network-key-file KEY",
-                None => "",
-            };
-            lines.push(format!("  {}{key} --peer {address}", self.start_another));
-            let show = self.show_network.iter();
-            lines.extend(show.map(|show| format!("  NETWORK.toml is the output of: {show}")));
-            let key = self.network_key.iter();
-            lines.extend(key.map(|key| format!("  KEY is a copy of {}", key.display())));
-        }
         lines.push(String::new());
         lines.push("Try in another terminal:".to_owned());
         lines.extend(self.commands.iter().map(|command| format!("  {command}")));
@@ -233,6 +249,7 @@ impl Summary {
 mod tests {
     use super::*;
     use crate::cli::args::{Args, Command};
+    use crate::consensus::ChainSpec;
     use clap::Parser;
 
     /// Returns the banner for the command line `words` followed by `up --no-mine`.
@@ -253,7 +270,10 @@ mod tests {
             stepped_over: Vec::new(),
         };
         let peer = "/ip4/10.0.0.7/tcp/1".to_owned();
-        Summary::new(&context, &config, &endpoints, vec![peer]).banner()
+        let invitation = format!("{}@{peer}", config.spec.chain_id()).parse().ok();
+        let mut summary = Summary::new(&context, &config, &endpoints, vec![peer]);
+        summary.invite(invitation);
+        summary.banner()
     }
 
     // The suggested commands must select the node's network, not the default one.
@@ -268,10 +288,10 @@ mod tests {
         };
         std::fs::write(datadir.join("network.toml"), own.to_toml()).expect("write the file");
         let datadir = datadir.to_str().expect("valid UTF-8");
-        for (chain, another) in [
-            (Some("dev"), "quarry up"),
-            (Some("regtest"), "quarry --chain regtest up"),
-            (None, "quarry --chain NETWORK.toml up"),
+        for (chain, spec) in [
+            (Some("dev"), ChainSpec::dev()),
+            (Some("regtest"), ChainSpec::regtest()),
+            (None, own),
         ] {
             let mut words = vec!["quarry", "--datadir", datadir];
             words.extend(chain.iter().flat_map(|chain| ["--chain", *chain]));
@@ -279,13 +299,12 @@ mod tests {
             let chosen = chain.map_or_else(String::new, |chain| format!(" --chain {chain}"));
             let here = format!("quarry --datadir '{datadir}'{chosen}");
             let status = format!("  {here} status\n");
-            let another = format!("  {another} --peer /ip4/10.0.0.7/tcp/1\n");
+            let another = format!("  quarry up --join {}@10.0.0.7:1\n", spec.chain_id());
             assert!(
                 banner.contains(&status) && banner.contains(&another),
                 "{banner}"
             );
-            let spec = format!("  NETWORK.toml is the output of: {here} chain show\n");
-            assert_eq!(banner.contains(&spec), chain.is_none(), "{banner}");
+            assert!(banner.contains(" --peer 10.0.0.7:1\n"), "{banner}");
             // There is no wallet yet, so `list-addresses` would fail.
             assert!(banner.contains("create-wallet\n"), "{banner}");
         }
@@ -298,7 +317,7 @@ mod tests {
         let settings = tmp.path().join("quarry.toml");
         std::fs::write(settings, "network-key-file = 'swarm.key'").expect("write the file");
         let banner = banner(&["quarry", "--datadir", datadir]);
-        let another = "  quarry up --network-key-file KEY --peer /ip4/10.0.0.7/tcp/1\n";
+        let another = "  quarry up --network-key-file KEY --join ";
         let copy = format!("  KEY is a copy of {}\n", key.display());
         assert!(
             banner.contains(another) && banner.contains(&copy),

@@ -1,8 +1,10 @@
-//! The `up` command: runs a node, with a banner and a status line on a terminal, or plain log
-//! output otherwise.
+//! The `up` command: runs a node, with a banner, a feed of events and a status line on a
+//! terminal, or plain log output otherwise.
 
 mod accounts;
 mod banner;
+mod feed;
+mod join;
 mod status_line;
 
 use std::fs::File;
@@ -30,6 +32,7 @@ use crate::primitives::PubkeyHash;
 use crate::rpc::{Client, RpcUser};
 use accounts::Accounts;
 use banner::Summary;
+pub(super) use join::join;
 
 /// How long the banner waits for libp2p to report the node's listen addresses.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -212,7 +215,7 @@ fn open_log(context: &Context) -> CliResult<File> {
 }
 
 pub(super) fn config(context: &Context) -> CliResult<Config> {
-    let settings = context.settings.clone();
+    let settings = join::with_remembered(context.settings.clone(), &context.network())?;
     let mine_to = mine_to(context)?;
     let stratum = match settings.stratum_listen {
         None => None,
@@ -225,6 +228,7 @@ pub(super) fn config(context: &Context) -> CliResult<Config> {
     Ok(Config {
         mine_to,
         stratum,
+        up_command: join::up_command(&context.selected, settings.network_key_file.as_deref()),
         rpc_users: rpc_users(settings.rpc_auth.as_deref().unwrap_or_default())?,
         ..Config::new(context.datadir.clone(), context.spec.clone(), settings)
     })
@@ -283,10 +287,21 @@ async fn run_node(
     let (view, stop) = (node.view(), node.stop_token());
     let endpoints = node.endpoints().clone();
     let screen = report.screen.clone();
+    let payout = config.mine_to.or(config.stratum.and_then(|it| it.payout));
+    let watch = view.watch_activity(payout, screen.is_some());
     let show = async {
         if !report.is_announced {
+            if config.upnp {
+                if let Some(screen) = &screen {
+                    screen.line("Waiting for the router to forward the port…");
+                }
+                view.network().wait_for_external_address().await;
+            }
             let addresses = view.peer_addresses(ADDRESS_TIMEOUT).await;
             let mut summary = Summary::new(context, config, &endpoints, addresses);
+            summary.invite(view.network().invitation());
+            summary.has_upnp_failed =
+                config.upnp && view.network().status().borrow().external.is_empty();
             summary.mocktime = view.mock_time();
             summary.funded =
                 block_in_place(|| Accounts::read(context, &view)).inspect_err(|_| stop.cancel())?;
@@ -294,7 +309,12 @@ async fn run_node(
             announce(context, &summary, report, &stop).inspect_err(|_| stop.cancel())?;
         }
         if let Some(screen) = &screen {
-            status_line::run(screen, &view, stop.clone()).await;
+            tokio::join!(
+                status_line::run(screen, &view, &stop),
+                feed::print(screen, watch, &stop)
+            );
+        } else {
+            feed::log_losses(watch, &stop).await;
         }
         CliResult::Ok(())
     };

@@ -1,57 +1,27 @@
-//! The live status line of `quarry up`, and the highlighted line that announces a reorg.
+//! The live status line of `quarry up`.
 
 use std::time::Duration;
 
-use crossterm::style::Stylize;
-use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::term::screen::{self, Screen};
 use crate::miner::StratumInfo;
-use crate::node::{NodeStatus, NodeView, Notice};
+use crate::node::{NodeStatus, NodeView};
 use crate::primitives::unix_now;
 use crate::util::format;
 
 /// Refresh interval of the status line.
 const PERIOD: Duration = Duration::from_millis(500);
 
-/// Refreshes the status line and prints reorgs until `stop` is cancelled.
-pub(super) async fn run(screen: &Screen, view: &NodeView, stop: CancellationToken) {
-    let mut notices = view.notices();
+/// Refreshes the status line until `stop` is cancelled.
+pub(super) async fn run(screen: &Screen, view: &NodeView, stop: &CancellationToken) {
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        tokio::select! {
-            () = stop.cancelled() => break,
-            notice = notices.recv() => match notice {
-                Ok(notice) => screen.line(&reorg_line(&notice)),
-                Err(RecvError::Lagged(_)) => {}
-                // The event logger has exited, so the node is shutting down.
-                Err(RecvError::Closed) => stop.cancelled().await,
-            },
-            _ = ticks.tick() => {
-                screen.set_status(line(&view.status().await, unix_now(), screen::width()));
-            }
-        }
+    while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+        screen.set_status(line(&view.status().await, unix_now(), screen::width()));
     }
     screen.set_status("Stopping…".to_owned());
-}
-
-fn reorg_line(notice: &Notice) -> String {
-    let Notice::Reorg {
-        fork_height,
-        old_tip,
-        new_tip,
-        disconnected,
-        connected,
-    } = notice;
-    let what = format!(
-        " REORG  {disconnected} disconnected, {connected} connected after height {fork_height}: tip {} -> {} ",
-        format::tail(&old_tip.to_string()),
-        format::tail(&new_tip.to_string()),
-    );
-    what.black().on_yellow().bold().to_string()
 }
 
 /// A field of the status line with its priority. Low-priority fields are dropped if the terminal is

@@ -208,3 +208,41 @@ fn bans_follow_the_mock_clock() {
     );
     until("the peer connects", || a.has_exactly(&[&b]));
 }
+
+#[test]
+fn both_nodes_report_the_offset_of_a_wrong_clock_until_it_is_corrected() {
+    let fast = Node::with_peers(&[]);
+    fast.chain.clock.fetch_add(MONTH.into(), Ordering::Relaxed);
+    let late = fast.chain.block_with(fast.tip(), Vec::new(), 0, |block| {
+        block.header.time += MONTH
+    });
+    fast.chain.submit(&late).unwrap();
+    let right = Node::with_peers(&[&fast]);
+    until("both warn", || {
+        fast.warns("clock is 30 d 0 h ahead of that of the peer at 127.0.0.1")
+            && right.warns("clock is 30 d 0 h behind that of the peer at 127.0.0.1")
+    });
+    fast.chain.clock.fetch_sub(MONTH.into(), Ordering::Relaxed);
+    until("the advice changes", || {
+        !fast.warns("ahead of") && fast.warns(&format!("invalidateblock {}", late.hash()))
+    });
+}
+
+#[test]
+fn sync_of_recent_blocks_takes_no_snapshot_per_block() {
+    const BLOCKS: u32 = 600;
+    let a = Node::with_peers(&[]);
+    a.mine(BLOCKS, 0);
+    let chain = TestChain::new();
+    chain
+        .clock
+        .store(a.chain.reader().tip().header.time.into(), Ordering::Relaxed);
+    let b = Node::over(chain, None, |config| config.peers = vec![a.address()]);
+    until("the sync ends", || b.tip() == a.tip());
+    assert!(
+        b.chain.reader().tip_change_count() > (BLOCKS / 2).into(),
+        "the blocks are recent"
+    );
+    let snapshots = b.network.counters().snapshots.load(Ordering::Relaxed);
+    assert!(snapshots < (BLOCKS / 6).into(), "{snapshots}");
+}

@@ -37,7 +37,8 @@ pub(crate) static METHODS: &[Method] = &[
 \"connections\": n, \"connections_in\": n, \"connections_out\": n, \"networks\": [{\"name\": \"str\", \"limited\": true|false, \
 \"reachable\": true|false, \"proxy\": \"str\", \"proxy_randomize_credentials\": true|false}, ...], \"relayfee\": n, \
 \"incrementalfee\": n, \"localaddresses\": [{\"address\": \"str\", \"port\": n, \"score\": n}, ...], \
-\"multiaddresses\": [\"str\", ...] (Quarry: values for --peer), \"why_no_peers\"?: \"str\" (Quarry: present while no peer is connected), \
+\"multiaddresses\": [\"str\", ...] (Quarry: values for --peer), \"invitation\"?: \"str\" (Quarry: the argument of up --join), \
+        \"why_no_peers\"?: \"str\" (Quarry: present while no peer is connected), \
 \"warnings\": [\"str\", ...]} (object)",
         run: getnetworkinfo,
     },
@@ -182,6 +183,7 @@ fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
     let alone = network(call)
         .ok()
         .and_then(|network| network.diagnosis().alone);
+    let invitation = network(call).ok().and_then(NetworkHandle::invitation);
     Ok(json!(GetNetworkInfo {
         version: CORE_VERSION,
         subversion: subversion(),
@@ -201,6 +203,7 @@ fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
         multiaddresses: reached,
         warnings: warnings(call.context),
         why_no_peers: alone.filter(|_| peers == 0),
+        invitation: invitation.map(|invitation| invitation.to_string()),
     }))
 }
 

@@ -1,0 +1,140 @@
+//! `up --join`, and what nodes of different networks say about each other.
+
+use std::fs;
+
+use quarry::consensus::ChainSpec;
+
+use super::support::{DataDir, FREE_PORTS, Node, Run, wait_until};
+
+/// A data directory whose default network has trivial proof of work. `variant` changes its ID.
+fn with_network(name: &str, variant: u32) -> DataDir {
+    let datadir = DataDir::new();
+    let spec = ChainSpec {
+        name: name.into(),
+        halving_interval: 200 + variant,
+        ..ChainSpec::regtest()
+    };
+    fs::write(datadir.file("network.toml"), spec.to_toml()).unwrap();
+    datadir
+}
+
+/// Starts a node, and also returns its invitation.
+fn up(datadir: &DataDir, flags: &[&str]) -> (Node, String) {
+    let node = datadir.up(&[&["--no-mine"], flags].concat());
+    let invitation = node.summary["invitation"].as_str().unwrap().to_owned();
+    (node, invitation)
+}
+
+/// Runs a join that is to fail, and checks that it changes no file.
+fn failed_join(datadir: &DataDir, invitation: &str, flags: &[&str]) -> Run {
+    let before = datadir.snapshot();
+    let run = datadir.run(
+        &[
+            &["up", "--no-mdns", "--join", invitation],
+            &FREE_PORTS[..],
+            flags,
+        ]
+        .concat(),
+    );
+    assert_eq!(datadir.snapshot(), before);
+    run
+}
+
+fn wait_for_height(datadir: &DataDir, height: u32) {
+    wait_until("the node has synced", || {
+        datadir.json(&["status"])["height"] == height
+    });
+}
+
+#[test]
+fn join_remembers_the_network_the_peer_and_the_key_and_keeps_the_old_chain() {
+    let (host, guest) = (with_network("club", 0), with_network("old", 0));
+    let key = host.run(&["network-key", "new"]).ok();
+    let with_key = ["--network-key-file", key.as_str()];
+    host.run(&["mine", "3"]).ok();
+    guest.run(&["mine", "5"]).ok();
+    let addresses = guest.run(&["list-addresses"]).ok();
+    let (hosting, invitation) = up(&host, &with_key);
+    assert_eq!(host.json(&["status"])["node"]["invitation"], *invitation);
+    failed_join(&guest, &invitation, &[]).fails(1, &["handshake failed", "--network-key-file"]);
+
+    let joined = up(&guest, &[&["--join", &invitation], &with_key[..]].concat());
+    wait_for_height(&guest, 3);
+    drop(joined);
+    // The address book must not be what reconnects the node.
+    let _ = fs::remove_file(guest.file("club/peers.json"));
+    host.run(&["mine", "1"]).ok();
+    let restarted = up(&guest, &[]);
+    wait_for_height(&guest, 4);
+    drop((restarted, hosting));
+    let (repeated, _) = up(&guest, &["--join", &invitation]);
+    assert_eq!(repeated.summary["network"], "club");
+
+    let old = guest.file("old/network.toml");
+    assert_eq!(
+        guest.json(&["status", "--chain", old.to_str().unwrap()])["height"],
+        5
+    );
+    assert_eq!(guest.run(&["list-addresses"]).ok(), addresses);
+}
+
+#[test]
+fn failed_join_names_its_cause_and_changes_nothing() {
+    let (host, guest) = (with_network("club", 0), with_network("club", 1));
+    let (hosting, invitation) = up(&host, &[]);
+    let wrong_id = format!("{}{}", "0".repeat(64), &invitation[64..]);
+    failed_join(&guest, &wrong_id, &[]).fails(1, &["'club'", &invitation[..64], "another ID"]);
+    failed_join(&guest, &invitation[1..], &[]).fails(2, &["64 hexadecimal digits"]);
+    failed_join(&guest, &invitation, &["--chain", "dev"]).fails(2, &["remove that setting"]);
+
+    let same_name = ["another network named 'club'", "--datadir", &invitation];
+    failed_join(&guest, &invitation, &[]).fails(1, &same_name);
+    guest.run(&["mine", "1"]).ok();
+    fs::remove_file(guest.file("network.toml")).unwrap();
+    failed_join(&guest, &invitation, &[]).fails(1, &same_name);
+
+    let guest = DataDir::new();
+    fs::create_dir(guest.file("club")).unwrap();
+    failed_join(&guest, &invitation, &[]).fails(1, &["holds no readable chain"]);
+    drop(hosting);
+    let impostor = with_network("dev", 0);
+    let (_node, invitation) = up(&impostor, &[]);
+    failed_join(&guest, &invitation, &[]).fails(1, &["differs from that built-in network"]);
+    impostor
+        .run(&["up", "--join", &invitation])
+        .fails(1, &["is running", "stop"]);
+}
+
+#[test]
+fn both_nodes_name_the_other_network_and_its_invitation_also_after_a_restart() {
+    let (one, other) = (with_network("one", 0), with_network("other", 0));
+    let (listening, to_one) = up(&one, &[]);
+    for _ in 0..2 {
+        let (_dialing, to_other) = up(
+            &other,
+            &["--peer", listening.summary["p2p"].as_str().unwrap()],
+        );
+        for (datadir, name, invitation) in
+            [(&one, "'other'", &to_other), (&other, "'one'", &to_one)]
+        {
+            let command = format!("{} up --join {invitation}", datadir.path().display());
+            wait_until(&command, || {
+                let cause = datadir.json(&["status"])["node"]["why_no_peers"].to_string();
+                cause.contains(name) && cause.contains(&command)
+            });
+            assert!(datadir.run(&["doctor"]).stdout.contains(&command));
+        }
+    }
+}
+
+#[test]
+fn invitation_has_the_external_address() {
+    for address in ["203.0.113.5:9", "node.example:9"] {
+        let datadir = DataDir::new();
+        let (_node, invitation) = up(&datadir, &["--external-address", address]);
+        assert_eq!(
+            invitation,
+            format!("{}@{address}", ChainSpec::dev().chain_id())
+        );
+    }
+}
