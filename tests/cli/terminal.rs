@@ -62,7 +62,10 @@ fn terminal_reports_peers_blocks_payments_and_the_losses_of_a_reorg() {
     other.run(&["rpc", "invalidateblock", &tip]).ok();
     wait_until("a node without a terminal logs its losses", || {
         let log = fs::read_to_string(other.file("test.log")).unwrap();
-        log.contains("marked invalid. You lost 50 coins from 1 block reward. A payment from you of 12.5 coins is no longer confirmed.")
+        log.contains(
+            "marked invalid. You lost 50 coins from 1 block reward. \
+             A payment from you of 12.5 coins is no longer confirmed.",
+        )
     });
     drop(peer);
     let txid = watched

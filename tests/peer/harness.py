@@ -8,7 +8,8 @@ import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PEER = [sys.executable, "-B", ROOT / "examples/peer/peer.py"]
+# A background job ignores SIGINT, and the peer would inherit that.
+PEER = ["env", "--default-signal=INT", sys.executable, "-B", ROOT / "examples/peer/peer.py"]
 WAIT_SECONDS = 30
 ADDRESS = "mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8"
 

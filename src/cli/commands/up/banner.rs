@@ -228,7 +228,11 @@ impl Summary {
             self.address
         ));
         if self.has_upnp_failed {
-            lines.push("  note: --upnp has failed, so this address works only on the LAN; the status command gives the cause".to_owned());
+            lines.push(
+                "  note: --upnp has failed, so this address works only on the LAN; \
+                 the status command gives the cause"
+                    .to_owned(),
+            );
         }
         lines
     }
