@@ -52,7 +52,13 @@ impl Context {
         let spec = selected
             .chain(settings.chain.as_deref())
             .map_err(|error| match &error {
-                ChainChoiceError::Unknown(_) => CliError::Usage(format!("--chain: {error}")),
+                ChainChoiceError::Unknown(name) => {
+                    let stored =
+                        Some(selected.path().join(name).join("db")).filter(|db| db.is_dir());
+                    let hint =
+                        stored.map(|db| format!("; for the stored chain, use {}", shell_word(&db)));
+                    CliError::Usage(format!("--chain: {error}{}", hint.unwrap_or_default()))
+                }
                 ChainChoiceError::Unreadable { .. } | ChainChoiceError::Damaged { .. } => {
                     CliError::failure(error)
                 }

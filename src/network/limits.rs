@@ -35,6 +35,9 @@ pub(super) const MAX_PER_SUBNET: usize = 8;
 /// Timeout for a dial, including transport handshakes. It is short because a dial started during an
 /// outage delays the next attempt.
 pub(super) const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The part of that time in which the TCP connection must open, so that a later timeout is known to
+/// be in the handshake. A network key on only one side usually makes the handshake hang.
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(4_500);
 /// A peer that has not sent its status this long after connecting is disconnected.
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for idle connections. It is long because ping detects dead connections.

@@ -67,8 +67,14 @@ fn join_remembers_the_network_the_peer_and_the_key_and_keeps_the_old_chain() {
     let restarted = up(&guest, &[]);
     wait_for_height(&guest, 4);
     drop((restarted, hosting));
-    let (repeated, _) = up(&guest, &["--join", &invitation]);
+    let (repeated, _) = up(&guest, &[&["--join", &invitation], &with_key[..]].concat());
     assert_eq!(repeated.summary["network"], "club");
+    drop(repeated);
+    fs::remove_file(&key).unwrap();
+    guest.run(&["up"]).fails(1, &[&key, "club/joined.toml"]);
+    guest
+        .run(&["status", "--chain", "old"])
+        .fails(2, &["old/db"]);
 
     let old = guest.file("old/network.toml");
     assert_eq!(
@@ -86,6 +92,10 @@ fn failed_join_names_its_cause_and_changes_nothing() {
     failed_join(&guest, &wrong_id, &[]).fails(1, &["'club'", &invitation[..64], "another ID"]);
     failed_join(&guest, &invitation[1..], &[]).fails(2, &["64 hexadecimal digits"]);
     failed_join(&guest, &invitation, &["--chain", "dev"]).fails(2, &["remove that setting"]);
+
+    guest
+        .run(&["up", "--peer", &invitation])
+        .fails(2, &["--join"]);
 
     let same_name = ["another network named 'club'", "--datadir", &invitation];
     failed_join(&guest, &invitation, &[]).fails(1, &same_name);

@@ -74,6 +74,7 @@ fn terminal_reports_peers_blocks_payments_and_the_losses_of_a_reorg() {
     watched.run(&["rpc", "bumpfee", &txid]).ok();
     wait_for(&watched, "A payment from you of 2 coins was replaced");
     wait_for(&watched, "at 127.0.0.1 left.");
+    wait_for(&watched, "warning: no peers are connected");
 }
 
 /// The OS suspends a background job that reads the keyboard, so such a node must not enter

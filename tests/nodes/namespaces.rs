@@ -104,10 +104,11 @@ fn join_the_first_host(lan: &Lan, its_address: &str) {
         60,
         "each side names the other, and nobody has switched",
         || {
-            let is_told = |node: &Node| node.log().contains(&format!(" up --join {invitation}\n"));
+            let has_command =
+                |node: &Node| node.log().contains(&format!(" up --join {invitation}\n"));
             first.log().contains("another network, 'dev'")
-                && is_told(&second)
-                && is_told(&third)
+                && has_command(&second)
+                && has_command(&third)
                 && info(&second)["connections"] == 1
         },
     );

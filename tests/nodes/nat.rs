@@ -15,6 +15,7 @@ table inet filter {
         type filter hook forward priority 0; policy drop;
         iifname home accept; ct state established,related accept; jump miniupnpd;
     }
+    chain input { type filter hook input priority 0; iifname eth0 drop; }
     chain prerouting { type nat hook prerouting priority -100; jump prerouting_miniupnpd; }
     chain postrouting { type nat hook postrouting priority 100; oifname eth0 masquerade; }
     chain miniupnpd {}
@@ -87,7 +88,10 @@ fn nodes_behind_two_nats_connect_only_with_upnp() {
     host.up(&[]);
     host.ok(&["mine", "3"]);
     let refused = harness::text_of(&guest.run_up(&["--join", &invitation]));
-    assert!(refused.contains("cannot be reached"), "{refused}");
+    assert!(
+        refused.contains("cannot be reached (timed out"),
+        "{refused}"
+    );
     host.stop();
 
     host.up(&["--upnp"]);

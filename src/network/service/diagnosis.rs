@@ -21,6 +21,8 @@ use crate::primitives::Work;
 
 /// How long the node is without peers before the cause is logged.
 const ALONE_LOG_DELAY: Duration = Duration::from_secs(10);
+/// Time for libp2p to report the listen addresses of all interfaces.
+const LISTEN_DELAY: Duration = Duration::from_secs(2);
 
 const SHARED_IDENTITY: &str = "two nodes connect to this one with the same peer ID and miss blocks: one data directory is a copy of the other; stop one of them, delete its node.key and restart it";
 
@@ -206,7 +208,7 @@ fn why_none_yet(ctx: &Context, dialer: &Dialer) -> &'static str {
         "no known peer has responded yet"
     } else if !ctx.swarm.behaviour().mdns.is_enabled() {
         "mDNS is off, and no --peer or --bootnode is given"
-    } else if ctx.swarm.listeners().any(is_on_lan) {
+    } else if ctx.now() < LISTEN_DELAY || ctx.swarm.listeners().any(is_on_lan) {
         "mDNS has found no other node, and no --peer or --bootnode is given"
     } else {
         "the node listens only on loopback or link-local IPv6 addresses, where mDNS does not work, and no --peer or --bootnode is given"

@@ -151,7 +151,7 @@ impl Node {
         {
             let name = &spec.name;
             return format!(
-                "the node at {at} is on another network, '{name}' (chain id {net}); to join that network, stop this node and run: {up} --join {invitation}"
+                "the node at {at} is on another network, '{name}' (chain id {net}); either it joins this network, or you stop this node and run: {up} --join {invitation}"
             );
         }
         format!(

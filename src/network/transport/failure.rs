@@ -60,16 +60,19 @@ fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static)
 
 /// A short reason for a dial error that suggests a wrong address or network key, if it is one.
 pub(crate) fn why_unreachable(error: &DialError) -> Option<String> {
+    let in_handshake = |reason: &str| {
+        format!(
+            "the handshake failed: {reason}; the peer may need a --network-key-file, use a different one or none, or reject this IP address"
+        )
+    };
     match error {
         DialError::Transport(ways) => {
             let (address, error) = ways.first()?;
             Some(match (TcpFailure::behind(error), error) {
                 (Some(TcpFailure::Socket(reason)), _) => reason.clone(),
-                (Some(TcpFailure::Handshake(reason)), _) => format!(
-                    "the handshake failed: {reason}; the peer may use a different --network-key-file, or may reject this IP address"
-                ),
+                (Some(TcpFailure::Handshake(reason)), _) => in_handshake(reason),
                 (None, TransportError::Other(_)) if !is_quic(address) => {
-                    format!("timed out after {DIAL_TIMEOUT:?}")
+                    in_handshake(&format!("timed out after {DIAL_TIMEOUT:?}"))
                 }
                 (None, _) => short_reason(error),
             })

@@ -8,9 +8,12 @@ mod go_away;
 mod psk;
 mod shaping;
 
+use std::io;
+
 use futures::future::Either;
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::Boxed;
+use libp2p::core::transport::timeout::{TransportTimeout, TransportTimeoutError};
 use libp2p::core::upgrade;
 use libp2p::identity::Keypair;
 use libp2p::pnet::PnetError;
@@ -18,7 +21,8 @@ use libp2p::{PeerId, Transport as _, noise, quic, tcp, yamux};
 
 use super::NetworkError;
 use super::limits::{
-    CLOSE_TIMEOUT, QUIC_CONNECTION_BYTES, QUIC_STREAM_BYTES, QUIC_TIMEOUT, YAMUX_STREAMS,
+    CLOSE_TIMEOUT, CONNECT_TIMEOUT, QUIC_CONNECTION_BYTES, QUIC_STREAM_BYTES, QUIC_TIMEOUT,
+    YAMUX_STREAMS,
 };
 use close_timeout::CloseTimeout;
 use failure::TcpError;
@@ -52,7 +56,14 @@ pub(crate) fn build(
     let closed = network_key.map(NetworkKey::handshake);
     let mut muxer = yamux::Config::default();
     muxer.set_max_num_streams(YAMUX_STREAMS);
-    let by_tcp = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true))
+    let sockets = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true));
+    let by_tcp = TransportTimeout::new(sockets, CONNECT_TIMEOUT)
+        .map_err(|error| match error {
+            TransportTimeoutError::Timeout => {
+                io::Error::other(format!("timed out after {CONNECT_TIMEOUT:?}"))
+            }
+            TransportTimeoutError::TimerError(error) | TransportTimeoutError::Other(error) => error,
+        })
         .and_then(move |socket, _| async move {
             match closed {
                 Some(closed) => closed.handshake(socket).await.map(Either::Left),

@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer};
 use toml::Value;
 
 use crate::miner::{AutoMining, MinerConfigError, ThreadCount};
-use crate::network::{check_external_address, check_peer_address};
+use crate::network::{Invitation, check_external_address, check_peer_address};
 use crate::util::input::{self, seconds};
 use crate::util::units::format_duration;
 use crate::wallet::MAX_TEST_ACCOUNTS;
@@ -80,6 +80,9 @@ pub(super) fn thread_count(text: &str) -> Result<ThreadCount, String> {
 
 pub(super) fn peer_address(text: &str) -> Result<String, String> {
     let text = input::clean(text);
+    if text.parse::<Invitation>().is_ok() {
+        return Err("this is an invitation: pass it to --join".to_owned());
+    }
     if !text.is_empty() {
         check_peer_address(text).map_err(|error| error.to_string())?;
     }

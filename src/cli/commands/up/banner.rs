@@ -1,6 +1,6 @@
 //! The startup summary of a node: a banner on a terminal, otherwise a log line and optionally JSON.
 
-use std::path::PathBuf;
+use std::path::{self, PathBuf};
 
 use serde::Serialize;
 
@@ -104,7 +104,10 @@ impl Summary {
             invitation: None,
             address: String::new(),
             has_upnp_failed: false,
-            network_key: config.network_key_file.clone(),
+            network_key: config
+                .network_key_file
+                .clone()
+                .map(|key| path::absolute(&key).unwrap_or(key)),
         }
     }
 

@@ -195,7 +195,7 @@ fn reorgs(reorgs: &[&Reorg]) -> String {
         };
     }
     if lost.keys().any(|kind| *kind != PaymentKind::Reward) {
-        text += " A payment can confirm again only if the new chain has the coins that it spends.";
+        text += " A payment is lost unless it returns to the mempool or confirms again.";
     }
     text
 }

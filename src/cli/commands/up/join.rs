@@ -10,7 +10,7 @@ use std::path::{self, Path, PathBuf};
 use crate::cli::context::{Context, quarry_command};
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::consensus::ChainSpec;
-use crate::network::{FetchError, Invitation, fetch_spec};
+use crate::network::{FetchError, Invitation, check_network_key, fetch_spec};
 use crate::node::{DataDir, NetworkDir, NodeSettings, shell_word};
 use crate::os::files::{Readers, create_private_dir_all, write_atomic};
 use crate::rpc::Client;
@@ -43,10 +43,7 @@ pub(in crate::cli::commands) fn join(
         .network_key_file
         .as_deref()
         .map(path::absolute);
-    let key = key
-        .transpose()
-        .or_bad("--network-key-file")?
-        .or(before.network_key_file.clone());
+    let key = key.transpose().or_bad("--network-key-file")?;
     let is_repeated =
         before.peer == Some(vec![invitation.address()]) && before.network_key_file == key;
     let spec = match known {
@@ -89,7 +86,11 @@ pub(super) fn with_remembered(
             peers.push(peer);
         }
     }
-    settings.network_key_file = settings.network_key_file.or(joined.network_key_file);
+    if let (None, Some(key)) = (&settings.network_key_file, joined.network_key_file) {
+        let file = network.path().join(JOINED_FILE);
+        check_network_key(&key).or_fail_to(format!("use the key named in {}", file.display()))?;
+        settings.network_key_file = Some(key);
+    }
     Ok(settings)
 }
 
@@ -204,7 +205,7 @@ fn check_name(context: &Context, invitation: &Invitation, spec: &ChainSpec) -> C
         context.settings.network_key_file.as_deref(),
     );
     Err(CliError::Failure(format!(
-        "{obstacle}; nothing was changed. Join in another data directory:\n  {up} --join {invitation}"
+        "{obstacle}; nothing was changed. Join in another data directory, which gets its own wallet, and pass the same --datadir to later commands:\n  {up} --join {invitation}"
     )))
 }
 

@@ -309,8 +309,9 @@ async fn run_node(
             announce(context, &summary, report, &stop).inspect_err(|_| stop.cancel())?;
         }
         if let Some(screen) = &screen {
+            let status_command = context.command("status");
             tokio::join!(
-                status_line::run(screen, &view, &stop),
+                status_line::run(screen, &view, &status_command, &stop),
                 feed::print(screen, watch, &stop)
             );
         } else {

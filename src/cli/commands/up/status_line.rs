@@ -15,13 +15,28 @@ use crate::util::format;
 const PERIOD: Duration = Duration::from_millis(500);
 
 /// Refreshes the status line until `stop` is cancelled.
-pub(super) async fn run(screen: &Screen, view: &NodeView, stop: &CancellationToken) {
+pub(super) async fn run(
+    screen: &Screen,
+    view: &NodeView,
+    status_command: &str,
+    stop: &CancellationToken,
+) {
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while stop.run_until_cancelled(ticks.tick()).await.is_some() {
-        screen.set_status(line(&view.status().await, unix_now(), screen::width()));
+        let status = line(&view.status().await, unix_now(), screen::width());
+        screen.set_status(reminder(&view.network().diagnosis().warnings, status_command) + &status);
     }
     screen.set_status("Stopping…".to_owned());
+}
+
+/// Keeps the first warning in view after its log line has scrolled away. The remedy is left out,
+/// because a line that is cut to the terminal's width could end within a command.
+fn reminder(warnings: &[String], status_command: &str) -> String {
+    let fault = warnings.first().and_then(|text| text.split("; ").next());
+    fault.map_or_else(String::new, |fault| {
+        format!("warning: {fault}\n         for details, run: {status_command}\n")
+    })
 }
 
 /// A field of the status line with its priority. Low-priority fields are dropped if the terminal is

@@ -119,7 +119,8 @@ fn unreachable_peer_is_reported_with_its_real_cause() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let silent = cause(address);
-    assert!(silent.ends_with("(timed out after 5s)"), "{silent}");
+    let expected = "the handshake failed: timed out after 5s; the peer may need a --network-key";
+    assert!(silent.contains(expected), "{silent}");
 
     std::thread::spawn(move || listener.incoming().for_each(drop));
     let closed = cause(address);
