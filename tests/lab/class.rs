@@ -81,6 +81,11 @@ fn fresh_resets_either_the_class_or_the_plain_lab() {
     let lab = Lab::start(PLAIN);
     lab.ok("mine 1");
     let lab = Lab::start_in(lab.down(), CLASS);
+    // A class that no student has joined yet is kept too.
+    let lab = Lab::start_in(lab.down(), &format!("{PLAIN} --fresh"));
+    assert!(lab.datadir.file("network/node-1/class/db").exists());
+    lab.ok("mine 1");
+    let lab = Lab::start_in(lab.down(), CLASS);
     let [ada, _] = two_students(&lab);
     let of_class = state(&lab);
 
@@ -98,6 +103,17 @@ fn fresh_resets_either_the_class_or_the_plain_lab() {
 
     let mut datadir = lab.down();
     let roster = fs::read(datadir.file("network/class.json")).unwrap();
+    fs::write(datadir.file("network/class.json"), "{").unwrap();
+    let reset = [
+        "network",
+        "--class",
+        "--fresh",
+        "--dashboard-listen",
+        "127.0.0.1:0",
+    ];
+    datadir.run(&reset).fails(1, &["not a class roster"]);
+    assert!(datadir.file("network/class/student-1/wallet.json").exists());
+    fs::write(datadir.file("network/class.json"), &roster).unwrap();
     for backup in ["class.backup-1.json", "class.backup-2.json"] {
         let lab = Lab::start_in(datadir, &format!("{CLASS} --fresh"));
         assert!(notes(&lab).contains(backup), "{}", notes(&lab));

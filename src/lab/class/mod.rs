@@ -33,7 +33,7 @@ mod upkeep;
 pub(crate) use admission::{JoinRequest, join};
 pub(crate) use overview::{EXPORT_COLUMNS, export, status};
 pub(crate) use rejection::{Reason, Rejection};
-pub(crate) use roster::{has_roster, retire_roster};
+pub(crate) use roster::{check_roster, has_roster, retire_roster};
 pub(crate) use settings::{ClassSettings, DEFAULT_SIZE, MAX_SIZE, PublicUrl};
 pub(crate) use state::Class;
 pub(crate) use student::{Find, Student};

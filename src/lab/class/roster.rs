@@ -50,10 +50,6 @@ pub(super) struct Roster {
     seats: Vec<Seat>,
 }
 
-pub(super) fn path(lab: &Lab) -> PathBuf {
-    lab.path().join("class.json")
-}
-
 pub(super) fn random_bytes<const N: usize>() -> Result<[u8; N], LabError> {
     let mut bytes = [0; N];
     let filled = getrandom::fill(&mut bytes).map_err(io::Error::other);
@@ -67,7 +63,12 @@ pub(super) fn hash(token: &str) -> String {
 
 /// Returns true if the lab has a `class.json` that Quarry wrote.
 pub(crate) fn has_roster(lab: &Lab) -> bool {
-    fs::read(path(lab)).is_ok_and(|bytes| bytes.starts_with(br#"{"quarry_class":"#))
+    fs::read(lab.roster_file()).is_ok_and(|bytes| bytes.starts_with(br#"{"quarry_class":"#))
+}
+
+/// Fails if a roster exists that cannot be read.
+pub(crate) fn check_roster(lab: &Lab) -> Result<(), LabError> {
+    Roster::load(&lab.roster_file()).map(drop)
 }
 
 /// Renames the roster of a class whose nodes have been deleted, and returns its new path. No earlier
@@ -76,7 +77,7 @@ pub(crate) fn retire_roster(lab: &Lab) -> Result<Option<PathBuf>, LabError> {
     if !has_roster(lab) {
         return Ok(None);
     }
-    let path = path(lab);
+    let path = lab.roster_file();
     let backup = (1..=u64::MAX)
         .map(|number| path.with_extension(format!("backup-{number}.json")))
         .find(|backup| backup.symlink_metadata().is_err())
@@ -119,7 +120,7 @@ impl Roster {
         };
         Err(LabError::invalid(format!(
             "{} is not a class roster that this Quarry can read ({reason}); restore the file, or \
-             move it away to start a new class",
+             move it away and start a new class with --fresh",
             path.display()
         )))
     }

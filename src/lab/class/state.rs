@@ -12,7 +12,7 @@ use super::allowance::Allowance;
 use super::ledger::Ledger;
 use super::miner::Miner;
 use super::rejection::{Reason, Rejection};
-use super::roster::{self, Roster};
+use super::roster::Roster;
 use super::settings::ClassSettings;
 use crate::lab::directory::{Endpoint, Lab};
 use crate::lab::error::LabError;
@@ -194,7 +194,7 @@ pub(crate) struct Class {
 impl Class {
     /// Reads or creates the class of a lab, whose lock the caller holds.
     pub(crate) fn open(lab: &Lab, settings: ClassSettings) -> Result<Self, LabError> {
-        let path = roster::path(lab);
+        let path = lab.roster_file();
         let class = Self {
             settings,
             state: Mutex::new(State {

@@ -46,6 +46,11 @@ impl Lab {
         self.datadir.path().join("network")
     }
 
+    /// Returns the path of the roster of the class.
+    pub(crate) fn roster_file(&self) -> PathBuf {
+        self.path().join("class.json")
+    }
+
     /// Returns the data directory of a node outside a scenario. Node numbers start at 1.
     pub(crate) fn node_dir(&self, number: impl Display) -> DataDir {
         DataDir::new(self.path().join(format!("node-{number}")))

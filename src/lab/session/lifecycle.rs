@@ -13,12 +13,13 @@ use tokio_util::sync::CancellationToken;
 use super::course::{Course, Program};
 use super::playback::{Network, Playback};
 use super::simulation::Simulation;
-use crate::lab::class::{Class, ClassSettings, has_roster, retire_roster};
+use crate::lab::class::{Class, ClassSettings, check_roster, has_roster, retire_roster};
 use crate::lab::dashboard::{Access, Dashboard};
 use crate::lab::directory::{Endpoint, Lab};
 use crate::lab::error::LabError;
 use crate::lab::model::action::Action;
 use crate::lab::model::backend::LiveNetwork;
+use crate::lab::model::chain::CLASS_CHAIN;
 use crate::lab::model::config::LabConfig;
 use crate::lab::model::event::{Level, Record};
 use crate::lab::nodes::{Controller, NodeSource, Reset};
@@ -104,6 +105,11 @@ impl Session {
             Source::Nodes(NodeSource::Attached(_)) => (true, None),
             Source::Simulator { .. } => (false, None),
         };
+        // Opening the network deletes the nodes, which a start that then fails must not do.
+        if reset == Some(Reset::Class) {
+            check_roster(&lab)?;
+        }
+        let had_students = lab.path().join(CLASS_CHAIN).exists();
         let backend = (!is_attached).then_some(config.backend);
         let course = Course::new(settings.home, program.scenario.clone(), backend);
         let network = match settings.source {
@@ -122,6 +128,8 @@ impl Session {
                          coins; its roster and completed tasks are kept in {}",
                         backup.display()
                     ));
+                } else if had_students {
+                    note("--fresh has deleted the nodes and coins of the previous class");
                 }
             }
             Some(Reset::Lab) if has_roster(&lab) => {

@@ -144,12 +144,13 @@ impl Launcher {
             None => return Ok(()),
         };
         let nodes: Vec<_> = groups.into_iter().flatten().map(|(_, dir)| dir).collect();
+        let has_class = !of_students.is_empty() || self.lab.roster_file().exists();
         datadirs::erase_nodes(&self.lab, &nodes, |chain| {
             let is_of_class = chain.path().ends_with(CLASS_CHAIN);
             match reset {
                 Some(Reset::Class) => is_of_class || chain.path().starts_with(&scenario_dir),
-                // Without students, a chain of that name may come from the user's own spec.
-                Some(Reset::Lab) => !is_of_class || of_students.is_empty(),
+                // Without a class, a chain of that name may come from the user's own spec.
+                Some(Reset::Lab) => !is_of_class || !has_class,
                 None => true,
             }
         })
