@@ -23,9 +23,10 @@ BUILD_BINARY := $(CARGO) build $(TEST_BUILD) --bin quarry
 TEST_CLIENTS = cargo nextest run --release --locked $(CLIENTS) --success-output immediate
 # tests/browser, in the environment that `deploy/setup browser` makes. It leaves no files in the checkout.
 BROWSER_PYTHON := QUARRY="$(CARGO_TARGET_DIR)/release/quarry" "$(TOOLS)/browser/bin/python" -B
-# The words of ARGS that can be part of a test's name. pytest exits with 5 if they select no test.
-NAMES = $(shell printf '%s\n' $(ARGS) | grep -x '[A-Za-z0-9_:]*')
-PYTEST_SELECTION = $(if $(ARGS),-k '$(subst $() , or ,$(or $(NAMES),not_selected))' || [ $$? = 5 ])
+# The words of ARGS that can be part of the name of a test or of its file.
+NAMES = $(shell printf '%s\n' $(ARGS) | grep -x '[A-Za-z0-9_:][A-Za-z0-9_:.-]*')
+# pytest exits with 5 if they select no test, which only `make test` allows.
+PYTEST_SELECTION = $(if $(ARGS),-k '$(subst $() , or ,$(or $(NAMES),not_selected))' $(if $(filter test,$@),|| [ $$? = 5 ]))
 TEST_BROWSER = $(BROWSER_PYTHON) -m pytest tests/browser $(PYTEST_SELECTION)
 TEST_PEER = QUARRY="$(CARGO_TARGET_DIR)/release/quarry" "$(TOOLS)/peer/bin/python" -B -m pytest tests/peer $(PYTEST_SELECTION)
 TEST_PAGES = node --import ./tests/pages/loader.mjs --test --test-reporter=spec \
@@ -54,7 +55,7 @@ run: ## Build Quarry and start a mining node; ARGS="--no-mine" passes arguments 
 	@deploy/setup
 	$(CARGO) run --release --locked -- up $(ARGS)
 
-check: lint test-pages test-unit ## Run the formatters, the linters and the unit tests
+check: lint test-pages test-unit ## Check the formatting, and run the linters and the unit tests
 
 test: ## Run the tests; ARGS="reorg" selects tests by name (tests/README.md)
 	@deploy/setup tests browser node peer
@@ -87,6 +88,7 @@ test-unit:
 
 test-pages:
 	@deploy/setup node
+	$(if $(and $(ARGS),$(SUITE)),@grep -H 'test[^a-z]' tests/pages/*.test.mjs | grep -qE '$(subst $() ,|,$(NAMES))' || { echo "error: no tests to run" >&2; exit 1; })
 	$(TEST_PAGES)
 
 test-browser:

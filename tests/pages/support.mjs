@@ -1,5 +1,6 @@
 // Builds the dashboard's state from records, and reads the elements that its modules describe.
 
+import { basename } from "node:path";
 import { test as nodeTest } from "node:test";
 import { runInNewContext } from "node:vm";
 import { Snapshot } from "../../src/lab/dashboard/assets/snapshot.js";
@@ -10,7 +11,8 @@ const timeout = 10_000;
 
 /** Declares a test with a time limit. Node's own limit cannot interrupt an endless loop. */
 export function test(name, body) {
-  nodeTest(name, { timeout }, () => runInNewContext("body()", { body }, { timeout }));
+  const file = basename(process.argv[1]);
+  nodeTest(`${file}: ${name}`, { timeout }, () => runInNewContext("body()", { body }, { timeout }));
 }
 
 /** Returns the view of the lab's owner, once the page has received `records`. */
