@@ -6,11 +6,14 @@ import tomllib
 from contextlib import asynccontextmanager
 from hashlib import sha256
 
+import pytest
 import trio
 from harness import ROOT, WAIT_SECONDS, wait_for
 from libp2p import new_host
+from libp2p.crypto import rsa
 from libp2p.crypto.ed25519 import create_new_key_pair
 from libp2p.io.utils import read_exactly
+from libp2p.network.exceptions import SwarmException
 from libp2p.peer.peerinfo import info_from_p2p_addr
 from libp2p.pubsub.pb.rpc_pb2 import RPC
 from libp2p.utils import encode_varint_prefixed, read_varint_prefixed_bytes
@@ -109,6 +112,19 @@ def test_node_drops_and_logs_message_with_author(node):
 
     trio.run(publish)
     assert node.rpc("getblockcount") == "0"
+
+
+def test_node_refuses_rsa_identity_and_logs_the_reason(node):
+    async def connect():
+        host = new_host(rsa.create_new_key_pair())
+        with trio.fail_after(2 * WAIT_SECONDS):
+            async with host.run(listen_addrs=[]):
+                with pytest.raises(SwarmException):
+                    await host.connect(info_from_p2p_addr(Multiaddr(node.multiaddr)))
+
+    trio.run(connect)
+    wait_for(lambda: "an Ed25519 or secp256k1 identity" in node.log())
+    assert node.rpc("getconnectioncount") == "0"
 
 
 def test_info_has_the_time_and_the_chain_spec(node):
