@@ -24,7 +24,7 @@ fn integer(value: Option<impl Display>) -> String {
 /// Writes `results.csv`, `runs.csv`, the summary and the report into `out`.
 pub(crate) fn write_sweep(out: &Path, sweep: &Sweep) -> Result<(), LabError> {
     let cells =
-        |texts: &[String]| String::from_iter(texts.iter().map(|text| format!("{},", cell(text))));
+        |texts: &[String]| -> String { texts.iter().map(|text| cell(text) + ",").collect() };
     let comparisons = (sweep.runs()).filter_map(|(_, _, run)| run.analysis.comparison.as_ref());
     let mut factors = Vec::new();
     for factor in comparisons.flat_map(|comparison| &comparison.factors) {
