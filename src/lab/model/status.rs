@@ -189,7 +189,7 @@ pub(crate) struct CompletedTask {
     pub(crate) done_at: u64,
     /// The position of the task among those of its lesson, from 1. Version 0.2.0 did not record it.
     pub(crate) number: Option<usize>,
-    /// The title of the lesson, which tells files of one name apart. Version 0.2.0 did not record it.
+    /// The title of the lesson, which distinguishes files of one name. Version 0.2.0 did not record it.
     pub(crate) lesson_title: Option<String>,
 }
 
