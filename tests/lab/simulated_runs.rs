@@ -443,3 +443,12 @@ fn settings_take_effect_or_cause_a_warning() {
         assert!(text.contains("never gives up"));
     }
 }
+
+#[test]
+fn sweep_says_that_the_default_topology_changes() {
+    let workspace = Workspace::new();
+    fs::write(workspace.path("sizes.toml"), "end.blocks = 10").unwrap();
+    let text = workspace.network("run sizes.toml --simulate --set nodes=16,17 --out out", 0);
+    assert!(text.contains("the default topology changes"), "{text}");
+    assert!(workspace.read("out/report.html").contains("Random network"));
+}

@@ -53,6 +53,7 @@ fn simulated_bytes(seed: u64, kind: u64, number: usize) -> [u8; 32] {
 }
 
 /// The hash of a simulated block, from which [`simulated_block`] reads the number back.
+#[inline]
 pub(crate) fn simulated_hash(seed: u64, block: BlockId) -> BlockHash {
     let mut bytes = simulated_bytes(seed, 1, block);
     bytes[NUMBER_AT..].copy_from_slice(&(block as u64).to_le_bytes());

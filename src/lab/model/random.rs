@@ -4,6 +4,7 @@ use siphasher::sip::SipHasher13;
 
 /// Returns random bits that depend only on the arguments. Each round is the
 /// output function of SplitMix64 (Steele, Lea and Flood, 2014).
+#[inline]
 pub(crate) const fn keyed(seed: u64, first: u64, second: u64) -> u64 {
     const fn round(state: u64, input: u64) -> u64 {
         let bits = state.wrapping_add(input.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
@@ -15,6 +16,7 @@ pub(crate) const fn keyed(seed: u64, first: u64, second: u64) -> u64 {
 }
 
 /// Converts random bits to a number that is uniform in `[0, 1)`.
+#[inline]
 pub(crate) const fn to_fraction(bits: u64) -> f64 {
     (bits >> 11) as f64 / (1_u64 << 53) as f64
 }

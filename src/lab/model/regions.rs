@@ -110,12 +110,16 @@ pub(crate) struct Placement {
 
 impl Placement {
     /// Gives the nodes without a region one, so that any number of them follows the weights as
-    /// closely as possible (the Sainte-Laguë method). The seed decides which node gets which.
+    /// closely as possible (the Sainte-Laguë method). The seed decides which node gets which,
+    /// and breaks ties between regions.
     pub(crate) fn new(regions: Vec<Region>, given: &[Option<usize>], seed: u64) -> Self {
         let mut counts = vec![0_u32; regions.len()];
+        let mut ties = Random::new(seed, "order of regions");
+        let mut order: Vec<usize> = (0..regions.len()).collect();
+        order.sort_by_cached_key(|_| ties.fraction().to_bits());
         let next = |_| {
             let claim = |at: &usize| regions[*at].weight / f64::from(2 * counts[*at] + 1);
-            let all = (0..regions.len()).rev();
+            let all = order.iter().copied();
             let region = all.max_by(|a, b| claim(a).total_cmp(&claim(b)));
             let region = region.expect("a table has a region");
             counts[region] += 1;
@@ -126,8 +130,10 @@ impl Placement {
         let mut random = Random::new(seed, "regions");
         let mut draw = || free.swap_remove(random.below(free.len()));
         let of_node = given.iter().map(|region| region.unwrap_or_else(&mut draw));
+        let used = regions.iter().zip(&counts).filter(|(_, count)| **count > 0);
+        let lightest = used.map(|(it, _)| it.weight).fold(f64::INFINITY, f64::min);
         Self {
-            is_random: counts.iter().filter(|count| **count > 0).count() > 1,
+            is_random: regions.iter().filter(|it| it.weight >= lightest).count() > 1,
             of_node: of_node.collect(),
             regions: regions.into(),
         }
@@ -175,6 +181,22 @@ mod tests {
         let place = |seed| Placement::new(built_in(DEFAULT_TABLE).unwrap(), &[None; 2], seed);
         let in_europe = (0..1_000).filter(|seed| place(*seed).index(1) == 1).count();
         assert!((450..550).contains(&in_europe), "{in_europe}");
+    }
+
+    #[test]
+    fn regions_of_equal_weight_are_used_equally_often() {
+        let mut regions = built_in(DEFAULT_TABLE).unwrap();
+        regions.iter_mut().for_each(|region| region.weight = 1.0);
+        let mut counts = [0; 6];
+        for seed in 0..1_200 {
+            let placement = Placement::new(regions.clone(), &[None], seed);
+            assert!(placement.is_random);
+            counts[placement.index(1)] += 1;
+        }
+        assert!(
+            counts.iter().all(|it| (150..250).contains(it)),
+            "{counts:?}"
+        );
     }
 
     #[test]

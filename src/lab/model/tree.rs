@@ -83,15 +83,18 @@ impl Tree {
         Window::like(&self.blocks, value)
     }
 
+    #[inline]
     pub(crate) fn parent(&self, block: BlockId) -> Option<BlockId> {
         Some(self.blocks[block].parent as BlockId).filter(|parent| self.has(*parent))
     }
 
+    #[inline]
     pub(crate) fn height(&self, block: BlockId) -> u32 {
         self.blocks[block].height
     }
 
     /// The chain work, by which nodes choose their tips.
+    #[inline]
     pub(crate) fn work(&self, block: BlockId) -> u64 {
         self.blocks[block].work
     }
@@ -140,6 +143,7 @@ impl Tree {
     }
 
     /// Whether `block` is `tip` or one of its ancestors.
+    #[inline]
     pub(crate) fn contains(&self, tip: BlockId, block: BlockId) -> bool {
         (self.blocks.get(block))
             .is_some_and(|entry| self.ancestor(tip, entry.height) == Some(block))

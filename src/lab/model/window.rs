@@ -35,11 +35,13 @@ impl<T> Window<T> {
     }
 
     /// Adds the value of the next block, and returns that block.
+    #[inline]
     pub(crate) fn push(&mut self, item: T) -> BlockId {
         self.items.push(item);
         self.end() - 1
     }
 
+    #[inline]
     pub(crate) fn get(&self, block: BlockId) -> Option<&T> {
         self.items.get(block.wrapping_sub(self.first))
     }
@@ -64,12 +66,14 @@ impl<T> Window<T> {
 impl<T> Index<BlockId> for Window<T> {
     type Output = T;
 
+    #[inline]
     fn index(&self, block: BlockId) -> &T {
         &self.items[block.wrapping_sub(self.first)]
     }
 }
 
 impl<T> IndexMut<BlockId> for Window<T> {
+    #[inline]
     fn index_mut(&mut self, block: BlockId) -> &mut T {
         &mut self.items[block.wrapping_sub(self.first)]
     }

@@ -78,7 +78,7 @@ pub(super) fn document(
                         BackendKind::Simulator => "These results come from the simulator, and all times are virtual. The same seed gives the same results. ",
                     }
                     "Every interval has the 95 % level, so one correct theory in twenty lies outside by chance. "
-                    "Stale rate and revenue take the cycles between moments of agreement as their independent samples. "
+                    "Within a run, stale rate and revenue take the cycles between moments of agreement as their independent samples. "
                     "Shaped links have no TCP slow start and lose no packets, so large blocks arrive earlier than on a real link."
                 }
             } }

@@ -109,10 +109,18 @@ impl<'a> Sampling<'a> {
         rate
     }
 
+    /// The rule that the finds follow. Given finds do not react to the difficulty.
+    const fn retargeting(&self) -> Retargeting {
+        match self.scenario.given_finds {
+            Some(_) => Retargeting::None,
+            None => self.scenario.config.retargeting,
+        }
+    }
+
     /// The fraction by which the run took longer because the first difficulty ignores stale blocks.
     fn slow_start(&self) -> f64 {
         let finds_per_block = self.found / self.main;
-        let blocks = match self.scenario.config.retargeting {
+        let blocks = match self.retargeting() {
             Retargeting::Quarry if self.scenario.is_steady() => {
                 // Half a block is the mean lag of the rule itself.
                 RELAXATION * libm::log(finds_per_block) + 0.5
@@ -134,7 +142,7 @@ impl<'a> Sampling<'a> {
         revenue: Option<&Sample>,
         phase: Option<Phase>,
     ) -> Measurement {
-        let retargeting = self.scenario.config.retargeting;
+        let retargeting = self.retargeting();
         let blocks = match phase {
             _ if retargeting == Retargeting::None => return rate,
             Some(Phase::BeforeRetarget) => return rate,

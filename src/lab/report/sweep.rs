@@ -1,6 +1,7 @@
 //! The results of several runs: a sweep over `--set` values, repeats, or both.
 
 use indexmap::IndexMap;
+use itertools::Itertools;
 
 use super::measurement::{Measurement, pool};
 use super::run::Results;
@@ -69,7 +70,7 @@ impl Sweep {
     }
 
     /// Warns of each swept key that has several values with the same simulated blocks, in all their runs.
-    pub(super) fn keys_without_effect(&self) -> Vec<String> {
+    fn keys_without_effect(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         for (index, key) in self.keys.iter().enumerate() {
             let mut checksums: IndexMap<&str, Vec<u64>> = IndexMap::new();
@@ -99,9 +100,26 @@ impl Sweep {
         warnings
     }
 
+    /// The warnings that come from comparing the points.
+    pub(super) fn own_warnings(&self) -> Vec<String> {
+        let mut warnings = self.keys_without_effect();
+        let mut defaults = self
+            .points
+            .iter()
+            .flat_map(|at| &at.scenario.default_topology);
+        if !defaults.all_equal() {
+            warnings.push(
+                "the default topology changes from mesh to random:8 above 16 nodes; set topology \
+                 to compare sizes alone"
+                    .to_owned(),
+            );
+        }
+        warnings
+    }
+
     /// The warnings of the sweep itself, and then those of all points.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let mut warnings = self.keys_without_effect();
+        let mut warnings = self.own_warnings();
         warnings.extend(self.points.iter().flat_map(Point::warnings));
         warnings
     }

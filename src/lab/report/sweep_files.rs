@@ -43,7 +43,7 @@ pub(crate) fn write_sweep(out: &Path, sweep: &Sweep) -> Result<(), LabError> {
         RUNS,
         format_args!("run,{keys}{RUN_COLUMNS}{measured},{LAST_RUN_COLUMNS}"),
     )?;
-    let of_sweep = sweep.keys_without_effect();
+    let of_sweep = sweep.own_warnings();
     for (point, directory, run) in sweep.runs() {
         let (values, is_overloaded) = (cells(&point.values), run.overload.is_some());
         let start = format!(

@@ -71,7 +71,7 @@ pub(crate) fn run_lines(run: &Run<'_>) -> Vec<String> {
 
 /// The main results and the warnings of each point of a sweep.
 pub(crate) fn sweep_lines(sweep: &Sweep) -> Vec<String> {
-    let mut lines: Vec<_> = warning_lines(&sweep.keys_without_effect()).collect();
+    let mut lines: Vec<_> = warning_lines(&sweep.own_warnings()).collect();
     let mut notes = IndexSet::new();
     for point in &sweep.points {
         let label = match sweep.keys.is_empty() {

@@ -106,7 +106,7 @@ impl Uncertainty {
         } else if start > error {
             Some(
                 "The time until the difficulty had adjusted biases the result by more than chance \
-                 does. Use fewer and longer runs.",
+                 does. Make each run longer.",
             )
         } else if self.has_random_network && (2..MIN_NETWORKS).contains(&self.runs.len()) {
             Some("Each repeat has a random network of its own. Use at least --repeat 5.")

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use super::highlights::Highlights;
 use super::traffic::TrafficPeriods;
-use crate::lab::model::config::Relay;
+use crate::lab::model::config::{Model, Relay};
 use crate::lab::model::values::LinkShape;
 use crate::lab::scenario::Scenario;
 use crate::lab::scenario::condition::Metric;
@@ -78,9 +78,7 @@ pub(crate) fn warnings(
                 .to_owned(),
         );
     }
-    if model.miss_rate > 0.0 && model.relay != Relay::Compact {
-        warnings.push("miss_rate had no effect, because relay is not \"compact\"".to_owned());
-    }
+    warnings.extend(of_model(scenario).map(str::to_owned));
     let Some((largest, transactions)) = seen.largest else {
         return warnings;
     };
@@ -100,4 +98,73 @@ pub(crate) fn warnings(
         ));
     }
     warnings
+}
+
+/// The warnings about settings of the model that need another setting.
+fn of_model(scenario: &Scenario) -> impl Iterator<Item = &'static str> {
+    let (config, model, default) = (&scenario.config, &scenario.config.model, Model::default());
+    let has_equal_links = config.links.is_empty() && scenario.is_steady();
+    let is_unlimited =
+        has_equal_links && config.link.bandwidth.is_none() && model.bandwidths.is_empty();
+    let warnings = [
+        (
+            model.miss_rate > 0.0 && model.relay != Relay::Compact,
+            "miss_rate had no effect, because relay is not \"compact\"",
+        ),
+        (
+            model.miss_size != default.miss_size && model.miss_rate == 0.0,
+            "miss_size had no effect, because miss_rate is 0",
+        ),
+        (
+            model.reaction > default.reaction && scenario.attackers.is_empty(),
+            "reaction_delay had no effect, because no node has a strategy",
+        ),
+        (
+            model.block_size.is_some() && is_unlimited,
+            "block_size delayed no block, because no link or node has a bandwidth",
+        ),
+        (
+            config.link.jitter > config.link.latency && config.placement.is_none(),
+            "jitter exceeds latency and so raises the mean delay, because no delay is negative",
+        ),
+    ];
+    warnings
+        .into_iter()
+        .filter_map(|(applies, text)| applies.then_some(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lab::model::config::BackendKind;
+    use crate::lab::scenario::Source;
+
+    #[test]
+    fn setting_is_named_until_what_it_needs_is_set() {
+        let warnings = |text: &str| -> Vec<_> {
+            let source = Source {
+                name: "test".to_owned(),
+                text: format!("end.blocks = 1\n{text}").into(),
+            };
+            of_model(&Scenario::for_repeat(&source, &[], &[], BackendKind::Simulator, 0).unwrap())
+                .collect()
+        };
+        for (setting, needed) in [
+            ("model.miss_rate = 0.5", "model.relay = 'compact'"),
+            (
+                "model.miss_size = 0.5",
+                "model.relay = 'compact'\nmodel.miss_rate = 0.5",
+            ),
+            (
+                "model.reaction_delay = '1s'",
+                "node = [{}, {}, { strategy = 'selfish' }]",
+            ),
+            ("model.block_size = '1MB'", "model.upload = '8mbit'"),
+            ("network.jitter = '1s'", "network.latency = '1s'"),
+        ] {
+            let (key, found) = (setting.split(['.', ' ']).nth(1).unwrap(), warnings(setting));
+            assert!(found.len() == 1 && found[0].starts_with(key), "{found:?}");
+            assert_eq!(warnings(&format!("{setting}\n{needed}")), [""; 0]);
+        }
+    }
 }

@@ -13,6 +13,7 @@ use crate::lab::model::action::Action;
 use crate::lab::model::chain::Retargeting;
 use crate::lab::model::config::{BackendKind, LabConfig};
 use crate::lab::model::event::Panel;
+use crate::lab::model::topology::Topology;
 
 /// A validated scenario.
 #[derive(Debug, Clone)]
@@ -32,6 +33,8 @@ pub(crate) struct Scenario {
     pub(in crate::lab) given_finds: Option<u32>,
     /// Whether another seed gives other links or regions.
     pub(in crate::lab) has_random_network: bool,
+    /// The topology, if it follows from the number of nodes because the file names none.
+    pub(in crate::lab) default_topology: Option<Topology>,
 }
 
 impl Scenario {
@@ -77,6 +80,7 @@ impl Scenario {
             assertions: contents.timeline.assertions,
             given_finds: None,
             has_random_network: contents.has_random_network,
+            default_topology: contents.default_topology,
         })
     }
 

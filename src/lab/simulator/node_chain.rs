@@ -13,6 +13,7 @@ pub(super) struct Ranked {
 }
 
 impl Ranked {
+    #[inline]
     pub(super) fn new(tree: &Tree, block: BlockId) -> Self {
         Self {
             block,
@@ -35,6 +36,7 @@ pub(super) struct NodeChain {
 }
 
 impl NodeChain {
+    #[inline]
     pub(super) const fn new(best: Ranked) -> Self {
         Self {
             best,

@@ -49,6 +49,7 @@ pub(super) enum Kind {
 struct Shuffle([u32; 2]);
 
 impl Shuffle {
+    #[inline]
     const fn new(time: Micros, item: usize) -> Self {
         let bits = (time ^ (item as u64) << 40) as u128 * 0x9e37_79b9_7f4a_7c15;
         Self([(bits >> 36) as u32, (bits >> 8 ^ bits >> 64) as u32])
@@ -60,11 +61,13 @@ impl Shuffle {
         bits ^ bits >> (ROUTE_BITS / 2)
     }
 
+    #[inline]
     const fn apply(self, route: u32) -> u32 {
         let bits = Self::fold(route.wrapping_add(self.0[0]).wrapping_mul(MULTIPLIERS[0]));
         (bits ^ self.0[1]).wrapping_mul(MULTIPLIERS[0]) & ROUTE_MASK
     }
 
+    #[inline]
     const fn undo(self, bits: u32) -> u32 {
         let bits = Self::fold(bits.wrapping_mul(MULTIPLIERS[1]) ^ self.0[1]);
         bits.wrapping_mul(MULTIPLIERS[1]).wrapping_sub(self.0[0]) & ROUTE_MASK
@@ -82,6 +85,7 @@ impl Message {
 
     /// `item` is a block or a payment. `route` is the receiver's link to the sender, or the receiver
     /// of a carried block.
+    #[inline]
     pub(super) const fn new(time: Micros, item: usize, kind: Kind, route: usize) -> Self {
         let route = Shuffle::new(time, item).apply(route as u32);
         let content = (item as u64) << 32 | (kind as u64) << ROUTE_BITS | route as u64;
@@ -100,6 +104,7 @@ impl Message {
         Kind::from_repr((self.0 as u32 >> ROUTE_BITS) as u8).expect("the bits came from a kind")
     }
 
+    #[inline]
     pub(super) const fn route(self) -> usize {
         Shuffle::new(self.time(), self.item()).undo(self.0 as u32) as usize
     }
@@ -117,6 +122,7 @@ struct Schedule {
 }
 
 impl Schedule {
+    #[inline]
     fn next_time(&self) -> Micros {
         let heap = self.heap.peek().map_or(NEVER, |first| first.0.time());
         (self.collected.first()).map_or(heap, |any| heap.min(any.time()))
@@ -162,6 +168,7 @@ pub(super) struct Queue {
 }
 
 impl Queue {
+    #[inline]
     pub(super) fn next_time(&self) -> Micros {
         self.schedule.next_time()
     }

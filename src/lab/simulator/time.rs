@@ -13,6 +13,7 @@ pub(super) fn micros(duration: Duration) -> Micros {
     duration.as_micros().min(u128::from(LATEST >> 12)) as Micros
 }
 
+#[inline]
 pub(super) fn seconds(time: Micros) -> f64 {
     time as i64 as f64 / 1e6
 }

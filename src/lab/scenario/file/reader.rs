@@ -13,6 +13,7 @@ use super::tables::{File, keys_of};
 use super::values::Whole;
 use super::{document, dry_run, network};
 use crate::lab::model::config::{BackendKind, LabConfig};
+use crate::lab::model::topology::Topology;
 use crate::lab::scenario::attacker::Role;
 use crate::lab::scenario::error::ScenarioError;
 use crate::lab::scenario::source::Source;
@@ -30,6 +31,7 @@ pub(in crate::lab::scenario) struct Contents {
     pub(crate) attackers: Vec<Role>,
     pub(crate) timeline: Timeline,
     pub(crate) has_random_network: bool,
+    pub(crate) default_topology: Option<Topology>,
 }
 
 /// Reads a scenario. `overrides` holds the keys and values of `--set`, and `repeat` is added to the seed.
@@ -87,6 +89,11 @@ fn parse(
     let public = config.nodes.len() - attackers.len();
     Ok(Contents {
         has_random_network: network::is_random(&file.network, &config, public),
+        default_topology: file
+            .network
+            .topology
+            .is_none()
+            .then(|| Topology::default_for(public)),
         title: file.title,
         description: file.description,
         parameters,

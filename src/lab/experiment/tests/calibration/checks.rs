@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::case::Case;
 use crate::lab::report::measurement::{Measurement, pool};
-use crate::lab::statistics::Level;
+use crate::lab::statistics::{Level, Sample};
 
 const RUNS: usize = 60;
 /// The numbers of repeats that are pooled. Each number gets up to four pools of different runs.
@@ -119,7 +119,13 @@ pub(super) fn check(case: &Case) -> Vec<Finding> {
     };
     let truths = long_run_values(case);
     let findings = runs[0].iter().enumerate().map(|(index, first)| {
-        let truth = truths[&first.key];
+        // As a difference of two runs, the estimate can be a value that is impossible.
+        let most = match first.sample {
+            Sample::Proportion { .. } => 1.0,
+            _ => f64::INFINITY,
+        };
+        let mut truth = truths[&first.key];
+        truth.value = truth.value.clamp(0.0, most);
         let mut shown = runs.iter().chain(&pools).map(|run| &run[index]);
         let plain = shown.find(|found| found.caveat.is_none() && found.too_few_samples().is_none());
         Finding {

@@ -151,3 +151,13 @@ fn theory_names_each_assumption_that_fails() {
         }
     }
 }
+
+#[test]
+fn retargeting_does_not_narrow_the_interval_of_given_finds() {
+    let mut scenario = load("chain.retarget = 'quarry'\n", "end.blocks = 2500", 0);
+    scenario.given_finds = Some(2_500);
+    let found = pooled(&[measure(&scenario)], "mean_interval");
+    // That of 2,500 exponential intervals is 3.92 / 50 of their mean.
+    let relative = width(&found) / found.sample.value().unwrap();
+    assert!((0.07..0.09).contains(&relative), "{relative}");
+}
