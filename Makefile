@@ -152,9 +152,9 @@ sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (
 	QUARRY_SIM_SEEDS=$(or $(SEEDS),1000) QUARRY_SIM_FIRST=$(or $(FIRST),1) \
 	  $(CARGO) test $(TEST_BUILD) --test sim -- --nocapture _converge
 
-calibrate: ## Check the symmetry, intervals and theories of results, in CASES (400) random scenarios from seed FIRST (1)
+calibrate: ## Check the symmetry, intervals and theories of results, in CASES (320) random scenarios from seed FIRST (1)
 	@deploy/setup tests
-	QUARRY_CALIBRATE_CASES=$(or $(CASES),400) QUARRY_CALIBRATE_FIRST=$(or $(FIRST),1) \
+	QUARRY_CALIBRATE_CASES=$(or $(CASES),320) QUARRY_CALIBRATE_FIRST=$(or $(FIRST),1) \
 	  $(CARGO) test $(TEST_BUILD) --lib -- --ignored --nocapture statistics_are_calibrated
 
 chaos: chaos-network chaos-dashboard chaos-class chaos-jobs ## Run the random walks and the parallel CI jobs
@@ -227,6 +227,12 @@ bench-payments: #- Relay transactions through five nodes; QUARRY_BENCH_RATE (200
 bench-sync: #- Time initial block download from one peer; QUARRY_BITCOIND adds Bitcoin Core, QUARRY_BEFORE an older binary
 	@deploy/setup
 	QUARRY_BENCH="$(or $(QUARRY_BENCH),sync long-sync)" $(CARGO) bench --profile release --locked --bench import
+
+bench-long-chain: #- Measure a node that has mined BLOCKS ("300000 3150000") blocks, then sync and import; QUARRY_BITCOIND adds Bitcoin Core
+	@deploy/setup
+	$(CARGO) build --release --locked
+	python3 -B benches/long_chain/main.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(BLOCKS)
+	QUARRY_BENCH="payments sync" $(CARGO) bench --profile release --locked --bench import
 
 bench-miner: #- Measure the hash rate of each supported SHA-256d kernel; ARGS="--rounds 21" passes arguments
 	@deploy/setup

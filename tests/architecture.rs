@@ -18,7 +18,7 @@ const LAYERS: [(&str, &str); 21] = [
     ("storage", "util primitives"),
     ("chain", "os util primitives keys events consensus storage"),
     ("mempool", "os primitives events consensus chain"),
-    ("wallet", "os util primitives keys consensus"),
+    ("wallet", "os util primitives keys consensus storage"),
     (
         "miner",
         "os util primitives keys http events consensus chain mempool",
@@ -29,7 +29,7 @@ const LAYERS: [(&str, &str); 21] = [
     ),
     (
         "wallet_service",
-        "os primitives keys events consensus chain mempool wallet",
+        "os util primitives keys events consensus storage chain mempool wallet",
     ),
     (
         "snapshot",

@@ -100,13 +100,13 @@ struct Route<'s> {
 }
 
 impl<'s> Route<'s> {
-    /// Returns `None` if the best chain is already active.
+    /// Returns `None` if the best chain is already active, or if the archive cannot be read.
     fn to_best_chain(shared: &'s SharedState, change: &TipChange<'_>) -> Option<Self> {
-        let block_index = shared.block_index();
-        let (old_tip, old_record) = block_index.tip();
+        let mut block_index = shared.block_index_mut();
+        let (old_tip, &old_record) = block_index.tip();
         let target = block_index
             .best_candidate()
-            .filter(|best| *best != old_tip)?;
+            .filter(|best| *best != old_tip && block_index.load_fork(best))?;
         let (disconnect, connect, fork_height) = block_index.route(&target);
         // A manual change must be complete when its caller gets the response.
         let is_interruptible = !change.is_manual && disconnect.len() + connect.len() > 1;
@@ -225,6 +225,7 @@ impl Engine {
             self.sync()?;
         }
         self.publish_tip_change(&mut change)?;
+        self.archive_old_blocks()?;
         Ok(change.rejected)
     }
 
@@ -238,7 +239,7 @@ impl Engine {
     ) -> Result<bool, StorageError> {
         let shared = Arc::clone(&self.shared);
         let Some(route) = Route::to_best_chain(&shared, change) else {
-            return Ok(false);
+            return shared.store.check_readable().map(|()| false);
         };
         match self.build_step(&shared, &route, change) {
             Ok(step) => self.commit_step(step, &route, change, now)?,
@@ -261,6 +262,9 @@ impl Engine {
         let block_index = shared.block_index();
         let mut update = ChainUpdate::new(shared, &block_index, &self.coins, shared.store.batch());
         let base_height = route.disconnect_blocks(&mut update)?;
+        if base_height < self.archived {
+            update.batch().put_archived_count(base_height + 1);
+        }
         let mut connected = 0;
         if base_height == route.fork_height {
             if let Some(pending) = change.pending {
@@ -303,6 +307,7 @@ impl Engine {
             .set_active(step.base_height, connected);
         self.update_coin_cache(&step.update.diff, step.tip_time, now);
         self.stats = step.update.stats;
+        self.archived = self.archived.min(step.base_height + 1);
         change.cached_blocks = step.update.cached_blocks;
         if step.base_height == route.fork_height {
             // `build_step` put the pending changes into this batch.
@@ -561,6 +566,6 @@ fn put_pending(batch: &mut Batch<'_>, block_index: &BlockIndex, pending: &Pendin
 /// Adds the current block index record of `hash` to the batch.
 fn put_record(batch: &mut Batch<'_>, block_index: &BlockIndex, hash: &BlockHash) {
     if let Some(record) = block_index.get(hash) {
-        batch.put_header(hash, record);
+        batch.put_header(hash, &record);
     }
 }

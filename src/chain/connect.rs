@@ -301,7 +301,7 @@ impl<'s, 't> ChainUpdate<'s, 't> {
             }
         };
         if let Some(record) = self.block_index.get(hash) {
-            put_connected(&mut self.batch, &block, &effects.undo, record);
+            put_connected(&mut self.batch, &block, &effects.undo, &record);
         }
         self.diff.merge(&effects.diff);
         self.cache_block(&block);

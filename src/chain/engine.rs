@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, RwLock};
 
+use super::archive::{self, Archive};
 use super::block_index::BlockIndex;
 use super::coin_cache::CoinCache;
 use super::connect::{ChainUpdate, ConnectError, NewBlock};
@@ -15,7 +16,7 @@ use super::verify::startup;
 use crate::consensus::{BlockValidationResult, ChainSpec, CheckedBlock};
 use crate::events::{BlockSeen, ChainEvent, EventLog};
 use crate::primitives::{Block, BlockHash, BlockHeader, CoinStats, Encode, Work};
-use crate::storage::{BodyState, Durability, HeaderRecord, Store};
+use crate::storage::{BodyState, Durability, HeaderRecord, StorageError, Store};
 
 /// The result of accepting a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,6 +81,8 @@ pub(super) struct Engine {
     pub(super) sync_writes: bool,
     /// Number of blocks committed since the last fsync.
     pub(super) unsynced: u32,
+    /// Number of archived blocks.
+    pub(super) archived: u32,
 }
 
 impl Engine {
@@ -94,18 +97,27 @@ impl Engine {
     ) -> Result<Self, ChainError> {
         let genesis = spec.genesis_block();
         let genesis_hash = genesis.hash();
-        let mut records = startup::linked_headers(&store, &genesis_hash)?;
-        let is_new = records.is_empty();
-        if is_new {
-            records.push((genesis_hash, genesis_record(&genesis)));
-        }
+        let is_new = store.headers().next().is_none();
         let stats = if is_new {
             startup::check_is_new(&store)?
         } else {
             startup::check_tip(&store, &genesis_hash)?
         };
+        // After an upgrade, this archives nearly the whole chain.
+        let archived = archive::extend(&store, store.archived_count()?, stats.height)?;
+        let records = if is_new {
+            vec![(genesis_hash, genesis_record(&genesis))]
+        } else {
+            store.unarchived_headers()?
+        };
+        let store = Arc::new(store);
+        let loaded = BlockIndex::load(genesis_hash, Archive(Arc::clone(&store)), archived, records);
+        store.check_readable()?;
+        let block_index = loaded.map_err(|hash| {
+            ChainError::Damaged(format!("header {hash} does not connect to its parent"))
+        })?;
         let shared = Arc::new(SharedState {
-            block_index: RwLock::new(BlockIndex::new(genesis_hash, records)),
+            block_index: RwLock::new(block_index),
             signatures: Arc::default(),
             scripts: ScriptPool::start().map_err(ChainError::Thread)?,
             is_shutting_down: AtomicBool::new(false),
@@ -120,6 +132,7 @@ impl Engine {
             coins: CoinCache::default(),
             sync_writes,
             unsynced: 0,
+            archived,
         };
         if is_new {
             engine.write_genesis(genesis, genesis_hash)?;
@@ -137,6 +150,15 @@ impl Engine {
 
     pub const fn shared(&self) -> &Arc<SharedState> {
         &self.shared
+    }
+
+    /// Archives the blocks that have become old. No tip change may be in progress.
+    pub(super) fn archive_old_blocks(&mut self) -> Result<(), StorageError> {
+        let archived = archive::extend(&self.shared.store, self.archived, self.stats.height)?;
+        if std::mem::replace(&mut self.archived, archived) < archived {
+            self.shared.block_index_mut().evict(archived);
+        }
+        Ok(())
     }
 
     fn write_genesis(&mut self, genesis: Block, hash: BlockHash) -> Result<(), ChainError> {
@@ -193,6 +215,9 @@ impl Engine {
                 Ok(None) => {}
                 Ok(Some(record)) => {
                     batch.put_header(&hash, &record);
+                    if record.height < self.archived {
+                        batch.set_side(&hash, record.height, true);
+                    }
                     shared.block_index_mut().insert(hash, record);
                     new += 1;
                 }
@@ -202,6 +227,8 @@ impl Engine {
                 }
             }
         }
+        // A rejection must not blame the sender for a header that this node cannot read.
+        shared.store.check_readable()?;
         if new > 0 {
             // No fsync: headers are cheap to download again.
             shared.store.commit(batch, Durability::Buffered)?;

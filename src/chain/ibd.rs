@@ -259,7 +259,7 @@ impl<'s> IbdPipeline<'s> {
             return None;
         }
         let (record, is_new) = match block_index.get(&hash) {
-            Some(known) if block_index.awaits_body(&hash) => (*known, false),
+            Some(known) if block_index.awaits_body(&hash) => (known, false),
             Some(_) => return None,
             None => {
                 let effects = self.shared.validate_header(block_index, header, &hash, now);
@@ -386,7 +386,7 @@ fn write(engine: &mut Engine, encoded: Encoded<'_>, blocks: &[Staged]) -> Result
         hash: stats.tip,
         height: stats.height,
     });
-    Ok(())
+    engine.archive_old_blocks()
 }
 
 /// Resubmits staged blocks through the single-block path.
@@ -402,7 +402,7 @@ fn resubmit_individually(
     for staged in &blocks {
         let hash = staged.checked.hash();
         if let Some(record) = shared.block_index().get(&hash) {
-            batch.put_header(&hash, record);
+            batch.put_header(&hash, &record);
         }
     }
     shared.store.commit(batch, Durability::Buffered)?;

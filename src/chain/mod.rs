@@ -6,7 +6,8 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `block_index` | all known headers and fork choice, without I/O |
+//! | `block_index` | all known headers and fork choice |
+//! | `archive` | the old headers of the active chain, on disk |
 //! | `state` | state shared by the engine and its readers |
 //! | `engine` | header and block acceptance |
 //! | `activation` | moving the tip to the best chain; fsync policy |
@@ -23,6 +24,7 @@
 //! | `reindex` | rebuilding the database from stored blocks |
 
 mod activation;
+mod archive;
 mod block_index;
 mod clock;
 mod coin_cache;

@@ -1,7 +1,8 @@
 //! [`ChainReader`]: concurrent read access to the block index and the database.
 //!
-//! Block index queries are fast and never touch the disk. Methods that return a [`StorageError`]
-//! read the disk, so async callers must use `spawn_blocking`.
+//! Block index queries are fast: an old header costs two point lookups in the database, and an
+//! unknown hash a check of its Bloom filters. Methods that return a [`StorageError`] can read much
+//! more, so async callers must use `spawn_blocking`.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -139,7 +140,7 @@ impl ChainReader {
     /// Looks up a header in the block index.
     pub fn header_info(&self, hash: &BlockHash) -> Option<HeaderInfo> {
         let block_index = self.shared.block_index();
-        let record = block_index.get(hash)?;
+        let (record, median_time_past, in_active_chain) = block_index.describe(hash)?;
         Some(HeaderInfo {
             hash: *hash,
             header: record.header,
@@ -147,8 +148,8 @@ impl ChainReader {
             chainwork: record.chainwork,
             state: record.state,
             is_invalid: block_index.is_invalid(hash),
-            in_active_chain: block_index.is_active(hash),
-            median_time_past: block_index.median_time_past(hash),
+            in_active_chain,
+            median_time_past,
             tx_count: record.tx_count,
         })
     }
@@ -261,7 +262,7 @@ impl ChainReader {
     }
 
     /// Validates a header without storing it, to decide whether its block may be relayed. `now` is
-    /// the Unix time in seconds. Does not touch the disk.
+    /// the Unix time in seconds.
     ///
     /// # Errors
     /// The error that [`submit_headers`](super::ChainHandle::submit_headers) would return.
@@ -275,6 +276,15 @@ impl ChainReader {
     /// Fails on an I/O error or a corrupt record.
     pub fn block(&self, hash: &BlockHash) -> Result<Option<Block>, StorageError> {
         self.store().body(hash)
+    }
+
+    /// Like [`Self::block`]. Blocks are stored by height, so a scan with this reads sequentially.
+    pub(crate) fn block_at(
+        &self,
+        hash: &BlockHash,
+        height: u32,
+    ) -> Result<Option<Block>, StorageError> {
+        self.store().body_at(hash, height)
     }
 
     /// Returns up to `count` hashes of known headers that are displayed with `tail` at the end.
@@ -334,6 +344,23 @@ impl ChainReader {
         from: u32,
     ) -> Result<Vec<HistoryEntry>, StorageError> {
         self.store().history_since(hash, from, usize::MAX)
+    }
+
+    /// Like [`Self::address_history`], in constant memory.
+    pub(crate) fn each_history_since(
+        &self,
+        hash: &PubkeyHash,
+        from: u32,
+    ) -> impl Iterator<Item = Result<HistoryEntry, StorageError>> {
+        self.store().each_history_since(hash, from)
+    }
+
+    /// Like [`Self::address_coins`], in constant memory.
+    pub(crate) fn each_address_coin(
+        &self,
+        hash: &PubkeyHash,
+    ) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> {
+        self.store().each_address_coin(hash)
     }
 
     /// Whether any confirmed transaction pays to or spends from an address.

@@ -20,7 +20,7 @@ use crate::storage::{BodyState, HeaderRecord, Store};
 /// The block index, database, event log and caches of an open chain.
 pub(super) struct SharedState {
     pub spec: Arc<ChainSpec>,
-    pub store: Store,
+    pub store: Arc<Store>,
     pub block_index: RwLock<BlockIndex>,
     pub events: EventLog,
     pub signatures: Arc<SignatureCache>,
@@ -32,7 +32,7 @@ pub(super) struct SharedState {
 }
 
 impl SharedState {
-    /// Readers must hold this lock only for lookups, never while waiting or reading the disk.
+    /// Readers must hold this lock only for lookups, never while waiting or reading a block.
     pub fn block_index(&self) -> RwLockReadGuard<'_, BlockIndex> {
         self.block_index
             .read()

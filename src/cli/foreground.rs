@@ -65,7 +65,13 @@ pub(crate) fn start_output(context: &Context, is_detached: bool) -> CliResult<Op
             "warn,reorg=off",
             BoxMakeWriter::new(move || LogWriter::new(Arc::clone(&screen))),
         ),
-        None => ("info", BoxMakeWriter::new(io::stderr)),
+        None => {
+            let own = [context.network().log_file(), context.datadir.lab_log_file()];
+            (
+                "info",
+                BoxMakeWriter::new(move || super::bounded_log::stderr(&own)),
+            )
+        }
     };
     let settings = &context.settings;
     let level = settings.log_level.as_deref().unwrap_or(default_level);

@@ -1,5 +1,7 @@
 //! Address balances, read over RPC or from the database.
 
+use std::collections::HashSet;
+
 use serde_json::json;
 
 use super::backend::Backend;
@@ -11,7 +13,9 @@ use crate::node::OfflineChain;
 use crate::primitives::{Amount, PubkeyHash, Transaction, Txid};
 use crate::rpc::Client;
 use crate::rpc::results::GetAddressBalance;
-use crate::wallet::{BalanceContext, BalanceSnapshot, WalletError, coinbase_confirmations};
+use crate::wallet::{
+    AddressCoins, BalanceContext, BalanceSnapshot, WalletError, coinbase_confirmations,
+};
 
 /// The balance of one or more addresses, broken down by spendability.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -33,12 +37,10 @@ impl Funds {
     pub(crate) fn of(backend: &Backend, spec: &ChainSpec, address: &Address) -> CliResult<Self> {
         match backend {
             Backend::Offline(chain) => {
-                let ledger = ledger(chain, spec, address)?;
-                let sums = ledger.balances();
-                let balance = sums.spendable.checked_add(sums.immature);
-                let balance = balance.ok_or_else(|| {
-                    CliError::failure("the balance exceeds the maximum money supply")
-                })?;
+                let owner = address.pubkey_hash();
+                let coins = chain.reader().each_address_coin(&owner);
+                let coins = AddressCoins::read(at_tip(chain, spec), owner, coins, &HashSet::new());
+                let (balance, sums) = coins.or_fail()?.balances(&[]).or_fail()?;
                 Ok(Self {
                     balance,
                     spendable: sums.spendable,
@@ -160,14 +162,18 @@ pub(crate) fn ledger(
     spec: &ChainSpec,
     address: &Address,
 ) -> CliResult<BalanceSnapshot> {
-    let context = BalanceContext {
-        tip_height: chain.tip().height,
-        coinbase_maturity: coinbase_confirmations(spec),
-    };
+    let context = at_tip(chain, spec);
     let owner = address.pubkey_hash();
     let coins = chain.address_coins(&owner).or_fail()?;
     let unconfirmed: [(Txid, &Transaction); 0] = [];
     BalanceSnapshot::new(context, |hash| *hash == owner, coins, unconfirmed).or_fail()
+}
+
+fn at_tip(chain: &OfflineChain, spec: &ChainSpec) -> BalanceContext {
+    BalanceContext {
+        tip_height: chain.tip().height,
+        coinbase_maturity: coinbase_confirmations(spec),
+    }
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@
 mod args;
 mod backend;
 mod block_json;
+mod bounded_log;
 mod commands;
 mod context;
 mod detach;

@@ -2,14 +2,18 @@
 
 use std::path::Path;
 
-use serde_json::json;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
+use super::backend::rpc_failure;
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
+use super::term::passphrase::Secret;
+use crate::keys::Address;
 use crate::node::shell_word;
 use crate::primitives::PubkeyHash;
-use crate::rpc::{Client, code};
-use crate::wallet::{Wallet, WalletError};
+use crate::rpc::{Client, ClientError, code};
+use crate::wallet::{FeeRate, Wallet, WalletError};
 
 /// Opens the wallet, which must exist.
 pub(crate) fn open(context: &Context) -> CliResult<Wallet> {
@@ -128,5 +132,88 @@ pub(crate) fn payout(context: &Context) -> CliResult<PubkeyHash> {
     match first {
         Some(owned) => Ok(owned.hash),
         None => new_address(context, &mut wallet),
+    }
+}
+
+/// Fails if the `address` of the flag `flag` is not the wallet's.
+pub(crate) fn check_owned(
+    context: &Context,
+    wallet: &Wallet,
+    flag: &str,
+    address: Option<Address>,
+) -> CliResult {
+    match address.filter(|it| !wallet.owns(&it.pubkey_hash())) {
+        Some(address) => Err(CliError::Failure(format!(
+            "{flag}: '{address}' is not an address of this wallet; list its addresses with `{}`",
+            context.wallet_command("list-addresses")
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Formats a fee rate as the RPC methods take it.
+pub(crate) fn per_byte(rate: FeeRate) -> String {
+    let rate = rate.units_per_kilobyte();
+    format!("{}.{:03}", rate / 1000, rate % 1000)
+}
+
+/// Unlock timeout of the node's wallet, in seconds. It matters only if relocking after the payment
+/// fails.
+const UNLOCK_SECONDS: u64 = 60;
+
+/// Maximum number of unlock attempts per payment. A concurrent `send` may relock the wallet between
+/// our unlock and our payment.
+const UNLOCK_TRIES: u32 = 2;
+
+/// Calls methods that sign, and unlocks the node's wallet for each call if necessary.
+pub(crate) struct Signer<'a> {
+    context: &'a Context,
+    client: &'a Client,
+    /// Kept, so that the user is asked only once.
+    passphrase: Option<Secret>,
+}
+
+impl<'a> Signer<'a> {
+    pub(crate) const fn new(context: &'a Context, client: &'a Client) -> Self {
+        Self {
+            context,
+            client,
+            passphrase: None,
+        }
+    }
+
+    /// Returns the method's result, or fails if the wallet cannot be unlocked.
+    pub(crate) fn call<T: DeserializeOwned>(
+        &mut self,
+        method: &str,
+        params: &Value,
+    ) -> CliResult<Result<T, ClientError>> {
+        let client = self.client;
+        let is_locked = |response: &Result<T, ClientError>| {
+            response
+                .as_ref()
+                .is_err_and(|error| error.code() == Some(code::WALLET_UNLOCK_NEEDED))
+        };
+        let mut response = client.get(method, params.clone());
+        if !is_locked(&response) {
+            return Ok(response);
+        }
+        let passphrase = match &mut self.passphrase {
+            Some(known) => known,
+            unknown => unknown.insert(self.context.passphrase.existing()?),
+        };
+        for _ in 0..UNLOCK_TRIES {
+            let unlock = json!([passphrase.as_str(), UNLOCK_SECONDS]);
+            client
+                .call("walletpassphrase", unlock)
+                .map_err(rpc_failure)?;
+            response = client.get(method, params.clone());
+            if !is_locked(&response) {
+                break;
+            }
+        }
+        // If this fails, the unlock timeout relocks the wallet.
+        let _ = client.call("walletlock", json!([]));
+        Ok(response)
     }
 }

@@ -94,6 +94,7 @@ impl RpcContext {
         WalletContext {
             chain: self.chain.clone(),
             mempool: self.mempool.clone(),
+            data_dir: self.wallet.data_dir().to_owned(),
             clock: self.clock.clone(),
             stop: self.stop.clone(),
         }

@@ -301,7 +301,9 @@ impl From<wallet_service::Error> for RpcError {
                 let cause = Self::from(*source);
                 return Self::new(cause.code, format!("{}; {message}", cause.message));
             }
-            Error::Database(_) | Error::AmountOverflow => code::DATABASE_ERROR,
+            Error::Database(_) | Error::IndexUnreadable(_) | Error::AmountOverflow => {
+                code::DATABASE_ERROR
+            }
             Error::NotLoaded | Error::NoneLoaded | Error::FileNotFound(_) => code::WALLET_NOT_FOUND,
             Error::NotSpecified => code::WALLET_NOT_SPECIFIED,
             Error::AlreadyLoaded(_) => code::WALLET_ALREADY_LOADED,

@@ -9,7 +9,8 @@ use super::checksum;
 use super::codec;
 use super::keys::{self, ADDRESS_HISTORY_LEN, column, meta};
 use super::records::{
-    HeaderRecord, StoredHeader, TransactionRecord, encode_coin, encode_stats, encode_undo,
+    BlockSummary, HeaderRecord, StoredHeader, TransactionRecord, encode_coin, encode_stats,
+    encode_undo,
 };
 use super::store::Store;
 use crate::primitives::{
@@ -137,6 +138,33 @@ impl<'s> Batch<'s> {
     pub fn put_header(&mut self, hash: &BlockHash, record: &HeaderRecord) {
         let bytes = codec::encode(&StoredHeader::from(record));
         self.put(column::HEADERS, hash.as_bytes(), &bytes);
+        self.list_header(hash, record);
+    }
+
+    /// Adds a header to the list by height.
+    pub(super) fn list_header(&mut self, hash: &BlockHash, record: &HeaderRecord) {
+        let key = keys::listed(meta::BY_HEIGHT, record.height, hash);
+        let value = codec::encode(&(record.header.time, record.tx_count));
+        self.put(column::META, &key, &value);
+    }
+
+    /// Adds a header to the list of side branches at archived heights, or removes it.
+    pub(crate) fn set_side(&mut self, hash: &BlockHash, height: u32, is_side: bool) {
+        let key = keys::listed(meta::SIDE, height, hash);
+        if is_side {
+            self.put(column::META, &key, &[]);
+        } else {
+            self.delete(column::META, &key);
+        }
+    }
+
+    pub(crate) fn put_summary(&mut self, height: u32, summary: &BlockSummary) {
+        let key = keys::list_start(meta::SUMMARIES, height);
+        self.put(column::META, &key, &codec::encode(summary));
+    }
+
+    pub(crate) fn put_archived_count(&mut self, count: u32) {
+        self.put(column::META, meta::ARCHIVED, &codec::encode(&count));
     }
 
     /// Stores a serialized block. Its header record must be stored too.

@@ -20,14 +20,14 @@
 //! A reversed hash is in display order, so that it can be found by its first digits.
 
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-use rocksdb::{DB, Env, ErrorKind, IteratorMode, PrefixRange, ReadOptions, WriteBatch};
+use rocksdb::{Env, IteratorMode, PrefixRange, ReadOptions};
 use serde::Serialize;
 
+use super::derived::{DerivedBatch, DerivedDb};
 use super::error::StorageError;
+use super::keys;
 use super::options::index_options;
-use super::{checksum, keys};
 use crate::primitives::{
     BlockHash, ChainId, Decode, DecodeError, Encode, OutPoint, PubkeyHash, Reader, Script,
     Transaction, TxOut, Txid, sha256,
@@ -35,10 +35,7 @@ use crate::primitives::{
 
 /// An index of another format version is deleted and rebuilt.
 const FORMAT_VERSION: u32 = 1;
-/// The name of the index in checksums and error messages.
-const NAME: &str = "index";
 
-const IDENTITY: &[u8] = b"v";
 const BLOCK: &[u8] = b"b";
 const CONNECTED: &[u8] = b"c";
 const TRANSACTION: &[u8] = b"t";
@@ -94,8 +91,7 @@ pub(crate) enum HashPart {
 
 /// The explorer's index.
 pub(crate) struct IndexStore {
-    db: DB,
-    is_corrupt: AtomicBool,
+    db: DerivedDb,
 }
 
 impl IndexStore {
@@ -120,27 +116,8 @@ impl IndexStore {
         if dir.is_none() {
             options.set_env(&Env::mem_env()?);
         }
-        let db = DB::open(&options, path).map_err(|error| StorageError::from_open(error, path))?;
-        let store = Self {
-            db,
-            is_corrupt: AtomicBool::new(false),
-        };
         let identity = [&FORMAT_VERSION.to_be_bytes()[..], id.as_bytes()].concat();
-        match store.get(IDENTITY, |reader| {
-            Ok(reader.take(reader.remaining())? == identity)
-        })? {
-            Some(true) => {}
-            Some(false) => {
-                let reason = "another format or network".to_owned();
-                return Err(StorageError::corrupt(NAME, IDENTITY, reason));
-            }
-            None => {
-                let mut batch = IndexBatch::default();
-                batch.put(IDENTITY, &identity);
-                store.commit(batch)?;
-            }
-        }
-        Ok(store)
+        DerivedDb::open(path, &options, &identity).map(|db| Self { db })
     }
 
     /// Deletes the closed index in `dir`.
@@ -156,36 +133,37 @@ impl IndexStore {
 
     /// Whether a read or write has found corruption. The index must then be deleted and rebuilt.
     pub(crate) fn is_corrupt(&self) -> bool {
-        self.is_corrupt.load(Ordering::Relaxed)
+        self.db.is_corrupt()
     }
 
     /// Writes a batch atomically. It is not fsynced, because the chain can supply it again.
     pub(crate) fn commit(&self, batch: IndexBatch) -> Result<(), StorageError> {
-        self.watched(self.db.write(batch.0).map_err(StorageError::from))
+        self.db.commit(batch.0)
     }
 
     /// Whether the transactions of a block are indexed.
     pub(crate) fn has_block(&self, hash: &BlockHash) -> Result<bool, StorageError> {
         let key = [BLOCK, &reversed(hash.as_bytes())].concat();
-        Ok(self.get(&key, |_| Ok(()))?.is_some())
+        Ok(self.db.get(&key, |_| Ok(()))?.is_some())
     }
 
     /// Whether a block and all its ancestors are fully indexed.
     pub(crate) fn has_chain(&self, hash: &BlockHash) -> Result<bool, StorageError> {
         let key = [CONNECTED, hash.as_bytes()].concat();
-        Ok(self.get(&key, |_| Ok(()))?.is_some())
+        Ok(self.db.get(&key, |_| Ok(()))?.is_some())
     }
 
     /// Reads a transaction of any indexed block.
     pub(crate) fn transaction(&self, txid: &Txid) -> Result<Option<IndexedTx>, StorageError> {
-        self.get(&[TRANSACTION, txid.as_bytes()].concat(), |reader| {
-            let tx = Transaction::decode(reader)?;
-            let mut spent = Vec::new();
-            while reader.remaining() > 0 {
-                spent.push(TxOut::decode(reader)?);
-            }
-            Ok(IndexedTx { tx, spent })
-        })
+        self.db
+            .get(&[TRANSACTION, txid.as_bytes()].concat(), |reader| {
+                let tx = Transaction::decode(reader)?;
+                let mut spent = Vec::new();
+                while reader.remaining() > 0 {
+                    spent.push(TxOut::decode(reader)?);
+                }
+                Ok(IndexedTx { tx, spent })
+            })
     }
 
     /// Returns a transaction's position in each block that contains it.
@@ -223,7 +201,7 @@ impl IndexStore {
             |height, index| [HISTORY, &keys::address_history(owner, height, index)].concat();
         let mut options = ReadOptions::default();
         options.set_iterate_range(bound(0, 0)..bound(height, index));
-        self.entries(options, IteratorMode::End, |key, value| {
+        self.db.entries(options, IteratorMode::End, |key, value| {
             key.take(20)?;
             let position = TxPosition {
                 height: u32::from_be_bytes(key.array()?),
@@ -248,7 +226,7 @@ impl IndexStore {
 
     /// Returns the key hash of the P2PKH script that has the given SHA-256.
     pub(crate) fn script_owner(&self, hash: &[u8; 32]) -> Result<Option<PubkeyHash>, StorageError> {
-        self.get(&[SCRIPT_HASH, hash].concat(), key_hash)
+        self.db.get(&[SCRIPT_HASH, hash].concat(), key_hash)
     }
 
     /// Iterates over the addresses whose text starts with `prefix`, in order.
@@ -308,87 +286,31 @@ impl IndexStore {
     {
         let mut options = ReadOptions::default();
         options.set_iterate_range(PrefixRange(prefix));
-        self.entries(options, IteratorMode::Start, parse)
-    }
-
-    fn entries<T, F>(
-        &self,
-        options: ReadOptions,
-        start: IteratorMode<'_>,
-        parse: F,
-    ) -> impl Iterator<Item = Result<T, StorageError>> + use<'_, T, F>
-    where
-        F: Fn(&mut Reader<'_>, &mut Reader<'_>) -> Result<T, DecodeError>,
-    {
-        self.db.iterator_opt(start, options).map(move |entry| {
-            let (key, entry) = self.watched(entry.map_err(StorageError::from))?;
-            let mut untagged = Reader::new(key.get(1..).unwrap_or_default());
-            self.decode(&key, &entry, |value| parse(&mut untagged, value))
-        })
-    }
-
-    fn get<T>(
-        &self,
-        key: &[u8],
-        parse: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
-    ) -> Result<Option<T>, StorageError> {
-        let entry = self.watched(self.db.get_pinned(key).map_err(StorageError::from))?;
-        entry
-            .map(|entry| self.decode(key, &entry, parse))
-            .transpose()
-    }
-
-    fn decode<T>(
-        &self,
-        key: &[u8],
-        entry: &[u8],
-        parse: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
-    ) -> Result<T, StorageError> {
-        self.watched(checksum::verify(NAME, key, entry).and_then(|value| {
-            parse(&mut Reader::new(value))
-                .map_err(|error| StorageError::undecodable(NAME, key, &error))
-        }))
-    }
-
-    /// Passes a result through, and records whether it reports corruption.
-    fn watched<T>(&self, result: Result<T, StorageError>) -> Result<T, StorageError> {
-        let is_corrupt = match &result {
-            Err(StorageError::Database(error)) => error.kind() == ErrorKind::Corruption,
-            Err(StorageError::Damaged { .. }) => true,
-            Ok(_) | Err(_) => false,
-        };
-        if is_corrupt {
-            self.is_corrupt.store(true, Ordering::Relaxed);
-        }
-        result
+        self.db.entries(options, IteratorMode::Start, parse)
     }
 
     /// Replaces a stored transaction with garbage, for corruption tests.
     #[cfg(test)]
     pub(crate) fn corrupt_transaction(&self, txid: &Txid) {
         let key = [TRANSACTION, txid.as_bytes()].concat();
-        self.db.put(key, b"garbage").unwrap();
+        self.db.put_raw(&key, b"garbage");
     }
 }
 
 /// The entries of one block, which [`IndexStore::commit`] writes atomically.
 #[derive(Default)]
-pub(crate) struct IndexBatch(WriteBatch);
+pub(crate) struct IndexBatch(DerivedBatch);
 
 impl IndexBatch {
-    fn put(&mut self, key: &[u8], value: &[u8]) {
-        let checksum = checksum::suffix(NAME, key, value).unwrap_or_default();
-        self.0.put(key, [value, &checksum].concat());
-    }
-
     /// Records that the transactions of a block are indexed.
     pub(crate) fn put_block(&mut self, hash: &BlockHash) {
-        self.put(&[BLOCK, &reversed(hash.as_bytes())].concat(), &[]);
+        self.0
+            .put(&[BLOCK, &reversed(hash.as_bytes())].concat(), &[]);
     }
 
     /// Records that a block and all its ancestors are fully indexed.
     pub(crate) fn put_chain(&mut self, hash: &BlockHash) {
-        self.put(&[CONNECTED, hash.as_bytes()].concat(), &[]);
+        self.0.put(&[CONNECTED, hash.as_bytes()].concat(), &[]);
     }
 
     /// Stores a transaction with the outputs that it spends, and records it as their spender.
@@ -397,14 +319,14 @@ impl IndexBatch {
         for output in spent {
             output.encode(&mut value);
         }
-        self.put(&[TRANSACTION, txid.as_bytes()].concat(), &value);
+        self.0.put(&[TRANSACTION, txid.as_bytes()].concat(), &value);
         if tx.is_coinbase() {
             return;
         }
         for (vin, input) in (0_u32..).zip(&tx.inputs) {
             let outpoint = keys::outpoint(&input.previous_output);
             let key = [SPEND, &outpoint, txid.as_bytes()].concat();
-            self.put(&key, &vin.to_le_bytes());
+            self.0.put(&key, &vin.to_le_bytes());
         }
     }
 
@@ -412,7 +334,7 @@ impl IndexBatch {
     pub(crate) fn put_position(&mut self, txid: &Txid, at: &TxPosition) {
         let key = [POSITION, &reversed(txid.as_bytes()), at.block.as_bytes()].concat();
         let value = [at.height.to_le_bytes(), at.index.to_le_bytes()];
-        self.put(&key, value.as_flattened());
+        self.0.put(&key, value.as_flattened());
     }
 
     /// Adds a transaction to an address's history.
@@ -429,14 +351,16 @@ impl IndexBatch {
             &totals.spent_txo_sum.to_le_bytes(),
             &totals.tx_count.to_le_bytes(),
         ];
-        self.put(&key, &value.concat());
+        self.0.put(&key, &value.concat());
     }
 
     /// Makes an address findable by its script hash and by the start of its text.
     pub(crate) fn put_address(&mut self, owner: &PubkeyHash, text: &str) {
         let script_hash = sha256(Script::p2pkh(owner).as_bytes());
-        self.put(&[SCRIPT_HASH, &script_hash].concat(), owner.as_bytes());
-        self.put(&[ADDRESS_TEXT, text.as_bytes()].concat(), owner.as_bytes());
+        self.0
+            .put(&[SCRIPT_HASH, &script_hash].concat(), owner.as_bytes());
+        self.0
+            .put(&[ADDRESS_TEXT, text.as_bytes()].concat(), owner.as_bytes());
     }
 }
 

@@ -34,6 +34,31 @@ pub(super) mod meta {
     pub const CHAIN_ID: &[u8] = b"chain-id";
     pub const SPEC: &[u8] = b"spec";
     pub const COIN_STATS: &[u8] = b"coin-stats";
+    pub const ARCHIVED: &[u8] = b"archived";
+
+    /// The first byte of the keys of each list. No name starts with one of them.
+    pub const BY_HEIGHT: u8 = b'H';
+    pub const SIDE: u8 = b'B';
+    pub const SUMMARIES: u8 = b'A';
+}
+
+/// The key of a summary, and the lowest key at `height` in the other lists of `meta`.
+pub(super) fn list_start(list: u8, height: u32) -> [u8; 5] {
+    let mut key = [list; 5];
+    key[1..].copy_from_slice(&height.to_be_bytes());
+    key
+}
+
+/// The key of a header in a list of `meta`.
+pub(super) fn listed(list: u8, height: u32, hash: &BlockHash) -> [u8; 37] {
+    let mut key = [list; 37];
+    key[1..].copy_from_slice(&block(height, hash));
+    key
+}
+
+pub(super) fn parse_listed(key: &[u8]) -> Option<(u32, BlockHash)> {
+    let key = key.get(1..)?;
+    Some((u32::from_be_bytes(*key.first_chunk()?), parse_block(key)?))
 }
 
 /// The key of a block's body and undo data. Blocks arrive roughly in height order, so the height

@@ -1,6 +1,7 @@
 //! RocksDB options.
 
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rocksdb::{
     BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, LruCacheOptions, Options,
@@ -13,6 +14,10 @@ use crate::util::caches;
 /// Capacity of the block cache, shared by all column families and filled on demand. It fits the
 /// filter and index blocks for ten million UTXOs, which every lookup would otherwise read again.
 const BLOCK_CACHE_BYTES: usize = 64 << 20;
+/// The same for a small database. One rescan fills any capacity, with blocks that it reads once.
+const MIN_BLOCK_CACHE_BYTES: usize = 16 << 20;
+/// Between these two limits, the block cache grows by this much for each entry ever written.
+const BLOCK_CACHE_BYTES_PER_ENTRY: u64 = 3;
 /// Block cache shard bits. RocksDB's default gives 64 shards of 1 MiB and caches nothing larger
 /// than a shard, so the filter or index of a large SST file would be read on every lookup.
 const BLOCK_CACHE_SHARD_BITS: i32 = 1;
@@ -88,7 +93,7 @@ pub(super) fn database_options() -> Options {
     options
 }
 
-/// Limits the total size of a chain database's memtables, according to the size of that database.
+/// Limits a chain database's memtables and the block cache, according to the size of that database.
 pub(super) struct WriteBuffers(WriteBufferManager);
 
 impl WriteBuffers {
@@ -99,12 +104,27 @@ impl WriteBuffers {
         Self(manager)
     }
 
-    /// Adapts the limit to a database to which `entries` entries have been written.
+    /// Adapts the limits to a database to which `entries` entries have been written.
     pub(super) fn resize(&self, entries: u64) {
-        let bytes = usize::try_from(entries.saturating_mul(WRITE_BUFFER_BYTES_PER_ENTRY));
-        let bytes = bytes.unwrap_or(usize::MAX);
-        let bytes = bytes.clamp(MIN_WRITE_BUFFERS_BYTES, ALL_WRITE_BUFFERS_BYTES);
-        self.0.set_buffer_size(caches::size(bytes, SMALL_BYTES));
+        let limit = |per_entry: u64, least: usize, most: usize| {
+            let bytes = usize::try_from(entries.saturating_mul(per_entry));
+            caches::size(bytes.unwrap_or(most).clamp(least, most), SMALL_BYTES)
+        };
+        self.0.set_buffer_size(limit(
+            WRITE_BUFFER_BYTES_PER_ENTRY,
+            MIN_WRITE_BUFFERS_BYTES,
+            ALL_WRITE_BUFFERS_BYTES,
+        ));
+        // The databases of a process share the cache, so the largest one decides.
+        static LARGEST: AtomicUsize = AtomicUsize::new(0);
+        let bytes = limit(
+            BLOCK_CACHE_BYTES_PER_ENTRY,
+            MIN_BLOCK_CACHE_BYTES,
+            BLOCK_CACHE_BYTES,
+        );
+        if LARGEST.fetch_max(bytes, Ordering::Relaxed) < bytes {
+            shared_cache().set_capacity(bytes);
+        }
     }
 }
 
@@ -125,7 +145,7 @@ pub(super) fn column_options(name: &str) -> Options {
     // Every lookup needs the level-0 filter and index blocks, and they are small.
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
     // These column families mostly serve point lookups, many of them for absent keys.
-    if matches!(name, column::COINS | column::TRANSACTIONS) {
+    if matches!(name, column::COINS | column::TRANSACTIONS | column::HEADERS) {
         table.set_bloom_filter(10.0, false);
     }
     // Parsing one option serializes all the others, so it is done once.
@@ -158,6 +178,19 @@ pub(super) fn index_options() -> Options {
     options
 }
 
+/// Options for a wallet's index.
+pub(super) fn table_options() -> Options {
+    let mut options = index_options();
+    options.set_write_buffer_size(WRITE_BUFFER_BYTES / 2);
+    options.set_arena_block_size(caches::size(ARENA_BLOCK_BYTES, SMALL_ARENA_BLOCK_BYTES));
+    // Each compaction of level 0 rewrites the next level, so both have the same size.
+    options.set_level_zero_file_num_compaction_trigger(8);
+    options.set_max_bytes_for_level_base(4 * WRITE_BUFFER_BYTES as u64);
+    // Coin selection would otherwise step over the deleted rows of every consolidation.
+    options.add_compact_on_deletion_collector_factory(20_000, 10_000, 0.0);
+    options
+}
+
 /// The block cache shared by all column families of all databases in the process.
 pub(super) fn shared_cache() -> Cache {
     static CACHE: std::sync::OnceLock<Cache> = std::sync::OnceLock::new();
@@ -169,6 +202,13 @@ pub(super) fn shared_cache() -> Cache {
             Cache::new_lru_cache_opts(&options)
         })
         .clone()
+}
+
+/// Empties the block cache, so that a test reads the files that it has damaged.
+#[cfg(test)]
+pub(crate) fn clear_block_cache() {
+    shared_cache().set_capacity(0);
+    shared_cache().set_capacity(BLOCK_CACHE_BYTES);
 }
 
 #[cfg(test)]

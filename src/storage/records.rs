@@ -57,6 +57,23 @@ pub(super) struct StoredHeader {
     pub tx_count: Option<u32>,
 }
 
+/// What the block index derives from the ancestors of a block. It is stored for archived blocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BlockSummary {
+    /// The median time past.
+    pub median_time: u32,
+    /// The number of transactions up to and including this block.
+    pub transactions: u64,
+}
+
+/// An entry of the list of headers by height. It has all that a [`BlockSummary`] is made from.
+pub(crate) struct ListedHeader {
+    pub hash: BlockHash,
+    pub height: u32,
+    pub time: u32,
+    pub tx_count: Option<u32>,
+}
+
 /// A transaction index entry: the location of a confirmed transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TransactionRecord {

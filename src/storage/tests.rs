@@ -306,7 +306,7 @@ fn non_empty_database_without_schema_version_is_rejected() {
 #[test]
 fn older_schema_is_rejected_with_reindex_advice() {
     let (dir, store) = filled();
-    let older = super::SCHEMA_VERSION - 1;
+    let older = super::UPGRADABLE_SCHEMA - 1;
     store.put_raw(column::META, meta::SCHEMA, &older.to_be_bytes());
     drop(store);
     let error = Store::open(dir.path(), &ChainId::ZERO, "spec")

@@ -2,6 +2,10 @@
 
 use std::sync::LazyLock;
 
+/// Whether this is a build for any of the test suites. It moves data from memory to disk far sooner
+/// than a release, so that the short chains of all tests take that path.
+pub(crate) const IS_FOR_TESTS: bool = cfg!(any(test, feature = "rule-switches"));
+
 /// The release's version, such as `0.2.0`.
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 

@@ -5,6 +5,7 @@ pub(crate) mod caches;
 pub(crate) mod format;
 pub(crate) mod input;
 mod log_limiter;
+pub(crate) mod progress;
 pub(crate) mod sync;
 mod time;
 mod token_bucket;

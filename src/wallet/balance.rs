@@ -4,6 +4,7 @@
 //! reorg the caller simply builds a new one.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 use crate::consensus::ChainSpec;
 use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction, Txid};
@@ -181,6 +182,83 @@ impl BalanceSnapshot {
             .chain(&self.incoming)
             .copied()
             .collect()
+    }
+}
+
+/// The confirmed coins of one address, in a size that does not depend on their number.
+pub(crate) struct AddressCoins {
+    pub(super) context: BalanceContext,
+    pub(super) owner: PubkeyHash,
+    /// The value of all of them, in satoshis.
+    pub(super) units: u64,
+    /// At least those that are immature, or [involved](Self::involved) in the mempool.
+    pub(super) special: Vec<(OutPoint, Coin)>,
+}
+
+impl AddressCoins {
+    /// Returns the outputs that mempool transactions spend or create.
+    pub(crate) fn involved(pending: &[(Txid, Arc<Transaction>)]) -> HashSet<OutPoint> {
+        let mut points = HashSet::new();
+        for (txid, tx) in pending {
+            points.extend(tx.inputs.iter().map(|input| input.previous_output));
+            points.extend(
+                (0..)
+                    .take(tx.outputs.len())
+                    .map(|vout| OutPoint { txid: *txid, vout }),
+            );
+        }
+        points
+    }
+
+    /// Reads all coins of `owner`.
+    pub(crate) fn read<E>(
+        context: BalanceContext,
+        owner: PubkeyHash,
+        coins: impl Iterator<Item = Result<(OutPoint, Coin), E>>,
+        involved: &HashSet<OutPoint>,
+    ) -> Result<Self, E> {
+        let (mut units, mut special) = (0_u64, Vec::new());
+        for coin in coins {
+            let (point, coin) = coin?;
+            units = units.saturating_add(coin.value.units());
+            let is_young = confirmations(&coin, context.tip_height) < context.coinbase_maturity;
+            if (is_young && coin.is_coinbase) || involved.contains(&point) {
+                special.push((point, coin));
+            }
+        }
+        Ok(Self {
+            context,
+            owner,
+            units,
+            special,
+        })
+    }
+
+    /// Returns the confirmed balance and its parts, given the address's mempool transactions.
+    pub(crate) fn balances(
+        self,
+        pending: &[(Txid, Arc<Transaction>)],
+    ) -> Result<(Amount, Balances), BalanceOverflowError> {
+        let pending = pending.iter().map(|(txid, tx)| (*txid, &**tx));
+        let owns = |hash: &PubkeyHash| *hash == self.owner;
+        let parts = BalanceSnapshot::new(self.context, owns, self.special, pending)?.balances;
+        let complete = || {
+            let confirmed = Amount::from_units(self.units).ok()?;
+            let left = confirmed.checked_sub(parts.being_spent)?;
+            let (spendable, total) = (
+                left.checked_sub(parts.immature)?,
+                left.checked_add(parts.pending)?,
+            );
+            Some((
+                confirmed,
+                Balances {
+                    spendable,
+                    total,
+                    ..parts
+                },
+            ))
+        };
+        complete().ok_or(BalanceOverflowError)
     }
 }
 

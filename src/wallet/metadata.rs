@@ -132,18 +132,20 @@ impl Wallet {
         change(&mut self.journal, &lock)
     }
 
-    pub(super) fn history_file(&self) -> History {
+    pub(crate) fn history_file(&self) -> History {
         History::new(&self.path, self.file.id)
     }
 
-    /// Streams the records of a chain's transactions, oldest first.
+    /// Streams the records of a chain's transactions from byte `offset` of the history on, each
+    /// with the offset at which it starts.
     pub(crate) fn history(
         &self,
         chain: ChainId,
-    ) -> Result<impl Iterator<Item = Result<TxRecord, WalletError>>, WalletError> {
-        let lines = self.history_file().lines()?;
-        let lines = lines.filter_ok(move |line| line.chain == chain);
-        Ok(lines.filter_map_ok(|line| line.record()))
+        offset: u64,
+    ) -> Result<impl Iterator<Item = Result<(u64, TxRecord), WalletError>>, WalletError> {
+        let lines = self.history_file().lines_from(offset)?;
+        let lines = lines.filter_ok(move |(_, line)| line.chain == chain);
+        Ok(lines.filter_map_ok(|(start, line)| Some((start, line.record()?))))
     }
 
     /// Appends records to the history.

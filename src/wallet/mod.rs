@@ -1,7 +1,7 @@
 //! The wallet: HD keys, transaction tracking and spending.
 //!
 //! A [`Wallet`] is an open wallet file, and its methods block on disk I/O. One wallet serves every
-//! network of a data directory, with a BIP44 account per coin type. The other types do no I/O. This
+//! network of a data directory, with a BIP44 account per coin type. The other public types do no I/O. This
 //! module uses neither the chain database nor the network: callers supply blocks and UTXOs, and
 //! broadcast the transactions.
 //!
@@ -42,6 +42,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use balance::AddressCoins;
 pub use balance::{
     BalanceContext, BalanceOverflowError, BalanceSnapshot, Balances, coinbase_confirmations,
 };

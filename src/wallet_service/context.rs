@@ -1,5 +1,7 @@
 //! The node services that wallets use.
 
+use std::path::PathBuf;
+
 use tokio_util::sync::CancellationToken;
 
 use crate::chain::{ChainHandle, ChainReader, Clock};
@@ -14,6 +16,8 @@ use super::error::{Error, db_read};
 pub(crate) struct WalletContext {
     pub(crate) chain: ChainHandle,
     pub(crate) mempool: MempoolHandle,
+    /// Holds the wallets and their indexes.
+    pub(crate) data_dir: PathBuf,
     /// Source of Unix time for wallet records.
     pub(crate) clock: Clock,
     /// Cancelled at shutdown, which interrupts rescans.

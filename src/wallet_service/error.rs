@@ -19,6 +19,8 @@ pub(crate) enum Error {
     Bump(#[from] BumpError),
     #[error("database: {0}")]
     Database(String),
+    #[error("the wallet index cannot be read, and the next call builds it again: {0}")]
+    IndexUnreadable(String),
     #[error("input total exceeds the maximum money supply")]
     AmountOverflow,
     #[error("Requested wallet does not exist or is not loaded")]

@@ -151,7 +151,7 @@ impl Original {
         let mut points = (0..)
             .zip(&self.outputs)
             .map(|(vout, _)| OutPoint { txid: *txid, vout });
-        if points.any(|point| open.tx_store.spenders(&point).next().is_some()) {
+        if points.any(|point| open.tx_store.has_spender(&point)) {
             return Err(BumpError::WalletDescendants);
         }
         let entry = context.mempool.entry_blocking(*txid);

@@ -24,8 +24,13 @@ use crate::wallet::{ListedCoin, OwnedAddress, TxStore, Wallet, WalletError};
 use super::address_cache::{AddressCache, AddressDisplay};
 use super::context::WalletContext;
 use super::error::Error;
+use super::index::Index;
 use super::rescan;
 use super::sync::SyncState;
+
+/// How often, and at which interval, a busy wallet is checked before it is taken to be rescanning.
+const IDLE_POLLS: u32 = 200;
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A handle to a loaded wallet. Clones share the same wallet.
 #[derive(Debug, Clone)]
@@ -88,6 +93,9 @@ impl Deadline {
 pub(crate) struct OpenWallet<'a> {
     pub(crate) wallet: &'a mut Wallet,
     pub(crate) tx_store: &'a mut TxStore,
+    pub(super) index: &'a mut Index,
+    /// Whether a transaction has been broadcast. The call must then not fail, or it may be repeated.
+    pub(super) has_sent: bool,
     /// Coins excluded from automatic selection (`lockunspent`).
     pub(crate) locked_coins: &'a mut BTreeSet<OutPoint>,
     /// Unix time at which the wallet relocks; 0 if it is locked.
@@ -269,6 +277,17 @@ impl LoadedWallet {
         synced.is_ok()
     }
 
+    /// Waits a second at most until no other call uses the wallet.
+    pub(super) fn becomes_idle(&self) -> bool {
+        (0..IDLE_POLLS).any(|_| {
+            let is_idle = self.inner.state.try_lock().is_ok();
+            if !is_idle {
+                std::thread::sleep(IDLE_POLL_INTERVAL);
+            }
+            is_idle
+        })
+    }
+
     /// Whether a new mempool transaction certainly does not concern this wallet. Never blocks.
     pub(super) fn ignores(&self, coin_type: u32, tx: &Transaction) -> bool {
         self.inner.state.try_lock().is_ok_and(|state| {
@@ -310,7 +329,8 @@ impl LoadedWallet {
 
     /// Rescans the blocks within `heights`, and rebuilds the transaction store if it lacks any of
     /// their transactions. `None` rebuilds it in any case. Returns `false` if the rescan was
-    /// aborted, which leaves the store as it was. Blocking.
+    /// aborted. That leaves a store in memory as it was, while the next sync completes one that has
+    /// an index. Blocking.
     ///
     /// # Errors
     /// Another rescan is in progress, or the wallet cannot be opened or synced.
@@ -337,6 +357,8 @@ impl LoadedWallet {
         })?;
         let done = checked.and_then(|is_complete| {
             if !is_complete {
+                state.sync_state.take_if(|it| it.index.is_open());
+                Index::new(context, state.open(&self.inner.path)?).delete()?;
                 let mut rebuilt = None;
                 SyncState::sync_to_tip(&mut rebuilt, &abortable, state.open(&self.inner.path)?)?;
                 state.sync_state = rebuilt;
@@ -449,13 +471,15 @@ fn open<'a>(wallet: &'a mut Option<Wallet>, path: &Path) -> Result<&'a mut Walle
 /// listed and persisted forever.
 fn unlock_spent_coins(
     locked_coins: &mut BTreeSet<OutPoint>,
-    tx_store: &TxStore,
+    SyncState {
+        tx_store, index, ..
+    }: &SyncState,
     wallet: &mut Wallet,
     context: &WalletContext,
 ) {
     let spent = locked_coins.iter().filter(|point| tx_store.is_spent(point));
     let spent: Vec<OutPoint> = spent.copied().collect();
-    if spent.is_empty() {
+    if spent.is_empty() || index.check().is_err() {
         return;
     }
     locked_coins.retain(|point| !tx_store.is_spent(point));
@@ -468,6 +492,20 @@ fn unlock_spent_coins(
 
 impl State {
     fn with<T>(
+        &mut self,
+        path: &Path,
+        context: &WalletContext,
+        work: impl FnOnce(&mut OpenWallet<'_>) -> T,
+    ) -> Result<T, Error> {
+        let result = self.sync_and_run(path, context, work);
+        if let (Err(Error::IndexUnreadable(_)), Some(wallet)) = (&result, &self.wallet) {
+            self.sync_state = None;
+            Index::new(context, wallet).delete()?;
+        }
+        result
+    }
+
+    fn sync_and_run<T>(
         &mut self,
         path: &Path,
         context: &WalletContext,
@@ -488,20 +526,27 @@ impl State {
             locked_coins.extend(wallet.locked_coins(&context.spec().chain_id()));
         }
         let sync_state = SyncState::sync_to_tip(sync_state, context, wallet)?;
-        unlock_spent_coins(locked_coins, &sync_state.tx_store, wallet, context);
+        unlock_spent_coins(locked_coins, sync_state, wallet, context);
         let unlocked_until = if wallet.is_locked() {
             0
         } else {
             locks_at.as_ref().map_or(0, |deadline| deadline.until)
         };
-        Ok(work(&mut OpenWallet {
+        let mut open = OpenWallet {
+            index: &mut sync_state.index,
+            has_sent: false,
             wallet,
             tx_store: &mut sync_state.tx_store,
             locked_coins,
             unlocked_until,
             coin_type: context.spec().coin_type,
             chain: context.spec().chain_id(),
-        }))
+        };
+        let result = work(&mut open);
+        if !open.has_sent {
+            open.index.check()?;
+        }
+        Ok(result)
     }
 
     fn open(&mut self, path: &Path) -> Result<&mut Wallet, Error> {

@@ -9,6 +9,8 @@
 //! |---|---|
 //! | `loaded` | one loaded wallet: its lock, unlock timer and locked coins |
 //! | `sync`, `rescan` | keeping the transaction store in sync with the chain and mempool |
+//! | `index` | a large wallet's transaction store on disk |
+//! | `candidates` | the coins that are offered to coin selection |
 //! | `spend`, `fee_bump`, `psbt` | building, signing and broadcasting transactions; RBF and CPFP |
 //! | `history`, `conflicts` | saving and restoring transactions; conflicts that a rescan misses |
 //! | `rebroadcast` | recording, rebroadcasting and abandoning outgoing transactions |
@@ -19,11 +21,13 @@
 
 mod address_cache;
 pub(crate) mod addresses;
+mod candidates;
 mod conflicts;
 mod context;
 mod error;
 pub(crate) mod fee_bump;
 mod history;
+mod index;
 mod loaded;
 mod payments;
 pub(crate) mod psbt;
@@ -34,13 +38,13 @@ mod startup;
 mod sync;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fs, io};
 
 use crate::primitives::{Amount, Transaction};
-use crate::wallet::{self, Wallet, WalletError};
+use crate::wallet::{self, TxStore, Wallet, WalletError};
 
 pub(crate) use address_cache::AddressDisplay;
 pub(crate) use context::WalletContext;
@@ -90,6 +94,22 @@ impl WalletService {
     /// The highest fee that a wallet transaction may pay.
     pub(crate) const fn max_tx_fee(&self) -> Amount {
         self.max_tx_fee
+    }
+
+    pub(crate) fn data_dir(&self) -> &Path {
+        &self.inner.data_dir
+    }
+
+    /// Returns the first answer that `query` gets from a synced wallet. Wallets that fail or are
+    /// busy with a rescan are skipped. Blocking.
+    pub(crate) fn find_in_stores<T>(
+        &self,
+        context: &WalletContext,
+        query: impl Fn(&TxStore) -> Option<T>,
+    ) -> Option<T> {
+        let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
+        let mut idle = wallets.iter().filter(|wallet| wallet.becomes_idle());
+        idle.find_map(|it| it.with_synced(context, |open| query(open.tx_store)).ok()?)
     }
 
     /// The directory of the named wallets.

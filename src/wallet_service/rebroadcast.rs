@@ -168,7 +168,7 @@ pub(crate) fn abandon(
     open.wallet
         .abandon(&context.spec().chain_id(), &abandoned)?;
     open.tx_store.abandon(txid);
-    history::save(context, open.wallet, open.tx_store)
+    history::save(context, open.wallet, (open.tx_store, open.index))
 }
 
 #[cfg(test)]

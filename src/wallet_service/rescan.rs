@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use crate::chain::ChainReader;
 use crate::primitives::{BlockHash, PubkeyHash};
+use crate::util::progress::ProgressLog;
 use crate::wallet::{BlockConflict, TxStore, Wallet};
 
 use super::context::WalletContext;
@@ -83,9 +84,10 @@ fn find_relevant_in_chunk(
     };
     let mut heights = BTreeSet::new();
     for hash in addresses {
-        let rows = db_read(reader.address_history(hash, from))?.into_iter();
-        let all = rows.map(|(height, _, _)| height);
-        heights.extend(all.filter(|height| *height <= end.1));
+        for row in reader.each_history_since(hash, from) {
+            let (height, ..) = db_read(row)?;
+            heights.extend(Some(height).filter(|height| *height <= end.1));
+        }
     }
     let is_settled = settled_tip(reader)?.is_some();
     let has_only_grown = is_settled && reader.rollback_count() == retreats;
@@ -100,46 +102,61 @@ pub(crate) fn check_shutdown(context: &WalletContext) -> Result<(), Error> {
 }
 
 /// Connects the found blocks to the store, leaving its tip on the active chain. Returns `false` if
-/// the store must be discarded, as after a reorg below its previous tip.
+/// the store must be discarded, as after a reorg below its previous tip. At each call of
+/// `after_block`, the store is complete up to its tip.
 pub(crate) fn connect_relevant(
     context: &WalletContext,
     relevant: RelevantBlocks,
     tx_store: &mut TxStore,
     owns: &dyn Fn(&PubkeyHash) -> bool,
+    after_block: &mut dyn FnMut(&mut TxStore) -> Result<(), Error>,
 ) -> Result<bool, Error> {
-    let reader = context.reader();
-    let before = tx_store.tip().1;
-    let mut connected = Vec::new();
-    for height in relevant.heights {
+    let (reader, before) = (context.reader(), tx_store.tip().1);
+    let (mut progress, total) = (ProgressLog::start(), relevant.heights.len() as u64);
+    // After a reorg, end at the fork point: other blocks of the new branch may involve the wallet.
+    let mut end = relevant.end;
+    for (done, height) in (0..).zip(relevant.heights) {
         check_shutdown(context)?;
-        let Some(hash) = reader.hash_at(height) else {
+        end = last_active(reader, end).unwrap_or(end);
+        if height > end.1 {
+            break;
+        }
+        let Some(hash) = reader.ancestor(&end.0, height) else {
             return Ok(false);
         };
-        let Some(block) = db_read(reader.block(&hash))? else {
+        let Some(block) = db_read(reader.block_at(&hash, height))? else {
             return Ok(false);
         };
         tx_store.connect(hash, height, &block, owns);
-        connected.push((hash, height));
+        after_block(tx_store)?;
+        progress.log(
+            "scanning the chain for the wallet's transactions",
+            done,
+            total,
+        );
     }
-    // After a reorg, roll back to the fork point: other blocks of the new branch may involve the
-    // wallet.
-    let left = connected.iter().copied().find(|at| !is_active(reader, *at));
-    let ends = [Some(relevant.end), left].into_iter().flatten();
-    let ends = ends.filter_map(|at| last_active(reader, at));
-    let end = ends.min_by_key(|(_, height)| *height);
-    let Some(end) = end.filter(|(_, height)| *height >= before) else {
-        return Ok(false);
-    };
-    for (hash, height) in connected.into_iter().rev() {
-        if height <= end.1 {
-            break;
+    match last_active(reader, end).filter(|(_, height)| *height >= before) {
+        Some((_, height)) if height < tx_store.tip().1 => rewind(context, tx_store),
+        Some((hash, height)) => {
+            tx_store.set_tip(hash, height);
+            Ok(true)
         }
-        let Some(block) = db_read(reader.block(&hash))? else {
+        None => Ok(false),
+    }
+}
+
+/// Disconnects blocks from the store until its tip is on the active chain. Returns `false` if the
+/// chain database lacks one of them.
+pub(super) fn rewind(context: &WalletContext, tx_store: &mut TxStore) -> Result<bool, Error> {
+    let reader = context.reader();
+    while !is_active(reader, tx_store.tip()) {
+        check_shutdown(context)?;
+        let (hash, height) = tx_store.tip();
+        let Some(block) = db_read(reader.block_at(&hash, height))? else {
             return Ok(false);
         };
         tx_store.disconnect(&hash, height, &block);
     }
-    tx_store.set_tip(end.0, end.1);
     Ok(true)
 }
 
@@ -161,7 +178,9 @@ pub(super) fn is_complete(
     for height in relevant.heights.range(..=last) {
         check_shutdown(context)?;
         let hash = reader.ancestor(&tip.0, *height);
-        let block = hash.map(|hash| db_read(reader.block(&hash))).transpose()?;
+        let block = hash
+            .map(|hash| db_read(reader.block_at(&hash, *height)))
+            .transpose()?;
         let Some(block) = block.flatten() else {
             return Ok(false);
         };
@@ -239,6 +258,7 @@ mod tests {
             found,
             &mut tx_store,
             &|_| true,
+            &mut |_| Ok(()),
         );
         assert!(!is_usable.expect("database read"));
         let again = look(tx_store.tip()).expect("database read");

@@ -1,19 +1,20 @@
 //! Builds, signs and broadcasts wallet transactions.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
 
 use crate::mempool::{EntryInfo, TxSource};
 use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Txid};
 use crate::wallet::spend::ancestors::{self, Relative};
-use crate::wallet::spend::coin_selection::INPUT_BYTES;
+use crate::wallet::spend::coin_selection::{INPUT_BYTES, tx_bytes};
 use crate::wallet::spend::tx_builder::{self, FeeTerms};
 use crate::wallet::{
     self, FeeRate, GAP_LIMIT, ListedCoin, MAX_TX_BYTES, Outgoing, Payment, PaymentError,
     PreparedTransaction, SignedTransaction, TxStatus, WalletCoin, WalletError,
 };
 
+use super::candidates::Candidates;
 use super::context::WalletContext;
 use super::error::{Error, db_read};
 use super::loaded::OpenWallet;
@@ -73,6 +74,21 @@ impl SpendRequest {
         }
     }
 
+    /// The least value with which one more coin would pay for the request without change.
+    fn missing_value(&self) -> Option<Amount> {
+        let bytes = tx_bytes(self.fixed.len() as u64 + 1, self.recipients.len() as u64).ok()?;
+        let fee = self
+            .fee_rate
+            .fee(bytes)
+            .ok()
+            .filter(|_| self.fee_payers.is_empty());
+        let needed =
+            Amount::checked_sum(self.recipients.iter().map(|(_, amount)| *amount).chain(fee))?;
+        needed.checked_sub(Amount::checked_sum(
+            self.fixed.iter().map(|it| it.coin.value),
+        )?)
+    }
+
     /// A request that spends all of `coins` without change. Recipients with an amount receive it,
     /// and the others share the rest equally.
     pub(crate) fn sweep(
@@ -129,12 +145,14 @@ pub(crate) fn spendable(
     found: impl Iterator<Item = ListedCoin>,
     include_unsafe: bool,
 ) -> Vec<WalletCoin> {
-    let coins = found.filter(|coin| {
-        !coin.is_immature
-            && (coin.is_trusted || include_unsafe)
-            && !open.locked_coins.contains(&coin.outpoint)
-    });
+    let coins = found.filter(|coin| is_spendable(open, coin, include_unsafe));
     coins.map(|coin| wallet_coin(&coin)).collect()
+}
+
+fn is_spendable(open: &OpenWallet<'_>, coin: &ListedCoin, include_unsafe: bool) -> bool {
+    !coin.is_immature
+        && (coin.is_trusted || include_unsafe)
+        && !open.locked_coins.contains(&coin.outpoint)
 }
 
 /// Looks up preselected inputs. They may be locked, belong to others, or be spent by an unconfirmed
@@ -210,29 +228,22 @@ pub(crate) fn prepare(
     request: SpendRequest,
 ) -> Result<PreparedTransaction, Error> {
     let fixed: BTreeSet<OutPoint> = request.fixed.iter().map(|coin| coin.outpoint).collect();
-    let address = request.from.map(|hash| HashSet::from([hash]));
-    let found = match &address {
-        Some(address) => open.tx_store.unspent_with(0..=u32::MAX, Some(address)),
-        None => Box::new(open.tx_store.unspent_nonzero()),
-    };
     // A replacement must not add unconfirmed inputs (BIP125, rule 2).
     let is_replacement = !conflicts(context, &request.fixed).is_empty();
-    let found = found.filter(|coin| {
+    let is_eligible = |coin: &ListedCoin| {
         request.confirmations.contains(&coin.confirmations)
             && !fixed.contains(&coin.outpoint)
             && (coin.confirmations > 0 || !is_replacement)
+            && is_spendable(open, coin, request.include_unsafe)
+    };
+    let candidates = request.add_inputs.then_some(Candidates {
+        store: open.tx_store,
+        address: request.from,
+        is_eligible: &is_eligible,
     });
-    let mut unsafe_coins = BTreeSet::new();
-    let found = found.inspect(|coin| {
-        if !open.is_safe(coin) {
-            unsafe_coins.insert(coin.outpoint);
-        }
-    });
-    let from = spendable(
-        open,
-        found.take_while(|_| request.add_inputs),
-        request.include_unsafe,
-    );
+    let target = request.missing_value().unwrap_or(Amount::MAX);
+    let found: Vec<ListedCoin> = candidates.iter().flat_map(|it| it.near(target)).collect();
+    let from: Vec<WalletCoin> = found.iter().map(wallet_coin).collect();
     let confirmed = from.iter().filter(|coin| coin.confirmations > 0);
     let confirmed: Vec<WalletCoin> = confirmed.copied().collect();
     let change = request.change.or(request.from);
@@ -240,6 +251,7 @@ pub(crate) fn prepare(
         let tip = context.reader().tip();
         tx_builder::anti_fee_sniping_lock_time(tip.height, tip.header.time, context.now())
     });
+    let outputs = request.recipients.len() as u64;
     let payment = Payment {
         fee_payers: request.fee_payers,
         change_position: request.change_position,
@@ -266,12 +278,20 @@ pub(crate) fn prepare(
                 };
                 prepare_with_unconfirmed(context, payment, request.max_fee)
             };
-            let mut safe = from.clone();
-            safe.retain(|coin| !unsafe_coins.contains(&coin.outpoint));
+            let with_other_coins = |error| match (error, &candidates) {
+                (Error::Payment(PaymentError::NotEnoughFunds { available, needed }), Some(all)) => {
+                    let offered = found.iter().map(|coin| coin.outpoint).collect();
+                    all.shortfall(&offered, (available, needed), payment.fee_rate, outputs)
+                        .into()
+                }
+                (error, _) => error,
+            };
+            let safe = found.iter().filter(|coin| open.is_safe(coin));
+            let safe: Vec<WalletCoin> = safe.map(wallet_coin).collect();
             let preferred = (safe.len() < from.len()).then(|| with(safe).ok()).flatten();
             preferred
                 .map_or_else(|| with(from), Ok)
-                .map_err(|error| with_stuck_transaction(context, open, error))?
+                .map_err(|error| with_stuck_transaction(context, open, with_other_coins(error)))?
         }
         other => other?,
     };
@@ -504,6 +524,7 @@ pub(crate) fn send(
     prepared: PreparedTransaction,
     metadata: TxMetadata,
 ) -> Result<SignedTransaction, Error> {
+    open.index.check()?;
     let signed = sign(context, open, prepared)?;
     let (txid, now) = (signed.txid, context.now());
     let chain = context.spec().chain_id();
@@ -529,6 +550,7 @@ pub(crate) fn send(
         }
         return Err(Error::Rejected(error));
     }
+    open.has_sent = true;
     let wallet = &*open.wallet;
     let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
     // The mempool event marks it as in the mempool. That path also detects outputs to addresses

@@ -1,5 +1,5 @@
-//! Wallet sync: builds a wallet's transaction store from a rescan and the saved history, then keeps
-//! it current from chain and mempool events.
+//! Wallet sync: builds a wallet's transaction store from its index, a rescan and the saved
+//! history, then keeps it current from chain and mempool events.
 //!
 //! A wallet syncs whenever it is used. A background task also syncs idle wallets; otherwise they
 //! would miss events and rescan while a caller waits, and a transaction evicted from the mempool
@@ -21,7 +21,8 @@ use crate::wallet::{AddressRanges, GAP_LIMIT, TxStore, Wallet, coinbase_confirma
 
 use super::conflicts::find_conflicts;
 use super::context::WalletContext;
-use super::error::{Error, db_read};
+use super::error::Error;
+use super::index::Index;
 use super::rebroadcast::Rebroadcaster;
 use super::{WalletService, history, rescan};
 
@@ -34,6 +35,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// A wallet's transaction store and the state needed to keep it in sync.
 pub(crate) struct SyncState {
     pub(crate) tx_store: TxStore,
+    pub(super) index: Index,
     events: EventReader,
     /// Events buffered until the next `TipChanged`, so that each tip change is applied atomically.
     buffered_events: Vec<Arc<Event>>,
@@ -70,7 +72,7 @@ enum Progress {
 }
 
 impl SyncState {
-    /// Brings the sync state up to date, creating it with a full rescan if it is `None`.
+    /// Brings the sync state up to date, loading it if it is `None`.
     ///
     /// # Errors
     /// Disk I/O fails, or the chain changes faster than the wallet can rescan.
@@ -84,7 +86,7 @@ impl SyncState {
             let paid = RefCell::new(BTreeSet::new());
             let mut current = match sync_state.take() {
                 Some(current) => current,
-                None => match Self::full_rescan(context, wallet, &paid)? {
+                None => match Self::load(context, wallet, &paid)? {
                     Some(made) => made,
                     None => continue,
                 },
@@ -100,6 +102,7 @@ impl SyncState {
             let unchecked = std::mem::take(&mut current.unchecked);
             find_conflicts(context, &mut current.tx_store, &unchecked)?;
             current.save(context, wallet);
+            current.index.check()?;
             let paid: Vec<PubkeyHash> = paid.into_inner().into_iter().collect();
             let has_more = !paid.is_empty() && wallet.mark_used(coin_type, &paid)?;
             if has_more || missed_events {
@@ -121,15 +124,16 @@ impl SyncState {
         Err(Error::Rescanning)
     }
 
-    /// Whether a new mempool transaction would leave the store unchanged.
+    /// Whether a new mempool transaction would certainly leave the store unchanged. It does not
+    /// read the index.
     pub(super) fn ignores(&self, wallet: &Wallet, coin_type: u32, tx: &Transaction) -> bool {
         let owns = |hash: &_| wallet.watches(coin_type, hash) || self.lookahead.contains(hash);
-        self.tx_store.ignores(tx, &owns)
+        !self.index.is_open() && self.tx_store.ignores(tx, &owns)
     }
 
-    /// Runs a full rescan. Returns `None` if it must be retried because of a reorg or newly
-    /// discovered addresses.
-    fn full_rescan(
+    /// Rescans from the index's checkpoint, or else from the genesis block. Returns `None` if it
+    /// must be retried because of a reorg or newly discovered addresses.
+    fn load(
         context: &WalletContext,
         wallet: &mut Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
@@ -159,8 +163,14 @@ impl SyncState {
         if has_more {
             return Ok(None);
         }
+        let mut index = Index::new(context, wallet);
+        let watched = wallet.watched(coin_type).chain(lookahead.iter().copied());
+        let resumed = index.resume(context, wallet, watched)?;
+        let first = resumed.as_ref().map_or(0, |store| store.tip().1 + 1);
+        let empty = || TxStore::new(spec.genesis_block().hash(), 0, coinbase_confirmations(spec));
         let mut made = Self {
-            tx_store: TxStore::new(spec.genesis_block().hash(), 0, coinbase_confirmations(spec)),
+            tx_store: resumed.unwrap_or_else(empty),
+            index,
             events: context.chain.subscribe(),
             buffered_events: Vec::new(),
             was_rescanned: false,
@@ -170,11 +180,16 @@ impl SyncState {
             rebroadcaster: Rebroadcaster::default(),
             save_failed: None,
         };
-        if !made.rescan_from(0, context, wallet, paid)? {
+        if !made.rescan_from(first, context, wallet, paid)? {
             return Ok(None);
         }
         let owns = |hash: &PubkeyHash| owns(wallet, coin_type, &made.lookahead, paid, hash);
-        history::restore(context, wallet, &mut made.tx_store, &owns)?;
+        history::restore(
+            context,
+            wallet,
+            (&mut made.tx_store, &mut made.index),
+            &owns,
+        )?;
         made.finish_rescan(context, wallet, paid);
         Ok(Some(made))
     }
@@ -187,21 +202,12 @@ impl SyncState {
         wallet: &Wallet,
         paid: &RefCell<BTreeSet<PubkeyHash>>,
     ) -> Result<bool, Error> {
-        let reader = context.reader();
-        loop {
-            let (hash, height) = self.tx_store.tip();
-            if reader.hash_at(height) == Some(hash) {
-                if !self.rescan_from(height.saturating_add(1), context, wallet, paid)? {
-                    return Ok(false);
-                }
-                self.finish_rescan(context, wallet, paid);
-                return Ok(true);
-            }
-            let Some(block) = db_read(reader.block(&hash))? else {
-                return Ok(false);
-            };
-            self.tx_store.disconnect(&hash, height, &block);
+        let is_complete = rescan::rewind(context, &mut self.tx_store)?
+            && self.rescan_from(self.tx_store.tip().1 + 1, context, wallet, paid)?;
+        if is_complete {
+            self.finish_rescan(context, wallet, paid);
         }
+        Ok(is_complete)
     }
 
     /// Rescans from `height` and resubscribes to events. Returns `false` if a reorg went below the
@@ -226,7 +232,14 @@ impl SyncState {
         };
         let lookahead = &self.lookahead;
         let owns = |hash: &PubkeyHash| owns(wallet, coin_type, lookahead, paid, hash);
-        rescan::connect_relevant(context, relevant, &mut self.tx_store, &owns)
+        let mut checkpoint = |store: &mut TxStore| self.index.checkpoint_if_due(wallet, store);
+        rescan::connect_relevant(
+            context,
+            relevant,
+            &mut self.tx_store,
+            &owns,
+            &mut checkpoint,
+        )
     }
 
     /// Loads the mempool, and schedules the search for conflicts and a rebroadcast.
@@ -250,7 +263,9 @@ impl SyncState {
         {
             return;
         }
-        if let Err(error) = history::save(context, wallet, &mut self.tx_store) {
+        if let Err(error) = history::save(context, wallet, (&mut self.tx_store, &mut self.index))
+            && !matches!(error, Error::ShuttingDown)
+        {
             tracing::warn!(%error, "cannot save the wallet's transaction history; will retry");
             self.save_failed = Some(Instant::now());
         }
@@ -520,7 +535,7 @@ mod tests {
     /// Opens the node's wallet and runs a full rescan.
     fn freshly_rescanned(node: &Node) -> (Wallet, SyncState) {
         let mut wallet = Wallet::open(node.dir.path().join("wallet.json")).expect("file exists");
-        let made = SyncState::full_rescan(
+        let made = SyncState::load(
             &node.context.wallet_context(),
             &mut wallet,
             &RefCell::default(),

@@ -88,3 +88,28 @@ fn payment_beyond_the_chain_limit_names_the_limit() {
     datadir.run(&["mine", "1", "--address", to]).ok();
     send(&datadir, to, &payment).ok();
 }
+
+#[test]
+fn consolidate_merges_small_coins_of_an_encrypted_wallet() {
+    let mut datadir = DataDir::new();
+    datadir.set("QUARRY_CHAIN", "regtest");
+    datadir.set("QUARRY_PASSPHRASE", "correct horse");
+    datadir.run(&["create-wallet", "--encrypt"]).ok();
+    datadir.run(&["mine", "800"]).ok();
+    datadir
+        .run(&["wallet", "consolidate"])
+        .fails(1, &["no node is running"]);
+    let _node = datadir.up(&["--no-mine"]);
+    let to = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+    // The 700 mature rewards are worth 14,328.125.
+    send(&datadir, to, "--amount 14328").fails(1, &["quarry wallet consolidate"]);
+    for (coins, is_complete) in [(600, false), (100, true), (0, true)] {
+        let merged = datadir.json(&["wallet", "consolidate", "--max-transactions", "1"]);
+        assert_eq!(
+            (&merged["coins"], &merged["complete"]),
+            (&coins.into(), &is_complete.into())
+        );
+    }
+    datadir.run(&["mine", "1", "--address", to]).ok();
+    send(&datadir, to, "--amount 14328").ok();
+}

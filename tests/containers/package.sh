@@ -57,6 +57,9 @@ test "$(dpkg --search /usr/bin/quarry)" = "quarry-node: /usr/bin/quarry"
 grep 'Contains RocksDB' /usr/share/doc/quarry-node/copyright
 test -s /usr/share/bash-completion/completions/quarry
 dpkg --listfiles quarry-node | grep -x /usr/share/man/man1/quarry.1.gz
+grep '^ExecStart=/usr/bin/quarry ' /usr/lib/systemd/system/quarry.service
+grep '^u quarry ' /usr/lib/sysusers.d/quarry.conf
+test ! -L /etc/systemd/system/multi-user.target.wants/quarry.service
 
 a=$(quarry c | cut -d ' ' -f 3)
 b=$(quarry c | cut -d ' ' -f 3)

@@ -23,4 +23,5 @@ mod process;
 mod skipped;
 mod soak;
 mod support;
+mod upgrade;
 mod work;

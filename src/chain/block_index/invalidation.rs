@@ -3,6 +3,8 @@
 
 use std::collections::HashSet;
 
+use itertools::Itertools;
+
 use super::BlockIndex;
 use crate::primitives::BlockHash;
 use crate::storage::BodyState;
@@ -10,6 +12,11 @@ use crate::storage::BodyState;
 impl BlockIndex {
     /// Marks a block invalid and its descendants as having an invalid ancestor.
     pub fn mark_invalid(&mut self, hash: &BlockHash) {
+        if let Some((record, _, true)) = self.describe(hash)
+            && !self.load_fork(&record.header.prev_block)
+        {
+            return;
+        }
         if let Some(entry) = self.entries.get_mut(hash) {
             entry.record.state = BodyState::Invalid;
         }
@@ -27,7 +34,12 @@ impl BlockIndex {
         hash: &BlockHash,
         has_body: &mut dyn FnMut(&BlockHash) -> bool,
     ) -> Vec<BlockHash> {
-        let mut subtree = self.subtree(hash);
+        let mut subtree = match self.describe(hash) {
+            Some((record, _, true)) if record.height < self.base => {
+                self.marked_above(hash, record.height)
+            }
+            _ => self.subtree(hash),
+        };
         let mut at = *hash;
         while let Some(entry) = self.entries.get(&at).filter(|entry| entry.invalid_ancestor) {
             at = entry.record.header.prev_block;
@@ -62,7 +74,18 @@ impl BlockIndex {
         changed
     }
 
-    /// A block and its descendants, parents first.
+    /// The descendants of an archived block that are marked invalid, parents first.
+    fn marked_above(&self, hash: &BlockHash, height: u32) -> Vec<BlockHash> {
+        let marked = self.entries.iter().filter(|(marked, entry)| {
+            entry.record.state == BodyState::Invalid && self.ancestor(marked, height) == Some(*hash)
+        });
+        let sorted = marked
+            .map(|(hash, entry)| (entry.record.height, *hash))
+            .sorted();
+        sorted.map(|(_, hash)| hash).collect()
+    }
+
+    /// A block and its descendants, parents first. They must all be in memory.
     fn subtree(&self, hash: &BlockHash) -> Vec<BlockHash> {
         let mut found = vec![*hash];
         let mut done = 0;
@@ -118,7 +141,7 @@ impl BlockIndex {
         let mut open: Vec<BlockHash> = ends.map(|(_, hash)| *hash).collect();
         let mut seen = HashSet::new();
         while let Some(hash) = open.pop() {
-            let record = self.get(&hash).copied();
+            let record = self.get(&hash);
             if let Some(record) = record.filter(|record| Some(record.chainwork) >= least)
                 && seen.insert(hash)
             {
@@ -231,7 +254,7 @@ mod tests {
                     0..5 => *pick.get(&hashes[near..]),
                     _ => *pick.get(&hashes),
                 };
-                let known = *block_index.get(&hash).expect("the block is in the index");
+                let known = block_index.get(&hash).expect("the block is in the index");
                 match step {
                     0..6 if !block_index.is_invalid(&hash) => {
                         let record = record_after(&known, number);

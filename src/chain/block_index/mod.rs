@@ -1,18 +1,23 @@
-//! The in-memory block index: the tree of all known headers, and fork choice. It uses no I/O and no
-//! clock; the engine reports changes to it.
+//! The block index: the tree of all known headers, and fork choice. It writes nothing and has no
+//! clock; the engine reports changes to it. The old blocks of the active chain are read from the
+//! [`Archive`], and all other headers are in memory.
 //!
 //! # Invariants
-//! - The parent of every entry except the genesis block is an entry.
-//! - `active[h]` is the parent of `active[h + 1]`; the same holds for `best_headers`.
+//! - Every header is an entry, except for active blocks below `base` that have only one child.
+//! - `active` and `best_headers` start with the same block, at height `base`. In each, a block is
+//!   the parent of the next.
+//! - No block at or below `base` is disconnected, so the archive is constant below that height.
 //! - A tip candidate (Bitcoin Core's `setBlockIndexCandidates`) is a block that, like all its
 //!   ancestors, has a stored body and is not invalid. The active tip is a candidate.
 
+mod eviction;
 mod invalidation;
 mod tips;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 
+use super::archive::Archive;
 use crate::consensus::{HeaderChain, MEDIAN_TIME_SPAN, ParentContext, median_time};
 use crate::primitives::{BlockHash, Work};
 use crate::storage::{BodyState, HeaderRecord};
@@ -22,10 +27,10 @@ pub use tips::{ChainTip, TipStatus};
 /// Fork choice order: most work, then first received.
 type Rank = (Work, Reverse<u64>, BlockHash);
 
+#[derive(Clone)]
 struct Entry {
     record: HeaderRecord,
-    /// A boxed slice, to avoid spare capacity: most blocks have one child, and entries are never
-    /// freed.
+    /// A boxed slice, to avoid spare capacity: most blocks have one child.
     children: Box<[BlockHash]>,
     /// Whether an ancestor is invalid (`BLOCK_FAILED_CHILD`).
     invalid_ancestor: bool,
@@ -56,8 +61,14 @@ impl Entry {
 
 /// The tree of all known headers.
 pub(crate) struct BlockIndex {
-    /// Entries are boxed, because a hash map leaves up to half of its millions of slots empty.
+    /// Entries are boxed, because a hash map leaves up to half of its slots empty.
     entries: HashMap<BlockHash, Box<Entry>>,
+    /// Without an archive, all headers stay in memory.
+    archive: Option<Archive>,
+    /// The number of known headers, including the archived ones.
+    len: usize,
+    /// The height at which the two chains below start.
+    base: u32,
     /// The active chain by height.
     active: Vec<BlockHash>,
     /// The valid chain of headers with the most work, by height; bodies may be missing.
@@ -76,11 +87,13 @@ pub(crate) struct BlockIndex {
 }
 
 impl BlockIndex {
-    /// Builds the index from stored headers, which must be ordered parents first. If there is more
-    /// than the genesis block, call [`BlockIndex::restore_active`] next.
+    /// Builds an index without an archive from headers that are ordered parents first.
     pub fn new(genesis: BlockHash, records: Vec<(BlockHash, HeaderRecord)>) -> Self {
         let mut block_index = Self {
             entries: HashMap::with_capacity(records.len()),
+            archive: None,
+            len: 0,
+            base: 0,
             active: vec![genesis],
             best_headers: vec![genesis],
             candidates: BTreeSet::new(),
@@ -107,6 +120,7 @@ impl BlockIndex {
     fn add(&mut self, hash: BlockHash, mut record: HeaderRecord) {
         let parent = record.header.prev_block;
         let (mut invalid_ancestor, mut transactions) = (false, 0);
+        self.load_entry(&parent);
         if let Some(entry) = self.entries.get_mut(&parent) {
             entry.add_child(hash);
             self.leaves.remove(&(Reverse(entry.record.height), parent));
@@ -114,9 +128,6 @@ impl BlockIndex {
             // An invalid flag is committed immediately, so a crash can leave a block recorded as
             // received although its parent's body was never written.
             record.received = record.received.filter(|_| entry.record.received.is_some());
-        }
-        if let Some(received) = record.received {
-            self.next_received = self.next_received.max(received + 1);
         }
         let entry = Entry {
             record,
@@ -126,6 +137,15 @@ impl BlockIndex {
             median_time: self.median_time_of(&record),
             transactions: transactions + u64::from(record.tx_count.unwrap_or(0)),
         };
+        self.add_entry(hash, entry);
+    }
+
+    fn add_entry(&mut self, hash: BlockHash, entry: Entry) {
+        let (record, parent) = (entry.record, entry.record.header.prev_block);
+        self.len += 1;
+        if let Some(received) = record.received {
+            self.next_received = self.next_received.max(received + 1);
+        }
         if !entry.is_invalid() {
             self.header_tips.insert((record.chainwork, hash));
             if let Some(parent_record) = self.get(&parent) {
@@ -154,12 +174,12 @@ impl BlockIndex {
 
     /// Returns the number of blocks that `chain` shares with the chain ending at `hash`, and the
     /// blocks after the fork point up to `hash`, lowest first.
-    fn path_to(&self, chain: &[BlockHash], hash: &BlockHash) -> (usize, Vec<BlockHash>) {
+    fn path_to(&self, chain: &[BlockHash], hash: &BlockHash) -> (u32, Vec<BlockHash>) {
         let mut path = Vec::new();
         let mut at = *hash;
-        while let Some(entry) = self.entries.get(&at) {
-            let height = entry.record.height as usize;
-            if chain.get(height) == Some(&at) {
+        while let Some(entry) = self.entry(&at) {
+            let height = entry.record.height;
+            if self.hash_in(chain, height) == Some(at) {
                 path.reverse();
                 return (height + 1, path);
             }
@@ -170,8 +190,29 @@ impl BlockIndex {
         (0, path)
     }
 
-    pub fn get(&self, hash: &BlockHash) -> Option<&HeaderRecord> {
-        self.entries.get(hash).map(|entry| &entry.record)
+    /// The block at `height` of a chain that starts at `base`.
+    fn hash_in(&self, chain: &[BlockHash], height: u32) -> Option<BlockHash> {
+        match height.checked_sub(self.base) {
+            Some(position) => chain.get(position as usize).copied(),
+            None => self.archive.as_ref()?.hash_at(height),
+        }
+    }
+
+    /// How many of the lowest `count` blocks of a chain are in its vector.
+    const fn in_memory(&self, count: u32) -> usize {
+        count.saturating_sub(self.base) as usize
+    }
+
+    pub fn get(&self, hash: &BlockHash) -> Option<HeaderRecord> {
+        self.entry(hash).map(|entry| entry.record)
+    }
+
+    /// A block's record, its median time past and whether it is active, with one lookup.
+    pub fn describe(&self, hash: &BlockHash) -> Option<(HeaderRecord, u32, bool)> {
+        let entry = self.entry(hash)?;
+        let is_active =
+            !self.entries.contains_key(hash) || self.active_at(entry.record.height) == Some(*hash);
+        Some((entry.record, entry.median_time, is_active))
     }
 
     /// The number of updates of the active chain since startup, and how many of them disconnected
@@ -195,8 +236,8 @@ impl BlockIndex {
         })
     }
 
-    pub fn len(&self) -> usize {
-        self.entries.len()
+    pub const fn len(&self) -> usize {
+        self.len
     }
 
     /// Whether the block or an ancestor of it is invalid.
@@ -207,7 +248,7 @@ impl BlockIndex {
     }
 
     pub fn has_body(&self, hash: &BlockHash) -> bool {
-        self.entries.get(hash).is_some_and(|entry| entry.has_body())
+        self.entry(hash).is_some_and(|entry| entry.has_body())
     }
 
     pub fn tip(&self) -> (BlockHash, &HeaderRecord) {
@@ -221,21 +262,17 @@ impl BlockIndex {
     fn end_of(&self, chain: &[BlockHash]) -> (BlockHash, &HeaderRecord) {
         let hash = *chain
             .last()
-            .expect("every chain contains the genesis block");
-        (
-            hash,
-            self.get(&hash)
-                .expect("every block of a chain is in the index"),
-        )
+            .expect("every chain contains the block at its base");
+        (hash, &self.entries[&hash].record)
     }
 
     pub fn active_at(&self, height: u32) -> Option<BlockHash> {
-        self.active.get(height as usize).copied()
+        self.hash_in(&self.active, height)
     }
 
     pub fn is_active(&self, hash: &BlockHash) -> bool {
-        self.get(hash)
-            .is_some_and(|record| self.active_at(record.height) == Some(*hash))
+        self.describe(hash)
+            .is_some_and(|(_, _, is_active)| is_active)
     }
 
     /// The tip candidate with the most work; ties go to the first received.
@@ -244,17 +281,17 @@ impl BlockIndex {
     }
 
     /// The path from the active tip to `target`: the blocks to disconnect (highest first), the
-    /// blocks to connect (lowest first), and the height of the fork point.
+    /// blocks to connect (lowest first), and the height of the fork point. Call
+    /// [`BlockIndex::load_fork`] first.
     pub fn route(&self, target: &BlockHash) -> (Vec<BlockHash>, Vec<BlockHash>, u32) {
         let (shared, connect) = self.path_to(&self.active, target);
-        let disconnect = self.active[shared..].iter().rev().copied().collect();
-        let fork_height = u32::try_from(shared - 1).expect("heights are 32-bit");
-        (disconnect, connect, fork_height)
+        let disconnect = self.active[self.in_memory(shared)..].iter().rev();
+        (disconnect.copied().collect(), connect, shared - 1)
     }
 
     /// Updates the active chain after a route, or its first part, has been committed.
     pub fn set_active(&mut self, fork_height: u32, connected: &[BlockHash]) {
-        let shared = fork_height as usize + 1;
+        let shared = self.in_memory(fork_height + 1);
         self.tip_change_count += 1;
         self.rollback_count += u64::from(shared < self.active.len());
         self.active.truncate(shared);
@@ -283,10 +320,10 @@ impl BlockIndex {
     /// disconnected from genesis or lacks a body.
     pub fn restore_active(&mut self, tip: &BlockHash) -> bool {
         let (shared, path) = self.path_to(&self.active, tip);
-        if shared == 0 || !path.iter().all(|hash| self.has_body(hash)) {
+        if shared <= self.base || !path.iter().all(|hash| self.has_body(hash)) {
             return false;
         }
-        self.active.truncate(shared);
+        self.active.truncate(self.in_memory(shared));
         self.active.extend(path);
         self.prune_candidates();
         // Choose once, after loading. Choosing per header would switch between two long branches of
@@ -388,7 +425,10 @@ impl BlockIndex {
             highest
         };
         let (shared, path) = self.path_to(&self.best_headers, &best);
-        self.best_headers.truncate(shared);
+        if shared <= self.base && !self.load_fork(&best) {
+            return;
+        }
+        self.best_headers.truncate(self.in_memory(shared));
         self.best_headers.extend(path);
     }
 
@@ -396,14 +436,15 @@ impl BlockIndex {
     /// on the best header chain; linear in the length of any other branch.
     pub fn missing_bodies_towards(&self, hash: &BlockHash, max: usize) -> Vec<(u32, BlockHash)> {
         let (shared, branch) = self.path_to(&self.best_headers, hash);
-        let shared = &self.best_headers[..shared];
+        let start = shared.min(self.base);
+        let shared = &self.best_headers[..self.in_memory(shared)];
         // Blocks with a complete chain of bodies form a prefix, so binary search finds the first
         // gap.
         let linked = shared.partition_point(|hash| {
             self.get(hash)
                 .is_some_and(|record| record.received.is_some())
         });
-        let first = u32::try_from(linked).expect("heights are 32-bit");
+        let first = start + u32::try_from(linked).expect("heights are 32-bit");
         (first..)
             .zip(shared[linked..].iter().chain(&branch))
             .filter(|(_, hash)| !self.has_body(hash))
@@ -419,9 +460,9 @@ impl BlockIndex {
         old_tip: &BlockHash,
         lowest: u32,
     ) -> (BlockHash, Vec<BlockHash>, Vec<BlockHash>) {
-        let (below, entered) = self.active.split_at(lowest as usize + 1);
+        let (below, entered) = self.active.split_at(self.in_memory(lowest + 1));
         let (_, left) = self.path_to(below, old_tip);
-        (below[lowest as usize], left, entered.to_vec())
+        (below[self.in_memory(lowest)], left, entered.to_vec())
     }
 
     /// The ancestor of `hash` at `height`.
@@ -435,10 +476,9 @@ impl BlockIndex {
             if record.height == height {
                 return Some(at);
             }
-            let at_height = record.height as usize;
             for chain in [&self.active, &self.best_headers] {
-                if chain.get(at_height) == Some(&at) {
-                    return chain.get(height as usize).copied();
+                if self.hash_in(chain, record.height) == Some(at) {
+                    return self.hash_in(chain, height);
                 }
             }
             at = record.header.prev_block;
@@ -448,12 +488,15 @@ impl BlockIndex {
     /// Cumulative transaction count up to and including a block, valid once all those bodies are
     /// stored.
     pub fn transactions_up_to(&self, hash: &BlockHash) -> u64 {
-        self.entries.get(hash).map_or(0, |entry| entry.transactions)
+        self.entry(hash).map_or(0, |entry| entry.transactions)
     }
 
-    /// The median timestamp of a block and its ten predecessors.
+    /// The median timestamp of a known block and its ten predecessors; 0 before the genesis block.
     pub fn median_time_past(&self, hash: &BlockHash) -> u32 {
-        self.entries.get(hash).map_or(0, |entry| entry.median_time)
+        if *hash == BlockHash::ZERO {
+            return 0;
+        }
+        self.known_entry(hash).map_or(0, |entry| entry.median_time)
     }
 
     /// Computes the median time past of a header whose ancestors are in the index.
@@ -466,12 +509,12 @@ impl BlockIndex {
         let mut times = Vec::with_capacity(MEDIAN_TIME_SPAN);
         times.push(record.header.time);
         let mut at = record.header.prev_block;
-        while times.len() < MEDIAN_TIME_SPAN {
-            let Some(record) = self.get(&at) else {
+        while times.len() < MEDIAN_TIME_SPAN.min(record.height as usize + 1) {
+            let Some(entry) = self.known_entry(&at) else {
                 break;
             };
-            times.push(record.header.time);
-            at = record.header.prev_block;
+            times.push(entry.record.header.time);
+            at = entry.record.header.prev_block;
         }
         times
     }
@@ -480,7 +523,7 @@ impl BlockIndex {
     pub fn header_chain(&self, hash: &BlockHash) -> Option<HeaderChain> {
         let record = self.get(hash)?;
         let end = self.parent_context(hash)?;
-        let times = self.times_back_from(record);
+        let times = self.times_back_from(&record);
         Some(HeaderChain::new(end, times, record.chainwork))
     }
 

@@ -79,7 +79,7 @@ impl BlockIndex {
         let mut at = *hash;
         let found = loop {
             let record = self.get(&at)?;
-            if let Some(found) = known.get(&at).copied().or_else(|| decide(&at, record)) {
+            if let Some(found) = known.get(&at).copied().or_else(|| decide(&at, &record)) {
                 break found;
             }
             path.push(at);
@@ -96,12 +96,12 @@ impl BlockIndex {
             if self.is_active(at) {
                 return Some(record.height + 1);
             }
-            let below = self.best_headers.get(..=record.height as usize);
+            let below = self.best_headers.get(..self.in_memory(record.height + 1));
             let below = below.filter(|below| below.last() == Some(at))?;
             // During IBD the best header chain is far ahead of the tip, so find the fork point by
             // binary search.
             let shared = below.partition_point(|hash| self.is_active(hash));
-            Some(u32::try_from(shared).expect("heights are 32-bit"))
+            Some(self.base + u32::try_from(shared).expect("heights are 32-bit"))
         });
         shared.unwrap_or(0)
     }

@@ -81,7 +81,9 @@ fn spending_blocks() -> Vec<Block> {
 }
 
 fn everything(chain: &TestChain) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
-    chain.reader().store().dump()
+    let mut entries = chain.reader().store().dump();
+    entries.retain(|(column, key, _)| !is_of_archive(column, key));
+    entries
 }
 
 /// Every database entry and every submission result must be identical in all modes.

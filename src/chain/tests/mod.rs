@@ -1,5 +1,6 @@
 //! Tests of the chain engine. Name prefixes refer to the failure scenarios in `tests/faults.md`.
 
+mod archive;
 mod blocks;
 mod corruption_check;
 mod disk;
@@ -25,8 +26,19 @@ use crate::primitives::{Amount, Block, BlockHash, COIN, Decode, Encode, Txid, Un
 /// All database entries that depend only on the active chain.
 fn active_state(chain: &TestChain) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
     let mut entries = chain.reader().store().dump();
-    entries.retain(|(column, ..)| !matches!(*column, "headers" | "bodies"));
+    entries.retain(|(column, key, _)| !is_of_any_branch(column, key));
     entries
+}
+
+/// Whether an entry holds a block or a header, or says where the block index finds headers.
+fn is_of_any_branch(column: &str, key: &[u8]) -> bool {
+    let is_list = column == "meta" && key.starts_with(b"H");
+    matches!(column, "headers" | "bodies") || is_list || is_of_archive(column, key)
+}
+
+/// Whether an entry depends on when blocks were archived. The tests in `archive` check those.
+fn is_of_archive(column: &str, key: &[u8]) -> bool {
+    column == "meta" && matches!(key, [b'A' | b'B', ..] | b"archived")
 }
 
 fn tip(chain: &TestChain) -> BlockHash {

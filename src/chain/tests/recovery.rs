@@ -67,7 +67,7 @@ fn key_of(height: u32, block: &Block) -> Vec<u8> {
 /// All entries of the database in `dir` that depend only on the active chain.
 fn state_in(dir: &std::path::Path) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
     let mut entries = Store::open_read_only(dir).unwrap().dump();
-    entries.retain(|(column, ..)| !matches!(*column, "headers" | "bodies"));
+    entries.retain(|(column, key, _)| !is_of_any_branch(column, key));
     entries
 }
 

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use super::startup::{check_tip, linked_headers};
+use super::startup::{check_links, check_tip};
 use crate::chain::error::ChainError;
 use crate::chain::writer::to_chain_error;
 use crate::consensus::ChainSpec;
 use crate::primitives::CoinStats;
-use crate::storage::{SCHEMA_VERSION, Scan, StorageError, Store};
+use crate::storage::{SCHEMA_VERSION, Scan, StorageError, Store, UPGRADABLE_SCHEMA};
 
 /// The findings of [`inspect`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,7 +66,7 @@ pub fn inspect(
     let contradiction = match check_identity(&store, path, spec) {
         Ok(()) if store.is_blank()? => return Ok(None),
         Ok(()) if read_all => {
-            linked_headers(&store, &genesis).and_then(|_| check_tip(&store, &genesis))
+            check_links(&store, &genesis).and_then(|()| check_tip(&store, &genesis))
         }
         Ok(()) => check_tip(&store, &genesis),
         Err(
@@ -112,11 +112,13 @@ fn check_identity(store: &Store, path: &Path, spec: &ChainSpec) -> Result<(), Ch
             found,
             known,
         })),
-        Some(found) if found < known => Err(ChainError::Storage(StorageError::OlderSchema {
-            path: path_buf,
-            found,
-            known,
-        })),
+        Some(found) if found < UPGRADABLE_SCHEMA => {
+            Err(ChainError::Storage(StorageError::OlderSchema {
+                path: path_buf,
+                found,
+                known,
+            }))
+        }
         Some(_) if identity.chain_id != Some(spec.chain_id()) => {
             let error = StorageError::OtherNetwork {
                 path: path_buf,

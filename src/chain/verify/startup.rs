@@ -3,12 +3,10 @@
 //! Every commit updates all column families, so one that is behind or ahead shows at the tip. A few
 //! lookups confirm that each has the tip block's effects and that the height index ends at the tip.
 
-use std::collections::HashMap;
-
 use crate::chain::connect::touched_addresses;
 use crate::chain::error::ChainError;
-use crate::primitives::{Block, BlockHash, CoinStats, Work, coins_of};
-use crate::storage::{BodyState, HeaderRecord, StorageError, Store};
+use crate::primitives::{Block, BlockHash, CoinStats, coins_of};
+use crate::storage::{BodyState, SCHEMA_VERSION, StorageError, Store};
 
 type Check = Result<(), ChainError>;
 
@@ -37,33 +35,35 @@ pub(crate) fn check_is_new(store: &Store) -> Result<CoinStats, ChainError> {
     }
 }
 
-/// Loads all headers, sorted by height, and checks that each links to its parent.
-pub(crate) fn linked_headers(
-    store: &Store,
-    genesis: &BlockHash,
-) -> Result<Vec<(BlockHash, HeaderRecord)>, ChainError> {
-    let mut records = store.headers().collect::<Result<Vec<_>, _>>()?;
-    records.sort_by_key(|(_, record)| record.height);
-    check_links(&records, genesis)?;
-    Ok(records)
-}
-
 /// Checks that every header except genesis has a known parent, the parent's height plus one, and
-/// more chainwork. `records` must be sorted by height.
-fn check_links(records: &[(BlockHash, HeaderRecord)], genesis: &BlockHash) -> Check {
-    let mut known: HashMap<BlockHash, (u32, Work)> = HashMap::with_capacity(records.len());
-    for (hash, record) in records {
-        let parent = known.get(&record.header.prev_block);
-        let fits = parent.is_some_and(|(height, work)| {
-            height.checked_add(1) == Some(record.height) && *work < record.chainwork
-        });
-        if hash != genesis && !fits {
+/// more chainwork. It reads all headers, so it is not part of a startup.
+pub(crate) fn check_links(store: &Store, genesis: &BlockHash) -> Check {
+    let mut count = 0;
+    for entry in store.headers() {
+        let (hash, record) = entry?;
+        count += 1;
+        let fits = store
+            .header(&record.header.prev_block)?
+            .is_some_and(|parent| {
+                parent.height.checked_add(1) == Some(record.height)
+                    && parent.chainwork < record.chainwork
+            });
+        if hash != *genesis && !fits {
             return Err(corrupt(format!(
                 "header {hash} at height {} does not connect to its parent {}",
                 record.height, record.header.prev_block
             )));
         }
-        known.insert(*hash, (record.height, record.chainwork));
+    }
+    if store.identity()?.schema == Some(SCHEMA_VERSION) {
+        let archived = store.archived_count()?;
+        (0..archived).try_for_each(|height| store.summary(height).map(drop))?;
+        let found = archived as usize + store.unarchived_headers()?.len();
+        if found != count {
+            return Err(corrupt(format!(
+                "{count} headers are stored, but {found} are listed"
+            )));
+        }
     }
     Ok(())
 }

@@ -110,7 +110,8 @@ pub(super) const RESTORE_WALLET: &str = "Example:
 
 pub(super) const WALLET: &str = "Examples:
   quarry wallet phrase
-  quarry wallet passphrase";
+  quarry wallet passphrase
+  quarry wallet consolidate";
 
 pub(super) const NETWORK_KEY: &str = "Examples:
   quarry network-key new --out swarm.key

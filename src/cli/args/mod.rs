@@ -35,7 +35,7 @@ use crate::util::input::{clean, seconds};
 pub(crate) use lab_node::LabNodeArgs;
 pub(crate) use network::{NetworkArgs, NetworkCommand};
 pub(crate) use normalise::print_error;
-pub(crate) use send::SendArgs;
+pub(crate) use send::{ConsolidateArgs, SendArgs};
 
 /// A proof-of-work payment node for private networks, using Bitcoin's data formats.
 #[derive(Debug, Parser)]
@@ -228,7 +228,7 @@ pub(crate) enum Command {
     /// Restore a wallet from its recovery phrase (prompted for, or read from standard input)
     #[command(after_help = examples::RESTORE_WALLET)]
     RestoreWallet(RestoreArgs),
-    /// Show the recovery phrase or change the passphrase
+    /// Show the recovery phrase, change the passphrase, or merge small coins
     #[command(subcommand, after_help = examples::WALLET)]
     Wallet(WalletCommand),
     /// Generate the pre-shared key of a private network, for `up --network-key-file`
@@ -503,6 +503,8 @@ pub(crate) enum WalletCommand {
         #[arg(long)]
         remove: bool,
     },
+    /// Merge small coins into large ones, so that one payment can spend more; needs a running node
+    Consolidate(ConsolidateArgs),
 }
 
 /// Arguments of `peers`. Without a subcommand, it lists the connected peers.

@@ -4,6 +4,7 @@ mod balance;
 mod bench_miner;
 mod blocks;
 mod chain;
+mod consolidate;
 mod doctor;
 mod health;
 mod init;
@@ -121,7 +122,7 @@ fn in_context(context: &Context, command: &Command) -> CliResult {
     match command {
         Command::CreateWallet(args) => wallet::create(context, args),
         Command::RestoreWallet(args) => wallet::restore(context, args),
-        Command::Wallet(command) => wallet::secrets(context, command),
+        Command::Wallet(command) => wallet::run(context, command),
         Command::ListAddresses => wallet::list(context),
         Command::PrintBlockchain(args) => print::run(context, args),
         Command::GetBalance(args) => balance::run(context, args),

@@ -14,22 +14,14 @@ use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::funds::{self, Funds};
 use crate::cli::term::output::coins;
 use crate::cli::term::progress;
-use crate::cli::wallet_access;
+use crate::cli::wallet_access::{self, Signer};
 use crate::keys::Address;
 use crate::node::OfflineChain;
 use crate::primitives::{BlockHash, PubkeyHash, Txid, unix_now};
 use crate::rpc::results::SendFrom;
-use crate::rpc::{Client, ClientError, code};
+use crate::rpc::{Client, code};
 use crate::wallet::spend::tx_builder::{FeeTerms, anti_fee_sniping_lock_time};
 use crate::wallet::{Payment, PaymentError, Wallet, sign_prepared};
-
-/// Unlock timeout of the node's wallet, in seconds. It matters only if relocking after the payment
-/// fails.
-const UNLOCK_SECONDS: u64 = 60;
-
-/// Maximum number of unlock attempts per payment. A concurrent `send` may relock the wallet between
-/// our unlock and our payment.
-const UNLOCK_TRIES: u32 = 2;
 
 /// The result of a successful payment.
 struct Receipt {
@@ -58,12 +50,7 @@ pub(super) fn run(context: &Context, args: &SendArgs) -> CliResult {
     let from = from.transpose()?;
     let to = context.address("--to", &args.to)?;
     let mut wallet = wallet_access::open(context)?;
-    if let Some(from) = from.filter(|from| !wallet.owns(&from.pubkey_hash())) {
-        return Err(CliError::Failure(format!(
-            "--from: '{from}' is not an address of this wallet; list its addresses with `{}`",
-            context.wallet_command("list-addresses")
-        )));
-    }
+    wallet_access::check_owned(context, &wallet, "--from", from)?;
     let backend = match Backend::find(context, IfMissing::Fail)? {
         Backend::Online(client) => Backend::Online(wallet_access::load_in_node(context, client)?),
         offline @ Backend::Offline(_) => offline,
@@ -135,31 +122,13 @@ fn pay_online(
     from: Option<Address>,
     to: &Address,
 ) -> Result<Receipt, SendError> {
-    let rate = args.fee_rate.units_per_kilobyte();
     let params = json!([
         from.map_or("*".to_owned(), |from| from.to_string()),
         to.to_string(),
         coins(args.amount),
-        format!("{}.{:03}", rate / 1000, rate % 1000)
+        wallet_access::per_byte(args.fee_rate)
     ]);
-    let pay = || client.get::<SendFrom>("sendfrom", params.clone());
-    let mut response = pay();
-    if is_locked(&response) {
-        let passphrase = context.passphrase.existing()?;
-        for _ in 0..UNLOCK_TRIES {
-            let unlocked = client.call(
-                "walletpassphrase",
-                json!([passphrase.as_str(), UNLOCK_SECONDS]),
-            );
-            unlocked.map_err(rpc_failure)?;
-            response = pay();
-            if !is_locked(&response) {
-                break;
-            }
-        }
-        // If this fails, the unlock timeout relocks the wallet.
-        let _ = client.call("walletlock", json!([]));
-    }
+    let response = Signer::new(context, client).call::<SendFrom>("sendfrom", &params)?;
     let response = response.map_err(|error| match error {
         error if error.code() == Some(code::WALLET_INSUFFICIENT_FUNDS) => SendError::Funds,
         error => SendError::Other(rpc_failure(error)),
@@ -169,10 +138,6 @@ fn pay_online(
         fee: json!(response.fee),
         block: None,
     })
-}
-
-fn is_locked(response: &Result<SendFrom, ClientError>) -> bool {
-    matches!(response, Err(error) if error.code() == Some(code::WALLET_UNLOCK_NEEDED))
 }
 
 /// Pays without a node: builds the transaction from the database and mines it into a block. Prompts

@@ -159,10 +159,11 @@ fn find_used(context: &Context, wallet: &mut Wallet) -> CliResult<usize> {
     backend.close().map(|()| found)
 }
 
-/// Runs `wallet phrase` or `wallet passphrase`.
-pub(super) fn secrets(context: &Context, command: &WalletCommand) -> CliResult {
+/// Runs a subcommand of `wallet`.
+pub(super) fn run(context: &Context, command: &WalletCommand) -> CliResult {
     let mut wallet = wallet_access::open(context)?;
     match command {
+        WalletCommand::Consolidate(args) => super::consolidate::run(context, &wallet, args),
         WalletCommand::Phrase => {
             wallet_access::unlock(context, &mut wallet)?;
             let phrase = wallet.recovery_phrase().or_fail()?;

@@ -12,11 +12,12 @@ use super::{DataDir, NetworkDir};
 use crate::wallet::{files_of_wallet, wallets_dir};
 
 /// What a node writes in the directory of a network, besides its database and backups of that.
-const NETWORK_ENTRIES: [&str; 13] = [
+const NETWORK_ENTRIES: [&str; 14] = [
     "db.rebuild",
     "db.salvage",
     "db.verify",
     "index",
+    "wallet-index",
     "snapshots",
     ".cookie",
     "node.json",

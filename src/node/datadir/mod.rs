@@ -12,6 +12,7 @@
 //! <network>/joined.toml   the peer and the network key of `up --join`
 //! <network>/network.toml  chain spec of a network that `up --join` has replaced as the default
 //! <network>/snapshots     named snapshots
+//! <network>/wallet-index  confirmed transactions of large wallets, which can be deleted
 //! <network>/.cookie       RPC credentials, regenerated at each start
 //! <network>/node.json     process ID and addresses of the running node
 //! <network>/node.key      libp2p identity key
@@ -100,6 +101,11 @@ impl DataDir {
     /// Returns the path of the chain spec that is used when `--chain` is omitted.
     pub fn spec_file(&self) -> PathBuf {
         self.0.join("network.toml")
+    }
+
+    /// Returns the path of the log of a node that a lab runs in this directory.
+    pub(crate) fn lab_log_file(&self) -> PathBuf {
+        self.0.join("node.log")
     }
 
     /// Atomically writes `spec` to [`Self::spec_file`].

@@ -1,11 +1,13 @@
 //! [`Store`]: opening the database, checking its identity, committing batches and typed reads.
 
 mod addresses;
+mod archive;
 mod checkpoint;
 mod repair;
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use rocksdb::{
     BottommostLevelCompaction, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
@@ -29,7 +31,9 @@ pub use addresses::HistoryEntry;
 pub use repair::{Difference, Identity, Scan};
 
 /// Version of the database schema described in the [`storage`](crate::storage) documentation.
-pub const SCHEMA_VERSION: u32 = 3;
+pub const SCHEMA_VERSION: u32 = 4;
+/// The earlier version that [`Store::open`] upgrades. Its entries have the same formats.
+pub(crate) const UPGRADABLE_SCHEMA: u32 = 3;
 
 /// A column family with more SST files than this, and less data than [`COMPACT_BELOW_BYTES`], is
 /// compacted when the database is opened.
@@ -60,6 +64,8 @@ pub struct Store {
     path: PathBuf,
     /// `None` for a database that is opened for inspection or repair.
     write_buffers: Option<WriteBuffers>,
+    /// The error that was passed to [`Store::refuse_writes`].
+    read_failure: OnceLock<String>,
 }
 
 impl Store {
@@ -83,15 +89,17 @@ impl Store {
         let store = Self {
             db,
             write_buffers,
+            read_failure: OnceLock::new(),
             path: path.to_owned(),
         };
+        store.resize_buffers();
         store.check_identity(id, spec)?;
         store.compact_small_files()?;
         Ok(store)
     }
 
     /// Rejects a database of another schema or network. Writes the identity records into a new
-    /// database.
+    /// database, and upgrades one of the previous schema.
     fn check_identity(&self, id: &ChainId, spec: &str) -> Result<(), StorageError> {
         let path = || self.path.clone();
         let Some(version) = self.get(column::META, meta::SCHEMA)? else {
@@ -119,14 +127,14 @@ impl Store {
                     known,
                 });
             }
-            std::cmp::Ordering::Less => {
+            std::cmp::Ordering::Less if found != UPGRADABLE_SCHEMA => {
                 return Err(StorageError::OlderSchema {
                     path: path(),
                     found,
                     known,
                 });
             }
-            std::cmp::Ordering::Equal => {}
+            std::cmp::Ordering::Less | std::cmp::Ordering::Equal => {}
         }
         if self.get(column::META, meta::CHAIN_ID)?.as_deref() != Some(&id.as_bytes()[..]) {
             let stored = self.get(column::META, meta::SPEC)?.unwrap_or_default();
@@ -134,6 +142,9 @@ impl Store {
                 path: path(),
                 stored_spec: String::from_utf8_lossy(&stored).into_owned(),
             });
+        }
+        if found == UPGRADABLE_SCHEMA {
+            self.upgrade()?;
         }
         Ok(())
     }
@@ -150,19 +161,48 @@ impl Store {
             *count += 1;
             *bytes += file.size;
         }
-        let mut options = CompactOptions::default();
-        options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
         for name in column::ALL {
             if let Some((count, bytes)) = columns.get(name)
                 && *count > MAX_SMALL_FILES
                 && *bytes < COMPACT_BELOW_BYTES
             {
-                let column = self.column(name);
-                self.db
-                    .compact_range_cf_opt(column, None::<&[u8]>, None::<&[u8]>, &options);
+                self.compact(name);
             }
         }
         Ok(())
+    }
+
+    /// Rewrites all files of a column family.
+    fn compact(&self, name: &'static str) {
+        let mut options = CompactOptions::default();
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        let all = None::<&[u8]>;
+        self.db
+            .compact_range_cf_opt(self.column(name), all, all, &options);
+    }
+
+    fn resize_buffers(&self) {
+        if let Some(write_buffers) = &self.write_buffers {
+            write_buffers.resize(self.sequence());
+        }
+    }
+
+    /// Makes every later commit fail, after a read error that its caller cannot pass on.
+    pub(crate) fn refuse_writes(&self, error: &StorageError) {
+        if self.read_failure.set(error.to_string()).is_ok() {
+            tracing::error!(%error, "cannot read an old header; stop the node and run `quarry doctor`");
+        }
+    }
+
+    /// Fails after [`Store::refuse_writes`].
+    pub(crate) fn check_readable(&self) -> Result<(), StorageError> {
+        self.read_failure.get().map_or(Ok(()), |reason| {
+            Err(StorageError::Damaged {
+                column: column::HEADERS,
+                key: "archive".to_owned(),
+                reason: reason.clone(),
+            })
+        })
     }
 
     pub(super) fn column(&self, name: &'static str) -> &ColumnFamily {
@@ -194,9 +234,8 @@ impl Store {
     /// After any error the process must exit: only a restart reveals whether the batch reached the
     /// disk.
     pub fn commit(&self, batch: Batch<'_>, durability: Durability) -> Result<(), StorageError> {
-        if let Some(write_buffers) = &self.write_buffers {
-            write_buffers.resize(self.sequence());
-        }
+        self.check_readable()?;
+        self.resize_buffers();
         let mut options = WriteOptions::default();
         options.set_sync(durability == Durability::Synced);
         Ok(self.db.write_opt(batch.finish(), &options)?)
@@ -322,7 +361,17 @@ impl Store {
     /// # Errors
     /// Fails on an I/O error or a corrupt record.
     pub fn body(&self, hash: &BlockHash) -> Result<Option<Block>, StorageError> {
-        self.raw_body(hash)?
+        let record = self.header(hash)?;
+        record.map_or(Ok(None), |record| self.body_at(hash, record.height))
+    }
+
+    /// Like [`Self::body`], but saves the lookup of the height.
+    pub(crate) fn body_at(
+        &self,
+        hash: &BlockHash,
+        height: u32,
+    ) -> Result<Option<Block>, StorageError> {
+        self.get(column::BODIES, &keys::block(height, hash))?
             .map(|bytes| {
                 Block::from_bytes(&bytes).map_err(|error| {
                     StorageError::undecodable(column::BODIES, hash.as_bytes(), &error)

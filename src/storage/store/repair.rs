@@ -431,6 +431,7 @@ impl Store {
         Self {
             db,
             write_buffers: None,
+            read_failure: OnceLock::new(),
             path: path.to_owned(),
         }
     }

@@ -3,11 +3,13 @@
 //!
 //! The chain shows which transactions are confirmed now. The history adds those that have left the
 //! chain or the mempool, even while the wallet was closed. Unlike the journal, it is never pruned,
-//! so opening a wallet does not read it; a node streams it once, when it loads the wallet.
+//! so opening a wallet does not read it; a node streams it when it loads the wallet, from the last
+//! checkpoint of the wallet's index on.
 //!
 //! # Invariants
 //! - Lines have the journal's format, and are appended under the wallet's write lock.
-//! - Only an abandonment is fsynced. Whatever else a power loss removes is recorded again from the
+//! - Only an abandonment and a checkpoint cause an fsync.
+//!   Whatever else a power loss removes is recorded again from the
 //!   chain, the mempool or the journal, if it is still there.
 
 use std::fs::{File, OpenOptions};
@@ -15,19 +17,22 @@ use std::io::{BufRead, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
 use crate::os::files::{AtomicFile, Readers};
-use crate::primitives::{ChainId, Decode, Encode, PubkeyHash, Transaction};
+use crate::primitives::{ChainId, Decode, Encode, PubkeyHash, Transaction, sha256};
 
 use super::format::is_false;
 use super::io::{self, WriteLock};
 use super::journal::{parse_line, write_line};
 use crate::wallet::error::WalletError;
-use crate::wallet::tx_store::{BlockConflict, TxRecord};
+use crate::wallet::tx_store::{BlockConflict, HistoryMark, TxRecord};
 
 /// Suffix appended to the wallet file's path.
 const SUFFIX: &str = ".history";
+/// How much of the file a [`HistoryMark`] hashes: more than a hundred typical lines.
+const MARKED_BYTES: u64 = 64 << 10;
 
 /// The stored form of a [`TxRecord`].
 #[derive(Debug, Serialize, Deserialize)]
@@ -74,12 +79,23 @@ impl History {
     pub(crate) fn lines(
         self,
     ) -> Result<impl Iterator<Item = Result<Line, WalletError>>, WalletError> {
-        let file = self.open(OpenOptions::new().read(true))?;
-        let lines = file.into_iter();
+        Ok(self.lines_from(0)?.map_ok(|(_, line)| line))
+    }
+
+    /// Streams the valid lines from byte `offset` on, each with the offset at which it starts.
+    pub(crate) fn lines_from(
+        self,
+        mut offset: u64,
+    ) -> Result<impl Iterator<Item = Result<(u64, Line), WalletError>>, WalletError> {
+        let lines = self.open_at(offset)?.into_iter();
         let lines = lines.flat_map(|file| BufReader::new(file).split(b'\n'));
         let mut has_warned = false;
         Ok(lines.filter_map(move |line| {
-            let line = line.map(|line| parse_line(&self.wallet, &line));
+            let line = line.map(|line| {
+                let start = offset;
+                offset += line.len() as u64 + 1;
+                Some((start, parse_line(&self.wallet, &line)?))
+            });
             if matches!(line, Ok(None)) && !std::mem::replace(&mut has_warned, true) {
                 tracing::warn!(
                     file = %self.path.display(),
@@ -90,6 +106,42 @@ impl History {
             line.map_err(|source| io::io_error("read", &self.path, source))
                 .transpose()
         }))
+    }
+
+    /// Returns the size of the file in bytes.
+    pub(crate) fn size(&self) -> u64 {
+        self.path.metadata().map_or(0, |found| found.len())
+    }
+
+    /// Fsyncs the file, and returns a size that will survive a power loss.
+    pub(crate) fn sync(&self) -> Result<u64, WalletError> {
+        let synced = self.open_at(0)?.map_or(Ok(0), |file| {
+            let size = file.metadata()?.len();
+            file.sync_data().map(|()| size)
+        });
+        synced.map_err(|source| io::io_error("write", &self.path, source))
+    }
+
+    /// Returns the mark of the first `length` bytes. It also depends on the wallet's ID.
+    pub(crate) fn mark(&self, length: u64) -> Result<HistoryMark, WalletError> {
+        let start = length.saturating_sub(MARKED_BYTES);
+        let mut bytes = self.wallet.as_bytes().to_vec();
+        if let Some(file) = self.open_at(start)? {
+            let read = file.take(length - start).read_to_end(&mut bytes);
+            read.map_err(|source| io::io_error("read", &self.path, source))?;
+        }
+        Ok(HistoryMark {
+            length,
+            digest: sha256(&bytes),
+        })
+    }
+
+    fn open_at(&self, offset: u64) -> Result<Option<File>, WalletError> {
+        let file = self.open(OpenOptions::new().read(true))?;
+        let moved = file.map(|mut file| file.seek(SeekFrom::Start(offset)).map(|_| file));
+        moved
+            .transpose()
+            .map_err(|source| io::io_error("read", &self.path, source))
     }
 
     pub(crate) fn append(

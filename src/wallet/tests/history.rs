@@ -29,8 +29,8 @@ fn append(wallet: &Wallet, chain: ChainId, number: u32) {
 }
 
 fn read(wallet: &Wallet, chain: ChainId) -> Vec<TxRecord> {
-    let records = wallet.history(chain).expect("readable");
-    records.map(|record| record.expect("readable")).collect()
+    let records = wallet.history(chain, 0).expect("readable");
+    records.map(|record| record.expect("readable").1).collect()
 }
 
 /// Covers scenario W3.

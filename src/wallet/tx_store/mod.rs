@@ -1,15 +1,17 @@
 //! The transaction store: every transaction that ever concerned the wallet, and its UTXOs.
 //!
 //! The store records facts: the wallet's transactions in the active chain, the mempool's spends,
-//! and what the wallet sent or abandoned. It does no I/O; its owner supplies the facts, with a
+//! and what the wallet sent or abandoned. Its owner supplies the facts, with a
 //! predicate that identifies the wallet's addresses. Each [`TxStatus`] is derived from those facts
-//! by one rule, in `status`, and balances and coins follow from the statuses.
+//! by one rule, in `status`, and balances and coins follow from the statuses. A store is in
+//! memory, until a node moves its confirmed transactions to disk (`checkpoint`).
 //!
 //! # Invariants
 //! - A transaction is never removed. It is either in `confirmed` or in `unconfirmed`.
 //! - The confirmed UTXOs are the wallet's outputs that are unspent at `tip`.
 //! - A rescan followed by [`TxStore::restore`] rebuilds an equal store (W6 in `tests/faults.md`).
 
+mod checkpoint;
 mod confirmed;
 mod queries;
 mod records;
@@ -26,11 +28,12 @@ use confirmed::Confirmed;
 use transaction::{credits, inputs};
 use unconfirmed::{Entry, Unconfirmed};
 
+pub(crate) use checkpoint::HistoryMark;
 pub use queries::{ListedCoin, WalletBalances};
 pub(crate) use records::{BlockConflict, TxRecord};
 pub use transaction::{Payee, TxStatus, WalletTx};
 
-/// An in-memory view of the wallet's transactions, UTXOs and balances at one chain tip.
+/// A view of the wallet's transactions, UTXOs and balances at one chain tip.
 #[derive(Debug, Clone)]
 pub struct TxStore {
     maturity: u32,
@@ -43,9 +46,11 @@ pub struct TxStore {
     mempool_spends: HashMap<OutPoint, Txid>,
     /// The number of unconfirmed transactions that reserve each outpoint. No count is 0.
     reserved: HashMap<OutPoint, u32>,
-    /// Total value of the confirmed UTXOs that are not reserved, in satoshis.
+    /// Total value of the confirmed UTXOs that are not reserved, in satoshis. Subtractions
+    /// saturate, because an unreadable index must not cause a panic.
     free: u64,
-    /// The transactions whose [`TxRecord`] is new or has changed.
+    /// The transactions whose [`TxRecord`] is new or has changed. A checkpoint hands the
+    /// confirmed ones to `confirmed`.
     unsaved: HashSet<Txid>,
 }
 
@@ -116,8 +121,8 @@ impl TxStore {
             self.unsaved.insert(txid);
         }
         let (spent, made) = self.unreserved_values(&known);
-        self.free = self.free - spent + made;
-        self.confirmed.push(known);
+        self.free = self.free.saturating_sub(spent) + made;
+        self.confirmed.push(&known);
         self.remove_mempool_tx(&txid);
         self.update(self.unconfirmed.children(txid).collect());
     }
@@ -164,9 +169,10 @@ impl TxStore {
     /// passed to [`add_mempool_tx`](Self::add_mempool_tx).
     pub fn disconnect(&mut self, hash: &BlockHash, height: u32, block: &Block) {
         let mut undone = Vec::new();
-        while let Some(known) = self.confirmed.pop(hash) {
+        while let Some((known, was_unsaved)) = self.confirmed.pop(hash) {
+            self.unsaved.extend(was_unsaved.then_some(known.txid));
             let (spent, made) = self.unreserved_values(&known);
-            self.free = self.free - made + spent;
+            self.free = self.free.saturating_sub(made) + spent;
             undone.push(known);
         }
         self.tip = (block.header.prev_block, height.saturating_sub(1));
@@ -263,10 +269,11 @@ impl TxStore {
         abandoned: bool,
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
-        if let Some(mut known) = self.confirmed.get(&txid) {
+        let mark_sent = |known: &mut WalletTx| {
             known.mark_sent(tx);
             known.seen = known.seen.min(time);
-            self.confirmed.update_metadata(known);
+        };
+        if self.confirmed.update(&txid, mark_sent).is_some() {
             return;
         }
         let mut entry = self.take_or_new(tx, txid, time, owns);
@@ -302,7 +309,7 @@ impl TxStore {
     pub(crate) fn touches(&self, tx: &Transaction, owns: &dyn Fn(&PubkeyHash) -> bool) -> bool {
         let outputs = tx.outputs.iter();
         let mut hashes = outputs.filter_map(|out| out.script_pubkey.as_p2pkh());
-        inputs(tx).any(|point| self.output(&point).is_some()) || hashes.any(|hash| owns(&hash))
+        hashes.any(|hash| owns(&hash)) || inputs(tx).any(|point| self.output(&point).is_some())
     }
 
     /// Takes the entry of an unconfirmed transaction, or makes one that is first seen at `time`.
@@ -339,7 +346,7 @@ impl TxStore {
             let count = self.reserved.entry(point).or_default();
             *count += 1;
             if *count == 1 {
-                self.free -= self.confirmed_value(&point);
+                self.free = self.free.saturating_sub(self.confirmed_value(&point));
             }
         }
         self.unconfirmed.insert(entry);

@@ -7,6 +7,8 @@ use std::ops::RangeInclusive;
 use super::transaction::{UNCONFIRMED, credits, inputs};
 use super::{Payee, TxStatus, TxStore, WalletTx};
 use crate::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction, Txid};
+use crate::storage::Order;
+use crate::wallet::balance::{AddressCoins, BalanceContext};
 
 /// The wallet's balances, in the categories of Bitcoin Core's `getbalances`. No coin counts twice.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -55,7 +57,7 @@ impl TxStore {
             *sum += coin.coin.value.units();
         }
         WalletBalances {
-            trusted: amount((self.free - immature).saturating_add(own)),
+            trusted: amount(self.free.saturating_sub(immature).saturating_add(own)),
             pending: amount(pending),
             immature: amount(immature),
         }
@@ -139,6 +141,42 @@ impl TxStore {
         }))
     }
 
+    /// Returns the confirmed unspent outputs, of one address or of all, from the value `start` on.
+    pub(crate) fn unspent_by_value(
+        &self,
+        address: Option<PubkeyHash>,
+        start: Amount,
+        order: Order,
+    ) -> impl Iterator<Item = ListedCoin> {
+        self.listed_all(self.confirmed.coins_by_value(address, start, order))
+    }
+
+    /// Returns the number of confirmed transactions of an address and its confirmed coins, or
+    /// `None` if it has no transaction. The cost does not depend on their number.
+    pub(crate) fn address_coins(
+        &self,
+        owner: PubkeyHash,
+        involved: &HashSet<OutPoint>,
+    ) -> Option<(usize, AddressCoins)> {
+        let totals = self.confirmed.address(&owner)?;
+        let immature = self
+            .confirmed
+            .coins_mined_at(self.height_below(self.maturity)..);
+        let involved = involved
+            .iter()
+            .filter_map(|point| Some((*point, self.confirmed.coin(point)?)));
+        let coins = AddressCoins {
+            context: BalanceContext {
+                tip_height: self.tip.1,
+                coinbase_maturity: self.maturity,
+            },
+            owner,
+            units: totals.units,
+            special: immature.chain(involved).collect(),
+        };
+        Some((totals.transactions, coins))
+    }
+
     fn listed_all<'b>(
         &'b self,
         coins: impl Iterator<Item = (OutPoint, Coin)> + 'b,
@@ -205,7 +243,7 @@ impl TxStore {
     }
 
     /// Returns the unspent wallet outputs of mempool transactions.
-    fn mempool_coins(&self) -> Vec<ListedCoin> {
+    pub(crate) fn mempool_coins(&self) -> Vec<ListedCoin> {
         let mut trust = HashMap::new();
         let mut listed = Vec::new();
         for tx in self.unconfirmed.in_mempool() {
@@ -378,7 +416,7 @@ impl TxStore {
         let mut inactive = unconfirmed
             .filter(|tx| tx.place != TxStatus::Mempool)
             .peekable();
-        let mut confirmed = self.confirmed.since(0).rev().peekable();
+        let mut confirmed = self.confirmed.since(0, Order::Descending).peekable();
         let merged = std::iter::from_fn(move || {
             let next = confirmed.peek().map(|tx| match tx.place {
                 TxStatus::Block { time, .. } => u64::from(time),
@@ -396,7 +434,10 @@ impl TxStore {
 
     /// Like [`history`](Self::history), but omits transactions confirmed below `height`.
     pub fn history_since(&self, height: u32) -> impl Iterator<Item = Cow<'_, WalletTx>> {
-        let confirmed = self.confirmed.since(height).map(Cow::Owned);
+        let confirmed = self
+            .confirmed
+            .since(height, Order::Ascending)
+            .map(Cow::Owned);
         confirmed.chain(self.unconfirmed.iter().map(|it| Cow::Borrowed(&it.view)))
     }
 }

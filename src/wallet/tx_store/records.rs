@@ -1,12 +1,16 @@
 //! The facts that a rescan cannot recover, in the form in which they are saved and restored.
 
-use std::collections::HashSet;
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{TxStatus, TxStore};
+use super::{TxStatus, TxStore, WalletTx};
 use crate::primitives::{BlockHash, OutPoint, PubkeyHash, Transaction, Txid};
+
+/// Unsaved transactions that are read from disk at a time. This bounds memory when a wallet's whole
+/// history is saved.
+const MAX_UNSAVED_READ: usize = 1_000;
 
 /// What the wallet remembers about a transaction. A later record replaces an earlier one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,41 +52,52 @@ impl BlockConflict {
 }
 
 impl TxStore {
-    /// Applies saved records, oldest first, after a rescan and before the mempool is loaded. Their
+    /// Applies the next saved record, after a rescan and before the mempool is loaded. Its
     /// conflicts must be limited to blocks of the store's chain.
-    pub(crate) fn restore(
+    pub(crate) fn restore(&mut self, record: TxRecord, owns: &dyn Fn(&PubkeyHash) -> bool) {
+        let txid = record.tx.txid();
+        match self
+            .confirmed
+            .update(&txid, |known| known.seen = record.seen)
+        {
+            Some(_) if record.abandoned => {
+                self.unsaved.insert(txid);
+            }
+            Some(status) => self.mark_saved(&txid, &status),
+            None if self.touches(&record.tx, owns) => self.restore_unconfirmed(txid, record, owns),
+            // The wallet file may be older than its history, and lack some keys.
+            None => {}
+        }
+    }
+
+    pub(super) fn restore_unconfirmed(
         &mut self,
-        records: impl Iterator<Item = TxRecord>,
+        txid: Txid,
+        record: TxRecord,
         owns: &dyn Fn(&PubkeyHash) -> bool,
     ) {
-        for record in records {
-            // The wallet file may be older than its history, and lack some keys.
-            if !self.touches(&record.tx, owns) {
-                continue;
-            }
-            let txid = record.tx.txid();
-            if let Some(mut known) = self.confirmed.get(&txid) {
-                known.seen = record.seen;
-                self.confirmed.update_metadata(known);
-            } else {
-                let mut entry = self.take_or_new(&record.tx, txid, record.seen, owns);
-                entry.view.seen = record.seen;
-                (entry.abandoned, entry.conflicts) = (record.abandoned, record.conflicts);
-                self.put(entry);
-            }
-            if record.abandoned && self.confirmed.contains(&txid) {
-                self.unsaved.insert(txid);
-            } else {
-                self.unsaved.remove(&txid);
-            }
-        }
-        // Derive nothing from outdated records, because abandonment is inherited for good.
+        let mut entry = self.take_or_new(&record.tx, txid, record.seen, owns);
+        entry.view.seen = record.seen;
+        (entry.abandoned, entry.conflicts) = (record.abandoned, record.conflicts);
+        self.put(entry);
+        self.unsaved.remove(&txid);
+    }
+
+    /// Derives the statuses after the last record. An outdated record must not count, because
+    /// abandonment is inherited for good.
+    pub(crate) fn finish_restore(&mut self) {
         self.update(self.unconfirmed_txids());
     }
 
-    /// Returns the transactions whose records must be saved: confirmed ones in chain order, then
-    /// the rest in the order first seen.
-    pub(crate) fn unsaved(&self) -> Vec<Txid> {
+    /// Returns the next transactions whose records must be saved: confirmed ones in chain order,
+    /// then the rest in the order first seen.
+    pub(crate) fn unsaved(&mut self) -> Vec<WalletTx> {
+        let on_disk = self.confirmed.unsaved(MAX_UNSAVED_READ);
+        if !on_disk.is_empty() {
+            return on_disk;
+        }
+        // Iterating takes time linear in the capacity that a rescan has left.
+        self.unsaved.shrink_to_fit();
         let mut txids = Vec::from_iter(self.unsaved.iter().copied());
         txids.sort_by_cached_key(|txid| {
             let position = match self.confirmed.status(txid) {
@@ -91,33 +106,38 @@ impl TxStore {
             };
             (self.unconfirmed.get(txid).map(|it| it.order()), position)
         });
-        txids
+        let all = txids.iter().filter_map(|txid| self.transaction(txid));
+        all.map(Cow::into_owned).collect()
     }
 
-    /// Notes that all records have been saved.
-    pub(crate) fn mark_saved(&mut self) {
-        // A new set, because iterating takes time linear in the capacity left by a rescan.
-        self.unsaved = HashSet::new();
+    /// Notes that the record of a transaction has been saved.
+    pub(crate) fn mark_saved(&mut self, txid: &Txid, status: &TxStatus) {
+        self.unsaved.remove(txid);
+        self.confirmed.remove_unsaved(status);
     }
 
     /// Returns a transaction's record. The store has no copy of a confirmed transaction, so `read`
-    /// must supply it, given the hash of its block and its index there.
+    /// must supply it, given the hash and height of its block and its index there.
     pub(crate) fn record<E>(
         &self,
-        txid: &Txid,
-        read: impl FnOnce(BlockHash, u32) -> Result<Option<Transaction>, E>,
+        known: &WalletTx,
+        read: impl FnOnce((BlockHash, u32), u32) -> Result<Option<Transaction>, E>,
     ) -> Result<Option<TxRecord>, E> {
-        if let Some(known) = self.confirmed.get(txid)
-            && let TxStatus::Block { hash, index, .. } = known.place
+        if let TxStatus::Block {
+            hash,
+            height,
+            index,
+            ..
+        } = known.place
         {
-            return Ok(read(hash, index)?.map(|tx| TxRecord {
+            return Ok(read((hash, height), index)?.map(|tx| TxRecord {
                 tx: Arc::new(tx),
                 seen: known.seen,
                 abandoned: false,
                 conflicts: Vec::new(),
             }));
         }
-        Ok(self.unconfirmed.get(txid).map(|entry| TxRecord {
+        Ok(self.unconfirmed.get(&known.txid).map(|entry| TxRecord {
             tx: Arc::clone(&entry.tx),
             seen: entry.view.seen,
             abandoned: entry.abandoned,

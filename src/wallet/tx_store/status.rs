@@ -16,7 +16,7 @@ impl TxStore {
         let foreign = entry.conflicts.iter().map(|it| (it.block, it.height));
         let own = inputs(&entry.tx).filter_map(|point| {
             self.confirmed
-                .status(self.confirmed.spender(&point)?)?
+                .status(&self.confirmed.spender(&point)?)?
                 .block()
         });
         let inherited = parents().filter_map(|place| place.conflicting_block());
@@ -109,7 +109,16 @@ impl TxStore {
     pub fn spenders(&self, point: &OutPoint) -> impl Iterator<Item = &Txid> {
         let reserves = |txid: &&Txid| self.status(txid).is_some_and(|it| it.reserves_inputs());
         let unconfirmed = self.unconfirmed.spenders(*point).filter(reserves);
-        self.confirmed.spender(point).into_iter().chain(unconfirmed)
+        // Users of the library have no store with a checkpoint. The node calls `has_spender`.
+        self.confirmed
+            .borrowed_spender(point)
+            .into_iter()
+            .chain(unconfirmed)
+    }
+
+    /// Returns whether a confirmed, mempool or inactive wallet transaction spends any output.
+    pub(crate) fn has_spender(&self, point: &OutPoint) -> bool {
+        self.reserved.contains_key(point) || self.confirmed.spender(point).is_some()
     }
 
     /// Returns the unconfirmed transactions that spend one of `entry`'s inputs, including itself.

@@ -192,7 +192,8 @@ async fn start_and_run(
     // The node starts again after each restore of a snapshot.
     let mut handover = None;
     loop {
-        let node = match node::start(&config, handover, stop.child_token()).await {
+        let start = node::start(&config, handover, stop.child_token());
+        let node = match with_progress(start, report.caller.as_ref()).await {
             Ok(node) => node,
             Err(StartError::Stopped) => return Ok(()),
             Err(error) => return Err(error).or_fail(),
@@ -200,6 +201,19 @@ async fn start_and_run(
         handover = run_node(&context, &config, node, report).await?;
         if handover.is_none() || stop.is_cancelled() {
             return Ok(());
+        }
+    }
+}
+
+/// Awaits `work`, and shows the progress that it logs to the caller of `--detach`.
+async fn with_progress<T>(work: impl Future<Output = T>, caller: Option<&WaitingCaller>) -> T {
+    let mut work = std::pin::pin!(work);
+    loop {
+        if let Ok(result) = tokio::time::timeout(Duration::from_secs(1), &mut work).await {
+            return result;
+        }
+        if let Some((caller, line)) = caller.zip(crate::util::progress::take_latest()) {
+            caller.note(&line);
         }
     }
 }

@@ -18,7 +18,7 @@ fn exists(path: &Path) -> bool {
 
 /// Returns the path of the file that receives a node's standard error.
 pub(crate) fn log_file(node: &DataDir) -> PathBuf {
-    node.path().join("node.log")
+    node.lab_log_file()
 }
 
 /// Deletes the selected chains of these nodes. A node that has no chain left also loses its wallets

@@ -12,7 +12,10 @@ use crate::rpc::json::amount::amount;
 use crate::rpc::methods::consistent_read::read_consistent;
 use crate::rpc::results::{DecimalAmount, GetAddressBalance};
 use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
-use crate::wallet::{self, BalanceContext, BalanceSnapshot, OwnedAddress, Wallet, check_label};
+use crate::util::build::IS_FOR_TESTS;
+use crate::wallet::{
+    self, AddressCoins, BalanceContext, Balances, OwnedAddress, TxStore, Wallet, check_label,
+};
 use crate::wallet_service::OpenWallet;
 use crate::wallet_service::addresses::{groupings, labelled};
 
@@ -135,17 +138,7 @@ fn getaddressbalance(call: &Call<'_>) -> RpcResult {
     let address = call
         .args
         .required_address("address", call.context.spec().address_version)?;
-    let transactions = db_read(call.context.reader().history_len(&address))?;
-    let ledger = ledger(call.context, address)?;
-    let sums = ledger.balances();
-    let confirmed = [sums.spendable, sums.immature, sums.being_spent];
-    let overflow = || {
-        RpcError::new(
-            code::DATABASE_ERROR,
-            "address balance exceeds the maximum money supply",
-        )
-    };
-    let balance = Amount::checked_sum(confirmed).ok_or_else(overflow)?;
+    let (transactions, (balance, sums)) = address_balance(call.context, address)?;
     Ok(json!(GetAddressBalance {
         address: call.context.address(address),
         balance: DecimalAmount(balance),
@@ -390,24 +383,43 @@ pub(crate) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcE
         .map_err(|error| RpcError::invalid_address(text, &error))
 }
 
-/// The confirmed and unconfirmed coins of any address, read at one tip unless blocks arrive faster
-/// than the read. The mempool is read first, so a transaction mined in between counts once, as
-/// confirmed.
-fn ledger(context: &RpcContext, address: PubkeyHash) -> Result<BalanceSnapshot, RpcError> {
+/// Transactions from which on an address's balance is taken from a loaded wallet that has it.
+/// Reading fewer from the chain is as fast, and waits for no wallet.
+const MANY_TRANSACTIONS: usize = if IS_FOR_TESTS { 100 } else { 2_000 };
+
+/// The number of transactions and the balances of any address, read at one tip unless blocks arrive
+/// faster than the read. The mempool is read first, so a transaction mined in between counts once,
+/// as confirmed.
+fn address_balance(
+    context: &RpcContext,
+    address: PubkeyHash,
+) -> Result<(usize, (Amount, Balances)), RpcError> {
     let reader = context.reader();
-    let ((pending, coins), stats) = read_consistent(
-        // UTXO statistics are written atomically with the coins; the tip is published later.
-        || db_read(reader.coin_stats()),
-        || {
-            let pending = context.mempool.address_transactions_blocking(address);
-            Ok((pending, db_read(reader.address_coins(&address))?))
-        },
-    )?;
-    let ledger_context = BalanceContext {
-        tip_height: stats.height,
-        coinbase_maturity: wallet::coinbase_confirmations(context.spec()),
+    let is_large = reader
+        .each_history_since(&address, 0)
+        .nth(MANY_TRANSACTIONS)
+        .is_some();
+    let read = || {
+        let pending = context.mempool.address_transactions_blocking(address);
+        let involved = AddressCoins::involved(&pending);
+        let query = |store: &TxStore| store.address_coins(address, &involved);
+        if is_large
+            && let Some((count, coins)) = context
+                .wallet
+                .find_in_stores(&context.wallet_context(), query)
+        {
+            return Ok((count, coins.balances(&pending)?));
+        }
+        let at = BalanceContext {
+            tip_height: db_read(reader.coin_stats())?.height,
+            coinbase_maturity: wallet::coinbase_confirmations(context.spec()),
+        };
+        let coins = AddressCoins::read(at, address, reader.each_address_coin(&address), &involved);
+        Ok((
+            db_read(reader.history_len(&address))?,
+            db_read(coins)?.balances(&pending)?,
+        ))
     };
-    let pending = pending.iter().map(|(txid, tx)| (*txid, &**tx));
-    let owns = |hash: &PubkeyHash| *hash == address;
-    Ok(BalanceSnapshot::new(ledger_context, owns, coins, pending)?)
+    // UTXO statistics are written atomically with the coins; the tip is published later.
+    Ok(read_consistent(|| db_read(reader.coin_stats()), read)?.0)
 }

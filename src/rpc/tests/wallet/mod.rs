@@ -5,6 +5,7 @@ mod building;
 mod clients;
 mod descriptors;
 mod history;
+mod index;
 mod joinpsbts;
 mod keys;
 mod options;

@@ -320,19 +320,21 @@ impl Model {
     }
 
     fn unsaved_records(&self) -> Vec<TxRecord> {
-        let read = |hash: BlockHash, index: u32| {
+        let read = |(hash, _): (BlockHash, u32), index: u32| {
             let block = self.blocks.iter().find(|block| block.hash() == hash);
             let block = block.ok_or("the block is not in the chain")?;
             Ok::<_, &str>(block.transactions.get(index as usize).cloned())
         };
-        let unsaved = self.store.unsaved().into_iter();
-        let records = unsaved.map(|txid| self.store.record(&txid, read).expect("readable"));
+        let unsaved = self.store.clone().unsaved().into_iter();
+        let records = unsaved.map(|tx| self.store.record(&tx, read).expect("readable"));
         records.flatten().collect()
     }
 
     fn save(&mut self) {
         self.history.extend(self.unsaved_records());
-        self.store.mark_saved();
+        for tx in self.store.unsaved() {
+            self.store.mark_saved(&tx.txid, &tx.place);
+        }
     }
 
     fn restart(&mut self) {
@@ -361,7 +363,10 @@ impl Model {
                 .conflicts
                 .retain(|it| spends.values().any(|spend| spend == it));
         }
-        store.restore(records.iter().cloned(), &owns);
+        for record in &records {
+            store.restore(record.clone(), &owns);
+        }
+        store.finish_restore();
         for tx in &self.sent {
             let last = records.iter().rfind(|record| *record.tx == *tx);
             store.add_sent_tx(tx, tx.txid(), 5, last.is_some_and(|it| it.abandoned), &owns);

@@ -1,346 +1,386 @@
-//! Compact storage for the wallet's confirmed transactions and UTXOs.
-//!
-//! These stay in memory while the wallet is loaded, so their size determines a node's long-term
-//! memory growth. The chain changes only at its tip, so they are kept in stack-like tables whose
-//! rows refer to each other by index. Each block hash and txid is stored once, and a [`WalletTx`]
-//! is assembled on demand.
+//! The wallet's confirmed transactions and UTXOs, in tables that can move to disk.
 //!
 //! A *credit* is an output that pays the wallet; a *debit* is an input that spends a credit.
 //!
 //! # Invariants
-//! - Every table is in chain order, and a transaction's credits are in output order.
-//! - A credit is in `coins` if and only if it has no spender.
+//! - A credit is in the tables of UTXOs if and only if it has no spender.
 //! - [`Confirmed::pop`] exactly undoes [`Confirmed::push`] and returns its argument.
+//! - Nothing panics if a row is absent, because an unreadable row counts as absent.
 
+mod rows;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
-use std::num::NonZeroU32;
-use std::ops::{Range, RangeFrom, RangeInclusive};
+use std::borrow::Cow;
+use std::ops::{RangeFrom, RangeInclusive};
 
-use indexmap::IndexMap;
-use itertools::Itertools;
+use itertools::{Either, Itertools};
+use serde::{Deserialize, Serialize};
 
-use super::transaction::{Payee, TxStatus, WalletTx};
+use super::transaction::{TxStatus, WalletTx};
 use crate::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Txid};
+use crate::storage::{AnyTable, Order, Table};
+use rows::{
+    AddressRow, CoinRow, Location, OutputRow, Position, RawTxid, TxRow, descending, key,
+    output_key, position,
+};
+
+/// The bits of a UTXO's kind. Coinbase outputs may be immature, and those without value accumulate
+/// once the subsidy ends (after 4,950 blocks on regtest).
+const MINED: u8 = 1;
+const ZERO_VALUE: u8 = 2;
+/// The coins of an address with more transactions are filtered from all coins, not sorted in memory.
+const MAX_SORTED: usize = if cfg!(test) { 8 } else { 50_000 };
 
 /// The wallet's confirmed transactions, with indexes of their unspent outputs.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Confirmed {
-    /// The blocks that contain a wallet transaction.
-    blocks: Vec<BlockRow>,
-    transactions: IndexMap<Txid, TxRow>,
-    /// Outputs that pay the wallet, spent or unspent.
-    credits: Vec<CreditRow>,
-    /// Indexes into `credits`, one for each input that spends a wallet output.
-    debits: Vec<u32>,
-    coins: Coins,
+    /// By position.
+    transactions: Table<b'T', 8, TxRow>,
+    /// By txid.
+    locations: Table<b'L', 32, Location>,
+    /// Credits by outpoint.
+    outputs: Table<b'O', 36, OutputRow>,
+    /// UTXOs by kind, position and output index.
+    by_age: Table<b'U', 13, CoinRow>,
+    /// UTXOs by descending value, position and output index.
+    by_value: Table<b'V', 20, CoinRow>,
+    /// UTXOs by address, and then as in `by_value`.
+    by_address: Table<b'A', 40, CoinRow>,
+    addresses: Table<b'S', 20, AddressRow>,
+    /// By position, transactions that the wallet's history lacks. A rescan can find millions.
+    unsaved: Table<b'N', 8, ()>,
+    pub(super) counters: Counters,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct BlockRow {
-    hash: BlockHash,
-    height: u32,
-    time: u32,
-}
-
-/// The fields of a [`WalletTx`] that are not stored in the other tables.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct TxRow {
-    block: u32,
-    /// The transaction's position in its block.
-    index: u32,
-    /// A transaction's credits and debits end where those of the next transaction begin.
-    first_credit: u32,
-    first_debit: u32,
-    payees: Box<[Payee]>,
-    fee: Option<Amount>,
-    seen: u64,
-    is_coinbase: bool,
-    is_own: bool,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct CreditRow {
-    output: Payee,
-    tx: u32,
-    /// Index of the spending transaction. Never 0, since the first transaction has no credit to
-    /// spend.
-    spender: Option<NonZeroU32>,
-}
-
-/// Converts a table index to its stored width.
-fn number(index: usize) -> u32 {
-    u32::try_from(index).expect("a table has fewer than 2^32 rows, which would take 160 GB")
+/// The part of [`Confirmed`] that is not in a table.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct Counters {
+    transactions: usize,
+    /// No unsaved transaction has a lower position. Reading from there skips the deleted rows.
+    first_unsaved: Option<Position>,
+    /// Likewise, no transaction has a higher position.
+    last: Position,
 }
 
 impl Confirmed {
+    pub(super) fn tables(&mut self) -> [&mut dyn AnyTable; 8] {
+        [
+            &mut self.transactions,
+            &mut self.locations,
+            &mut self.outputs,
+            &mut self.by_age,
+            &mut self.by_value,
+            &mut self.by_address,
+            &mut self.addresses,
+            &mut self.unsaved,
+        ]
+    }
+
     /// Appends the wallet's next transaction in chain order. It must not be stored already.
-    ///
-    /// # Panics
-    /// If the transaction is unconfirmed, or one of its debits is not an earlier credit.
-    pub(super) fn push(&mut self, tx: WalletTx) {
-        let TxStatus::Block {
-            hash,
-            height,
-            index,
-            time,
-        } = tx.place
-        else {
-            unreachable!("callers push only confirmed transactions");
+    pub(super) fn push(&mut self, tx: &WalletTx) {
+        let row = TxRow::new(tx);
+        let location = row.location;
+        self.transactions.insert(location.position(), row);
+        self.locations.insert(tx.txid.to_bytes(), location);
+        self.counters.last = self.counters.last.max(location.position());
+        for (point, _) in &tx.debits {
+            self.set_spender(*point, Some(RawTxid(tx.txid)));
+        }
+        for (point, output) in outputs_of(tx, location) {
+            self.outputs.insert(output_key(&point), output);
+            self.set_unspent(point, &output, true);
+        }
+        self.count(tx, 1);
+    }
+
+    /// Removes and returns the last transaction, if it is in `block`. Also returns whether it was
+    /// [listed as unsaved](Self::add_unsaved).
+    pub(super) fn pop(&mut self, block: &BlockHash) -> Option<(WalletTx, bool)> {
+        let (_, row) = self
+            .transactions
+            .range([0; 8]..=self.counters.last, Order::Descending)
+            .next()?;
+        let location = row.location;
+        self.counters.last = location.position();
+        let tx = (location.block == block.to_bytes()).then(|| row.transaction())?;
+        let was_unsaved = self.unsaved.get(&location.position()).is_some();
+        self.remove_unsaved(&tx.place);
+        self.transactions.remove(location.position());
+        self.locations.remove(tx.txid.to_bytes());
+        for (point, output) in outputs_of(&tx, location) {
+            self.outputs.remove(output_key(&point));
+            self.set_unspent(point, &output, false);
+        }
+        for (point, _) in &tx.debits {
+            self.set_spender(*point, None);
+        }
+        self.count(&tx, -1);
+        Some((tx, was_unsaved))
+    }
+
+    fn set_spender(&mut self, point: OutPoint, spender: Option<RawTxid>) {
+        if let Some(output) = self.outputs.get(&output_key(&point)).map(Cow::into_owned) {
+            self.outputs
+                .insert(output_key(&point), OutputRow { spender, ..output });
+            self.set_unspent(point, &output, spender.is_none());
+        }
+    }
+
+    /// Adds a credit to the tables of UTXOs, or removes it.
+    fn set_unspent(&mut self, point: OutPoint, output: &OutputRow, is_unspent: bool) {
+        let coin = output.coin;
+        let kind =
+            u8::from(coin.is_coinbase) * MINED + u8::from(coin.value == Amount::ZERO) * ZERO_VALUE;
+        let (position, vout) = (
+            position(coin.height, output.index),
+            point.vout.to_be_bytes(),
+        );
+        let by_age = key(&[&[kind], &position, &vout], 0);
+        let by_value: [u8; 20] = key(&[&descending(coin.value), &position, &vout], 0);
+        let by_address = key(&[coin.pubkey_hash.as_bytes(), &by_value], 0);
+        if is_unspent {
+            let row = CoinRow::new(point, coin);
+            self.by_age.insert(by_age, row);
+            self.by_value.insert(by_value, row);
+            self.by_address.insert(by_address, row);
+        } else {
+            self.by_age.remove(by_age);
+            self.by_value.remove(by_value);
+            self.by_address.remove(by_address);
+        }
+    }
+
+    /// Adds a transaction to the totals with a `sign` of 1, and removes it with -1.
+    fn count(&mut self, tx: &WalletTx, sign: i8) {
+        let step = |count: usize| count.saturating_add_signed(sign.into());
+        self.counters.transactions = step(self.counters.transactions);
+        let signed = |value: Amount| value.units().cast_signed() * i64::from(sign);
+        let credits = tx.credits.iter().map(|it| (it.hash, signed(it.value)));
+        let debits = tx
+            .debits
+            .iter()
+            .map(|(_, it)| (it.pubkey_hash, -signed(it.value)));
+        for (hash, change) in credits.chain(debits).into_grouping_map().sum() {
+            let before = self.address(&hash).unwrap_or_default();
+            let after = AddressRow {
+                transactions: step(before.transactions),
+                units: before.units.saturating_add_signed(change),
+            };
+            match after.transactions {
+                0 => self.addresses.remove(hash.to_bytes()),
+                _ => self.addresses.insert(hash.to_bytes(), after),
+            }
+        }
+    }
+
+    /// Changes the metadata (sent, first seen, payees) of a transaction, and returns its status if
+    /// it is stored.
+    pub(super) fn update(
+        &mut self,
+        txid: &Txid,
+        change: impl FnOnce(&mut WalletTx),
+    ) -> Option<TxStatus> {
+        let before = self.get(txid)?;
+        let mut after = before.clone();
+        change(&mut after);
+        if after != before {
+            let row = TxRow::new(&after);
+            self.transactions.insert(row.location.position(), row);
+        }
+        Some(after.place)
+    }
+
+    /// Lists a transaction as missing from the history. Returns `false` if it is not confirmed.
+    pub(super) fn add_unsaved(&mut self, txid: &Txid) -> bool {
+        let Some(position) = self.locations.get(txid.as_bytes()).map(|it| it.position()) else {
+            return false;
         };
-        let block = BlockRow { hash, height, time };
-        if self.blocks.last() != Some(&block) {
-            self.blocks.push(block);
-        }
-        let at = number(self.transactions.len());
-        let row = TxRow {
-            block: number(self.blocks.len() - 1),
-            index,
-            first_credit: number(self.credits.len()),
-            first_debit: number(self.debits.len()),
-            payees: tx.payees,
-            fee: tx.fee,
-            seen: tx.seen,
-            is_coinbase: tx.is_coinbase,
-            is_own: tx.is_own,
-        };
-        self.transactions.insert(tx.txid, row);
-        for (point, coin) in &tx.debits {
-            let credit = self
-                .find(point)
-                .expect("every debit spends a stored credit");
-            self.credits[credit as usize].spender = NonZeroU32::new(at);
-            self.coins.remove(credit, coin);
-            self.debits.push(credit);
-        }
-        for output in tx.credits {
-            let credit = number(self.credits.len());
-            self.credits.push(CreditRow {
-                output,
-                tx: at,
-                spender: None,
-            });
-            self.coins.insert(credit, &self.credit(credit).1);
+        self.unsaved.insert(position, ());
+        let first = self.counters.first_unsaved.get_or_insert(position);
+        *first = position.min(*first);
+        true
+    }
+
+    pub(super) fn remove_unsaved(&mut self, status: &TxStatus) {
+        if let (TxStatus::Block { height, index, .. }, Some(_)) =
+            (status, self.counters.first_unsaved)
+        {
+            self.unsaved.remove(position(*height, *index));
         }
     }
 
-    /// Removes and returns the last transaction, if it is in `block`.
-    pub(super) fn pop(&mut self, block: &BlockHash) -> Option<WalletTx> {
-        self.blocks.last().filter(|last| last.hash == *block)?;
-        let at = number(self.transactions.len() - 1);
-        let tx = self.transaction(at);
-        let (credits, debits) = self.rows_of(at);
-        for credit in credits.clone().map(number) {
-            self.coins.remove(credit, &self.credit(credit).1);
-        }
-        self.credits.truncate(credits.start);
-        for (credit, (_, coin)) in self.debits.drain(debits).zip(&tx.debits) {
-            self.credits[credit as usize].spender = None;
-            self.coins.insert(credit, coin);
-        }
-        self.transactions.pop();
-        let last = self.transactions.last();
-        let blocks = last.map_or(0, |(_, row)| row.block as usize + 1);
-        self.blocks.truncate(blocks);
-        Some(tx)
+    /// Returns the oldest `count` transactions that are listed as missing from the history.
+    pub(super) fn unsaved(&mut self, count: usize) -> Vec<WalletTx> {
+        let rows = self.counters.first_unsaved.into_iter();
+        let rows = rows.flat_map(|first| self.unsaved.range(first..=[0xff; 8], Order::Ascending));
+        let positions: Vec<Position> = rows.take(count).map(|(position, _)| position).collect();
+        self.counters.first_unsaved = positions.first().copied();
+        let rows = positions.iter().filter_map(|it| self.transactions.get(it));
+        rows.map(|row| row.transaction()).collect()
     }
 
-    /// Updates a stored transaction's wallet metadata (sent, first seen, payees) from `tx`.
-    pub(super) fn update_metadata(&mut self, tx: WalletTx) {
-        if let Some(row) = self.transactions.get_mut(&tx.txid) {
-            (row.is_own, row.seen, row.payees) = (tx.is_own, tx.seen, tx.payees);
-        }
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.transactions.len()
+    pub(super) const fn len(&self) -> usize {
+        self.counters.transactions
     }
 
     pub(super) fn contains(&self, txid: &Txid) -> bool {
-        self.transactions.contains_key(txid)
+        self.status(txid).is_some()
     }
 
     /// Assembles a transaction, in time linear in its inputs and outputs.
     pub(super) fn get(&self, txid: &Txid) -> Option<WalletTx> {
-        let at = self.transactions.get_index_of(txid)?;
-        Some(self.transaction(number(at)))
+        let position = self.locations.get(txid.as_bytes())?.position();
+        Some(self.transactions.get(&position)?.transaction())
     }
 
     pub(super) fn status(&self, txid: &Txid) -> Option<TxStatus> {
-        self.transactions.get(txid).map(|row| self.status_of(row))
+        Some(self.locations.get(txid.as_bytes())?.status())
     }
 
-    /// Returns the transactions at or above `height`, oldest first.
-    pub(super) fn since(&self, height: u32) -> impl DoubleEndedIterator<Item = WalletTx> {
-        let is_below = |_: &Txid, row: &TxRow| self.height_of(row) < height;
-        let first = self.transactions.partition_point(is_below);
-        (first..self.len()).map(|at| self.transaction(number(at)))
+    /// Returns the transactions at or above `height`.
+    pub(super) fn since(&self, height: u32, order: Order) -> impl Iterator<Item = WalletTx> {
+        let rows = self
+            .transactions
+            .range(position(height, 0)..=[0xff; 8], order);
+        rows.map(|(_, row)| row.transaction())
     }
 
     /// Returns an output that pays the wallet, spent or unspent.
     pub(super) fn output(&self, point: &OutPoint) -> Option<Coin> {
-        Some(self.credit(self.find(point)?).1)
+        Some(self.outputs.get(&output_key(point))?.coin)
     }
 
     /// Returns the confirmed transaction that spends a wallet output.
-    pub(super) fn spender(&self, point: &OutPoint) -> Option<&Txid> {
-        let spender = self.credits[self.find(point)? as usize].spender?;
-        Some(self.row(spender.get()).0)
+    pub(super) fn spender(&self, point: &OutPoint) -> Option<Txid> {
+        Some(self.outputs.get(&output_key(point))?.spender?.0)
     }
 
-    /// Returns the index in `credits` of an outpoint.
-    fn find(&self, point: &OutPoint) -> Option<u32> {
-        let at = self.transactions.get_index_of(&point.txid)?;
-        let (rows, _) = self.rows_of(number(at));
-        let credits = &self.credits[rows.clone()];
-        let found = credits.binary_search_by_key(&point.vout, |credit| credit.output.vout);
-        Some(number(rows.start + found.ok()?))
-    }
-
-    fn credit(&self, credit: u32) -> (OutPoint, Coin) {
-        let CreditRow { output, tx, .. } = self.credits[credit as usize];
-        let (txid, row) = self.row(tx);
-        let point = OutPoint {
-            txid: *txid,
-            vout: output.vout,
-        };
-        let coin = Coin {
-            value: output.value,
-            pubkey_hash: output.hash,
-            height: self.height_of(row),
-            is_coinbase: row.is_coinbase,
-        };
-        (point, coin)
-    }
-
-    fn transaction(&self, at: u32) -> WalletTx {
-        let (txid, row) = self.row(at);
-        let (credits, debits) = self.rows_of(at);
-        let (credits, debits) = (self.credits[credits].iter(), self.debits[debits].iter());
-        WalletTx {
-            txid: *txid,
-            place: self.status_of(row),
-            seen: row.seen,
-            is_coinbase: row.is_coinbase,
-            is_own: row.is_own,
-            own_inputs: 0,
-            credits: credits.map(|credit| credit.output).collect(),
-            debits: debits.map(|credit| self.credit(*credit)).collect(),
-            payees: row.payees.clone(),
-            fee: row.fee,
+    /// Like [`Self::spender`], but only for a row that is in memory.
+    pub(super) fn borrowed_spender(&self, point: &OutPoint) -> Option<&Txid> {
+        match self.outputs.get(&output_key(point))? {
+            Cow::Borrowed(output) => Some(&output.spender.as_ref()?.0),
+            Cow::Owned(_) => None,
         }
     }
 
-    fn row(&self, at: u32) -> (&Txid, &TxRow) {
-        let found = self.transactions.get_index(at as usize);
-        found.expect("a row outlives the rows that refer to it")
+    pub(super) fn address(&self, hash: &PubkeyHash) -> Option<AddressRow> {
+        self.addresses.get(hash.as_bytes()).map(Cow::into_owned)
     }
 
-    /// Returns a transaction's index ranges in `credits` and `debits`.
-    fn rows_of(&self, at: u32) -> (Range<usize>, Range<usize>) {
-        let starts = |at: usize| match self.transactions.get_index(at) {
-            Some((_, row)) => (row.first_credit as usize, row.first_debit as usize),
-            None => (self.credits.len(), self.debits.len()),
-        };
-        let (own, next) = (starts(at as usize), starts(at as usize + 1));
-        (own.0..next.0, own.1..next.1)
+    /// Returns the addresses that have a transaction.
+    pub(super) fn addresses(&self) -> impl Iterator<Item = (PubkeyHash, AddressRow)> {
+        let rows = self.addresses.range([0; 20]..=[0xff; 20], Order::Ascending);
+        rows.map(|(hash, row)| (PubkeyHash::from_bytes(hash), *row))
     }
 
-    fn height_of(&self, row: &TxRow) -> u32 {
-        self.blocks[row.block as usize].height
-    }
-
-    fn status_of(&self, row: &TxRow) -> TxStatus {
-        let BlockRow { hash, height, time } = self.blocks[row.block as usize];
-        TxStatus::Block {
-            hash,
-            height,
-            index: row.index,
-            time,
-        }
-    }
-}
-
-/// Indexes of the wallet's confirmed UTXOs. Entries are positions in `credits`, so they sort in
-/// chain order.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Coins {
-    /// UTXOs with a nonzero value.
-    nonzero: BTreeSet<u32>,
-    /// Zero-value UTXOs. Coinbase outputs accumulate here once the subsidy ends (after 4,950 blocks
-    /// on regtest).
-    zero_value: BTreeSet<u32>,
-    by_address: BTreeSet<(PubkeyHash, u32)>,
-    /// Coinbase UTXOs, of which the newest may be immature.
-    mined: BTreeSet<u32>,
-}
-
-impl Coins {
-    pub(super) fn insert(&mut self, credit: u32, coin: &Coin) {
-        self.by_value(coin).insert(credit);
-        self.by_address.insert((coin.pubkey_hash, credit));
-        if coin.is_coinbase {
-            self.mined.insert(credit);
-        }
-    }
-
-    pub(super) fn remove(&mut self, credit: u32, coin: &Coin) {
-        self.by_value(coin).remove(&credit);
-        self.by_address.remove(&(coin.pubkey_hash, credit));
-        self.mined.remove(&credit);
-    }
-
-    fn by_value(&mut self, coin: &Coin) -> &mut BTreeSet<u32> {
-        if coin.value > Amount::ZERO {
-            &mut self.nonzero
-        } else {
-            &mut self.zero_value
-        }
-    }
-}
-
-impl Confirmed {
     /// Returns a wallet output that no confirmed transaction spends.
-    pub fn coin(&self, point: &OutPoint) -> Option<Coin> {
-        let credit = self.find(point)?;
-        let is_unspent = self.credits[credit as usize].spender.is_none();
-        is_unspent.then(|| self.credit(credit).1)
+    pub(super) fn coin(&self, point: &OutPoint) -> Option<Coin> {
+        let output = self.outputs.get(&output_key(point))?;
+        output.spender.is_none().then_some(output.coin)
     }
 
-    /// Returns the UTXOs created in a range of heights.
-    pub fn coins_at(&self, heights: RangeInclusive<u32>) -> impl Iterator<Item = (OutPoint, Coin)> {
-        let first = self.credits_below(*heights.start());
-        let nonzero = self.coins.nonzero.range(first..);
-        let all = nonzero.merge(self.coins.zero_value.range(first..));
-        all.map(|credit| self.credit(*credit))
-            .take_while(move |(_, coin)| coin.height <= *heights.end())
+    /// Returns the UTXOs created in a range of heights, oldest first.
+    pub(super) fn coins_at(
+        &self,
+        heights: RangeInclusive<u32>,
+    ) -> impl Iterator<Item = (OutPoint, Coin)> {
+        self.coins_since(
+            &[0, MINED, ZERO_VALUE, MINED | ZERO_VALUE],
+            *heights.start(),
+        )
+        .take_while(move |(_, coin)| coin.height <= *heights.end())
     }
 
-    /// Returns the UTXOs with a nonzero value.
-    pub fn nonzero_coins(&self) -> impl Iterator<Item = (OutPoint, Coin)> {
-        let credits = self.coins.nonzero.iter();
-        credits.map(|credit| self.credit(*credit))
+    /// Returns the UTXOs with a nonzero value, oldest first.
+    pub(super) fn nonzero_coins(&self) -> impl Iterator<Item = (OutPoint, Coin)> {
+        self.coins_since(&[0, MINED], 0)
     }
 
-    /// Returns the UTXOs of an address.
-    pub fn coins_of(&self, hash: PubkeyHash) -> impl Iterator<Item = (OutPoint, Coin)> {
-        let credits = self.coins.by_address.range((hash, 0)..=(hash, u32::MAX));
-        credits.map(|(_, credit)| self.credit(*credit))
-    }
-
-    /// Returns the coinbase UTXOs created in a range of heights.
-    pub fn coins_mined_at(
+    /// Returns the coinbase UTXOs created in a range of heights, oldest first.
+    pub(super) fn coins_mined_at(
         &self,
         heights: RangeFrom<u32>,
     ) -> impl Iterator<Item = (OutPoint, Coin)> {
-        let credits = self.coins.mined.range(self.credits_below(heights.start)..);
-        credits.map(|credit| self.credit(*credit))
+        self.coins_since(&[MINED, MINED | ZERO_VALUE], heights.start)
     }
 
-    fn credits_below(&self, height: u32) -> u32 {
-        let is_below = |credit: &CreditRow| self.height_of(self.row(credit.tx).1) < height;
-        number(self.credits.partition_point(is_below))
+    fn coins_since(&self, kinds: &[u8], height: u32) -> impl Iterator<Item = (OutPoint, Coin)> {
+        let of_kind = |kind: &u8| {
+            let keys = key(&[&[*kind], &height.to_be_bytes()], 0)..=key(&[&[*kind]], 0xff);
+            Box::new(self.by_age.range(keys, Order::Ascending))
+        };
+        let rows = kinds
+            .iter()
+            .map(of_kind)
+            .kmerge_by(|one, other| one.0[1..] < other.0[1..]);
+        rows.map(|(_, row)| row.parts())
     }
+
+    /// Returns the UTXOs of an address, oldest first.
+    pub(super) fn coins_of(&self, hash: PubkeyHash) -> impl Iterator<Item = (OutPoint, Coin)> {
+        if self
+            .address(&hash)
+            .is_some_and(|it| it.transactions > MAX_SORTED)
+        {
+            return Either::Left(
+                self.coins_at(0..=u32::MAX)
+                    .filter(move |it| it.1.pubkey_hash == hash),
+            );
+        }
+        let keys = key(&[hash.as_bytes()], 0)..=key(&[hash.as_bytes()], 0xff);
+        let rows = self.by_address.range(keys, Order::Ascending);
+        // The position and the output index follow the address and the value.
+        let rows = rows.sorted_unstable_by(|one, other| one.0[28..].cmp(&other.0[28..]));
+        Either::Right(rows.map(|(_, row)| row.parts()))
+    }
+
+    /// Returns the UTXOs, of one address or of all, from the value `start` on in the given order of
+    /// value. In descending order, the oldest of equal coins is first.
+    pub(super) fn coins_by_value(
+        &self,
+        address: Option<PubkeyHash>,
+        start: Amount,
+        order: Order,
+    ) -> impl Iterator<Item = (OutPoint, Coin)> {
+        let (first, last, order) = match order {
+            Order::Ascending => (Amount::MAX, start, Order::Descending),
+            Order::Descending => (start, Amount::ZERO, Order::Ascending),
+        };
+        let (first, last) = (descending(first), descending(last));
+        match address.map(PubkeyHash::to_bytes) {
+            Some(hash) => {
+                let keys = key(&[&hash, &first], 0)..=key(&[&hash, &last], 0xff);
+                Either::Left(
+                    self.by_address
+                        .range(keys, order)
+                        .map(|(_, row)| row.parts()),
+                )
+            }
+            None => {
+                let keys = key(&[&first], 0)..=key(&[&last], 0xff);
+                Either::Right(self.by_value.range(keys, order).map(|(_, row)| row.parts()))
+            }
+        }
+    }
+}
+
+/// Returns a transaction's credits as unspent outputs.
+fn outputs_of(tx: &WalletTx, location: Location) -> impl Iterator<Item = (OutPoint, OutputRow)> {
+    tx.credits.iter().map(move |credit| {
+        let coin = Coin {
+            value: credit.value,
+            pubkey_hash: credit.hash,
+            height: location.height,
+            is_coinbase: tx.is_coinbase,
+        };
+        (
+            tx.outpoint(credit),
+            OutputRow {
+                coin,
+                index: location.index,
+                spender: None,
+            },
+        )
+    })
 }

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::primitives::PubkeyHash;
+use crate::wallet::Payee;
 
 /// Returns the UTXOs left by a list of transactions, in chain order.
 fn unspent(list: &[WalletTx]) -> Vec<(OutPoint, Coin)> {
@@ -66,11 +66,11 @@ fn next(list: &[WalletTx], [spends, pays, bits]: [u8; 3]) -> WalletTx {
 
 fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
     let newer = list.iter().filter(|tx| block_of(tx).1 >= low);
-    itertools::assert_equal(tables.since(low), newer.cloned());
+    itertools::assert_equal(tables.since(low, Order::Ascending), newer.cloned());
     for tx in list {
         assert_eq!(tables.get(&tx.txid).as_ref(), Some(tx));
         for (point, coin) in &tx.debits {
-            assert_eq!(tables.spender(point), Some(&tx.txid));
+            assert_eq!(tables.spender(point), Some(tx.txid));
             assert_eq!(
                 [tables.coin(point), tables.output(point)],
                 [None, Some(*coin)]
@@ -92,12 +92,44 @@ fn compare(tables: &Confirmed, list: &[WalletTx], low: u32, high: u32) {
     };
     for hash in (0..4).map(|number| PubkeyHash::from_bytes([number; 20])) {
         itertools::assert_equal(tables.coins_of(hash), such(&|it| it.pubkey_hash == hash));
+        let uses = |tx: &&WalletTx| {
+            tx.credits.iter().any(|it| it.hash == hash)
+                || tx.debits.iter().any(|it| it.1.pubkey_hash == hash)
+        };
+        let totals = AddressRow {
+            transactions: list.iter().filter(uses).count(),
+            units: tables.coins_of(hash).map(|it| it.1.value.units()).sum(),
+        };
+        assert_eq!(
+            tables.address(&hash),
+            Some(totals).filter(|it| it.transactions > 0)
+        );
+    }
+    let start = Amount::from_units((low % 5).into()).expect("small");
+    for address in [None, Some(PubkeyHash::ZERO)] {
+        let mut coins = such(&|it| address.is_none_or(|hash| it.pubkey_hash == hash));
+        coins.sort_by_key(|it| std::cmp::Reverse(it.1.value));
+        let below = coins.iter().copied().filter(|it| it.1.value <= start);
+        itertools::assert_equal(
+            tables.coins_by_value(address, start, Order::Descending),
+            below,
+        );
+        let above = coins.iter().copied().rev().filter(|it| it.1.value >= start);
+        itertools::assert_equal(
+            tables.coins_by_value(address, start, Order::Ascending),
+            above,
+        );
     }
     let within = such(&|coin| (low..=high).contains(&coin.height));
     itertools::assert_equal(tables.coins_at(low..=high), within);
     let mined = such(&|coin| coin.is_coinbase && coin.height >= low);
     itertools::assert_equal(tables.coins_mined_at(low..), mined);
     itertools::assert_equal(tables.nonzero_coins(), such(&|it| it.value > Amount::ZERO));
+}
+
+/// The number of transactions, and of the rows in each table. `compare` checks their content.
+fn rows_of(tables: &Confirmed) -> (usize, [usize; 8]) {
+    (tables.len(), tables.clone().tables().map(|it| it.changes()))
 }
 
 proptest! {
@@ -110,11 +142,11 @@ proptest! {
             if step > 0 {
                 let tx = next(&list, random);
                 earlier.push(tables.clone());
-                tables.push(tx.clone());
+                tables.push(&tx);
                 list.push(tx);
             } else if let Some((tx, before)) = list.pop().zip(earlier.pop()) {
-                prop_assert_eq!(tables.pop(&block_of(&tx).0), Some(tx));
-                prop_assert_eq!(&tables, &before);
+                prop_assert_eq!(tables.pop(&block_of(&tx).0), Some((tx, false)));
+                prop_assert_eq!(rows_of(&tables), rows_of(&before));
             }
             prop_assert_eq!(tables.pop(&BlockHash::from_bytes([0xff; 32])), None);
             compare(&tables, &list, low, high);

@@ -1,0 +1,169 @@
+"""Measures a node whose wallet has mined a long chain of empty blocks: `make bench-long-chain`.
+
+The chain has regtest's rules and the halving interval of `dev`. Every balance is checked.
+QUARRY_BITCOIND adds the memory of Bitcoin Core, at the first length.
+"""
+
+import argparse
+import itertools
+import json
+import os
+import statistics
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager
+from pathlib import Path
+
+from blocks import COIN, Miner
+from nodes import Node, running
+
+HALVING_INTERVAL = 210_000
+REORG_DEPTH = 30_000
+RUNS = 5
+OTHER_ADDRESS = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn"
+OTHER_SCRIPT = bytes.fromhex("76a914" + "22" * 20 + "88ac")
+
+
+class Quarry:
+    """A data directory on the network `long`."""
+
+    def __init__(self, binary: str, path: Path) -> None:
+        self.path = path
+        self.command = [binary, "--datadir", str(path), "--log-level", "error"]
+        spec = self.run("--chain", "regtest", "chain", "show").replace('"regtest"', '"long"')
+        spec = spec.replace("halving_interval = 150", f"halving_interval = {HALVING_INTERVAL}")
+        (path / "network.toml").write_text(spec)
+
+    def run(self, *words: str) -> str:
+        return subprocess.check_output([*self.command, *words], text=True)
+
+    def up(self) -> AbstractContextManager[Node]:
+        flags = ["--no-mine", "--no-mdns", "--listen=127.0.0.1:0", "--explorer-listen=127.0.0.1:0"]
+        cookie = self.path / "long/.cookie"
+        return running([*self.command, "up", *flags], "--rpc-listen=127.0.0.1:", cookie)
+
+    def time(self, *words: str) -> None:
+        times = []
+        for _ in range(RUNS):
+            start = time.monotonic()
+            self.run(*words)
+            times.append(time.monotonic() - start)
+        report(words[0], f"{statistics.median(times):.3f} s, at most {max(times):.3f} s")
+
+    def disk(self, pattern: str) -> str:
+        return f"{sum(file.stat().st_size for file in self.path.glob(pattern)) >> 20} MiB"
+
+
+def report(what: str, result: str) -> None:
+    print(f"  {what:<52}{result}", flush=True)
+
+
+@contextmanager
+def timed(what: str) -> Iterator[None]:
+    start = time.monotonic()
+    yield
+    report(what, f"{time.monotonic() - start:.2f} s")
+
+
+def check_balance(node: Node, expected: int) -> None:
+    found = sum(node.call("getbalances")["mine"].values()) * COIN
+    if found != expected:
+        raise SystemExit(f"the wallet has {found} satoshis, not {expected}")
+
+
+def import_chain(quarry: Quarry, length: int) -> Miner:
+    address = json.loads(quarry.run("--json", "create-wallet"))["address"]
+    with quarry.up() as node:
+        script = node.call("validateaddress", address)["scriptPubKey"]
+    miner, file = Miner(bytes.fromhex(script), HALVING_INTERVAL), quarry.path / "blocks.dat"
+    # An exported file starts with the network's magic bytes.
+    quarry.run("export-blocks", str(file))
+    miner.write(file, file.read_bytes()[:4], length)
+    with timed("import"):
+        quarry.run("import-blocks", str(file))
+    return miner
+
+
+def measure(quarry: Quarry, length: int) -> None:
+    miner = import_chain(quarry, length)
+    balance = sum(map(miner.subsidy, range(1, length + 1)))
+    wallet = quarry.path / "wallet.json"
+    hidden = wallet.rename(quarry.path / "hidden")
+    with quarry.up() as node:
+        read_headers(node, length)
+        report("peak memory without a wallet", node.peak())
+    hidden.rename(wallet)
+    with quarry.up() as node:
+        with timed("first load of the wallet"):
+            check_balance(node, balance)
+        report("peak memory of that load", node.peak())
+    for files in ["long/db/*", "long/wallet-index/*/*", "wallet.json.history"]:
+        report(f"disk space of {files}", quarry.disk(files))
+    start = time.monotonic()
+    with quarry.up() as node:
+        check_balance(node, balance)
+        report("from a restart until the wallet answers", f"{time.monotonic() - start:.2f} s")
+        quarry.time("get-balance")
+        # Only the oldest rewards can pay this, and the reorg keeps them.
+        quarry.time("send", "--to", OTHER_ADDRESS, "--amount", "120")
+        read_headers(node, length)
+        report("peak memory with the wallet", node.peak())
+        lost = sum(map(miner.subsidy, range(length - REORG_DEPTH + 1, length + 1)))
+        balance -= RUNS * 120 * COIN + lost
+        with timed(f"reorg of {REORG_DEPTH} blocks, until the wallet answers"):
+            reorg(node, length)
+            check_balance(node, balance)
+        with timed("rescan"):
+            node.call("rescanblockchain")
+            check_balance(node, balance)
+        report("peak memory of the reorg and the rescan", node.peak())
+
+
+def read_headers(node: Node, length: int) -> None:
+    """Reads 20,000 headers from all over the chain, which fills the node's block cache."""
+    for first in range(200):
+        hashes = node.batch("getblockhash", [[at] for at in range(first, length, length // 100)])
+        node.batch("getblockheader", [[one] for one in hashes])
+
+
+def reorg(node: Node, length: int) -> None:
+    fork, rival = length - REORG_DEPTH, Miner(OTHER_SCRIPT, HALVING_INTERVAL)
+    branch = rival.blocks(node.call("getblockhash", fork), range(fork + 1, length + 2))
+    while blocks := [[block.hex()] for block in itertools.islice(branch, 100)]:
+        node.batch("submitblock", blocks)
+    tips = [(tip["height"], tip["branchlen"]) for tip in node.call("getchaintips")]
+    if tips != [(length + 1, 0), (length, REORG_DEPTH)]:
+        raise SystemExit(f"the reorg has left these tips: {tips}")
+
+
+def measure_core(binary: str, path: Path, length: int) -> None:
+    file, cookie = path / "regtest.dat", path / "regtest/.cookie"
+    Miner(OTHER_SCRIPT, 150).write(file, bytes.fromhex("fabfb5da"), length)
+    command = [binary, "-regtest", f"-datadir={path}", "-listen=0", "-connect=0", "-dnsseed=0"]
+    command += ["-checkblockindex=0", "-checkmempool=0"]
+    with running([*command, f"-loadblock={file}"], "-rpcport=", cookie) as node:
+        node.wait(lambda: node.call("getblockcount") == length)
+    with running(command, "-rpcport=", cookie) as node:
+        read_headers(node, length)
+        report("peak memory of Bitcoin Core without a wallet", node.peak())
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--quarry", required=True)
+    parser.add_argument("lengths", type=int, nargs="*", default=[300_000, 3_150_000])
+    args = parser.parse_args()
+    if min(args.lengths) < 2 * REORG_DEPTH:
+        parser.error(f"a chain needs at least {2 * REORG_DEPTH} blocks")
+    for length in args.lengths:
+        print(f"{length} blocks")
+        with tempfile.TemporaryDirectory() as path:
+            measure(Quarry(args.quarry, Path(path)), length)
+            if length == args.lengths[0] and (bitcoind := os.environ.get("QUARRY_BITCOIND")):
+                measure_core(bitcoind, Path(path), length)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,70 @@
+"""Runs a node of Quarry or of Bitcoin Core on loopback."""
+
+import base64
+import json
+import socket
+import subprocess
+import time
+import urllib.request
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+
+TIME_LIMIT = 3600
+
+
+@dataclass
+class Node:
+    process: subprocess.Popen[bytes]
+    port: int
+    cookie: Path
+
+    def batch(self, method: str, params: list[list[Any]]) -> list[Any]:
+        calls = [{"id": 0, "method": method, "params": one} for one in params]
+        headers = {
+            "Authorization": "Basic " + base64.b64encode(self.cookie.read_bytes().strip()).decode(),
+            "Content-Type": "application/json",
+        }
+        url = f"http://127.0.0.1:{self.port}/"
+        request = urllib.request.Request(url, json.dumps(calls).encode(), headers)
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(request, timeout=TIME_LIMIT) as response:
+            answers = json.load(response, parse_float=Decimal)
+        for answer in answers:
+            if answer.get("error"):
+                raise OSError(f"{method}: {answer['error']}")
+        return [answer["result"] for answer in answers]
+
+    def call(self, method: str, *params: object) -> Any:
+        return self.batch(method, [list(params)])[0]
+
+    def wait(self, is_done: Callable[[], bool]) -> None:
+        deadline = time.monotonic() + TIME_LIMIT
+        while self.process.poll() is None and time.monotonic() < deadline:
+            with suppress(OSError):
+                if is_done():
+                    return
+            time.sleep(0.01)
+        raise SystemExit(f"the node has stopped or does not answer: {self.process.args!r}")
+
+    def peak(self) -> str:
+        """The most resident memory that the process has had."""
+        status = Path(f"/proc/{self.process.pid}/status").read_text()
+        return f"{int(status.split('VmHWM:')[1].split()[0]) / 1024:.1f} MiB"
+
+
+@contextmanager
+def running(command: list[str], port_flag: str, cookie: Path) -> Iterator[Node]:
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    null = subprocess.DEVNULL
+    with subprocess.Popen([*command, f"{port_flag}{port}"], stdin=null, stdout=null) as process:
+        try:
+            node = Node(process, port, cookie)
+            node.wait(lambda: node.call("getblockcount") >= 0)
+            yield node
+        finally:
+            process.terminate()

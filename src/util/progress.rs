@@ -1,0 +1,40 @@
+//! Log lines that show the progress of work for which the user has to wait.
+
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use super::sync::lock;
+
+const INTERVAL: Duration = Duration::from_secs(2);
+
+static LATEST: Mutex<Option<String>> = Mutex::new(None);
+
+/// Takes the latest line, for a user who does not see the log.
+pub(crate) fn take_latest() -> Option<String> {
+    lock(&LATEST).take()
+}
+
+/// Logs a line every two seconds. Shorter work logs nothing.
+pub(crate) struct ProgressLog {
+    last: Instant,
+}
+
+impl ProgressLog {
+    pub(crate) fn start() -> Self {
+        Self {
+            last: Instant::now(),
+        }
+    }
+
+    /// Logs the share of `total` that is done, if a line is due. It is a warning, because terminals
+    /// and offline commands show no lower level.
+    pub(crate) fn log(&mut self, work: &str, done: u64, total: u64) {
+        if self.last.elapsed() >= INTERVAL {
+            self.last = Instant::now();
+            let percent = (done.saturating_mul(100) / total.max(1)).min(99);
+            let line = format!("{work}: {percent} % done");
+            tracing::warn!("{line}");
+            *lock(&LATEST) = Some(line);
+        }
+    }
+}
