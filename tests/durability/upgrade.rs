@@ -13,7 +13,7 @@ use crate::support::{DataDir, Random, copy_dir, setting, skipped};
 
 const BLOCKS: usize = 400;
 
-/// Starts a node, and returns what it knows, or the reason why it cannot tell.
+/// Starts a node, and returns its chain and wallet state, or the error.
 fn state(datadir: &DataDir) -> Result<Vec<Value>, String> {
     let mut node = datadir.up(&[]);
     let client = node.try_client().map_err(|_| node.log())?;
