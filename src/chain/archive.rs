@@ -57,10 +57,10 @@ impl Archive {
 pub(super) fn extend(store: &Store, mut count: u32, tip: u32) -> Result<u32, StorageError> {
     let (end, mut progress) = (tip.saturating_sub(RECENT_BLOCKS), ProgressLog::start());
     while end.saturating_sub(count) >= MIN_BATCH {
+        progress.log("archiving old headers", count.into(), end.into());
         let next = end.min(count.saturating_add(MAX_BATCH));
         archive(store, count..next)?;
         count = next;
-        progress.log("archiving old headers", count.into(), end.into());
     }
     Ok(count)
 }

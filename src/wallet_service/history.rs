@@ -55,6 +55,7 @@ pub(super) fn save(
         }
         if done > 0 {
             check_shutdown(context)?;
+            progress.log("writing the wallet's history", done, total);
         }
         save_batch(context, wallet, tx_store, &batch)?;
         for known in &batch {
@@ -62,7 +63,6 @@ pub(super) fn save(
         }
         index.checkpoint_if_due(wallet, tx_store)?;
         done += batch.len() as u64;
-        progress.log("writing the wallet's history", done, total);
     }
 }
 
