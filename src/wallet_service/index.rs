@@ -18,7 +18,7 @@ use super::error::{Error, db_read};
 use super::rescan;
 
 /// The directory of the indexes, within that of a network.
-const DIRECTORY: &str = "wallet-index";
+pub(crate) const INDEX_DIRECTORY: &str = "wallet-index";
 const FORMAT_VERSION: u32 = 1;
 /// Rows in memory at which a checkpoint is written: those of 2,000 rewards, or about 2 MiB. With
 /// more, a start would replay more blocks; with fewer, small wallets would each open a database.
@@ -41,7 +41,7 @@ impl Index {
         Self {
             dir: data_dir
                 .join(&spec.name)
-                .join(DIRECTORY)
+                .join(INDEX_DIRECTORY)
                 .join(name.with_extension("db")),
             identity: [
                 &FORMAT_VERSION.to_be_bytes()[..],

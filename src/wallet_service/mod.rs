@@ -49,6 +49,7 @@ use crate::wallet::{self, TxStore, Wallet, WalletError};
 pub(crate) use address_cache::AddressDisplay;
 pub(crate) use context::WalletContext;
 pub(crate) use error::{BumpError, Error};
+pub(crate) use index::INDEX_DIRECTORY;
 pub(crate) use loaded::{LoadedWallet, OpenWallet};
 pub(crate) use payments::{Payment, PaymentKind};
 pub(crate) use rebroadcast::{abandon, wallet_transaction};

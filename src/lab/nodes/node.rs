@@ -10,7 +10,6 @@ use serde_json::json;
 
 use super::client::NodeClient;
 use super::observer::Observer;
-use super::process::datadirs::log_file;
 use crate::lab::error::LabError;
 use crate::lab::model::event::{Event, Level, NodeState};
 use crate::lab::model::log::Log;
@@ -193,7 +192,7 @@ impl Node {
             Some(datadir) => LabError::NodeExited {
                 number,
                 reason,
-                log: log_file(datadir),
+                log: datadir.lab_log_file(),
             },
             None => LabError::invalid(format!("node {number}: {reason}")),
         }

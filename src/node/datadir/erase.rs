@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use super::reindex::BACKUP_PREFIX;
 use super::{DataDir, NetworkDir};
 use crate::wallet::{files_of_wallet, wallets_dir};
+use crate::wallet_service;
 
 /// What a node writes in the directory of a network, besides its database and backups of that.
 const NETWORK_ENTRIES: [&str; 14] = [
@@ -17,7 +18,7 @@ const NETWORK_ENTRIES: [&str; 14] = [
     "db.salvage",
     "db.verify",
     "index",
-    "wallet-index",
+    wallet_service::INDEX_DIRECTORY,
     "snapshots",
     ".cookie",
     "node.json",

@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
-use super::datadirs::log_file;
 use super::launcher::{Launcher, Owner};
 use crate::lab::directory::fatal_error;
 use crate::lab::error::LabError;
@@ -146,7 +145,7 @@ impl NodeProcess {
         if let Some(client) = &client {
             observer.connections.forget_peers(client);
         }
-        let error = fatal_error(&log_file(datadir));
+        let error = fatal_error(&datadir.lab_log_file());
         let mut state = lock(&self.state);
         state.child = None;
         node.disconnect();

@@ -3,7 +3,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::lab::directory::Lab;
 use crate::lab::error::LabError;
@@ -14,11 +14,6 @@ const ADDED: &str = "added";
 
 fn exists(path: &Path) -> bool {
     path.symlink_metadata().is_ok()
-}
-
-/// Returns the path of the file that receives a node's standard error.
-pub(crate) fn log_file(node: &DataDir) -> PathBuf {
-    node.lab_log_file()
 }
 
 /// Deletes the selected chains of these nodes. A node that has no chain left also loses its wallets
@@ -50,7 +45,7 @@ fn erase_node(node: &DataDir, is_selected: impl Fn(&NetworkDir) -> bool) -> io::
     }
     node.erase_wallets()?;
     if node.has_own_spec() {
-        for path in [log_file(node), node.spec_file()] {
+        for path in [node.lab_log_file(), node.spec_file()] {
             if exists(&path) {
                 fs::remove_file(path)?;
             }
@@ -63,7 +58,7 @@ fn erase_node(node: &DataDir, is_selected: impl Fn(&NetworkDir) -> bool) -> io::
 
 /// Fails if starting a node in this directory would replace a file that Quarry did not write.
 pub(super) fn check_node(node: &DataDir) -> Result<(), LabError> {
-    let (spec, log) = (node.spec_file(), log_file(node));
+    let (spec, log) = (node.spec_file(), node.lab_log_file());
     let has_own_spec = node.has_own_spec();
     if exists(&spec) && !has_own_spec {
         return Err(LabError::Foreign(spec));

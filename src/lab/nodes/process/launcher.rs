@@ -11,7 +11,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 use std::{env, io};
 
-use super::datadirs::{self, log_file, node_dirs};
+use super::datadirs::{self, node_dirs};
 use crate::consensus::ChainSpec;
 use crate::lab::directory::Lab;
 use crate::lab::error::LabError;
@@ -222,7 +222,7 @@ impl Launcher {
         datadir
             .write_spec(&self.spec)
             .map_err(LabError::io(action))?;
-        let path = log_file(&datadir);
+        let path = datadir.lab_log_file();
         let log = File::create(&path).map_err(LabError::io(format!("write {}", path.display())))?;
         let mut command = own_program().map_err(LabError::io("find the quarry executable"))?;
         for (name, _) in env::vars_os() {
