@@ -154,6 +154,7 @@ sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (
 
 calibrate: ## Check the symmetry, intervals and theories of results, in CASES (320) random scenarios from seed FIRST (1)
 	@deploy/setup tests
+	$(CARGO) test $(TEST_BUILD) --lib calibration::examples
 	QUARRY_CALIBRATE_CASES=$(or $(CASES),320) QUARRY_CALIBRATE_FIRST=$(or $(FIRST),1) \
 	  $(CARGO) test $(TEST_BUILD) --lib -- --ignored --nocapture statistics_are_calibrated
 
