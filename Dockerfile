@@ -16,7 +16,6 @@ RUN if command -v c++ && ls /usr/lib/llvm-*/lib/libclang*.so* /usr/lib/llvm-*/li
 # RocksDB and the other dependencies are built in a layer of their own, from the manifests and an empty
 # crate, so that a source change does not rebuild them. Every declared bench needs a file.
 WORKDIR /build
-ENV CARGO_INCREMENTAL=0
 COPY Cargo.toml Cargo.lock ./
 COPY fuzz/Cargo.toml fuzz/
 COPY tests/oracle/Cargo.toml tests/oracle/

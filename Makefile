@@ -42,12 +42,12 @@ help:
 
 install: ## Build Quarry and install it in ~/.cargo/bin
 	@deploy/setup
-	CARGO_INCREMENTAL=0 $(CARGO) install --locked --path .
+	$(CARGO) install --locked --path .
 	$(if $(IS_ON_PATH),,@echo 'quarry is in $(CARGO_BIN), which is not on your PATH yet. Run: export PATH="$(CARGO_BIN):$$PATH"')
 
 dist: ## Build a tarball and a Debian package, with checksums, in target/dist
 	@deploy/setup dist
-	CARGO_INCREMENTAL=0 $(CARGO) build --release --locked
+	$(CARGO) build --release --locked
 	rm -f "$(CARGO_TARGET_DIR)"/dist/quarry-*.tar.gz "$(CARGO_TARGET_DIR)"/dist/quarry-node_*.deb
 	deploy/dist "$(CARGO_TARGET_DIR)/release/quarry" "$(CARGO_TARGET_DIR)/dist"
 
