@@ -36,10 +36,10 @@ use crate::storage::{Batch, BodyState, Durability, HeaderRecord, StorageError};
 
 /// Serialized size of the blocks at which a segment is committed. Larger segments avoid writing
 /// more short-lived coins, but need about ten times their size in memory.
-const SEGMENT_BYTES: usize = 1_000_000;
+const SEGMENT_BYTES: usize = 500_000;
 /// Number of coins spent or created at which a segment is committed. Each has three database
 /// entries, and blocks of many outputs would otherwise need much more memory than their size says.
-const SEGMENT_COINS: usize = 14_000;
+const SEGMENT_COINS: usize = 7_000;
 /// Upper estimate of the size of a write batch per coin, with its index entries.
 const BATCH_BYTES_PER_COIN: usize = 300;
 /// Block count at which a segment is committed. Small in tests, so that they span several segments.

@@ -19,6 +19,9 @@ const MIN_THROUGHPUT: usize = 500;
 const FAST_RESPONSE: Duration = Duration::from_secs(1);
 /// Minimum request size in bytes. Below it, size is not what makes a response slow.
 const MIN_REQUEST_BYTES: usize = 64 << 10;
+/// Maximum request size in bytes: one full block with its hints. A response takes several times its
+/// size in memory while it is decoded, but a smaller one would leave a distant peer's link idle.
+const MAX_REQUEST_BYTES: usize = 5 << 18;
 
 /// Time after which a request for `bytes` counts as stalled and other peers are tried too.
 pub(super) fn stall_timeout_for(bytes: usize) -> Duration {
@@ -29,7 +32,7 @@ impl Peer {
     /// Whether a block request can be sent now. A peer whose request size is below the average
     /// `block` size gets only one request at a time.
     fn is_free(&self, now: Duration, block: usize) -> bool {
-        let max = if self.request_bytes < block {
+        let max = if self.request_bytes < block.min(MAX_REQUEST_BYTES) {
             1
         } else {
             MAX_REQUESTS_PER_PEER
@@ -41,7 +44,7 @@ impl Peer {
     /// as stalled.
     pub(super) fn adapt_request_size(&mut self, elapsed: Duration) {
         if elapsed <= FAST_RESPONSE {
-            self.request_bytes = (self.request_bytes * 2).min(BLOCKS_SOFT_LIMIT);
+            self.request_bytes = (self.request_bytes * 2).min(MAX_REQUEST_BYTES);
         } else if elapsed > STALL_TIMEOUT {
             self.request_bytes = (self.request_bytes / 2).max(MIN_REQUEST_BYTES);
         }

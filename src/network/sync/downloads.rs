@@ -13,16 +13,17 @@ use crate::primitives::{Block, BlockHash, Encode};
 /// always fetched.
 const WINDOW_BYTES: usize = 32 << 20;
 /// Bytes of consecutive downloaded blocks from which validation, and not the network, limits sync.
-const BACKLOG_BYTES: usize = 2 << 20;
+const BACKLOG_BYTES: usize = 1 << 20;
 /// The limit for new requests during such a backlog, including the blocks under validation.
 /// Downloading further ahead would only cost memory: a decoded block takes three times its size.
-const BACKLOG_WINDOW_BYTES: usize = 7 << 20;
+const BACKLOG_WINDOW_BYTES: usize = 4 << 20;
 /// Maximum blocks under validation. The chain reports results only when it commits a segment of up
 /// to 500 blocks, and fills a second one meanwhile. With fewer than that it would wait for blocks
 /// while sync waits for results.
 pub(super) const MAX_VALIDATING: usize = 1_536;
-/// Bytes under validation from which further blocks wait. They fill three of the chain's segments.
-const MAX_VALIDATING_BYTES: usize = 4 << 20;
+/// Bytes under validation from which further blocks wait. They fill three of the chain's segments,
+/// even if each is one full block.
+const MAX_VALIDATING_BYTES: usize = 5 << 19;
 /// Initial estimate of the average block size, in bytes.
 const INITIAL_BLOCK_SIZE: usize = 64 << 10;
 
