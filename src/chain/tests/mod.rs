@@ -1,4 +1,4 @@
-//! Tests of the chain engine. Name prefixes refer to the failure scenarios in `tests/faults.md`.
+//! Tests of the chain engine.
 
 mod archive;
 mod blocks;

@@ -1,5 +1,4 @@
-//! Tests of the consensus rules that need no chain. Name prefixes refer to the failure scenarios in
-//! `tests/faults.md`.
+//! Tests of the consensus rules that need no chain.
 
 mod limits;
 mod scripts;

@@ -1,4 +1,4 @@
-//! Admission, eviction and selection cases. Test name prefixes refer to `tests/faults.md`.
+//! Admission, eviction and selection cases.
 
 use super::model::{COIN_VALUE, Model, NOW, initial_coin, make_tx, output};
 use crate::consensus::RuleError;
