@@ -89,7 +89,7 @@ def page(sections: dict[str, Section]) -> str:
             run of 10⁷ blocks meets each within {100 * TOLERANCE:g} percentage points. Quarry meets
             {sum(not row.fails for row in required)} of them, and the largest difference is {100 * largest:.3f} points."""),
         paragraph("""
-            A value *agrees* if the reference lies in its 95 % [interval](statistics.md#confidence-intervals). Chance alone puts one
+            A value *agrees* if the reference lies in its 95 % [interval](reference/statistics.md#confidence-intervals). Chance alone puts one
             correct value in twenty outside that interval, so a value *agrees at 99 %* if the reference lies in the 99 % interval.
             Any other value *differs*. The runs share their seed, so neighbouring values tend to err in the same direction."""),
         paragraph("""

@@ -156,7 +156,7 @@ def test_invitation_follows_the_address_of_the_machine(ip, page, start_class):
 @pytest.mark.long
 def test_class_works_behind_the_proxy_of_the_teaching_guide(open_phone, quarry):
     port, upstream = free_port(), f"127.0.0.1:{free_port()}"
-    guide = (ROOT / "docs/teaching.md").read_text()
+    guide = (ROOT / "docs/classroom.md").read_text()
     guide = guide.replace("class.example.org", f"{PROXY_HOST}:{port}")
     guide = guide.replace("127.0.0.1:7660", upstream)
     recipe = r"```caddyfile\n(.+?)```.+?\$ quarry network (.+?) --dashboard-listen (\S+)\n"

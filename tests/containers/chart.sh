@@ -170,7 +170,7 @@ test_documented_dependency() {
     mkdir -p documented/{shop,quarry/deploy}
     cp -R "$chart" documented/quarry/deploy/helm
     printf '%s\n' 'apiVersion: v2' 'name: shop' 'version: 1.0.0' > documented/shop/Chart.yaml
-    grep -A 1 -x dependencies: "$root/docs/containers.md" >> documented/shop/Chart.yaml
+    grep -A 1 -x dependencies: "$root/docs/reference/deployment.md" >> documented/shop/Chart.yaml
     check "the manual's dependency accepts this chart" quietly helm dependency update --skip-refresh documented/shop
     load shop documented/shop
     holds "and has the documented name" 'the("StatefulSet").metadata.name == "shop-quarry"'

@@ -75,8 +75,8 @@ fn ties(blocks: &[Row], attacker: &str) -> Vec<bool> {
     ties
 }
 
-/// Computes the figures of a run from its CSV files, as `docs/statistics.md` defines them. Only the
-/// start of mining and the attacker's name come from the summary.
+/// Computes the figures of a run from its CSV files, as `docs/reference/statistics.md` defines
+/// them. Only the start of mining and the attacker's name come from the summary.
 fn recompute(workspace: &Workspace, run: &str) -> BTreeMap<String, Option<f64>> {
     let summary = workspace.json(&format!("{run}/summary.json"));
     let file = |name: &str| rows(workspace, &format!("{run}/{name}.csv"));

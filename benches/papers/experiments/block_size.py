@@ -68,6 +68,6 @@ def run(runner: Runner) -> Section:
             {PUBLISHED_RATES[one] * 600 / PUBLISHED_DELAYS[one]:.2f} in theirs, and {rates["10m"][one].value * 600 / delays["10m"][one]:.2f}
             here. The cause of the remaining difference is not known.""",
             """`make bench-peers` compares the delays of this scenario with those of SimBlock, which
-            [queues transfers differently](network-model.md#bandwidth).""",
+            [queues transfers differently](reference/model.md#bandwidth).""",
         ],
     )

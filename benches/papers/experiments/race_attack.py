@@ -39,7 +39,7 @@ def run(runner: Runner) -> Section:
         ],
         notes=[
             f"""The model is that of Rosenfeld, "Analysis of hashrate-based double-spending" (2014), and the lines are its
-            [closed form](statistics.md#success-of-the-race-attack). That attacker never gives up. Quarry's gives up when it is
+            [closed form](reference/statistics.md#success-of-the-race-attack). That attacker never gives up. Quarry's gives up when it is
             {GIVE_UP} blocks behind, from where it would win with a chance of at most (q / (1 − q))^{GIVE_UP}.
             The first command ends at 10⁷ blocks, before its limit of trials."""
         ],

@@ -39,7 +39,7 @@ def run(runner: Runner) -> Section:
         ],
         notes=[
             """The strategy is that of Eyal and Sirer, "Majority is not enough" (2014), and the lines are its
-            [closed form](statistics.md#revenue-of-selfish-mining).
+            [closed form](reference/statistics.md#revenue-of-selfish-mining).
             By that form, it pays from α = 1/3 at γ = 0, and from α = 1/4 at γ = 0.5."""
         ],
     )

@@ -42,7 +42,7 @@ def run(runner: Runner) -> Section:
             for (nodes, latency), rate in rates.items()
         ],
         notes=[
-            f"""The reference is the [approximation](statistics.md#stale-rate) that Quarry's reports use. It is too high for few
+            f"""The reference is the [approximation](reference/statistics.md#stale-rate) that Quarry's reports use. It is too high for few
             miners and a long latency. It leaves out that the miner of a competing block also mines on the new height at once, so
             that the chain grows faster. That miner's share vanishes as the number of miners grows, which the second command tests.
             At {longest} s, the approximation minus the result is {percent(2).number(excess[OTHER_NODES[0]])} points with

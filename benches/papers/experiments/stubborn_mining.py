@@ -46,8 +46,8 @@ def run(runner: Runner) -> Section:
         panels=[panel(curves, gamma) for _, gamma in CASES],
         rows=rows,
         notes=[
-            """The [strategies](strategies.md) follow Nayak, Kumar, Miller and Shi, "Stubborn mining" (2016). The lines join the values
-            of [Quarry's own theory](statistics.md#revenue-of-the-other-strategies). `trail-stubborn` gives up when it is two blocks
-            behind, and has no independent reference."""
+            """The [strategies](reference/strategies.md) follow Nayak, Kumar, Miller and Shi, "Stubborn mining" (2016). The lines join the
+            values of [Quarry's own theory](reference/statistics.md#revenue-of-the-other-strategies). `trail-stubborn` gives up when it is
+            two blocks behind, and has no independent reference."""
         ],
     )

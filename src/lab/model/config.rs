@@ -71,7 +71,7 @@ pub(crate) struct Model {
 }
 
 impl Default for Model {
-    /// The delays are rounded medians of an idle lab; `docs/simulator.md` gives the method.
+    /// The delays are rounded medians of an idle lab; `docs/reference/model.md` gives the method.
     fn default() -> Self {
         Self {
             hop: Duration::from_micros(2_000),

@@ -27,7 +27,7 @@ pub(crate) struct Totals {
     /// The height of the best chain at the end. It is null if no node reported a tip.
     pub(super) height: Option<u32>,
     /// The number of reorgs, summed over the nodes. It is null if
-    /// [`gamma`](../strategies.md#ties-and-gamma) decides the ties.
+    /// [`gamma`](strategies.md#ties-and-gamma) decides the ties.
     pub(super) reorgs: Option<usize>,
     /// The most blocks that one reorg disconnected.
     pub(super) deepest_reorg: u32,

@@ -81,7 +81,7 @@ pub(crate) struct RunSummary {
     nodes: Vec<NodeSummary>,
     /// The numbers of blocks and reorgs, and the delays.
     results: Totals,
-    /// Each [measurement](../statistics.md#measurements) by its name, such as `stale_rate`. The
+    /// Each [measurement](statistics.md#measurements) by its name, such as `stale_rate`. The
     /// main result comes first.
     #[schemars(with = "BTreeMap<String, MeasurementSummary>")]
     measurements: Keyed<MeasurementSummary>,
@@ -93,7 +93,7 @@ pub(crate) struct RunSummary {
     overloaded: bool,
     /// The statistics from which `overloaded` follows.
     load: LoadSummary,
-    /// The run's [warnings](../results.md#warnings), except the one about overload.
+    /// The run's [warnings](results.md#warnings), except the one about overload.
     warnings: Vec<String>,
 }
 
@@ -207,10 +207,10 @@ struct MeasurementSummary {
     relative_error: Option<f64>,
     /// Whether `theory` lies in `interval_95`. It is null if either is null.
     theory_in_interval_95: Option<bool>,
-    /// Whether there are [too few samples](../statistics.md#too-few-samples) to test the theory.
+    /// Whether there are [too few samples](statistics.md#too-few-samples) to test the theory.
     /// Check this key before you rely on `theory_in_interval_95` or `theory_in_interval_99`.
     too_few_samples: bool,
-    /// The [assumptions](../statistics.md#assumptions) of `theory` that the run does not meet. It is
+    /// The [assumptions](statistics.md#assumptions) of `theory` that the run does not meet. It is
     /// null if there are none, and a long run then agrees with the theory.
     theory_caveat: Option<String>,
 }
@@ -242,7 +242,7 @@ impl MeasurementSummary {
     }
 }
 
-/// The [theory](../statistics.md#theory) of the main result, evaluated with the measured inputs.
+/// The [theory](statistics.md#theory) of the main result, evaluated with the measured inputs.
 #[derive(Debug, Serialize, JsonSchema)]
 struct ComparisonSummary {
     /// The name of the main result: `stale_rate`, `success_rate` or `revenue`.

@@ -1,5 +1,5 @@
 //! What a sample cannot show about its own error: the effects of a run's start and end, of retargeting,
-//! and of the differences between repeats (`docs/statistics.md`).
+//! and of the differences between repeats (`docs/reference/statistics.md`).
 
 use serde::{Deserialize, Serialize};
 

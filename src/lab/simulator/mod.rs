@@ -1,4 +1,4 @@
-//! The back end that models a network block by block, in virtual time (`docs/simulator.md`).
+//! The back end that models a network block by block, in virtual time (`docs/reference/model.md`).
 //!
 //! A run follows from its configuration and its seed alone. Three shortcuts make it fast, and none of
 //! them changes a result:

@@ -74,8 +74,7 @@ fn lab_reference_is_up_to_date() {
     } else {
         assert!(
             page == current,
-            "docs/reference/lab.md is out of date: regenerate it with \
-             QUARRY_WRITE_REFERENCE=1 make suite SUITE=unit ARGS=lab_reference"
+            "docs/reference/lab.md is out of date: regenerate it with `make docs`"
         );
     }
     assert_eq!(routes_on_the_page(&page), routes_in_the_code());

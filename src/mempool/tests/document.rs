@@ -1,4 +1,4 @@
-//! Checks that the tables in `docs/mempool.md` match the code.
+//! Checks that the tables in `docs/reference/mempool.md` match the code.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,7 +8,7 @@ use crate::consensus::RuleError;
 use crate::mempool::{Policy, RejectError};
 use crate::primitives::{Amount, OutPoint, Txid};
 
-const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/mempool.md");
+const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/mempool.md");
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| fs::read_to_string(PATH).unwrap());
 
 /// Returns the cells of each row of the table whose first column is headed `first`.

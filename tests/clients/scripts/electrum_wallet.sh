@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the Electrum recipe of docs/clients.md, checks its result, and continues with a double spend and
+# Runs the Electrum recipe of docs/development.md, checks its result, and continues with a double spend and
 # a restore. tests/recipes.rs writes the page's code to recipe.sh and restore.sh, and limits the time.
 set -euxo pipefail
 

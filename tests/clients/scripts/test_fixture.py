@@ -1,4 +1,4 @@
-"""Checks what docs/clients.md promises about its pytest fixtures. tests/recipes.rs runs this file."""
+"""Checks what docs/development.md promises about its pytest fixtures. tests/recipes.rs runs this file."""
 
 import socket
 

@@ -1,5 +1,5 @@
 //! A BDK wallet with a `pkh(…)` descriptor syncs over RPC, builds and signs its own transactions,
-//! and broadcasts them through the node. After a restore, it needs the remedies of `docs/clients.md`.
+//! and broadcasts them through the node. After a restore, it needs the remedies of `docs/development.md`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Runs the recipes of `docs/clients.md` as printed. The Python and Bash code is read from the page.
+//! Runs the recipes of `docs/development.md` as printed. The Python and Bash code is read from the page.
 //! The Rust code is compiled from `recipes/bdk.rs`, which must equal the page's code.
 
 #[path = "../recipes/bdk.rs"]
@@ -16,7 +16,7 @@ use quarry_clients::harness::{binary, free_ports, output_of, remove_settings, te
 use quarry_clients::{Node, Python, skipped};
 use tempfile::TempDir;
 
-const PAGE_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/clients.md");
+const PAGE_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/development.md");
 static PAGE: LazyLock<String> = LazyLock::new(|| fs::read_to_string(PAGE_PATH).unwrap());
 /// The argument of `timeout` that ends a recipe which waits for a state that never comes.
 const TIME_LIMIT: &str = "15m";
@@ -28,7 +28,7 @@ fn code_blocks<const COUNT: usize>(language: &str) -> [&'static str; COUNT] {
     let blocks: Vec<_> = blocks.collect();
     blocks
         .try_into()
-        .unwrap_or_else(|_| panic!("expected {COUNT} blocks of {language} in docs/clients.md"))
+        .unwrap_or_else(|_| panic!("expected {COUNT} blocks of {language} in docs/development.md"))
 }
 
 fn directory_with(files: &[(&str, &str)]) -> TempDir {

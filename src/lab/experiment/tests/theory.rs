@@ -64,7 +64,8 @@ fn results_agree_with_the_theory_when_blocks_are_slow_beside_the_delays() {
 }
 
 /// If this fails, the model or a file format has changed, and published runs can no longer be
-/// repeated. Change the digest only together with a note in `docs/compatibility.md`.
+/// repeated. If you change the digest, `docs/compatibility.md` must name the releases whose
+/// results differ.
 #[test]
 fn files_of_a_seed_have_a_fixed_digest() {
     let scenario = scenario(

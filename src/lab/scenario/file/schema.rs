@@ -103,7 +103,7 @@ fn published_schema_is_up_to_date() {
     }
     assert!(
         fs::read_to_string(&path).unwrap() == generated,
-        "{} is out of date; run this test with QUARRY_WRITE_REFERENCE=1",
+        "{} is out of date: regenerate it with `make docs`",
         path.display()
     );
 }

@@ -1,4 +1,4 @@
-//! `make calibrate`: tests the statistics on random scenarios (`docs/statistics.md`).
+//! `make calibrate`: tests the statistics on random scenarios (`docs/reference/statistics.md`).
 
 mod case;
 mod checks;
