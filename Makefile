@@ -119,7 +119,7 @@ test-long: #- Run the long variants of the tests in `make test`
 	QUARRY_SIM_SEEDS=32 $(NEXTEST) --tests --ignore-default-filter _long_variant networks_converge
 	$(BROWSER_PYTHON) -m pytest tests/browser -m long
 
-test-electrum: #- Run Electrum and ElectrumX against a node, with the recipe of docs/clients.md
+test-electrum: #- Run Electrum and ElectrumX against a node, with the recipe of docs/development.md
 	@deploy/setup tests electrum
 	$(BUILD_BINARY)
 	$(TEST_CLIENTS) --run-ignored only electrum_
@@ -282,6 +282,16 @@ bench-class: #- Measure a class of scripted students; ARGS="load --students 30" 
 	@deploy/setup
 	$(CARGO) build --release --locked
 	python3 -B benches/classroom/main.py --quarry "$(CARGO_TARGET_DIR)/release/quarry" $(ARGS)
+
+# The script reads the scenario schema, so it runs after the tests that write their own files.
+docs: ## Regenerate the tables of the manual's reference
+	@deploy/setup tests
+	QUARRY_WRITE_REFERENCE=1 QUARRY_WRITE_RPC=1 $(NEXTEST) --lib --test documents _is_up_to_date
+	python3 -B docs/tools/generate.py "$(CARGO_TARGET_DIR)/release/quarry"
+
+book: #- Build the manual as a website in target/book
+	@deploy/setup book
+	mdbook build docs --dest-dir "$(CARGO_TARGET_DIR)/book"
 
 screenshot: #- Run a class and a lab until they fork, and write docs/images/classroom.png and dashboard.png
 	@deploy/setup browser

@@ -1,6 +1,10 @@
 //! Keeps documentation and code consistent in both directions: `docs/reference/consensus.md` with
 //! the consensus rules, `tests/faults.md` with the tests, and `docs/rpc.md` with the RPC
-//! table. Also checks that tests start their processes through the harness.
+//! table. Also checks the manual's generated tables and links, and that tests start their processes
+//! through the harness.
+
+#[path = "shared/harness/mod.rs"]
+mod harness;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -245,11 +249,28 @@ fn rpc_reference_is_up_to_date() {
     if std::env::var_os("QUARRY_WRITE_RPC").is_some() {
         fs::write(root().join("docs/rpc.md"), &made).expect("docs is writable");
     }
-    let hint = "regenerate it with QUARRY_WRITE_RPC=1 make suite SUITE=documents";
+    let hint = "regenerate it with `make docs`";
     assert!(
         read("docs/rpc.md") == made,
         "docs/rpc.md is out of date: {hint}"
     );
+}
+
+/// Runs a script of `docs/tools`, which must succeed.
+fn run_tool(script: &str, arguments: &[&str]) {
+    let mut python = harness::command("python3");
+    python.arg("-B").arg(root().join("docs/tools").join(script));
+    harness::stdout_of(python.args(arguments));
+}
+
+#[test]
+fn reference_tables_match_the_binary() {
+    run_tool("generate.py", &["--check", harness::binary()]);
+}
+
+#[test]
+fn links_in_the_manual_have_targets() {
+    run_tool("check_links.py", &[]);
 }
 
 /// Every RPC method describes its result in the notation that OpenRPC schemas are generated from.
