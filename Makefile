@@ -138,9 +138,8 @@ test-containers: dist #- Test the image alone and under Compose, the Helm chart 
 	$(NEXTEST) --ignore-default-filter --no-capture --test containers $(ARGS)
 
 compat: ## Check the interface, stored data and Rust API of every release (docs/compatibility.md)
-	@deploy/setup tests compat
-	$(NEXTEST) --lib --test cli compat::
-	deploy/rocksdb --run tests/releases/check-api
+	@deploy/setup tests
+	$(NEXTEST) --lib --test cli --test released_api compat::
 
 oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACTIONS (0), SEED (1), JOBS (all cores)
 	@deploy/setup oracle
