@@ -2,6 +2,7 @@
 //! in tests/releases.
 
 mod interface;
+mod log_filters;
 mod stored_data;
 
 use std::fs;
