@@ -4,7 +4,8 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{Config, ExplorerContext, application, limits};
+use super::server::{application, limits};
+use super::site::{Config, ExplorerContext};
 use crate::http;
 
 /// Configuration of the explorer.

@@ -1,26 +1,14 @@
 //! Formatting of times, numbers and untrusted bytes for display.
 
+use time::{Duration, OffsetDateTime};
+
 use crate::primitives::unix_now;
 
 /// Formats a Unix time in seconds as `2026-01-31 12:00:00 UTC`.
 pub(super) fn utc(time: u32) -> String {
-    let (days, seconds) = (time / 86_400, time % 86_400);
-    // Howard Hinnant's `civil_from_days`, restricted to dates from 1970. Its years start in March.
-    let days = days + 719_468;
-    let era = days / 146_097;
-    let day_of_era = days % 146_097;
-    let year_of_era =
-        (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month + 2) / 5 + 1;
-    let (month, next_year) = if month < 10 {
-        (month + 3, 0)
-    } else {
-        (month - 9, 1)
-    };
-    let year = year_of_era + era * 400 + next_year;
-    let (hour, minute, second) = (seconds / 3_600, seconds / 60 % 60, seconds % 60);
+    let time = OffsetDateTime::UNIX_EPOCH + Duration::seconds(time.into());
+    let (year, month, day) = (time.year(), u8::from(time.month()), time.day());
+    let (hour, minute, second) = time.to_hms();
     format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02} UTC")
 }
 

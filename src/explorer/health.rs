@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use crate::network::sync::SyncState;
 use crate::network::{Diagnosis, NetworkHandle};
 
-use super::server::Site;
+use super::site::Site;
 
 /// Number of blocks by which the node may trail its sync target and still be ready.
 const MAX_BLOCKS_BEHIND: u32 = 2;

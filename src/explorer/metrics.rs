@@ -9,7 +9,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 
 use super::health::why_not_ready;
-use super::server::Site;
+use super::site::Site;
 use crate::miner::StratumInfo;
 use crate::network::NetworkStatus;
 use crate::primitives::unix_now;

@@ -6,7 +6,9 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `server`, `error` | routes, limits, security headers and the state shared by handlers |
+//! | `server`, `error` | routes, limits and security headers |
+//! | `site` | the state that the handlers share |
+//! | `access` | the origins that may use the API, and the clients that may broadcast |
 //! | `pages` | HTML pages |
 //! | `esplora` | `/api`, the Esplora API |
 //! | `index` | the index of spends, script hashes and address totals, built on demand |
@@ -19,6 +21,7 @@
 //! | `format` | formatting of times, numbers and untrusted bytes |
 //! | `compat` | [`serve`] and its configuration |
 
+mod access;
 mod compat;
 mod counters;
 mod error;
@@ -33,13 +36,15 @@ mod pages;
 mod regtest;
 mod script;
 mod server;
+mod site;
 mod spent;
 
 #[cfg(test)]
 mod tests;
 
+pub(crate) use access::{BroadcastPolicy, CorsOrigin};
 pub use compat::{ExplorerConfig, serve};
-pub(crate) use esplora::{BroadcastPolicy, CorsOrigin};
 pub(crate) use events::{StreamEvent, StreamRecord};
-pub use server::ExplorerContext;
-pub(crate) use server::{Config, application, limits};
+pub(crate) use server::{application, limits};
+pub(crate) use site::Config;
+pub use site::ExplorerContext;

@@ -1,6 +1,6 @@
 //! What the explorer knows about a development chain: its tools and its well-known addresses.
 
-use super::server::Site;
+use super::site::Site;
 use crate::consensus::ChainSpec;
 use crate::miner::{AutoMining, MinerHandle, Regtest, faucet_payout};
 use crate::primitives::{PubkeyHash, Txid};

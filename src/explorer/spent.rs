@@ -3,19 +3,11 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
-use super::index::Branch;
-use super::server::Site;
+use super::index::{Branch, output_of};
+use super::site::Site;
 use crate::chain::ChainReader;
-use crate::primitives::{Block, BlockHash, Coin, OutPoint, Script, Transaction, TxOut, Txid};
+use crate::primitives::{Block, BlockHash, Coin, OutPoint, Transaction, TxOut, Txid};
 use crate::storage::StorageError;
-
-/// Returns the output that created a coin.
-pub(super) fn output_of(coin: &Coin) -> TxOut {
-    TxOut {
-        value: coin.value.into(),
-        script_pubkey: Script::p2pkh(&coin.pubkey_hash),
-    }
-}
 
 /// Returns the output that each input of a transaction outside the active chain spends, if it is
 /// known. An output that is not in the UTXO set is taken from the parent transaction.

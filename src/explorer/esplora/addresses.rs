@@ -12,7 +12,7 @@ use super::json::{Status, TxJson, json};
 use super::view::{View, read, unindexed};
 use crate::explorer::error::RequestError;
 use crate::explorer::index::add_transaction;
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::explorer::spent::spent_outputs;
 use crate::keys::Address;
 use crate::primitives::{PubkeyHash, Transaction, TxOut, Txid, coins_of};

@@ -12,7 +12,7 @@ use super::json::{WEIGHT_PER_BYTE, json, text};
 use super::view::{read, unindexed};
 use crate::chain::{ChainReader, HeaderInfo};
 use crate::explorer::error::RequestError;
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::primitives::{Block, BlockHash, Transaction};
 
 /// Blocks per page of `/blocks`.

@@ -14,7 +14,7 @@ use super::ApiResult;
 use super::json::{json, text};
 use crate::explorer::error::RequestError;
 use crate::explorer::regtest;
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::mempool::{
     Accepted, FeeRate, PackageResult, Policy, RejectClass, RejectError, TxSource, TxSubmission,
 };

@@ -12,7 +12,7 @@ use super::broadcast::{body, coins, parse_coins};
 use super::json::json;
 use crate::explorer::error::RequestError;
 use crate::explorer::regtest;
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::keys::Address;
 use crate::miner::Dating;
 use crate::primitives::Amount;

@@ -10,7 +10,7 @@ use serde_json::{Map, json};
 use super::ApiResult;
 use super::json::json;
 use crate::explorer::error::RequestError;
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::mempool::{EntryInfo, FeeRate, MempoolInfo};
 
 /// A bar of the fee histogram ends at the first change of fee rate after this many bytes.

@@ -2,13 +2,11 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `access` | the origins that may use the API, and the clients that may broadcast |
 //! | `view` | consistent reads of the chain, the index and the mempool |
 //! | `json` | the transaction format |
 //! | `transactions`, `addresses`, `blocks`, `mempool` | the `GET` endpoints |
 //! | `broadcast`, `faucet` | the `POST` endpoints |
 
-mod access;
 mod addresses;
 mod blocks;
 mod broadcast;
@@ -24,11 +22,8 @@ use axum::routing::{get, post};
 use axum::{Extension, Router};
 
 use super::error::RequestError;
-use super::server::Site;
+use super::site::Site;
 use addresses::Kind;
-
-pub(super) use access::cross_origin;
-pub(crate) use access::{BroadcastPolicy, CorsOrigin};
 
 /// The result of an endpoint.
 type ApiResult = Result<axum::response::Response, RequestError>;

@@ -11,7 +11,7 @@ use super::ApiResult;
 use super::json::{Status, json, text};
 use super::view::{View, read};
 use crate::explorer::error::RequestError;
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::primitives::{BlockHeader, Encode, MerkleProof, OutPoint, Transaction, Txid, sha256d};
 use crate::storage::TxPosition;
 

@@ -9,7 +9,7 @@ use super::ApiResult;
 use super::json::{Status, TxJson};
 use crate::explorer::error::RequestError;
 use crate::explorer::index::{Branch, Scope};
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::explorer::spent::spent_outputs;
 use crate::primitives::{Transaction, Txid};
 use crate::storage::{IndexedTx, TxPosition};

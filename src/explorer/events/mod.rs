@@ -30,7 +30,7 @@ use crate::events::{
     RemovalReason,
 };
 
-use super::server::Site;
+use super::site::Site;
 
 pub(crate) use record::{StreamEvent, StreamRecord};
 

@@ -4,10 +4,17 @@ use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 
 use super::branch::{Branch, add_transaction};
-use crate::explorer::spent::output_of;
 use crate::keys::Address;
-use crate::primitives::{BlockHash, TxOut};
+use crate::primitives::{BlockHash, Coin, Script, TxOut};
 use crate::storage::{AddressEntry, IndexBatch, StorageError, TxPosition};
+
+/// Returns the output that created a coin.
+pub(in crate::explorer) fn output_of(coin: &Coin) -> TxOut {
+    TxOut {
+        value: coin.value.into(),
+        script_pubkey: Script::p2pkh(&coin.pubkey_hash),
+    }
+}
 
 /// Indexes the blocks of `branch` that are missing, lowest first. Calls `proceed` with the height
 /// of each. Returns `false` if `proceed` or a reorg ended the work early.

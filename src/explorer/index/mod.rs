@@ -15,4 +15,5 @@ mod builder;
 mod service;
 
 pub(super) use branch::{Branch, add_transaction};
+pub(super) use builder::output_of;
 pub(super) use service::{Index, Scope};

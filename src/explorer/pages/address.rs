@@ -12,7 +12,7 @@ use crate::chain::ChainReader;
 use crate::explorer::error::RequestError;
 use crate::explorer::format::utc;
 use crate::explorer::regtest;
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::explorer::spent::BlockWithUndo;
 use crate::keys::Address;
 use crate::mempool::AddressDelta;

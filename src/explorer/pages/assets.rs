@@ -6,7 +6,7 @@ use axum::Router;
 use axum::http::HeaderMap;
 use axum::routing::get;
 
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::http;
 
 const CSS: &str = "text/css; charset=utf-8";

@@ -14,7 +14,7 @@ use super::layout::{
 use crate::chain::{ChainReader, HeaderInfo};
 use crate::explorer::error::RequestError;
 use crate::explorer::format::{difficulty, readable, utc};
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::primitives::{Block, BlockHeader, Encode, Transaction, Txid};
 use crate::util::format::{count, tail};
 

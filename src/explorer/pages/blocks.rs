@@ -11,7 +11,7 @@ use super::layout::{self, address_link, short_block_link};
 use crate::chain::{ChainReader, HeaderInfo};
 use crate::explorer::error::RequestError;
 use crate::explorer::format::age;
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::primitives::{Block, PubkeyHash};
 
 /// Blocks per page.

@@ -11,7 +11,7 @@ use crate::chain::{ChainReader, ChainTip, TipStatus};
 use crate::explorer::counters::Reorg;
 use crate::explorer::error::RequestError;
 use crate::explorer::format::{age, utc};
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 
 /// Branches per page.
 const PAGE_SIZE: usize = 50;

@@ -15,7 +15,7 @@ use crate::explorer::error::RequestError;
 use crate::explorer::format::{difficulty, utc};
 use crate::explorer::health::why_not_ready;
 use crate::explorer::regtest;
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::http;
 use crate::primitives::unix_now;
 use crate::util::format::{age, bytes, count, hash_rate};

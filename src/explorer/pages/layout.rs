@@ -10,7 +10,7 @@ use crate::chain::HeaderInfo;
 use crate::explorer::error::RequestError;
 use crate::explorer::format::utc;
 use crate::explorer::regtest;
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::keys::Address;
 use crate::primitives::{Amount, BlockHash, PubkeyHash, Txid, UncheckedAmount};
 use crate::util::format::tail;

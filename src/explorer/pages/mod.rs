@@ -24,7 +24,7 @@ use tokio::time::Instant;
 
 use super::error::RequestError;
 use super::index::{Branch, Scope};
-use super::server::Site;
+use super::site::Site;
 
 /// Time that a page waits for the index before it is shown without the parts that need it.
 const INDEX_TIMEOUT: Duration = Duration::from_secs(2);

@@ -12,7 +12,7 @@ use super::index_of;
 use super::layout::{self, block_link, card, shown};
 use crate::explorer::error::RequestError;
 use crate::explorer::index::Branch;
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::keys::Address;
 use crate::primitives::{BlockHash, Txid};
 use crate::storage::HashPart;

@@ -6,7 +6,7 @@ use super::lookup::{Found, Spend};
 use super::{LISTED, rest};
 use crate::explorer::format::readable;
 use crate::explorer::pages::layout::{address_link, tx_link, value};
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::primitives::{TxOut, UncheckedAmount};
 
 /// Distance between the rows of inputs and outputs, in pixels. `style.css` has the same.

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use super::LISTED;
 use crate::chain::HeaderInfo;
-use crate::explorer::index::Branch;
+use crate::explorer::index::{Branch, output_of};
 use crate::explorer::regtest;
-use crate::explorer::server::Site;
-use crate::explorer::spent::{BlockWithUndo, fee, output_of, spent_outputs};
+use crate::explorer::site::Site;
+use crate::explorer::spent::{BlockWithUndo, fee, spent_outputs};
 use crate::mempool::RemovalReason;
 use crate::primitives::{BlockHash, OutPoint, Transaction, TxOut, Txid};
 use crate::storage::StorageError;

@@ -16,7 +16,7 @@ use super::index_of;
 use super::layout::{self, BlockState, card, short_block_link, shown, tx_link, value};
 use crate::explorer::error::RequestError;
 use crate::explorer::regtest;
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::mempool::RemovalReason;
 use crate::primitives::{BlockHash, Encode, Txid, UncheckedAmount};
 use crate::util::format::count;

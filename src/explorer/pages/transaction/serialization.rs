@@ -7,7 +7,7 @@ use crate::explorer::format::{readable, utc};
 use crate::explorer::pages::bytes::{Annotated, Role};
 use crate::explorer::pages::layout::value;
 use crate::explorer::regtest;
-use crate::explorer::server::Site;
+use crate::explorer::site::Site;
 use crate::keys::{Address, parse_script_sig};
 use crate::primitives::{
     Encode, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut, compact_size_len,

@@ -46,7 +46,7 @@ impl FromStr for CorsOrigin {
 
 /// The permission of a cross-origin request.
 #[derive(Debug, Clone)]
-pub(in crate::explorer) struct Grant {
+pub(super) struct Grant {
     origin: HeaderValue,
     /// Whether the origin is allowed by name, rather than by `*`.
     is_named: bool,
@@ -54,7 +54,7 @@ pub(in crate::explorer) struct Grant {
 
 impl Grant {
     /// Adds the headers that let the page read a response.
-    pub(in crate::explorer) fn add_headers(self, headers: &mut HeaderMap) {
+    pub(super) fn add_headers(self, headers: &mut HeaderMap) {
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, self.origin);
         for (name, value) in [
             (ACCESS_CONTROL_ALLOW_METHODS, "GET, POST"),
@@ -67,10 +67,7 @@ impl Grant {
 }
 
 /// Returns the permission of a request, if it is for the API and comes from an allowed origin.
-pub(in crate::explorer) fn cross_origin(
-    allowed: &[CorsOrigin],
-    request: &Request,
-) -> Option<Grant> {
+pub(super) fn cross_origin(allowed: &[CorsOrigin], request: &Request) -> Option<Grant> {
     let origin = request.headers().get(ORIGIN)?;
     let is_named = allowed.contains(&CorsOrigin::Named(origin.to_str().ok()?.to_owned()));
     let is_allowed = is_named || allowed.contains(&CorsOrigin::Any);
