@@ -137,7 +137,7 @@ def source_file(url):
     """Returns the file that a lab serves at `url`, if there is one."""
     path = urlsplit(url).path
     name = PAGES.get(path) or path.removeprefix("/assets/")
-    files = (directory / name for directory in ASSET_DIRECTORIES if "/" not in name)
+    files = (directory / name for directory in ASSET_DIRECTORIES if not name.startswith("/"))
     return next(filter(Path.is_file, files), None)
 
 
@@ -166,7 +166,7 @@ def new_context(browser, problems, **options):
     context.on("requestfailed", check_host)
     context.on("weberror", lambda error: problems.append(error.error.stack))
     if os.environ.get("ASSETS_FROM_SOURCE"):
-        context.route(re.compile(r"^http://[^/]+/(join|assets/[^/]+)?(\?.*)?$"), serve_from_source)
+        context.route(re.compile(r"^http://[^/]+/(join|assets/[^?]+)?(\?.*)?$"), serve_from_source)
     return context
 
 

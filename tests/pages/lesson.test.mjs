@@ -1,8 +1,8 @@
 // Stepping through a lesson, and the progress of its task.
 
 import assert from "node:assert/strict";
-import { back } from "../../src/lab/dashboard/assets/steps.js";
-import { progressOf, taskLine } from "../../src/lab/dashboard/assets/task.js";
+import { back } from "../../src/lab/dashboard/assets/lessons/steps.js";
+import { progressOf, taskLine } from "../../src/lab/dashboard/assets/lessons/task.js";
 import { Log, test, texts } from "./support.mjs";
 
 const CAPTION = { title: "Title", text: "Text.", steps: 4, waiting: false, focus: null };

@@ -16,8 +16,8 @@ use crate::lab::model::replay::GENERATOR;
 /// The file can make no request, whatever its records contain.
 const POLICY: &str = "default-src 'none'; script-src 'unsafe-inline' data:; \
     style-src 'unsafe-inline'; img-src data:; base-uri 'none'; form-action 'none'";
-/// What precedes the name of a module in an import.
-const IMPORT: &str = "from \"./";
+/// What precedes the name of a module in an import of a saved run.
+const IMPORT: &str = "from \"quarry/";
 
 fn asset(name: &str) -> &'static str {
     let found = assets::find(name).map(|(_, body)| body);
@@ -30,13 +30,18 @@ fn data_url(kind: &str, text: &str) -> String {
 
 /// Returns the scripts that run the module `main`. A module in a data URL has no directory, so an
 /// import map gives each one a bare name.
-fn scripts(main: &'static str) -> String {
-    let (mut wanted, mut imports) = (vec![main], BTreeMap::new());
+fn scripts(main: &str) -> String {
+    let (mut wanted, mut imports) = (vec![main.to_owned()], BTreeMap::new());
     while let Some(name) = wanted.pop() {
         imports.entry(format!("quarry/{name}")).or_insert_with(|| {
-            let (source, quoted) = (asset(name), |rest: &'static str| rest.split('"').next());
-            wanted.extend(source.split(IMPORT).skip(1).filter_map(quoted));
-            data_url("text/javascript", &source.replace(IMPORT, "from \"quarry/"))
+            // Folders are one level deep, so `../` leads to the top.
+            let folder = &name[..name.find('/').map_or(0, |slash| slash + 1)];
+            let source = asset(&name)
+                .replace("from \"./", &format!("{IMPORT}{folder}"))
+                .replace("from \"../", IMPORT);
+            let imported = source.split(IMPORT).skip(1);
+            wanted.extend(imported.filter_map(|rest| Some(rest.split_once('"')?.0.to_owned())));
+            data_url("text/javascript", &source)
         });
     }
     format!(

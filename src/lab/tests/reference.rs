@@ -85,3 +85,33 @@ fn lab_reference_is_up_to_date() {
     let actions: Vec<_> = actions.collect::<Result<_, _>>().unwrap();
     assert!(!actions.is_empty(), "the page has no example of an action");
 }
+
+/// TypeScript checks the pages against `records.js`, so this keeps them from reading a key that no
+/// record has.
+#[test]
+fn record_types_of_the_pages_have_only_keys_that_the_lab_writes() {
+    let schema = output::<Record>();
+    let records = schema["oneOf"].as_array().unwrap().iter();
+    let records = records.map(|record| &record["properties"]);
+    let source = include_str!("../dashboard/assets/model/records.js");
+    let declared: Vec<_> = source.split("{type: \"").skip(1).collect();
+    assert!(declared.len() > 20);
+    for text in declared {
+        let (name, rest) = text.split_once('"').unwrap();
+        let keys = records.clone().find(|keys| keys["type"]["const"] == name);
+        let keys = keys.unwrap_or_else(|| panic!("the lab writes no record '{name}'"));
+        let mut depth = 1;
+        for word in rest.split_whitespace() {
+            if let (1, Some(key)) = (depth, word.strip_suffix(':').filter(|it| !it.contains('{'))) {
+                assert!(
+                    keys.get(key.trim_end_matches('?')).is_some(),
+                    "{name}.{key}"
+                );
+            }
+            depth = (depth + word.matches('{').count()).saturating_sub(word.matches('}').count());
+            if depth == 0 {
+                break;
+            }
+        }
+    }
+}

@@ -1,25 +1,25 @@
 // Connects the event stream to the model, and redraws the page when either changes.
 
-import { adoptToken, get, hasAccess } from "./api.js";
+import { adoptToken, get, hasAccess } from "./model/api.js";
 import { BlockTree } from "./block-tree.js";
-import { classBar } from "./class-bar.js";
-import { classNotices } from "./class-notices.js";
-import { details } from "./details.js";
-import { byId, render, renderOrHide } from "./dom.js";
-import { eventList } from "./event-list.js";
-import { Feed } from "./feed.js";
-import { header } from "./header.js";
-import { headline } from "./headline.js";
-import { drawLesson } from "./lesson.js";
-import { lessonList } from "./lesson-list.js";
-import { networkControls, networkTitle } from "./network-controls.js";
-import { listenToPresenter } from "./presenter.js";
-import { drawScrubber } from "./scrubber.js";
-import { Snapshot } from "./snapshot.js";
-import { drawStage } from "./stage.js";
-import { Topology } from "./topology.js";
-import { treeScene } from "./tree-scene.js";
-import { View } from "./view.js";
+import { classBar } from "./dashboard/class-bar.js";
+import { classNotices } from "./dashboard/class-notices.js";
+import { details } from "./dashboard/details.js";
+import { byId, render, renderOrHide } from "./common/dom.js";
+import { eventList } from "./dashboard/event-list.js";
+import { Feed } from "./model/feed.js";
+import { header } from "./dashboard/header.js";
+import { headline } from "./dashboard/headline.js";
+import { drawLesson } from "./lessons/lesson.js";
+import { lessonList } from "./lessons/lesson-list.js";
+import { networkControls, networkTitle } from "./dashboard/network-controls.js";
+import { listenToPresenter } from "./lessons/presenter.js";
+import { drawScrubber } from "./dashboard/scrubber.js";
+import { Snapshot } from "./model/snapshot.js";
+import { drawStage } from "./lessons/stage.js";
+import { Topology } from "./dashboard/topology.js";
+import { treeScene } from "./dashboard/tree-scene.js";
+import { View } from "./model/view.js";
 
 /** Records redraw the tree at once, but everything else at most this often. */
 const SLOW_REDRAW_MS = 200;
@@ -34,7 +34,7 @@ const view = new View(
   { redraw: () => schedule(true), reveal: (hash) => tree.reveal(hash) },
   saved !== undefined,
 );
-/** @type {BlockTree<import("./model.js").Block>} */
+/** @type {BlockTree<import("./model/model.js").Block>} */
 const tree = new BlockTree(byId("tree"), { onSelect: (id) => view.show({ kind: "block", id }) });
 const topology = new Topology(byId("topology"), view);
 if (!view.isSaved) adoptToken();
@@ -125,7 +125,7 @@ async function checkAccess() {
 
 /**
  * Takes over the state of the feed.
- * @param {import("./records.js").LogRecord[]} records The records that it has just applied.
+ * @param {import("./model/records.js").LogRecord[]} records The records that it has just applied.
  */
 function update(records) {
   const { state, story } = feed.live;

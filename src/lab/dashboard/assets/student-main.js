@@ -1,27 +1,27 @@
 // Starts the student's page, and draws it whenever something changes.
 
-import { byId, h, render } from "./dom.js";
-import { Actions } from "./student-actions.js";
-import { attackPanel } from "./student-attack.js";
-import { banners } from "./student-banners.js";
-import { chainPanel } from "./student-chain.js";
-import { Finds } from "./student-finds.js";
-import { draft, joinForm } from "./student-join.js";
-import { lessonView } from "./student-lesson.js";
-import { Miner } from "./student-miner.js";
-import { minerState, miningPanel } from "./student-mining.js";
-import { networkPanel } from "./student-network.js";
-import { Notices } from "./student-notices.js";
-import { PayForm } from "./student-pay.js";
-import { Session } from "./student-session.js";
-import { loadForTab, saveForTab } from "./student-storage.js";
-import { balanceView, paymentList } from "./student-wallet.js";
-import { member, symbol } from "./student-widgets.js";
+import { byId, h, render } from "./common/dom.js";
+import { Actions } from "./student/actions.js";
+import { attackPanel } from "./student/attack.js";
+import { banners } from "./student/banners.js";
+import { chainPanel } from "./student/chain.js";
+import { Finds } from "./student/finds.js";
+import { draft, joinForm } from "./student/join.js";
+import { lessonView } from "./student/lesson.js";
+import { Miner } from "./student/miner.js";
+import { minerState, miningPanel } from "./student/mining.js";
+import { networkPanel } from "./student/network.js";
+import { Notices } from "./student/notices.js";
+import { PayForm } from "./student/pay.js";
+import { Session } from "./student/session.js";
+import { loadForTab, saveForTab } from "./student/storage.js";
+import { balanceView, paymentList } from "./student/wallet.js";
+import { member, symbol } from "./student/widgets.js";
 
 /**
- * @typedef {import("./student-api.js").Me} Me
- * @typedef {import("./student-widgets.js").Tab} Tab
- * @typedef {import("./dom.js").Child} Child
+ * @typedef {import("./student/api.js").Me} Me
+ * @typedef {import("./student/widgets.js").Tab} Tab
+ * @typedef {import("./common/dom.js").Child} Child
  */
 
 /** @type {[Tab, string][]} */

@@ -1,0 +1,69 @@
+// The table of all nodes.
+
+import { h } from "../common/dom.js";
+import { stateBadge, tipOpener } from "./node-panel.js";
+import { minedBlocks } from "../model/statistics.js";
+import { nodeChip } from "../common/widgets.js";
+import { holdings, percent } from "../common/words.js";
+
+/** @typedef {import("../model/view.js").View} View */
+
+/** @param {View} view */
+export function nodeTable(view) {
+  const { snapshot } = view;
+  const tally = new Map(snapshot.nodes.map(({ node }) => [node, { peers: 0, found: 0, stale: 0 }]));
+  for (const link of snapshot.links.filter(({ state }) => state === "connected")) {
+    for (const counts of [tally.get(link.a), tally.get(link.b)]) if (counts) counts.peers++;
+  }
+  for (const block of minedBlocks(snapshot)) {
+    const counts = tally.get(block.miner ?? 0);
+    if (!counts) continue;
+    counts.found++;
+    if (snapshot.stateOf(block) === "stale") counts.stale++;
+  }
+  const hasBalances = snapshot.nodes.some((node) => node.balance);
+  const rows = snapshot.nodes.map((node) => {
+    const { peers, found, stale } = tally.get(node.node) ?? {};
+    const cells = [
+      node.node,
+      nodeChip(view, node.node),
+      stateBadge(node),
+      tipOpener(view, node),
+      peers,
+      view.model.hasMiners ? percent(node.share) : "–",
+      found,
+      stale,
+      ...(hasBalances ? [node.balance ? holdings(node.balance) : "–"] : []),
+    ];
+    return h(
+      "tr",
+      { key: node.node },
+      cells.map((cell) => h("td", null, cell)),
+    );
+  });
+  const titles = [
+    "#",
+    "Node",
+    "State",
+    "Tip",
+    snapshot.census ? "Sampled peers" : "Peers",
+    "Hash share",
+    "Found",
+    "Stale",
+    ...(hasBalances ? ["Balance"] : []),
+  ];
+  return h(
+    "table",
+    null,
+    h(
+      "thead",
+      null,
+      h(
+        "tr",
+        null,
+        titles.map((title) => h("th", null, title)),
+      ),
+    ),
+    h("tbody", null, rows),
+  );
+}

@@ -1,0 +1,92 @@
+// Each miner's part of the best chain beside its share of the hash rate.
+
+import { h } from "../common/dom.js";
+import { foundAgainstShare, minedBlocks } from "../model/statistics.js";
+import { nodeChip } from "../common/widgets.js";
+import { count, percent } from "../common/words.js";
+
+/** Below this many blocks, luck often moves a revenue by more than ten percentage points. */
+const SMALL_SAMPLE = 100;
+
+/** @param {number} fraction */
+const part = (fraction) => (fraction ? percent(fraction) : "0%");
+
+/** @param {string} kind @param {string} label @param {number} fraction */
+const bar = (kind, label, fraction) =>
+  h(
+    "div",
+    { "data-field": kind },
+    h("small", null, label),
+    h(
+      "span.lp-track",
+      null,
+      h(kind === "share" ? "span.lp-bar.hatched" : "span.lp-bar", {
+        style: { width: `${100 * fraction}%` },
+      }),
+    ),
+    h("strong", null, part(fraction)),
+  );
+
+/** @param {import("../model/view.js").View} view */
+export function revenueLessonPanel(view) {
+  const { snapshot } = view;
+  const mined = minedBlocks(snapshot);
+  const kept = mined.filter((block) => snapshot.best.has(block));
+  const shares = mined.length ? foundAgainstShare(snapshot, mined) : [];
+  /** @param {import("../model/snapshot.js").LabNode[]} nodes @param {import("../common/dom.js").Child} name */
+  const row = (nodes, name) => {
+    const numbers = new Set(nodes.map(({ node }) => node));
+    const own = mined.filter(({ miner }) => numbers.has(miner ?? 0));
+    const inChain = own.filter((block) => snapshot.best.has(block)).length;
+    const withheld = own.filter((block) => snapshot.withheld.has(block)).length;
+    const stale = own.filter(
+      (block) => !snapshot.withheld.has(block) && snapshot.stateOf(block) === "stale",
+    ).length;
+    const [{ node, color, isStudent }] = nodes;
+    // The lab sets no share for a browser, so only the blocks that it has found can be compared.
+    const comparison = isStudent
+      ? bar("share", "blocks found", own.length / (mined.length || 1))
+      : bar(
+          "share",
+          "hash rate",
+          shares.find((other) => other.node.node === node)?.share ?? nodes[0].share,
+        );
+    return h(
+      "li",
+      { key: node, "data-node": node, "data-blocks": inChain, style: { "--color": color } },
+      h(
+        "span.lp-who",
+        null,
+        name,
+        h(
+          "small",
+          null,
+          `${inChain} kept, ${stale} stale`,
+          withheld > 0 && h("b", null, `, ${withheld} withheld`),
+        ),
+      ),
+      h("div.lp-pair", null, comparison, bar("revenue", "revenue", inChain / (kept.length || 1))),
+    );
+  };
+  const students = snapshot.nodes.filter(({ isStudent }) => isStudent);
+  const others = snapshot.nodes.filter(({ isStudent }) => !isStudent);
+  return [
+    h("h3", null, "Revenue beside hash rate"),
+    h(
+      "ul.lp-revenue",
+      null,
+      others.map((node) => row([node], nodeChip(view, node.node))),
+      students.length > 0 && row(students, count(students.length, "student")),
+    ),
+    h(
+      "p.lp-note",
+      { "data-field": "sample" },
+      h(
+        "strong",
+        null,
+        `The best chain has ${kept.length} of the ${count(mined.length, "block")} found.`,
+      ),
+      kept.length < SMALL_SAMPLE && " With so few, luck can explain a large difference.",
+    ),
+  ];
+}

@@ -1,0 +1,74 @@
+// The blocks that this browser has found, and whether they are still in the student's chain.
+
+import { codeOf, LOST, messageOf, request } from "./api.js";
+import { explorer } from "./widgets.js";
+
+/**
+ * @typedef {import("./api.js").Me} Me
+ * @typedef {{hash: string, height: number, isStale: boolean, isPrivate: boolean}} Find
+ */
+
+const MAX_FINDS = 5;
+
+export class Finds {
+  /** Newest first. @type {Find[]} */
+  list = [];
+  /** @type {string | null} */
+  #tip = null;
+  #isAway = false;
+  #notices;
+
+  /** @param {import("./notices.js").Notices} notices */
+  constructor(notices) {
+    this.#notices = notices;
+  }
+
+  reset() {
+    this.list = [];
+    this.#tip = null;
+  }
+
+  /** @param {{hash: string, height: number, best: boolean}} block The node's response. */
+  add({ hash, height, best }) {
+    const find = { hash, height, isStale: !best, isPrivate: this.#isAway };
+    this.list = [find, ...this.list].slice(0, MAX_FINDS);
+    if (best) this.#notices.show("found", hash, `You found block ${height}!`);
+    else this.#notices.show("stale", hash, `You found block ${height}, but another came first.`);
+  }
+
+  /** Reports a find that the node has not confirmed. @param {unknown} error */
+  fail(error) {
+    const what = codeOf(error) === LOST ? "may not have arrived" : "was not accepted";
+    this.#notices.show("stale", "", `You found a block, but it ${what}. ${messageOf(error)}`);
+  }
+
+  /** Compares the finds with the student's chain. @param {Me} me */
+  update(me) {
+    this.#isAway = me.away;
+    for (const find of this.list) find.isPrivate &&= me.away;
+    if (me.tip === this.#tip || !me.blocks.length) return;
+    const isExtension = me.blocks.some((block) => block.parent === this.#tip);
+    this.#tip = me.tip;
+    for (const find of this.list) {
+      const block = me.blocks.find(({ height }) => height === find.height);
+      if (block) this.#mark(find, block.hash !== find.hash);
+      else if (!isExtension) this.#query(me, find);
+    }
+  }
+
+  /** A deep reorg replaces more blocks than `me` lists. @param {Me} me @param {Find} find */
+  async #query(me, find) {
+    const path = explorer(me, `api/block/${find.hash}/status`);
+    const status = await request("GET", path, { seconds: 10 }).catch(() => null);
+    if (status && this.list.includes(find)) this.#mark(find, !status.in_best_chain);
+  }
+
+  /** @param {Find} find @param {boolean} isStale */
+  #mark(find, isStale) {
+    if (isStale && !find.isStale) {
+      const text = `Your block ${find.height} is stale: a longer chain replaced it, so its reward is gone.`;
+      this.#notices.show("stale", find.hash, text);
+    }
+    find.isStale = isStale;
+  }
+}
