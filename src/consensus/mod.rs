@@ -26,6 +26,7 @@ mod header_chain;
 mod locks;
 mod network_name;
 mod parent_context;
+mod relay;
 mod retarget;
 #[cfg(not(feature = "rule-switches"))]
 mod rule_switch;
@@ -51,6 +52,7 @@ pub use header_chain::HeaderChain;
 pub use locks::{LOCK_TIME_THRESHOLD, has_relative_lock, is_final};
 pub use network_name::{NetworkNameError, check_network_name};
 pub use parent_context::{MEDIAN_TIME_SPAN, ParentContext, median_time};
+pub use relay::min_relay_height;
 pub use retarget::{RequiredBits, exponential_target, required_bits, times_with_equal_bits};
 pub(crate) use script_batch::{
     InputRange, full_batch_size, shared_batch_size, verify_input_ranges, verify_range_groups,

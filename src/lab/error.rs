@@ -4,7 +4,6 @@ use std::io;
 use std::path::PathBuf;
 
 use crate::primitives::Amount;
-use crate::rpc::ClientError;
 
 /// A lab operation failed.
 #[derive(Debug, thiserror::Error)]
@@ -70,7 +69,10 @@ pub(crate) enum LabError {
     Rejected(String),
     /// An RPC call to a node failed.
     #[error("node {node}: {source}")]
-    Rpc { node: usize, source: ClientError },
+    Rpc {
+        node: usize,
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
     /// The running lab reported this error.
     #[error("{0}")]
     Remote(String),

@@ -18,7 +18,7 @@ use crate::primitives::{Amount, BlockHash, Txid};
 use crate::rpc::results::{
     GetBalances, GetMempoolInfo, GetMiningStatus, GetRawTransaction, MempoolAcceptEntry,
 };
-use crate::rpc::{Client, code};
+use crate::rpc::{Client, ClientError, RpcError, code};
 use crate::util::sync::lock;
 
 /// Timeout of an RPC call, so that a frozen node cannot block the lab.
@@ -185,7 +185,7 @@ impl NodeClient {
         let result = self.rpc.get_within(method, params, timeout);
         result.map_err(|source| LabError::Rpc {
             node: self.number,
-            source,
+            source: source.into(),
         })
     }
 
@@ -194,7 +194,7 @@ impl NodeClient {
         match self.get("getbalances", json!([])) {
             Ok(GetBalances { mine, .. }) => Ok([mine.trusted.0, mine.untrusted_pending.0]),
             // A node that has never mined or been paid has no wallet.
-            Err(LabError::Rpc { source, .. }) if source.code() == Some(code::WALLET_NOT_FOUND) => {
+            Err(error) if rejection(&error).is_some_and(|it| it.code == code::WALLET_NOT_FOUND) => {
                 Ok([Amount::ZERO; 2])
             }
             Err(error) => Err(error),
@@ -205,8 +205,8 @@ impl NodeClient {
     pub(super) fn has_transaction(&self, txid: Txid) -> Result<bool, LabError> {
         match self.get::<GetRawTransaction>("getrawtransaction", json!([txid, 1])) {
             Ok(tx) => Ok(tx.blockhash.is_none() || tx.confirmations > Some(0)),
-            Err(LabError::Rpc { source, .. })
-                if source.code() == Some(code::INVALID_ADDRESS_OR_KEY) =>
+            Err(error)
+                if rejection(&error).is_some_and(|it| it.code == code::INVALID_ADDRESS_OR_KEY) =>
             {
                 Ok(false)
             }
@@ -231,5 +231,16 @@ impl NodeClient {
     pub(super) fn explorer(&self) -> Option<String> {
         let is_local = self.attached.is_none() || self.explorer.ip().is_loopback();
         is_local.then(|| format!("http://{}/", self.explorer))
+    }
+}
+
+/// Returns the JSON-RPC error with which a node has responded, if `error` is one.
+pub(super) fn rejection(error: &LabError) -> Option<&RpcError> {
+    let LabError::Rpc { source, .. } = error else {
+        return None;
+    };
+    match source.downcast_ref()? {
+        ClientError::Rpc(rejection) => Some(rejection),
+        _ => None,
     }
 }

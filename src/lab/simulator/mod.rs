@@ -31,7 +31,7 @@ mod finds;
 mod inspect;
 mod links;
 mod network;
-mod node_chain;
+pub(crate) mod node_chain;
 mod options;
 mod output;
 mod payments;

@@ -1,20 +1,20 @@
 //! The blocks that one simulated node has, and its choice among them.
 
+use crate::consensus::min_relay_height;
 use crate::lab::model::tree::Tree;
 use crate::lab::model::window::BlockId;
-use crate::network::sync::min_relay_height;
 
 /// A block with its height and its chain work, which the hot path then need not look up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Ranked {
-    pub(super) block: BlockId,
-    pub(super) height: u32,
-    pub(super) work: u64,
+pub(crate) struct Ranked {
+    pub(crate) block: BlockId,
+    pub(crate) height: u32,
+    pub(crate) work: u64,
 }
 
 impl Ranked {
     #[inline]
-    pub(super) fn new(tree: &Tree, block: BlockId) -> Self {
+    pub(crate) fn new(tree: &Tree, block: BlockId) -> Self {
         Self {
             block,
             height: tree.height(block),
@@ -25,9 +25,9 @@ impl Ranked {
 
 /// A node has a block only with all its ancestors, so the ends of its branches say what it has.
 #[derive(Debug, Clone)]
-pub(super) struct NodeChain {
+pub(crate) struct NodeChain {
     /// The first block that it has received with the most work.
-    pub(super) best: Ranked,
+    pub(crate) best: Ranked,
     /// The ends of its other branches. It forgets those that it would no longer relay.
     sides: Vec<Ranked>,
     /// The limit for relay before its last reorg. A reorg to harder blocks could lower the limit, and
@@ -37,7 +37,7 @@ pub(super) struct NodeChain {
 
 impl NodeChain {
     #[inline]
-    pub(super) const fn new(best: Ranked) -> Self {
+    pub(crate) const fn new(best: Ranked) -> Self {
         Self {
             best,
             sides: Vec::new(),
@@ -46,7 +46,7 @@ impl NodeChain {
     }
 
     #[inline]
-    pub(super) fn has(&self, tree: &Tree, wanted: Ranked) -> bool {
+    pub(crate) fn has(&self, tree: &Tree, wanted: Ranked) -> bool {
         let contains = |end: &Ranked| {
             end.block == wanted.block
                 || end.height > wanted.height && tree.contains(end.block, wanted.block)
@@ -62,12 +62,12 @@ impl NodeChain {
 
     /// Whether the children of `parent` fork off too far below the tip.
     #[inline]
-    pub(super) fn is_too_old(&self, tree: &Tree, parent: Ranked) -> bool {
+    pub(crate) fn is_too_old(&self, tree: &Tree, parent: Ranked) -> bool {
         parent.work < self.best.work && parent.work < self.min_relay_work(tree)
     }
 
     /// Makes the end of another branch the best block.
-    pub(super) fn switch_to(&mut self, tree: &Tree, end: Ranked) {
+    pub(crate) fn switch_to(&mut self, tree: &Tree, end: Ranked) {
         self.earlier_relay_work = self.min_relay_work(tree);
         self.sides.retain(|side| side.block != end.block);
         self.sides.push(std::mem::replace(&mut self.best, end));
@@ -76,7 +76,7 @@ impl NodeChain {
     /// Stores `end` with its ancestors above `base`, which is the highest that the node has. Returns
     /// true if `end` has become the best block.
     #[inline]
-    pub(super) fn store(&mut self, tree: &Tree, base: BlockId, end: Ranked) -> bool {
+    pub(crate) fn store(&mut self, tree: &Tree, base: BlockId, end: Ranked) -> bool {
         let is_best = end.work > self.best.work;
         if !is_best {
             self.sides.push(end);

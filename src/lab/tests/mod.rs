@@ -1,4 +1,5 @@
-//! Checks `docs/reference/lab.md` against the code, and generates its tables.
+//! Tests that need the simulator together with the node or the dashboard.
 
+mod fork_choice;
 mod reference;
 mod schema_tables;

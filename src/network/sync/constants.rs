@@ -22,13 +22,3 @@ pub(super) fn stall_timeout(times: u32) -> Duration {
 pub(super) fn retry_after(times: u32) -> Duration {
     RETRY_DELAY * (1 << times.min(6))
 }
-
-/// A gossiped block is neither relayed nor stored if its chain has less work than ours had this
-/// many blocks ago. Work is compared, not height, because low-work blocks are free to produce.
-const RELAY_DEPTH: u32 = 6;
-
-/// The height in the active chain whose chain work a gossiped block's parent must reach for the
-/// block to be relayed.
-pub const fn min_relay_height(tip_height: u32) -> u32 {
-    tip_height.saturating_sub(RELAY_DEPTH + 1)
-}

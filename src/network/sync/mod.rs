@@ -42,7 +42,7 @@ mod tests;
 
 #[allow(deprecated)]
 pub use compat::*;
-pub use constants::min_relay_height;
+pub use crate::consensus::min_relay_height;
 pub(super) use downloads::{BlocksResponse, Download, Reconstructing};
 pub use machine::{Sizes, Sync};
 pub(super) use mempool::MempoolSync;

@@ -13,12 +13,11 @@ use crate::lab::model::event::Event;
 use crate::lab::model::inspection::{
     Forgery, InspectedBlock, Inspection, NodeResponse, SignatureCheck,
 };
-use crate::lab::nodes::client::NodeClient;
+use crate::lab::nodes::client::{NodeClient, rejection};
 use crate::lab::nodes::cluster::Cluster;
 use crate::primitives::{
     Amount, Block, Decode, Encode, PubkeyHash, Script, Target, Transaction, Txid, sha256,
 };
-use crate::rpc::ClientError;
 use crate::rpc::results::{GetBlockHeader, GetRawTransaction};
 use crate::util::sync::lock;
 
@@ -273,11 +272,11 @@ fn submit_transaction(node: &NodeClient, tx: &Transaction) -> Result<NodeRespons
     let data = hex::encode(tx.to_bytes());
     let reason = match node.get::<Txid>("sendrawtransaction", json!([data, 0])) {
         Ok(_) => None,
-        Err(LabError::Rpc {
-            source: ClientError::Rpc(rejection),
-            ..
-        }) => Some(rejection.message),
-        Err(error) => return Err(error),
+        Err(error) => Some(
+            rejection(&error)
+                .map(|it| it.message.clone())
+                .ok_or(error)?,
+        ),
     };
     Ok(NodeResponse {
         node: node.number,

@@ -2,8 +2,7 @@
 
 use super::funding::Funding;
 use crate::lab::error::LabError;
-use crate::lab::nodes::client::NodeClient;
-use crate::rpc::ClientError;
+use crate::lab::nodes::client::{NodeClient, rejection};
 
 /// Replaces the error with which `relay` has rejected the transaction `hex`. The node's reject
 /// reason stays at the end, for those who want to look it up.
@@ -14,11 +13,7 @@ pub(super) fn explain(
     funding: &Funding,
     is_rival: bool,
 ) -> LabError {
-    let LabError::Rpc {
-        source: ClientError::Rpc(rejection),
-        ..
-    } = &error
-    else {
+    let Some(rejection) = rejection(&error) else {
         return error;
     };
     let reject_reason = relay.reject_reason(hex).unwrap_or_default();

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::transaction::Utxo;
 use crate::lab::error::LabError;
-use crate::lab::nodes::client::NodeClient;
+use crate::lab::nodes::client::{NodeClient, rejection};
 use crate::primitives::BlockHash;
 use crate::rpc::code;
 use crate::rpc::results::UnspentEntry;
@@ -19,7 +19,7 @@ const MINING_TIMEOUT: Duration = Duration::from_secs(600);
 /// Returns the first address of a node's default wallet, and creates the wallet if necessary.
 pub(crate) fn wallet_address(client: &NodeClient) -> Result<String, LabError> {
     let addresses: Vec<String> = match client.get("listaddresses", json!([])) {
-        Err(LabError::Rpc { source, .. }) if source.code() == Some(code::WALLET_NOT_FOUND) => {
+        Err(error) if rejection(&error).is_some_and(|it| it.code == code::WALLET_NOT_FOUND) => {
             client.call("createwallet", json!([""]))?;
             client.get("listaddresses", json!([]))?
         }
