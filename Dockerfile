@@ -13,15 +13,19 @@ RUN if command -v c++ && ls /usr/lib/llvm-*/lib/libclang*.so* /usr/lib/llvm-*/li
     else apt-get update && apt-get install -y --no-install-recommends g++ libclang-dev && rm -rf /var/lib/apt/lists/*; \
     fi
 
-# RocksDB and the other dependencies are built in a layer of their own, from the manifests and an empty
-# crate, so that a source change does not rebuild them. Every declared bench needs a file.
+# RocksDB and the other dependencies are built in a layer of their own, from the manifests and empty
+# crates, so that a source change does not rebuild them. Every declared bench needs a file.
 WORKDIR /build
 COPY Cargo.toml Cargo.lock ./
+COPY src/core/Cargo.toml src/core/
+COPY src/node/Cargo.toml src/node/
+COPY src/sim/Cargo.toml src/sim/
+COPY src/lab/Cargo.toml src/lab/
 COPY fuzz/Cargo.toml fuzz/
 COPY tests/oracle/Cargo.toml tests/oracle/
 COPY deploy/rocksdb deploy/
-RUN mkdir src benches && echo '//! Empty.' > src/lib.rs \
-    && printf '%s\n' '//! Empty.' 'fn main() {}' | tee src/main.rs > build.rs \
+RUN mkdir benches && for crate in src src/*/; do echo '//! Empty.' > "$crate/lib.rs"; done \
+    && printf '%s\n' '//! Empty.' 'fn main() {}' | tee src/main.rs src/node/build.rs > build.rs \
     && for bench in $(sed -n '/^\[\[bench]]/,/^name/s/^name *= *"\(.*\)"/\1/p' Cargo.toml); do \
          echo 'fn main() {}' > "benches/$bench.rs"; \
        done \

@@ -17,7 +17,10 @@ export CMAKE_TOOLCHAIN_FILE := $(CURDIR)/tests/oracle/kernel.cmake
 CARGO := deploy/rocksdb --run cargo
 CLIENTS := --manifest-path tests/clients/Cargo.toml
 # Every test task has the same configuration and features, so that all share one build of the library.
-TEST_BUILD := --release --locked --config tests/checks.toml --features quarry/rule-switches
+TEST_PROFILE := --release --locked --config tests/checks.toml
+TEST_BUILD := $(TEST_PROFILE) --features quarry/rule-switches
+# The same for the package quarry-$(1) alone.
+only = $(TEST_PROFILE) -p quarry-$(1) $(if $(filter core sim,$(1)),,--features quarry-node/rule-switches)
 NEXTEST := $(CARGO) nextest run $(TEST_BUILD)
 BUILD_BINARY := $(CARGO) build $(TEST_BUILD) --bin quarry
 TEST_CLIENTS = cargo nextest run --release --locked $(CLIENTS) --success-output immediate
@@ -60,20 +63,20 @@ check: lint test-pages test-unit ## Check the formatting, and run the linters an
 test: ## Run the tests; ARGS="reorg" selects tests by name (tests/README.md)
 	@deploy/setup tests browser node peer
 	$(TEST_PAGES)
-	$(NEXTEST) -p quarry -p quarry-fuzz --tests $(if $(ARGS),--no-tests warn) $(ARGS)
+	$(NEXTEST) --workspace --exclude quarry-oracle --tests $(if $(ARGS),--no-tests warn) $(ARGS)
 	@grep -ho 'SKIPPED: [^<]*' target/nextest/default/junit.xml | sort -u
 	$(TEST_CLIENTS) $(if $(ARGS),--no-tests warn) $(ARGS)
 	$(TEST_PEER)
 	$(TEST_BROWSER)
 
-# These suites are the tasks test-NAME. Each other suite is a test program of the package quarry.
+# These suites are the tasks test-NAME. Each other suite is a test program of quarry or of quarry-node.
 TASK_SUITES := unit pages browser peer clients oracle fuzz
 PROGRAM_SUITES := $(patsubst tests/%.rs,%,$(subst /main.rs,.rs,$(wildcard tests/*.rs tests/*/main.rs)))
 SUITES := $(TASK_SUITES) $(PROGRAM_SUITES)
 # SUITE is a regular expression for whole names, such as cli or '(cli|lab)'.
 SELECTED := $(if $(SUITE),$(shell printf '%s\n' $(SUITES) | grep -xE -e '$(SUITE)'))
 
-suite: $(addprefix test-,$(filter $(TASK_SUITES),$(SELECTED))) ## Build and run one suite, such as SUITE=unit, pages or cli; ARGS selects tests in it
+suite: $(addprefix test-,$(filter $(TASK_SUITES),$(SELECTED))) ## Build and run one suite, such as SUITE=unit, pages or cli; ARGS selects tests in it, and CRATE=sim the unit tests of one crate
 	$(if $(SELECTED),,$(error unknown SUITE '$(SUITE)': expected one of $(SUITES)))
 ifneq ($(filter $(PROGRAM_SUITES),$(SELECTED)),)
 	@deploy/setup tests
@@ -84,7 +87,7 @@ endif
 
 test-unit:
 	@deploy/setup tests
-	$(NEXTEST) --lib $(ARGS)
+	$(if $(CRATE),$(if $(filter core sim,$(CRATE)),cargo,$(CARGO)) nextest run $(call only,$(CRATE)),$(NEXTEST)) --lib $(ARGS)
 
 test-pages:
 	@deploy/setup node
@@ -108,11 +111,11 @@ test-clients:
 
 test-oracle:
 	@deploy/setup tests oracle
-	$(NEXTEST) -p quarry-oracle $(ARGS)
+	$(CARGO) nextest run $(call only,oracle) $(ARGS)
 
 test-fuzz:
 	@deploy/setup tests
-	$(NEXTEST) -p quarry-fuzz --tests $(ARGS)
+	$(CARGO) nextest run $(call only,fuzz) --tests $(ARGS)
 
 test-long: #- Run the long variants of the tests in `make test`
 	@deploy/setup tests browsers
@@ -143,7 +146,7 @@ compat: ## Check the interface, stored data and Rust API of every release (docs/
 
 oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACTIONS (0), SEED (1), JOBS (all cores)
 	@deploy/setup oracle
-	$(CARGO) run $(TEST_BUILD) -p quarry-oracle --bin oracle -- --blocks $(or $(BLOCKS),100000) \
+	$(CARGO) run $(call only,oracle) --bin oracle -- --blocks $(or $(BLOCKS),100000) \
 	  --transactions $(or $(TRANSACTIONS),0) --seed $(or $(SEED),1) --jobs $(or $(JOBS),$(shell nproc))
 
 sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (1)
@@ -153,9 +156,9 @@ sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (
 
 calibrate: ## Check the symmetry, intervals and theories of results, in CASES (320) random scenarios from seed FIRST (1)
 	@deploy/setup tests
-	$(CARGO) test $(TEST_BUILD) --lib calibration::examples
+	$(CARGO) test $(call only,lab) --lib calibration::examples
 	QUARRY_CALIBRATE_CASES=$(or $(CASES),320) QUARRY_CALIBRATE_FIRST=$(or $(FIRST),1) \
-	  $(CARGO) test $(TEST_BUILD) --lib -- --ignored --nocapture statistics_are_calibrated
+	  $(CARGO) test $(call only,lab) --lib -- --ignored --nocapture statistics_are_calibrated
 
 chaos: chaos-network chaos-dashboard chaos-class chaos-jobs ## Run the random walks and the parallel CI jobs
 

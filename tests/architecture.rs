@@ -1,101 +1,72 @@
-//! Enforces the layers of `docs/dev/architecture.md`: which module may import which, and where
-//! each external crate may be used.
+//! Enforces what Cargo cannot of `docs/dev/architecture.md`: the layers within each crate, and
+//! where each external crate may be used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Each module of `src/` and the modules that it may import, lowest layer first.
-const LAYERS: [(&str, &str); 21] = [
-    ("os", ""),
-    ("util", ""),
-    ("primitives", ""),
-    ("keys", "primitives"),
-    ("wire", "primitives"),
-    ("http", ""),
-    ("events", "util primitives"),
-    ("consensus", "util primitives keys"),
-    ("storage", "util primitives"),
-    ("chain", "os util primitives keys events consensus storage"),
-    ("mempool", "os primitives events consensus chain"),
-    ("wallet", "os util primitives keys consensus storage"),
+/// Each module and the modules of its own crate that it may import, lowest layer first.
+const LAYERS: &[(&str, &str)] = &[
+    ("core/util", ""),
+    ("core/os", "util"),
+    ("core/primitives", ""),
+    ("core/keys", "primitives"),
+    ("core/consensus", "util primitives keys"),
+    ("node/wire", ""),
+    ("node/http", ""),
+    ("node/events", ""),
+    ("node/storage", ""),
+    ("node/chain", "events storage"),
+    ("node/mempool", "events chain"),
+    ("node/wallet", "storage"),
+    ("node/miner", "http events chain mempool"),
+    ("node/network", "wire events chain mempool"),
+    ("node/wallet_service", "events storage chain mempool wallet"),
+    ("node/snapshot", "storage chain wallet"),
     (
-        "miner",
-        "os util primitives keys http events consensus chain mempool",
+        "node/rpc",
+        "http events chain mempool wallet miner network wallet_service snapshot",
     ),
     (
-        "network",
-        "os util primitives wire events consensus chain mempool",
+        "node/explorer",
+        "http events storage chain mempool miner network",
     ),
     (
-        "wallet_service",
-        "os util primitives keys events consensus storage chain mempool wallet",
+        "node/node",
+        "http events storage chain mempool wallet miner network wallet_service snapshot rpc \
+         explorer",
     ),
-    (
-        "snapshot",
-        "os util primitives consensus storage chain wallet",
-    ),
-    (
-        "rpc",
-        "os util primitives keys http events consensus chain mempool wallet miner network wallet_service snapshot",
-    ),
-    (
-        "explorer",
-        "util primitives keys http events consensus storage chain mempool miner network",
-    ),
-    (
-        "node",
-        "os util primitives http events consensus storage chain mempool wallet miner network wallet_service snapshot rpc explorer",
-    ),
-    (
-        "lab",
-        "os util primitives keys http consensus miner network rpc explorer node",
-    ),
-    (
-        "cli",
-        "os util primitives keys consensus chain wallet miner network snapshot rpc node lab",
-    ),
-];
-
-/// Each module of `src/lab/` and the modules of the lab that it may import, lowest layer first.
-const LAB_LAYERS: [(&str, &str); 13] = [
-    ("error", ""),
-    ("statistics", ""),
-    ("model", "error statistics"),
-    ("directory", "error"),
-    ("nodes", "error model directory"),
-    ("simulator", "error model"),
-    ("scenario", "error statistics model"),
-    ("program", "error model scenario"),
-    ("report", "error statistics model scenario"),
-    ("class", "error model directory nodes"),
-    ("dashboard", "error model directory class"),
-    (
-        "experiment",
-        "error statistics model directory nodes simulator scenario report dashboard",
-    ),
-    (
-        "session",
-        "error model directory nodes simulator scenario report class dashboard",
-    ),
+    ("sim/error", ""),
+    ("sim/statistics", ""),
+    ("sim/model", "error statistics"),
+    ("sim/simulator", "error model"),
+    ("sim/scenario", "error statistics model"),
+    ("sim/program", "error model scenario"),
+    ("sim/report", "error statistics model scenario"),
+    ("lab/directory", ""),
+    ("lab/nodes", "directory"),
+    ("lab/class", "directory nodes"),
+    ("lab/dashboard", "directory class"),
+    ("lab/experiment", "directory nodes dashboard"),
+    ("lab/session", "directory nodes class dashboard"),
 ];
 
 /// External crates that only one module may use.
 const CONFINED: [(&str, &str); 6] = [
-    ("bitcoin", "wallet"),
-    ("rocksdb", "storage"),
-    ("bincode", "storage"),
-    ("k256", "keys"),
-    ("prost", "wire"),
-    ("libp2p", "network"),
+    ("bitcoin", "node/wallet"),
+    ("rocksdb", "node/storage"),
+    ("bincode", "node/storage"),
+    ("k256", "core/keys"),
+    ("prost", "node/wire"),
+    ("libp2p", "node/network"),
 ];
 
 /// The only files with `unsafe`: the SIMD kernels.
 const UNSAFE: [&str; 4] = [
-    "miner/sha256d/armv8.rs",
-    "miner/sha256d/avx2.rs",
-    "miner/sha256d/avx512.rs",
-    "miner/sha256d/sha_ni.rs",
+    "node/miner/sha256d/armv8.rs",
+    "node/miner/sha256d/avx2.rs",
+    "node/miner/sha256d/avx512.rs",
+    "node/miner/sha256d/sha_ni.rs",
 ];
 
 fn sources(dir: &Path) -> Vec<PathBuf> {
@@ -111,12 +82,13 @@ fn sources(dir: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Returns a file's code without comments and without its test module. A test file has none.
+/// Returns a file's code without comments and without its test module. Tests and build scripts
+/// have none.
 fn product_code(path: &Path) -> String {
     let is_test = path.components().any(|part| {
         matches!(
             part.as_os_str().to_str(),
-            Some("tests" | "tests.rs" | "testing.rs" | "testing")
+            Some("tests" | "tests.rs" | "testing.rs" | "testing" | "build.rs")
         )
     });
     if is_test {
@@ -133,12 +105,16 @@ fn product_code(path: &Path) -> String {
         .join("\n")
 }
 
-/// Returns the top-level module of a file, or `None` for `lib.rs` and `main.rs`.
-fn module_of(path: &Path) -> Option<String> {
-    let relative = path.strip_prefix(root().join("src")).ok()?;
-    let mut parts = relative.components();
-    let first = parts.next()?.as_os_str().to_str()?.to_owned();
-    parts.next().map(|_| first)
+/// Returns the name of a file's module, such as `lab/nodes/client`.
+fn module_of(path: &Path) -> String {
+    let relative = path.strip_prefix(root().join("src")).expect("it is in src");
+    let name = relative.with_extension("").to_string_lossy().into_owned();
+    name.trim_end_matches("/mod").to_owned()
+}
+
+/// Returns a module's row of [`LAYERS`], such as `lab/nodes`.
+fn layer_of(module: &str) -> String {
+    module.split('/').take(2).collect::<Vec<_>>().join("/")
 }
 
 fn root() -> PathBuf {
@@ -154,39 +130,12 @@ fn names(code: &str, word: &str) -> bool {
 }
 
 #[test]
-fn modules_import_only_what_their_row_lists() {
-    let mut wrong = Vec::new();
-    for path in sources(&root().join("src")) {
-        let Some(module) = module_of(&path) else {
-            continue;
-        };
-        let (_, allowed) = LAYERS
-            .iter()
-            .find(|(name, _)| *name == module)
-            .unwrap_or_else(|| panic!("src/{module} is not in the table"));
-        let code = product_code(&path);
-        // A grouped import would hide its modules from the search below.
-        if code.contains("use crate::{") {
-            wrong.push(format!("{} has a grouped `crate` import", path.display()));
-        }
-        for (other, _) in LAYERS {
-            let used = names(&code, &format!("crate::{other}"));
-            if used && other != module && !names(allowed, other) {
-                wrong.push(format!("{} imports {other}", path.display()));
-            }
-        }
-    }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-}
-
-#[test]
 fn layers_import_only_lower_layers() {
-    for layers in [&LAYERS[..], &LAB_LAYERS] {
-        for (row, (module, allowed)) in layers.iter().enumerate() {
-            for import in allowed.split_whitespace() {
-                let is_lower = layers[..row].iter().any(|(lower, _)| *lower == import);
-                assert!(is_lower, "{module} may not import {import}");
-            }
+    for (row, (module, allowed)) in LAYERS.iter().enumerate() {
+        for import in allowed.split_whitespace() {
+            let import = Path::new(module).with_file_name(import);
+            let is_lower = LAYERS[..row].iter().any(|(lower, _)| *import == **lower);
+            assert!(is_lower, "{module} may not import {import:?}");
         }
     }
 }
@@ -216,33 +165,30 @@ fn relative_paths(code: &str) -> Vec<String> {
     paths
 }
 
-/// Maps each file of the lab, named as `lab::nodes::client`, to the files of the lab that it imports.
-fn lab_imports() -> BTreeMap<String, BTreeSet<String>> {
-    let src = root().join("src");
-    let module = |path: &Path| {
-        let relative = path.strip_prefix(&src).expect("it is in src");
-        let name = relative.with_extension("").to_string_lossy().into_owned();
-        name.trim_end_matches("/mod").replace('/', "::")
-    };
-    let files = sources(&src.join("lab")).into_iter();
+/// Maps each file of the four lower crates to the files of its crate that it imports.
+fn imports() -> BTreeMap<String, BTreeSet<String>> {
+    let files = ["core", "node", "sim", "lab"]
+        .into_iter()
+        .flat_map(|krate| sources(&root().join("src").join(krate)))
+        .filter(|path| !path.ends_with("lib.rs"));
     let code: BTreeMap<_, _> = files
-        .map(|path| (module(&path), product_code(&path)))
+        .map(|path| (module_of(&path), product_code(&path)))
         .filter(|(_, code)| !code.is_empty())
         .collect();
     let imports_of = |file: &String| {
         // A `mod.rs` re-exports from its children without `self::`.
         let paths = relative_paths(&code[file].replace("use ", "use self::")).into_iter();
         let resolve = |path: String| {
-            let mut parts = Vec::from_iter(file.split("::"));
+            let mut parts = Vec::from_iter(file.split('/'));
             for part in path.split("::") {
                 match part {
                     "self" => {}
-                    "crate" => parts.clear(),
+                    "crate" => parts.truncate(1),
                     "super" => drop(parts.pop()),
                     name => parts.push(name),
                 }
             }
-            let mut prefixes = (1..=parts.len()).rev().map(|len| parts[..len].join("::"));
+            let mut prefixes = (1..=parts.len()).rev().map(|len| parts[..len].join("/"));
             prefixes.find(|prefix| code.contains_key(prefix))
         };
         paths
@@ -256,15 +202,14 @@ fn lab_imports() -> BTreeMap<String, BTreeSet<String>> {
 }
 
 #[test]
-fn lab_modules_import_only_what_their_row_lists() {
-    let layer = |file: &str| file.split("::").nth(1).unwrap_or("lab").to_owned();
+fn modules_import_only_what_their_row_lists() {
     let mut wrong = Vec::new();
-    for (file, imports) in lab_imports().iter().filter(|(file, _)| *file != "lab") {
-        let own = layer(file);
-        let row = LAB_LAYERS.iter().find(|(name, _)| *name == own);
-        let (_, allowed) = row.unwrap_or_else(|| panic!("src/lab/{own} is not in the table"));
+    for (file, imports) in imports() {
+        let layer = layer_of(&file);
+        let row = LAYERS.iter().find(|(name, _)| *name == layer);
+        let (_, allowed) = row.unwrap_or_else(|| panic!("src/{layer} is not in the table"));
         for import in imports {
-            if layer(import) != own && !names(allowed, &layer(import)) {
+            if layer_of(&import) != layer && !names(allowed, import.split('/').nth(1).unwrap()) {
                 wrong.push(format!("{file} imports {import}"));
             }
         }
@@ -272,11 +217,64 @@ fn lab_modules_import_only_what_their_row_lists() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+/// Cargo would let the lab use any module of the node and of the simulator.
 #[test]
-fn lab_files_have_no_import_cycle() {
-    let mut left = lab_imports();
-    assert!(left["lab::nodes::driver"].contains("lab::nodes::controller"));
-    assert!(left["lab::nodes"].contains("lab::nodes::driver"));
+fn lab_reaches_nodes_through_their_servers_and_the_simulator_through_traits() {
+    for path in sources(&root().join("src/lab")) {
+        let code = product_code(&path);
+        for rest in code.split("quarry_node::").skip(1) {
+            let allowed = ["http", "rpc", "explorer", "node"];
+            assert!(allowed.iter().any(|it| rest.starts_with(it)), "{path:?}");
+        }
+        let layer = layer_of(&module_of(&path));
+        if !matches!(&*layer, "lab/experiment" | "lab/session") {
+            for module in ["simulator", "scenario", "report", "program"] {
+                assert!(!names(&code, &format!("quarry_sim::{module}")), "{path:?}");
+            }
+        }
+    }
+}
+
+/// The default target of `tracing` has the crate's name, which no released log filter matches.
+#[test]
+fn lower_crates_log_only_with_a_released_target() {
+    for path in sources(&root().join("src")) {
+        let code = product_code(&path);
+        let code = code.replace("log::", "log_").replace("!(target:", "");
+        for name in ["trace", "debug", "info", "warn", "error", "event", "span"] {
+            let calls = [format!("{name}!"), format!("{name}_span!")];
+            let is_direct = calls.iter().any(|call| names(&code, call));
+            assert!(
+                !is_direct || module_of(&path).starts_with("cli"),
+                "{path:?}: use util::log"
+            );
+        }
+    }
+}
+
+#[test]
+fn simulator_lab_and_explorer_have_no_import_cycle() {
+    // A folder of the explorer counts as one file.
+    let node = |file: &str| match file.strip_prefix("node/") {
+        Some(rest) => layer_of(rest),
+        None => file.to_owned(),
+    };
+    let mut left: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for (file, imports) in imports() {
+        if ["sim/", "lab/", "node/explorer"]
+            .iter()
+            .any(|it| file.starts_with(it))
+        {
+            let others = imports
+                .iter()
+                .map(|it| node(it))
+                .filter(|it| *it != node(&file));
+            left.entry(node(&file)).or_default().extend(others);
+        }
+    }
+    assert!(left["lab/nodes/driver"].contains("lab/nodes/controller"));
+    assert!(left["lab/nodes"].contains("lab/nodes/driver"));
+    assert!(left["explorer/pages"].contains("explorer/site"));
     // Removing the files that import nothing, or that nothing imports, leaves only the cycles.
     for _ in 0..left.len() {
         let all = left.clone();
@@ -290,10 +288,10 @@ fn lab_files_have_no_import_cycle() {
 
 /// A scenario takes its time and its blocks from the back end, so that a simulator can play it.
 #[test]
-fn scenarios_use_no_rpc_no_wall_clock_and_no_thread() {
-    for path in sources(&root().join("src/lab/scenario")) {
+fn scenarios_use_no_wall_clock_and_no_thread() {
+    for path in sources(&root().join("src/sim/scenario")) {
         let code = product_code(&path);
-        for word in ["rpc", "Instant", "SystemTime", "Log", "thread", "tokio"] {
+        for word in ["Instant", "SystemTime", "Log", "thread", "tokio"] {
             assert!(!names(&code, word), "{} names {word}", path.display());
         }
     }
@@ -302,10 +300,9 @@ fn scenarios_use_no_rpc_no_wall_clock_and_no_thread() {
 /// A simulated run follows from its seed alone, and gives the same bytes on every platform.
 #[test]
 fn simulator_uses_no_clock_no_thread_no_hash_map_and_no_system_mathematics() {
-    for path in sources(&root().join("src/lab/simulator")) {
+    for path in sources(&root().join("src/sim/simulator")) {
         let code = product_code(&path);
         for word in [
-            "rpc",
             "Instant",
             "SystemTime",
             "thread",
@@ -325,7 +322,7 @@ fn simulator_uses_no_clock_no_thread_no_hash_map_and_no_system_mathematics() {
 fn external_crates_stay_in_their_module() {
     let mut wrong = Vec::new();
     for path in sources(&root().join("src")) {
-        let module = module_of(&path).unwrap_or_default();
+        let module = layer_of(&module_of(&path));
         let code = product_code(&path);
         for (krate, home) in CONFINED {
             let used =
@@ -337,7 +334,7 @@ fn external_crates_stay_in_their_module() {
                 ));
             }
         }
-        if module != "cli" && (names(&code, "println!") || names(&code, "eprintln!")) {
+        if !module.starts_with("cli") && (names(&code, "println!") || names(&code, "eprintln!")) {
             let is_main = path.ends_with("src/main.rs");
             assert!(is_main, "{} prints; only cli may", path.display());
         }
@@ -380,12 +377,12 @@ fn unsafe_code_is_only_in_simd_kernels_and_has_safety_notes() {
 fn network_state_machines_use_no_clock_and_no_libp2p() {
     let src = root().join("src");
     let pure = [
-        "network/sync",
-        "network/compact",
-        "network/req_resp/budget",
-        "network/gossip/outbox.rs",
-        "network/gossip/recent.rs",
-        "util/token_bucket.rs",
+        "node/network/sync",
+        "node/network/compact",
+        "node/network/req_resp/budget",
+        "node/network/gossip/outbox.rs",
+        "node/network/gossip/recent.rs",
+        "core/util/token_bucket.rs",
     ];
     for path in pure {
         assert!(src.join(path).exists(), "src/{path} was moved");

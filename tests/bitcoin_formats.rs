@@ -5,9 +5,11 @@ use bitcoin::consensus::{deserialize, serialize};
 use bitcoin::hashes::Hash;
 use bitcoin::sighash::SighashCache;
 use proptest::prelude::*;
-use quarry::consensus::{ChainSpec, height_push};
-use quarry::keys::{Address, PublicKey, SecretKey, Signature, sign_input, signature_hash, verify};
-use quarry::primitives::{
+use quarry_core::consensus::{ChainSpec, height_push};
+use quarry_core::keys::{
+    Address, PublicKey, SecretKey, Signature, sign_input, signature_hash, verify,
+};
+use quarry_core::primitives::{
     Amount, Block, BlockHeader, CompactTarget, Decode, Encode, MerkleRoot, OutPoint, PubkeyHash,
     Script, Target, Transaction, TxIn, TxOut, Txid, UncheckedAmount, merkle_root,
 };
@@ -55,7 +57,7 @@ prop_compose! {
     ) -> Block {
         let header = BlockHeader {
             version,
-            prev_block: quarry::primitives::BlockHash::from_bytes(prev),
+            prev_block: quarry_core::primitives::BlockHash::from_bytes(prev),
             merkle_root: MerkleRoot::from_bytes(root),
             time,
             bits: CompactTarget(bits),
@@ -140,7 +142,7 @@ proptest! {
                 prop_assert_eq!(target.work().to_be_bytes(), other.to_work().to_be_bytes());
             }
             let met = other.is_met_by(bitcoin::BlockHash::from_byte_array(hash));
-            prop_assert_eq!(target.is_met_by(&quarry::primitives::BlockHash::from_bytes(hash)), met);
+            prop_assert_eq!(target.is_met_by(&quarry_core::primitives::BlockHash::from_bytes(hash)), met);
         }
         let any = Target::from_be_bytes(hash);
         let other = bitcoin::Target::from_be_bytes(hash);

@@ -153,7 +153,7 @@ fn rule_table_matches_the_code() {
         let [file, function] = quoted(location)[..] else {
             panic!("expected a file and a function: {row:?}")
         };
-        let code = read(&format!("src/consensus/{file}"));
+        let code = read(&format!("src/core/consensus/{file}"));
         let start = code.find(&format!("fn {function}("));
         let body = &code[start.unwrap_or_else(|| panic!("no {function} in {file}"))..];
         let body = body.split("\n}\n").next().unwrap_or(body);

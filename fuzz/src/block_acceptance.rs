@@ -5,8 +5,8 @@
 //! the harness fixes it up (parent, bits, time, merkle root, nonce), so that the proof-of-work
 //! check does not mask the later checks. It also resolves placeholder outpoints and signs inputs.
 
-use quarry::chain::PreparedBlock;
-use quarry::primitives::{Block, Decode, Encode, OutPoint, PubkeyHash, Txid};
+use quarry_core::primitives::{Block, Decode, Encode, OutPoint, PubkeyHash, Txid};
+use quarry_node::chain::PreparedBlock;
 
 use crate::model::{Harness, Outcome};
 use crate::node;
@@ -92,7 +92,7 @@ fn complete(block: &mut Block) {
     let base = node::base_blocks(&node::spec());
     let mut made: Vec<(OutPoint, Option<PubkeyHash>)> = Vec::new();
     let mut ids: Vec<Txid> = Vec::new();
-    let outputs_of = |tx: &quarry::primitives::Transaction, txid: Txid| {
+    let outputs_of = |tx: &quarry_core::primitives::Transaction, txid: Txid| {
         let outputs = (0_u32..).zip(&tx.outputs);
         outputs
             .map(|(vout, output)| (OutPoint { txid, vout }, output.script_pubkey.as_p2pkh()))
@@ -125,7 +125,7 @@ fn complete(block: &mut Block) {
             let spent = tx.inputs[index].previous_output;
             let owner = made.iter().find(|(outpoint, _)| *outpoint == spent);
             if let Some(key) = owner.and_then(|(_, owner)| node::key_of(&(*owner)?)) {
-                quarry::keys::sign_input(tx, index, &key);
+                quarry_core::keys::sign_input(tx, index, &key);
             }
         }
         let txid = tx.txid();
@@ -191,7 +191,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     add("bits", KEEP_BITS, &changed);
     changed.header.bits.0 = 0x2100_ffff;
     add("bits-above-limit", KEEP_BITS, &changed);
-    changed.header.prev_block = quarry::primitives::BlockHash::from_bytes([9; 32]);
+    changed.header.prev_block = quarry_core::primitives::BlockHash::from_bytes([9; 32]);
     add("orphan", KEEP_PARENT, &changed);
     changed.header.prev_block = spec.genesis_block().hash();
     add("on-genesis", KEEP_PARENT, &changed);
@@ -257,7 +257,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         0,
         &make(vec![
             start(),
-            pay(&[base(0)], &[quarry::primitives::MAX_MONEY, 1]),
+            pay(&[base(0)], &[quarry_core::primitives::MAX_MONEY, 1]),
         ]),
     );
     let mut tx = simple();
@@ -285,9 +285,9 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     add("version-3", 0, &make(vec![start(), tx]));
     let mut tx = simple();
     tx.inputs[0].previous_output.txid = node::base_blocks(&spec)[0].transactions[0].txid();
-    quarry::keys::sign_input(&mut tx, 0, &node::key(2));
+    quarry_core::keys::sign_input(&mut tx, 0, &node::key(2));
     add("wrong-key", 0, &make(vec![start(), tx.clone()]));
-    quarry::keys::sign_input(&mut tx, 0, &node::key(1));
+    quarry_core::keys::sign_input(&mut tx, 0, &node::key(1));
     tx.outputs[0].value.0 -= 1;
     add("bad-signature", 0, &make(vec![start(), tx]));
     add(

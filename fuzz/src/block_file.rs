@@ -3,9 +3,9 @@
 
 use std::io::BufReader;
 
-use quarry::consensus::ChainSpec;
-use quarry::node::{BlockFileError, BlockFileReader, write_record};
-use quarry::primitives::{Block, Encode};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{Block, Encode};
+use quarry_node::node::{BlockFileError, BlockFileReader, write_record};
 
 use crate::memory::bounded;
 

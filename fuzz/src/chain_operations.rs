@@ -2,9 +2,9 @@
 //! restarts. After each operation the chain engine's state must equal the reference model's.
 
 use arbitrary::Unstructured;
-use quarry::chain::PreparedBlock;
-use quarry::keys::sign_input;
-use quarry::primitives::{Block, Encode, OutPoint, PubkeyHash, Transaction, Txid};
+use quarry_core::keys::sign_input;
+use quarry_core::primitives::{Block, Encode, OutPoint, PubkeyHash, Transaction, Txid};
+use quarry_node::chain::PreparedBlock;
 
 use crate::model::{Harness, Model, Outcome};
 use crate::node::{self, Node};
@@ -297,7 +297,7 @@ fn corrupt(block: &mut Block, how: u8) {
         15 => block.transactions[0]
             .outputs
             .extend(std::iter::repeat_n(node::output(1, 0), 22)),
-        16 => header.prev_block = quarry::primitives::BlockHash::from_bytes([6; 32]),
+        16 => header.prev_block = quarry_core::primitives::BlockHash::from_bytes([6; 32]),
         _ => return,
     }
     node::finish(block);

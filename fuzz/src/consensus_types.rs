@@ -4,9 +4,9 @@
 use std::fmt::Debug;
 
 use bitcoin::consensus::{Decodable, deserialize};
-use quarry::consensus::ChainSpec;
-use quarry::keys::{SIGHASH_ALL, SighashCache};
-use quarry::primitives::{
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::{SIGHASH_ALL, SighashCache};
+use quarry_core::primitives::{
     Block, BlockHash, BlockHeader, CompactTarget, Decode, DecodeError, Encode, MerkleProof,
     MerkleRoot, OutPoint, PubkeyHash, Reader, Script, Target, Transaction, TxIn, TxOut, Txid,
     compact_size_len, write_compact_size,

@@ -3,8 +3,8 @@
 
 use arbitrary::Unstructured;
 use bitcoin::consensus::serialize;
-use quarry::consensus::{BLOCK_VERSION, ChainSpec, ParentContext, Retarget, required_bits};
-use quarry::primitives::{BlockHash, BlockHeader, CompactTarget, MerkleRoot};
+use quarry_core::consensus::{BLOCK_VERSION, ChainSpec, ParentContext, Retarget, required_bits};
+use quarry_core::primitives::{BlockHash, BlockHeader, CompactTarget, MerkleRoot};
 
 use crate::model::Outcome;
 use crate::node::{self, NOW, Node};

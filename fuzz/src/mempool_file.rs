@@ -1,8 +1,8 @@
 //! Fuzzes the `mempool.dat` loader. The first input byte selects whether record checksums are
 //! recomputed, so that the code behind the checksum test is reached. The rest is the file.
 
-use quarry::mempool::{Saved, read_saved, write_saved};
-use quarry::primitives::sha256d;
+use quarry_core::primitives::sha256d;
+use quarry_node::mempool::{Saved, read_saved, write_saved};
 
 use crate::memory::bounded;
 

@@ -6,9 +6,9 @@ use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 
 use bitcoin::consensus::deserialize;
-use quarry::chain::{BlockAccepted, SubmitError};
-use quarry::consensus::ChainSpec;
-use quarry::primitives::{Block, BlockHash, BlockHeader, Encode, OutPoint};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{Block, BlockHash, BlockHeader, Encode, OutPoint};
+use quarry_node::chain::{BlockAccepted, SubmitError};
 
 use crate::node::{KEYS, NOW, Node, base_blocks, key_hash};
 use crate::rules::{self, Coins, Rejection};
@@ -447,7 +447,7 @@ impl Model {
         let found = reader.coins(&outpoints).expect("the database is readable");
         for ((outpoint, expected), found) in coins.iter().zip(found) {
             let found = found.unwrap_or_else(|| panic!("{outpoint} is missing"));
-            let script = quarry::primitives::Script::p2pkh(&found.pubkey_hash);
+            let script = quarry_core::primitives::Script::p2pkh(&found.pubkey_hash);
             assert_eq!(
                 (
                     found.value.units(),
@@ -466,7 +466,7 @@ impl Model {
         }
         for number in 1..=KEYS {
             let hash = key_hash(number);
-            let script = quarry::primitives::Script::p2pkh(&hash);
+            let script = quarry_core::primitives::Script::p2pkh(&hash);
             let expected: Vec<OutPoint> = coins
                 .iter()
                 .filter(|(_, coin)| coin.script.as_bytes() == script.as_bytes())
@@ -493,7 +493,7 @@ fn convert(block: &Block) -> bitcoin::Block {
 fn ours(outpoint: &bitcoin::OutPoint) -> OutPoint {
     use bitcoin::hashes::Hash;
     OutPoint {
-        txid: quarry::primitives::Txid::from_bytes(outpoint.txid.to_byte_array()),
+        txid: quarry_core::primitives::Txid::from_bytes(outpoint.txid.to_byte_array()),
         vout: outpoint.vout,
     }
 }

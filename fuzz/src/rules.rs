@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, HashSet};
 use bitcoin::hashes::Hash;
 use bitcoin::secp256k1::{Message, PublicKey, Secp256k1, ecdsa};
 use bitcoin::{Block, OutPoint, Script, ScriptBuf, Transaction, TxMerkleNode};
-use quarry::consensus::ChainSpec;
-use quarry::primitives::MAX_MONEY;
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::MAX_MONEY;
 
 /// An unspent transaction output.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,9 +12,9 @@ use k256::elliptic_curve::ops::Reduce;
 use k256::elliptic_curve::point::AffineCoordinates;
 use k256::elliptic_curve::{Field, PrimeField};
 use k256::{AffinePoint, FieldBytes, ProjectivePoint, Scalar, Secp256k1, U256};
-use quarry::keys::Signature;
-use quarry::keys::fuzzing::{self, Hint, SignatureCheck};
-use quarry::primitives::sha256;
+use quarry_core::keys::Signature;
+use quarry_core::keys::fuzzing::{self, Hint, SignatureCheck};
+use quarry_core::primitives::sha256;
 
 type Element = <Secp256k1 as FieldArithmetic>::FieldElement;
 

@@ -1,7 +1,7 @@
 //! Fuzzes the chain spec parser. The input is the TOML text.
 
-use quarry::consensus::{ChainSpec, Retarget, SpecError};
-use quarry::primitives::{Block, Decode, Encode, MAX_MONEY, PubkeyHash};
+use quarry_core::consensus::{ChainSpec, Retarget, SpecError};
+use quarry_core::primitives::{Block, Decode, Encode, MAX_MONEY, PubkeyHash};
 
 use crate::memory::bounded;
 
@@ -97,7 +97,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
     };
     let mut paid = easy.clone();
     paid.genesis.payout =
-        quarry::consensus::GenesisPayout::KeyHash(PubkeyHash::from_bytes([3; 20]));
+        quarry_core::consensus::GenesisPayout::KeyHash(PubkeyHash::from_bytes([3; 20]));
     let dev = ChainSpec::dev().to_toml();
     let mut seeds = vec![
         ("dev", dev.clone()),

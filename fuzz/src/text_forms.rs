@@ -4,10 +4,10 @@
 use std::str::FromStr;
 
 use bitcoin::secp256k1;
-use quarry::consensus::ChainSpec;
-use quarry::keys::{Address, PublicKey, SecretKey, parse_script_sig};
-use quarry::primitives::{Amount, BlockHash, COIN, MAX_MONEY, PubkeyHash, Script, Txid};
-use quarry::rpc::{named_params, positional_params};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::{Address, PublicKey, SecretKey, parse_script_sig};
+use quarry_core::primitives::{Amount, BlockHash, COIN, MAX_MONEY, PubkeyHash, Script, Txid};
+use quarry_node::rpc::{named_params, positional_params};
 
 use crate::memory::bounded;
 use crate::rules;

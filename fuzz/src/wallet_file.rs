@@ -7,8 +7,8 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use quarry::primitives::sha256d;
-use quarry::wallet::{KdfParams, Wallet, WalletError};
+use quarry_core::primitives::sha256d;
+use quarry_node::wallet::{KdfParams, Wallet, WalletError};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -119,7 +119,7 @@ fn open(path: &Path, bytes: &[u8]) {
 }
 
 /// Returns the wallet's addresses for every account in the file.
-fn addresses(wallet: &Wallet, bytes: &[u8]) -> Vec<quarry::wallet::OwnedAddress> {
+fn addresses(wallet: &Wallet, bytes: &[u8]) -> Vec<quarry_node::wallet::OwnedAddress> {
     let file: Value = serde_json::from_slice(bytes).expect("a wallet file is JSON");
     let accounts = file["accounts"]
         .as_array()

@@ -1,13 +1,13 @@
 //! Fuzzes every P2P message decoder. The first input byte selects the message type; the rest is the
 //! message.
 
-use quarry::primitives::Encode;
-use quarry::primitives::{BlockHash, ChainId, ShortId, Work};
-use quarry::wire::limits::{
+use quarry_core::primitives::Encode;
+use quarry_core::primitives::{BlockHash, ChainId, ShortId, Work};
+use quarry_node::wire::limits::{
     MAX_ADDRESSES, MAX_AGENT, MAX_BATCH_TRANSACTIONS, MAX_BLOCK_TRANSACTIONS, MAX_BLOCKS,
     MAX_COMPACT_BLOCK, MAX_GOSSIP_BLOCK, MAX_HEADERS, MAX_LOCATOR, MAX_MEMPOOL_PAGE_TRANSACTIONS,
 };
-use quarry::wire::{
+use quarry_node::wire::{
     BlockGossip, BlockTransactionsRequest, CompactBlock, HeadersRequest, HintedBlock, HintedBlocks,
     MempoolPage, PeerAddress, Protocol, Request, Response, Status, decode_transaction_batch,
     encode_transaction_batch,

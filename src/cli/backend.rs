@@ -4,16 +4,16 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{Block, BlockHash, Decode};
+use quarry_lab::NODES;
+use quarry_node::node::{OfflineChain, OpenError, shell_word};
+use quarry_node::rpc::results::GetBlockchainInfo;
+use quarry_node::rpc::{Client, ClientError};
 use serde_json::{Value, json};
 
 use super::context::{Context, quarry_command};
 use super::error::{CliError, CliResult, Context as _};
-use crate::consensus::ChainSpec;
-use crate::lab::NODES;
-use crate::node::{OfflineChain, OpenError, shell_word};
-use crate::primitives::{Block, BlockHash, Decode};
-use crate::rpc::results::GetBlockchainInfo;
-use crate::rpc::{Client, ClientError};
 
 /// How long to wait for the database lock, which another command or a node that is starting or
 /// stopping may hold.

@@ -3,21 +3,21 @@
 use std::io::{self, IsTerminal};
 use std::path::{self, Path, PathBuf};
 
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::Address;
+use quarry_core::primitives::PubkeyHash;
+use quarry_core::util::input;
+use quarry_lab::Lab;
+use quarry_node::node::{
+    self, ChainChoiceError, DataDir, Ephemeral, NetworkDir, NodeSettings, shell_word,
+};
+use quarry_node::wallet::wallet_file;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 use super::args::{GlobalArgs, UpArgs};
 use super::error::{CliError, CliResult, Context as _};
 use super::term::output::Output;
 use super::term::passphrase::PassphraseSource;
-use crate::consensus::ChainSpec;
-use crate::keys::Address;
-use crate::lab::Lab;
-use crate::node::{
-    self, ChainChoiceError, DataDir, Ephemeral, NetworkDir, NodeSettings, shell_word,
-};
-use crate::primitives::PubkeyHash;
-use crate::util::input;
-use crate::wallet::wallet_file;
 
 /// Default log level of commands that do not run a node.
 const QUIET: &str = "warn";

@@ -22,6 +22,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
 
+use quarry_core::os::descriptors::Inherited;
+use quarry_core::os::signals::stop_signals;
 use rustix::process::{Pid, Signal, kill_process, setsid};
 use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
 use signal_hook::flag::register_usize;
@@ -29,8 +31,6 @@ use signal_hook::low_level::emulate_default_handler;
 
 use super::error::{CliError, CliResult, Context as _, FAILURE, USAGE};
 use super::term::output::Output;
-use crate::os::descriptors::Inherited;
-use crate::os::signals::stop_signals;
 
 /// The variable that marks the second process.
 pub(crate) const MARK: &str = "QUARRY_DETACHED";

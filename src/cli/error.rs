@@ -4,7 +4,7 @@ use std::error::Error;
 use std::fmt::{self, Display};
 use std::io;
 
-use crate::node::is_database_failure;
+use quarry_node::node::is_database_failure;
 
 /// Exit code for invalid arguments.
 pub(crate) const USAGE: u8 = 2;
@@ -134,13 +134,14 @@ impl From<io::Error> for CliError {
 
 #[cfg(test)]
 mod tests {
+    use quarry_node::chain::{ChainError, ReindexError, SubmitError};
+    use quarry_node::mempool::{MempoolError, RejectError};
+    use quarry_node::miner::GenerateError;
+    use quarry_node::node::{MineError, OpenError, RebuildError, RevalidateError, StartError};
+    use quarry_node::rpc::{ClientError, RpcError, code};
+    use quarry_node::storage::StorageError;
+
     use super::*;
-    use crate::chain::{ChainError, ReindexError, SubmitError};
-    use crate::mempool::{MempoolError, RejectError};
-    use crate::miner::GenerateError;
-    use crate::node::{MineError, OpenError, RebuildError, RevalidateError, StartError};
-    use crate::rpc::{ClientError, RpcError, code};
-    use crate::storage::StorageError;
 
     fn suggests_doctor(error: CliError) -> bool {
         let commands = ["DOCTOR", "REINDEX", "UP"].map(str::to_owned);

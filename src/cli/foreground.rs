@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
+use quarry_node::node;
 use tokio::runtime::Builder;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
@@ -14,7 +15,6 @@ use super::context::Context;
 use super::error::{CliResult, Context as _};
 use super::term::keyboard;
 use super::term::screen::{LogWriter, Screen};
-use crate::node;
 
 /// Maximum number of tokio worker threads. Few are needed, because mining and validation have their
 /// own threads.

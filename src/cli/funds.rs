@@ -2,20 +2,20 @@
 
 use std::collections::HashSet;
 
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::Address;
+use quarry_core::primitives::{Amount, PubkeyHash, Transaction, Txid};
+use quarry_node::node::OfflineChain;
+use quarry_node::rpc::Client;
+use quarry_node::rpc::results::GetAddressBalance;
+use quarry_node::wallet::{
+    AddressCoins, BalanceContext, BalanceSnapshot, WalletError, coinbase_confirmations,
+};
 use serde_json::json;
 
 use super::backend::Backend;
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
-use crate::consensus::ChainSpec;
-use crate::keys::Address;
-use crate::node::OfflineChain;
-use crate::primitives::{Amount, PubkeyHash, Transaction, Txid};
-use crate::rpc::Client;
-use crate::rpc::results::GetAddressBalance;
-use crate::wallet::{
-    AddressCoins, BalanceContext, BalanceSnapshot, WalletError, coinbase_confirmations,
-};
 
 /// The balance of one or more addresses, broken down by spendability.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -2,6 +2,11 @@
 
 use std::path::Path;
 
+use quarry_core::keys::Address;
+use quarry_core::primitives::PubkeyHash;
+use quarry_node::node::shell_word;
+use quarry_node::rpc::{Client, ClientError, code};
+use quarry_node::wallet::{FeeRate, Wallet, WalletError};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -9,11 +14,6 @@ use super::backend::rpc_failure;
 use super::context::Context;
 use super::error::{CliError, CliResult, Context as _};
 use super::term::passphrase::Secret;
-use crate::keys::Address;
-use crate::node::shell_word;
-use crate::primitives::PubkeyHash;
-use crate::rpc::{Client, ClientError, code};
-use crate::wallet::{FeeRate, Wallet, WalletError};
 
 /// Opens the wallet, which must exist.
 pub(crate) fn open(context: &Context) -> CliResult<Wallet> {

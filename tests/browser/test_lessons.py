@@ -6,7 +6,7 @@ import pytest
 from harness import MINING_TIMEOUT_SECONDS, ROOT, TIMEOUT_SECONDS, load, wait_until
 from playwright.sync_api import expect
 
-LESSONS = ROOT / "src/lab/scenario/builtin"
+LESSONS = ROOT / "src/sim/scenario/builtin"
 
 
 class Lesson:

@@ -17,7 +17,7 @@ release_dir=$1
 root=$(cd "$(dirname "$0")/../.." && pwd)
 runtime=quarry-test-runtime
 system=quarry-test-builder-system
-key=$(cat "$root/Cargo.toml" "$root/Cargo.lock" "$0" <(rustc --version --verbose) | sha256sum | cut -c 1-16)
+key=$(cat "$root/Cargo.toml" "$root"/src/*/Cargo.toml "$root/Cargo.lock" "$0" <(rustc --version --verbose) | sha256sum | cut -c 1-16)
 builder=quarry-test-builder:$key
 
 say() { echo "stand-ins: $*" >&2; }

@@ -3,9 +3,9 @@
 //! Properties take the constants as a parameter, so that negative controls can show them failing,
 //! for example without the emergency adjustment.
 
-use quarry::chain::{ChainOptions, open};
-use quarry::consensus::ChainSpec;
-use quarry::primitives::CompactTarget;
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::CompactTarget;
+use quarry_node::chain::{ChainOptions, open};
 use std::sync::Arc;
 
 use crate::scenarios::*;

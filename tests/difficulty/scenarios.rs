@@ -1,6 +1,6 @@
 //! Simulated scenarios (hash rate changes, timestamp manipulation, coin hopping) and their metrics.
 
-use quarry::consensus::{ChainSpec, Retarget};
+use quarry_core::consensus::{ChainSpec, Retarget};
 
 use crate::simulation::{Found, Miners, Simulation, TimestampStrategy};
 

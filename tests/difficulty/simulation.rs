@@ -6,11 +6,11 @@
 
 use std::collections::VecDeque;
 
-use quarry::consensus::{
+use quarry_core::consensus::{
     BLOCK_VERSION, ChainSpec, MEDIAN_TIME_SPAN, ParentContext, RuleError, check_header_contextual,
     median_time, required_bits,
 };
-use quarry::primitives::{BlockHeader, CompactTarget, MerkleRoot};
+use quarry_core::primitives::{BlockHeader, CompactTarget, MerkleRoot};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 

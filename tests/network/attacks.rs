@@ -4,9 +4,9 @@
 
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::identity::Keypair;
-use quarry::mempool::TxSource;
-use quarry::primitives::Encode;
-use quarry::wire::{BlockGossip, Protocol, encode_transaction_batch};
+use quarry_core::primitives::Encode;
+use quarry_node::mempool::TxSource;
+use quarry_node::wire::{BlockGossip, Protocol, encode_transaction_batch};
 
 use crate::fixture::{Fixture, settle};
 use crate::isolated::isolated;
@@ -529,8 +529,9 @@ fn withheld_block_is_fetched_from_another_peer() {
         let is_asked = || {
             attacker.received(|received| {
                 let mut requests = received.requests.iter();
-                requests
-                    .any(|request| matches!(request, quarry::wire::Request::BlockTransactions(_)))
+                requests.any(|request| {
+                    matches!(request, quarry_node::wire::Request::BlockTransactions(_))
+                })
             })
         };
         until("the node requests the missing transactions", is_asked).await;

@@ -2,8 +2,8 @@
 //! negotiates version 2 itself.
 
 use libp2p::identity::Keypair;
-use quarry::primitives::{Block, Encode};
-use quarry::wire::{HintedBlocks, Protocol, Request, Response};
+use quarry_core::primitives::{Block, Encode};
+use quarry_node::wire::{HintedBlocks, Protocol, Request, Response};
 
 use crate::fixture::Fixture;
 use crate::isolated::isolated;

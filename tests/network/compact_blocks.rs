@@ -1,9 +1,9 @@
 //! Compact block relay: large blocks are announced by the short IDs of their transactions.
 
 use libp2p::identity::Keypair;
-use quarry::mempool::TxSource;
-use quarry::primitives::{BlockHash, Transaction};
-use quarry::wire::{BlockTransactionsRequest, Request, Response};
+use quarry_core::primitives::{BlockHash, Transaction};
+use quarry_node::mempool::TxSource;
+use quarry_node::wire::{BlockTransactionsRequest, Request, Response};
 
 use crate::mock_peer::{MockPeer, honest};
 use crate::node::{Node, OwnCoin, agree, all_hold, pay, until};

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use libp2p::identity::Keypair;
-use quarry::network::PeerInfo;
-use quarry::primitives::Block;
+use quarry_core::primitives::Block;
+use quarry_node::network::PeerInfo;
 
 use crate::isolated::{TestEnv, resident};
 use crate::mock_peer::{MockPeer, Rpc, honest};

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::identity::Keypair;
-use quarry::consensus::ChainSpec;
-use quarry::wire::{Protocol, Request, Response, Status};
+use quarry_core::consensus::ChainSpec;
+use quarry_node::wire::{Protocol, Request, Response, Status};
 use tokio::time::timeout;
 
 use crate::fixture::{Fixture, settle};

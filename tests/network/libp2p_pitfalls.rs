@@ -9,10 +9,10 @@ use std::time::Duration;
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::identity::Keypair;
 use prost::Message as _;
-use quarry::consensus::ChainSpec;
-use quarry::mempool::TxSource;
-use quarry::network::LinkTimes;
-use quarry::wire::{BlockGossip, Request, Response};
+use quarry_core::consensus::ChainSpec;
+use quarry_node::mempool::TxSource;
+use quarry_node::network::LinkTimes;
+use quarry_node::wire::{BlockGossip, Request, Response};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::fixture::settle;

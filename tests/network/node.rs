@@ -5,15 +5,15 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use quarry::chain::{self, ChainHandle, ChainOptions, ChainWriter, system_clock};
-use quarry::consensus::{BLOCK_VERSION, ChainSpec, height_push, required_bits};
-use quarry::keys::{SecretKey, sign_input};
-use quarry::mempool::{self, MempoolHandle, MempoolTask, Policy};
-use quarry::network::{self, NetworkConfig, NetworkError, NetworkHandle};
-use quarry::primitives::{
+use quarry_core::consensus::{BLOCK_VERSION, ChainSpec, height_push, required_bits};
+use quarry_core::keys::{SecretKey, sign_input};
+use quarry_core::primitives::{
     Block, BlockHash, BlockHeader, MerkleRoot, OutPoint, Script, Transaction, TxIn, TxOut,
     UncheckedAmount,
 };
+use quarry_node::chain::{self, ChainHandle, ChainOptions, ChainWriter, system_clock};
+use quarry_node::mempool::{self, MempoolHandle, MempoolTask, Policy};
+use quarry_node::network::{self, NetworkConfig, NetworkError, NetworkHandle};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;

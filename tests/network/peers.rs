@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use libp2p::PeerId;
 use libp2p::identity::Keypair;
-use quarry::network::BanTarget;
-use quarry::primitives::unix_now;
-use quarry::wire::{Request, Response};
+use quarry_core::primitives::unix_now;
+use quarry_node::network::BanTarget;
+use quarry_node::wire::{Request, Response};
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt;

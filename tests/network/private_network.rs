@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quarry::network::create_network_key;
+use quarry_node::network::create_network_key;
 use tempfile::TempDir;
 
 use crate::isolated::isolated;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use quarry::consensus::ChainSpec;
-use quarry::mempool::TxSource;
-use quarry::network::sync::SyncState;
-use quarry::network::{self, BanTarget, NetworkConfig, NetworkError};
-use quarry::primitives::BlockHash;
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::BlockHash;
+use quarry_node::mempool::TxSource;
+use quarry_node::network::sync::SyncState;
+use quarry_node::network::{self, BanTarget, NetworkConfig, NetworkError};
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use libp2p::identity::Keypair;
-use quarry::primitives::{BlockHash, Work};
-use quarry::wire::{HeadersRequest, Protocol, Request, Response, Status};
+use quarry_core::primitives::{BlockHash, Work};
+use quarry_node::wire::{HeadersRequest, Protocol, Request, Response, Status};
 
 use crate::fixture::Fixture;
 use crate::isolated::isolated;

@@ -3,9 +3,9 @@
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use libp2p::identity::Keypair;
-use quarry::network::NetworkConfig;
-use quarry::primitives::unix_now;
-use quarry::wire::{Request, Response};
+use quarry_core::primitives::unix_now;
+use quarry_node::network::NetworkConfig;
+use quarry_node::wire::{Request, Response};
 use serde_json::json;
 use tempfile::TempDir;
 

@@ -1,11 +1,11 @@
 // The dashboard's statistics and block tree, for made-up runs and for a recorded one.
 //
-// The report computes the same things in Rust. src/lab/report/tests/recorded.rs compares them with
+// The report computes the same things in Rust. src/sim/report/tests/recorded.rs compares them with
 // the same file of expected values, which also explains the differences.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { layOut } from "../../src/explorer/assets/shared/tree-layout.js";
+import { layOut } from "../../src/node/explorer/assets/shared/tree-layout.js";
 import { charts } from "../../src/lab/dashboard/assets/dashboard/charts.js";
 import { treeScene } from "../../src/lab/dashboard/assets/dashboard/tree-scene.js";
 import { Log, test, texts, viewOf } from "./support.mjs";

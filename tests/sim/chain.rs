@@ -7,11 +7,11 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use quarry::consensus::{BLOCK_VERSION, ChainSpec, HeaderChain};
-use quarry::network::sync::{
+use quarry_core::consensus::{BLOCK_VERSION, ChainSpec, HeaderChain};
+use quarry_core::primitives::{BlockHash, BlockHeader, MerkleRoot, Work};
+use quarry_node::network::sync::{
     BlockValidationResult, CandidateTips, ChainSnapshot, HeadersValidationResult, PeerStatus,
 };
-use quarry::primitives::{BlockHash, BlockHeader, MerkleRoot, Work};
 
 /// Size of the block download window, as in Quarry.
 pub const MISSING_WINDOW: usize = 2_048;

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use quarry::network::sync::{
+use quarry_core::primitives::{Block, BlockHash, BlockHeader, Transaction, Work};
+use quarry_node::network::sync::{
     Action, BlockValidationResult, CandidateTips, Event, HeadersPresync, HeadersValidationResult,
     PeerKey, PresyncError, PresyncOutcome, RequestId, SyncMisbehavior, check_headers_work,
     min_relay_height,
 };
-use quarry::network::{BanAction, Misbehavior};
-use quarry::primitives::{Block, BlockHash, BlockHeader, Transaction, Work};
-use quarry::wire::limits::BLOCKS_SOFT_LIMIT;
+use quarry_node::network::{BanAction, Misbehavior};
+use quarry_node::wire::limits::BLOCKS_SOFT_LIMIT;
 
 use crate::chain::MISSING_WINDOW;
 use crate::host::peer_id;

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use libp2p::PeerId;
-use quarry::network::Scores;
-use quarry::network::sync::{CandidateTips, ChainSnapshot, Event, PeerKey, PeerStatus, Sync};
-use quarry::primitives::{BlockHash, Work};
+use quarry_core::primitives::{BlockHash, Work};
+use quarry_node::network::Scores;
+use quarry_node::network::sync::{CandidateTips, ChainSnapshot, Event, PeerKey, PeerStatus, Sync};
 
 use crate::chain::{BlockStore, Chain};
 use crate::plan::Behaviour;

@@ -1,7 +1,7 @@
 //! Simulated links between hosts: latency, bandwidth, loss and connection state.
 
-use quarry::network::sync::{PeerKey, PeerStatus, RequestId};
-use quarry::primitives::{BlockHash, BlockHeader};
+use quarry_core::primitives::{BlockHash, BlockHeader};
+use quarry_node::network::sync::{PeerKey, PeerStatus, RequestId};
 
 /// A simulated P2P message.
 #[derive(Debug, Clone)]

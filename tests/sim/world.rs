@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quarry::network::sync::{Event as SyncEvent, PeerKey, RequestFailure, RequestId};
-use quarry::primitives::BlockHash;
+use quarry_core::primitives::BlockHash;
+use quarry_node::network::sync::{Event as SyncEvent, PeerKey, RequestFailure, RequestId};
 
 use crate::chain::{BlockStore, Chain};
 use crate::driver::Task;

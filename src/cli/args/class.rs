@@ -4,10 +4,9 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 use clap::builder::RangedU64ValueParser;
-
-use crate::lab::class::{MAX_SIZE, PublicUrl};
-use crate::lab::directory::ClassName;
-use crate::lab::model::values::NodeRef;
+use quarry_lab::class::{MAX_SIZE, PublicUrl};
+use quarry_lab::directory::ClassName;
+use quarry_sim::model::values::NodeRef;
 
 const CLASS: &str = "A class";
 

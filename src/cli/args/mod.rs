@@ -26,22 +26,21 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-
-use crate::miner::ThreadCount;
-use crate::network::Invitation;
-use crate::node::{LogFormat, NodeSettings, chain_choice};
-use crate::primitives::{Amount, Txid};
-use crate::util::input::{clean, seconds};
 pub(crate) use lab_node::LabNodeArgs;
 pub(crate) use network::{NetworkArgs, NetworkCommand};
 pub(crate) use normalise::print_error;
+use quarry_core::primitives::{Amount, Txid};
+use quarry_core::util::input::{clean, seconds};
+use quarry_node::miner::ThreadCount;
+use quarry_node::network::Invitation;
+use quarry_node::node::{LogFormat, NodeSettings, chain_choice};
 pub(crate) use send::{ConsolidateArgs, SendArgs};
 
 /// A proof-of-work payment node for private networks, using Bitcoin's data formats.
 #[derive(Debug, Parser)]
 #[command(
     name = "quarry",
-    version = crate::util::build::describe(),
+    version = quarry_core::util::build::describe(),
     infer_subcommands = true,
     arg_required_else_help = true
 )]

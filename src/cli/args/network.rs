@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use clap::builder::RangedU64ValueParser;
+use quarry_core::util::units::parse_duration;
+use quarry_lab::directory::ClassName;
+use quarry_lab::nodes::Target;
+use quarry_node::node::ListenAt;
+use quarry_sim::model::action::Speed;
+use quarry_sim::model::limits::MAX_SIMULATED_NODES;
+use quarry_sim::model::topology::Topology;
+use quarry_sim::model::values::{Bandwidth, Coins, Delay, Factor, NodeRef, Percent, TrafficRate};
 
 use super::class::{ClassArgs, ClassCommand};
 use super::network_run::RunArgs;
 use super::strategy::StrategyArgs;
 use super::{UpArgs, one_or_more};
-use crate::lab::directory::ClassName;
-use crate::lab::model::action::Speed;
-use crate::lab::model::limits::MAX_SIMULATED_NODES;
-use crate::lab::model::topology::Topology;
-use crate::lab::model::values::{Bandwidth, Coins, Delay, Factor, NodeRef, Percent, TrafficRate};
-use crate::lab::nodes::Target;
-use crate::node::ListenAt;
-use crate::util::units::parse_duration;
 
 const NETWORK: &str = "The network";
 

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use clap::builder::RangedU64ValueParser;
+use quarry_core::util::input::clean;
+use quarry_lab::experiment::{MAX_SIMULATED_RUNS, Shard, ranges};
+use quarry_lab::nodes::Target;
+use quarry_sim::report::record_level::RecordLevel;
 
 use super::network::Credentials;
 use super::strategy::StrategyArgs;
-use crate::lab::experiment::{MAX_SIMULATED_RUNS, Shard, ranges};
-use crate::lab::nodes::Target;
-use crate::lab::report::record_level::RecordLevel;
-use crate::util::input::clean;
 
 /// Maximum of `--jobs`. Each job is a thread with several open files.
 const MAX_JOBS: u64 = 1_024;

@@ -2,9 +2,9 @@
 
 use std::num::NonZeroU64;
 
-use crate::primitives::Amount;
-use crate::util::input;
-use crate::wallet::FeeRate;
+use quarry_core::primitives::Amount;
+use quarry_core::util::input;
+use quarry_node::wallet::FeeRate;
 
 /// Parsed as an amount, a rate of 1 sat/kvB reads as this many satoshis.
 const PARSED_PER_SAT_KVB: u64 = 100_000;

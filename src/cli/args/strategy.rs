@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::lab::model::values::NodeRef;
-use crate::lab::program::ShellCommand;
-use crate::lab::scenario::GivenProgram;
-use crate::lab::scenario::strategy::Program;
-use crate::util::units::parse_duration;
+use quarry_core::util::units::parse_duration;
+use quarry_sim::model::values::NodeRef;
+use quarry_sim::program::ShellCommand;
+use quarry_sim::scenario::GivenProgram;
+use quarry_sim::scenario::strategy::Program;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -2,12 +2,12 @@
 
 pub(crate) mod pychain;
 
+use quarry_core::keys::parse_script_sig;
+use quarry_core::primitives::{self, BlockHash, MerkleRoot, Txid};
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::cli::term::output::coins;
-use crate::keys::parse_script_sig;
-use crate::primitives::{self, BlockHash, MerkleRoot, Txid};
 
 /// A block with its height, ready to be serialized.
 #[derive(Serialize)]

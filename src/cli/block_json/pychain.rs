@@ -1,10 +1,9 @@
 //! A block with the field names of pychain, the teaching chain that Quarry re-creates.
 //! `print-blockchain --full y` prints this form.
 
+use quarry_core::primitives::{BlockHash, MerkleRoot, Txid};
 use serde::Serialize;
 use serde_json::Value;
-
-use crate::primitives::{BlockHash, MerkleRoot, Txid};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]

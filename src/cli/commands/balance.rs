@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use quarry_core::keys::Address;
 use serde_json::json;
 
 use crate::cli::args::BalanceArgs;
@@ -11,7 +12,6 @@ use crate::cli::error::CliResult;
 use crate::cli::funds::{Funds, discover_addresses};
 use crate::cli::term::output::coins;
 use crate::cli::wallet_access;
-use crate::keys::Address;
 
 /// Maximum number of attempts to read all address balances at the same chain tip.
 const MAX_TRIES: u32 = 10;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use quarry_core::util::format;
+use quarry_node::miner::{Kernel, KernelSpeed, ThreadCount, TimeBase, measure_kernels};
 use serde_json::json;
 
 use crate::cli::args::BenchMinerArgs;
 use crate::cli::context::Context;
 use crate::cli::error::CliResult;
-use crate::miner::{Kernel, KernelSpeed, ThreadCount, TimeBase, measure_kernels};
-use crate::util::format;
 
 /// Duration of one measurement. It must be much longer than a scheduler time slice.
 const SAMPLE: Duration = Duration::from_millis(100);

@@ -5,19 +5,21 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Seek, SeekFrom};
 use std::path::Path;
 
+use quarry_core::consensus::ChainSpec;
+use quarry_core::os::files::{AtomicFile, Readers};
+use quarry_core::primitives::{Block, BlockHash, BlockHeader, Decode, Encode, HEADER_LEN};
+use quarry_node::chain::PreparedBlock;
+use quarry_node::node::{
+    BlockFileReader, PendingBlock, Submitted, XorKey, write_record, xor_key_beside,
+};
+use quarry_node::rpc::Client;
 use serde_json::json;
 
-use crate::chain::PreparedBlock;
 use crate::cli::args::{ExportArgs, ImportArgs};
 use crate::cli::backend::{Backend, IfMissing};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::progress;
-use crate::consensus::ChainSpec;
-use crate::node::{BlockFileReader, PendingBlock, Submitted, XorKey, write_record, xor_key_beside};
-use crate::os::files::{AtomicFile, Readers};
-use crate::primitives::{Block, BlockHash, BlockHeader, Decode, Encode, HEADER_LEN};
-use crate::rpc::Client;
 
 /// Maximum number of missing parent blocks during an import. Bitcoin Core's block files are out of
 /// order by fewer blocks than this.

@@ -1,5 +1,10 @@
 //! The `wallet consolidate` command: merges small coins, through the wallet RPCs of a running node.
 
+use quarry_core::primitives::{Amount, Txid};
+use quarry_core::util::progress::ProgressLog;
+use quarry_node::rpc::Client;
+use quarry_node::wallet::Wallet;
+use quarry_node::wallet::spend::coin_selection::INPUT_BYTES;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -9,11 +14,6 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliResult, Context as _};
 use crate::cli::term::output::coins;
 use crate::cli::wallet_access::{self, Signer};
-use crate::primitives::{Amount, Txid};
-use crate::rpc::Client;
-use crate::util::progress::ProgressLog;
-use crate::wallet::Wallet;
-use crate::wallet::spend::coin_selection::INPUT_BYTES;
 
 /// Coins per transaction, which then has 89 kB of the 100 kB that nodes relay.
 const INPUTS: u64 = 600;

@@ -1,5 +1,8 @@
 //! The `doctor` command.
 
+use quarry_core::util::input::escape_controls;
+use quarry_node::node::{self, DoctorReport, Level, NodeSettings};
+use quarry_node::wallet::wallet_file;
 use serde_json::{Map, Value, json};
 
 use crate::cli::args::GlobalArgs;
@@ -7,9 +10,6 @@ use crate::cli::context::{datadir_of, quarry_command, selected_chain, selection_
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::output::Output;
 use crate::cli::term::progress;
-use crate::node::{self, DoctorReport, Level, NodeSettings};
-use crate::util::input::escape_controls;
-use crate::wallet::wallet_file;
 
 /// Diagnoses the data directory. It must work with an invalid configuration file or chain spec, so
 /// it does not build a `Context`.

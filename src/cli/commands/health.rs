@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use quarry_node::node::Endpoints;
+use quarry_node::rpc::NodeFile;
 use serde_json::json;
 
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::node::Endpoints;
-use crate::rpc::NodeFile;
 
 /// Request timeout. It is below the 5 s timeout of the Dockerfile's `HEALTHCHECK`.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);

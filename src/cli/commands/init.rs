@@ -2,6 +2,12 @@
 
 use std::fs;
 
+use quarry_core::consensus::{ChainSpec, SpecError, check_network_name};
+use quarry_core::keys::Address;
+use quarry_core::os::files::{create_private_dir, create_private_dir_all};
+use quarry_core::primitives::{MAX_MONEY, unix_now};
+use quarry_core::util::input;
+use quarry_node::node::{DataDir, NodeSettings, OfflineChain};
 use serde_json::json;
 
 use crate::cli::args::{GlobalArgs, InitArgs};
@@ -9,12 +15,6 @@ use crate::cli::context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::output::Output;
 use crate::cli::term::progress;
-use crate::consensus::{ChainSpec, SpecError, check_network_name};
-use crate::keys::Address;
-use crate::node::{DataDir, NodeSettings, OfflineChain};
-use crate::os::files::{create_private_dir, create_private_dir_all};
-use crate::primitives::{MAX_MONEY, unix_now};
-use crate::util::input;
 
 /// Mines a genesis block, writes the chain spec to the data directory and creates the database.
 pub(super) fn run(global: &GlobalArgs, args: &InitArgs) -> CliResult {

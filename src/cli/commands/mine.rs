@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use quarry_core::primitives::BlockHash;
 use serde_json::json;
 
 use crate::cli::args::MineArgs;
@@ -13,7 +14,6 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::progress;
 use crate::cli::wallet_access;
-use crate::primitives::BlockHash;
 
 /// Target duration of one batch of blocks; progress is reported after each. The batch size doubles
 /// after a faster batch and halves after a slower one.

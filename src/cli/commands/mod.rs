@@ -78,7 +78,7 @@ pub(super) fn run(args: Args) -> CliResult {
 
 pub(super) fn run_lab_node(args: LabNodeArgs) -> CliResult {
     if args.small_caches {
-        crate::util::caches::shrink();
+        quarry_core::util::caches::shrink();
     }
     with_advice(Context::new(&args.global, args.up)?, up::run_as_child)
 }

@@ -1,12 +1,12 @@
 //! The `network-key` command: generates the pre-shared key (libp2p `pnet`) of a private network.
 
+use quarry_core::os::files::create_private_dir_all;
+use quarry_node::network::create_network_key;
 use serde_json::json;
 
 use crate::cli::args::NetworkKeyCommand;
 use crate::cli::context::Context;
 use crate::cli::error::{CliResult, Context as _};
-use crate::network::create_network_key;
-use crate::os::files::create_private_dir_all;
 
 /// Writes a new key file and prints its path. The key itself is never printed.
 pub(super) fn run(context: &Context, command: &NetworkKeyCommand) -> CliResult {

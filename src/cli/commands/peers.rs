@@ -1,15 +1,15 @@
 //! The `peers` command.
 
+use quarry_core::primitives::unix_now;
+use quarry_core::util::format;
+use quarry_node::rpc::Client;
+use quarry_node::rpc::results::{AddedNodeEntry, BanEntry, ConnectionType, PeerEntry};
 use serde_json::{Value, json};
 
 use crate::cli::args::PeersCommand;
 use crate::cli::backend::{self, running_node};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::primitives::unix_now;
-use crate::rpc::Client;
-use crate::rpc::results::{AddedNodeEntry, BanEntry, ConnectionType, PeerEntry};
-use crate::util::format;
 
 /// Runs a `peers` subcommand or, without one, lists the connected peers.
 pub(super) fn run(context: &Context, command: Option<&PeersCommand>) -> CliResult {

@@ -1,5 +1,8 @@
 //! The `faucet` and `reorg` commands, which call the RPC methods of the same names on regtest.
 
+use quarry_core::consensus::ChainSpec;
+use quarry_node::rpc::Client;
+use quarry_node::rpc::results::{Faucet, Reorg};
 use serde_json::json;
 
 use crate::cli::args::{FaucetArgs, ReorgArgs};
@@ -7,9 +10,6 @@ use crate::cli::backend::{rpc_failure, running_node};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::output::coins;
-use crate::consensus::ChainSpec;
-use crate::rpc::Client;
-use crate::rpc::results::{Faucet, Reorg};
 
 /// Pays an address and prints the confirmed transaction.
 pub(super) fn faucet(context: &Context, args: &FaucetArgs) -> CliResult {

@@ -1,14 +1,14 @@
 //! The `reindex` command.
 
+use quarry_core::util::format;
+use quarry_node::node::{self, RebuildError, Rebuilt, shell_word};
+use quarry_node::rpc::Client;
 use serde_json::json;
 
 use super::verify::log_percent;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::term::progress;
-use crate::node::{self, RebuildError, Rebuilt, shell_word};
-use crate::rpc::Client;
-use crate::util::format;
 
 /// Rebuilds the database from its stored blocks. Fails if a node is running.
 pub(super) fn run(context: &Context, salvage: bool) -> CliResult {

@@ -4,6 +4,9 @@ use std::io::{self, Read};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quarry_core::util::input::decode_text;
+use quarry_core::util::units::format_duration;
+use quarry_node::rpc::{Client, ClientError, RpcError, code, named_params, positional_params};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
@@ -13,9 +16,6 @@ use crate::cli::backend::running_node;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::passphrase::rpc_password;
-use crate::rpc::{Client, ClientError, RpcError, code, named_params, positional_params};
-use crate::util::input::decode_text;
-use crate::util::units::format_duration;
 
 /// Maximum bytes read for `--stdin`, equal to the RPC server's request size limit.
 const MAX_STDIN: u64 = 10 << 20;

@@ -1,11 +1,11 @@
 //! The `rpc-auth` command: generates RPC credentials, like Bitcoin Core's `rpcauth.py`.
 
+use quarry_node::rpc::RpcUser;
 use serde_json::json;
 
 use crate::cli::args::RpcAuthArgs;
 use crate::cli::context::Context;
 use crate::cli::error::{CliResult, Context as _};
-use crate::rpc::RpcUser;
 
 /// Prints the value for `--rpc-auth` and the generated password. Neither is stored.
 pub(super) fn run(context: &Context, args: &RpcAuthArgs) -> CliResult {

@@ -5,6 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use quarry_core::keys::Address;
+use quarry_core::primitives::{BlockHash, PubkeyHash, Txid, unix_now};
+use quarry_node::node::OfflineChain;
+use quarry_node::rpc::results::SendFrom;
+use quarry_node::rpc::{Client, code};
+use quarry_node::wallet::spend::tx_builder::{FeeTerms, anti_fee_sniping_lock_time};
+use quarry_node::wallet::{Payment, PaymentError, Wallet, sign_prepared};
 use serde_json::{Value, json};
 
 use crate::cli::args::SendArgs;
@@ -15,13 +22,6 @@ use crate::cli::funds::{self, Funds};
 use crate::cli::term::output::coins;
 use crate::cli::term::progress;
 use crate::cli::wallet_access::{self, Signer};
-use crate::keys::Address;
-use crate::node::OfflineChain;
-use crate::primitives::{BlockHash, PubkeyHash, Txid, unix_now};
-use crate::rpc::results::SendFrom;
-use crate::rpc::{Client, code};
-use crate::wallet::spend::tx_builder::{FeeTerms, anti_fee_sniping_lock_time};
-use crate::wallet::{Payment, PaymentError, Wallet, sign_prepared};
 
 /// The result of a successful payment.
 struct Receipt {

@@ -1,15 +1,15 @@
 //! The `snapshot` command. A running node saves and restores through its RPC.
 
+use quarry_core::primitives::unix_now;
+use quarry_core::util::format;
+use quarry_node::rpc::Client;
+use quarry_node::snapshot::Snapshot;
 use serde_json::json;
 
 use crate::cli::args::SnapshotCommand;
 use crate::cli::backend::{Backend, IfMissing, rpc_failure};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::primitives::unix_now;
-use crate::rpc::Client;
-use crate::snapshot::Snapshot;
-use crate::util::format;
 
 /// Runs a `snapshot` subcommand.
 pub(super) fn run(context: &Context, command: &SnapshotCommand) -> CliResult {

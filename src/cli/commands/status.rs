@@ -3,20 +3,20 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quarry_core::primitives::{BlockHash, BlockHeader, Decode, unix_now};
+use quarry_core::util::format;
+use quarry_node::miner::AutoMining;
+use quarry_node::node::{Endpoints, OfflineChain};
+use quarry_node::rpc::results::{
+    GetBlockchainInfo, GetMempoolInfo, GetMiningInfo, GetMiningStatus, GetNetworkInfo, GetNodeInfo,
+};
+use quarry_node::rpc::{Client, code};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::cli::backend::{Backend, IfMissing};
 use crate::cli::context::Context;
 use crate::cli::error::{CliResult, Context as _};
-use crate::miner::AutoMining;
-use crate::node::{Endpoints, OfflineChain};
-use crate::primitives::{BlockHash, BlockHeader, Decode, unix_now};
-use crate::rpc::results::{
-    GetBlockchainInfo, GetMempoolInfo, GetMiningInfo, GetMiningStatus, GetNetworkInfo, GetNodeInfo,
-};
-use crate::rpc::{Client, code};
-use crate::util::format;
 
 /// The chain tip and, if a node is running, its status.
 struct Status {

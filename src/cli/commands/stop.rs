@@ -4,12 +4,12 @@ use std::fs;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quarry_node::rpc::NodeFile;
 use serde_json::json;
 
 use crate::cli::backend::{call, running_node};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
-use crate::rpc::NodeFile;
 
 /// How long to wait for the node to exit. The node enforces its own, shorter shutdown timeout.
 const TIMEOUT: Duration = Duration::from_secs(15);

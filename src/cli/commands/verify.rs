@@ -1,13 +1,13 @@
 //! The `verify-chain` command.
 
+use quarry_core::primitives::{Amount, CoinStats};
+use quarry_node::node::OfflineChain;
 use serde_json::{Value, json};
 
 use crate::cli::backend::{Backend, IfMissing};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::progress;
-use crate::node::OfflineChain;
-use crate::primitives::{Amount, CoinStats};
 
 /// Compares the stored UTXO set and indexes with values recomputed from the blocks. With `full`,
 /// also revalidates every block.

@@ -2,6 +2,7 @@
 
 use std::io::{self, IsTerminal};
 
+use quarry_node::wallet::Wallet;
 use serde_json::{Value, json};
 
 use crate::cli::args::{CreateWalletArgs, RestoreArgs, WalletCommand};
@@ -11,7 +12,6 @@ use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::funds::discover_addresses;
 use crate::cli::term::passphrase::{self, Secret};
 use crate::cli::wallet_access;
-use crate::wallet::Wallet;
 
 /// Runs `create-wallet`: generates a new address, after creating the wallet if it does not exist.
 pub(super) fn create(context: &Context, args: &CreateWalletArgs) -> CliResult {

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{Builder, sleep};
 use std::time::Duration;
 
+use quarry_core::os::signals::is_ignored;
 use rustix::io::ioctl_fionread;
 use rustix::process::{Signal, getpgrp, getsid, kill_current_process_group};
 use rustix::termios::{
@@ -20,7 +21,6 @@ use signal_hook::low_level::raise;
 use tokio_util::sync::CancellationToken;
 
 use super::screen::Screen;
-use crate::os::signals::is_ignored;
 
 /// Interval between checks for keys and signals. The thread never blocks in a read, because the OS
 /// would suspend the process if the job were then moved to the background.

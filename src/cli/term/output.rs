@@ -2,13 +2,13 @@
 
 use std::io::{self, Write};
 
+use quarry_core::primitives::Amount;
+use quarry_core::util::input::escape_controls;
+use quarry_lab::ERROR_PREFIX;
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::cli::error::{CliError, CliResult};
-use crate::lab::ERROR_PREFIX;
-use crate::primitives::Amount;
-use crate::util::input::escape_controls;
 
 /// The output mode of a command.
 #[derive(Debug, Clone, Copy)]
@@ -152,8 +152,9 @@ impl<W: Write> JsonArray<W> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     #[test]
     fn amounts_are_exact_numbers() {

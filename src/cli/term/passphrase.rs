@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use quarry_core::util::input::{self, BOM};
 use zeroize::Zeroizing;
 
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::util::input::{self, BOM};
 
 /// Environment variable with the wallet passphrase.
 const VARIABLE: &str = "QUARRY_PASSPHRASE";
@@ -197,8 +197,9 @@ pub(super) const INTERRUPTED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 /// let it terminate the process before the terminal mode is restored.
 #[cfg(unix)]
 fn read_hidden(prompt: &str) -> io::Result<String> {
-    use crossterm::terminal::{disable_raw_mode, enable_raw_mode};
     use std::io::Write;
+
+    use crossterm::terminal::{disable_raw_mode, enable_raw_mode};
 
     const TERMINAL: &str = "/dev/tty";
     struct Keyboard(fs::File);

@@ -7,13 +7,13 @@
 use std::fs::File;
 use std::io::{self, Read, Write};
 
+use quarry_core::util::input;
 use rustix::termios::{
     LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr,
 };
 use zeroize::Zeroizing;
 
 use super::passphrase::{INTERRUPTED, MAX_PHRASE_BYTES, Secret};
-use crate::util::input;
 
 /// The silence that ends a paste, in tenths of a second.
 const PAUSE: u8 = 4;

@@ -2,9 +2,10 @@
 
 use std::collections::HashMap;
 
-use crate::lab::error::LabError;
-use crate::lab::nodes::ChainReader;
-use crate::primitives::{Amount, BlockHash, COIN, PubkeyHash, Transaction, Txid, hash160};
+use quarry_core::primitives::{Amount, BlockHash, COIN, PubkeyHash, Transaction, Txid, hash160};
+use quarry_sim::error::LabError;
+
+use crate::nodes::ChainReader;
 
 /// The coins that each student gets on the class network.
 pub(super) fn first_coins() -> Amount {

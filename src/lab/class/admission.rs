@@ -8,6 +8,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::thread;
 
+use quarry_core::util::log;
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+use quarry_sim::model::backend::LiveNetwork;
+use quarry_sim::model::config::NODES;
 use serde::{Deserialize, Serialize};
 
 use super::gifts::give_coins;
@@ -16,11 +21,7 @@ use super::names::{look_alike, tidy_name};
 use super::rejection::{Reason, Rejection};
 use super::roster::{hash, last_retired_id, random_bytes};
 use super::state::{Class, Member, State};
-use crate::lab::error::LabError;
-use crate::lab::model::backend::LiveNetwork;
-use crate::lab::model::config::NODES;
-use crate::lab::nodes::StudentNodes;
-use crate::util::sync::lock;
+use crate::nodes::StudentNodes;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -159,7 +160,7 @@ pub(crate) fn join(
     drop(seating);
     // From here on the seat is the student's, whose page shows the state of the node.
     if let Err(error) = admit(class, &nodes, &[id]) {
-        tracing::debug!(%error, id, "cannot prepare a student's node");
+        log::debug!(%error, id, "cannot prepare a student's node");
     }
     let node = class.state().member(id).map(|member| member.node);
     Ok(Joined { node, token })

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quarry_core::util::TokenBucket;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::rejection::{Reason, Rejection};
-use crate::util::TokenBucket;
 
 /// A page makes about two requests per second, and more when blocks or payments arrive.
 const REQUESTS: (u64, Duration) = (40, Duration::from_secs(4));

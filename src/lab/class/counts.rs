@@ -2,16 +2,18 @@
 
 use std::collections::HashSet;
 
+use quarry_core::util::log;
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+
 use super::accounts::Accounts;
 use super::state::Class;
-use crate::lab::error::LabError;
-use crate::util::sync::lock;
 
 /// Brings the roster's counts up to date, if the class network is running. After a failure, they stay
 /// as they were until the next call.
 pub(crate) fn update_counts(class: &Class) {
     if let Err(error) = update(class) {
-        tracing::debug!(%error, "cannot count the students' blocks and payments");
+        log::debug!(%error, "cannot count the students' blocks and payments");
     }
 }
 

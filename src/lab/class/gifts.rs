@@ -4,10 +4,11 @@
 //! network lacks it. Another is signed only when no branch can confirm the first any more. Reorgs,
 //! crashes and failed sends therefore need no handling of their own.
 
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+
 use super::state::{Class, State};
-use crate::lab::error::LabError;
-use crate::lab::nodes::{Delivery, Signed, StudentNodes};
-use crate::util::sync::lock;
+use crate::nodes::{Delivery, Signed, StudentNodes};
 
 /// The label of such a payment.
 const WELCOME: &str = "welcome";

@@ -4,11 +4,10 @@ use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::hash::Hash;
 use std::iter;
 
+use quarry_core::primitives::{Amount, BlockHash, Txid};
+use quarry_sim::model::action::Payment;
+use quarry_sim::model::event::Event;
 use serde::Serialize;
-
-use crate::lab::model::action::Payment;
-use crate::lab::model::event::Event;
-use crate::primitives::{Amount, BlockHash, Txid};
 
 /// The number of blocks, and of transactions, that are kept. A class of three hours has fewer.
 const CAPACITY: usize = 20_000;

@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use quarry_core::util::TokenBucket;
+
 use super::rejection::{Reason, Rejection};
-use crate::lab::nodes::Template;
-use crate::util::TokenBucket;
+use crate::nodes::Template;
 
 /// A browser counts as mining for this long after it has requested work. A page requests it every
 /// two seconds.

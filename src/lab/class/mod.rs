@@ -37,10 +37,11 @@ mod upkeep;
 
 pub(crate) use admission::{JoinRequest, join};
 pub(crate) use counts::update_counts;
-pub(crate) use overview::{EXPORT_COLUMNS, export, status, stored_status};
+pub(crate) use overview::status;
+pub use overview::{EXPORT_COLUMNS, export, stored_status};
 pub(crate) use rejection::{Reason, Rejection};
 pub(crate) use roster::{check_roster, has_roster, retire_roster};
-pub(crate) use settings::{ClassSettings, DEFAULT_SIZE, MAX_SIZE, PublicUrl};
+pub use settings::{ClassSettings, DEFAULT_SIZE, MAX_SIZE, PublicUrl};
 pub(crate) use state::Class;
 pub(crate) use student::{Find, Student};
 pub(crate) use teacher::{change_class, change_student};

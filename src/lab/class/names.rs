@@ -5,11 +5,11 @@ use icu_properties::props::{
     DefaultIgnorableCodePoint, GraphemeBase, JoinControl, VariationSelector,
 };
 use itertools::Itertools;
+use quarry_sim::model::names::{MAX_NAME_LENGTH, check_name};
 use unicode_normalization::UnicodeNormalization;
 use unicode_security::skeleton;
 
 use super::rejection::{Reason, Rejection};
-use crate::lab::model::names::{MAX_NAME_LENGTH, check_name};
 
 /// Unicode calls it a symbol, but it is drawn as a space.
 const BRAILLE_BLANK: char = '\u{2800}';

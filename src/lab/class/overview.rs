@@ -3,20 +3,20 @@
 use std::time::Duration;
 
 use itertools::Itertools;
+use quarry_sim::error::LabError;
+use quarry_sim::model::spreadsheet::cell;
+use quarry_sim::model::status::{ClassStatus, StudentStatus};
 
 use super::page::coins;
 use super::roster::Roster;
 use super::settings::DEFAULT_SIZE;
 use super::state::{Class, State, is_online};
-use crate::lab::directory::Lab;
-use crate::lab::error::LabError;
-use crate::lab::model::spreadsheet::cell;
-use crate::lab::model::status::{ClassStatus, StudentStatus};
+use crate::directory::Lab;
 
 /// How long the teacher sees that an address was turned away.
 const LIMIT_NOTICE: Duration = Duration::from_secs(120);
 
-pub(crate) const EXPORT_COLUMNS: &str =
+pub const EXPORT_COLUMNS: &str =
     "name,node,blocks,payments_sent,payments_received,balance,tasks_completed,tasks";
 
 pub(crate) fn status(class: &Class) -> ClassStatus {
@@ -31,7 +31,7 @@ pub(crate) fn status(class: &Class) -> ClassStatus {
 }
 
 /// The status of a class that is not running, as it was last stored.
-pub(crate) fn stored_status(lab: &Lab) -> Result<ClassStatus, LabError> {
+pub fn stored_status(lab: &Lab) -> Result<ClassStatus, LabError> {
     let (name, stored) = (lab.class_name(), lab.stored_classes());
     if !stored.contains(name) {
         let remedy = match stored.is_empty() {
@@ -96,7 +96,7 @@ fn describe(
 }
 
 /// Returns a CSV file with one row for each student.
-pub(crate) fn export(class: &ClassStatus) -> String {
+pub fn export(class: &ClassStatus) -> String {
     let row = |student: &StudentStatus| {
         let lessons = Vec::from_iter(student.tasks.iter().map(|task| task.lesson.as_str()));
         format!(

@@ -2,16 +2,16 @@
 
 use std::cmp::Reverse;
 
+use quarry_core::primitives::{Amount, BlockHash};
+use quarry_sim::error::LabError;
+use quarry_sim::model::backend::LiveNetwork;
+use quarry_sim::model::event::{NodeState, Record};
+use quarry_sim::model::observed::{ObservedNode, ObservedState};
+use quarry_sim::model::status::CompletedTask;
 use serde::Serialize;
 
 use super::ledger::{Balance, BlockEntry, OwnPayment, Terms};
 use super::state::State;
-use crate::lab::error::LabError;
-use crate::lab::model::backend::LiveNetwork;
-use crate::lab::model::event::{NodeState, Record};
-use crate::lab::model::observed::{ObservedNode, ObservedState};
-use crate::lab::model::status::CompletedTask;
-use crate::primitives::{Amount, BlockHash};
 
 /// The number of blocks, and of payments in the mempool, that a page lists.
 const LISTED: usize = 12;

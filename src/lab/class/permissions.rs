@@ -1,8 +1,9 @@
 //! Which actions a student may send. Everything that is not listed here is the teacher's.
 
+use quarry_sim::model::action::{Action, Payment};
+use quarry_sim::model::values::NodeRef;
+
 use super::rejection::{Reason, Rejection};
-use crate::lab::model::action::{Action, Payment};
-use crate::lab::model::values::NodeRef;
 
 /// An action that a student may send for the student's own node.
 #[derive(Debug, PartialEq)]

@@ -1,8 +1,7 @@
 //! Why a student's request fails. The messages are written for someone who holds a phone.
 
+use quarry_sim::error::LabError;
 use serde::Serialize;
-
-use crate::lab::error::LabError;
 
 /// The reasons by which a page or a script can act.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

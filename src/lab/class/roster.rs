@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use quarry_core::os::files::{Readers, write_atomic};
+use quarry_core::primitives::{PubkeyHash, sha256};
+use quarry_sim::error::LabError;
+use quarry_sim::model::status::CompletedTask;
 use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization;
 
 use super::names::look_alike;
-use crate::lab::directory::Lab;
-use crate::lab::error::LabError;
-use crate::lab::model::status::CompletedTask;
-use crate::lab::nodes::Signed;
-use crate::os::files::{Readers, write_atomic};
-use crate::primitives::{PubkeyHash, sha256};
+use crate::directory::Lab;
+use crate::nodes::Signed;
 
 const VERSION: u32 = 1;
 /// The characters of a code. They cannot be mistaken for each other, and spell no word.

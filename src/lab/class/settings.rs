@@ -4,22 +4,22 @@ use std::str::FromStr;
 
 use axum::http::Uri;
 
-use crate::lab::directory::ClassName;
+use crate::directory::ClassName;
 
-pub(crate) const DEFAULT_SIZE: usize = 80;
+pub const DEFAULT_SIZE: usize = 80;
 /// With the teacher's nodes and some removed students, a lab then reaches its limit of nodes.
-pub(crate) const MAX_SIZE: usize = 200;
+pub const MAX_SIZE: usize = 200;
 /// The seats that one device may take by default. A few allow for a shared laptop.
 const DEFAULT_PER_ADDRESS: usize = 4;
 
 #[derive(Debug, Clone)]
-pub(crate) struct ClassSettings {
-    pub(crate) name: ClassName,
+pub struct ClassSettings {
+    pub name: ClassName,
     /// The greatest number of students.
-    pub(crate) size: usize,
-    pub(crate) url: Option<PublicUrl>,
+    pub size: usize,
+    pub url: Option<PublicUrl>,
     /// The greatest number of students from one IP address, if the teacher has chosen it.
-    pub(crate) per_address: Option<usize>,
+    pub per_address: Option<usize>,
 }
 
 impl ClassSettings {
@@ -32,10 +32,10 @@ impl ClassSettings {
 
 /// The URL at which students reach the dashboard.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct PublicUrl {
+pub struct PublicUrl {
     /// With a trailing slash.
     pub(crate) base: String,
-    pub(crate) host: String,
+    pub host: String,
     /// As a browser sends it in the `Origin` header.
     pub(crate) origin: String,
 }

@@ -5,6 +5,12 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use quarry_core::os::files::create_private_dir_all;
+use quarry_core::primitives::PubkeyHash;
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+use quarry_sim::model::event::{Event, Record, TaskTerms};
+use quarry_sim::model::status::LessonEntry;
 use tokio::sync::watch;
 
 use super::accounts::{ChainCounts, first_coins};
@@ -14,14 +20,8 @@ use super::miner::Miner;
 use super::rejection::{Reason, Rejection};
 use super::roster::{Roster, hash};
 use super::settings::ClassSettings;
-use crate::lab::directory::{Endpoint, Lab};
-use crate::lab::error::LabError;
-use crate::lab::model::event::{Event, Record, TaskTerms};
-use crate::lab::model::status::LessonEntry;
-use crate::lab::nodes::{Gift, Signed, StudentNodes};
-use crate::os::files::create_private_dir_all;
-use crate::primitives::PubkeyHash;
-use crate::util::sync::lock;
+use crate::directory::{Endpoint, Lab};
+use crate::nodes::{Gift, Signed, StudentNodes};
 
 /// A browser is online for this long after a request. A page makes one every two seconds.
 const ONLINE: Duration = Duration::from_secs(10);

@@ -3,6 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quarry_core::primitives::{BlockHash, PubkeyHash};
+use quarry_sim::model::action::{Action, Outcome, Payment};
+use quarry_sim::model::backend::LiveNetwork;
+use quarry_sim::model::event::Level;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
@@ -12,11 +16,7 @@ use super::permissions::{self, Permitted};
 use super::rejection::{Reason, Rejection};
 use super::roster::random_bytes;
 use super::state::{Class, Member, State};
-use crate::lab::model::action::{Action, Outcome, Payment};
-use crate::lab::model::backend::LiveNetwork;
-use crate::lab::model::event::Level;
-use crate::lab::nodes::StudentNodes;
-use crate::primitives::{BlockHash, PubkeyHash};
+use crate::nodes::StudentNodes;
 
 /// The longest wait for a change. A page then gets what has happened to the other students.
 const POLL_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,13 +1,14 @@
 //! The teacher's actions on a class and on one student.
 
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::{Action, ClassChange, Outcome, StudentChange};
+use quarry_sim::model::backend::LiveNetwork;
+use quarry_sim::model::values::NodeRef;
+
 use super::names::tidy_name;
 use super::rejection::Reason;
 use super::state::{Class, State};
-use crate::lab::error::LabError;
-use crate::lab::model::action::{Action, ClassChange, Outcome, StudentChange};
-use crate::lab::model::backend::LiveNetwork;
-use crate::lab::model::values::NodeRef;
-use crate::util::sync::lock;
 
 /// Changes what the students may do. A setting that is `None` keeps its value.
 pub(crate) fn change_class(class: &Class, change: ClassChange) -> Result<Outcome, LabError> {

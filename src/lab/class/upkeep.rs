@@ -9,18 +9,20 @@ use std::thread::{self, sleep};
 use std::time::Duration;
 use std::{iter, mem};
 
+use quarry_core::primitives::Amount;
+use quarry_core::util::log;
+use quarry_sim::error::LabError;
+use quarry_sim::model::backend::LiveNetwork;
+use quarry_sim::model::event::{Event, Level, Record};
+use quarry_sim::model::log::unix_time;
+use quarry_sim::model::status::{CompletedTask, LessonEntry};
+
 use super::accounts::first_coins;
 use super::admission::admit;
 use super::counts::update_counts;
 use super::ledger::Ledger;
 use super::state::{Class, Lesson, Network, State};
-use crate::lab::error::LabError;
-use crate::lab::model::backend::LiveNetwork;
-use crate::lab::model::event::{Event, Level, Record};
-use crate::lab::model::log::unix_time;
-use crate::lab::model::status::{CompletedTask, LessonEntry};
-use crate::lab::nodes::{Controller, StudentNodes};
-use crate::primitives::Amount;
+use crate::nodes::{Controller, StudentNodes};
 
 /// The longest delay with which a thread notices a new miner, a task, or the end of the network.
 const TICK: Duration = Duration::from_millis(100);
@@ -105,7 +107,7 @@ pub(crate) fn follow(class: &Class, controller: &Arc<Controller>) {
             while is_running() {
                 sleep(TICK);
                 if let Err(error) = share_hash_rate(class, &nodes, &mut miners) {
-                    tracing::debug!(%error, "cannot share the hash rate");
+                    log::debug!(%error, "cannot share the hash rate");
                 }
             }
         });

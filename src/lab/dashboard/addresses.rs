@@ -6,10 +6,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use quarry_core::util::TokenBucket;
+use quarry_core::util::sync::lock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-
-use crate::util::TokenBucket;
-use crate::util::sync::lock;
 
 /// The requests of each student at an address within [`PERIOD`]. Loading the dashboard takes about 60.
 const REQUESTS: u64 = 100;

@@ -8,7 +8,7 @@ macro_rules! embed {
 }
 
 /// The files that the explorer uses too. They are served beside the dashboard's own.
-const SHARED: &[(&str, &str)] = embed!("../../explorer/assets/shared/":
+const SHARED: &[(&str, &str)] = embed!("../../node/explorer/assets/shared/":
     "block-tree.css",
     "block-tree.js",
     "theme.css",
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn every_asset_file_is_served() {
-        for dir in ["src/lab/dashboard/assets", "src/explorer/assets/shared"] {
+        for dir in ["dashboard/assets", "../node/explorer/assets/shared"] {
             assert_served(&Path::new(env!("CARGO_MANIFEST_DIR")).join(dir), "");
         }
     }

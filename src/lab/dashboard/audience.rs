@@ -9,12 +9,11 @@ use std::path::Path;
 use axum::extract::Request;
 use axum::http::Version;
 use axum::http::header::HOST;
+use quarry_node::http;
+use quarry_sim::model::event::{Event, NodeState, Record};
+use quarry_sim::model::status::{Status, explorer_url};
 use serde::Serialize;
 use serde_json::{Value, json};
-
-use crate::http;
-use crate::lab::model::event::{Event, NodeState, Record};
-use crate::lab::model::status::{Status, explorer_url};
 
 const HIDDEN: &str = "[hidden]";
 

@@ -9,16 +9,16 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use qrcode::{Color, QrCode};
+use quarry_node::http::PermitPool;
+use quarry_sim::model::action::Action;
+use quarry_sim::model::event::Event;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::audience::Audience;
 use super::response::{busy, error, read_json};
 use super::site::{Site, bearer_token};
-use crate::http::PermitPool;
-use crate::lab::class::{self, Class, Find, JoinRequest, Reason, Rejection, Student};
-use crate::lab::model::action::Action;
-use crate::lab::model::event::Event;
+use crate::class::{self, Class, Find, JoinRequest, Reason, Rejection, Student};
 
 /// The address of a request's device, unless many students may share it.
 #[derive(Clone, Copy)]

@@ -3,14 +3,14 @@
 use std::time::Duration;
 use std::{fs, io};
 
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::{Action, Outcome};
+use quarry_sim::model::status::Status;
 use serde::de::DeserializeOwned;
 use ureq::http::{Response, StatusCode};
 
 use super::response::ErrorBody;
-use crate::lab::directory::{Endpoint, Lab};
-use crate::lab::error::LabError;
-use crate::lab::model::action::{Action, Outcome};
-use crate::lab::model::status::Status;
+use crate::directory::{Endpoint, Lab};
 
 /// Timeout for connecting, and for requests that the lab answers from memory.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -18,8 +18,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_RESPONSE: u64 = 1 << 30;
 
 /// A connection to a running lab.
-pub(crate) struct Client {
-    pub(crate) endpoint: Endpoint,
+pub struct Client {
+    pub endpoint: Endpoint,
 }
 
 /// Returns an HTTP client that ignores proxy variables and does not treat a status as an error.
@@ -36,7 +36,7 @@ fn agent() -> ureq::Agent {
 
 impl Client {
     /// Finds the running lab. With `chain`, the lab must run on the chain of that name.
-    pub(crate) fn find(lab: &Lab, chain: Option<&str>) -> Result<Self, LabError> {
+    pub fn find(lab: &Lab, chain: Option<&str>) -> Result<Self, LabError> {
         let datadir = lab.datadir().to_owned();
         let not_running = || LabError::NotRunning(datadir.clone());
         let path = lab.endpoint_file();
@@ -79,7 +79,7 @@ impl Client {
         }
     }
 
-    pub(crate) fn status(&self) -> Result<Status, LabError> {
+    pub fn status(&self) -> Result<Status, LabError> {
         let request = agent().get(format!("{}api/status", self.endpoint.url));
         self.read(
             request
@@ -92,7 +92,7 @@ impl Client {
     }
 
     /// Applies an action. The lab bounds the time that it takes.
-    pub(crate) fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
+    pub fn apply(&self, action: &Action) -> Result<Outcome, LabError> {
         let body =
             serde_json::to_string(action).map_err(|error| LabError::invalid(error.to_string()))?;
         let request = agent().post(format!("{}api/action", self.endpoint.url));
@@ -105,7 +105,7 @@ impl Client {
     }
 
     /// Returns the saved run.
-    pub(crate) fn replay(&self) -> Result<String, LabError> {
+    pub fn replay(&self) -> Result<String, LabError> {
         let request = agent().get(format!("{}api/replay", self.endpoint.url));
         self.read_text(
             request

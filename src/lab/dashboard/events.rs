@@ -18,6 +18,8 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{Event as Message, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
+use quarry_sim::model::event::{Event, Record};
+use quarry_sim::model::log::{Log, Reader};
 use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::spawn_blocking;
@@ -26,8 +28,6 @@ use tokio::time::sleep;
 use super::audience::Audience;
 use super::response::error;
 use super::site::Site;
-use crate::lab::model::event::{Event, Record};
-use crate::lab::model::log::{Log, Reader};
 
 /// Maximum time between two messages, by which a page notices that the lab is gone.
 const HEARTBEAT: Duration = Duration::from_secs(1);

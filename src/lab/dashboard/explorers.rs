@@ -16,12 +16,12 @@ use axum::http::header::{
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse, Redirect, Response};
 use futures::StreamExt;
+use quarry_node::http;
+use quarry_sim::error::LabError;
 use tokio::time::timeout;
 
 use super::response::error;
 use super::site::Site;
-use crate::http;
-use crate::lab::error::LabError;
 
 /// Time that a node has for a response. It exceeds the explorer's own timeouts.
 const TIMEOUT: Duration = Duration::from_secs(25);

@@ -17,5 +17,6 @@ mod routes;
 mod server;
 mod site;
 
-pub(crate) use client::Client;
-pub(crate) use server::{Access, Dashboard};
+pub use client::Client;
+pub use server::Access;
+pub(crate) use server::Dashboard;

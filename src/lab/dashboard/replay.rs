@@ -5,13 +5,13 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use quarry_sim::model::event::{Event, Record};
+use quarry_sim::model::log::Log;
+use quarry_sim::model::replay::GENERATOR;
 use serde_json::json;
 
 use super::assets;
 use super::audience::Audience;
-use crate::lab::model::event::{Event, Record};
-use crate::lab::model::log::Log;
-use crate::lab::model::replay::GENERATOR;
 
 /// The file can make no request, whatever its records contain.
 const POLICY: &str = "default-src 'none'; script-src 'unsafe-inline' data:; \
@@ -97,9 +97,10 @@ pub(crate) fn render(log: &Log, directory: Option<&Path>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quarry_sim::model::event::{Level, NodeState};
+    use quarry_sim::model::replay::is_replay;
+
     use super::*;
-    use crate::lab::model::event::{Level, NodeState};
-    use crate::lab::model::replay::is_replay;
 
     #[test]
     fn saved_run_is_self_contained_and_reveals_nothing_about_the_machine() {

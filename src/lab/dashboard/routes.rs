@@ -15,15 +15,15 @@ use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
 use futures::StreamExt;
+use quarry_node::http;
+use quarry_sim::model::action::Action;
+use quarry_sim::model::details::Query;
 
 use super::audience::Audience;
 use super::response::{busy, error, read_json};
 use super::site::Site;
 use super::{assets, class, events, explorers, replay};
-use crate::http;
-use crate::lab::class::Reason;
-use crate::lab::model::action::Action;
-use crate::lab::model::details::Query;
+use crate::class::Reason;
 
 /// Maximum size of an action in bytes.
 const MAX_BODY: usize = 64 << 10;

@@ -4,17 +4,18 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::{fs, io, process};
 
+use quarry_core::util::log;
+use quarry_node::http::{self, Limits};
+use quarry_node::node::ListenAt;
+use quarry_sim::error::LabError;
+use quarry_sim::model::backend::LiveNetwork;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use super::routes::router;
 use super::site::Site;
-use crate::http::{self, Limits};
-use crate::lab::class::Class;
-use crate::lab::directory::{Endpoint, Lab, reachable};
-use crate::lab::error::LabError;
-use crate::lab::model::backend::LiveNetwork;
-use crate::node::ListenAt;
+use crate::class::Class;
+use crate::directory::{Endpoint, Lab, reachable};
 
 /// The default port. If it is in use, the OS chooses one.
 const DEFAULT_PORT: u16 = 7660;
@@ -25,11 +26,11 @@ const CONNECTIONS_PER_STUDENT: usize = 8;
 
 /// Who may use a dashboard.
 #[derive(Clone, Default)]
-pub(crate) struct Access {
+pub struct Access {
     /// The token that enables the controls. The default is a random one.
-    pub(crate) token: Option<String>,
+    pub token: Option<String>,
     /// The host names that are accepted besides `localhost` and IP addresses.
-    pub(crate) hosts: Vec<String>,
+    pub hosts: Vec<String>,
 }
 
 /// The running server. It stops with the lab.
@@ -101,7 +102,7 @@ impl Dashboard {
     /// Waits for the last responses once the lab is stopping, and removes `lab.json`.
     pub(crate) async fn close(self) {
         if let Err(error) = self.task.await {
-            tracing::error!(%error, "the dashboard server failed");
+            log::error!(%error, "the dashboard server failed");
         }
         // A file that stays is recognised as stale.
         let _ = fs::remove_file(self.lab.endpoint_file());

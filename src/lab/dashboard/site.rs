@@ -7,6 +7,9 @@ use axum::Json;
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
+use quarry_node::http::{HostPolicy, PermitPool};
+use quarry_sim::error::LabError;
+use quarry_sim::model::backend::LiveNetwork;
 use serde::Serialize;
 use subtle::ConstantTimeEq;
 use tokio::sync::Semaphore;
@@ -15,11 +18,8 @@ use tokio::time::sleep;
 use super::addresses::AddressLimits;
 use super::audience::Audience;
 use super::response::{busy, error};
-use crate::http::{HostPolicy, PermitPool};
-use crate::lab::class::Class;
-use crate::lab::directory::{Endpoint, Lab};
-use crate::lab::error::LabError;
-use crate::lab::model::backend::LiveNetwork;
+use crate::class::Class;
+use crate::directory::{Endpoint, Lab};
 
 /// Maximum event streams, of the lab and of the explorers.
 const MAX_STREAMS: usize = 256;

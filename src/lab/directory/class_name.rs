@@ -3,15 +3,14 @@
 use std::fmt;
 use std::str::FromStr;
 
+use quarry_core::util::input::clean;
 use unicode_normalization::UnicodeNormalization;
-
-use crate::util::input::clean;
 
 const MAX_LENGTH: usize = 32;
 
 /// It is in lower case, because some file systems ignore case.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ClassName(String);
+pub struct ClassName(String);
 
 impl Default for ClassName {
     fn default() -> Self {

@@ -4,23 +4,22 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 
+use quarry_core::os::files::{Readers, write_atomic};
+use quarry_core::os::interfaces::own_addresses;
+use quarry_sim::error::LabError;
 use serde::{Deserialize, Serialize};
-
-use crate::lab::error::LabError;
-use crate::os::files::{Readers, write_atomic};
-use crate::os::interfaces::own_addresses;
 
 /// The contents of `lab.json`: how to reach a running lab.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Endpoint {
-    pub(crate) pid: u32,
-    pub(crate) chain: String,
+pub struct Endpoint {
+    pub pid: u32,
+    pub chain: String,
     /// The dashboard's URL, with a trailing slash.
-    pub(crate) url: String,
-    pub(crate) token: String,
+    pub url: String,
+    pub token: String,
     /// The address on which the dashboard listens.
     #[serde(default)]
-    pub(crate) listen: Option<SocketAddr>,
+    pub listen: Option<SocketAddr>,
     /// Whether the token outlasts this lab, and must therefore stay out of its output.
     #[serde(skip)]
     pub(crate) is_token_given: bool,
@@ -51,12 +50,12 @@ impl Endpoint {
     }
 
     /// Returns the URL that enables the dashboard's controls. Browsers send a fragment to no server.
-    pub(crate) fn control_url(&self) -> String {
+    pub fn control_url(&self) -> String {
         format!("{}#token={}", self.url, self.token)
     }
 
     /// Returns the URL that the lab itself prints, which may end up in a log.
-    pub(crate) fn printed_url(&self) -> String {
+    pub fn printed_url(&self) -> String {
         if self.is_token_given {
             self.url.clone()
         } else {
@@ -66,7 +65,7 @@ impl Endpoint {
 
     /// Returns the URL at which other machines can watch, unless the dashboard listens on loopback.
     /// If this machine has no such address, the URL has a placeholder for the address.
-    pub(crate) fn share_url(&self) -> Option<String> {
+    pub fn share_url(&self) -> Option<String> {
         let listen = self.listen.filter(|listen| !listen.ip().is_loopback())?;
         let (ip, port) = (listen.ip(), listen.port());
         if !ip.is_unspecified() {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 /// The prefix of the fatal error that a `quarry` process prints to standard error. The CLI writes
 /// it, and the lab uses it to find that error in a log.
-pub(crate) const ERROR_PREFIX: &str = "error: ";
+pub const ERROR_PREFIX: &str = "error: ";
 
 /// Returns the fatal error in the log of a `quarry` process, without its prefix.
 pub(crate) fn fatal_error(log: &Path) -> Option<String> {

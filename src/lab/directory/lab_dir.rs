@@ -11,12 +11,13 @@ use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quarry_core::os::files::create_private_dir_all;
+use quarry_node::node::{DataDir, read_small_file};
+use quarry_sim::error::LabError;
+
 use super::class_name::ClassName;
 use super::endpoint::Endpoint;
 use super::error_log::fatal_error;
-use crate::lab::error::LabError;
-use crate::node::{DataDir, read_small_file};
-use crate::os::files::create_private_dir_all;
 
 /// How long to wait for the lab's lock, which a lab that has just shut down may still hold.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
@@ -37,14 +38,14 @@ const CLASSES: &str = "classes";
 /// classes/NAME/   the class.json, class/ and node-N/ of a named class
 /// ```
 #[derive(Debug, Clone)]
-pub(crate) struct Lab {
+pub struct Lab {
     datadir: DataDir,
     class: ClassName,
 }
 
 impl Lab {
     /// Refers to the lab inside `datadir`.
-    pub(crate) fn new(datadir: DataDir) -> Self {
+    pub fn new(datadir: DataDir) -> Self {
         Self {
             datadir,
             class: ClassName::default(),
@@ -52,7 +53,7 @@ impl Lab {
     }
 
     /// Refers to the same lab with the nodes and the roster of another class.
-    pub(crate) fn with_class(&self, class: ClassName) -> Self {
+    pub fn with_class(&self, class: ClassName) -> Self {
         Self {
             class,
             ..self.clone()
@@ -64,7 +65,7 @@ impl Lab {
     }
 
     /// Returns the classes that have a roster, in the order of their names.
-    pub(crate) fn stored_classes(&self) -> BTreeSet<ClassName> {
+    pub fn stored_classes(&self) -> BTreeSet<ClassName> {
         let entries = self
             .path()
             .join(CLASSES)
@@ -79,7 +80,7 @@ impl Lab {
     }
 
     /// Returns the lab's directory.
-    pub(crate) fn path(&self) -> PathBuf {
+    pub fn path(&self) -> PathBuf {
         self.datadir.path().join("network")
     }
 
@@ -106,7 +107,7 @@ impl Lab {
     }
 
     /// Returns the data directory of a node outside a scenario. Node numbers start at 1.
-    pub(crate) fn node_dir(&self, number: impl Display) -> DataDir {
+    pub fn node_dir(&self, number: impl Display) -> DataDir {
         DataDir::new(self.path().join(format!("node-{number}")))
     }
 
@@ -121,7 +122,7 @@ impl Lab {
     }
 
     /// Returns the path of a detached lab's log.
-    pub(crate) fn log_file(&self) -> PathBuf {
+    pub fn log_file(&self) -> PathBuf {
         self.path().join("lab.log")
     }
 
@@ -160,7 +161,7 @@ impl Lab {
     }
 
     /// Locks the lab against a second process. The OS releases the lock when this process exits.
-    pub(crate) fn lock(&self) -> Result<File, LabError> {
+    pub fn lock(&self) -> Result<File, LabError> {
         let file = self.claim()?;
         let begin = Instant::now();
         loop {
@@ -181,7 +182,7 @@ impl Lab {
     }
 
     /// Returns true while a lab process holds the lock, which it does until its nodes have exited.
-    pub(crate) fn is_locked(&self) -> io::Result<bool> {
+    pub fn is_locked(&self) -> io::Result<bool> {
         match File::open(self.lock_file())?.try_lock_shared() {
             Ok(()) => Ok(false),
             Err(TryLockError::WouldBlock) => Ok(true),

@@ -5,7 +5,9 @@ mod endpoint;
 mod error_log;
 mod lab_dir;
 
-pub(crate) use class_name::ClassName;
-pub(crate) use endpoint::{Endpoint, reachable};
-pub(crate) use error_log::{ERROR_PREFIX, fatal_error};
-pub(crate) use lab_dir::Lab;
+pub use class_name::ClassName;
+pub use endpoint::Endpoint;
+pub(crate) use endpoint::reachable;
+pub use error_log::ERROR_PREFIX;
+pub(crate) use error_log::fatal_error;
+pub use lab_dir::Lab;

@@ -2,21 +2,21 @@
 
 use std::path::PathBuf;
 
-use crate::lab::report::run::Results;
-use crate::lab::report::status::Status;
-use crate::lab::report::summary::Summary;
+use quarry_sim::report::run::Results;
+use quarry_sim::report::status::Status;
+use quarry_sim::report::summary::Summary;
 
 /// The end of an experiment whose results have been written.
-pub(crate) struct Conclusion {
-    pub(crate) status: Status,
+pub struct Conclusion {
+    pub status: Status,
     /// Why the experiment, or one of its runs, could not go on.
-    pub(crate) error: Option<String>,
+    pub error: Option<String>,
     /// The content of `summary.json` and the path of the report. A shard has neither.
-    pub(crate) report: Option<(Summary, PathBuf)>,
+    pub report: Option<(Summary, PathBuf)>,
     /// For several runs, the main result of each combination of values.
-    pub(crate) lines: Vec<String>,
+    pub lines: Vec<String>,
     /// The number of runs that have results.
-    pub(crate) runs: usize,
+    pub runs: usize,
 }
 
 /// Whether a run reached its end, or has at least found a block.

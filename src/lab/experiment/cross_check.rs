@@ -6,21 +6,20 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::{Action, LinkChange};
+use quarry_sim::model::config::{BackendKind, LabConfig, LabNodeConfig};
+use quarry_sim::model::event::{Event, Record};
+use quarry_sim::model::topology::{Edge, Topology};
+use quarry_sim::model::values::{Bandwidth, Delay, LinkShape, NodeRef, TrafficRate};
+use quarry_sim::model::window::BlockId;
+use quarry_sim::scenario::Scenario;
+use quarry_sim::scenario::cycles::Mined;
+use quarry_sim::scenario::observations::Observations;
+use quarry_sim::scenario::player::{Mode, Recorder, play};
+use quarry_sim::simulator::{GivenFind, Options, Shortcuts, Simulator};
+use quarry_sim::statistics::Sample;
 use tokio_util::sync::CancellationToken;
-
-use crate::lab::error::LabError;
-use crate::lab::model::action::{Action, LinkChange};
-use crate::lab::model::config::{BackendKind, LabConfig, LabNodeConfig};
-use crate::lab::model::event::{Event, Record};
-use crate::lab::model::topology::{Edge, Topology};
-use crate::lab::model::values::{Bandwidth, Delay, LinkShape, NodeRef, TrafficRate};
-use crate::lab::model::window::BlockId;
-use crate::lab::scenario::Scenario;
-use crate::lab::scenario::cycles::Mined;
-use crate::lab::scenario::observations::Observations;
-use crate::lab::scenario::player::{Mode, Recorder, play};
-use crate::lab::simulator::{GivenFind, Options, Shortcuts, Simulator};
-use crate::lab::statistics::Sample;
 
 /// The history of a real run's links and traffic.
 #[derive(Debug, Default)]

@@ -8,17 +8,16 @@ use std::time::Duration;
 
 use csv::StringRecord;
 use indexmap::IndexMap;
-
-use crate::lab::error::LabError;
-use crate::lab::model::config::LabNodeConfig;
-use crate::lab::model::spreadsheet::{
+use quarry_core::util::format;
+use quarry_core::util::input::{clean, read_text};
+use quarry_sim::error::LabError;
+use quarry_sim::model::config::LabNodeConfig;
+use quarry_sim::model::spreadsheet::{
     MAX_HEADER_ROW, MAX_ROW_BYTES, decimal_mark, delimiters, is_comment, number, oversized_row,
     rows, shown,
 };
-use crate::lab::report::state::digest;
-use crate::lab::simulator::GivenFind;
-use crate::util::format;
-use crate::util::input::{clean, read_text};
+use quarry_sim::report::state::digest;
+use quarry_sim::simulator::GivenFind;
 
 const TIME: &str = "found_at";
 const MINER: &str = "miner";

@@ -13,7 +13,7 @@ mod cross_check;
 mod finds_file;
 mod parallel;
 mod plan;
-pub(crate) mod ranges;
+pub mod ranges;
 mod recording;
 mod remarks;
 mod runs;
@@ -25,8 +25,6 @@ mod size;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use conclusion::Conclusion;
-pub(crate) use runs::Experiment;
-pub(crate) use settings::{
-    ExperimentProgress, MAX_SIMULATED_RUNS, Progress, Request, Settings, Shard,
-};
+pub use conclusion::Conclusion;
+pub use runs::Experiment;
+pub use settings::{ExperimentProgress, MAX_SIMULATED_RUNS, Progress, Request, Settings, Shard};

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, SyncSender};
 use std::thread;
 
+use quarry_sim::error::LabError;
 use tokio_util::sync::CancellationToken;
 
 use super::settings::{ExperimentProgress, Progress};
-use crate::lab::error::LabError;
 
 /// The number of messages that may wait for the thread that shows the progress.
 const QUEUE_LENGTH: usize = 256;

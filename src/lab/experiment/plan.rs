@@ -3,6 +3,17 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use quarry_core::util::{build, format};
+use quarry_sim::error::LabError;
+use quarry_sim::model::config::BackendKind;
+use quarry_sim::report::record_level::RecordLevel;
+use quarry_sim::report::run::Results;
+use quarry_sim::report::run_files::RunFiles;
+use quarry_sim::report::state::{Fingerprint, digest};
+use quarry_sim::report::status::Status;
+use quarry_sim::report::summary::RunSummary;
+use quarry_sim::report::sweep::{Point, Sweep};
+use quarry_sim::scenario::{Scenario, ScenarioError, Source};
 use serde_json::json;
 
 use super::finds_file::FindsFile;
@@ -10,17 +21,6 @@ use super::settings::{MAX_SIMULATED_RUNS, Progress, Request, Settings};
 use super::single_run::run_into;
 use super::size::{self, Extent};
 use super::{ranges, remarks};
-use crate::lab::error::LabError;
-use crate::lab::model::config::BackendKind;
-use crate::lab::report::record_level::RecordLevel;
-use crate::lab::report::run::Results;
-use crate::lab::report::run_files::RunFiles;
-use crate::lab::report::state::{Fingerprint, digest};
-use crate::lab::report::status::Status;
-use crate::lab::report::summary::RunSummary;
-use crate::lab::report::sweep::{Point, Sweep};
-use crate::lab::scenario::{Scenario, ScenarioError, Source};
-use crate::util::{build, format};
 
 /// Maximum number of runs in one experiment on real nodes.
 const MAX_REAL_RUNS: usize = 1_000;

@@ -1,7 +1,8 @@
 //! The ranges that `--set` takes: `1..6`, `0.1..0.45:0.05` and `10ms..50ms:10ms`.
 
+use quarry_core::util::units::Dimension;
+
 use super::settings::MAX_SIMULATED_RUNS;
-use crate::util::units::Dimension;
 
 /// The largest power of ten in a number. With it, no arithmetic here overflows.
 const MAX_EXPONENT: u32 = 18;
@@ -121,7 +122,7 @@ fn range(mut parts: [Quantity<'_>; 3]) -> Result<Range<'_>, &'static str> {
 }
 
 /// Adds the values of a range to `values`. Any other text is one value.
-pub(crate) fn expand(text: &str, values: &mut Vec<String>) -> Result<(), String> {
+pub fn expand(text: &str, values: &mut Vec<String>) -> Result<(), String> {
     let Some(Ok(Range { first, step, count })) = parse(text) else {
         values.push(text.to_owned());
         return Ok(());

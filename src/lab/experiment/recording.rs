@@ -3,18 +3,19 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quarry_sim::error::LabError;
+use quarry_sim::model::event::Record;
+use quarry_sim::model::log::Log;
+use quarry_sim::report::highlights::Highlights;
+use quarry_sim::report::run_files::RunFiles;
+use quarry_sim::report::traffic::TrafficPeriods;
+use quarry_sim::scenario::cycles::Mined;
+use quarry_sim::scenario::observations::Observations;
+use quarry_sim::scenario::player::Recorder;
+
 use super::cross_check::CrossCheck;
 use super::settings::Progress;
-use crate::lab::error::LabError;
-use crate::lab::model::event::Record;
-use crate::lab::model::log::Log;
-use crate::lab::nodes::Controller;
-use crate::lab::report::highlights::Highlights;
-use crate::lab::report::run_files::RunFiles;
-use crate::lab::report::traffic::TrafficPeriods;
-use crate::lab::scenario::cycles::Mined;
-use crate::lab::scenario::observations::Observations;
-use crate::lab::scenario::player::Recorder;
+use crate::nodes::Controller;
 
 /// Minimum time between two reports of progress. A simulator offers millions in a second.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);

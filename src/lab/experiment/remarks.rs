@@ -1,7 +1,7 @@
 //! Remarks on flags that are valid, but may not do what the user expects.
 
-use crate::lab::report::sweep::Point;
-use crate::lab::scenario::Scenario;
+use quarry_sim::report::sweep::Point;
+use quarry_sim::scenario::Scenario;
 
 /// Says that `--set time` will have no effect, because another limit of `[end]` comes first.
 pub(super) fn earlier_end(scenario: &Scenario) -> Option<String> {

@@ -2,23 +2,24 @@
 
 use std::path::Path;
 
+use quarry_core::consensus::ChainSpec;
+use quarry_sim::error::LabError;
+use quarry_sim::report::directory::{OutputDirectory, run_directory, would_replace};
+use quarry_sim::report::files::{REPORT, STATE};
+use quarry_sim::report::record_level::RecordLevel;
+use quarry_sim::report::status::Status;
+use quarry_sim::report::summary::{Summary, SweepSummary};
+use quarry_sim::report::sweep::Sweep;
+use quarry_sim::report::sweep_directory::staging;
+use quarry_sim::report::sweep_files::write_sweep;
+use quarry_sim::report::terminal::sweep_lines;
+use quarry_sim::scenario::Scenario;
+
 use super::conclusion::{Conclusion, is_worth_keeping};
 use super::plan::Plan;
 use super::settings::{ExperimentProgress, Progress, Request, Settings};
 use super::single_run::run_once;
 use super::{simulated_sweep, size};
-use crate::consensus::ChainSpec;
-use crate::lab::error::LabError;
-use crate::lab::report::directory::{OutputDirectory, run_directory, would_replace};
-use crate::lab::report::files::{REPORT, STATE};
-use crate::lab::report::record_level::RecordLevel;
-use crate::lab::report::status::Status;
-use crate::lab::report::summary::{Summary, SweepSummary};
-use crate::lab::report::sweep::Sweep;
-use crate::lab::report::sweep_directory::staging;
-use crate::lab::report::sweep_files::write_sweep;
-use crate::lab::report::terminal::sweep_lines;
-use crate::lab::scenario::Scenario;
 
 /// The seconds that real nodes are assumed to need for their start and their shutdown.
 const START_SECONDS: f64 = 2.0;
@@ -51,14 +52,14 @@ fn expected_seconds(scenario: &Scenario) -> f64 {
 }
 
 /// Validated runs that have not started.
-pub(crate) struct Experiment {
+pub struct Experiment {
     plan: Plan,
     sweep: Sweep,
 }
 
 impl Experiment {
     /// Validates every run.
-    pub(crate) fn load(request: Request) -> Result<Self, LabError> {
+    pub fn load(request: Request) -> Result<Self, LabError> {
         let (plan, sweep) = Plan::load(request)?;
         if plan.request.shard.is_some() && plan.runs() == 1 {
             return Err(LabError::invalid(
@@ -70,12 +71,12 @@ impl Experiment {
     }
 
     /// The level that the user or the experiment has chosen.
-    pub(crate) const fn record(&self) -> RecordLevel {
+    pub const fn record(&self) -> RecordLevel {
         self.plan.record
     }
 
     /// Fails if a simulation would replace its own input in `out`, or would fill the disk.
-    pub(crate) fn check_output(&self, out: &Path, overwrite: bool) -> Result<(), LabError> {
+    pub fn check_output(&self, out: &Path, overwrite: bool) -> Result<(), LabError> {
         let plan = &self.plan;
         if !plan.is_simulated() {
             return Ok(());
@@ -103,14 +104,14 @@ impl Experiment {
     }
 
     /// Moves every run to the chain of attached nodes, or explains why one cannot run on them.
-    pub(crate) fn attach(&mut self, chain: &ChainSpec) -> Result<(), LabError> {
+    pub fn attach(&mut self, chain: &ChainSpec) -> Result<(), LabError> {
         let mut points = self.sweep.points.iter_mut();
         points.try_for_each(|point| point.scenario.attach(chain))
     }
 
     /// Runs the experiment and writes its results. Earlier results are kept if it ends early
     /// without any of its own.
-    pub(crate) fn run(
+    pub fn run(
         self,
         settings: &Settings,
         progress: &mut dyn ExperimentProgress,

@@ -3,8 +3,9 @@
 use std::fs;
 use std::path::PathBuf;
 
-use crate::lab::error::LabError;
-use crate::os::files::create_private_dir;
+use quarry_core::os::files::create_private_dir;
+use quarry_core::util::log;
+use quarry_sim::error::LabError;
 
 /// The data directory of one run's lab, which is deleted when this is dropped.
 pub(super) struct Scratch(pub(super) PathBuf);
@@ -28,7 +29,7 @@ impl Scratch {
 impl Drop for Scratch {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_dir_all(&self.0) {
-            tracing::warn!(%error, path = %self.0.display(), "cannot delete the nodes' data");
+            log::warn!(%error, path = %self.0.display(), "cannot delete the nodes' data");
         }
     }
 }

@@ -5,20 +5,20 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use quarry_sim::model::config::BackendKind;
+use quarry_sim::report::record_level::RecordLevel;
+use quarry_sim::scenario::GivenProgram;
+use quarry_sim::simulator::{GivenFind, Shortcuts};
 use tokio_util::sync::CancellationToken;
 
-use crate::lab::model::config::BackendKind;
-use crate::lab::nodes::Attachment;
-use crate::lab::report::record_level::RecordLevel;
-use crate::lab::scenario::GivenProgram;
-use crate::lab::simulator::{GivenFind, Shortcuts};
+use crate::nodes::Attachment;
 
 /// Maximum number of runs in one simulated experiment. The results of all runs are in memory when
 /// the report is written.
-pub(crate) const MAX_SIMULATED_RUNS: usize = 100_000;
+pub const MAX_SIMULATED_RUNS: usize = 100_000;
 
 /// Where a run reports its progress.
-pub(crate) trait Progress {
+pub trait Progress {
     /// Run `number` of `runs` starts. `label` names its swept values.
     fn start(&mut self, number: usize, runs: usize, label: &str);
     /// `fraction` is the part of the work that is done.
@@ -28,7 +28,7 @@ pub(crate) trait Progress {
 }
 
 /// Where an experiment reports its progress. Each `fraction` covers all runs that were left to do.
-pub(crate) trait ExperimentProgress: Progress {
+pub trait ExperimentProgress: Progress {
     /// Of the `runs` runs of a simulated sweep, `finished` have ended. Such a sweep does not report
     /// its runs one by one.
     fn advance_sweep(&mut self, fraction: f64, finished: usize, runs: usize);
@@ -38,10 +38,10 @@ pub(crate) trait ExperimentProgress: Progress {
 
 /// One of several parts of a sweep. The parts take turns, so that each gets runs of all sizes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Shard {
+pub struct Shard {
     /// From 1 to `count`.
     pub(crate) number: usize,
-    pub(crate) count: usize,
+    pub count: usize,
 }
 
 impl Shard {
@@ -73,40 +73,40 @@ impl fmt::Display for Shard {
 }
 
 /// The runs that the user wants.
-pub(crate) struct Request {
+pub struct Request {
     /// The name of a built-in scenario, or a path.
-    pub(crate) scenario: String,
+    pub scenario: String,
     /// The keys of `--set`, each with its values.
-    pub(crate) values: Vec<(String, Vec<String>)>,
+    pub values: Vec<(String, Vec<String>)>,
     /// The programs of `--strategy`.
-    pub(crate) programs: Vec<GivenProgram>,
-    pub(crate) repeat: usize,
-    pub(crate) backend: BackendKind,
+    pub programs: Vec<GivenProgram>,
+    pub repeat: usize,
+    pub backend: BackendKind,
     /// Without a level, the experiment chooses one.
-    pub(crate) record: Option<RecordLevel>,
+    pub record: Option<RecordLevel>,
     /// A CSV file with the finds that the simulator takes instead of random ones.
-    pub(crate) finds: Option<PathBuf>,
+    pub finds: Option<PathBuf>,
     /// The number of simulated runs that may be in progress at once.
-    pub(crate) jobs: usize,
-    pub(crate) shard: Option<Shard>,
+    pub jobs: usize,
+    pub shard: Option<Shard>,
 }
 
 /// How and where an experiment runs.
 #[derive(Clone)]
-pub(crate) struct Settings {
-    pub(crate) out: PathBuf,
+pub struct Settings {
+    pub out: PathBuf,
     /// Whether earlier results in `out` may be replaced.
-    pub(crate) overwrite: bool,
-    pub(crate) record: RecordLevel,
+    pub overwrite: bool,
+    pub record: RecordLevel,
     /// The shortcuts that the simulator may take.
-    pub(crate) shortcuts: Shortcuts,
+    pub shortcuts: Shortcuts,
     /// The number of arrivals from which the simulator measures delays.
-    pub(crate) sampled_arrivals: u64,
+    pub sampled_arrivals: u64,
     /// The finds that the simulator takes instead of random ones.
-    pub(crate) finds: Option<Arc<[GivenFind]>>,
+    pub finds: Option<Arc<[GivenFind]>>,
     /// The `--log-level` of the nodes.
-    pub(crate) log_level: Option<String>,
+    pub log_level: Option<String>,
     /// The running nodes to use, instead of new ones.
-    pub(crate) attachment: Option<Attachment>,
-    pub(crate) stop: CancellationToken,
+    pub attachment: Option<Attachment>,
+    pub stop: CancellationToken,
 }

@@ -4,19 +4,20 @@
 //! A run's error follows from its seed like any other result, and does not keep the other runs from
 //! starting. Otherwise the files would depend on the order of the runs.
 
+use quarry_core::util::format;
+use quarry_sim::error::LabError;
+use quarry_sim::report::directory::run_directory;
+use quarry_sim::report::files::REPORT;
+use quarry_sim::report::status::Status;
+use quarry_sim::report::summary::{Summary, SweepSummary};
+use quarry_sim::report::sweep::Sweep;
+use quarry_sim::report::sweep_directory::{FinishedRuns, Part, SweepDirectory};
+use quarry_sim::report::terminal::sweep_lines;
+
 use super::conclusion::{Conclusion, is_worth_keeping};
 use super::parallel::run_all;
 use super::plan::Plan;
 use super::settings::{ExperimentProgress, Progress, Settings};
-use crate::lab::error::LabError;
-use crate::lab::report::directory::run_directory;
-use crate::lab::report::files::REPORT;
-use crate::lab::report::status::Status;
-use crate::lab::report::summary::{Summary, SweepSummary};
-use crate::lab::report::sweep::Sweep;
-use crate::lab::report::sweep_directory::{FinishedRuns, Part, SweepDirectory};
-use crate::lab::report::terminal::sweep_lines;
-use crate::util::format;
 
 /// Does the runs that have not finished, and adds their results. Returns what stopped them, unless
 /// the user did.
@@ -107,7 +108,7 @@ fn problems(sweep: &Sweep) -> (Option<String>, Option<String>) {
 }
 
 /// Does the runs of the plan's shard, or does all missing runs and writes the report.
-pub(super) fn run(
+pub fn run(
     plan: &Plan,
     mut sweep: Sweep,
     settings: &Settings,

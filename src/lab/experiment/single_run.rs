@@ -3,29 +3,30 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use quarry_node::node::DataDir;
+use quarry_sim::error::LabError;
+use quarry_sim::model::backend::{Backend, LiveNetwork};
+use quarry_sim::model::config::BackendKind;
+use quarry_sim::model::load::Load;
+use quarry_sim::report::analysis::Analysis;
+use quarry_sim::report::record_level::RecordLevel;
+use quarry_sim::report::run::{Results, Run, Totals};
+use quarry_sim::report::run_files::RunFiles;
+use quarry_sim::report::status::Status;
+use quarry_sim::report::summary::RunSummary;
+use quarry_sim::report::terminal::run_lines;
+use quarry_sim::report::warnings::warnings;
+use quarry_sim::scenario::Scenario;
+use quarry_sim::scenario::player::{Mode, Played, play};
+use quarry_sim::simulator::{Options, Simulator};
+
 use super::cross_check::CrossCheck;
 use super::recording::Recording;
 use super::scratch::Scratch;
 use super::settings::{Progress, Settings};
-use crate::lab::dashboard::replay;
-use crate::lab::directory::Lab;
-use crate::lab::error::LabError;
-use crate::lab::model::backend::{Backend, LiveNetwork};
-use crate::lab::model::config::BackendKind;
-use crate::lab::model::load::Load;
-use crate::lab::nodes::{Controller, Driver, NodeSource, ProcessOptions};
-use crate::lab::report::analysis::Analysis;
-use crate::lab::report::record_level::RecordLevel;
-use crate::lab::report::run::{Results, Run, Totals};
-use crate::lab::report::run_files::RunFiles;
-use crate::lab::report::status::Status;
-use crate::lab::report::summary::RunSummary;
-use crate::lab::report::terminal::run_lines;
-use crate::lab::report::warnings::warnings;
-use crate::lab::scenario::Scenario;
-use crate::lab::scenario::player::{Mode, Played, play};
-use crate::lab::simulator::{Options, Simulator};
-use crate::node::DataDir;
+use crate::dashboard::replay;
+use crate::directory::Lab;
+use crate::nodes::{Controller, Driver, NodeSource, ProcessOptions};
 
 /// A scenario that has been played, with the times of its back end.
 struct Ended {

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use crate::lab::error::LabError;
-use crate::lab::model::topology::Topology;
-use crate::lab::report::record_level::RecordLevel;
-use crate::lab::scenario::Scenario;
-use crate::util::format;
+use quarry_core::util::format;
+use quarry_sim::error::LabError;
+use quarry_sim::model::topology::Topology;
+use quarry_sim::report::record_level::RecordLevel;
+use quarry_sim::scenario::Scenario;
 
 /// The default record level is the most detailed one whose files are estimated to be smaller.
 pub(super) const DEFAULT_BYTES: f64 = 100e6;

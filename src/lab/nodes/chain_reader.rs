@@ -3,13 +3,13 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use quarry_core::primitives::{Block, BlockHash, Decode, Transaction, Txid};
+use quarry_node::rpc::results::GetBlockchainInfo;
+use quarry_sim::error::LabError;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::client::NodeClient;
-use crate::lab::error::LabError;
-use crate::primitives::{Block, BlockHash, Decode, Transaction, Txid};
-use crate::rpc::results::GetBlockchainInfo;
 
 fn decode<T: Decode>(text: &str) -> Result<T, LabError> {
     let decoded = hex::decode(text)

@@ -7,19 +7,19 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quarry_core::primitives::{Amount, BlockHash, Txid};
+use quarry_core::util::sync::lock;
+use quarry_node::node::NetworkDir;
+use quarry_node::rpc::results::{
+    GetBalances, GetMempoolInfo, GetMiningStatus, GetRawTransaction, MempoolAcceptEntry,
+};
+use quarry_node::rpc::{Client, ClientError, RpcError, code};
+use quarry_sim::error::LabError;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
 use super::attach::running_node::RunningNode;
-use crate::lab::directory::reachable;
-use crate::lab::error::LabError;
-use crate::node::NetworkDir;
-use crate::primitives::{Amount, BlockHash, Txid};
-use crate::rpc::results::{
-    GetBalances, GetMempoolInfo, GetMiningStatus, GetRawTransaction, MempoolAcceptEntry,
-};
-use crate::rpc::{Client, ClientError, RpcError, code};
-use crate::util::sync::lock;
+use crate::directory::reachable;
 
 /// Timeout of an RPC call, so that a frozen node cannot block the lab.
 const RPC_TIMEOUT: Duration = Duration::from_secs(30);

@@ -3,22 +3,22 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use quarry_core::util::build;
+use quarry_core::util::sync::lock;
+use quarry_node::node::DataDir;
+use quarry_sim::error::LabError;
+use quarry_sim::model::config::LabConfig;
+use quarry_sim::model::event::{Event, NodeState};
+use quarry_sim::model::log::Log;
+use quarry_sim::model::names;
+use quarry_sim::model::observed::ObservedState;
+use quarry_sim::model::values::NodeRef;
 use tokio_util::sync::CancellationToken;
 
 use super::client::NodeClient;
 use super::node::Node;
 use super::observer::Observer;
 use super::traffic::keys;
-use crate::lab::error::LabError;
-use crate::lab::model::config::LabConfig;
-use crate::lab::model::event::{Event, NodeState};
-use crate::lab::model::log::Log;
-use crate::lab::model::names;
-use crate::lab::model::observed::ObservedState;
-use crate::lab::model::values::NodeRef;
-use crate::node::DataDir;
-use crate::util::build;
-use crate::util::sync::lock;
 
 /// How long the nodes may take to start and to connect, on a loaded machine.
 pub(super) const START_TIMEOUT: Duration = Duration::from_secs(180);

@@ -8,6 +8,19 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
+use quarry_core::primitives::Amount;
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::{Action, Outcome};
+use quarry_sim::model::backend::LiveNetwork;
+use quarry_sim::model::chain::{Retargeting, SCENARIO_CHAIN};
+use quarry_sim::model::config::LabConfig;
+use quarry_sim::model::desired::DesiredState;
+use quarry_sim::model::details::{Details, Query};
+use quarry_sim::model::event::Level;
+use quarry_sim::model::limits::check_action;
+use quarry_sim::model::log::Log;
+use quarry_sim::model::status::Status;
+use quarry_sim::model::topology::Topology;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
@@ -26,26 +39,13 @@ use super::process::supervisor::ProcessSupervisor;
 use super::reconciler::Reconciler;
 use super::traffic::pacing::Traffic;
 use super::{details, fd_limit, maintenance, network_actions, status};
-use crate::lab::directory::Lab;
-use crate::lab::error::LabError;
-use crate::lab::model::action::{Action, Outcome};
-use crate::lab::model::backend::LiveNetwork;
-use crate::lab::model::chain::{Retargeting, SCENARIO_CHAIN};
-use crate::lab::model::config::LabConfig;
-use crate::lab::model::desired::DesiredState;
-use crate::lab::model::details::{Details, Query};
-use crate::lab::model::event::Level;
-use crate::lab::model::limits::check_action;
-use crate::lab::model::log::Log;
-use crate::lab::model::status::Status;
-use crate::lab::model::topology::Topology;
-use crate::primitives::Amount;
+use crate::directory::Lab;
 
 /// How long the start waits for the stored chains of the nodes to converge.
 const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Where a lab's nodes come from.
-pub(crate) enum NodeSource {
+pub enum NodeSource {
     /// The lab starts them in its directory.
     Processes(ProcessOptions),
     /// They are running already.

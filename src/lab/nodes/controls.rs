@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+use quarry_sim::model::desired::{DesiredState, millis};
+use quarry_sim::model::observed::ObservedState;
+use quarry_sim::model::values::LinkShape;
 use serde_json::{Value, json};
 
 use super::client::NodeClient;
 use super::parallel::for_each;
-use crate::lab::error::LabError;
-use crate::lab::model::desired::{DesiredState, millis};
-use crate::lab::model::observed::ObservedState;
-use crate::lab::model::values::LinkShape;
-use crate::util::sync::lock;
 
 /// Sends each running node the controls that differ from those it has. `hash_rate` is the total of
 /// all nodes at the start. Returns the errors: a node that fails does not keep the others from following.

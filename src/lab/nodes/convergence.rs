@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quarry_core::primitives::Work;
+use quarry_node::rpc::results::GetBlockchainInfo;
 use serde_json::json;
 
 use super::client::NodeClient;
 use super::parallel::for_each;
-use crate::primitives::Work;
-use crate::rpc::results::GetBlockchainInfo;
 
 /// How far the nodes that can reach each other agree, from worst to best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,17 +1,17 @@
 //! Asks the nodes for the details of something that a viewer has selected.
 
+use quarry_core::primitives::{Amount, BlockHash, Txid};
+use quarry_node::rpc::results::{GetBlock, GetMempoolInfo, GetRawTransaction};
+use quarry_sim::error::LabError;
+use quarry_sim::model::details::{BlockTransaction, Details, TransactionAtNode, TransactionState};
+use quarry_sim::model::event::NodeState;
+use quarry_sim::model::values::NodeRef;
 use serde_json::json;
 
 use super::client::NodeClient;
 use super::cluster::Cluster;
 use super::observer::inputs;
 use super::parallel::for_each;
-use crate::lab::error::LabError;
-use crate::lab::model::details::{BlockTransaction, Details, TransactionAtNode, TransactionState};
-use crate::lab::model::event::NodeState;
-use crate::lab::model::values::NodeRef;
-use crate::primitives::{Amount, BlockHash, Txid};
-use crate::rpc::results::{GetBlock, GetMempoolInfo, GetRawTransaction};
 
 /// Maximum number of a block's transactions that are described.
 const MAX_TRANSACTIONS: usize = 200;

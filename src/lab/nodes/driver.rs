@@ -9,20 +9,20 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use quarry_core::primitives::BlockHash;
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::Action;
+use quarry_sim::model::backend::{Backend, LiveNetwork, Operation, Update};
+use quarry_sim::model::event::{Event, Level, NodeState, Record};
+use quarry_sim::model::load::Load;
+use quarry_sim::model::log::Reader;
+use quarry_sim::model::observed::ObservedState;
 use serde_json::json;
 
 use super::cluster::Cluster;
 use super::controller::Controller;
 use super::convergence::Convergence;
 use super::maintenance::keeps_rate;
-use crate::lab::error::LabError;
-use crate::lab::model::action::Action;
-use crate::lab::model::backend::{Backend, LiveNetwork, Operation, Update};
-use crate::lab::model::event::{Event, Level, NodeState, Record};
-use crate::lab::model::load::Load;
-use crate::lab::model::log::Reader;
-use crate::lab::model::observed::ObservedState;
-use crate::primitives::BlockHash;
 
 /// The longest wait for a record, and so the delay with which the end of an operation is noticed.
 const TICK: Duration = Duration::from_millis(10);

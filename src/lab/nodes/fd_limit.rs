@@ -1,7 +1,7 @@
 //! The file descriptors that the lab's own process needs for its nodes.
 
-use crate::lab::error::LabError;
-use crate::node::raise_fd_limit;
+use quarry_node::node::raise_fd_limit;
+use quarry_sim::error::LabError;
 
 /// The limit to ask for. It is enough for the largest lab and the dashboard's connections.
 const WANTED: u64 = 8_192;

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quarry_core::util::log;
+use quarry_node::rpc::results::GetMiningStatus;
+use quarry_sim::model::event::Level;
+use quarry_sim::model::names::format_groups;
 use serde_json::json;
 
 use super::client::NodeClient;
 use super::parallel::for_each;
 use super::reconciler::Reconciler;
-use crate::lab::model::event::Level;
-use crate::lab::model::names::format_groups;
-use crate::rpc::results::GetMiningStatus;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of miners that are checked.
@@ -39,12 +40,12 @@ fn largest_miners(reconciler: &Reconciler) -> Vec<Arc<NodeClient>> {
 
 /// Until the lab stops, repeats controls that a node has missed, stops the dialling of nodes that
 /// have exited, and reports miners that fall behind their rate.
-pub(super) fn run(reconciler: &Reconciler) {
+pub fn run(reconciler: &Reconciler) {
     let cluster = &reconciler.cluster;
     let mut slow = BTreeSet::new();
     while cluster.sleep(CHECK_INTERVAL).is_ok() {
         if let Err(error) = reconciler.send_controls() {
-            tracing::debug!(%error, "cannot update a node's controls");
+            log::debug!(%error, "cannot update a node's controls");
         }
         let if_slow =
             |client: &NodeClient| (keeps_rate(client) == Some(false)).then_some(client.number);

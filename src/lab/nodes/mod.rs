@@ -41,12 +41,13 @@ mod students;
 mod template;
 mod traffic;
 
-pub(crate) use attach::attachment::Attachment;
-pub(crate) use attach::scenario_lock::ScenarioLock;
-pub(crate) use attach::target::Target;
+pub use attach::attachment::Attachment;
+pub use attach::scenario_lock::ScenarioLock;
+pub use attach::target::Target;
 pub(crate) use chain_reader::{ChainReader, Signed};
-pub(crate) use controller::{Controller, NodeSource};
+pub(crate) use controller::Controller;
+pub use controller::NodeSource;
 pub(crate) use driver::Driver;
-pub(crate) use process::launcher::{ProcessOptions, Reset};
+pub use process::launcher::{ProcessOptions, Reset};
 pub(crate) use students::{Delivery, Gift, StudentNodes};
 pub(crate) use template::Template;

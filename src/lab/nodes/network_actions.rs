@@ -1,16 +1,17 @@
 //! The actions that change the desired state: partitions, links, hash shares and mining.
 
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::{LinkChange, Outcome};
+use quarry_sim::model::desired::DesiredState;
+use quarry_sim::model::event::Level;
+use quarry_sim::model::names::format_groups;
+use quarry_sim::model::observed::ObservedState;
+use quarry_sim::model::values::{NodeRef, Percent};
+
 use super::cluster::Cluster;
 use super::convergence::Convergence;
 use super::payments::wallets::Wallets;
 use super::reconciler::{Reconciler, SETTLE_TIMEOUT};
-use crate::lab::error::LabError;
-use crate::lab::model::action::{LinkChange, Outcome};
-use crate::lab::model::desired::DesiredState;
-use crate::lab::model::event::Level;
-use crate::lab::model::names::format_groups;
-use crate::lab::model::observed::ObservedState;
-use crate::lab::model::values::{NodeRef, Percent};
 
 pub(super) fn cut(
     reconciler: &Reconciler,

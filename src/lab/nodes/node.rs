@@ -6,17 +6,17 @@ use std::sync::{Arc, Mutex};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quarry_core::util::sync::lock;
+use quarry_node::node::DataDir;
+use quarry_node::rpc::ClientError;
+use quarry_sim::error::LabError;
+use quarry_sim::model::event::{Event, Level, NodeState};
+use quarry_sim::model::log::Log;
+use quarry_sim::model::names::color;
 use serde_json::json;
 
 use super::client::NodeClient;
 use super::observer::Observer;
-use crate::lab::error::LabError;
-use crate::lab::model::event::{Event, Level, NodeState};
-use crate::lab::model::log::Log;
-use crate::lab::model::names::color;
-use crate::node::DataDir;
-use crate::rpc::ClientError;
-use crate::util::sync::lock;
 
 /// A node that takes longer than this for a trivial call counts as frozen. With less, a loaded
 /// machine would lose nodes; with more, the first action after a freeze would wait longer.

@@ -5,19 +5,19 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quarry_core::consensus::Retarget;
+use quarry_core::util::sync::lock;
+use quarry_node::rpc::results::{GetBlockchainInfo, GetMiningInfo};
+use quarry_sim::error::LabError;
+use quarry_sim::model::chain::Retargeting;
+use quarry_sim::model::desired::DesiredState;
+use quarry_sim::model::event::Event;
 use serde_json::json;
 
 use super::attach::scenario_lock::AttachedLabLocks;
 use super::cluster::Cluster;
 use super::controls;
 use super::convergence::{Convergence, convergence};
-use crate::consensus::Retarget;
-use crate::lab::error::LabError;
-use crate::lab::model::chain::Retargeting;
-use crate::lab::model::desired::DesiredState;
-use crate::lab::model::event::Event;
-use crate::rpc::results::{GetBlockchainInfo, GetMiningInfo};
-use crate::util::sync::lock;
 
 /// How long an action waits for its effect on connections and tips.
 pub(super) const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);

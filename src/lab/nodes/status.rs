@@ -1,9 +1,10 @@
 //! Takes the snapshot that `quarry network status` shows, without calling any node.
 
+use quarry_sim::model::event::NodeState;
+use quarry_sim::model::observed::ObservedState;
+use quarry_sim::model::status::{NodeStatus, Status, explorer_url};
+
 use super::cluster::Cluster;
-use crate::lab::model::event::NodeState;
-use crate::lab::model::observed::ObservedState;
-use crate::lab::model::status::{NodeStatus, Status, explorer_url};
 
 /// `dashboard` is the dashboard's URL, and `pid` maps a node's number to its process ID.
 pub(super) fn snapshot(

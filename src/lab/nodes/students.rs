@@ -8,6 +8,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quarry_core::keys::Address;
+use quarry_core::primitives::{Amount, Block, BlockHash, Encode, PubkeyHash, Txid};
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::{Outcome, Payment};
+use quarry_sim::model::chain::BLOCK_WORK;
+use quarry_sim::model::observed::{ObservedNode, ObservedState};
+use quarry_sim::model::values::{Coins, NodeRef};
 use serde_json::json;
 
 use super::chain_reader::{ChainReader, Signed};
@@ -19,14 +27,6 @@ use super::payments::wallets::{Approval, Shortfall, Wallets};
 use super::process::supervisor::ProcessSupervisor;
 use super::reconciler::{Reconciler, SETTLE_TIMEOUT};
 use super::template::Template;
-use crate::keys::Address;
-use crate::lab::error::LabError;
-use crate::lab::model::action::{Outcome, Payment};
-use crate::lab::model::chain::BLOCK_WORK;
-use crate::lab::model::observed::{ObservedNode, ObservedState};
-use crate::lab::model::values::{Coins, NodeRef};
-use crate::primitives::{Amount, Block, BlockHash, Encode, PubkeyHash, Txid};
-use crate::util::sync::lock;
 
 /// The block time of the browsers in a lesson whose own nodes have no miners.
 const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(5);

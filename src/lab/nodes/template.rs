@@ -1,15 +1,15 @@
 //! Builds a block from a node's template, for a miner outside that node.
 
+use quarry_core::consensus::height_push;
+use quarry_core::primitives::{
+    Amount, Block, BlockHash, BlockHeader, CompactTarget, Decode, MerkleRoot, OutPoint, PubkeyHash,
+    SEQUENCE_FINAL, Script, Target, Transaction, TxIn, TxOut,
+};
+use quarry_sim::error::LabError;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::client::NodeClient;
-use crate::consensus::height_push;
-use crate::lab::error::LabError;
-use crate::primitives::{
-    Amount, Block, BlockHash, BlockHeader, CompactTarget, Decode, MerkleRoot, OutPoint, PubkeyHash,
-    SEQUENCE_FINAL, Script, Target, Transaction, TxIn, TxOut,
-};
 
 /// The keys of `getblocktemplate` that a block needs.
 #[derive(Deserialize)]

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use crate::lab::model::event::Pace;
+use quarry_sim::model::event::Pace;
 
 /// The real seconds by which a simulation may fall behind and still make up for it. More would let it
 /// race long after a busy moment, and less would count one block on a large network as an overload.

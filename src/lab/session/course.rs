@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::sync::OnceLock;
 
-use crate::lab::error::LabError;
-use crate::lab::model::config::{BackendKind, LabConfig};
-use crate::lab::model::status::{LessonEntry, Lessons};
-use crate::lab::scenario::{LESSONS, Scenario};
+use quarry_sim::error::LabError;
+use quarry_sim::model::config::{BackendKind, LabConfig};
+use quarry_sim::model::status::{LessonEntry, Lessons};
+use quarry_sim::scenario::{LESSONS, Scenario};
 
 /// What one pass of a lab runs.
 #[derive(Clone)]

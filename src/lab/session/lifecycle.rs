@@ -6,6 +6,13 @@ use std::time::Duration;
 use std::{net, thread};
 
 use itertools::Itertools;
+use quarry_node::node::ListenAt;
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::Action;
+use quarry_sim::model::backend::LiveNetwork;
+use quarry_sim::model::config::LabConfig;
+use quarry_sim::model::event::{Level, Record};
+use quarry_sim::scenario::Scenario;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::{JoinError, spawn_blocking};
@@ -14,17 +21,10 @@ use tokio_util::sync::CancellationToken;
 use super::course::{Course, Program};
 use super::playback::{Network, Playback};
 use super::simulation::Simulation;
-use crate::lab::class::{Class, ClassSettings, check_roster, has_roster, retire_roster};
-use crate::lab::dashboard::{Access, Dashboard};
-use crate::lab::directory::{Endpoint, Lab};
-use crate::lab::error::LabError;
-use crate::lab::model::action::Action;
-use crate::lab::model::backend::LiveNetwork;
-use crate::lab::model::config::LabConfig;
-use crate::lab::model::event::{Level, Record};
-use crate::lab::nodes::{Controller, NodeSource, Reset};
-use crate::lab::scenario::Scenario;
-use crate::node::ListenAt;
+use crate::class::{Class, ClassSettings, check_roster, has_roster, retire_roster};
+use crate::dashboard::{Access, Dashboard};
+use crate::directory::{Endpoint, Lab};
+use crate::nodes::{Controller, NodeSource, Reset};
 
 /// Minimum time between two calls of [`Frontend::show`].
 const REFRESH: Duration = Duration::from_millis(50);
@@ -33,7 +33,7 @@ const IDLE_REFRESH: Duration = Duration::from_secs(1);
 const KEEP_PORT: &str = "keep the dashboard's port";
 
 /// What runs the network of a live lab.
-pub(crate) enum Source {
+pub enum Source {
     Nodes(NodeSource),
     /// The simulator, at this many simulated seconds per real second.
     Simulator {
@@ -42,20 +42,20 @@ pub(crate) enum Source {
 }
 
 /// What a live lab consists of.
-pub(crate) struct SessionConfig {
-    pub(crate) config: LabConfig,
-    pub(crate) source: Source,
-    pub(crate) scenario: Option<Scenario>,
+pub struct SessionConfig {
+    pub config: LabConfig,
+    pub source: Source,
+    pub scenario: Option<Scenario>,
     /// The lab's own network, to which it can return from a lesson. Without a scenario, it is `config`.
-    pub(crate) home: Option<LabConfig>,
-    pub(crate) class: Option<ClassSettings>,
+    pub home: Option<LabConfig>,
+    pub class: Option<ClassSettings>,
     /// The dashboard's address.
-    pub(crate) listen: ListenAt,
-    pub(crate) access: Access,
+    pub listen: ListenAt,
+    pub access: Access,
 }
 
 /// Displays a session to the user who started it.
-pub(crate) trait Frontend {
+pub trait Frontend {
     type Error: From<LabError>;
 
     /// The dashboard has begun to serve requests. The nodes have not started yet.
@@ -75,7 +75,7 @@ pub(crate) trait Frontend {
 }
 
 /// A lab that holds its lock and its port, and has not started its nodes yet.
-pub(crate) struct Session {
+pub struct Session {
     lab: Lab,
     /// It stays bound while a lesson restarts, so that pages and commands wait for it.
     listener: net::TcpListener,
@@ -87,7 +87,7 @@ pub(crate) struct Session {
 impl Session {
     /// Binds the dashboard's port and locks the lab. Cancelling `stop` ends the session. `note`
     /// receives a sentence about what a reset has done to a stored class.
-    pub(crate) async fn open(
+    pub async fn open(
         lab: Lab,
         settings: SessionConfig,
         stop: CancellationToken,
@@ -165,7 +165,7 @@ impl Session {
 
     /// Runs the lab until it is stopped or all of its nodes have exited. `actions` are the user's,
     /// and their errors are logged as notes.
-    pub(crate) async fn run<F: Frontend>(
+    pub async fn run<F: Frontend>(
         mut self,
         frontend: &mut F,
         mut actions: mpsc::Receiver<Action>,

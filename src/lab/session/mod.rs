@@ -17,4 +17,4 @@ mod publisher;
 mod sample;
 mod simulation;
 
-pub(crate) use lifecycle::{Frontend, Session, SessionConfig, Source};
+pub use lifecycle::{Frontend, Session, SessionConfig, Source};

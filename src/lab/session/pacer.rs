@@ -3,17 +3,17 @@
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 
+use quarry_core::primitives::BlockHash;
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::{Action, Outcome, Speed};
+use quarry_sim::model::backend::{Backend, Operation, Update};
+use quarry_sim::model::details::{Details, Query};
+use quarry_sim::model::event::{Event, Level, Pace};
+use quarry_sim::simulator::Simulator;
 use tokio_util::sync::CancellationToken;
 
 use super::clock::Clock;
 use super::publisher::Publisher;
-use crate::lab::error::LabError;
-use crate::lab::model::action::{Action, Outcome, Speed};
-use crate::lab::model::backend::{Backend, Operation, Update};
-use crate::lab::model::details::{Details, Query};
-use crate::lab::model::event::{Event, Level, Pace};
-use crate::lab::simulator::Simulator;
-use crate::primitives::BlockHash;
 
 /// The real time between two steps of the simulated clock. A request waits at most about this long.
 const TICK: Duration = Duration::from_millis(20);

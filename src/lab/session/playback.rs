@@ -6,24 +6,24 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::{Action, Outcome};
+use quarry_sim::model::backend::LiveNetwork;
+use quarry_sim::model::details::{Details, Query};
+use quarry_sim::model::event::{Event, LessonStatus, Level, Pace};
+use quarry_sim::model::log::Log;
+use quarry_sim::model::status::{Lessons, Status};
+use quarry_sim::report::analysis::Analysis;
+use quarry_sim::scenario::Scenario;
+use quarry_sim::scenario::next_button::NextButton;
+use quarry_sim::scenario::player::{Mode, Played, play};
 use tokio_util::sync::CancellationToken;
 
 use super::course::{Course, Program, entry};
 use super::simulation::Simulation;
-use crate::lab::class::{self, Class};
-use crate::lab::error::LabError;
-use crate::lab::model::action::{Action, Outcome};
-use crate::lab::model::backend::LiveNetwork;
-use crate::lab::model::details::{Details, Query};
-use crate::lab::model::event::{Event, LessonStatus, Level, Pace};
-use crate::lab::model::log::Log;
-use crate::lab::model::status::{Lessons, Status};
-use crate::lab::nodes::{Controller, Driver};
-use crate::lab::report::analysis::Analysis;
-use crate::lab::scenario::Scenario;
-use crate::lab::scenario::next_button::NextButton;
-use crate::lab::scenario::player::{Mode, Played, play};
-use crate::util::sync::lock;
+use crate::class::{self, Class};
+use crate::nodes::{Controller, Driver};
 
 /// How long `next` waits for the first caption of a lesson that has just started.
 const FIRST_CAPTION_TIMEOUT: Duration = Duration::from_secs(10);

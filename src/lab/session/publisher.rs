@@ -3,13 +3,14 @@
 use std::mem::take;
 use std::time::{Duration, Instant};
 
+use quarry_sim::model::action::Action;
+use quarry_sim::model::backend::Backend;
+use quarry_sim::model::config::NodeGroup;
+use quarry_sim::model::event::{Census, Event, LessonStatus, Pace, Record};
+use quarry_sim::model::log::Log;
+use quarry_sim::simulator::Simulator;
+
 use super::sample::{Sample, subjects};
-use crate::lab::model::action::Action;
-use crate::lab::model::backend::Backend;
-use crate::lab::model::config::NodeGroup;
-use crate::lab::model::event::{Census, Event, LessonStatus, Pace, Record};
-use crate::lab::model::log::Log;
-use crate::lab::simulator::Simulator;
 
 /// Minimum real time between two censuses, each of which visits every node.
 const CENSUS_INTERVAL: Duration = Duration::from_millis(250);

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::lab::model::action::Action;
-use crate::lab::model::config::{LabConfig, MAX_LISTED_NODES};
-use crate::lab::model::event::Event;
-use crate::lab::model::names::default_name;
-use crate::lab::model::values::NodeRef;
-use crate::lab::simulator::Simulator;
+use quarry_sim::model::action::Action;
+use quarry_sim::model::config::{LabConfig, MAX_LISTED_NODES};
+use quarry_sim::model::event::Event;
+use quarry_sim::model::names::default_name;
+use quarry_sim::model::values::NodeRef;
+use quarry_sim::simulator::Simulator;
 
 /// The nodes that are spread evenly over the numbers. With one peer each, they leave a little room
 /// below the 16 nodes that the page's graph can label.

@@ -5,25 +5,25 @@ use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::{Action, Outcome};
+use quarry_sim::model::backend::{Backend, LiveNetwork};
+use quarry_sim::model::config::{BackendKind, LabConfig};
+use quarry_sim::model::details::{Details, Query};
+use quarry_sim::model::event::{NodeState, Pace};
+use quarry_sim::model::limits::check_action;
+use quarry_sim::model::log::Log;
+use quarry_sim::model::observed::{ObservedNode, ObservedState};
+use quarry_sim::model::status::{NodeStatus, SimulationStatus, Status};
+use quarry_sim::scenario::Scenario;
+use quarry_sim::simulator::{Options, SAMPLED_ARRIVALS, Shortcuts, Simulator};
 use tokio_util::sync::CancellationToken;
 
 use super::pacer::{Pacer, Reply, Request};
 use super::publisher::Publisher;
 use super::sample::Sample;
-use crate::lab::directory::Lab;
-use crate::lab::error::LabError;
-use crate::lab::model::action::{Action, Outcome};
-use crate::lab::model::backend::{Backend, LiveNetwork};
-use crate::lab::model::config::{BackendKind, LabConfig};
-use crate::lab::model::details::{Details, Query};
-use crate::lab::model::event::{NodeState, Pace};
-use crate::lab::model::limits::check_action;
-use crate::lab::model::log::Log;
-use crate::lab::model::observed::{ObservedNode, ObservedState};
-use crate::lab::model::status::{NodeStatus, SimulationStatus, Status};
-use crate::lab::scenario::Scenario;
-use crate::lab::simulator::{Options, SAMPLED_ARRIVALS, Shortcuts, Simulator};
-use crate::util::sync::lock;
+use crate::directory::Lab;
 
 /// A live simulation has no planned end. A block's number has 32 bits.
 const MAX_BLOCKS: u64 = 4_000_000_000;

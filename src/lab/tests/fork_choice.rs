@@ -1,14 +1,14 @@
 //! The simulator's fork choice against that of a real node.
 
-use crate::chain::BlockIndex;
-use crate::consensus::ChainSpec;
-use crate::lab::model::chain_event::{simulated_block, simulated_hash};
-use crate::lab::model::random::Random;
-use crate::lab::model::tree::Tree;
-use crate::lab::model::window::BlockId;
-use crate::lab::simulator::node_chain::{NodeChain, Ranked};
-use crate::primitives::{BlockHash, Work};
-use crate::storage::{BodyState, HeaderRecord};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{BlockHash, Work};
+use quarry_node::chain::BlockIndex;
+use quarry_node::storage::{BodyState, HeaderRecord};
+use quarry_sim::model::chain_event::{simulated_block, simulated_hash};
+use quarry_sim::model::random::Random;
+use quarry_sim::model::tree::Tree;
+use quarry_sim::model::window::BlockId;
+use quarry_sim::simulator::node_chain::{NodeChain, Ranked};
 
 fn header_record(tree: &Tree, block: BlockId) -> HeaderRecord {
     let mut header = ChainSpec::dev().genesis_block().header;

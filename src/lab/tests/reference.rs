@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 use std::{env, fs};
 
+use quarry_sim::model::action::{Action, Outcome};
+use quarry_sim::model::event::Record;
+use quarry_sim::model::status::{Lessons, Status};
+use quarry_sim::report::summary::{RunSummary, SweepSummary};
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::Value;
 
 use super::schema_tables::Tables;
-use crate::lab::model::action::{Action, Outcome};
-use crate::lab::model::event::Record;
-use crate::lab::model::status::{Lessons, Status};
-use crate::lab::report::summary::{RunSummary, SweepSummary};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/lab.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/lab.md");
 const ROUTES: &str = include_str!("../dashboard/routes.rs");
 const END: &str = "<!-- end of generated text -->";
 
@@ -90,7 +90,12 @@ fn lab_reference_is_up_to_date() {
 /// record has.
 #[test]
 fn record_types_of_the_pages_have_only_keys_that_the_lab_writes() {
-    let schema = output::<Record>();
+    let settings = SchemaSettings::default().with(|it| it.inline_subschemas = true);
+    let schema: Value = settings
+        .for_serialize()
+        .into_generator()
+        .into_root_schema_for::<Record>()
+        .into();
     let records = schema["oneOf"].as_array().unwrap().iter();
     let records = records.map(|record| &record["properties"]);
     let source = include_str!("../dashboard/assets/model/records.js");

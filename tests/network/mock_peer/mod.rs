@@ -17,8 +17,8 @@ use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::core::muxing::StreamMuxer;
 use libp2p::identity::Keypair;
 use libp2p::{PeerId, yamux};
-use quarry::chain::ChainReader;
-use quarry::wire::{Protocol, Request, Response, Status};
+use quarry_node::chain::ChainReader;
+use quarry_node::wire::{Protocol, Request, Response, Status};
 use tokio::sync::{mpsc, oneshot, watch};
 
 pub use link::{Secure, accept, negotiate, read_frame, secure, write_frame};

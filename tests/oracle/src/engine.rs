@@ -1,10 +1,10 @@
 //! The implementation under test: Quarry's chain engine, in a temporary data directory.
 
-use quarry::chain::{
+use quarry_core::consensus::{ChainSpec, RuleError};
+use quarry_core::primitives::{Block, BlockHeader, Decode};
+use quarry_node::chain::{
     Audit, ChainHandle, ChainOptions, ChainReader, ChainWriter, SubmitError, open,
 };
-use quarry::consensus::{ChainSpec, RuleError};
-use quarry::primitives::{Block, BlockHeader, Decode};
 use tempfile::TempDir;
 
 /// Quarry's result for a submitted block or header.

@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
-use quarry::consensus::height_push;
-use quarry::primitives::{
+use quarry_core::consensus::height_push;
+use quarry_core::primitives::{
     Block, BlockHash, BlockHeader, CompactTarget, MerkleRoot, OutPoint, PubkeyHash, Script,
     Transaction, TxIn, TxOut, Txid, UncheckedAmount, hash160,
 };

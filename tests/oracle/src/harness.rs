@@ -3,8 +3,8 @@
 
 use std::collections::{HashMap, HashSet};
 
-use quarry::consensus::ChainSpec;
-use quarry::primitives::{
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{
     Amount, Coin as StoredCoin, CoinStats, Encode, OutPoint, Script, Txid, sha256d, unix_now,
 };
 
@@ -276,7 +276,7 @@ impl Harness {
             let info = self
                 .engine
                 .reader()
-                .header_info(&quarry::primitives::BlockHash::from_bytes(*bad));
+                .header_info(&quarry_core::primitives::BlockHash::from_bytes(*bad));
             if !info.is_some_and(|info| info.is_invalid) {
                 return differ("only Bitcoin Core found an earlier block invalid");
             }
@@ -298,7 +298,7 @@ impl Harness {
     fn compare_tips(&self) -> Result<(), Divergence> {
         let ours = self.engine.reader().tip().hash;
         let differs = |who: &str, tip: Hash| {
-            let tip = quarry::primitives::BlockHash::from_bytes(tip);
+            let tip = quarry_core::primitives::BlockHash::from_bytes(tip);
             Err(Divergence(format!(
                 "the engine's tip is {ours}, the {who}'s is {tip}"
             )))
@@ -382,7 +382,7 @@ impl Harness {
 
     /// Compares one active block. Returns its change to the money supply.
     fn compare_block(&self, height: usize, hash: &Hash) -> Result<i128, Divergence> {
-        let id = quarry::primitives::BlockHash::from_bytes(*hash);
+        let id = quarry_core::primitives::BlockHash::from_bytes(*hash);
         let differ = |what: &str| {
             Err(Divergence(format!(
                 "{what} of block {id} at {height} differ"

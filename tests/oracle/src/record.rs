@@ -9,7 +9,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use quarry::primitives::Txid;
+use quarry_core::primitives::Txid;
 
 /// An operation applied to all implementations.
 #[derive(Debug, Clone, PartialEq, Eq)]

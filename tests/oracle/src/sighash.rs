@@ -1,7 +1,7 @@
 //! The legacy signature hash of every hash type (Bitcoin Core, `script/interpreter.cpp`,
 //! `SignatureHash`).
 
-use quarry::primitives::{Encode, Script, Transaction, sha256d};
+use quarry_core::primitives::{Encode, Script, Transaction, sha256d};
 
 /// All outputs are signed.
 pub const ALL: u8 = 1;

@@ -1,6 +1,6 @@
 //! The spendable coins of one branch, from which the generator builds transactions.
 
-use quarry::primitives::{BlockHash, OutPoint, Transaction};
+use quarry_core::primitives::{BlockHash, OutPoint, Transaction};
 
 /// Coinbase maturity on regtest, in blocks.
 pub const MATURITY: u32 = 100;

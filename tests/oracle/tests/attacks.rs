@@ -1,8 +1,8 @@
 //! Known invalid-block scenarios from `tests/faults.md`, run against Quarry, Bitcoin Core and the
 //! reference model.
 
-use quarry::consensus::height_push;
-use quarry::primitives::{Block, BlockHash, Decode, Encode, OutPoint, Script};
+use quarry_core::consensus::height_push;
+use quarry_core::primitives::{Block, BlockHash, Decode, Encode, OutPoint, Script};
 use quarry_oracle::factory::{FINAL, TxSpec};
 use quarry_oracle::generator::{Generator, Shape};
 use quarry_oracle::harness::Outcome;
@@ -82,7 +82,7 @@ fn duplicate_inputs_are_rejected() {
 fn spend_and_coin(
     ctx: &mut mutations::MutationContext<'_>,
     key: usize,
-) -> (quarry::primitives::Transaction, Owned) {
+) -> (quarry_core::primitives::Transaction, Owned) {
     let coin = ctx.left.pop().expect("a coin");
     let (tx, _) = ctx.factory.pay(&TxSpec::plain(&[coin], key, 0));
     let made = Owned {
@@ -446,7 +446,7 @@ fn a_heavier_branch_with_an_invalid_block_leaves_the_old_tip() {
 }
 
 /// Returns Quarry's UTXO set statistics.
-fn digest(chain: &Generator) -> quarry::primitives::CoinStats {
+fn digest(chain: &Generator) -> quarry_core::primitives::CoinStats {
     let reader = chain.harness.engine.reader();
     reader.coin_stats().expect("database I/O succeeds")
 }
@@ -562,7 +562,7 @@ fn timestamp_must_exceed_median_time_past() {
 #[test]
 fn a_block_is_at_most_two_hours_ahead() {
     let mut chain = Generator::ready(203);
-    let now = u32::try_from(quarry::primitives::unix_now()).expect("before 2106");
+    let now = u32::try_from(quarry_core::primitives::unix_now()).expect("before 2106");
     let at = |time: u32| {
         move |draft: &mut mutations::Draft, _: &mut mutations::MutationContext<'_>| {
             draft.block.header.time = time

@@ -3,7 +3,7 @@
 //!
 //! The rule switch is process-wide, so this must be the only test in its binary.
 
-use quarry::consensus::{RuleError, rule_switch};
+use quarry_core::consensus::{RuleError, rule_switch};
 use quarry_oracle::generator::Generator;
 use quarry_oracle::mutations;
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quarry::consensus::RuleError;
+use quarry_core::consensus::RuleError;
 use quarry_oracle::generator::Generator;
 use quarry_oracle::mutations::{self, Core};
 

@@ -1,7 +1,7 @@
 //! ScriptSig edge cases in blocks. Quarry never accepts what Bitcoin Core rejects, and names the
 //! rule wherever it is stricter.
 
-use quarry::primitives::{Script, Txid};
+use quarry_core::primitives::{Script, Txid};
 use quarry_oracle::factory::{TxSpec, pushes};
 use quarry_oracle::generator::Generator;
 use quarry_oracle::harness::Outcome;
@@ -47,7 +47,7 @@ fn probe(
 /// The context for building a scriptSig.
 struct ScriptContext<'a> {
     factory: &'a quarry_oracle::factory::Factory,
-    tx: &'a quarry::primitives::Transaction,
+    tx: &'a quarry_core::primitives::Transaction,
     index: usize,
     coin: Owned,
 }
@@ -267,7 +267,7 @@ fn uncompressed_and_invalid_keys_are_rejected() {
     for (name, key, kernel) in variants {
         // Paying to the hash of such a key is valid. The test is whether the coin can be spent with
         // it.
-        let script = Script::p2pkh(&quarry::primitives::hash160(&key));
+        let script = Script::p2pkh(&quarry_core::primitives::hash160(&key));
         let mut coin = None;
         let raw = chain.block_with(|draft, ctx| {
             let tx = &mut draft.block.transactions[1];
@@ -310,9 +310,9 @@ fn spend(
     txid: Txid,
     value: u64,
     factory: &mut quarry_oracle::factory::Factory,
-) -> quarry::primitives::Transaction {
+) -> quarry_core::primitives::Transaction {
     let mut coin = like;
-    coin.outpoint = quarry::primitives::OutPoint { txid, vout: 0 };
+    coin.outpoint = quarry_core::primitives::OutPoint { txid, vout: 0 };
     coin.value = value;
     let (tx, _) = factory.pay(&TxSpec::plain(&[coin], 1, 0));
     tx

@@ -3,9 +3,9 @@
 use bitcoinkernel::{
     PrecomputedTransactionData, ScriptPubkey, Transaction, TxOut, VERIFY_ALL_PRE_TAPROOT, verify,
 };
-use quarry::consensus::ChainSpec;
-use quarry::primitives::{Amount, COIN, Coin, Encode, OutPoint, PubkeyHash, Script, Txid};
-use quarry::wallet::{FeeRate, Payment, Wallet, WalletCoin};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{Amount, COIN, Coin, Encode, OutPoint, PubkeyHash, Script, Txid};
+use quarry_node::wallet::{FeeRate, Payment, Wallet, WalletCoin};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 

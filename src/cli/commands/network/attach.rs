@@ -3,6 +3,13 @@
 use std::env;
 use std::time::Duration;
 
+use quarry_core::consensus::{ChainSpec, Retarget};
+use quarry_core::util::input::clean;
+use quarry_lab::nodes::{Attachment, NodeSource, Target};
+use quarry_lab::session::Source;
+use quarry_sim::model::config::{BackendKind, LabConfig};
+use quarry_sim::model::limits::{check_block_time, check_config};
+
 use super::{start, terminal};
 use crate::cli::args::NetworkArgs;
 use crate::cli::args::network::{AttachArgs, Credentials, LabArgs};
@@ -10,12 +17,6 @@ use crate::cli::context::Context;
 use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::term::passphrase::rpc_password;
-use crate::consensus::{ChainSpec, Retarget};
-use crate::lab::model::config::{BackendKind, LabConfig};
-use crate::lab::model::limits::{check_block_time, check_config};
-use crate::lab::nodes::{Attachment, NodeSource, Target};
-use crate::lab::session::Source;
-use crate::util::input::clean;
 
 const TOKEN_VARIABLE: &str = "QUARRY_DASHBOARD_TOKEN";
 /// How long `--detach` looks for the nodes. In the foreground there is no limit.

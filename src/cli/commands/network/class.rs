@@ -2,6 +2,12 @@
 
 use std::path::Path;
 
+use quarry_core::util::format;
+use quarry_lab::class::{EXPORT_COLUMNS, export, stored_status};
+use quarry_lab::directory::ClassName;
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::{Action, ClassChange, StudentChange};
+use quarry_sim::model::status::{ClassStatus, StudentStatus};
 use serde_json::json;
 
 use super::control::connect;
@@ -10,12 +16,6 @@ use super::save::write_own_file;
 use crate::cli::args::class::{ClassCommand, StudentArg};
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult};
-use crate::lab::class::{EXPORT_COLUMNS, export, stored_status};
-use crate::lab::directory::ClassName;
-use crate::lab::error::LabError;
-use crate::lab::model::action::{Action, ClassChange, StudentChange};
-use crate::lab::model::status::{ClassStatus, StudentStatus};
-use crate::util::format;
 
 /// Fails if the user has named a class that is not running, so that no command reaches another.
 pub(super) fn require_running(context: &Context, name: Option<&ClassName>) -> CliResult {

@@ -7,6 +7,16 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quarry_lab::dashboard::Client;
+use quarry_lab::directory::Endpoint;
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::{Action, LinkChange, Payment};
+use quarry_sim::model::config::BackendKind;
+use quarry_sim::model::limits::check_action;
+use quarry_sim::model::names::resolve;
+use quarry_sim::model::replay::is_replay;
+use quarry_sim::model::status::Status;
+use quarry_sim::model::values::NodeRef;
 use serde_json::json;
 
 use super::save::write_own_file;
@@ -15,16 +25,6 @@ use crate::cli::args::NetworkCommand;
 use crate::cli::args::network::SpeedChange;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::lab::dashboard::Client;
-use crate::lab::directory::Endpoint;
-use crate::lab::error::LabError;
-use crate::lab::model::action::{Action, LinkChange, Payment};
-use crate::lab::model::config::BackendKind;
-use crate::lab::model::limits::check_action;
-use crate::lab::model::names::resolve;
-use crate::lab::model::replay::is_replay;
-use crate::lab::model::status::Status;
-use crate::lab::model::values::NodeRef;
 
 /// How long `down` and `restart` wait for the lab to exit. The lab kills its nodes sooner.
 const DOWN_TIMEOUT: Duration = Duration::from_secs(90);

@@ -1,4 +1,4 @@
-//! The `network` command: runs a network with [`crate::lab`], and controls it.
+//! The `network` command: runs a network with [`quarry_lab`], and controls it.
 
 mod attach;
 mod class;
@@ -10,12 +10,13 @@ mod table;
 mod terminal;
 mod view;
 
+use quarry_sim::error::LabError;
+
 use super::up;
 use crate::cli::args::{NetworkArgs, NetworkCommand};
 use crate::cli::context::Context;
 use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult};
-use crate::lab::error::LabError;
 
 /// Runs a `network` subcommand or, without one, runs the network until it is stopped.
 pub(super) fn run(context: Context, args: &NetworkArgs, caller: Option<Caller>) -> CliResult {

@@ -4,11 +4,11 @@ use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::Path;
 
+use quarry_core::os::files::{Readers, write_atomic};
 use serde_json::json;
 
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::os::files::{Readers, write_atomic};
 
 /// The bytes by which an earlier file is recognised.
 const START_BYTES: u64 = 4_096;

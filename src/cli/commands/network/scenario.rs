@@ -7,6 +7,17 @@ use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
+use quarry_core::util::format;
+use quarry_core::util::input::{escape_controls, expand_home};
+use quarry_lab::experiment::{
+    Conclusion, Experiment, ExperimentProgress, Progress, Request, Settings, Shard,
+};
+use quarry_lab::nodes::ScenarioLock;
+use quarry_sim::model::config::BackendKind;
+use quarry_sim::report::status::Status;
+use quarry_sim::scenario;
+use quarry_sim::scenario::{Scenario, Source};
+use quarry_sim::simulator::{SAMPLED_ARRIVALS, Shortcuts};
 use serde_json::json;
 use tokio::task::spawn_blocking;
 
@@ -16,17 +27,6 @@ use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::foreground::run_until_stopped;
 use crate::cli::term::output::Output;
-use crate::lab::experiment::{
-    Conclusion, Experiment, ExperimentProgress, Progress, Request, Settings, Shard,
-};
-use crate::lab::model::config::BackendKind;
-use crate::lab::nodes::ScenarioLock;
-use crate::lab::report::status::Status;
-use crate::lab::scenario;
-use crate::lab::scenario::{Scenario, Source};
-use crate::lab::simulator::{SAMPLED_ARRIVALS, Shortcuts};
-use crate::util::format;
-use crate::util::input::{escape_controls, expand_home};
 
 /// Interval between progress lines if standard error is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(30);

@@ -3,6 +3,21 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
+use quarry_core::consensus::ChainSpec;
+use quarry_core::util::input::clean;
+use quarry_core::util::units::format_duration;
+use quarry_lab::class::{ClassSettings, DEFAULT_SIZE};
+use quarry_lab::dashboard::Access;
+use quarry_lab::nodes::{NodeSource, ProcessOptions, Reset};
+use quarry_lab::session::{SessionConfig, Source};
+use quarry_sim::model::chain::{CLASS_CHAIN, ChainParameters, Retargeting, lab_chain};
+use quarry_sim::model::config::{self, BackendKind, LabConfig, LabNodeConfig, Model};
+use quarry_sim::model::desired::DesiredState;
+use quarry_sim::model::names::default_name;
+use quarry_sim::model::topology::Topology;
+use quarry_sim::model::values::LinkShape;
+use quarry_sim::scenario::Scenario;
+
 use super::{attach, terminal};
 use crate::cli::args::NetworkArgs;
 use crate::cli::args::class::ClassArgs;
@@ -10,20 +25,6 @@ use crate::cli::args::network::LabArgs;
 use crate::cli::context::Context;
 use crate::cli::detach::Caller;
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::consensus::ChainSpec;
-use crate::lab::class::{ClassSettings, DEFAULT_SIZE};
-use crate::lab::dashboard::Access;
-use crate::lab::model::chain::{CLASS_CHAIN, ChainParameters, Retargeting, lab_chain};
-use crate::lab::model::config::{self, BackendKind, LabConfig, LabNodeConfig, Model};
-use crate::lab::model::desired::DesiredState;
-use crate::lab::model::names::default_name;
-use crate::lab::model::topology::Topology;
-use crate::lab::model::values::LinkShape;
-use crate::lab::nodes::{NodeSource, ProcessOptions, Reset};
-use crate::lab::scenario::Scenario;
-use crate::lab::session::{SessionConfig, Source};
-use crate::util::input::clean;
-use crate::util::units::format_duration;
 
 const DEFAULT_NODES: usize = 3;
 /// The default block time of a class, and the target spacing of its stored chain.

@@ -2,12 +2,13 @@
 
 use std::collections::HashSet;
 
+use quarry_core::util::format;
+use quarry_core::util::input::escape_controls;
+use quarry_lab::directory::Endpoint;
+use quarry_sim::model::names::format_groups;
+use quarry_sim::model::status::{NodeStatus, Status};
+
 use super::class::join_line;
-use crate::lab::directory::Endpoint;
-use crate::lab::model::names::format_groups;
-use crate::lab::model::status::{NodeStatus, Status};
-use crate::util::format;
-use crate::util::input::escape_controls;
 
 /// Maximum number of tips in the row of a group.
 const MAX_LISTED_TIPS: usize = 2;

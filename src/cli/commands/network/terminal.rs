@@ -5,6 +5,16 @@ use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
+use quarry_core::os::files::{Readers, write_atomic};
+use quarry_core::os::signals::spawn_in_own_group;
+use quarry_core::util::format;
+use quarry_core::util::sync::lock;
+use quarry_lab::directory::Endpoint;
+use quarry_lab::session::{Frontend, Session, SessionConfig};
+use quarry_sim::model::action::{Action, SPEEDS, Speed};
+use quarry_sim::model::backend::LiveNetwork;
+use quarry_sim::model::event::{Pace, Record};
+use quarry_sim::model::status::{SimulationStatus, Status};
 use tokio::sync::mpsc;
 
 use super::view::View;
@@ -16,16 +26,6 @@ use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::foreground::{run_until_stopped, start_output};
 use crate::cli::term::keyboard;
 use crate::cli::term::screen::Screen;
-use crate::lab::directory::Endpoint;
-use crate::lab::model::action::{Action, SPEEDS, Speed};
-use crate::lab::model::backend::LiveNetwork;
-use crate::lab::model::event::{Pace, Record};
-use crate::lab::model::status::{SimulationStatus, Status};
-use crate::lab::session::{Frontend, Session, SessionConfig};
-use crate::os::files::{Readers, write_atomic};
-use crate::os::signals::spawn_in_own_group;
-use crate::util::format;
-use crate::util::sync::lock;
 
 /// Keys that may wait to be handled. Further ones are dropped.
 const MAX_WAITING_KEYS: usize = 16;

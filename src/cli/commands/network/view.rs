@@ -5,19 +5,19 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crossterm::style::Stylize;
+use quarry_core::util::input::escape_controls;
+use quarry_core::util::{build, format};
+use quarry_lab::directory::Endpoint;
+use quarry_sim::model::event::{Event, LessonStatus, Level, NodeState, Record};
+use quarry_sim::model::names::format_groups;
+use quarry_sim::model::observed::ObservedState;
+use quarry_sim::model::status::Status;
 use serde_json::json;
 
 use super::table;
 use crate::cli::context::Context;
 use crate::cli::error::CliResult;
 use crate::cli::term::screen::{self, Screen};
-use crate::lab::directory::Endpoint;
-use crate::lab::model::event::{Event, LessonStatus, Level, NodeState, Record};
-use crate::lab::model::names::format_groups;
-use crate::lab::model::observed::ObservedState;
-use crate::lab::model::status::Status;
-use crate::util::input::escape_controls;
-use crate::util::{build, format};
 
 /// Displays the events of a lab.
 pub(super) struct View<'a> {

@@ -1,13 +1,13 @@
 //! The test accounts of `up --fund`: their wallet, and their part of the startup summary.
 
+use quarry_node::node::NodeView;
+use quarry_node::wallet::{Branch, TEST_PHRASE, Wallet, test_keys};
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::cli::context::Context;
 use crate::cli::error::{CliResult, Context as _};
 use crate::cli::term::output::coins;
-use crate::node::NodeView;
-use crate::wallet::{Branch, TEST_PHRASE, Wallet, test_keys};
 
 /// Makes the test accounts the default wallet of an ephemeral node. A stored default wallet serves
 /// every network, so it must never get public keys.

@@ -2,13 +2,13 @@
 
 use std::path::{self, PathBuf};
 
+use quarry_node::network::Invitation;
+use quarry_node::node::{Config, Endpoints};
 use serde::Serialize;
 
 use super::accounts::Accounts;
 use crate::cli::context::Context;
 use crate::cli::term::screen::Screen;
-use crate::network::Invitation;
-use crate::node::{Config, Endpoints};
 
 /// The startup summary. Its serialized fields are the output of `up --json`.
 #[derive(Debug, Serialize)]
@@ -254,10 +254,11 @@ impl Summary {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+    use quarry_core::consensus::ChainSpec;
+
     use super::*;
     use crate::cli::args::{Args, Command};
-    use crate::consensus::ChainSpec;
-    use clap::Parser;
 
     /// Returns the banner for the command line `words` followed by `up --no-mine`.
     fn banner(words: &[&str]) -> String {

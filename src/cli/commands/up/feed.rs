@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use crossterm::style::Stylize;
 use itertools::Itertools;
+use quarry_core::primitives::Amount;
+use quarry_core::util::format::count;
+use quarry_node::node::{Activity, ActivityWatch, Payment, PaymentKind, PaymentState, Reorg};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::term::screen::Screen;
-use crate::node::{Activity, ActivityWatch, Payment, PaymentKind, PaymentState, Reorg};
-use crate::primitives::Amount;
-use crate::util::format::count;
 
 /// Events are read this often, because unread blocks occupy memory.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -226,8 +226,9 @@ fn coins(amounts: &[Amount]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quarry_core::primitives::Txid;
+
     use super::*;
-    use crate::primitives::Txid;
 
     fn lines(activities: &[Activity]) -> Vec<String> {
         describe(activities)

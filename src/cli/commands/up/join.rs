@@ -7,13 +7,14 @@ use std::fs;
 use std::io;
 use std::path::{self, Path, PathBuf};
 
+use quarry_core::consensus::ChainSpec;
+use quarry_core::os::files::{Readers, create_private_dir_all, write_atomic};
+use quarry_node::network::{FetchError, Invitation, check_network_key, fetch_spec};
+use quarry_node::node::{DataDir, NetworkDir, NodeSettings, shell_word};
+use quarry_node::rpc::Client;
+
 use crate::cli::context::{Context, quarry_command};
 use crate::cli::error::{CliError, CliResult, Context as _};
-use crate::consensus::ChainSpec;
-use crate::network::{FetchError, Invitation, check_network_key, fetch_spec};
-use crate::node::{DataDir, NetworkDir, NodeSettings, shell_word};
-use crate::os::files::{Readers, create_private_dir_all, write_atomic};
-use crate::rpc::Client;
 
 const JOINED_FILE: &str = "joined.toml";
 /// The copy of a chain spec that is no longer the default.

@@ -13,6 +13,15 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use accounts::Accounts;
+use banner::Summary;
+pub(super) use join::join;
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::PubkeyHash;
+use quarry_node::node::{
+    self, Config, Ephemeral, Handover, RunningNode, StartError, StratumSettings,
+};
+use quarry_node::rpc::{Client, RpcUser};
 use serde_json::json;
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio_util::sync::CancellationToken;
@@ -26,13 +35,6 @@ use crate::cli::foreground::{run_until_stopped, run_with_workers, start_output};
 use crate::cli::term::keyboard;
 use crate::cli::term::screen::Screen;
 use crate::cli::wallet_access;
-use crate::consensus::ChainSpec;
-use crate::node::{self, Config, Ephemeral, Handover, RunningNode, StartError, StratumSettings};
-use crate::primitives::PubkeyHash;
-use crate::rpc::{Client, RpcUser};
-use accounts::Accounts;
-use banner::Summary;
-pub(super) use join::join;
 
 /// How long the banner waits for libp2p to report the node's listen addresses.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -212,7 +214,7 @@ async fn with_progress<T>(work: impl Future<Output = T>, caller: Option<&Waiting
         if let Ok(result) = tokio::time::timeout(Duration::from_secs(1), &mut work).await {
             return result;
         }
-        if let Some((caller, line)) = caller.zip(crate::util::progress::take_latest()) {
+        if let Some((caller, line)) = caller.zip(quarry_core::util::progress::take_latest()) {
             caller.note(&line);
         }
     }

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use quarry_core::primitives::unix_now;
+use quarry_core::util::format;
+use quarry_node::miner::StratumInfo;
+use quarry_node::node::{NodeStatus, NodeView};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::term::screen::{self, Screen};
-use crate::miner::StratumInfo;
-use crate::node::{NodeStatus, NodeView};
-use crate::primitives::unix_now;
-use crate::util::format;
 
 /// Refresh interval of the status line.
 const PERIOD: Duration = Duration::from_millis(500);

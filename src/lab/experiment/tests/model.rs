@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use quarry_sim::model::config::Model;
+use quarry_sim::report::record_level::RecordLevel;
+use quarry_sim::scenario::Scenario;
+use quarry_sim::simulator::Shortcuts;
 use serde_json::json;
 
 use super::run::{Files, run, run_finds, scenario};
-use crate::lab::model::config::Model;
-use crate::lab::report::record_level::RecordLevel;
-use crate::lab::scenario::Scenario;
-use crate::lab::simulator::Shortcuts;
 
 /// Three nodes in a line. A hop takes 101 ms, and a validation 10 ms.
 fn line(rest: &str) -> Scenario {

@@ -1,10 +1,11 @@
 //! The simulated difficulty, and the block rate that follows from it.
 
+use quarry_core::consensus::{HeaderChain, ParentContext, required_bits};
+use quarry_sim::model::chain::{BLOCK_WORK, TARGET};
+use quarry_sim::report::record_level::RecordLevel;
+use quarry_sim::simulator::Shortcuts;
+
 use super::run::{Files, built_in, run, run_finds, scenario};
-use crate::consensus::{HeaderChain, ParentContext, required_bits};
-use crate::lab::model::chain::{BLOCK_WORK, TARGET};
-use crate::lab::report::record_level::RecordLevel;
-use crate::lab::simulator::Shortcuts;
 
 fn column(files: &Files, name: &str) -> Vec<f64> {
     let cells = files.rows("blocks.csv", &[name]);

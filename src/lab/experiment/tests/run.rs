@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
+use quarry_sim::model::config::BackendKind;
+use quarry_sim::report::record_level::RecordLevel;
+use quarry_sim::scenario::{Scenario, Source};
+use quarry_sim::simulator::{GivenFind, Shortcuts};
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
-use crate::lab::experiment::settings::{Progress, Settings};
-use crate::lab::experiment::single_run::run_once;
-use crate::lab::model::config::BackendKind;
-use crate::lab::report::record_level::RecordLevel;
-use crate::lab::scenario::{Scenario, Source};
-use crate::lab::simulator::{GivenFind, Shortcuts};
+use crate::experiment::settings::{Progress, Settings};
+use crate::experiment::single_run::run_once;
 
 struct Silent;
 

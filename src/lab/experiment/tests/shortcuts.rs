@@ -2,11 +2,12 @@
 
 use std::fmt::Write;
 
+use quarry_sim::model::random::Random;
+use quarry_sim::report::record_level::RecordLevel;
+use quarry_sim::scenario::Scenario;
+use quarry_sim::simulator::Shortcuts;
+
 use super::run::{run, scenario};
-use crate::lab::model::random::Random;
-use crate::lab::report::record_level::RecordLevel;
-use crate::lab::scenario::Scenario;
-use crate::lab::simulator::Shortcuts;
 
 const NONE: Shortcuts = Shortcuts {
     drop_messages: false,

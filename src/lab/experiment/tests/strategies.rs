@@ -1,11 +1,11 @@
 //! The strategies in the simulator: their revenue, γ, rule tables and several attackers.
 
+use quarry_sim::report::record_level::RecordLevel;
+use quarry_sim::scenario::Scenario;
+use quarry_sim::simulator::Shortcuts;
 use serde_json::Value;
 
 use super::run::{built_in, run, run_finds, scenario};
-use crate::lab::report::record_level::RecordLevel;
-use crate::lab::scenario::Scenario;
-use crate::lab::simulator::Shortcuts;
 
 fn measurements(scenario: &Scenario) -> Value {
     run(scenario, RecordLevel::Summary, Shortcuts::ALL).summary()["measurements"].clone()

@@ -1,12 +1,12 @@
 //! Simulated runs against published results, and against themselves.
 
+use quarry_sim::report::record_level::RecordLevel;
+use quarry_sim::scenario::{BUILT_IN, NEED_REAL_NODES, Scenario};
+use quarry_sim::simulator::Shortcuts;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::run::{built_in, run, scenario};
-use crate::lab::report::record_level::RecordLevel;
-use crate::lab::scenario::{BUILT_IN, NEED_REAL_NODES, Scenario};
-use crate::lab::simulator::Shortcuts;
 
 fn measurement(scenario: &Scenario, key: &str) -> Value {
     let summary = run(scenario, RecordLevel::Summary, Shortcuts::ALL).summary();

@@ -8,16 +8,16 @@ use super::target::Target;
 
 /// Where the nodes are, and how the lab treats them.
 #[derive(Clone)]
-pub(crate) struct Attachment {
-    pub(crate) targets: Vec<Target>,
-    pub(crate) user: String,
-    pub(crate) password: Zeroizing<String>,
+pub struct Attachment {
+    pub targets: Vec<Target>,
+    pub user: String,
+    pub password: Zeroizing<String>,
     /// How long to look for the first nodes. Without it, the lab waits until there is one.
-    pub(crate) timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
     /// Whether the configured nodes are the roles of a scenario, rather than an expected number.
-    pub(crate) is_scenario: bool,
+    pub is_scenario: bool,
     /// Whether the lab sets the hash rates.
-    pub(crate) paces_miners: bool,
+    pub paces_miners: bool,
     /// Whether the topology follows the number of nodes, because the user has chosen none.
-    pub(crate) has_default_topology: bool,
+    pub has_default_topology: bool,
 }

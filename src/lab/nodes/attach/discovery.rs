@@ -5,14 +5,15 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use quarry_core::util::format;
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+use quarry_sim::model::event::Level;
+
 use super::attachment::Attachment;
 use super::running_node::{ConnectError, RunningNode};
-use crate::lab::error::LabError;
-use crate::lab::model::event::Level;
-use crate::lab::nodes::cluster::Cluster;
-use crate::lab::nodes::parallel::for_each;
-use crate::util::format;
-use crate::util::sync::lock;
+use crate::nodes::cluster::Cluster;
+use crate::nodes::parallel::for_each;
 
 /// Interval between two searches for nodes.
 pub(super) const SEARCH_INTERVAL: Duration = Duration::from_secs(2);

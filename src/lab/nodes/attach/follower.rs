@@ -4,13 +4,14 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+use quarry_sim::model::event::NodeState;
+
 use super::running_node::RunningNode;
-use crate::lab::error::LabError;
-use crate::lab::model::event::NodeState;
-use crate::lab::nodes::client::NodeClient;
-use crate::lab::nodes::node::Node;
-use crate::lab::nodes::observer::Observer;
-use crate::util::sync::lock;
+use crate::nodes::client::NodeClient;
+use crate::nodes::node::Node;
+use crate::nodes::observer::Observer;
 
 /// Interval at which an attached node is asked whether it is still there.
 const HEARTBEAT: Duration = Duration::from_secs(2);

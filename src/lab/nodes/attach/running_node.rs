@@ -5,15 +5,15 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Mutex;
 use std::time::Duration;
 
+use quarry_core::consensus::ChainSpec;
+use quarry_core::util::sync::lock;
+use quarry_node::rpc::results::{ConfiguredControls, GetMiningStatus, GetNodeInfo, PeerEntry};
+use quarry_node::rpc::{Client, ClientError, code};
+use quarry_sim::model::log::unix_time;
 use serde_json::json;
 
 use super::attachment::Attachment;
 use super::clock::Clock;
-use crate::consensus::ChainSpec;
-use crate::lab::model::log::unix_time;
-use crate::rpc::results::{ConfiguredControls, GetMiningStatus, GetNodeInfo, PeerEntry};
-use crate::rpc::{Client, ClientError, code};
-use crate::util::sync::lock;
 
 /// A node that does not respond within this time counts as down.
 const TIMEOUT: Duration = Duration::from_secs(15);

@@ -12,9 +12,10 @@ use std::sync::Mutex;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::lab::directory::Lab;
-use crate::lab::error::LabError;
-use crate::util::sync::lock;
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+
+use crate::directory::Lab;
 
 /// How long a scenario waits for the lab to finish sending controls.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -25,12 +26,12 @@ fn path(lab: &Lab) -> PathBuf {
 }
 
 /// Keeps the attached lab of a data directory, if there is one, from controlling its nodes.
-pub(crate) struct ScenarioLock {
+pub struct ScenarioLock {
     _lock: File,
 }
 
 impl ScenarioLock {
-    pub(crate) fn acquire(lab: &Lab) -> Result<Self, LabError> {
+    pub fn acquire(lab: &Lab) -> Result<Self, LabError> {
         let path = path(lab);
         let failed = || LabError::io(format!("lock {}", path.display()));
         lab.claim()?;

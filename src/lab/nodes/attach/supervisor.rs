@@ -4,18 +4,20 @@ use std::sync::{Arc, Mutex};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quarry_core::util::log;
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+use quarry_sim::model::desired::DesiredState;
+use quarry_sim::model::event::Level;
+use quarry_sim::model::topology::Topology;
+
 use super::attachment::Attachment;
 use super::discovery::{Discovery, SEARCH_INTERVAL, skips_a_number};
 use super::follower::Follower;
 use super::running_node::RunningNode;
-use crate::lab::error::LabError;
-use crate::lab::model::desired::DesiredState;
-use crate::lab::model::event::Level;
-use crate::lab::model::topology::Topology;
-use crate::lab::nodes::cluster::{Cluster, START_TIMEOUT};
-use crate::lab::nodes::parallel::for_each;
-use crate::lab::nodes::reconciler::{POLL_INTERVAL, Reconciler, SETTLE_TIMEOUT};
-use crate::util::sync::lock;
+use crate::nodes::cluster::{Cluster, START_TIMEOUT};
+use crate::nodes::parallel::for_each;
+use crate::nodes::reconciler::{POLL_INTERVAL, Reconciler, SETTLE_TIMEOUT};
 
 /// How long a new node waits for those before it, so that `node-7` does not become node 6.
 const TURN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -96,7 +98,7 @@ impl AttachSupervisor {
         // `shutdown` takes this lock too, so it either sees the node or prevents the pause.
         if !cluster.stop.is_cancelled() {
             if let Err(error) = spare.pause() {
-                tracing::warn!(%error, "cannot pause a node that has no role in the scenario");
+                log::warn!(%error, "cannot pause a node that has no role in the scenario");
             }
             spares.push(spare);
         }
@@ -218,7 +220,7 @@ impl AttachSupervisor {
         if !reconciler.is_scenario_running() {
             let results = for_each(&self.in_use(), RunningNode::restore_settings);
             for error in results.into_iter().filter_map(Result::err) {
-                tracing::warn!(%error, "cannot restore a node's settings; a restart of the node does");
+                log::warn!(%error, "cannot restore a node's settings; a restart of the node does");
             }
         }
         self.followers().iter().for_each(|follower| follower.stop());

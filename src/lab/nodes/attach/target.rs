@@ -5,14 +5,14 @@ use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::str::FromStr;
 
-use crate::util::input::clean;
+use quarry_core::util::input::clean;
 
 /// The default RPC port of a node.
 const DEFAULT_PORT: u16 = 7668;
 
 /// A host and a port. Each address of the host is one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Target {
+pub struct Target {
     host: String,
     port: u16,
 }

@@ -3,11 +3,12 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Mutex;
 
-use crate::lab::model::event::Event;
-use crate::lab::model::log::Log;
-use crate::lab::model::topology::edge;
-use crate::lab::nodes::client::NodeClient;
-use crate::util::sync::lock;
+use quarry_core::util::sync::lock;
+use quarry_sim::model::event::Event;
+use quarry_sim::model::log::Log;
+use quarry_sim::model::topology::edge;
+
+use crate::nodes::client::NodeClient;
 
 /// The peers that each node has reported.
 pub(crate) struct Connections {

@@ -11,22 +11,23 @@ use std::io::{self, BufRead};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
+use quarry_core::primitives::{Amount, BlockHash, Txid, Work};
+use quarry_core::util::log;
+use quarry_core::util::sync::lock;
+use quarry_node::explorer::{StreamEvent, StreamRecord};
+use quarry_node::rpc::results::{
+    DecodedInput, DecodedTransaction, GetBlock, GetBlockchainInfo, GetRawTransaction, OutputValue,
+    PeerEntry,
+};
+use quarry_sim::error::LabError;
+use quarry_sim::model::event::{Event, Level, Output};
+use quarry_sim::model::log::Log;
 use serde_json::json;
 
 use self::connections::Connections;
 use self::recent::Recent;
 use super::client::NodeClient;
 use super::parallel::for_each;
-use crate::explorer::{StreamEvent, StreamRecord};
-use crate::lab::error::LabError;
-use crate::lab::model::event::{Event, Level, Output};
-use crate::lab::model::log::Log;
-use crate::primitives::{Amount, BlockHash, Txid, Work};
-use crate::rpc::results::{
-    DecodedInput, DecodedTransaction, GetBlock, GetBlockchainInfo, GetRawTransaction, OutputValue,
-    PeerEntry,
-};
-use crate::util::sync::lock;
 
 /// Maximum number of a node's stored blocks that are logged when the lab connects to it.
 const HISTORY: usize = 200;
@@ -147,7 +148,7 @@ impl Observer {
                     .and_then(|record| record.map_or(Ok(()), |record| self.handle(client, record)));
                 // A node that is shutting down, or a transaction that is gone, loses one event.
                 if let Err(error) = handled {
-                    tracing::debug!(%error, event = name, "cannot describe an event");
+                    log::debug!(%error, event = name, "cannot describe an event");
                 }
             }
         }

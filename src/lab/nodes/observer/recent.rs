@@ -5,8 +5,8 @@ use std::hash::Hash;
 use std::mem;
 use std::sync::{Arc, Mutex};
 
-use crate::lab::error::LabError;
-use crate::util::sync::lock;
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
 
 /// Number of blocks, and of transactions, that are remembered at least, and twice as many at most.
 /// One that is reported after it was forgotten is logged again.

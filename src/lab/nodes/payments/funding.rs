@@ -1,14 +1,14 @@
 //! Selects the coins of a payment, and has the sender's wallet sign it.
 
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::Address;
+use quarry_core::primitives::{Amount, Encode, OutPoint};
+use quarry_node::rpc::results::SignRawTransaction;
+use quarry_sim::error::LabError;
 use serde_json::json;
 
 use super::transaction::{Utxo, size, total, unsigned};
-use crate::consensus::ChainSpec;
-use crate::keys::Address;
-use crate::lab::error::LabError;
-use crate::lab::nodes::client::NodeClient;
-use crate::primitives::{Amount, Encode, OutPoint};
-use crate::rpc::results::SignRawTransaction;
+use crate::nodes::client::NodeClient;
 
 /// Fee rate of a payment in satoshis per byte. A double spend pays twice its rival's fee, which
 /// lets it replace the rival in a mempool.

@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 
+use quarry_core::primitives::{Amount, OutPoint, Txid};
+use quarry_sim::error::LabError;
+
 use super::funding::Funding;
 use super::transaction::total;
-use crate::lab::error::LabError;
-use crate::primitives::{Amount, OutPoint, Txid};
 
 /// Number of payments that can be double-spent later.
 const REMEMBERED: usize = 1_000;

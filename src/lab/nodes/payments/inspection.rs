@@ -2,24 +2,26 @@
 
 use std::sync::Mutex;
 
+use quarry_core::keys::{
+    Address, SIGHASH_ALL, SecretKey, parse_script_sig, signature_hash, verify,
+};
+use quarry_core::primitives::{
+    Amount, Block, Decode, Encode, PubkeyHash, Script, Target, Transaction, Txid, sha256,
+};
+use quarry_core::util::sync::lock;
+use quarry_node::rpc::results::{GetBlockHeader, GetRawTransaction};
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::Outcome;
+use quarry_sim::model::event::Event;
+use quarry_sim::model::inspection::{
+    Forgery, InspectedBlock, Inspection, NodeResponse, SignatureCheck,
+};
 use serde_json::json;
 
 use super::history::{History, Made};
 use super::transaction::{total, unsigned};
-use crate::keys::{Address, SIGHASH_ALL, SecretKey, parse_script_sig, signature_hash, verify};
-use crate::lab::error::LabError;
-use crate::lab::model::action::Outcome;
-use crate::lab::model::event::Event;
-use crate::lab::model::inspection::{
-    Forgery, InspectedBlock, Inspection, NodeResponse, SignatureCheck,
-};
-use crate::lab::nodes::client::{NodeClient, rejection};
-use crate::lab::nodes::cluster::Cluster;
-use crate::primitives::{
-    Amount, Block, Decode, Encode, PubkeyHash, Script, Target, Transaction, Txid, sha256,
-};
-use crate::rpc::results::{GetBlockHeader, GetRawTransaction};
-use crate::util::sync::lock;
+use crate::nodes::client::{NodeClient, rejection};
+use crate::nodes::cluster::Cluster;
 
 /// What a falsified transaction adds to the fee, in satoshis per input. A node that has the original
 /// would otherwise reject the copy for its fee, without looking at its signature.

@@ -1,8 +1,9 @@
 //! Explains in a sentence why a node has rejected a payment.
 
+use quarry_sim::error::LabError;
+
 use super::funding::Funding;
-use crate::lab::error::LabError;
-use crate::lab::nodes::client::{NodeClient, rejection};
+use crate::nodes::client::{NodeClient, rejection};
 
 /// Replaces the error with which `relay` has rejected the transaction `hex`. The node's reject
 /// reason stays at the end, for those who want to look it up.

@@ -1,9 +1,9 @@
 //! Unspent outputs, and the unsigned P2PKH transactions that the lab builds from them.
 
-use crate::primitives::{
+use quarry_core::primitives::{
     Amount, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut, UncheckedAmount,
 };
-use crate::rpc::results::{ScannedUtxo, UnspentEntry};
+use quarry_node::rpc::results::{ScannedUtxo, UnspentEntry};
 
 /// An unspent output.
 #[derive(Debug, Clone)]

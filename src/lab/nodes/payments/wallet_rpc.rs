@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use quarry_core::primitives::BlockHash;
+use quarry_node::rpc::code;
+use quarry_node::rpc::results::UnspentEntry;
+use quarry_sim::error::LabError;
 use serde_json::json;
 
 use super::transaction::Utxo;
-use crate::lab::error::LabError;
-use crate::lab::nodes::client::{NodeClient, rejection};
-use crate::primitives::BlockHash;
-use crate::rpc::code;
-use crate::rpc::results::UnspentEntry;
+use crate::nodes::client::{NodeClient, rejection};
 
 /// Maximum number of blocks that one action mines.
 const MAX_BLOCKS: u32 = 10_000;

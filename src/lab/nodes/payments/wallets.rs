@@ -6,25 +6,25 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quarry_core::primitives::{Amount, BlockHash, Txid};
+use quarry_core::util::format;
+use quarry_core::util::sync::lock;
+use quarry_node::rpc::results::{GenerateBlock, GetTxOut};
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::{Outcome, Payment, check_label};
+use quarry_sim::model::event::{Event, Level};
+use quarry_sim::model::observed::ObservedState;
 use serde_json::json;
 
 use super::funding::Funding;
 use super::history::{History, Made, with_fee};
 use super::transaction::{Utxo, total};
 use super::{rejection, wallet_rpc};
-use crate::lab::error::LabError;
-use crate::lab::model::action::{Outcome, Payment, check_label};
-use crate::lab::model::event::{Event, Level};
-use crate::lab::model::observed::ObservedState;
-use crate::lab::nodes::chain_reader::Signed;
-use crate::lab::nodes::client::NodeClient;
-use crate::lab::nodes::cluster::Cluster;
-use crate::lab::nodes::parallel::for_each;
-use crate::lab::nodes::reconciler::{Reconciler, SETTLE_TIMEOUT};
-use crate::primitives::{Amount, BlockHash, Txid};
-use crate::rpc::results::{GenerateBlock, GetTxOut};
-use crate::util::format;
-use crate::util::sync::lock;
+use crate::nodes::chain_reader::Signed;
+use crate::nodes::client::NodeClient;
+use crate::nodes::cluster::Cluster;
+use crate::nodes::parallel::for_each;
+use crate::nodes::reconciler::{Reconciler, SETTLE_TIMEOUT};
 
 /// Maximum number of nodes that get a block before a split. More would distort the charts.
 const MAX_FUNDED: usize = 8;

@@ -5,15 +5,17 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
+use quarry_core::util::log;
+use quarry_core::util::sync::lock;
+use quarry_node::node::{DataDir, NetworkDir};
+use quarry_sim::error::LabError;
+use quarry_sim::model::event::{Level, NodeState};
+
 use super::launcher::{Launcher, Owner};
-use crate::lab::directory::fatal_error;
-use crate::lab::error::LabError;
-use crate::lab::model::event::{Level, NodeState};
-use crate::lab::nodes::client::NodeClient;
-use crate::lab::nodes::node::Node;
-use crate::lab::nodes::observer::Observer;
-use crate::node::{DataDir, NetworkDir};
-use crate::util::sync::lock;
+use crate::directory::fatal_error;
+use crate::nodes::client::NodeClient;
+use crate::nodes::node::Node;
+use crate::nodes::observer::Observer;
 
 /// Interval at which a node that is starting or exiting is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
@@ -138,7 +140,7 @@ impl NodeProcess {
             if let Some(client) = &client
                 && let Err(error) = node.stream(client, observer)
             {
-                tracing::debug!(node = node.number, %error, "the event stream has ended");
+                log::debug!(node = node.number, %error, "the event stream has ended");
             }
             sleep(POLL_INTERVAL);
         };

@@ -5,9 +5,10 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-use crate::lab::directory::Lab;
-use crate::lab::error::LabError;
-use crate::node::{DataDir, NetworkDir};
+use quarry_node::node::{DataDir, NetworkDir};
+use quarry_sim::error::LabError;
+
+use crate::directory::Lab;
 
 /// An empty file beside the database of a node that `add` has created.
 const ADDED: &str = "added";

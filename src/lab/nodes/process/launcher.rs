@@ -11,15 +11,16 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 use std::{env, io};
 
+use quarry_core::consensus::ChainSpec;
+use quarry_core::os::signals::spawn_in_own_group;
+use quarry_core::os::threads::{BACKGROUND_NICENESS, lower_child_priority};
+use quarry_node::node::{DataDir, NetworkDir, read_small_file};
+use quarry_sim::error::LabError;
+use quarry_sim::model::chain::{CLASS_CHAIN, SCENARIO_CHAIN};
+use quarry_sim::model::config::LabConfig;
+
 use super::datadirs::{self, node_dirs};
-use crate::consensus::ChainSpec;
-use crate::lab::directory::Lab;
-use crate::lab::error::LabError;
-use crate::lab::model::chain::{CLASS_CHAIN, SCENARIO_CHAIN};
-use crate::lab::model::config::LabConfig;
-use crate::node::{DataDir, NetworkDir, read_small_file};
-use crate::os::signals::spawn_in_own_group;
-use crate::os::threads::{BACKGROUND_NICENESS, lower_child_priority};
+use crate::directory::Lab;
 
 /// Difference between the port offsets of consecutive nodes.
 const PORT_STRIDE: usize = 10;
@@ -40,7 +41,7 @@ const ALLOCATOR_OPTIONS: [&str; 2] = ["MALLOC_ARENA_MAX", "MIMALLOC_ABANDONED_PA
 /// What `--fresh` deletes. A class and the other labs of a data directory have separate chains in
 /// the same `node-N` directories.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reset {
+pub enum Reset {
     /// Everything except the class.
     Lab,
     /// The chain of the class, and the students' nodes.
@@ -49,13 +50,13 @@ pub(crate) enum Reset {
 
 /// How a lab runs its nodes.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct ProcessOptions {
+pub struct ProcessOptions {
     /// Lets the OS choose the ports, instead of adding ten to the default ports for each node.
-    pub(crate) free_ports: bool,
+    pub free_ports: bool,
     /// The stored data to delete first.
-    pub(crate) reset: Option<Reset>,
+    pub reset: Option<Reset>,
     /// The `--log-level` of the nodes.
-    pub(crate) log_level: Option<String>,
+    pub log_level: Option<String>,
 }
 
 /// Whose a node is. It names the node's directory, which therefore stays the same when students come

@@ -3,23 +3,25 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quarry_core::util::log;
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+use quarry_sim::model::action::Outcome;
+use quarry_sim::model::config::NODES;
+use quarry_sim::model::desired::DesiredState;
+use quarry_sim::model::event::{Level, NodeState};
+use quarry_sim::model::names::format_groups;
+use quarry_sim::model::observed::ObservedState;
+use quarry_sim::model::values::NodeRef;
+
 use super::child::NodeProcess;
 use super::datadirs;
 use super::launcher::{Launcher, Owner};
-use crate::lab::error::LabError;
-use crate::lab::model::action::Outcome;
-use crate::lab::model::config::NODES;
-use crate::lab::model::desired::DesiredState;
-use crate::lab::model::event::{Level, NodeState};
-use crate::lab::model::names::format_groups;
-use crate::lab::model::observed::ObservedState;
-use crate::lab::model::values::NodeRef;
-use crate::lab::nodes::cluster::Cluster;
-use crate::lab::nodes::fd_limit;
-use crate::lab::nodes::node::Node;
-use crate::lab::nodes::parallel::for_each;
-use crate::lab::nodes::reconciler::{Reconciler, SETTLE_TIMEOUT};
-use crate::util::sync::lock;
+use crate::nodes::cluster::Cluster;
+use crate::nodes::fd_limit;
+use crate::nodes::node::Node;
+use crate::nodes::parallel::for_each;
+use crate::nodes::reconciler::{Reconciler, SETTLE_TIMEOUT};
 
 /// How long the nodes may take to stop before they are killed. Each node enforces its own, shorter
 /// shutdown timeout.
@@ -112,7 +114,7 @@ impl ProcessSupervisor {
             let number = desired.add_student(name)?;
             let name = &desired.names[number - 1];
             if let Err(error) = self.start_new(&reconciler.cluster, name, Some(id)) {
-                tracing::debug!(%error, node = number, "cannot start a student's node");
+                log::debug!(%error, node = number, "cannot start a student's node");
             }
             Ok(number)
         })

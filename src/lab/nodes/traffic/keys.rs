@@ -4,9 +4,9 @@
 //! wallet name. The keys depend only on the node numbers, so the coins outlast a restart, and anyone
 //! can spend them.
 
-use crate::consensus::ChainSpec;
-use crate::keys::{Address, SecretKey};
-use crate::primitives::sha256;
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::{Address, SecretKey};
+use quarry_core::primitives::sha256;
 
 /// Returns the key and the address of a node's traffic wallet.
 pub(crate) fn derive(node: usize, spec: &ChainSpec) -> (SecretKey, Address) {

@@ -5,15 +5,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use quarry_core::primitives::BlockHash;
+use quarry_core::util::log;
+use quarry_core::util::sync::lock;
+use quarry_sim::error::LabError;
+use quarry_sim::model::config::LabConfig;
+use quarry_sim::model::event::{Event, Level};
+use quarry_sim::model::observed::ObservedState;
+
 use super::wallets::{Choices, TrafficWallets};
-use crate::lab::error::LabError;
-use crate::lab::model::config::LabConfig;
-use crate::lab::model::event::{Event, Level};
-use crate::lab::model::observed::ObservedState;
-use crate::lab::nodes::cluster::Cluster;
-use crate::lab::nodes::reconciler::{Reconciler, SETTLE_TIMEOUT};
-use crate::primitives::BlockHash;
-use crate::util::sync::lock;
+use crate::nodes::cluster::Cluster;
+use crate::nodes::reconciler::{Reconciler, SETTLE_TIMEOUT};
 
 /// Number of payments over which a shortfall of traffic is measured.
 const WINDOW: u32 = 200;
@@ -107,7 +109,7 @@ impl Traffic {
         let tip = tip.unwrap_or(BlockHash::ZERO);
         let sent =
             (cluster.client(&sender.into())).and_then(|client| wallets.pay(&client, tip, choices));
-        let sent = sent.inspect_err(|error| tracing::debug!(%error, "a background payment failed"));
+        let sent = sent.inspect_err(|error| log::debug!(%error, "a background payment failed"));
         let is_sent = sent.unwrap_or(false);
         self.sent.fetch_add(is_sent.into(), Ordering::Relaxed);
         is_sent

@@ -3,18 +3,18 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::{Address, SecretKey, sign_input};
+use quarry_core::primitives::{Amount, BlockHash, Encode, OutPoint, PubkeyHash, Transaction};
+use quarry_node::rpc::results::{ScanTxOutSet, SpenderEntry};
+use quarry_sim::error::LabError;
+use quarry_sim::model::random::Random;
 use serde_json::json;
 
 use super::keys;
-use crate::consensus::ChainSpec;
-use crate::keys::{Address, SecretKey, sign_input};
-use crate::lab::error::LabError;
-use crate::lab::model::random::Random;
-use crate::lab::nodes::client::NodeClient;
-use crate::lab::nodes::payments::transaction::{Utxo, size, total, unsigned};
-use crate::lab::nodes::payments::wallet_rpc::mine;
-use crate::primitives::{Amount, BlockHash, Encode, OutPoint, PubkeyHash, Transaction};
-use crate::rpc::results::{ScanTxOutSet, SpenderEntry};
+use crate::nodes::client::NodeClient;
+use crate::nodes::payments::transaction::{Utxo, size, total, unsigned};
+use crate::nodes::payments::wallet_rpc::mine;
 
 /// A wallet with more coins than this merges three in a payment, which bounds the UTXO set.
 const MAX_COINS: usize = 32;

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use quarry::primitives::BlockHash;
+use quarry_core::primitives::BlockHash;
 
 use super::Generator;
 use crate::factory::finish;

@@ -7,7 +7,7 @@ mod transactions;
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
-use quarry::primitives::{Block, BlockHash, Decode, Encode, OutPoint};
+use quarry_core::primitives::{Block, BlockHash, Decode, Encode, OutPoint};
 
 use crate::coverage::Coverage;
 use crate::factory::Factory;
@@ -68,7 +68,7 @@ pub struct Generator {
 impl Generator {
     /// Creates the generator for chain `number` of the run with this seed.
     pub fn new(seed: u64, number: u64, shape: Shape) -> Self {
-        let genesis = quarry::consensus::ChainSpec::regtest().genesis_block();
+        let genesis = quarry_core::consensus::ChainSpec::regtest().genesis_block();
         let view = View {
             tip: genesis.hash(),
             height: 0,

@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use quarry::primitives::{Block, BlockHash, COIN, Encode, OutPoint, Transaction};
+use quarry_core::primitives::{Block, BlockHash, COIN, Encode, OutPoint, Transaction};
 
 use super::{GeneratedBlock, Generator};
 use crate::factory::{FINAL, TxSpec, finish};

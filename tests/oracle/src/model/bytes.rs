@@ -1,6 +1,6 @@
 //! A minimal block parser for the reference model. It shares no code with Quarry's codec.
 
-use quarry::primitives::sha256d;
+use quarry_core::primitives::sha256d;
 
 /// A hash in internal byte order.
 pub type Hash = [u8; 32];

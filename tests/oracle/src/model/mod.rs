@@ -12,7 +12,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::rc::Rc;
 
 use bytes::{Body, Hash, Header};
-use quarry::primitives::Txid;
+use quarry_core::primitives::Txid;
 
 /// The chain parameters that the model's rules depend on.
 #[derive(Debug, Clone, Copy)]

@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use quarry::primitives::{Txid, sha256d};
+use quarry_core::primitives::{Txid, sha256d};
 
 use super::bytes::{Body, Hash, Header, Tx};
 use super::{Coin, Coins, Params};

@@ -1,7 +1,7 @@
 //! Mutations of the block body: merkle root, size and coinbase.
 
-use quarry::consensus::height_push;
-use quarry::primitives::{OutPoint, Script, Transaction, TxIn, TxOut, UncheckedAmount};
+use quarry_core::consensus::height_push;
+use quarry_core::primitives::{OutPoint, Script, Transaction, TxIn, TxOut, UncheckedAmount};
 
 use super::{Core, Draft, Mutation, MutationContext, connected, heavy, received, subsidy};
 use crate::factory::{FINAL, TxSpec};
@@ -149,7 +149,7 @@ fn too_many_sigops(draft: &mut Draft, ctx: &mut MutationContext<'_>) -> bool {
 /// Pads the block with bogus inputs, which works because size is checked first. A separate test
 /// covers an oversized block that is otherwise valid.
 fn one_byte_too_large(draft: &mut Draft, _: &mut MutationContext<'_>) -> bool {
-    use quarry::primitives::{Encode, Txid};
+    use quarry_core::primitives::{Encode, Txid};
     let input = |index: u32, script_len: usize| TxIn {
         previous_output: OutPoint {
             txid: Txid::from_bytes([7; 32]),

@@ -2,7 +2,7 @@
 //! rejects it first. A standalone transaction can reach them, so Quarry and Bitcoin Core check the
 //! transaction directly.
 
-use quarry::primitives::{OutPoint, Script, Transaction, TxIn, Txid};
+use quarry_core::primitives::{OutPoint, Script, Transaction, TxIn, Txid};
 
 use super::{Core, How, Mutation};
 use crate::factory::{FINAL, Factory};
@@ -47,8 +47,8 @@ fn transaction(inputs: Vec<TxIn>) -> Transaction {
 
 #[cfg(test)]
 mod tests {
-    use quarry::consensus::{ChainSpec, check_transaction_context_free};
-    use quarry::primitives::Encode;
+    use quarry_core::consensus::{ChainSpec, check_transaction_context_free};
+    use quarry_core::primitives::Encode;
 
     use super::*;
     use crate::kernel;

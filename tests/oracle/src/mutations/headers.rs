@@ -1,6 +1,6 @@
 //! Mutations of the block header.
 
-use quarry::primitives::CompactTarget;
+use quarry_core::primitives::CompactTarget;
 
 use super::{Core, Mutation, received};
 

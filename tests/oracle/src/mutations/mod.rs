@@ -10,8 +10,8 @@ mod transactions;
 
 pub use scripts::high_s;
 
-use quarry::consensus::{ChainSpec, check_transaction_context_free};
-use quarry::primitives::{Block, Encode, Transaction};
+use quarry_core::consensus::{ChainSpec, check_transaction_context_free};
+use quarry_core::primitives::{Block, Encode, Transaction};
 
 use crate::factory::{Factory, TxSpec, finish, mine};
 use crate::generator::Generator;

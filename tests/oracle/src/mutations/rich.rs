@@ -1,8 +1,8 @@
 //! Mutations whose input or fee sums exceed `MAX_MONEY`. Regtest never has that much money, so they
 //! use a chain whose subsidy is `MAX_MONEY`. Bitcoin Core has no such chain and is left out.
 
-use quarry::consensus::ChainSpec;
-use quarry::primitives::{Amount, BlockHash, Encode, MAX_MONEY, OutPoint, Transaction};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{Amount, BlockHash, Encode, MAX_MONEY, OutPoint, Transaction};
 
 use super::{Core, How, Mutation};
 use crate::factory::{FINAL, Factory, TxSpec, finish};

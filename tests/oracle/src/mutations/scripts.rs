@@ -1,7 +1,7 @@
 //! Mutations of a scriptSig. Each changes the txid, so the reference model no longer finds the
 //! transaction in its set of validly signed ones.
 
-use quarry::primitives::Script;
+use quarry_core::primitives::Script;
 
 use super::{Core, Draft, Mutation, MutationContext, connected};
 use crate::factory::pushes;

@@ -1,6 +1,6 @@
 //! Mutations of a transaction: structure, amounts, time locks and spent coins.
 
-use quarry::primitives::{OutPoint, Script, Txid};
+use quarry_core::primitives::{OutPoint, Script, Txid};
 
 use super::{Core, Draft, Mutation, MutationContext, connected, received};
 use crate::factory::{FINAL, TxSpec};

@@ -1,20 +1,19 @@
 //! A random scenario with two equal miners, `a` and `b`, and its runs.
 
+use quarry_sim::error::LabError;
+use quarry_sim::model::backend::Backend;
+use quarry_sim::model::config::BackendKind;
+use quarry_sim::model::event::Record;
+use quarry_sim::model::random::Random;
+use quarry_sim::model::topology::Topology;
+use quarry_sim::report::analysis::Analysis;
+use quarry_sim::report::measurement::Measurement;
+use quarry_sim::report::traffic::TrafficPeriods;
+use quarry_sim::scenario::observations::Observations;
+use quarry_sim::scenario::player::{Mode, Recorder, play};
+use quarry_sim::scenario::{Scenario, Source};
+use quarry_sim::simulator::{Options, Shortcuts, Simulator};
 use tokio_util::sync::CancellationToken;
-
-use crate::lab::error::LabError;
-use crate::lab::model::backend::Backend;
-use crate::lab::model::config::BackendKind;
-use crate::lab::model::event::Record;
-use crate::lab::model::random::Random;
-use crate::lab::model::topology::Topology;
-use crate::lab::report::analysis::Analysis;
-use crate::lab::report::measurement::Measurement;
-use crate::lab::report::traffic::TrafficPeriods;
-use crate::lab::scenario::observations::Observations;
-use crate::lab::scenario::player::{Mode, Recorder, play};
-use crate::lab::scenario::{Scenario, Source};
-use crate::lab::simulator::{Options, Shortcuts, Simulator};
 
 pub(super) struct Case {
     /// The scenario without its end.

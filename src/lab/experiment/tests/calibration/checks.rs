@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use quarry_sim::report::measurement::{Measurement, pool};
+use quarry_sim::statistics::{Level, Sample};
+
 use super::case::Case;
-use crate::lab::report::measurement::{Measurement, pool};
-use crate::lab::statistics::{Level, Sample};
 
 const RUNS: usize = 60;
 /// The numbers of repeats that are pooled. Each number gets up to four pools of different runs.

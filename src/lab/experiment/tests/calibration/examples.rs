@@ -1,9 +1,10 @@
 //! Scenarios in which an asymmetry, a bias or a failed assumption is large.
 
+use quarry_sim::report::measurement::{Measurement, pool};
+use quarry_sim::statistics::Level;
+
 use super::case::{load, measure};
 use super::checks::asymmetry;
-use crate::lab::report::measurement::{Measurement, pool};
-use crate::lab::statistics::Level;
 
 const RACE: &str = "node = [{}, { share = 0.4, strategy = 'race', confirmations = 6, give_up = 20 }]\n\
                     network.block_time = '10m'\n";

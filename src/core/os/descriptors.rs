@@ -1,0 +1,34 @@
+//! The file descriptors that a process inherits besides its standard streams.
+
+use std::fs;
+use std::os::fd::RawFd;
+use std::path::Path;
+
+/// Has one entry for each open descriptor of the process that reads it.
+const LIST: &str = "/dev/fd";
+
+/// Descriptors of the parent process, such as a lock of `flock` or a test runner's pipe.
+#[derive(Debug)]
+pub struct Inherited(Vec<RawFd>);
+
+impl Inherited {
+    /// Lists the open descriptors above standard error. Call it before the process opens a file or
+    /// starts a thread, because it cannot determine who owns a descriptor.
+    pub fn list() -> Self {
+        let entries = fs::read_dir(LIST).into_iter().flatten().flatten();
+        let mut open: Vec<RawFd> = entries
+            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+            .collect();
+        // The listing had a descriptor of its own, which is closed by now.
+        open.retain(|fd| *fd > 2 && Path::new(LIST).join(fd.to_string()).exists());
+        Self(open)
+    }
+
+    /// Closes the descriptors.
+    pub fn close(self) {
+        for fd in self.0 {
+            // The descriptor is released even if the call reports an error.
+            let _ = nix::unistd::close(fd);
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Detects a Kubernetes pod, and the file modes that the kubelet imposes on its volumes.
+//!
+//! Secret files must normally be private to their owner. A pod cannot always arrange that, and it
+//! has no other users to hide them from. These exceptions never apply outside a pod, where the same
+//! modes would mean a directory that is shared with other people.
+
+use std::env;
+use std::fs::{self, File, Metadata};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use rustix::fs::{StatVfsMountFlags, fstatvfs};
+
+/// The bit that makes new files inherit their directory's group.
+const SETGID: u32 = 0o2000;
+
+/// Returns whether this process runs in a pod. The kubelet sets the variable in every container,
+/// even with `enableServiceLinks: false`.
+pub fn is_pod() -> bool {
+    env::var_os("KUBERNETES_SERVICE_HOST").is_some_and(|host| !host.is_empty())
+}
+
+/// Returns whether `file` is on a read-only mount of a pod, as a Secret is. Such a file belongs to
+/// root, so the pod can read it only through the bits for the group or for others.
+pub fn is_read_only_mount(file: &File) -> bool {
+    is_pod() && fstatvfs(file).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY))
+}
+
+/// Returns whether `dir` is in a volume under `fsGroup`. Whenever a pod starts, the kubelet gives
+/// that group access to everything in the volume, and marks the directories setgid.
+pub fn is_fs_group_dir(dir: &Metadata) -> bool {
+    is_pod() && dir.mode() & SETGID != 0
+}
+
+/// Returns whether the group of `file`, which is in `dir`, is the pod's `fsGroup`.
+pub fn has_fs_group(file: &Metadata, dir: &Path) -> bool {
+    fs::metadata(dir).is_ok_and(|dir| is_fs_group_dir(&dir) && dir.gid() == file.gid())
+}

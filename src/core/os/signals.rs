@@ -1,0 +1,36 @@
+//! Which signals stop a node or a lab, and child processes that the terminal's signals do not reach.
+
+use std::ffi::c_int;
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command};
+use std::{fs, io};
+
+use nix::sys::signal::{SigSet, SigmaskHow, Signal};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
+
+/// Returns the signals that request a graceful shutdown. SIGHUP is not one of them under `nohup`.
+pub fn stop_signals() -> impl Iterator<Item = c_int> {
+    let hangup = (!is_ignored(SIGHUP)).then_some(SIGHUP);
+    [SIGTERM, SIGINT, SIGQUIT].into_iter().chain(hangup)
+}
+
+/// Starts `command` in a process group of its own, where Ctrl-C and Ctrl-Z do not reach it.
+pub fn spawn_in_own_group(command: &mut Command) -> io::Result<Child> {
+    // A SIGTSTP that arrives before the child has changed its group would suspend it afterwards,
+    // where `fg` does not continue it, and `spawn` would never return. The child inherits the mask.
+    let usual = SigSet::from(Signal::SIGTSTP).thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
+    let child = command.process_group(0).spawn();
+    usual.thread_set_mask()?;
+    child
+}
+
+/// Returns true if this process ignores `signal`, or if its disposition is unknown.
+pub fn is_ignored(signal: c_int) -> bool {
+    let status = fs::read("/proc/self/status").unwrap_or_default();
+    // The file includes the program's name, which may be in any encoding.
+    let status = String::from_utf8_lossy(&status);
+    // proc_pid_status(5): SigIgn is a hex mask of the ignored signals, and bit 0 is signal 1.
+    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    ignored.is_none_or(|mask| (mask >> (signal - 1)) & 1 == 1)
+}

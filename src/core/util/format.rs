@@ -1,0 +1,118 @@
+//! Human-readable formatting of durations, sizes, rates and counts.
+
+use std::fmt::Display;
+
+/// Formats seconds as `5 s`, `3 min 20 s`, `2 h 5 min` or `3 d 4 h`.
+pub fn duration(seconds: u64) -> String {
+    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
+    match seconds {
+        0..60 => format!("{seconds} s"),
+        60..3600 => format!("{minutes} min {} s", seconds % 60),
+        3600..86_400 => format!("{hours} h {} min", minutes % 60),
+        _ => format!("{days} d {} h", hours % 24),
+    }
+}
+
+/// Formats the age of a block timestamp. A timestamp up to a minute ahead counts as age 0, to allow
+/// for clock skew between miners; a later one is shown as in the future.
+pub fn age(time: u32, now: u64) -> String {
+    let time = u64::from(time);
+    match time.saturating_sub(now) {
+        0..=60 => format!("{} old", duration(now.saturating_sub(time))),
+        ahead => format!("{} in the future", duration(ahead)),
+    }
+}
+
+/// Formats hashes per second as `950 H/s` or `1.23 MH/s`.
+pub fn hash_rate(rate: f64) -> String {
+    let units = ["H/s", "kH/s", "MH/s", "GH/s", "TH/s"];
+    let mut value = rate.max(0.0);
+    let mut unit = 0;
+    while value >= 1000.0 && unit + 1 < units.len() {
+        value /= 1000.0;
+        unit += 1;
+    }
+    let decimals = if unit == 0 { 0 } else { 2 };
+    format!("{value:.decimals$} {}", units[unit])
+}
+
+/// Formats a size as `950 B`, `1.2 kB` or `34.5 MB`.
+pub fn bytes(count: u64) -> String {
+    let units = ["B", "kB", "MB", "GB", "TB"];
+    // Any precision lost in the conversion is far below the one decimal that is shown.
+    let mut value = count as f64;
+    let mut unit = 0;
+    while value >= 1000.0 && unit + 1 < units.len() {
+        value /= 1000.0;
+        unit += 1;
+    }
+    let decimals = usize::from(unit > 0);
+    format!("{value:.decimals$} {}", units[unit])
+}
+
+/// Formats a count with a singular or plural noun, as in `1 block` or `2 blocks`.
+pub fn count(number: impl Display, one: &str) -> String {
+    match number.to_string().as_str() {
+        "1" => format!("1 {one}"),
+        many => format!("{many} {one}s"),
+    }
+}
+
+/// Formats sorted numbers as ranges, as in `1-3, 5`.
+pub fn ranges(numbers: &[u64]) -> String {
+    let runs = numbers.chunk_by(|one, next| one + 1 == *next);
+    let shown = runs.map(|run| match run {
+        [first, .., last] => format!("{first}-{last}"),
+        single => single.iter().map(u64::to_string).collect(),
+    });
+    shown.collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the last 12 hex digits of a block hash. The leading digits are mostly zeros.
+pub fn tail(hash: &str) -> &str {
+    &hash[hash.len().saturating_sub(12)..]
+}
+
+/// Formats a number with `decimals` decimals, or with more if it needs them for `digits` significant
+/// digits. A very small number gets an exponent.
+pub fn significant(value: f64, decimals: usize, digits: usize) -> String {
+    let scientific = format!("{value:.*e}", digits - 1);
+    let zeros: Option<usize> = scientific
+        .split_once("e-")
+        .and_then(|(_, power)| power.parse().ok());
+    match zeros {
+        Some(7..) => scientific,
+        Some(zeros) => format!("{value:.*}", decimals.max(digits + zeros - 1)),
+        None => format!("{value:.decimals$}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_formatted_with_units() {
+        assert_eq!(duration(59), "59 s");
+        assert_eq!(duration(200), "3 min 20 s");
+        assert_eq!(duration(7_500), "2 h 5 min");
+        assert_eq!(duration(86_400 * 3 + 4 * 3600), "3 d 4 h");
+        let counts = [0_u64, 1, 2].map(|number| count(number, "block"));
+        assert_eq!(counts, ["0 blocks", "1 block", "2 blocks"]);
+        assert_eq!(ranges(&[1, 2, 3, 5]), "1-3, 5");
+        assert_eq!(ranges(&[4]), "4");
+        assert_eq!(bytes(950), "950 B");
+        assert_eq!(bytes(34_512_000), "34.5 MB");
+        assert_eq!(hash_rate(950.0), "950 H/s");
+        assert_eq!(hash_rate(1_234_567.0), "1.23 MH/s");
+        assert_eq!(hash_rate(f64::NAN), "0 H/s");
+    }
+
+    /// If the local clock is a day behind, the tip must not be shown as "0 s old".
+    #[test]
+    fn far_future_timestamp_is_shown_as_in_the_future() {
+        assert_eq!(age(1_000, 1_005), "5 s old");
+        assert_eq!(age(1_000, 940), "0 s old");
+        assert_eq!(age(90_000, 3_600), "1 d 0 h in the future");
+    }
+}

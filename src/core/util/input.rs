@@ -1,0 +1,275 @@
+//! Normalisation of what users type, paste and save, for flags, variables, files and search boxes.
+//!
+//! RPC parameters do not pass through here: they are as strict as in Bitcoin Core.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use zeroize::Zeroizing;
+
+use super::units::parse_duration;
+
+/// The byte order mark, with which Windows editors start a file.
+pub const BOM: char = '\u{feff}';
+
+/// Pairs of opening and closing quotation marks.
+const QUOTES: [(char, char); 7] = [
+    ('"', '"'),
+    ('\'', '\''),
+    ('`', '`'),
+    ('“', '”'),
+    ('‘', '’'),
+    ('„', '“'),
+    ('«', '»'),
+];
+
+/// Maximum length of a TOML parser's message, which may quote a value of any length.
+const MAX_MESSAGE_CHARS: usize = 400;
+/// Maximum length of the source line that a TOML error quotes.
+const MAX_LINE_CHARS: usize = 60;
+
+/// Returns true for the characters that reorder the text around them.
+pub const fn is_direction_mark(c: char) -> bool {
+    matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Returns true for the zero-width characters that come along when text is copied from a page.
+pub const fn is_invisible(c: char) -> bool {
+    matches!(c, BOM | '\u{ad}' | '\u{200b}'..='\u{200d}' | '\u{2060}') || is_direction_mark(c)
+}
+
+fn is_blank(c: char) -> bool {
+    c.is_whitespace() || is_invisible(c)
+}
+
+/// Removes the white space, invisible characters and quotation marks around a value.
+pub fn clean(text: &str) -> &str {
+    let text = text.trim_matches(is_blank);
+    let mut pairs = QUOTES.iter();
+    let inner = pairs.find_map(|(open, close)| text.strip_prefix(*open)?.strip_suffix(*close));
+    inner.map_or(text, |inner| inner.trim_matches(is_blank))
+}
+
+/// Extracts the address from pasted text, which may be quoted, broken by white space or a BIP21
+/// `bitcoin:` URI. The result still has to be parsed.
+pub fn address(text: &str) -> String {
+    const SCHEME: &str = "bitcoin:";
+    let text = clean(text).replace(is_blank, "");
+    let uri = text.split_at_checked(SCHEME.len());
+    let Some((_, rest)) = uri.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(SCHEME)) else {
+        return text;
+    };
+    let (address, query) = rest.split_once('?').unwrap_or((rest, ""));
+    // BIP21: a URI with a required parameter that the reader does not implement is invalid.
+    if query.split('&').any(|pair| pair.starts_with("req-")) {
+        return text;
+    }
+    address.trim_matches('/').to_owned()
+}
+
+/// Parses a duration such as `200ms`, where a number without a unit is in seconds.
+pub fn seconds(text: &str) -> Result<Duration, String> {
+    match clean(text) {
+        number if number.parse::<f64>().is_ok() => parse_duration(&format!("{number}s")),
+        text => parse_duration(text),
+    }
+}
+
+/// Expands a leading `~`, which shells leave alone in `--flag=~/x`, in quotes and in files.
+///
+/// The path is returned unchanged if it exists under a directory in `base` that is really named
+/// `~`, so that data stored there stays in use.
+pub fn expand_home(path: &Path, base: &Path) -> PathBuf {
+    match (path.strip_prefix("~"), std::env::home_dir()) {
+        (Ok(rest), Some(home)) if !base.join(path).exists() => home.join(rest),
+        _ => path.to_owned(),
+    }
+}
+
+/// Reads a user's text file of at most `max_bytes`: see [`decode_text`]. Every line ending becomes
+/// `\n`. Devices and pipes are rejected, because they could be endless or block forever.
+///
+/// # Errors
+/// The file is unreadable, too large or not text. The error does not include the path.
+pub fn read_text(path: &Path, max_bytes: u64) -> io::Result<String> {
+    // Check before opening, because opening a pipe blocks until it has a writer.
+    if !fs::metadata(path)?.is_file() {
+        return Err(invalid("not a regular file".to_owned()));
+    }
+    let text = read_stream(File::open(path)?, max_bytes)?;
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+/// Reads and decodes at most `max_bytes` of text, and leaves no copy of it in freed memory. Line
+/// endings are kept.
+///
+/// # Errors
+/// The input is unreadable, too large or not text.
+pub fn read_stream(input: impl Read, max_bytes: u64) -> io::Result<Zeroizing<String>> {
+    // One byte more than the limit detects oversized input.
+    let capacity = usize::try_from(max_bytes + 1).map_err(io::Error::other)?;
+    let mut bytes = Zeroizing::new(Vec::with_capacity(capacity));
+    if input.take(max_bytes + 1).read_to_end(&mut bytes)? == capacity {
+        let kib = max_bytes >> 10;
+        return Err(invalid(format!("the file is larger than {kib} KiB")));
+    }
+    decode_text(&bytes).map(Zeroizing::new)
+}
+
+/// Decodes UTF-8, or UTF-16 with a byte order mark as PowerShell's `>` writes it. The mark is
+/// removed.
+///
+/// # Errors
+/// The bytes are in another encoding.
+pub fn decode_text(bytes: &[u8]) -> io::Result<String> {
+    let (rest, unit): (_, fn([u8; 2]) -> u16) = match bytes {
+        [0xff, 0xfe, rest @ ..] => (rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => (rest, u16::from_be_bytes),
+        _ => {
+            let text = str::from_utf8(bytes).map_err(|error| {
+                let before = bytes.iter().take(error.valid_up_to());
+                let line = before.filter(|byte| **byte == b'\n').count() + 1;
+                invalid(format!("line {line} is not UTF-8: save the file as UTF-8"))
+            })?;
+            return Ok(text.strip_prefix(BOM).unwrap_or(text).to_owned());
+        }
+    };
+    let broken = || invalid("the text is not valid UTF-16: save the file as UTF-8".to_owned());
+    let (pairs, []) = rest.as_chunks::<2>() else {
+        return Err(broken());
+    };
+    // A code unit takes at most three bytes in UTF-8, so the text is never reallocated.
+    let mut text = String::with_capacity(pairs.len() * 3);
+    for c in char::decode_utf16(pairs.iter().copied().map(unit)) {
+        text.push(c.map_err(|_| broken())?);
+    }
+    Ok(text)
+}
+
+fn invalid(reason: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, reason)
+}
+
+/// Describes an error in the TOML document `text` in one short line, with its position.
+pub fn toml_error(text: &str, error: &toml::de::Error) -> String {
+    let message = error.message().trim().replace('\n', "; ");
+    let message = shorten(&message, MAX_MESSAGE_CHARS);
+    // An error of the whole document, such as a missing field, has an empty span at the start.
+    match error.span().filter(|span| span.end > 0) {
+        Some(span) => format!("{}: {message}", position(text, span.start)),
+        None => message,
+    }
+}
+
+/// Names the line of `text` that contains the byte at `offset`, and quotes its beginning.
+pub fn position(text: &str, offset: usize) -> String {
+    let before = text.bytes().take(offset);
+    let index = before.filter(|byte| *byte == b'\n').count();
+    let line = text.lines().nth(index).unwrap_or_default().trim();
+    // A no-break or zero-width space would look like no mistake at all.
+    let shown = line.chars().map(|c| match c {
+        c if is_blank(c) && !c.is_ascii() => c.escape_unicode().to_string(),
+        c => c.to_string(),
+    });
+    let shown: String = shown.take(MAX_LINE_CHARS + 1).collect();
+    format!("line {} (`{}`)", index + 1, shorten(&shown, MAX_LINE_CHARS))
+}
+
+fn shorten(text: &str, max_chars: usize) -> String {
+    match text.char_indices().nth(max_chars) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
+/// Makes text safe to print on a terminal: control characters other than newline and tab, and
+/// characters that reorder text, become escapes such as `\u{1b}`. Escaping twice changes nothing.
+pub fn escape_controls(text: &str) -> String {
+    let mut safe = String::with_capacity(text.len());
+    for c in text.chars() {
+        if (c.is_control() && !matches!(c, '\n' | '\t')) || is_direction_mark(c) {
+            safe.extend(c.escape_default());
+        } else {
+            safe.push(c);
+        }
+    }
+    safe
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ADDRESS: &str = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
+
+    #[test]
+    fn pasted_addresses_equal_the_clean_form() {
+        for form in [
+            " @ ",
+            "@\r",
+            "\u{a0}@\u{200b}",
+            "\u{feff}\"@\"\r\n",
+            "“ @ ”",
+            "bitcoin:@",
+            "'BITCOIN://@?amount=1&label=a b'",
+        ] {
+            assert_eq!(address(&form.replace('@', ADDRESS)), ADDRESS, "{form:?}");
+        }
+        assert_eq!(address(&ADDRESS.replace('8', " 8")), ADDRESS);
+        let required = format!("bitcoin:{ADDRESS}?req-expires=1");
+        assert_eq!(address(&required), required);
+        assert_eq!((clean("\""), clean("'a\"")), ("\"", "'a\""));
+    }
+
+    #[test]
+    fn text_files_are_read_in_the_encodings_of_windows() {
+        let dir = tempfile::tempdir().expect("create a directory");
+        let read = |bytes: &[u8]| {
+            let file = dir.path().join("file");
+            fs::write(&file, bytes).expect("write the file");
+            read_text(&file, 1024).map_err(|error| error.to_string())
+        };
+        let marked = "\u{feff}é\r\nb\r";
+        let utf16 = |unit: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(unit).collect();
+        let forms: [Vec<u8>; 3] = [
+            marked.into(),
+            utf16(u16::to_le_bytes),
+            utf16(u16::to_be_bytes),
+        ];
+        for bytes in forms {
+            assert_eq!(read(&bytes).as_deref(), Ok("é\nb\n"));
+        }
+        assert!(read(b"a\n\xe9").is_err_and(|error| error.contains("line 2 is not UTF-8")));
+        assert!(read(b"\xff\xfea").is_err_and(|error| error.contains("UTF-16")));
+        assert!(read(&[b'a'; 1025]).is_err_and(|error| error.contains("1 KiB")));
+    }
+
+    #[test]
+    fn tilde_is_expanded_unless_the_literal_path_exists() {
+        let base = tempfile::tempdir().expect("create a directory");
+        let expand = |path: &str| expand_home(Path::new(path), base.path());
+        let home = std::env::home_dir().expect("a home directory");
+        assert_eq!(expand("~/x"), home.join("x"));
+        assert_eq!(expand("~x"), Path::new("~x"));
+        fs::create_dir_all(base.path().join("~/x")).expect("create a directory");
+        assert_eq!(expand("~/x"), Path::new("~/x"));
+    }
+
+    #[test]
+    fn toml_errors_are_one_short_line() {
+        let text = format!("a = 1\nb = {}", "[".repeat(30_000));
+        let error = toml_error(&text, &text.parse::<toml::Table>().unwrap_err());
+        assert!(error.starts_with("line 2 (`b = [[["), "{error}");
+        assert!(error.len() < 300 && !error.contains('\n'), "{error}");
+        assert_eq!(position("a =\u{a0}1", 3), "line 1 (`a =\\u{a0}1`)");
+    }
+
+    #[test]
+    fn control_characters_are_escaped_once() {
+        let safe = escape_controls("a\u{1b}[2J\r\u{9b}\u{202e}é\n");
+        assert_eq!(safe, "a\\u{1b}[2J\\r\\u{9b}\\u{202e}é\n");
+        assert_eq!(escape_controls(&safe), safe);
+    }
+}

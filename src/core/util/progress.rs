@@ -1,0 +1,42 @@
+//! Log lines that show the progress of work for which the user has to wait.
+
+use crate::util::log;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use super::sync::lock;
+
+const INTERVAL: Duration = Duration::from_secs(2);
+
+static LATEST: Mutex<Option<String>> = Mutex::new(None);
+
+/// Takes the latest line, for a user who does not see the log.
+pub fn take_latest() -> Option<String> {
+    lock(&LATEST).take()
+}
+
+/// Logs a line every two seconds. Shorter work logs nothing.
+pub struct ProgressLog {
+    last: Instant,
+}
+
+#[allow(missing_docs)]
+impl ProgressLog {
+    pub fn start() -> Self {
+        Self {
+            last: Instant::now(),
+        }
+    }
+
+    /// Logs the share of `total` that is done, if a line is due. It is a warning, because terminals
+    /// and offline commands show no lower level.
+    pub fn log(&mut self, work: &str, done: u64, total: u64) {
+        if self.last.elapsed() >= INTERVAL {
+            self.last = Instant::now();
+            let percent = (done.saturating_mul(100) / total.max(1)).min(99);
+            let line = format!("{work}: {percent} % done");
+            log::warn!("{line}");
+            *lock(&LATEST) = Some(line);
+        }
+    }
+}

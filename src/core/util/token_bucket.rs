@@ -1,0 +1,119 @@
+//! A token bucket rate limiter with millisecond resolution. The caller supplies the time.
+
+use std::time::Duration;
+
+use super::millis;
+
+/// Allows bursts of up to `capacity` tokens, and refills `capacity` tokens per `period`.
+#[derive(Debug, Clone)]
+pub struct TokenBucket {
+    capacity: u64,
+    period: Duration,
+    /// Available tokens multiplied by the period in milliseconds, so that each millisecond adds
+    /// exactly `capacity`. Negative when the bucket is in debt.
+    scaled: i64,
+    updated: Duration,
+}
+
+impl TokenBucket {
+    /// Creates a full bucket.
+    pub fn new(capacity: u64, period: Duration) -> Self {
+        let period = period.max(Duration::from_millis(1));
+        Self {
+            capacity,
+            period,
+            scaled: scaled(capacity, period),
+            updated: Duration::ZERO,
+        }
+    }
+
+    /// Returns a full bucket with 80% of this capacity. A client uses it to stay safely within a
+    /// limit that the server enforces.
+    pub fn with_margin(&self) -> Self {
+        Self::new((self.capacity * 4 / 5).max(1), self.period)
+    }
+
+    /// Refills the bucket up to `now` and returns the available tokens.
+    pub fn available(&mut self, now: Duration) -> u64 {
+        let elapsed = now.saturating_sub(self.updated);
+        let refill = scaled(self.capacity, elapsed);
+        let full = scaled(self.capacity, self.period);
+        self.scaled = self.scaled.saturating_add(refill).min(full);
+        self.updated = self.updated.max(now);
+        u64::try_from(self.scaled).map_or(0, |scaled| scaled / millis(self.period))
+    }
+
+    /// Acquires `tokens` if they are available. Acquiring more than the capacity needs a full
+    /// bucket.
+    pub fn try_acquire(&mut self, now: Duration, tokens: u64) -> bool {
+        if self.available(now) < tokens.min(self.capacity) {
+            return false;
+        }
+        self.charge(tokens);
+        true
+    }
+
+    /// Deducts `tokens` unconditionally. Any shortfall becomes debt that refills must pay off
+    /// first.
+    pub fn charge(&mut self, tokens: u64) {
+        self.scaled = self.scaled.saturating_sub(scaled(tokens, self.period));
+    }
+}
+
+fn scaled(tokens: u64, time: Duration) -> i64 {
+    i64::try_from(tokens.saturating_mul(millis(time))).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_run_rate_is_capacity_per_period() {
+        let mut bucket = TokenBucket::new(10, Duration::from_secs(1));
+        let taken = (0..60_000)
+            .filter(|now| bucket.try_acquire(Duration::from_millis(*now), 1))
+            .count();
+        assert!((600..=611).contains(&taken), "{taken} tokens in 60 periods");
+    }
+
+    #[test]
+    fn bucket_refills_only_as_time_advances() {
+        let mut bucket = TokenBucket::new(5, Duration::from_secs(10));
+        assert!(bucket.try_acquire(Duration::from_millis(0), 5));
+        assert!(!bucket.try_acquire(Duration::from_millis(0), 1));
+        assert!(!bucket.try_acquire(Duration::from_millis(1_999), 1));
+        assert!(bucket.try_acquire(Duration::from_millis(2_000), 1));
+        assert!(
+            !bucket.try_acquire(Duration::from_millis(1_000), 1),
+            "a clock going backwards adds no tokens"
+        );
+    }
+
+    /// Responses are charged once their size is known. If the excess were forgiven, a peer could
+    /// overdraw again every millisecond.
+    ///
+    /// Covers scenario P13.
+    #[test]
+    fn overdraft_is_carried_as_debt() {
+        let mut bucket = TokenBucket::new(100, Duration::from_secs(1));
+        let mut spent = 0;
+        for now in 0..60_000 {
+            if bucket.try_acquire(Duration::from_millis(now), 1) {
+                bucket.charge(999);
+                spent += 1_000;
+            }
+        }
+        assert!((5_000..=7_000).contains(&spent), "{spent} of 6,000");
+    }
+
+    #[test]
+    fn slow_refill_is_not_lost_to_rounding() {
+        let mut bucket = TokenBucket::new(1, Duration::from_secs(300));
+        assert!(bucket.try_acquire(Duration::from_millis(0), 1));
+        let granted = (1..=600)
+            .filter(|s| bucket.try_acquire(Duration::from_millis(s * 1_000), 1))
+            .count();
+        assert_eq!(granted, 2);
+    }
+}

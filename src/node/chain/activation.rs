@@ -1,0 +1,572 @@
+//! Activation of the best chain (Bitcoin Core's `ActivateBestChain`). A tip change is written as
+//! one atomic batch, or as several if one would use too much memory.
+//!
+//! # Invariants
+//! - Every batch leaves a valid, complete chain on disk. After a crash between two batches, the
+//!   next startup continues to the best chain.
+//! - Events are published once, after the whole tip change, even if it took several batches. If an
+//!   invalid block interrupts the change, the part already written is published first. Subscribers
+//!   therefore see every block that was ever on the active chain and can undo state derived from
+//!   it.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use quarry_core::consensus::RuleError;
+use quarry_core::primitives::{Block, BlockHash, UtxoDiff};
+
+use super::block_index::BlockIndex;
+use super::connect::{ChainUpdate, ConnectError, FinishedUpdate, NewBlock, stored_block};
+use super::engine::{Engine, PendingWrite};
+use super::error::SubmitError;
+use super::state::SharedState;
+use super::verify::check_local_corruption;
+use crate::events::{BlockSeen, ChainEvent, Event};
+use crate::storage::{Batch, Durability, StorageError};
+
+/// Blocks older than this many target spacings count as initial block download (IBD). Their commits
+/// are not fsynced individually.
+const IBD_AGE_SPACINGS: u64 = 60;
+/// Maximum number of blocks between fsyncs while they are deferred. Bounds the loss on power
+/// failure.
+const SYNC_EVERY: u32 = 500;
+
+/// State of a tip change in progress, which may span several write batches.
+pub(super) struct TipChange<'p> {
+    /// Block index changes that are not on disk yet. They are written with the first batch that
+    /// reaches the fork point. Writing them earlier could leave the stored tip above a block that
+    /// is stored as invalid.
+    pending: Option<&'p PendingWrite>,
+    /// The newly submitted block that triggered the change. `None` for a manual change and at
+    /// startup.
+    new_block: Option<&'p NewBlock>,
+    /// The announcement of the new block, until it is published.
+    seen: Option<BlockSeen>,
+    /// Whether `invalidateblock`, `reconsiderblock` or `preciousblock` triggered the change.
+    is_manual: bool,
+    /// The last published tip, and the lowest tip height since then. `None` if the published tip is
+    /// current.
+    unpublished: Option<(BlockHash, u32)>,
+    /// Whether any block was disconnected.
+    has_disconnected: bool,
+    /// Blocks of the last batch, cached so that their events need no disk read.
+    cached_blocks: HashMap<BlockHash, Arc<Block>>,
+    rejected: Vec<(BlockHash, RuleError)>,
+}
+
+impl<'p> TipChange<'p> {
+    pub fn new(pending: Option<&'p PendingWrite>) -> Self {
+        let new_block = pending.and_then(|pending| pending.block.as_ref());
+        Self {
+            pending,
+            new_block,
+            seen: pending.and_then(|pending| pending.seen),
+            is_manual: pending.is_some() && new_block.is_none(),
+            unpublished: None,
+            has_disconnected: false,
+            cached_blocks: HashMap::new(),
+            rejected: Vec::new(),
+        }
+    }
+
+    /// Whether to fsync: after a reorg or a manual change. Newly connected blocks can be downloaded
+    /// again after a power loss; these changes cannot.
+    const fn requires_sync(&self) -> bool {
+        self.has_disconnected || self.is_manual
+    }
+
+    /// Records a step that starts at the route's old tip and disconnects down to `base_height`.
+    fn record_step(&mut self, route: &Route<'_>, base_height: u32) {
+        let (tip, lowest) = self
+            .unpublished
+            .unwrap_or((route.old_tip, route.old_height));
+        self.unpublished = Some((tip, lowest.min(base_height)));
+        self.has_disconnected |= base_height < route.old_height;
+    }
+}
+
+/// The blocks between the active tip and the best tip candidate.
+struct Route<'s> {
+    old_tip: BlockHash,
+    old_height: u32,
+    target: BlockHash,
+    fork_height: u32,
+    /// Highest first.
+    disconnect: Vec<BlockHash>,
+    /// Lowest first.
+    connect: Vec<BlockHash>,
+    /// The shutdown flag, if a shutdown may interrupt this route.
+    shutdown: Option<&'s AtomicBool>,
+}
+
+impl<'s> Route<'s> {
+    /// Returns `None` if the best chain is already active, or if the archive cannot be read.
+    fn to_best_chain(shared: &'s SharedState, change: &TipChange<'_>) -> Option<Self> {
+        let mut block_index = shared.block_index_mut();
+        let (old_tip, &old_record) = block_index.tip();
+        let target = block_index
+            .best_candidate()
+            .filter(|best| *best != old_tip && block_index.load_fork(best))?;
+        let (disconnect, connect, fork_height) = block_index.route(&target);
+        // A manual change must be complete when its caller gets the response.
+        let is_interruptible = !change.is_manual && disconnect.len() + connect.len() > 1;
+        Some(Self {
+            old_tip,
+            old_height: old_record.height,
+            target,
+            fork_height,
+            disconnect,
+            connect,
+            shutdown: is_interruptible.then_some(&shared.is_shutting_down),
+        })
+    }
+
+    /// Disconnects blocks until the fork point is reached or the update is full. Returns the
+    /// height of the remaining chain.
+    fn disconnect_blocks(&self, update: &mut ChainUpdate<'_, '_>) -> Result<u32, StepError> {
+        let mut height = self.old_height;
+        for hash in &self.disconnect {
+            self.check_shutdown()?;
+            update.disconnect(hash)?;
+            height -= 1;
+            if update.is_full() {
+                break;
+            }
+        }
+        Ok(height)
+    }
+
+    /// Connects blocks until the target is reached or the update is full. Returns their number.
+    fn connect_blocks(
+        &self,
+        update: &mut ChainUpdate<'_, '_>,
+        new_block: Option<&NewBlock>,
+    ) -> Result<usize, StepError> {
+        let mut connected = 0;
+        for hash in &self.connect {
+            self.check_shutdown()?;
+            update.connect(hash, new_block)?;
+            connected += 1;
+            if update.is_full() {
+                break;
+            }
+        }
+        Ok(connected)
+    }
+
+    fn check_shutdown(&self) -> Result<(), StepError> {
+        if self
+            .shutdown
+            .is_some_and(|flag| flag.load(Ordering::Relaxed))
+        {
+            return Err(StepError::Interrupted);
+        }
+        Ok(())
+    }
+}
+
+/// The part of a [`Route`] that fits in one write batch, validated and ready to commit.
+struct Step<'s> {
+    update: FinishedUpdate<'s>,
+    /// Height of the chain after the disconnects and before the connects.
+    base_height: u32,
+    /// Number of blocks connected, from the start of [`Route::connect`].
+    connected: usize,
+    /// The tip after this step, and its timestamp.
+    tip: BlockHash,
+    tip_time: u64,
+}
+
+/// The reason why a [`Step`] could not be built.
+enum StepError {
+    /// The node is shutting down.
+    Interrupted,
+    /// The named block violates a consensus rule.
+    Invalid(BlockHash, RuleError),
+    Storage(StorageError),
+}
+
+impl From<StorageError> for StepError {
+    fn from(error: StorageError) -> Self {
+        Self::Storage(error)
+    }
+}
+
+impl From<ConnectError> for StepError {
+    fn from(error: ConnectError) -> Self {
+        match error {
+            ConnectError::Rule(hash, rule) => Self::Invalid(hash, rule),
+            ConnectError::Storage(error) => Self::Storage(error),
+        }
+    }
+}
+
+impl Engine {
+    /// Moves the tip to the best valid chain and returns the blocks found invalid on the way.
+    ///
+    /// `pending` is always written. If it changes the tip, it shares a batch with that change, so
+    /// that a crash cannot separate the two. A branch that fails validation changes nothing, except
+    /// that its invalid block is marked.
+    pub(super) fn activate(
+        &mut self,
+        pending: Option<&PendingWrite>,
+        now: u64,
+    ) -> Result<Vec<(BlockHash, RuleError)>, StorageError> {
+        let mut change = TipChange::new(pending);
+        while self.step(&mut change, now)? {}
+        if let Some(pending) = change.pending.take() {
+            let mut batch = self.shared.store.batch();
+            put_pending(&mut batch, &self.shared.block_index(), pending);
+            // No fsync: a side-branch block can be downloaded again.
+            self.shared.store.commit(batch, Durability::Buffered)?;
+        }
+        // The last batch skipped its fsync if another batch was expected to follow.
+        if change.requires_sync() && self.has_unsynced() {
+            self.sync()?;
+        }
+        self.publish_tip_change(&mut change)?;
+        self.archive_old_blocks()?;
+        Ok(change.rejected)
+    }
+
+    /// Advances towards the best chain by one write batch (Bitcoin Core's
+    /// `ActivateBestChainStep`). Returns `false` if the best chain is already active, or if the
+    /// node is shutting down and leaves the rest to the next startup.
+    pub(super) fn step(
+        &mut self,
+        change: &mut TipChange<'_>,
+        now: u64,
+    ) -> Result<bool, StorageError> {
+        let shared = Arc::clone(&self.shared);
+        let Some(route) = Route::to_best_chain(&shared, change) else {
+            return shared.store.check_readable().map(|()| false);
+        };
+        match self.build_step(&shared, &route, change) {
+            Ok(step) => self.commit_step(step, &route, change, now)?,
+            Err(StepError::Invalid(hash, rule)) => {
+                self.handle_invalid_block(hash, rule, &route, change)?
+            }
+            Err(StepError::Interrupted) => return Ok(false),
+            Err(StepError::Storage(error)) => return Err(error),
+        }
+        Ok(true)
+    }
+
+    /// Builds and validates as much of `route` as fits in one write batch. Writes nothing.
+    fn build_step<'s>(
+        &self,
+        shared: &'s SharedState,
+        route: &Route<'_>,
+        change: &TipChange<'_>,
+    ) -> Result<Step<'s>, StepError> {
+        let block_index = shared.block_index();
+        let mut update = ChainUpdate::new(shared, &block_index, &self.coins, shared.store.batch());
+        let base_height = route.disconnect_blocks(&mut update)?;
+        if base_height < self.archived {
+            update.batch().put_archived_count(base_height + 1);
+        }
+        let mut connected = 0;
+        if base_height == route.fork_height {
+            if let Some(pending) = change.pending {
+                put_pending(update.batch(), &block_index, pending);
+            }
+            connected = route.connect_blocks(&mut update, change.new_block)?;
+        }
+        update.verify()?;
+
+        let last_connected = route.connect[..connected].last().copied();
+        let tip = last_connected
+            .or_else(|| block_index.active_at(base_height))
+            .unwrap_or_default();
+        Ok(Step {
+            update: update.finish(&self.stats, &tip)?,
+            base_height,
+            connected,
+            tip,
+            tip_time: block_index
+                .get(&tip)
+                .map_or(0, |record| record.header.time.into()),
+        })
+    }
+
+    /// Commits a step and updates the in-memory state to match.
+    fn commit_step(
+        &mut self,
+        step: Step<'_>,
+        route: &Route<'_>,
+        change: &mut TipChange<'_>,
+        now: u64,
+    ) -> Result<(), StorageError> {
+        change.record_step(route, step.base_height);
+        let durability = self.step_durability(&step, route, change, now);
+        self.shared.store.commit(step.update.batch, durability)?;
+        // Update the block index immediately: until then, it disagrees with the database.
+        let connected = &route.connect[..step.connected];
+        self.shared
+            .block_index_mut()
+            .set_active(step.base_height, connected);
+        self.update_coin_cache(&step.update.diff, step.tip_time, now);
+        self.stats = step.update.stats;
+        self.archived = self.archived.min(step.base_height + 1);
+        change.cached_blocks = step.update.cached_blocks;
+        if step.base_height == route.fork_height {
+            // `build_step` put the pending changes into this batch.
+            change.pending = None;
+        }
+        Ok(())
+    }
+
+    /// Decides whether a step is fsynced. An intermediate step may always defer its fsync. The
+    /// last one may do so only if more blocks are expected and it is neither a reorg nor a manual
+    /// change.
+    fn step_durability(
+        &mut self,
+        step: &Step<'_>,
+        route: &Route<'_>,
+        change: &TipChange<'_>,
+        now: u64,
+    ) -> Durability {
+        let is_intermediate = step.tip != route.target;
+        let expects_more = change.pending.is_some_and(|pending| pending.defer_sync)
+            || self.is_ibd_block(step.tip_time, now);
+        let may_defer = is_intermediate || (expects_more && !change.requires_sync());
+        let blocks = route.disconnect.len() + step.connected;
+        self.durability(u32::try_from(blocks).unwrap_or(u32::MAX), may_defer)
+    }
+
+    /// Marks a block that failed to connect as invalid, unless local corruption caused the
+    /// failure. `change.pending` stays unwritten: it goes with a later step, or on its own.
+    fn handle_invalid_block(
+        &mut self,
+        hash: BlockHash,
+        rule: RuleError,
+        route: &Route<'_>,
+        change: &mut TipChange<'_>,
+    ) -> Result<(), StorageError> {
+        check_local_corruption(
+            &self.shared.store,
+            &self.shared.block_index(),
+            (&hash, &rule),
+            change.new_block.map(|new| &**new.block.block()),
+            &route.disconnect,
+        )?;
+        let is_new = change.new_block.is_some_and(|new| new.block.hash() == hash);
+        self.reject(hash, &rule, is_new)?;
+        change.rejected.push((hash, rule));
+        // Publish the steps committed so far: the next one may go back, or to a third branch.
+        self.publish_tip_change(change)
+    }
+
+    /// Publishes events for everything written since the last publication: the new block, the
+    /// disconnected blocks, the connected blocks, the reorg (if any) and the new tip.
+    fn publish_tip_change(&self, change: &mut TipChange<'_>) -> Result<(), StorageError> {
+        if change.pending.is_none()
+            && let Some(seen) = change.seen.take()
+            && !self.shared.block_index().is_invalid(&seen.hash)
+        {
+            self.shared.events.publish_block_seen(seen);
+        }
+        let Some((old_tip, lowest)) = change.unpublished.take() else {
+            return Ok(());
+        };
+        let shared = &self.shared;
+        let (fork, disconnected_hashes, connected_hashes) =
+            shared.block_index().path_from(&old_tip, lowest);
+        let block = |hash: &BlockHash| match change.cached_blocks.get(hash) {
+            Some(block) => Ok(Arc::clone(block)),
+            None => stored_block(&shared.store, hash).map(|block| Arc::clone(block.block())),
+        };
+        let count = |moved: &[BlockHash]| u32::try_from(moved.len()).expect("heights are 32-bit");
+        let (disconnected, connected) = (count(&disconnected_hashes), count(&connected_hashes));
+        for (hash, below) in disconnected_hashes
+            .iter()
+            .rev()
+            .zip((0..disconnected).rev())
+        {
+            self.publish(ChainEvent::Disconnected {
+                hash: *hash,
+                height: lowest + 1 + below,
+                block: block(hash)?,
+            });
+        }
+        for (hash, height) in connected_hashes.iter().zip(lowest + 1..) {
+            self.publish(ChainEvent::Connected {
+                hash: *hash,
+                height,
+                block: block(hash)?,
+            });
+        }
+        let new_tip = self.stats.tip;
+        if disconnected > 0 {
+            self.publish(ChainEvent::Reorg {
+                fork,
+                fork_height: lowest,
+                old_tip,
+                new_tip,
+                disconnected,
+                connected,
+            });
+        }
+        self.publish(ChainEvent::TipChanged {
+            hash: new_tip,
+            height: self.stats.height,
+        });
+        Ok(())
+    }
+
+    /// Applies a committed diff to the coin cache during IBD. After IBD the cache is not worth its
+    /// memory and is cleared.
+    pub(super) fn update_coin_cache(&mut self, diff: &UtxoDiff, block_time: u64, now: u64) {
+        if self.is_ibd_block(block_time, now) {
+            self.coins.apply(diff)
+        } else {
+            self.coins.clear()
+        }
+    }
+
+    /// Whether a block with this timestamp is old enough to count as IBD.
+    pub(super) fn is_ibd_block(&self, block_time: u64, now: u64) -> bool {
+        let age = now.saturating_sub(block_time);
+        age > IBD_AGE_SPACINGS * u64::from(self.shared.spec.target_spacing)
+    }
+
+    /// Decides whether a commit of `blocks` blocks is fsynced. With `may_defer` (more blocks
+    /// follow, or IBD), only one commit per `SYNC_EVERY` blocks is.
+    pub(super) fn durability(&mut self, blocks: u32, may_defer: bool) -> Durability {
+        self.unsynced += blocks;
+        if !self.sync_writes || (may_defer && self.unsynced < SYNC_EVERY) {
+            return Durability::Buffered;
+        }
+        self.unsynced = 0;
+        Durability::Synced
+    }
+
+    /// Whether there are committed blocks that [`Engine::sync`] still has to fsync.
+    pub const fn has_unsynced(&self) -> bool {
+        self.sync_writes && self.unsynced > 0
+    }
+
+    /// Fsyncs all commits so far.
+    pub fn sync(&mut self) -> Result<(), StorageError> {
+        self.shared.store.sync()?;
+        self.unsynced = 0;
+        Ok(())
+    }
+
+    /// Marks a block invalid and publishes its rejection. `is_new` means that it is the block being
+    /// submitted.
+    fn reject(
+        &mut self,
+        bad: BlockHash,
+        rule: &RuleError,
+        is_new: bool,
+    ) -> Result<(), StorageError> {
+        self.persist_invalid(&bad)?;
+        // `accept_block` publishes the rejection of the block being submitted.
+        if !is_new {
+            self.publish(ChainEvent::Rejected {
+                hash: bad,
+                reason: format!("{}: {rule}", rule.reject_reason()),
+            });
+        }
+        Ok(())
+    }
+
+    /// Persists the invalid flag of a block that is not on the active chain.
+    pub(super) fn persist_invalid(&mut self, hash: &BlockHash) -> Result<(), StorageError> {
+        self.shared.block_index_mut().mark_invalid(hash);
+        let mut batch = self.shared.store.batch();
+        put_record(&mut batch, &self.shared.block_index(), hash);
+        self.shared.store.commit(batch, Durability::Buffered)
+    }
+
+    /// Marks a block invalid and disconnects it if it is on the active chain (`invalidateblock`).
+    ///
+    /// The flag and the block's disconnection share one batch, so a crash keeps both or neither.
+    pub fn invalidate(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
+        let known = self
+            .shared
+            .block_index()
+            .get(hash)
+            .map(|record| record.height);
+        if known.is_none_or(|height| height == 0) {
+            return Err(SubmitError::UnknownBlock(*hash));
+        }
+        self.shared.block_index_mut().mark_invalid(hash);
+        self.activate_after_manual_change(vec![*hash], now)
+    }
+
+    /// Clears the invalid flag of a block, its ancestors and its descendants (`reconsiderblock`).
+    pub fn reconsider(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
+        let shared = Arc::clone(&self.shared);
+        if shared.block_index().get(hash).is_none() {
+            return Err(SubmitError::UnknownBlock(*hash));
+        }
+        let mut failure = None;
+        let mut stored = |hash: &BlockHash| match shared.store.raw_body(hash) {
+            Ok(body) => body.is_some(),
+            Err(error) => {
+                failure = Some(error);
+                false
+            }
+        };
+        let changed = shared.block_index_mut().clear_invalid(hash, &mut stored);
+        // Do not record an unreadable body as missing: fail before anything is written.
+        if let Some(error) = failure {
+            return Err(error.into());
+        }
+        self.activate_after_manual_change(changed, now)
+    }
+
+    /// Counts a manual change of the invalid flags of `changed`, stores it and moves the tip.
+    fn activate_after_manual_change(
+        &mut self,
+        changed: Vec<BlockHash>,
+        now: u64,
+    ) -> Result<(), SubmitError> {
+        let changes = &self.shared.manual_validity_changes;
+        changes.fetch_add(1, Ordering::Release);
+        self.activate(Some(&PendingWrite::of_records(changed)), now)?;
+        Ok(())
+    }
+
+    /// Makes a block the tip, unless another chain has more work (`preciousblock`).
+    pub fn prefer(&mut self, hash: &BlockHash, now: u64) -> Result<(), SubmitError> {
+        if self.shared.block_index().get(hash).is_none() {
+            return Err(SubmitError::UnknownBlock(*hash));
+        }
+        let changed = self.shared.block_index_mut().prefer(hash);
+        let reordered = PendingWrite::of_records(changed);
+        self.activate(Some(&reordered), now)?;
+        Ok(())
+    }
+
+    pub(super) fn publish(&self, event: ChainEvent) {
+        self.shared.events.publish(Event::Chain(event));
+    }
+
+    /// Flushes the database before a graceful shutdown.
+    pub fn flush(&self) -> Result<(), StorageError> {
+        self.shared.store.flush()
+    }
+}
+
+/// Adds the pending block body and header records to the batch.
+fn put_pending(batch: &mut Batch<'_>, block_index: &BlockIndex, pending: &PendingWrite) {
+    if let Some(NewBlock { block, .. }) = &pending.block
+        && let Some(record) = block_index.get(&block.hash())
+    {
+        batch.put_body(&block.hash(), record.height, &pending.raw);
+    }
+    for hash in &pending.changed {
+        put_record(batch, block_index, hash);
+    }
+}
+
+/// Adds the current block index record of `hash` to the batch.
+fn put_record(batch: &mut Batch<'_>, block_index: &BlockIndex, hash: &BlockHash) {
+    if let Some(record) = block_index.get(hash) {
+        batch.put_header(hash, &record);
+    }
+}

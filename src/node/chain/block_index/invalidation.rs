@@ -1,0 +1,284 @@
+//! Setting and clearing invalid flags (`BLOCK_FAILED_VALID`). The cost depends on the number of
+//! blocks above the affected block, not on the size of the index.
+
+use std::collections::HashSet;
+
+use itertools::Itertools;
+use quarry_core::primitives::BlockHash;
+
+use super::BlockIndex;
+use crate::storage::BodyState;
+
+impl BlockIndex {
+    /// Marks a block invalid and its descendants as having an invalid ancestor.
+    pub fn mark_invalid(&mut self, hash: &BlockHash) {
+        if let Some((record, _, true)) = self.describe(hash)
+            && !self.load_fork(&record.header.prev_block)
+        {
+            return;
+        }
+        if let Some(entry) = self.entries.get_mut(hash) {
+            entry.record.state = BodyState::Invalid;
+        }
+        self.refresh_from(hash);
+        if self.is_active(hash) {
+            self.restore_pruned_candidates(hash);
+        }
+        self.choose_best_headers();
+    }
+
+    /// Clears the invalid flag of a block, its ancestors and its descendants. Returns the blocks
+    /// whose record changed. `has_body` reports whether a block's body is stored.
+    pub fn clear_invalid(
+        &mut self,
+        hash: &BlockHash,
+        has_body: &mut dyn FnMut(&BlockHash) -> bool,
+    ) -> Vec<BlockHash> {
+        let mut subtree = match self.describe(hash) {
+            Some((record, _, true)) if record.height < self.base => {
+                self.marked_above(hash, record.height)
+            }
+            _ => self.subtree(hash),
+        };
+        let mut at = *hash;
+        while let Some(entry) = self.entries.get(&at).filter(|entry| entry.invalid_ancestor) {
+            at = entry.record.header.prev_block;
+            subtree.push(at);
+        }
+        let mut changed = Vec::new();
+        for hash in subtree {
+            if let Some(entry) = self.entries.get_mut(&hash)
+                && entry.record.state == BodyState::Invalid
+            {
+                if has_body(&hash) {
+                    entry.record.state = BodyState::Stored;
+                } else {
+                    entry.record.state = BodyState::HeaderOnly;
+                    (entry.record.received, entry.record.tx_count) = (None, None);
+                }
+                changed.push(hash);
+            }
+        }
+        for hash in &changed {
+            self.refresh_from(hash);
+        }
+        // Missing ancestor bodies may have arrived while the block was marked invalid.
+        for hash in changed.clone() {
+            for linked in self.link(&hash) {
+                if !changed.contains(&linked) {
+                    changed.push(linked);
+                }
+            }
+        }
+        self.choose_best_headers();
+        changed
+    }
+
+    /// The descendants of an archived block that are marked invalid, parents first.
+    fn marked_above(&self, hash: &BlockHash, height: u32) -> Vec<BlockHash> {
+        let marked = self.entries.iter().filter(|(marked, entry)| {
+            entry.record.state == BodyState::Invalid && self.ancestor(marked, height) == Some(*hash)
+        });
+        let sorted = marked
+            .map(|(hash, entry)| (entry.record.height, *hash))
+            .sorted();
+        sorted.map(|(_, hash)| hash).collect()
+    }
+
+    /// A block and its descendants, parents first. They must all be in memory.
+    fn subtree(&self, hash: &BlockHash) -> Vec<BlockHash> {
+        let mut found = vec![*hash];
+        let mut done = 0;
+        while let Some(next) = found.get(done) {
+            let children = self.entries.get(next).map(|entry| &*entry.children);
+            found.extend_from_slice(children.unwrap_or_default());
+            done += 1;
+        }
+        found
+    }
+
+    /// Propagates a change of a block's validity to its descendants, the tip candidates and the
+    /// header tips.
+    fn refresh_from(&mut self, hash: &BlockHash) {
+        let mut subtree = self.subtree(hash);
+        for below in &subtree {
+            let parent = self.get(below).map(|record| record.header.prev_block);
+            let bad = parent.is_some_and(|parent| self.is_invalid(&parent));
+            if let Some(entry) = self.entries.get_mut(below) {
+                entry.invalid_ancestor = bad;
+            }
+        }
+        subtree.extend(self.get(hash).map(|record| record.header.prev_block));
+        for one in &subtree {
+            self.update_candidate(one);
+            self.update_header_tip(one);
+        }
+    }
+
+    /// Adds a header to the valid header tips or removes it, according to its current state.
+    fn update_header_tip(&mut self, hash: &BlockHash) {
+        let Some(entry) = self.entries.get(hash) else {
+            return;
+        };
+        let end = (entry.record.chainwork, *hash);
+        let mut children = entry.children.iter();
+        if !entry.is_invalid() && children.all(|child| self.is_invalid(child)) {
+            self.header_tips.insert(end);
+        } else {
+            self.header_tips.remove(&end);
+        }
+    }
+
+    /// Restores the pruned tip candidates that have at least the work of the parent of `hash`, an
+    /// active block being invalidated. Visits only blocks with that much work, however many
+    /// branches end lower.
+    fn restore_pruned_candidates(&mut self, hash: &BlockHash) {
+        let parent = self.get(hash).map(|record| record.header.prev_block);
+        let parent = parent.and_then(|parent| self.get(&parent));
+        let least = parent.map(|record| record.chainwork);
+        let ends = self.header_tips.iter().rev();
+        let ends = ends.take_while(|(work, _)| Some(*work) >= least);
+        let mut open: Vec<BlockHash> = ends.map(|(_, hash)| *hash).collect();
+        let mut seen = HashSet::new();
+        while let Some(hash) = open.pop() {
+            let record = self.get(&hash);
+            if let Some(record) = record.filter(|record| Some(record.chainwork) >= least)
+                && seen.insert(hash)
+            {
+                self.update_candidate(&hash);
+                open.push(record.header.prev_block);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cmp::Reverse;
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+    use quarry_core::consensus::ChainSpec;
+    use quarry_core::primitives::{BlockHeader, CompactTarget, Work};
+
+    use super::*;
+    use crate::storage::HeaderRecord;
+
+    const UNIT: Work = {
+        let mut one = [0; 32];
+        one[31] = 1;
+        Work::from_be_bytes(one)
+    };
+
+    fn genesis_record() -> HeaderRecord {
+        HeaderRecord {
+            header: ChainSpec::regtest().genesis_block().header,
+            height: 0,
+            chainwork: UNIT,
+            base: CompactTarget(0),
+            latest_time: 1,
+            state: BodyState::Connected,
+            received: Some(0),
+            tx_count: Some(1),
+        }
+    }
+
+    /// A child header, made unique by using `number` as its nonce.
+    fn record_after(parent: &HeaderRecord, number: u32) -> HeaderRecord {
+        HeaderRecord {
+            header: BlockHeader {
+                prev_block: parent.header.hash(),
+                nonce: number,
+                ..parent.header
+            },
+            height: parent.height + 1,
+            chainwork: parent
+                .chainwork
+                .checked_add(UNIT)
+                .expect("test chains are short"),
+            state: BodyState::HeaderOnly,
+            received: None,
+            tx_count: None,
+            ..*parent
+        }
+    }
+
+    /// Compares the index's incremental state with a brute-force scan of all headers.
+    fn check(block_index: &BlockIndex) {
+        let entries = block_index.entries.iter();
+        let valid = entries.filter(|(_, entry)| !entry.is_invalid());
+        let (mut best, mut ends) = (None, BTreeSet::new());
+        for (hash, entry) in valid {
+            let work = entry.record.chainwork;
+            let received = entry.record.received.filter(|_| entry.has_body());
+            best = best.max(received.map(|received| (work, Reverse(received), *hash)));
+            if entry
+                .children
+                .iter()
+                .all(|child| block_index.is_invalid(child))
+            {
+                ends.insert((work, *hash));
+            }
+        }
+        assert_eq!(block_index.candidates.last().copied(), best);
+        assert_eq!(block_index.header_tips, ends);
+        let (header, record) = block_index.best_header();
+        assert!(!block_index.is_invalid(&header));
+        assert_eq!(Some(record.chainwork), ends.last().map(|(work, _)| *work));
+    }
+
+    /// Activates the best chain, as the engine does after each change.
+    fn activate_best(block_index: &mut BlockIndex) {
+        let best = block_index
+            .best_candidate()
+            .expect("the genesis block is a candidate");
+        let (_, connect, fork_height) = block_index.route(&best);
+        block_index.set_active(fork_height, &connect);
+    }
+
+    proptest! {
+        /// After any sequence of insertions, invalidations and reconsiderations, the index picks
+        /// the same best chains as a brute-force scan.
+        ///
+        /// Covers scenario B21.
+        #[test]
+        fn best_chains_match_brute_force_after_invalidations(steps in prop::collection::vec((0_u8..10, any::<prop::sample::Index>()), 0..60)) {
+            let first = genesis_record();
+            let mut hashes = vec![first.header.hash()];
+            let mut block_index = BlockIndex::new(hashes[0], vec![(hashes[0], first)]);
+            let mut bodies = HashSet::from([hashes[0]]);
+            for (number, (step, pick)) in (1..).zip(steps) {
+                // Mostly pick a recent block, so that chains grow long.
+                let near = hashes.len().saturating_sub(4);
+                let hash = match step {
+                    0..5 => *pick.get(&hashes[near..]),
+                    _ => *pick.get(&hashes),
+                };
+                let known = block_index.get(&hash).expect("the block is in the index");
+                match step {
+                    0..6 if !block_index.is_invalid(&hash) => {
+                        let record = record_after(&known, number);
+                        let hash = record.header.hash();
+                        block_index.insert(hash, record);
+                        hashes.push(hash);
+                        if step > 0 {
+                            bodies.insert(hash);
+                            block_index.body_stored(&hash, 1);
+                        }
+                    }
+                    6 if !block_index.is_invalid(&hash) && bodies.insert(hash) => {
+                        block_index.body_stored(&hash, 1);
+                    }
+                    7 | 8 if known.height > 0 => block_index.mark_invalid(&hash),
+                    9 => {
+                        block_index.clear_invalid(&hash, &mut |hash| bodies.contains(hash));
+                    }
+                    _ => {}
+                }
+                check(&block_index);
+                activate_best(&mut block_index);
+                check(&block_index);
+            }
+        }
+    }
+}

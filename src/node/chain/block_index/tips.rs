@@ -1,0 +1,190 @@
+//! Enumeration of chain tips, for `getchaintips`.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+
+use quarry_core::primitives::BlockHash;
+
+use super::{BlockIndex, Entry};
+use crate::storage::{BodyState, HeaderRecord};
+
+/// The status of a chain tip, as in Bitcoin Core's `getchaintips`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TipStatus {
+    /// The tip of the active chain.
+    Active,
+    /// The branch is fully validated, but another chain has more work or was received first.
+    ValidFork,
+    /// All bodies of the branch are stored, but not all have been connected.
+    ValidHeaders,
+    /// Some bodies of the branch are missing.
+    HeadersOnly,
+    /// The branch contains an invalid block.
+    Invalid,
+}
+
+/// The tip of a branch in the block index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ChainTip {
+    /// Hash of the branch's last block.
+    pub hash: BlockHash,
+    /// Height of the branch's last block.
+    pub height: u32,
+    /// Number of blocks since the fork from the active chain.
+    pub branch_len: u32,
+    /// Validation status of the branch.
+    pub status: TipStatus,
+}
+
+impl BlockIndex {
+    /// The active tip and all other tips at height `lowest` or above, highest first. Visits each
+    /// block of those branches once, and does not walk the active or best header chain.
+    pub fn tips(&self, lowest: u32) -> Vec<ChainTip> {
+        let (active_tip, _) = self.tip();
+        let high = self
+            .leaves
+            .iter()
+            .take_while(|(height, _)| height.0 >= lowest);
+        let others = high
+            .map(|(_, leaf)| leaf)
+            .filter(|leaf| **leaf != active_tip);
+        let (mut shared, mut connected) = (HashMap::new(), HashMap::new());
+        let mut tips: Vec<ChainTip> = std::iter::once(&active_tip)
+            .chain(others)
+            .filter_map(|hash| {
+                let entry = self.entries.get(hash)?;
+                let shared_len = self.shared_len(hash, &mut shared);
+                let branch_len = (entry.record.height + 1).saturating_sub(shared_len);
+                let is_active_tip = *hash == active_tip;
+                (is_active_tip || branch_len > 0).then(|| ChainTip {
+                    hash: *hash,
+                    height: entry.record.height,
+                    branch_len,
+                    status: self.tip_status(entry, hash, is_active_tip, &mut connected),
+                })
+            })
+            .collect();
+        tips.sort_by_key(|tip| (Reverse(tip.height), tip.hash));
+        tips
+    }
+
+    /// Walks back from `hash` and returns the first `Some` result of `decide`. `known` memoizes the
+    /// result for the visited blocks, so that a branch with many tips is walked once.
+    fn find_ancestor<T: Copy>(
+        &self,
+        hash: &BlockHash,
+        known: &mut HashMap<BlockHash, T>,
+        mut decide: impl FnMut(&BlockHash, &HeaderRecord) -> Option<T>,
+    ) -> Option<T> {
+        let mut path = Vec::new();
+        let mut at = *hash;
+        let found = loop {
+            let record = self.get(&at)?;
+            if let Some(found) = known.get(&at).copied().or_else(|| decide(&at, &record)) {
+                break found;
+            }
+            path.push(at);
+            at = record.header.prev_block;
+        };
+        // Skip the tip itself: no other walk passes through it.
+        known.extend(path.into_iter().skip(1).map(|passed| (passed, found)));
+        Some(found)
+    }
+
+    /// Number of blocks that the chain ending at `hash` shares with the active chain.
+    fn shared_len(&self, hash: &BlockHash, known: &mut HashMap<BlockHash, u32>) -> u32 {
+        let shared = self.find_ancestor(hash, known, |at, record| {
+            if self.is_active(at) {
+                return Some(record.height + 1);
+            }
+            let below = self.best_headers.get(..self.in_memory(record.height + 1));
+            let below = below.filter(|below| below.last() == Some(at))?;
+            // During IBD the best header chain is far ahead of the tip, so find the fork point by
+            // binary search.
+            let shared = below.partition_point(|hash| self.is_active(hash));
+            Some(self.base + u32::try_from(shared).expect("heights are 32-bit"))
+        });
+        shared.unwrap_or(0)
+    }
+
+    /// Whether every block between the fork point and `hash` has been connected at some time.
+    fn was_connected(&self, hash: &BlockHash, known: &mut HashMap<BlockHash, bool>) -> bool {
+        let found = self.find_ancestor(hash, known, |at, record| {
+            if self.is_active(at) {
+                Some(true)
+            } else {
+                (record.state != BodyState::Connected).then_some(false)
+            }
+        });
+        found.unwrap_or(false)
+    }
+
+    fn tip_status(
+        &self,
+        entry: &Entry,
+        hash: &BlockHash,
+        is_active_tip: bool,
+        connected: &mut HashMap<BlockHash, bool>,
+    ) -> TipStatus {
+        if is_active_tip {
+            TipStatus::Active
+        } else if entry.is_invalid() {
+            TipStatus::Invalid
+        } else if entry.record.received.is_none() {
+            TipStatus::HeadersOnly
+        } else if self.was_connected(hash, connected) {
+            TipStatus::ValidFork
+        } else {
+            TipStatus::ValidHeaders
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chain::testing::TestChain;
+
+    /// Walking each tip back to the active chain separately would be quadratic for a long stale
+    /// branch with many forks, under a lock that blocks the chain thread.
+    /// ```text
+    /// 0 ── b1 ── b2 ── … ── b50          active
+    ///  └── a1 ── a2 ── … ── a40          stale
+    ///       └── s2  └── s3 … s40         a sibling of each
+    /// ```
+    #[test]
+    fn branch_with_many_tips_is_walked_once() {
+        let chain = TestChain::new();
+        let genesis = chain.reader().tip().hash;
+        let left = chain.extend(40);
+        for block in &left[..39] {
+            let beside = chain.block_on(block.hash(), Vec::new(), 1);
+            chain.submit(&beside).unwrap();
+        }
+        let mut parent = genesis;
+        for _ in 0..50 {
+            let block = chain.block_on(parent, Vec::new(), 2);
+            chain.submit(&block).unwrap();
+            parent = block.hash();
+        }
+        let block_index = chain.reader().shared().block_index();
+        let tips = block_index.tips(0);
+        assert_eq!(tips.len(), 41);
+        let (mut known, mut steps) = (HashMap::new(), 0);
+        for tip in &tips[1..] {
+            let status = if tip.hash == left[39].hash() {
+                TipStatus::ValidFork
+            } else {
+                TipStatus::ValidHeaders
+            };
+            assert_eq!((tip.branch_len, tip.status), (tip.height, status));
+            let fork = block_index.find_ancestor(&tip.hash, &mut known, |at, _| {
+                steps += 1;
+                block_index.is_active(at).then_some(*at)
+            });
+            assert_eq!(fork, Some(genesis));
+        }
+        // The stale blocks, their siblings and the genesis block.
+        assert_eq!(steps, 40 + 39 + 1);
+    }
+}

@@ -1,0 +1,177 @@
+//! In-memory UTXO cache, which saves disk reads for recently created coins during IBD.
+
+use std::cmp::Reverse;
+use std::hash::BuildHasher;
+
+use quarry_core::primitives::{Amount, Coin, CoinHasher, CoinMap, OutPoint, PubkeyHash, UtxoDiff};
+
+/// Number of hash tables. A single table would double the whole cache's memory at a time.
+const SHARDS: usize = if cfg!(test) { 2 } else { 256 };
+/// Maximum coins per shard: the capacity of a table with 2^13 slots. All shards together then hold
+/// 1.8 million coins in 138 MiB. Small in tests, so that they exercise eviction.
+const SHARD_COINS: usize = if cfg!(test) { 7 } else { (1 << 13) / 8 * 7 };
+/// Number of coins that an eviction leaves in a shard.
+const KEPT_COINS: usize = SHARD_COINS * 7 / 8;
+
+/// A [`Coin`] without padding, which makes a table entry 68 bytes instead of 80.
+#[derive(Clone, Copy)]
+#[repr(Rust, packed(4))]
+struct PackedCoin {
+    value: Amount,
+    pubkey_hash: PubkeyHash,
+    /// Twice the height, plus 1 for a coinbase.
+    code: u32,
+}
+
+impl PackedCoin {
+    fn new(coin: &Coin) -> Option<Self> {
+        Some(Self {
+            value: coin.value,
+            pubkey_hash: coin.pubkey_hash,
+            code: coin.height.checked_mul(2)? + u32::from(coin.is_coinbase),
+        })
+    }
+
+    const fn unpack(self) -> Coin {
+        Coin {
+            value: self.value,
+            pubkey_hash: self.pubkey_hash,
+            height: self.code / 2,
+            is_coinbase: self.code % 2 == 1,
+        }
+    }
+}
+
+/// The most recently created coins of the UTXO set.
+///
+/// # Invariants
+/// Every cached coin is in the UTXO set of the last staged block, or of the tip if no block is
+/// staged. After each change, the caller must pass the diff to [`CoinCache::apply`] or clear the cache.
+#[derive(Default)]
+pub(super) struct CoinCache {
+    /// Empty until the first diff.
+    shards: Vec<CoinMap<PackedCoin>>,
+    hasher: CoinHasher,
+}
+
+impl CoinCache {
+    pub fn get(&self, outpoint: &OutPoint) -> Option<Coin> {
+        let shard = self.shards.get(self.shard_of(outpoint))?;
+        shard.get(outpoint).map(|coin| coin.unpack())
+    }
+
+    /// Applies a change of the UTXO set.
+    pub fn apply(&mut self, diff: &UtxoDiff) {
+        self.shards.resize_with(SHARDS, CoinMap::default);
+        for (outpoint, _) in diff.spent() {
+            let at = self.shard_of(outpoint);
+            self.shards[at].remove(outpoint);
+        }
+        for (outpoint, coin) in diff.created() {
+            let at = self.shard_of(outpoint);
+            let shard = &mut self.shards[at];
+            // Removals leave tombstones, so a table can be full well below its original capacity.
+            if shard.len() == shard.capacity() && shard.len() >= SHARD_COINS / 2 {
+                make_room(shard);
+            }
+            match PackedCoin::new(coin) {
+                Some(coin) => shard.insert(*outpoint, coin),
+                None => shard.remove(outpoint),
+            };
+        }
+    }
+
+    /// The first shard gets twice the share of the last. Equal shards would all double their memory
+    /// at the same time.
+    fn shard_of(&self, outpoint: &OutPoint) -> usize {
+        const ONE: u64 = 1 << 16;
+        let x = self.hasher.hash_one(outpoint) % ONE;
+        (SHARDS as u64 * x * (x + 2 * ONE) / (3 * ONE * ONE)) as usize
+    }
+
+    /// Empties the cache and frees its memory.
+    pub fn clear(&mut self) {
+        self.shards = Vec::new();
+    }
+}
+
+/// Rebuilds a full table at the maximum size, without tombstones and without its oldest coins.
+fn make_room(shard: &mut CoinMap<PackedCoin>) {
+    let mut coins = Vec::from_iter(shard.drain());
+    if coins.len() > KEPT_COINS {
+        coins.select_nth_unstable_by_key(KEPT_COINS, |(_, coin)| Reverse(coin.code));
+        coins.truncate(KEPT_COINS);
+    }
+    shard.reserve(SHARD_COINS);
+    shard.extend(coins);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashMap;
+
+    use proptest::prelude::*;
+    use quarry_core::primitives::Txid;
+
+    use super::*;
+
+    fn coin(height: u32) -> Coin {
+        Coin {
+            value: Amount::ZERO,
+            pubkey_hash: PubkeyHash::ZERO,
+            height,
+            is_coinbase: height.is_multiple_of(3),
+        }
+    }
+
+    fn outpoint(number: u8) -> OutPoint {
+        OutPoint {
+            txid: Txid::from_bytes([number; 32]),
+            vout: 0,
+        }
+    }
+
+    proptest! {
+        /// After any sequence of UTXO changes, a cache hit returns the stored coin.
+        #[test]
+        fn cached_coin_matches_stored_coin(steps in prop::collection::vec((0_u8..40, any::<bool>()), 0..400)) {
+            let mut stored: HashMap<OutPoint, Coin> = HashMap::new();
+            let mut cache = CoinCache::default();
+            for (height, (number, also_next)) in (0..).zip(steps) {
+                let mut diff = UtxoDiff::default();
+                for number in number..=number + u8::from(also_next) {
+                    let outpoint = outpoint(number);
+                    match stored.remove(&outpoint) {
+                        Some(coin) => diff.spend(outpoint, coin),
+                        None => {
+                            stored.insert(outpoint, coin(height));
+                            diff.create(outpoint, coin(height));
+                        }
+                    }
+                }
+                cache.apply(&diff);
+                prop_assert!(cache.shards.iter().all(|shard| shard.capacity() <= SHARD_COINS));
+                for number in 0..=40 {
+                    if let Some(found) = cache.get(&outpoint(number)) {
+                        prop_assert_eq!(stored.get(&outpoint(number)), Some(&found));
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn eviction_keeps_the_newest_coins() {
+        let mut cache = CoinCache::default();
+        for number in 0..200 {
+            let mut diff = UtxoDiff::default();
+            diff.create(outpoint(number), coin(number.into()));
+            cache.apply(&diff);
+        }
+        assert_eq!(cache.get(&outpoint(0)), None);
+        for number in (0..200).rev().take(KEPT_COINS) {
+            assert_eq!(cache.get(&outpoint(number)), Some(coin(number.into())));
+        }
+        assert_eq!(size_of::<(OutPoint, PackedCoin)>(), 68);
+    }
+}

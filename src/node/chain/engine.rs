@@ -1,0 +1,335 @@
+//! The chain engine: validates and stores headers and blocks. It is synchronous and takes the
+//! current time as an argument.
+
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, RwLock};
+
+use quarry_core::consensus::{BlockValidationResult, ChainSpec, CheckedBlock};
+use quarry_core::primitives::{Block, BlockHash, BlockHeader, CoinStats, Encode, Work};
+
+use super::archive::{self, Archive};
+use super::block_index::BlockIndex;
+use super::coin_cache::CoinCache;
+use super::connect::{ChainUpdate, ConnectError, NewBlock};
+use super::error::{ChainError, SubmitError};
+use super::prepared::PreparedBlock;
+use super::script_pool::ScriptPool;
+use super::state::{SharedState, check_known_header};
+use super::verify::startup;
+use crate::events::{BlockSeen, ChainEvent, EventLog};
+use crate::storage::{BodyState, Durability, HeaderRecord, StorageError, Store};
+
+/// The result of accepting a block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BlockAccepted {
+    /// The block is on the active chain: it is the new tip or an ancestor of it.
+    NewTip {
+        /// Height of the block.
+        height: u32,
+    },
+    /// The block is stored but not active. Its branch has less work, lost a tie or lacks bodies, or
+    /// the node is shutting down and left the reorg to the next startup.
+    SideBranch {
+        /// Height of the block.
+        height: u32,
+    },
+    /// The block was already stored.
+    AlreadyKnown,
+}
+
+/// The result of accepting headers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HeadersAccepted {
+    /// Number of headers that were not known before.
+    pub new: usize,
+    /// Hash, height and chainwork of the best header afterwards.
+    pub best: (BlockHash, u32, Work),
+}
+
+/// Block index changes that are not on disk yet. They are committed together with the tip change
+/// that they cause.
+pub(super) struct PendingWrite {
+    /// The newly submitted block, if any.
+    pub block: Option<NewBlock>,
+    /// The serialization of `block`.
+    pub raw: Vec<u8>,
+    /// Blocks whose header records must be written.
+    pub changed: Vec<BlockHash>,
+    /// Whether the fsync may be skipped; see [`PreparedBlock::defer_sync`].
+    pub defer_sync: bool,
+    /// The announcement of `block`, published once it is on disk.
+    pub seen: Option<BlockSeen>,
+}
+
+impl PendingWrite {
+    /// A change of header records only.
+    pub const fn of_records(changed: Vec<BlockHash>) -> Self {
+        Self {
+            block: None,
+            raw: Vec::new(),
+            changed,
+            defer_sync: false,
+            seen: None,
+        }
+    }
+}
+
+/// The only writer of the block index and the database.
+pub(super) struct Engine {
+    pub(super) shared: Arc<SharedState>,
+    pub(super) stats: CoinStats,
+    pub(super) coins: CoinCache,
+    pub(super) sync_writes: bool,
+    /// Number of blocks committed since the last fsync.
+    pub(super) unsynced: u32,
+    /// Number of archived blocks.
+    pub(super) archived: u32,
+}
+
+impl Engine {
+    /// Loads the block index, connects the genesis block in a new database, and completes any tip
+    /// change that a crash interrupted.
+    pub fn open(
+        store: Store,
+        spec: Arc<ChainSpec>,
+        events: EventLog,
+        sync_writes: bool,
+        now: u64,
+    ) -> Result<Self, ChainError> {
+        let genesis = spec.genesis_block();
+        let genesis_hash = genesis.hash();
+        let is_new = store.headers().next().is_none();
+        let stats = if is_new {
+            startup::check_is_new(&store)?
+        } else {
+            startup::check_tip(&store, &genesis_hash)?
+        };
+        // After an upgrade, this archives nearly the whole chain.
+        let archived = archive::extend(&store, store.archived_count()?, stats.height)?;
+        let records = if is_new {
+            vec![(genesis_hash, genesis_record(&genesis))]
+        } else {
+            store.unarchived_headers()?
+        };
+        let store = Arc::new(store);
+        let loaded = BlockIndex::load(genesis_hash, Archive(Arc::clone(&store)), archived, records);
+        store.check_readable()?;
+        let block_index = loaded.map_err(|hash| {
+            ChainError::Damaged(format!("header {hash} does not connect to its parent"))
+        })?;
+        let shared = Arc::new(SharedState {
+            block_index: RwLock::new(block_index),
+            signatures: Arc::default(),
+            scripts: ScriptPool::start().map_err(ChainError::Thread)?,
+            is_shutting_down: AtomicBool::new(false),
+            manual_validity_changes: AtomicU64::new(0),
+            spec,
+            store,
+            events,
+        });
+        let mut engine = Self {
+            shared,
+            stats,
+            coins: CoinCache::default(),
+            sync_writes,
+            unsynced: 0,
+            archived,
+        };
+        if is_new {
+            engine.write_genesis(genesis, genesis_hash)?;
+        } else {
+            let tip = engine.stats.tip;
+            if !engine.shared.block_index_mut().restore_active(&tip) {
+                return Err(ChainError::Damaged(format!(
+                    "blocks below the tip {tip} are missing"
+                )));
+            }
+            engine.activate(None, now)?;
+        }
+        Ok(engine)
+    }
+
+    pub const fn shared(&self) -> &Arc<SharedState> {
+        &self.shared
+    }
+
+    /// Archives the blocks that have become old. No tip change may be in progress.
+    pub(super) fn archive_old_blocks(&mut self) -> Result<(), StorageError> {
+        let archived = archive::extend(&self.shared.store, self.archived, self.stats.height)?;
+        if std::mem::replace(&mut self.archived, archived) < archived {
+            self.shared.block_index_mut().evict(archived);
+        }
+        Ok(())
+    }
+
+    fn write_genesis(&mut self, genesis: Block, hash: BlockHash) -> Result<(), ChainError> {
+        let shared = Arc::clone(&self.shared);
+        let mut batch = shared.store.batch();
+        batch.put_header(&hash, &genesis_record(&genesis));
+        batch.put_body(&hash, 0, &genesis.to_bytes());
+        let block = CheckedBlock::trusted(Arc::new(genesis), hash);
+        let block_index = shared.block_index();
+        let mut update = ChainUpdate::new(&shared, &block_index, &self.coins, batch);
+        let connected = update.connect(&hash, Some(&NewBlock { block, hints: None }));
+        match connected.and_then(|()| update.verify()) {
+            Ok(()) => {}
+            Err(ConnectError::Storage(error)) => return Err(error.into()),
+            Err(ConnectError::Rule(_, rule)) => {
+                return Err(ChainError::Damaged(format!(
+                    "the chain spec's genesis block is invalid: {rule}"
+                )));
+            }
+        }
+        let done = update.finish(&self.stats, &hash)?;
+        shared.store.commit(done.batch, Durability::Synced)?;
+        // Give every column family an SST file: RocksDB's repair finds column families only through
+        // their SST files.
+        shared.store.flush()?;
+        self.stats = done.stats;
+        Ok(())
+    }
+
+    /// Accepts headers in order, stopping at the first invalid one. Each needs a known parent.
+    pub fn accept_headers(
+        &mut self,
+        headers: &[BlockHeader],
+        now: u64,
+    ) -> Result<HeadersAccepted, SubmitError> {
+        let shared = Arc::clone(&self.shared);
+        let mut batch = shared.store.batch();
+        let mut new = 0;
+        let mut outcome = Ok(());
+        let before = shared.block_index().best_header().1.chainwork;
+        for header in headers {
+            let hash = header.hash();
+            let validated = {
+                let block_index = shared.block_index();
+                if block_index.get(&hash).is_some() {
+                    check_known_header(&block_index, &hash).map(|()| None)
+                } else {
+                    shared
+                        .validate_header(&block_index, header, &hash, now)
+                        .map(Some)
+                }
+            };
+            match validated {
+                Ok(None) => {}
+                Ok(Some(record)) => {
+                    batch.put_header(&hash, &record);
+                    if record.height < self.archived {
+                        batch.set_side(&hash, record.height, true);
+                    }
+                    shared.block_index_mut().insert(hash, record);
+                    new += 1;
+                }
+                Err(error) => {
+                    outcome = Err(error);
+                    break;
+                }
+            }
+        }
+        // A rejection must not blame the sender for a header that this node cannot read.
+        shared.store.check_readable()?;
+        if new > 0 {
+            // No fsync: headers are cheap to download again.
+            shared.store.commit(batch, Durability::Buffered)?;
+        }
+        let best = {
+            let block_index = shared.block_index();
+            let (hash, record) = block_index.best_header();
+            (hash, record.height, record.chainwork)
+        };
+        if best.2 > before {
+            self.publish(ChainEvent::HeadersAdvanced { height: best.1 });
+        }
+        outcome.map(|()| HeadersAccepted { new, best })
+    }
+
+    /// Accepts a block whose parent header is known, and activates its chain if that is the best.
+    pub fn accept_block(
+        &mut self,
+        block: PreparedBlock,
+        now: u64,
+    ) -> Result<BlockAccepted, SubmitError> {
+        let hash = block.hash();
+        let result = self.process_block(block, &hash, now);
+        if let Err(SubmitError::Invalid(rule)) = &result {
+            self.publish(ChainEvent::Rejected {
+                hash,
+                reason: format!("{}: {rule}", rule.reject_reason()),
+            });
+        }
+        result
+    }
+
+    fn process_block(
+        &mut self,
+        mut block: PreparedBlock,
+        hash: &BlockHash,
+        now: u64,
+    ) -> Result<BlockAccepted, SubmitError> {
+        let shared = Arc::clone(&self.shared);
+        if shared.block_index().has_body(hash) {
+            check_known_header(&shared.block_index(), hash)?;
+            return Ok(BlockAccepted::AlreadyKnown);
+        }
+        self.accept_headers(&[block.block().header], now)?;
+        let checked = {
+            let block_index = shared.block_index();
+            shared.check_body(&block_index, &mut block)
+        };
+        let checked = match checked {
+            Ok(checked) => checked,
+            Err(rule) => {
+                if rule.validation_result() == BlockValidationResult::Invalid {
+                    self.persist_invalid(hash)?;
+                }
+                return Err(rule.into());
+            }
+        };
+        let tx_count = u32::try_from(checked.txids().len()).unwrap_or(u32::MAX);
+        let mut changed = shared.block_index_mut().body_stored(hash, tx_count);
+        if !changed.contains(hash) {
+            changed.push(*hash);
+        }
+        let height = shared
+            .block_index()
+            .get(hash)
+            .map_or(0, |record| record.height);
+        let pending = PendingWrite {
+            seen: Some(block.seen(height)),
+            block: Some(NewBlock {
+                block: checked,
+                hints: block.offered_hints().cloned(),
+            }),
+            defer_sync: block.is_sync_deferred(),
+            raw: block.take_raw(),
+            changed,
+        };
+        let rejected = self.activate(Some(&pending), now)?;
+        if let Some((_, rule)) = rejected.into_iter().find(|(bad, _)| bad == hash) {
+            return Err(SubmitError::Invalid(rule));
+        }
+        let block_index = shared.block_index();
+        check_known_header(&block_index, hash)?;
+        Ok(if block_index.is_active(hash) {
+            BlockAccepted::NewTip { height }
+        } else {
+            BlockAccepted::SideBranch { height }
+        })
+    }
+}
+
+fn genesis_record(genesis: &Block) -> HeaderRecord {
+    let target = genesis.header.bits.to_target();
+    HeaderRecord {
+        header: genesis.header,
+        height: 0,
+        chainwork: target.map_or(Work::ZERO, |target| target.work()),
+        base: genesis.header.bits,
+        latest_time: genesis.header.time,
+        state: BodyState::Connected,
+        received: Some(0),
+        tx_count: u32::try_from(genesis.transactions.len()).ok(),
+    }
+}

@@ -1,0 +1,148 @@
+//! Block preprocessing that needs no chain state and can run off the chain thread.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use quarry_core::consensus::{ChainSpec, CheckedBlock, RuleError, check_hashed_block_context_free};
+use quarry_core::primitives::{Block, BlockHash, DecodeError, Encode};
+
+use super::hints::{HintSource, OfferedHints};
+use crate::events::BlockSeen;
+
+/// A block with its hash and, once computed, its serialization and the result of its context-free
+/// checks.
+///
+/// Importers and block download prepare blocks on other threads, so that the chain thread does not
+/// have to decode and hash them.
+#[derive(Debug, Clone)]
+pub struct PreparedBlock {
+    block: Arc<Block>,
+    hash: BlockHash,
+    raw: Option<Vec<u8>>,
+    checked: Option<Result<CheckedBlock, RuleError>>,
+    hints: Option<OfferedHints>,
+    defer_sync: bool,
+    is_mined: bool,
+    first_seen: SystemTime,
+}
+
+impl PreparedBlock {
+    /// Wraps an unchecked block. The chain thread does all checks, starting with the proof of work.
+    pub fn received(block: Arc<Block>) -> Self {
+        Self {
+            hash: block.hash(),
+            block,
+            raw: None,
+            checked: None,
+            hints: None,
+            defer_sync: false,
+            is_mined: false,
+            first_seen: SystemTime::now(),
+        }
+    }
+
+    /// Wraps a block that this node has just mined.
+    pub(crate) fn mined(block: Block) -> Self {
+        Self {
+            is_mined: true,
+            ..Self::received(Arc::new(block))
+        }
+    }
+
+    /// The announcement to publish once the block is stored at `height`.
+    pub(super) fn seen(&self, height: u32) -> BlockSeen {
+        BlockSeen {
+            hash: self.hash,
+            parent: self.block.header.prev_block,
+            height,
+            mined: self.is_mined,
+            time: self.first_seen,
+        }
+    }
+
+    /// Allows the chain to skip the fsync for this block. Use it when another block follows
+    /// immediately: the last block's fsync covers the earlier ones.
+    #[must_use]
+    pub fn defer_sync(self) -> Self {
+        Self {
+            defer_sync: true,
+            ..self
+        }
+    }
+
+    /// Decodes and hashes a block and runs the context-free checks. Keeps `raw` for storage.
+    ///
+    /// # Errors
+    /// Fails only if the bytes do not decode. A rule violation is reported on submission, after the
+    /// header has been validated.
+    pub fn decode(spec: &ChainSpec, raw: Vec<u8>) -> Result<Self, DecodeError> {
+        let (block, txids) = Block::from_bytes_hashed(&raw)?;
+        let (block, hash) = (Arc::new(block), block_hash(&raw));
+        let hashed = CheckedBlock::hashed(Arc::clone(&block), hash, txids, raw.len());
+        Ok(Self {
+            checked: Some(check_hashed_block_context_free(spec, hashed)),
+            block,
+            hash,
+            raw: Some(raw),
+            hints: None,
+            defer_sync: false,
+            is_mined: false,
+            first_seen: SystemTime::now(),
+        })
+    }
+
+    /// Attaches the concatenated verification hints that `source` sent with the block. Empty means
+    /// none. Any other length than one hint per non-coinbase input marks `source` as failed.
+    #[must_use]
+    pub(crate) fn with_hints(self, hints: &[u8], source: &HintSource) -> Self {
+        Self {
+            hints: OfferedHints::parse(&self.block, hints, source),
+            ..self
+        }
+    }
+
+    /// The unverified hints that came with the block.
+    pub(super) const fn offered_hints(&self) -> Option<&OfferedHints> {
+        self.hints.as_ref()
+    }
+
+    /// The block.
+    pub const fn block(&self) -> &Arc<Block> {
+        &self.block
+    }
+
+    /// The serialized size, or 0 if the serialization is not cached.
+    pub fn raw_len(&self) -> usize {
+        self.raw.as_ref().map_or(0, Vec::len)
+    }
+
+    /// The block hash.
+    pub const fn hash(&self) -> BlockHash {
+        self.hash
+    }
+
+    /// Whether [`Self::defer_sync`] was called.
+    pub(super) const fn is_sync_deferred(&self) -> bool {
+        self.defer_sync
+    }
+
+    /// Runs the context-free checks, or returns their cached result.
+    pub(super) fn check(&mut self, spec: &ChainSpec) -> Result<CheckedBlock, RuleError> {
+        let (block, hash) = (&self.block, self.hash);
+        let checked = self.checked.get_or_insert_with(|| {
+            let hashed = CheckedBlock::trusted(Arc::clone(block), hash);
+            check_hashed_block_context_free(spec, hashed)
+        });
+        checked.clone()
+    }
+
+    /// Takes the cached consensus serialization, or computes it.
+    pub(super) fn take_raw(&mut self) -> Vec<u8> {
+        self.raw.take().unwrap_or_else(|| self.block.to_bytes())
+    }
+}
+
+fn block_hash(raw: &[u8]) -> BlockHash {
+    let header = &raw[..quarry_core::primitives::HEADER_LEN];
+    BlockHash::from_bytes(quarry_core::primitives::sha256d(header))
+}

@@ -1,0 +1,514 @@
+//! [`ChainReader`]: concurrent read access to the block index and the database.
+//!
+//! Block index queries are fast: an old header costs two point lookups in the database, and an
+//! unknown hash a check of its Bloom filters. Methods that return a [`StorageError`] can read much
+//! more, so async callers must use `spawn_blocking`.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use quarry_core::consensus::{ChainSpec, HeaderChain, ParentContext};
+use quarry_core::primitives::{
+    Block, BlockHash, BlockHeader, BlockUndo, Coin, CoinStats, OutPoint, PubkeyHash, Transaction,
+    Txid, Work,
+};
+
+use super::block_index::ChainTip;
+use super::error::SubmitError;
+use super::state::SharedState;
+use crate::storage::{BodyState, HistoryEntry, StorageError, Store};
+
+/// Number of consecutive hashes at the start of a block locator, before the step size doubles.
+const LOCATOR_DENSE: u32 = 10;
+
+/// The tip of the active chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Tip {
+    /// The block hash.
+    pub hash: BlockHash,
+    /// The block height.
+    pub height: u32,
+    /// The block header.
+    pub header: BlockHeader,
+    /// Cumulative work of the chain.
+    pub chainwork: Work,
+    /// Median time past: the median timestamp of this block and its ten predecessors.
+    pub median_time_past: u32,
+}
+
+/// A block index entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HeaderInfo {
+    /// The block hash.
+    pub hash: BlockHash,
+    /// The header.
+    pub header: BlockHeader,
+    /// The block height.
+    pub height: u32,
+    /// Cumulative work up to and including this block.
+    pub chainwork: Work,
+    /// The block's validation status.
+    pub state: BodyState,
+    /// Whether the block or one of its ancestors is invalid.
+    pub is_invalid: bool,
+    /// Whether the block is on the active chain.
+    pub in_active_chain: bool,
+    /// Median time past: the median timestamp of this block and its ten predecessors.
+    pub median_time_past: u32,
+    /// Number of transactions, if the body is stored.
+    pub tx_count: Option<u32>,
+}
+
+/// A confirmed transaction and its location in the active chain.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TxLocation {
+    /// The transaction.
+    pub tx: Transaction,
+    /// Hash of the containing block.
+    pub block: BlockHash,
+    /// Height of the containing block.
+    pub height: u32,
+    /// Index of the transaction in the block.
+    pub index: u32,
+}
+
+/// An iterator over the UTXO set, ordered by outpoint.
+pub type AllCoins<'a> = Box<dyn Iterator<Item = Result<(OutPoint, Coin), StorageError>> + 'a>;
+
+/// A cloneable, read-only view of the chain.
+#[derive(Clone)]
+pub struct ChainReader {
+    shared: Arc<SharedState>,
+}
+
+impl ChainReader {
+    pub(super) const fn new(shared: Arc<SharedState>) -> Self {
+        Self { shared }
+    }
+
+    pub(super) const fn shared(&self) -> &Arc<SharedState> {
+        &self.shared
+    }
+
+    pub(super) fn store(&self) -> &Store {
+        &self.shared.store
+    }
+
+    /// The network's parameters.
+    pub fn spec(&self) -> &Arc<ChainSpec> {
+        &self.shared.spec
+    }
+
+    /// The tip of the active chain.
+    pub fn tip(&self) -> Tip {
+        let block_index = self.shared.block_index();
+        let (hash, record) = block_index.tip();
+        Tip {
+            hash,
+            height: record.height,
+            header: record.header,
+            chainwork: record.chainwork,
+            median_time_past: block_index.median_time_past(&hash),
+        }
+    }
+
+    /// Number of tip updates since startup. If it is equal before and after a series of queries,
+    /// they all saw the same chain.
+    pub fn tip_change_count(&self) -> u64 {
+        self.shared.block_index().change_counts().0
+    }
+
+    /// Number of tip updates since startup that disconnected blocks. If it is equal before and
+    /// after a series of queries, the chain only grew in between.
+    pub fn rollback_count(&self) -> u64 {
+        self.shared.block_index().change_counts().1
+    }
+
+    /// The valid header with the most work; its body may be missing.
+    pub fn best_header(&self) -> HeaderInfo {
+        let hash = self.shared.block_index().best_header().0;
+        self.header_info(&hash)
+            .expect("headers are never removed from the block index")
+    }
+
+    /// How often `invalidateblock` and `reconsiderblock` have run since startup. They publish no
+    /// event unless the tip changes.
+    pub(crate) fn manual_validity_changes(&self) -> u64 {
+        self.shared.manual_validity_changes.load(Ordering::Acquire)
+    }
+
+    /// Looks up a header in the block index.
+    pub fn header_info(&self, hash: &BlockHash) -> Option<HeaderInfo> {
+        let block_index = self.shared.block_index();
+        let (record, median_time_past, in_active_chain) = block_index.describe(hash)?;
+        Some(HeaderInfo {
+            hash: *hash,
+            header: record.header,
+            height: record.height,
+            chainwork: record.chainwork,
+            state: record.state,
+            is_invalid: block_index.is_invalid(hash),
+            in_active_chain,
+            median_time_past,
+            tx_count: record.tx_count,
+        })
+    }
+
+    /// Returns a [`HeaderChain`] ending at a known header, for validating its successors without
+    /// storing them.
+    pub fn header_chain(&self, hash: &BlockHash) -> Option<HeaderChain> {
+        self.shared.block_index().header_chain(hash)
+    }
+
+    /// Number of headers in the block index.
+    pub fn header_count(&self) -> usize {
+        self.shared.block_index().len()
+    }
+
+    /// The hash of the active chain's block at a height.
+    pub fn hash_at(&self, height: u32) -> Option<BlockHash> {
+        self.shared.block_index().active_at(height)
+    }
+
+    /// The ancestor of a known header at `height`, or `None` if `height` is above the header.
+    pub fn ancestor(&self, hash: &BlockHash, height: u32) -> Option<BlockHash> {
+        self.shared.block_index().ancestor(hash, height)
+    }
+
+    /// Median time past of the active chain's block at `height`, or 0 above the tip.
+    pub fn median_time_at(&self, height: u32) -> u32 {
+        let block_index = self.shared.block_index();
+        block_index
+            .active_at(height)
+            .map_or(0, |hash| block_index.median_time_past(&hash))
+    }
+
+    /// Cumulative transaction count of the active chain up to and including `height`, or 0 above
+    /// the tip.
+    pub fn transactions_up_to(&self, height: u32) -> u64 {
+        let block_index = self.shared.block_index();
+        block_index
+            .active_at(height)
+            .map_or(0, |hash| block_index.transactions_up_to(&hash))
+    }
+
+    /// The context for validating a child of the tip.
+    pub fn parent_context(&self) -> ParentContext {
+        let block_index = self.shared.block_index();
+        block_index
+            .parent_context(&block_index.tip().0)
+            .expect("the tip is in the block index")
+    }
+
+    /// All chain tips, highest first (`getchaintips`).
+    pub fn tips(&self) -> Vec<ChainTip> {
+        self.tips_from(0)
+    }
+
+    /// Like [`Self::tips`], but skips side branches that end below height `lowest` at no cost.
+    pub fn tips_from(&self, lowest: u32) -> Vec<ChainTip> {
+        self.shared.block_index().tips(lowest)
+    }
+
+    /// A block locator for the active chain: hashes from the tip back to the genesis block,
+    /// consecutive at first and then in doubling steps. A peer uses it to find the fork point.
+    pub fn locator(&self) -> Vec<BlockHash> {
+        let block_index = self.shared.block_index();
+        let mut locator = Vec::new();
+        let mut height = block_index.tip().1.height;
+        let mut step = 1_u32;
+        while let Some(hash) = block_index.active_at(height) {
+            locator.push(hash);
+            if height == 0 {
+                break;
+            }
+            if locator.len() >= LOCATOR_DENSE as usize {
+                step = step.saturating_mul(2);
+            }
+            height = height.saturating_sub(step);
+        }
+        locator
+    }
+
+    /// Serves a headers request: up to `max` active-chain headers after the first `locator` hash on
+    /// the active chain, up to and including `stop`.
+    pub fn headers_after(
+        &self,
+        locator: &[BlockHash],
+        stop: &BlockHash,
+        max: usize,
+    ) -> Vec<BlockHeader> {
+        let block_index = self.shared.block_index();
+        let shared = locator.iter().find(|hash| block_index.is_active(hash));
+        let start = shared
+            .and_then(|hash| block_index.get(hash))
+            .map_or(1, |record| record.height + 1);
+        let mut headers = Vec::new();
+        for height in (start..).take(max) {
+            let Some(hash) = block_index.active_at(height) else {
+                break;
+            };
+            headers.extend(block_index.get(&hash).map(|record| record.header));
+            if hash == *stop {
+                break;
+            }
+        }
+        headers
+    }
+
+    /// Up to `max` blocks with missing bodies on the chain that ends at `hash`, lowest first.
+    pub fn missing_blocks_towards(&self, hash: &BlockHash, max: usize) -> Vec<(u32, BlockHash)> {
+        self.shared.block_index().missing_bodies_towards(hash, max)
+    }
+
+    /// Validates a header without storing it, to decide whether its block may be relayed. `now` is
+    /// the Unix time in seconds.
+    ///
+    /// # Errors
+    /// The error that [`submit_headers`](super::ChainHandle::submit_headers) would return.
+    pub fn check_header(&self, header: &BlockHeader, now: u64) -> Result<(), SubmitError> {
+        self.shared.check_header(header, now)
+    }
+
+    /// Reads a block.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn block(&self, hash: &BlockHash) -> Result<Option<Block>, StorageError> {
+        self.store().body(hash)
+    }
+
+    /// Like [`Self::block`]. Blocks are stored by height, so a scan with this reads sequentially.
+    pub(crate) fn block_at(
+        &self,
+        hash: &BlockHash,
+        height: u32,
+    ) -> Result<Option<Block>, StorageError> {
+        self.store().body_at(hash, height)
+    }
+
+    /// Returns up to `count` hashes of known headers that are displayed with `tail` at the end.
+    pub(crate) fn hashes_ending_in(
+        &self,
+        tail: &[u8],
+        count: usize,
+    ) -> Result<Vec<BlockHash>, StorageError> {
+        self.store().hashes_ending_in(tail, count)
+    }
+
+    /// Reads a block's consensus serialization.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn raw_block(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
+        self.store().raw_body(hash)
+    }
+
+    /// Reads the concatenated verification hints of a block. `None` if it was stored without hints.
+    pub(crate) fn hints(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
+        self.store().hints(hash)
+    }
+
+    /// Reads the undo data of an active-chain block: the coins that it spent, in block order.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn undo(&self, hash: &BlockHash) -> Result<Option<BlockUndo>, StorageError> {
+        self.store().undo(hash)
+    }
+
+    /// Looks up UTXOs in one batched read. The results are in the order of `outpoints`.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn coins(&self, outpoints: &[OutPoint]) -> Result<Vec<Option<Coin>>, StorageError> {
+        self.store().coins(outpoints)
+    }
+
+    /// Reads the UTXOs of an address.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn address_coins(&self, hash: &PubkeyHash) -> Result<Vec<(OutPoint, Coin)>, StorageError> {
+        self.store().address_coins(hash)
+    }
+
+    /// Reads the confirmed transactions of an address from height `from` on, oldest first, as
+    /// `(height, index in block, txid)`.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn address_history(
+        &self,
+        hash: &PubkeyHash,
+        from: u32,
+    ) -> Result<Vec<HistoryEntry>, StorageError> {
+        self.store().history_since(hash, from, usize::MAX)
+    }
+
+    /// Like [`Self::address_history`], in constant memory.
+    pub(crate) fn each_history_since(
+        &self,
+        hash: &PubkeyHash,
+        from: u32,
+    ) -> impl Iterator<Item = Result<HistoryEntry, StorageError>> {
+        self.store().each_history_since(hash, from)
+    }
+
+    /// Like [`Self::address_coins`], in constant memory.
+    #[doc(hidden)]
+    pub fn each_address_coin(
+        &self,
+        hash: &PubkeyHash,
+    ) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> {
+        self.store().each_address_coin(hash)
+    }
+
+    /// Whether any confirmed transaction pays to or spends from an address.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn has_history(&self, hash: &PubkeyHash) -> Result<bool, StorageError> {
+        Ok(!self.store().history_since(hash, 0, 1)?.is_empty())
+    }
+
+    /// Reads a page of an address's history, newest first: up to `count` transactions before the
+    /// position `(height, index in block)`, or the newest ones if `before` is `None`.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn history_before(
+        &self,
+        hash: &PubkeyHash,
+        before: Option<(u32, u32)>,
+        count: usize,
+    ) -> Result<Vec<HistoryEntry>, StorageError> {
+        self.store().history_before(hash, before, count)
+    }
+
+    /// Counts the transactions in an address's history by scanning all of them.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn history_len(&self, hash: &PubkeyHash) -> Result<usize, StorageError> {
+        self.store().history_len(hash)
+    }
+
+    /// Returns the number of an address's UTXOs and their total in satoshis. Scans them in constant
+    /// memory.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn address_sum(&self, hash: &PubkeyHash) -> Result<(usize, u128), StorageError> {
+        let mut coins = self.store().each_address_coin(hash);
+        coins.try_fold((0, 0), |(count, sum), coin| {
+            let (_, coin) = coin?;
+            Ok((count + 1, sum + u128::from(coin.value.units())))
+        })
+    }
+
+    /// Looks up a confirmed transaction.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn transaction(&self, txid: &Txid) -> Result<Option<TxLocation>, StorageError> {
+        let Some(record) = self.store().transaction(txid)? else {
+            return Ok(None);
+        };
+        let Some(tx) = self
+            .store()
+            .body_transaction(&record.block, record.index as usize)?
+        else {
+            return Ok(None);
+        };
+        let height = self
+            .header_info(&record.block)
+            .map_or(0, |info| info.height);
+        Ok(Some(TxLocation {
+            tx,
+            block: record.block,
+            height,
+            index: record.index,
+        }))
+    }
+
+    /// Finds the confirmed transaction that spends an output, with the hash of its block.
+    ///
+    /// The spender is in the history of the output's address. An unspent or unknown output costs
+    /// no block read. A spent one costs the block that created it, and each block up to the
+    /// spender's in which a transaction other than the coinbase uses the address.
+    pub(crate) fn spender(
+        &self,
+        outpoint: &OutPoint,
+    ) -> Result<Option<(Transaction, BlockHash)>, StorageError> {
+        if self.coins(&[*outpoint])?.iter().any(Option::is_some) {
+            return Ok(None);
+        }
+        let Some(funding) = self.transaction(&outpoint.txid)? else {
+            return Ok(None);
+        };
+        let output = funding.tx.outputs.get(outpoint.vout as usize);
+        let Some(owner) = output.and_then(|output| output.script_pubkey.as_p2pkh()) else {
+            return Ok(None);
+        };
+        let spends = |tx: &Transaction| {
+            let mut inputs = tx.inputs.iter();
+            inputs.any(|input| input.previous_output == *outpoint)
+        };
+        let mut searched_height = None;
+        for entry in self.store().each_history_since(&owner, funding.height) {
+            let (height, index, txid) = entry?;
+            if index == 0 || searched_height.replace(height) == Some(height) {
+                continue;
+            }
+            // The transaction index is written together with the history, but the block index is
+            // updated afterwards. The record is missing if a reorg has just removed it.
+            let Some(record) = self.store().transaction(&txid)? else {
+                continue;
+            };
+            let block = self.block(&record.block)?;
+            if let Some(tx) = block.and_then(|block| block.transactions.into_iter().find(spends)) {
+                return Ok(Some((tx, record.block)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns an iterator over a snapshot of the UTXO set, with the statistics of that snapshot.
+    /// Blocks connected later do not affect it.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn all_coins(&self) -> Result<(CoinStats, AllCoins<'_>), StorageError> {
+        loop {
+            // A RocksDB iterator sees the state at its creation. Compare sequence numbers rather
+            // than statistics, which would miss a reorg away from the tip and back.
+            let store = self.store();
+            let before = store.sequence();
+            let stats = self.coin_stats()?;
+            let coins = store.all_coins();
+            if store.sequence() == before {
+                return Ok((stats, Box::new(coins)));
+            }
+        }
+    }
+
+    /// Writes a consistent copy of the database to `dir`, which must not exist.
+    pub(crate) fn checkpoint(&self, dir: &Path) -> Result<(), StorageError> {
+        self.store().checkpoint(dir)
+    }
+
+    /// Bytes used by RocksDB's memtables and block cache. Does not touch the disk.
+    pub fn database_memory(&self) -> u64 {
+        self.store().memory()
+    }
+
+    /// Reads the UTXO set statistics.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn coin_stats(&self) -> Result<CoinStats, StorageError> {
+        Ok(self.store().coin_stats()?.unwrap_or(CoinStats::EMPTY))
+    }
+}

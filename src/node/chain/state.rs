@@ -1,0 +1,136 @@
+//! State shared by the engine and its readers, and the header and body checks that depend on the
+//! block index.
+
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use quarry_core::consensus::{
+    ChainSpec, CheckedBlock, ParentContext, RuleError, check_block_contextual,
+    check_header_context_free, check_header_contextual, required_bits,
+};
+use quarry_core::primitives::{BlockHash, BlockHeader, Work};
+
+use super::block_index::BlockIndex;
+use super::error::SubmitError;
+use super::prepared::PreparedBlock;
+use super::script_pool::ScriptPool;
+use super::signature_cache::SignatureCache;
+use crate::events::EventLog;
+use crate::storage::{BodyState, HeaderRecord, Store};
+
+/// The block index, database, event log and caches of an open chain.
+pub(super) struct SharedState {
+    pub spec: Arc<ChainSpec>,
+    pub store: Arc<Store>,
+    pub block_index: RwLock<BlockIndex>,
+    pub events: EventLog,
+    pub signatures: Arc<SignatureCache>,
+    pub scripts: ScriptPool,
+    /// Set at shutdown: multi-block tip changes are then neither started nor continued.
+    pub is_shutting_down: AtomicBool,
+    /// See [`ChainReader::manual_validity_changes`](super::ChainReader::manual_validity_changes).
+    pub manual_validity_changes: AtomicU64,
+}
+
+impl SharedState {
+    /// Readers must hold this lock only for lookups, never while waiting or reading a block.
+    pub fn block_index(&self) -> RwLockReadGuard<'_, BlockIndex> {
+        self.block_index
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn block_index_mut(&self) -> RwLockWriteGuard<'_, BlockIndex> {
+        self.block_index
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Validates a header without storing it, to decide whether its block may be relayed.
+    pub fn check_header(&self, header: &BlockHeader, now: u64) -> Result<(), SubmitError> {
+        let hash = header.hash();
+        let block_index = self.block_index();
+        if block_index.get(&hash).is_some() {
+            return check_known_header(&block_index, &hash);
+        }
+        self.validate_header(&block_index, header, &hash, now)
+            .map(|_| ())
+    }
+
+    pub fn validate_header(
+        &self,
+        block_index: &BlockIndex,
+        header: &BlockHeader,
+        hash: &BlockHash,
+        now: u64,
+    ) -> Result<HeaderRecord, SubmitError> {
+        let spec = &self.spec;
+        // Check the proof of work first, so that reaching the later checks is costly for an
+        // attacker.
+        check_header_context_free(spec, header, hash)?;
+        let parent = header.prev_block;
+        let context = block_index
+            .parent_context(&parent)
+            .ok_or(SubmitError::UnknownParent(parent))?;
+        if block_index.is_invalid(&parent) {
+            return Err(SubmitError::InvalidParent(parent));
+        }
+        check_header_contextual(spec, header, &context, now)?;
+        let parent_work = block_index
+            .get(&parent)
+            .map_or(Work::ZERO, |record| record.chainwork);
+        header_record(spec, header, &context, parent_work)
+    }
+
+    /// Runs the block checks that do not need the UTXO set. The header must be validated already.
+    pub fn check_body(
+        &self,
+        block_index: &BlockIndex,
+        block: &mut PreparedBlock,
+    ) -> Result<CheckedBlock, RuleError> {
+        let checked = block.check(&self.spec)?;
+        let context = block_index.parent_context(&block.block().header.prev_block);
+        let context = context.expect("the parent of a validated header is known");
+        check_block_contextual(&checked, context.height + 1, context.median_time_past)?;
+        Ok(checked)
+    }
+}
+
+/// Fails if a known header is marked invalid or descends from an invalid block.
+pub(super) fn check_known_header(
+    block_index: &BlockIndex,
+    hash: &BlockHash,
+) -> Result<(), SubmitError> {
+    match block_index.get(hash) {
+        Some(record) if record.state == BodyState::Invalid => Err(SubmitError::KnownInvalid(*hash)),
+        Some(record) if block_index.is_invalid(hash) => {
+            Err(SubmitError::InvalidParent(record.header.prev_block))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Builds the block index record of a valid header.
+fn header_record(
+    spec: &ChainSpec,
+    header: &BlockHeader,
+    parent: &ParentContext,
+    parent_work: Work,
+) -> Result<HeaderRecord, SubmitError> {
+    let bits = header.bits;
+    let target = bits
+        .to_target()
+        .map_err(|reason| RuleError::TargetInvalid { bits, reason })?;
+    Ok(HeaderRecord {
+        header: *header,
+        height: parent.height + 1,
+        chainwork: parent_work
+            .checked_add(target.work())
+            .expect("no chain can hold 2^256 hashes of work"),
+        base: required_bits(spec, parent, header.time).base,
+        latest_time: parent.latest_time.max(header.time),
+        state: BodyState::HeaderOnly,
+        received: None,
+        tx_count: None,
+    })
+}

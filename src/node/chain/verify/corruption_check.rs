@@ -1,0 +1,234 @@
+//! Rules out local corruption before a block is marked invalid.
+//!
+//! A block that fails to connect is marked invalid permanently. If the real cause is a lost or
+//! corrupt UTXO in the local database, the node would reject a valid block and fork off the
+//! network. So the data used for validation is first compared with an independent copy: the body
+//! with its header, and each coin with the transaction that created it.
+
+use std::collections::HashSet;
+
+use quarry_core::consensus::RuleError;
+use quarry_core::primitives::{Block, BlockHash, Coin, Encode, OutPoint, coins_of};
+
+use super::startup::body_matches_header;
+use crate::chain::block_index::BlockIndex;
+use crate::storage::{StorageError, Store};
+
+/// Maximum bytes of block bodies read per failed block, across all its inputs. The miner of an
+/// invalid block chooses its inputs, so without a limit one block could keep every node reading for
+/// hours. If the limit is reached, the block is treated as invalid.
+const MAX_READ_BYTES: usize = 64 << 20;
+/// Maximum address history entries read per failed block.
+const MAX_HISTORY_ENTRIES: usize = 10_000;
+
+/// Cross-checks coins within the remaining read budget.
+struct CrossCheck<'s> {
+    store: &'s Store,
+    block_index: &'s BlockIndex,
+    /// The blocks disconnected before the failed block was connected.
+    disconnected: &'s [BlockHash],
+    bytes: usize,
+    entries: usize,
+}
+
+/// Checks whether local corruption explains why block `bad` violated `rule`, after the blocks in
+/// `disconnected` were disconnected. Returns `Ok` if no inconsistency is found.
+///
+/// # Errors
+/// [`StorageError::Damaged`] if the database contradicts itself, or a read error.
+pub(crate) fn check_local_corruption(
+    store: &Store,
+    block_index: &BlockIndex,
+    (bad, rule): (&BlockHash, &RuleError),
+    new_block: Option<&Block>,
+    disconnected: &[BlockHash],
+) -> Result<(), StorageError> {
+    let stored;
+    let block = match new_block.filter(|block| block.hash() == *bad) {
+        Some(block) => block,
+        None => {
+            stored = store.body(bad)?;
+            match &stored {
+                Some(block) if body_matches_header(block, bad) => block,
+                _ => {
+                    return Err(corrupt(
+                        "bodies",
+                        bad,
+                        "the body is not the one that its header commits to",
+                    ));
+                }
+            }
+        }
+    };
+    let mut cross_check = CrossCheck {
+        store,
+        block_index,
+        disconnected,
+        bytes: MAX_READ_BYTES,
+        entries: MAX_HISTORY_ENTRIES,
+    };
+    let own: HashSet<_> = block.transactions.iter().map(|tx| tx.txid()).collect();
+    let spenders = block.transactions.iter().skip(1);
+    let inputs = spenders.flat_map(|tx| &tx.inputs);
+    // Check the coin named in the error first, while the whole budget is available.
+    let named = match rule {
+        RuleError::MissingCoin { outpoint } => Some(*outpoint),
+        _ => None,
+    };
+    let others = inputs.map(|input| input.previous_output);
+    for outpoint in named.into_iter().chain(others) {
+        if cross_check.is_exhausted() {
+            break;
+        }
+        if !own.contains(&outpoint.txid) {
+            cross_check.check_coin(&outpoint)?;
+        }
+    }
+    Ok(())
+}
+
+impl CrossCheck<'_> {
+    const fn is_exhausted(&self) -> bool {
+        self.bytes == 0 || self.entries == 0
+    }
+
+    /// Reads the body of an active-chain block and charges it to the budget.
+    fn body(&mut self, hash: &BlockHash) -> Result<Block, StorageError> {
+        let missing = || corrupt("bodies", hash, "the body is missing");
+        let body = self.store.body(hash)?.ok_or_else(missing)?;
+        self.bytes = self.bytes.saturating_sub(body.encoded_len());
+        Ok(body)
+    }
+
+    /// Compares a stored coin, or its absence, with the active chain's transactions.
+    fn check_coin(&mut self, outpoint: &OutPoint) -> Result<(), StorageError> {
+        let stored = self.store.coins(&[*outpoint])?.into_iter().flatten().next();
+        let created = self.original_coin(outpoint)?;
+        let corrupt_coin = |reason| {
+            let key = format!("{}:{}", outpoint.txid, outpoint.vout);
+            Err(corrupt("coins", key, reason))
+        };
+        match (stored, created) {
+            (Some(stored), Some((created, _))) if stored != created => {
+                corrupt_coin("the UTXO differs from the transaction output that created it")
+            }
+            (Some(_), None) => {
+                corrupt_coin("the UTXO was not created by any block of the active chain")
+            }
+            (Some(_), Some(_)) => Ok(()),
+            (None, Some((_, block))) if self.disconnected.contains(&block) => Ok(()),
+            (None, Some((created, _))) => {
+                if self.may_be_spent(outpoint, &created)? {
+                    Ok(())
+                } else {
+                    corrupt_coin(
+                        "the UTXO is missing, although the active chain created it and never spent it",
+                    )
+                }
+            }
+            // Neither the coin nor its transaction exists: the block spends a nonexistent output.
+            (None, None) => Ok(()),
+        }
+    }
+
+    /// Rebuilds a coin from the active-chain transaction that created it. Also returns that
+    /// transaction's block hash.
+    fn original_coin(
+        &mut self,
+        outpoint: &OutPoint,
+    ) -> Result<Option<(Coin, BlockHash)>, StorageError> {
+        let Some(location) = self.store.transaction(&outpoint.txid)? else {
+            return Ok(None);
+        };
+        let Some(height) = self
+            .block_index
+            .get(&location.block)
+            .map(|record| record.height)
+        else {
+            return Err(corrupt("headers", location.block, "the header is missing"));
+        };
+        let block = self.body(&location.block)?;
+        if !body_matches_header(&block, &location.block) {
+            return Err(corrupt(
+                "bodies",
+                location.block,
+                "the body is not the one that its header commits to",
+            ));
+        }
+        let created = block
+            .transactions
+            .get(location.index as usize)
+            .and_then(|tx| {
+                let mut coins = coins_of(tx, outpoint.txid, height, location.index == 0);
+                coins.find(|(created, _)| created == outpoint)
+            });
+        Ok(created.map(|(_, coin)| (coin, location.block)))
+    }
+
+    /// Whether the active chain spends a coin, or the budget ran out before that was ruled out. Any
+    /// spending transaction appears in the history of the coin's address.
+    fn may_be_spent(&mut self, outpoint: &OutPoint, coin: &Coin) -> Result<bool, StorageError> {
+        // A spend removes the coin from the UTXO set and the address index atomically. This lookup
+        // therefore works even if the history is too long to scan, as a miner's may be.
+        if self
+            .store
+            .address_coin(&coin.pubkey_hash, outpoint)?
+            .is_some()
+        {
+            return Ok(false);
+        }
+        let entries = self
+            .store
+            .history_since(&coin.pubkey_hash, coin.height, self.entries)?;
+        self.entries -= entries.len();
+        for (height, index, _) in entries {
+            let Some(hash) = self.store.hash_at(height)? else {
+                return Err(corrupt("heights", height, "no block at this height"));
+            };
+            let block = self.body(&hash)?;
+            let spends = block.transactions.get(index as usize).is_some_and(|tx| {
+                let mut inputs = tx.inputs.iter();
+                inputs.any(|input| input.previous_output == *outpoint)
+            });
+            if spends && self.disconnected.contains(&hash) {
+                self.check_undo_coin(&hash, &block, outpoint, coin)?;
+            }
+            if spends || self.bytes == 0 {
+                return Ok(true);
+            }
+        }
+        Ok(self.entries == 0)
+    }
+
+    /// Checks that a block's undo data holds the coin as it was created, since disconnecting the
+    /// block restores it from there.
+    fn check_undo_coin(
+        &self,
+        hash: &BlockHash,
+        block: &Block,
+        outpoint: &OutPoint,
+        coin: &Coin,
+    ) -> Result<(), StorageError> {
+        let spenders = block.transactions.iter().skip(1);
+        let mut inputs = spenders.flat_map(|tx| &tx.inputs);
+        let location = inputs.position(|input| input.previous_output == *outpoint);
+        let undo = self.store.undo(hash)?.unwrap_or_default();
+        if location.and_then(|location| undo.spent.get(location)) == Some(coin) {
+            Ok(())
+        } else {
+            Err(corrupt(
+                "undo",
+                hash,
+                "the undo data restores a different coin than the block spent",
+            ))
+        }
+    }
+}
+
+fn corrupt(column: &'static str, key: impl ToString, reason: &str) -> StorageError {
+    StorageError::Damaged {
+        column,
+        key: key.to_string(),
+        reason: reason.to_owned(),
+    }
+}

@@ -1,0 +1,169 @@
+//! Quick consistency check of the database, run at every startup.
+//!
+//! Every commit updates all column families, so one that is behind or ahead shows at the tip. A few
+//! lookups confirm that each has the tip block's effects and that the height index ends at the tip.
+
+use quarry_core::primitives::{Block, BlockHash, CoinStats, coins_of};
+
+use crate::chain::connect::touched_addresses;
+use crate::chain::error::ChainError;
+use crate::storage::{BodyState, SCHEMA_VERSION, StorageError, Store};
+
+type Check = Result<(), ChainError>;
+
+/// Checks that the UTXO set statistics, height index, header, body, undo data and indexes agree on
+/// one tip, and that the chain starts at `genesis`. Returns the UTXO set statistics.
+///
+/// # Errors
+/// [`ChainError::Damaged`] describing the inconsistency, or a storage error.
+pub(crate) fn check_tip(store: &Store, genesis: &BlockHash) -> Result<CoinStats, ChainError> {
+    let stats = store
+        .coin_stats()?
+        .ok_or_else(|| corrupt("blocks are stored, but the UTXO set statistics are missing"))?;
+    check_heights(store, genesis, &stats)?;
+    let block = check_header_and_body(store, &stats)?;
+    check_effects(store, &stats, &block)?;
+    Ok(stats)
+}
+
+/// Checks that a database without headers is new, rather than one that lost its headers. Returns
+/// empty UTXO set statistics.
+pub(crate) fn check_is_new(store: &Store) -> Result<CoinStats, ChainError> {
+    if store.is_blank()? {
+        Ok(CoinStats::EMPTY)
+    } else {
+        Err(corrupt("blocks or UTXOs are stored, but no headers"))
+    }
+}
+
+/// Checks that every header except genesis has a known parent, the parent's height plus one, and
+/// more chainwork. It reads all headers, so it is not part of a startup.
+pub(crate) fn check_links(store: &Store, genesis: &BlockHash) -> Check {
+    let mut count = 0;
+    for entry in store.headers() {
+        let (hash, record) = entry?;
+        count += 1;
+        let fits = store
+            .header(&record.header.prev_block)?
+            .is_some_and(|parent| {
+                parent.height.checked_add(1) == Some(record.height)
+                    && parent.chainwork < record.chainwork
+            });
+        if hash != *genesis && !fits {
+            return Err(corrupt(format!(
+                "header {hash} at height {} does not connect to its parent {}",
+                record.height, record.header.prev_block
+            )));
+        }
+    }
+    if store.identity()?.schema == Some(SCHEMA_VERSION) {
+        let archived = store.archived_count()?;
+        (0..archived).try_for_each(|height| store.summary(height).map(drop))?;
+        let found = archived as usize + store.unarchived_headers()?.len();
+        if found != count {
+            return Err(corrupt(format!(
+                "{count} headers are stored, but {found} are listed"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn check_heights(store: &Store, genesis: &BlockHash, stats: &CoinStats) -> Check {
+    let at = |height: u32| -> Result<Option<BlockHash>, StorageError> { store.hash_at(height) };
+    if at(0)? != Some(*genesis) {
+        return Err(corrupt(
+            "the height index does not start with the genesis block",
+        ));
+    }
+    if at(stats.height)? != Some(stats.tip) {
+        return Err(corrupt(format!(
+            "the height index and the UTXO set disagree on the block at height {}",
+            stats.height
+        )));
+    }
+    match stats.height.checked_add(1).map(at).transpose()?.flatten() {
+        Some(next) => Err(corrupt(format!(
+            "the UTXO set is at height {}, but the height index continues with block {next}",
+            stats.height
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn check_header_and_body(store: &Store, stats: &CoinStats) -> Result<Block, ChainError> {
+    let tip = stats.tip;
+    let record = store
+        .header(&tip)?
+        .ok_or_else(|| corrupt(format!("the header of the tip {tip} is missing")))?;
+    if record.height != stats.height || record.state != BodyState::Connected {
+        return Err(corrupt(format!(
+            "the tip {tip} is recorded as {:?} at height {}, but the UTXO set is at height {}",
+            record.state, record.height, stats.height
+        )));
+    }
+    let block = store
+        .body(&tip)?
+        .ok_or_else(|| corrupt(format!("the body of the tip {tip} is missing")))?;
+    if body_matches_header(&block, &tip) {
+        Ok(block)
+    } else {
+        Err(corrupt(format!(
+            "the body of the tip {tip} does not match its header"
+        )))
+    }
+}
+
+/// Checks that every column family reflects the tip block.
+fn check_effects(store: &Store, stats: &CoinStats, block: &Block) -> Check {
+    let (tip, height) = (stats.tip, stats.height);
+    let lacks = |what: &str| {
+        Err(corrupt(format!(
+            "{what} of the tip {tip} is missing or wrong"
+        )))
+    };
+    let Some(undo) = store.undo(&tip)? else {
+        return lacks("the undo data");
+    };
+    let inputs = block.transactions.iter().skip(1).map(|tx| tx.inputs.len());
+    if undo.spent.len() != inputs.sum::<usize>() {
+        return lacks("the undo data");
+    }
+    let txids: Vec<_> = block.transactions.iter().map(|tx| tx.txid()).collect();
+    for (index, txid) in (0_u32..).zip(&txids) {
+        match store.transaction(txid)? {
+            Some(found) if found.block == tip && found.index == index => {}
+            _ => return lacks("the transaction index"),
+        }
+    }
+    for (address, index) in touched_addresses(block, &undo) {
+        let txid = &txids[index as usize];
+        if !store.has_history(&address, height, index, txid)? {
+            return lacks("the address history");
+        }
+    }
+    // The tip's coinbase outputs cannot have been spent yet.
+    let coinbase = block.transactions.first().zip(txids.first());
+    for (outpoint, coin) in coinbase
+        .iter()
+        .flat_map(|(tx, txid)| coins_of(tx, **txid, height, true))
+    {
+        if store.coins(&[outpoint])? != [Some(coin)] {
+            return lacks("a coinbase UTXO");
+        }
+        if store.address_coin(&coin.pubkey_hash, &outpoint)? != Some(coin) {
+            return lacks("an address index entry");
+        }
+    }
+    Ok(())
+}
+
+/// Whether `block` has the hash `hash` and the transactions that its header commits to.
+pub(crate) fn body_matches_header(block: &Block, hash: &BlockHash) -> bool {
+    let (root, mutated) = block.compute_merkle_root();
+    block.hash() == *hash && root == block.header.merkle_root && !mutated
+}
+
+fn corrupt(what: impl Into<String>) -> ChainError {
+    ChainError::Damaged(what.into())
+}

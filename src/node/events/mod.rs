@@ -1,0 +1,469 @@
+//! The node-wide event log: a typed, numbered, resumable stream of chain, mempool and peer events.
+//!
+//! The log is a ring buffer bounded by event count and memory. A subscriber that falls behind gets
+//! [`Lagged`] and resumes at the oldest retained event. Subscribers never slow down publishers.
+
+mod ring;
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
+
+use quarry_core::primitives::{Amount, Block, BlockHash, Transaction, Txid};
+use tokio::sync::watch;
+
+use self::ring::Ring;
+
+/// An event from any component of the node.
+#[derive(Debug, Clone)]
+pub enum Event {
+    /// The chain changed, or a block was rejected.
+    Chain(ChainEvent),
+    /// The mempool changed.
+    Mempool(MempoolEvent),
+    /// A peer connected or disconnected.
+    Peer(PeerEvent),
+}
+
+/// A change of the active chain or the block index.
+#[derive(Debug, Clone)]
+pub enum ChainEvent {
+    /// A block was connected to the active chain.
+    Connected {
+        /// Hash of the block.
+        hash: BlockHash,
+        /// Height of the block.
+        height: u32,
+        /// The block.
+        block: Arc<Block>,
+    },
+    /// A block was disconnected from the active chain.
+    Disconnected {
+        /// Hash of the block.
+        hash: BlockHash,
+        /// Height of the block.
+        height: u32,
+        /// The block.
+        block: Arc<Block>,
+    },
+    /// A reorg completed. Published after its `Disconnected` and `Connected` events.
+    Reorg {
+        /// The last block common to both branches.
+        fork: BlockHash,
+        /// Height of the fork point.
+        fork_height: u32,
+        /// The tip before the reorg.
+        old_tip: BlockHash,
+        /// The tip after the reorg.
+        new_tip: BlockHash,
+        /// Number of blocks disconnected.
+        disconnected: u32,
+        /// Number of blocks connected.
+        connected: u32,
+    },
+    /// The tip changed. Always the last event of a tip change.
+    TipChanged {
+        /// Hash of the new tip.
+        hash: BlockHash,
+        /// Height of the new tip.
+        height: u32,
+    },
+    /// The best header chain gained work.
+    HeadersAdvanced {
+        /// The height of the best header.
+        height: u32,
+    },
+    /// A block was rejected as permanently invalid.
+    Rejected {
+        /// Hash of the block.
+        hash: BlockHash,
+        /// The reject reason, followed by a description.
+        reason: String,
+    },
+}
+
+/// A change of the mempool.
+#[derive(Debug, Clone)]
+pub enum MempoolEvent {
+    /// A transaction was accepted into the mempool.
+    Added {
+        /// The transaction.
+        tx: Arc<Transaction>,
+        /// The transaction's ID.
+        txid: Txid,
+        /// The fee that the transaction pays.
+        fee: Amount,
+        /// Whether the transaction was submitted locally rather than received from a peer.
+        local: bool,
+        /// Whether the transaction still has to be relayed to peers: it is local, or it was an
+        /// orphan.
+        relay: bool,
+    },
+    /// A transaction was removed from the mempool.
+    Removed {
+        /// The transaction's ID.
+        txid: Txid,
+        /// The reason for the removal.
+        reason: RemovalReason,
+    },
+}
+
+/// The reason why a transaction was removed from the mempool.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RemovalReason {
+    /// Included in a block.
+    Confirmed,
+    /// Conflicts with a transaction in a block.
+    Conflict,
+    /// Replaced by a conflicting transaction with a higher fee (RBF).
+    Replaced,
+    /// Evicted because the mempool was full.
+    Evicted,
+    /// Exceeded the mempool expiry time.
+    Expired,
+    /// No longer valid after a reorg.
+    Reorg,
+}
+
+/// A change of the peer connections.
+#[derive(Debug, Clone)]
+pub enum PeerEvent {
+    /// A peer of this network completed the status handshake.
+    Connected {
+        /// The libp2p peer ID.
+        peer: String,
+        /// The peer's address.
+        address: String,
+        /// Whether the peer initiated the connection.
+        inbound: bool,
+    },
+    /// A peer disconnected.
+    Disconnected {
+        /// The libp2p peer ID.
+        peer: String,
+        /// The reason, as far as it is known.
+        reason: String,
+    },
+}
+
+/// A new block that the node has stored, on the active chain or on a side branch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct BlockSeen {
+    pub(crate) hash: BlockHash,
+    pub(crate) parent: BlockHash,
+    pub(crate) height: u32,
+    /// Whether this node mined the block: on its CPU, through Stratum or on demand.
+    pub(crate) mined: bool,
+    /// When the node first had the whole block, before validation.
+    pub(crate) time: SystemTime,
+}
+
+/// What `/events` says about a connected block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct BlockSummary {
+    pub(crate) hash: BlockHash,
+    pub(crate) height: u32,
+    pub(crate) transactions: usize,
+    /// The header's timestamp.
+    pub(crate) time: u32,
+}
+
+impl BlockSummary {
+    pub(crate) const fn new(hash: BlockHash, height: u32, block: &Block) -> Self {
+        Self {
+            hash,
+            height,
+            transactions: block.transactions.len(),
+            time: block.header.time,
+        }
+    }
+}
+
+/// An entry of the log. [`Event`] is a public enum and cannot gain variants, so
+/// [`EventReader::next`] returns no other entries.
+#[derive(Debug, Clone)]
+pub(crate) enum Entry {
+    /// An event and the system time at which it was published.
+    Event(Arc<Event>, SystemTime),
+    BlockSeen(Arc<BlockSeen>),
+    /// A [`ChainEvent::Connected`] without its block. Only a subscription that starts in the past
+    /// can find one, and [`EventReader::next`] reports it as missed.
+    Released(Arc<BlockSummary>, SystemTime),
+}
+
+impl From<Event> for Entry {
+    fn from(event: Event) -> Self {
+        Self::Event(Arc::new(event), SystemTime::now())
+    }
+}
+
+/// The subscriber fell behind and events were dropped. The next read resumes at the oldest retained
+/// event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("{missed} events were missed")]
+pub struct Lagged {
+    /// Number of events missed.
+    pub missed: u64,
+}
+
+/// The event log. Clones share the same log.
+#[derive(Clone)]
+pub struct EventLog {
+    ring: Arc<Mutex<Ring>>,
+    /// Sequence number of the next event, used to wake subscribers.
+    next: watch::Sender<u64>,
+    tip_changes: watch::Sender<()>,
+}
+
+impl Default for EventLog {
+    fn default() -> Self {
+        Self {
+            ring: Arc::default(),
+            next: watch::Sender::new(0),
+            tip_changes: watch::Sender::new(()),
+        }
+    }
+}
+
+impl EventLog {
+    fn ring(&self) -> MutexGuard<'_, Ring> {
+        // Poisoning is harmless: the ring changes only by pushes and pops.
+        self.ring.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Appends an event and wakes the subscribers.
+    pub fn publish(&self, event: Event) {
+        let is_new_tip = matches!(event, Event::Chain(ChainEvent::TipChanged { .. }));
+        self.append(event.into());
+        if is_new_tip {
+            self.tip_changes.send_replace(());
+        }
+    }
+
+    /// Returns a channel that changes with the tip. Unlike a subscription, it does not wake for other
+    /// events, and keeps no block in memory.
+    pub(crate) fn tip_changes(&self) -> watch::Receiver<()> {
+        self.tip_changes.subscribe()
+    }
+
+    /// Announces a stored block and wakes the subscribers.
+    pub(crate) fn publish_block_seen(&self, seen: BlockSeen) {
+        self.append(Entry::BlockSeen(Arc::new(seen)));
+    }
+
+    fn append(&self, entry: Entry) {
+        let next = {
+            let mut ring = self.ring();
+            ring.push(entry);
+            ring.next
+        };
+        self.next.send_replace(next);
+    }
+
+    /// Appends any number of events and wakes the subscribers once.
+    ///
+    /// `own` is the publisher's own reader. If it is up to date, it skips the new events, so that a
+    /// large batch does not make the publisher lag behind its own events.
+    pub fn publish_all(&self, events: impl IntoIterator<Item = Event>, own: &mut EventReader) {
+        let next = {
+            let mut ring = self.ring();
+            let has_read_all = own.position() == ring.next;
+            for event in events {
+                ring.push(event.into());
+            }
+            if has_read_all {
+                own.next.store(ring.next, Ordering::Relaxed);
+            }
+            ring.next
+        };
+        self.next.send_replace(next);
+    }
+
+    /// Subscribes to all future events.
+    pub fn subscribe(&self) -> EventReader {
+        self.subscribe_from(u64::MAX)
+    }
+
+    /// Subscribes from sequence number `from`, or from the next event if `from` is in the future.
+    pub fn subscribe_from(&self, from: u64) -> EventReader {
+        EventReader {
+            next: self.ring().add_cursor(from),
+            wake: self.next.subscribe(),
+            log: self.clone(),
+        }
+    }
+
+    /// The sequence number of the next event.
+    pub fn next_number(&self) -> u64 {
+        self.ring().next
+    }
+}
+
+/// A subscription: a cursor into the [`EventLog`].
+pub struct EventReader {
+    log: EventLog,
+    /// Changes only while the ring is locked.
+    next: Arc<AtomicU64>,
+    wake: watch::Receiver<u64>,
+}
+
+impl EventReader {
+    /// Waits for the next event and returns it with its sequence number.
+    ///
+    /// # Errors
+    /// [`Lagged`] if the next event was already dropped. The following call resumes after the gap.
+    pub async fn next(&mut self) -> Result<(u64, Arc<Event>), Lagged> {
+        loop {
+            if let Some(event) = only_event(self.next_entry().await) {
+                return event;
+            }
+        }
+    }
+
+    /// Returns the next event and its sequence number, if it has been published.
+    pub fn try_next(&mut self) -> Option<Result<(u64, Arc<Event>), Lagged>> {
+        std::iter::from_fn(|| self.try_next_entry()).find_map(only_event)
+    }
+
+    /// The sequence number of the next entry that this reader returns.
+    pub(crate) fn position(&self) -> u64 {
+        self.next.load(Ordering::Relaxed)
+    }
+
+    /// Like [`Self::next`], for entries of every kind.
+    pub(crate) async fn next_entry(&mut self) -> Result<(u64, Entry), Lagged> {
+        loop {
+            // Mark before checking, so that an event published in between still wakes the wait
+            // below.
+            self.wake.mark_unchanged();
+            if let Some(found) = self.try_next_entry() {
+                return found;
+            }
+            if self.wake.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
+    /// Like [`Self::try_next`], for entries of every kind.
+    pub(crate) fn try_next_entry(&mut self) -> Option<Result<(u64, Entry), Lagged>> {
+        self.log.ring().read(&self.next)
+    }
+}
+
+/// What a reader of public events gets for an entry, if anything.
+fn only_event(entry: Result<(u64, Entry), Lagged>) -> Option<Result<(u64, Arc<Event>), Lagged>> {
+    match entry {
+        Ok((number, Entry::Event(event, _))) => Some(Ok((number, event))),
+        Ok((_, Entry::BlockSeen(_))) => None,
+        Ok((_, Entry::Released(..))) => Some(Err(Lagged { missed: 1 })),
+        Err(lagged) => Some(Err(lagged)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quarry_core::primitives::{Decode, HEADER_LEN, TxOut};
+
+    use super::ring::{MAX_EVENTS, RELEASE_BYTES};
+    use super::*;
+
+    fn event(height: u32) -> Event {
+        Event::Chain(ChainEvent::HeadersAdvanced { height })
+    }
+
+    /// The mempool both subscribes to the log and publishes one event per confirmed transaction. A
+    /// block with more transactions than the log retains must not make it lag, because it would
+    /// then revalidate all its entries.
+    #[test]
+    fn publisher_does_not_lag_behind_its_own_events() {
+        let log = EventLog::default();
+        let (mut own, mut other) = (log.subscribe(), log.subscribe());
+        let many = 0..=u32::try_from(MAX_EVENTS).unwrap();
+        log.publish_all(many.map(event), &mut own);
+        assert!(own.try_next().is_none());
+        assert!(matches!(other.try_next(), Some(Err(Lagged { missed: 1 }))));
+        log.publish(event(1));
+        log.publish_all([event(2)], &mut own);
+        assert!(
+            own.try_next().is_some(),
+            "an earlier unread event must not be skipped"
+        );
+    }
+
+    #[test]
+    fn blocks_are_retained_until_every_subscriber_has_read_them() {
+        let mut block = Block::from_bytes(&[0; HEADER_LEN + 1]).unwrap();
+        block.transactions.push(Transaction {
+            version: 1,
+            inputs: Vec::new(),
+            outputs: vec![TxOut {
+                value: Amount::ZERO.into(),
+                script_pubkey: vec![0; RELEASE_BYTES].into(),
+            }],
+            lock_time: 0,
+        });
+        let block = Arc::new(block);
+        let log = EventLog::default();
+        let retained_after_three_blocks = || {
+            for height in 0..3 {
+                log.publish(Event::Chain(ChainEvent::Connected {
+                    hash: BlockHash::ZERO,
+                    height,
+                    block: Arc::clone(&block),
+                }));
+            }
+            Arc::strong_count(&block) - 1
+        };
+        assert_eq!(retained_after_three_blocks(), 1);
+        let (mut fast, slow) = (log.subscribe(), log.subscribe());
+        assert_eq!(retained_after_three_blocks(), 3);
+        assert!((0..3).all(|_| fast.try_next().unwrap().is_ok()));
+        assert_eq!(retained_after_three_blocks(), 6);
+        drop(slow);
+        assert_eq!(retained_after_three_blocks(), 6);
+        assert!((0..6).all(|_| fast.try_next().unwrap().is_ok()));
+
+        let mut resumed = log.subscribe_from(1);
+        let Some(Ok((1, Entry::Released(summary, _)))) = resumed.try_next_entry() else {
+            panic!("a resumed stream must have no gap");
+        };
+        assert_eq!((summary.height, summary.transactions), (1, 1));
+        assert!(matches!(
+            resumed.try_next(),
+            Some(Err(Lagged { missed: 1 }))
+        ));
+    }
+
+    #[test]
+    fn removals_of_a_full_block_are_retained() {
+        let log = EventLog::default();
+        let mut reader = log.subscribe();
+        log.publish(event(1));
+        for _ in 0..21_000 {
+            log.publish(Event::Mempool(MempoolEvent::Removed {
+                txid: Txid::ZERO,
+                reason: RemovalReason::Confirmed,
+            }));
+        }
+        assert!(matches!(reader.try_next(), Some(Ok((0, _)))));
+    }
+
+    #[test]
+    fn subscribers_resume_by_sequence_number_and_detect_gaps() {
+        let log = EventLog::default();
+        let mut slow = log.subscribe();
+        let total = u32::try_from(MAX_EVENTS).unwrap() + 10;
+        for height in 0..total {
+            log.publish(event(height));
+        }
+        assert!(matches!(slow.try_next(), Some(Err(Lagged { missed: 10 }))));
+        assert!(matches!(slow.try_next(), Some(Ok((10, _)))));
+        let mut resumed = log.subscribe_from(u64::from(total) - 1);
+        assert!(
+            matches!(resumed.try_next(), Some(Ok((number, _))) if number == u64::from(total) - 1)
+        );
+        assert!(resumed.try_next().is_none());
+        assert!(log.subscribe_from(u64::MAX).try_next().is_none());
+    }
+}

@@ -1,0 +1,141 @@
+//! The entries that the event log retains, within limits on their number and memory.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+
+use quarry_core::primitives::Encode;
+use quarry_core::util::caches;
+
+use super::{BlockSummary, ChainEvent, Entry, Event, Lagged, MempoolEvent};
+
+/// Maximum number of retained events. A subscriber that lags further misses events.
+pub(super) const MAX_EVENTS: usize = 8_192;
+/// With [small caches](caches), further entries are retained only until every subscriber has read them.
+const SMALL_HISTORY: usize = 512;
+/// Number of mempool removals that count as one event towards `MAX_EVENTS`. They hold no
+/// transaction data, and a full block can cause 20,000 of them.
+const REMOVALS_PER_EVENT: usize = 4;
+/// Maximum serialized size of the blocks and transactions held by retained events.
+const MAX_BYTES: usize = 32 << 20;
+/// Above this size, the connected blocks that every subscriber has read give way to summaries.
+/// During initial block download, they would otherwise take more memory than anything else.
+pub(super) const RELEASE_BYTES: usize = 1 << 20;
+
+struct Retained {
+    entry: Entry,
+    bytes: usize,
+    /// Cost towards the count limit: 1 for a mempool removal or an [`Entry::BlockSeen`], and
+    /// `REMOVALS_PER_EVENT` otherwise.
+    cost: usize,
+}
+
+#[derive(Default)]
+pub(super) struct Ring {
+    retained: VecDeque<Retained>,
+    bytes: usize,
+    cost: usize,
+    /// Sequence number of the next event. The retained events immediately precede it.
+    pub(super) next: u64,
+    /// No entry before this sequence number holds a connected block.
+    released: u64,
+    /// The sequence number that each subscriber reads next.
+    cursors: Vec<Weak<AtomicU64>>,
+}
+
+impl Ring {
+    fn first(&self) -> u64 {
+        self.next - self.retained.len() as u64
+    }
+
+    /// Registers a subscriber at `from`, or at the next event if `from` is in the future.
+    pub(super) fn add_cursor(&mut self, from: u64) -> Arc<AtomicU64> {
+        let cursor = Arc::new(AtomicU64::new(from.min(self.next)));
+        self.cursors.retain(|cursor| cursor.strong_count() > 0);
+        self.cursors.push(Arc::downgrade(&cursor));
+        cursor
+    }
+
+    /// Returns the entry at `cursor` with its sequence number, and moves the cursor past it.
+    pub(super) fn read(&self, cursor: &AtomicU64) -> Option<Result<(u64, Entry), Lagged>> {
+        let (first, number) = (self.first(), cursor.load(Ordering::Relaxed));
+        if number < first {
+            cursor.store(first, Ordering::Relaxed);
+            let missed = first - number;
+            return Some(Err(Lagged { missed }));
+        }
+        let retained = self.retained.get(usize::try_from(number - first).ok()?)?;
+        cursor.store(number + 1, Ordering::Relaxed);
+        Some(Ok((number, retained.entry.clone())))
+    }
+
+    pub(super) fn push(&mut self, entry: Entry) {
+        let (bytes, cost) = match &entry {
+            Entry::Event(event, _) => match &**event {
+                Event::Mempool(MempoolEvent::Removed { .. }) => (0, 1),
+                event => (payload_size(event), REMOVALS_PER_EVENT),
+            },
+            Entry::BlockSeen(_) | Entry::Released(..) => (0, 1),
+        };
+        self.bytes += bytes;
+        if bytes > 0 && self.bytes > RELEASE_BYTES {
+            self.release_blocks();
+        }
+        self.retained.push_back(Retained { entry, bytes, cost });
+        self.cost += cost;
+        self.next += 1;
+        // The newest event stays even if it alone is over the limit.
+        while self.retained.len() > 1
+            && (self.cost > MAX_EVENTS * REMOVALS_PER_EVENT
+                || self.bytes > MAX_BYTES
+                || self.retained.len() > caches::size(usize::MAX, SMALL_HISTORY)
+                    && self.first() < self.unread())
+        {
+            if let Some(oldest) = self.retained.pop_front() {
+                self.bytes -= oldest.bytes;
+                self.cost -= oldest.cost;
+            }
+        }
+    }
+
+    /// The sequence number that the slowest subscriber reads next.
+    fn unread(&self) -> u64 {
+        let cursors = self.cursors.iter().filter_map(Weak::upgrade);
+        cursors
+            .map(|cursor| cursor.load(Ordering::Relaxed))
+            .min()
+            .unwrap_or(self.next)
+    }
+
+    /// Releases the oldest connected blocks that no subscriber still has to read.
+    fn release_blocks(&mut self) {
+        let (first, unread) = (self.first(), self.unread());
+        self.released = self.released.max(first);
+        while self.bytes > RELEASE_BYTES && self.released < unread {
+            let retained = &mut self.retained[(self.released - first) as usize];
+            self.released += 1;
+            if let Entry::Event(event, time) = &retained.entry
+                && let Event::Chain(ChainEvent::Connected {
+                    hash,
+                    height,
+                    block,
+                }) = &**event
+            {
+                let summary = BlockSummary::new(*hash, *height, block);
+                retained.entry = Entry::Released(Arc::new(summary), *time);
+                self.bytes -= std::mem::take(&mut retained.bytes);
+            }
+        }
+    }
+}
+
+/// Serialized size of the block or transaction that an event holds.
+fn payload_size(event: &Event) -> usize {
+    match event {
+        Event::Chain(
+            ChainEvent::Connected { block, .. } | ChainEvent::Disconnected { block, .. },
+        ) => block.encoded_len(),
+        Event::Mempool(MempoolEvent::Added { tx, .. }) => tx.encoded_len(),
+        Event::Chain(_) | Event::Mempool(_) | Event::Peer(_) => 0,
+    }
+}

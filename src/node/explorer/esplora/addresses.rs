@@ -1,0 +1,316 @@
+//! `/address/…` and `/scripthash/…`: totals, histories and UTXOs.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::{Path, Query, State};
+use quarry_core::keys::Address;
+use quarry_core::primitives::{PubkeyHash, Transaction, TxOut, Txid, coins_of};
+use serde::{Deserialize, Serialize};
+
+use super::ApiResult;
+use super::json::{Status, TxJson, json};
+use super::view::{View, read, unindexed};
+use crate::explorer::error::RequestError;
+use crate::explorer::index::add_transaction;
+use crate::explorer::site::Site;
+use crate::explorer::spent::spent_outputs;
+use crate::storage::AddressTotals;
+
+/// Confirmed transactions per page. Clients take a shorter page for the last one.
+const CONFIRMED_PER_PAGE: usize = 25;
+/// Maximum number of unconfirmed transactions listed.
+const MAX_UNCONFIRMED: usize = 50;
+/// Maximum number of addresses found by prefix.
+const MAX_MATCHES: usize = 10;
+
+/// How a route identifies a script.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Kind {
+    Address,
+    ScriptHash,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+pub(super) struct Params {
+    id: String,
+    last_seen: Option<Txid>,
+}
+
+/// The script that a request is about.
+#[derive(Debug, Clone, Copy)]
+enum Subject {
+    Address(Address),
+    /// The SHA-256 of the script. Unlike Electrum's, it is not reversed.
+    ScriptHash([u8; 32]),
+}
+
+impl Subject {
+    fn parse(site: &Site, kind: Kind, text: &str) -> Result<Self, RequestError> {
+        match kind {
+            Kind::Address => Address::parse(text, site.reader().spec().address_version)
+                .map(Self::Address)
+                .map_err(|error| RequestError::bad_request(format!("{error}."))),
+            Kind::ScriptHash => hex::FromHex::from_hex(text)
+                .map(Self::ScriptHash)
+                .map_err(|_| {
+                    RequestError::bad_request(
+                        "Invalid script hash: expected 64 hexadecimal digits.",
+                    )
+                }),
+        }
+    }
+
+    /// Returns the key hash, or `None` for a script hash that no transaction has paid.
+    fn owner(self, view: &View<'_>) -> Result<Option<PubkeyHash>, RequestError> {
+        Ok(match self {
+            Self::Address(address) => Some(address.pubkey_hash()),
+            Self::ScriptHash(hash) => {
+                let mined = view.branch.store.script_owner(&hash)?;
+                mined.or_else(|| view.site.mempool_log.current().script_owner(&hash))
+            }
+        })
+    }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Name {
+    Address(String),
+    ScriptHash(String),
+}
+
+#[derive(Serialize)]
+struct Summary {
+    #[serde(flatten)]
+    name: Name,
+    chain_stats: AddressTotals,
+    mempool_stats: AddressTotals,
+}
+
+pub(super) async fn summary(
+    State(site): State<Arc<Site>>,
+    Extension(kind): Extension<Kind>,
+    Path(params): Path<Params>,
+) -> ApiResult {
+    let subject = Subject::parse(&site, kind, &params.id)?;
+    read(&site, move |view| {
+        let (chain_stats, mempool_stats) = match subject.owner(view)? {
+            Some(owner) => (
+                view.branch.totals(&owner, None)?,
+                mempool_totals(view, owner)?,
+            ),
+            None => Default::default(),
+        };
+        json(Summary {
+            name: match subject {
+                Subject::Address(address) => Name::Address(address.to_string()),
+                Subject::ScriptHash(hash) => Name::ScriptHash(hex::encode(hash)),
+            },
+            chain_stats,
+            mempool_stats,
+        })
+    })
+    .await
+}
+
+fn mempool_totals(view: &View<'_>, owner: PubkeyHash) -> Result<AddressTotals, RequestError> {
+    let mut totals = HashMap::new();
+    for (_, tx) in in_mempool(view, owner)? {
+        let spent = spent_outputs(view.site, Some(view.branch), &tx)?;
+        let spent: Vec<TxOut> = spent.into_iter().flatten().collect();
+        add_transaction(&mut totals, &tx, &spent);
+    }
+    Ok(totals.remove(&owner).unwrap_or_default())
+}
+
+/// Returns the unconfirmed transactions of an address.
+fn in_mempool(
+    view: &View<'_>,
+    owner: PubkeyHash,
+) -> Result<Vec<(Txid, Arc<Transaction>)>, RequestError> {
+    let mut unconfirmed = Vec::new();
+    for (txid, tx) in view
+        .site
+        .context
+        .mempool
+        .address_transactions_blocking(owner)
+    {
+        // The mempool learns of a block shortly after it becomes the tip.
+        if view.branch.position(&txid)?.is_none() {
+            unconfirmed.push((txid, tx));
+        }
+    }
+    Ok(unconfirmed)
+}
+
+/// `?after_txid=TXID`, with which clients of mempool.space page through a history. They would
+/// request the first page for ever if it were ignored.
+#[derive(Debug, Deserialize)]
+pub(super) struct After {
+    after_txid: Option<Txid>,
+}
+
+pub(super) async fn newest(
+    State(site): State<Arc<Site>>,
+    Extension(kind): Extension<Kind>,
+    Path(params): Path<Params>,
+    Query(After { after_txid }): Query<After>,
+) -> ApiResult {
+    list(&site, kind, &params.id, move |view, owner| {
+        let mut page = unconfirmed_page(view, owner, after_txid)?;
+        page.extend(confirmed_page(view, owner, after_txid)?);
+        Ok(page)
+    })
+    .await
+}
+
+pub(super) async fn confirmed(
+    State(site): State<Arc<Site>>,
+    Extension(kind): Extension<Kind>,
+    Path(Params { id, last_seen }): Path<Params>,
+) -> ApiResult {
+    list(&site, kind, &id, move |view, owner| {
+        confirmed_page(view, owner, last_seen)
+    })
+    .await
+}
+
+pub(super) async fn unconfirmed(
+    State(site): State<Arc<Site>>,
+    Extension(kind): Extension<Kind>,
+    Path(params): Path<Params>,
+) -> ApiResult {
+    list(&site, kind, &params.id, |view, owner| {
+        unconfirmed_page(view, owner, None)
+    })
+    .await
+}
+
+pub(super) async fn utxos(
+    State(site): State<Arc<Site>>,
+    Extension(kind): Extension<Kind>,
+    Path(params): Path<Params>,
+) -> ApiResult {
+    list(&site, kind, &params.id, unspent).await
+}
+
+/// Responds with the `items` of a script, of which an unknown script has none.
+async fn list<T: Serialize>(
+    site: &Arc<Site>,
+    kind: Kind,
+    id: &str,
+    items: impl Fn(&View<'_>, PubkeyHash) -> Result<Vec<T>, RequestError> + Clone + Send + 'static,
+) -> ApiResult {
+    let subject = Subject::parse(site, kind, id)?;
+    read(site, move |view| {
+        let items = subject.owner(view)?.map(|owner| items(view, owner));
+        json(items.transpose()?.unwrap_or_default())
+    })
+    .await
+}
+
+fn unconfirmed_page(
+    view: &View<'_>,
+    owner: PubkeyHash,
+    last_seen: Option<Txid>,
+) -> Result<Vec<TxJson>, RequestError> {
+    let mut transactions = in_mempool(view, owner)?;
+    if transactions.len() > 1 {
+        let log = view.site.mempool_log.current();
+        log.sort_newest_first(&mut transactions);
+    }
+    let seen = last_seen.map_or(0, |last_seen| {
+        let index = transactions.iter().position(|(txid, _)| *txid == last_seen);
+        index.map_or(transactions.len(), |index| index + 1)
+    });
+    let page = transactions.iter().skip(seen).take(MAX_UNCONFIRMED);
+    page.map(|(_, tx)| view.describe(unindexed(tx), Status::UNCONFIRMED))
+        .collect()
+}
+
+fn confirmed_page(
+    view: &View<'_>,
+    owner: PubkeyHash,
+    last_seen: Option<Txid>,
+) -> Result<Vec<TxJson>, RequestError> {
+    let mut before = None;
+    if let Some(txid) = last_seen {
+        before = view.branch.position(&txid)?.map(|at| (at.height, at.index));
+        // Every confirmed transaction follows an unconfirmed one. After one that a reorg removed,
+        // an empty page would pass for the end of the history.
+        if before.is_none() && !view.site.context.mempool.contains_blocking(txid) {
+            return Err(RequestError::not_found(format!(
+                "Transaction {txid} not found; request the first page again."
+            )));
+        }
+    }
+    let entries = view.branch.history(&owner, before).take(CONFIRMED_PER_PAGE);
+    entries
+        .map(|entry| {
+            let (found, status) = view.find(&entry?.txid)?;
+            view.describe(found, status)
+        })
+        .collect()
+}
+
+#[derive(Serialize)]
+struct Utxo {
+    txid: Txid,
+    vout: u32,
+    status: Status,
+    value: u64,
+}
+
+/// Returns the coins of an address that no confirmed or unconfirmed transaction spends.
+fn unspent(view: &View<'_>, owner: PubkeyHash) -> Result<Vec<Utxo>, RequestError> {
+    let reader = view.site.reader();
+    let unconfirmed = in_mempool(view, owner)?;
+    let inputs = unconfirmed.iter().flat_map(|(_, tx)| &tx.inputs);
+    let spent: HashSet<_> = inputs.map(|input| input.previous_output).collect();
+    let mined = reader
+        .address_coins(&owner)?
+        .into_iter()
+        .map(|(outpoint, coin)| {
+            let block = reader.hash_at(coin.height);
+            let status = Status::of(block.and_then(|hash| reader.header_info(&hash)));
+            (outpoint, coin, status)
+        });
+    let pending = unconfirmed
+        .iter()
+        .flat_map(|(txid, tx)| coins_of(tx, *txid, 0, false))
+        .map(|(outpoint, coin)| (outpoint, coin, Status::UNCONFIRMED));
+    let coins = mined
+        .chain(pending)
+        .filter(|(outpoint, coin, _)| coin.pubkey_hash == owner && !spent.contains(outpoint));
+    let utxos = coins.map(|(outpoint, coin, status)| Utxo {
+        txid: outpoint.txid,
+        vout: outpoint.vout,
+        status,
+        value: coin.value.units(),
+    });
+    Ok(utxos.collect())
+}
+
+pub(super) async fn with_prefix(
+    State(site): State<Arc<Site>>,
+    prefix: Option<Path<String>>,
+) -> ApiResult {
+    let prefix = prefix.map(|Path(prefix)| prefix).unwrap_or_default();
+    read(&site, move |view| {
+        let version = view.site.reader().spec().address_version;
+        let mut found = Vec::new();
+        for owner in view.branch.store.addresses(&prefix) {
+            let owner = owner?;
+            if view.branch.totals(&owner, None)?.tx_count > 0 {
+                found.push(Address::new(owner, version).to_string());
+            }
+            if found.len() == MAX_MATCHES {
+                break;
+            }
+        }
+        json(found)
+    })
+    .await
+}

@@ -1,0 +1,194 @@
+//! `/block/…` and `/blocks/…`: blocks of any branch, and the active chain by height.
+
+use std::sync::Arc;
+
+use axum::extract::{Path, State};
+use axum::response::IntoResponse;
+use quarry_core::primitives::{Block, BlockHash, Transaction};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::ApiResult;
+use super::json::{WEIGHT_PER_BYTE, json, text};
+use super::view::{read, unindexed};
+use crate::chain::{ChainReader, HeaderInfo};
+use crate::explorer::error::RequestError;
+use crate::explorer::site::Site;
+
+/// Blocks per page of `/blocks`.
+const BLOCKS_PER_PAGE: usize = 10;
+/// Transactions per page of `/block/{hash}/txs`.
+const TRANSACTIONS_PER_PAGE: usize = 25;
+
+fn not_found(hash: &BlockHash) -> RequestError {
+    RequestError::not_found(format!("Block {hash} not found."))
+}
+
+fn info_of(reader: &ChainReader, hash: &BlockHash) -> Result<HeaderInfo, RequestError> {
+    reader.header_info(hash).ok_or_else(|| not_found(hash))
+}
+
+fn body_of(reader: &ChainReader, hash: &BlockHash) -> Result<Block, RequestError> {
+    reader.block(hash)?.ok_or_else(|| not_found(hash))
+}
+
+fn active_at(reader: &ChainReader, height: u32) -> Result<BlockHash, RequestError> {
+    reader.hash_at(height).ok_or_else(|| {
+        let tip = reader.tip().height;
+        RequestError::not_found(format!(
+            "No block at height {height}; the tip is at height {tip}."
+        ))
+    })
+}
+
+fn describe(reader: &ChainReader, info: &HeaderInfo) -> Result<Value, RequestError> {
+    let bytes = reader.raw_block(&info.hash)?;
+    let size = bytes.ok_or_else(|| not_found(&info.hash))?.len();
+    let header = &info.header;
+    Ok(json!({
+        "id": info.hash,
+        "height": info.height,
+        "version": header.version,
+        "timestamp": header.time,
+        "tx_count": info.tx_count,
+        "size": size,
+        "weight": size * WEIGHT_PER_BYTE,
+        "merkle_root": header.merkle_root,
+        "previousblockhash": (info.height > 0).then_some(header.prev_block),
+        "mediantime": info.median_time_past,
+        "nonce": header.nonce,
+        "bits": header.bits.0,
+        "difficulty": header.bits.to_target().map_or(0.0, |target| target.difficulty()),
+    }))
+}
+
+pub(super) async fn block(State(site): State<Arc<Site>>, Path(hash): Path<BlockHash>) -> ApiResult {
+    site.blocking(move |site| json(describe(site.reader(), &info_of(site.reader(), &hash)?)?))
+        .await
+}
+
+pub(super) async fn header(
+    State(site): State<Arc<Site>>,
+    Path(hash): Path<BlockHash>,
+) -> ApiResult {
+    text(hex::encode(
+        info_of(site.reader(), &hash)?.header.to_array(),
+    ))
+}
+
+/// An unknown block is not in the best chain, as on Blockstream's server.
+pub(super) async fn status(
+    State(site): State<Arc<Site>>,
+    Path(hash): Path<BlockHash>,
+) -> ApiResult {
+    let reader = site.reader();
+    let tip = reader.tip().hash;
+    let height = reader.header_info(&hash).map(|info| info.height);
+    let height = height.filter(|height| reader.ancestor(&tip, *height) == Some(hash));
+    json(json!({
+        "in_best_chain": height.is_some(),
+        "height": height,
+        "next_best": height.and_then(|height| reader.ancestor(&tip, height + 1)),
+    }))
+}
+
+#[derive(Debug, Clone, Copy, Deserialize)]
+pub(super) struct Page {
+    hash: BlockHash,
+    #[serde(default)]
+    start: usize,
+}
+
+pub(super) async fn transactions(
+    State(site): State<Arc<Site>>,
+    Path(Page { hash, start }): Path<Page>,
+) -> ApiResult {
+    if start % TRANSACTIONS_PER_PAGE != 0 {
+        return Err(RequestError::bad_request(format!(
+            "Invalid start index {start}: expected a multiple of {TRANSACTIONS_PER_PAGE}."
+        )));
+    }
+    read(&site, move |view| {
+        let block = body_of(view.site.reader(), &hash)?;
+        let mut page = Vec::new();
+        for tx in from_index(&block, start)?
+            .iter()
+            .take(TRANSACTIONS_PER_PAGE)
+        {
+            let txid = tx.txid();
+            let indexed = view.branch.store.transaction(&txid)?;
+            let status = view.status(view.branch.position(&txid)?);
+            page.push(view.describe(indexed.unwrap_or_else(|| unindexed(tx)), status)?);
+        }
+        json(page)
+    })
+    .await
+}
+
+/// Returns the transactions from `index` on, of which there is at least one.
+fn from_index(block: &Block, index: usize) -> Result<&[Transaction], RequestError> {
+    let rest = block.transactions.get(index..);
+    rest.filter(|rest| !rest.is_empty()).ok_or_else(|| {
+        let last = block.transactions.len().saturating_sub(1);
+        RequestError::not_found(format!(
+            "No transaction at index {index}; the last index is {last}."
+        ))
+    })
+}
+
+pub(super) async fn txids(State(site): State<Arc<Site>>, Path(hash): Path<BlockHash>) -> ApiResult {
+    site.blocking(move |site| {
+        let block = body_of(site.reader(), &hash)?;
+        json(Vec::from_iter(
+            block.transactions.iter().map(Transaction::txid),
+        ))
+    })
+    .await
+}
+
+pub(super) async fn txid(
+    State(site): State<Arc<Site>>,
+    Path((hash, index)): Path<(BlockHash, usize)>,
+) -> ApiResult {
+    site.blocking(move |site| text(from_index(&body_of(site.reader(), &hash)?, index)?[0].txid()))
+        .await
+}
+
+pub(super) async fn raw(State(site): State<Arc<Site>>, Path(hash): Path<BlockHash>) -> ApiResult {
+    site.blocking(move |site| {
+        let bytes = site.reader().raw_block(&hash)?;
+        Ok(bytes.ok_or_else(|| not_found(&hash))?.into_response())
+    })
+    .await
+}
+
+pub(super) async fn hash_at(State(site): State<Arc<Site>>, Path(height): Path<u32>) -> ApiResult {
+    text(active_at(site.reader(), height)?)
+}
+
+pub async fn list(State(site): State<Arc<Site>>, height: Option<Path<u32>>) -> ApiResult {
+    site.blocking(move |site| {
+        let reader = site.reader();
+        let first = match height {
+            Some(Path(height)) => active_at(reader, height)?,
+            None => reader.tip().hash,
+        };
+        // Following the parents keeps the list on one branch during a reorg.
+        let infos = std::iter::successors(reader.header_info(&first), |info| {
+            reader.header_info(&info.header.prev_block)
+        });
+        let blocks = infos
+            .take(BLOCKS_PER_PAGE)
+            .map(|info| describe(reader, &info));
+        json(blocks.collect::<Result<Vec<_>, _>>()?)
+    })
+    .await
+}
+
+pub(super) async fn tip_height(State(site): State<Arc<Site>>) -> ApiResult {
+    text(site.reader().tip().height)
+}
+
+pub(super) async fn tip_hash(State(site): State<Arc<Site>>) -> ApiResult {
+    text(site.reader().tip().hash)
+}

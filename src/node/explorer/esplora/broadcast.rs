@@ -1,0 +1,207 @@
+//! `POST /tx` and `POST /txs/package`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Bytes, to_bytes};
+use axum::extract::{Query, Request, State};
+use axum::http::StatusCode;
+use quarry_core::primitives::{Amount, COIN, Decode, Transaction, Txid};
+use serde::Deserialize;
+use serde_json::{Map, Number, Value, json};
+use tokio::time::timeout;
+
+use super::ApiResult;
+use super::json::{json, text};
+use crate::explorer::error::RequestError;
+use crate::explorer::regtest;
+use crate::explorer::site::Site;
+use crate::mempool::{
+    Accepted, FeeRate, PackageResult, Policy, RejectClass, RejectError, TxSource, TxSubmission,
+};
+
+/// Maximum size of a request body. The largest transaction or package that the mempool accepts has
+/// about 200,000 hexadecimal digits.
+const MAX_BODY_BYTES: usize = 256 << 10;
+/// Time that a client has to send the body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Reads the body of a request, if its sender may broadcast.
+pub(super) async fn body(site: &Site, request: Request) -> Result<Bytes, RequestError> {
+    site.config.broadcast.check(&request)?;
+    match timeout(BODY_TIMEOUT, to_bytes(request.into_body(), MAX_BODY_BYTES)).await {
+        Ok(Ok(bytes)) => Ok(bytes),
+        Ok(Err(_)) => Err(RequestError::new(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("The request body is incomplete or exceeds {MAX_BODY_BYTES} bytes."),
+        )),
+        Err(_) => Err(RequestError::new(
+            StatusCode::REQUEST_TIMEOUT,
+            "The request body did not arrive in time.",
+        )),
+    }
+}
+
+fn decode(digits: &[u8], max_fee_rate: Option<u64>) -> Result<TxSubmission, RequestError> {
+    let bytes = hex::decode(digits.trim_ascii()).map_err(|error| {
+        RequestError::bad_request(format!("TX decode failed: expected hexadecimal: {error}"))
+    })?;
+    let tx = Transaction::from_bytes(&bytes)
+        .map_err(|error| RequestError::bad_request(format!("TX decode failed: {error}")))?;
+    Ok(TxSubmission {
+        tx: Arc::new(tx),
+        max_fee_rate,
+    })
+}
+
+/// Describes a rejection, starting with Bitcoin Core's reject reason.
+fn reason(error: &RejectError) -> String {
+    format!("{}, {error}", error.reject_reason())
+}
+
+/// Waits for the blocks of the transactions `sent`, if automine is on.
+fn confirm(site: &Site, sent: &[Txid]) -> Result<(), RequestError> {
+    Ok(regtest::tools(site).map_or(Ok(()), |tools| tools.confirm(sent))?)
+}
+
+pub(super) async fn transaction(
+    State(site): State<Arc<Site>>,
+    Query(limits): Query<Limits>,
+    request: Request,
+) -> ApiResult {
+    let body = body(&site, request).await?;
+    site.blocking(move |site| {
+        let submission = decode(&body, limits.max_fee_rate()?)?;
+        let mempool = &site.context.mempool;
+        let mut results =
+            mempool.submit_with_fee_limits_blocking(vec![submission], TxSource::Local);
+        match results.pop().unwrap_or(Err(RejectError::Stopped)) {
+            Ok(accepted) => {
+                confirm(site, &[accepted.txid])?;
+                text(accepted.txid)
+            }
+            Err(error) => Err(match error.class() {
+                RejectClass::Storage => RequestError::internal(&error),
+                RejectClass::Stopped => RequestError::unavailable("The node is stopping"),
+                _ => RequestError::bad_request(reason(&error)),
+            }),
+        }
+    })
+    .await
+}
+
+/// The query parameters of a broadcast, which are those of `sendrawtransaction`.
+#[derive(Debug, Deserialize)]
+pub(super) struct Limits {
+    /// In coins/kvB; 0 for no limit.
+    maxfeerate: Option<String>,
+    /// In coins. Every value is met, because this chain allows no unspendable output.
+    maxburnamount: Option<String>,
+}
+
+impl Limits {
+    /// Checks the parameters, and returns the fee limit in sat/kvB.
+    fn max_fee_rate(&self) -> Result<Option<u64>, RequestError> {
+        if let Some(text) = &self.maxburnamount {
+            parse_coins("maxburnamount", text)?;
+        }
+        let Some(text) = &self.maxfeerate else {
+            return Ok(Some(Policy::DEFAULT_MAX_FEE_RATE));
+        };
+        let rate = parse_coins("maxfeerate", text)?.units();
+        // Such a value is probably in sat/vB, and would turn the limit off.
+        if rate >= COIN {
+            return Err(RequestError::bad_request(
+                "Invalid maxfeerate: fee rates of 1 coin/kvB or more are not accepted. The unit \
+                 is coins/kvB, so 10 sat/vB is 0.0001.",
+            ));
+        }
+        Ok((rate > 0).then_some(rate))
+    }
+}
+
+/// Parses the parameter `name` as coins. Clients print small floating-point numbers as `1e-05`.
+pub(super) fn parse_coins(name: &str, text: &str) -> Result<Amount, RequestError> {
+    // A float is displayed without an exponent, in the fewest digits that identify it.
+    let plain = match text.parse::<f64>() {
+        Ok(number) if number.is_normal() && text.contains(['e', 'E']) => number.to_string(),
+        Ok(_) | Err(_) => text.to_owned(),
+    };
+    let parsed = plain.parse();
+    parsed.map_err(|error| RequestError::bad_request(format!("Invalid {name}: {error}")))
+}
+
+/// Formats an amount as a JSON number of coins.
+pub(super) fn coins(amount: Amount) -> Option<Number> {
+    amount.to_decimal_string8().parse().ok()
+}
+
+/// Responds as Bitcoin Core's `submitpackage` does, with fees in coins.
+pub(super) async fn package(
+    State(site): State<Arc<Site>>,
+    Query(limits): Query<Limits>,
+    request: Request,
+) -> ApiResult {
+    let body = body(&site, request).await?;
+    site.blocking(move |site| {
+        let max_fee_rate = limits.max_fee_rate()?;
+        let list = serde_json::from_slice::<Vec<String>>(&body).ok();
+        let list = list.filter(|list| (1..=Policy::MAX_PACKAGE_COUNT).contains(&list.len()));
+        let list = list.ok_or_else(|| {
+            RequestError::bad_request(format!(
+                "Expected a JSON array of 1 to {} hexadecimal transactions.",
+                Policy::MAX_PACKAGE_COUNT
+            ))
+        })?;
+        let package = list
+            .iter()
+            .map(|digits| decode(digits.as_bytes(), max_fee_rate));
+        let package = package.collect::<Result<Vec<_>, _>>()?;
+        let txids: Vec<Txid> = package.iter().map(|item| item.tx.txid()).collect();
+        if !Policy::is_child_with_parents(&package, &txids) {
+            return Err(RequestError::bad_request(
+                "package topology disallowed: expected independent parents, followed by their \
+                 child",
+            ));
+        }
+        if let Some(error) = Policy::package_error(&package, &txids) {
+            return Err(RequestError::bad_request(error));
+        }
+        let outcome = site.context.mempool.submit_package_blocking(package);
+        confirm(site, &txids)?;
+        let results = txids.iter().zip(&outcome.answers).map(|(txid, result)| {
+            let described = match result {
+                Ok(accepted) => describe(accepted, &outcome),
+                Err(error) => json!({ "txid": txid, "error": reason(error) }),
+            };
+            (txid.to_string(), described)
+        });
+        let is_success = outcome.answers.iter().all(Result::is_ok);
+        json(json!({
+            "package_msg": if is_success { "success" } else { "transaction failed" },
+            "tx-results": results.collect::<Map<_, _>>(),
+            "replaced-transactions": outcome.replaced,
+        }))
+    })
+    .await
+}
+
+fn describe(accepted: &Accepted, outcome: &PackageResult) -> Value {
+    let Accepted {
+        txid, fee, size, ..
+    } = *accepted;
+    let mut fees = json!({ "base": coins(fee) });
+    let effective = match outcome.rate {
+        Some(rate) if outcome.together.contains(&txid) => Some((rate, outcome.together.clone())),
+        Some(_) | None if accepted.newly => {
+            Some((FeeRate::new(fee.units().into(), size), vec![txid]))
+        }
+        Some(_) | None => None,
+    };
+    if let Some((rate, includes)) = effective {
+        let rate = Amount::from_units(rate.per_kilobyte()).unwrap_or(Amount::MAX);
+        fees["effective-feerate"] = json!(coins(rate));
+        fees["effective-includes"] = json!(includes);
+    }
+    json!({ "txid": txid, "vsize": size, "fees": fees })
+}

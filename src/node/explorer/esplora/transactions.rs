@@ -1,0 +1,190 @@
+//! `/tx/…`: transactions, their merkle proofs and the spenders of their outputs.
+
+use std::sync::Arc;
+
+use axum::extract::{Path, State};
+use axum::response::IntoResponse;
+use quarry_core::primitives::{
+    BlockHeader, Encode, MerkleProof, OutPoint, Transaction, Txid, sha256d,
+};
+use serde::Serialize;
+use serde_json::json;
+
+use super::ApiResult;
+use super::json::{Status, json, text};
+use super::view::{View, read};
+use crate::explorer::error::RequestError;
+use crate::explorer::site::Site;
+use crate::storage::TxPosition;
+
+pub(super) async fn transaction(
+    State(site): State<Arc<Site>>,
+    Path(txid): Path<Txid>,
+) -> ApiResult {
+    read(&site, move |view| {
+        let (found, status) = view.find(&txid)?;
+        json(view.describe(found, status)?)
+    })
+    .await
+}
+
+/// An unknown transaction is unconfirmed, as on Blockstream's server.
+pub(super) async fn status(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
+    read(&site, move |view| {
+        json(view.status(view.branch.position(&txid)?))
+    })
+    .await
+}
+
+pub(super) async fn hex(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
+    read(&site, move |view| {
+        text(hex::encode(view.find(&txid)?.0.tx.to_bytes()))
+    })
+    .await
+}
+
+pub(super) async fn raw(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
+    read(&site, move |view| {
+        Ok(view.find(&txid)?.0.tx.to_bytes().into_response())
+    })
+    .await
+}
+
+pub(super) async fn merkle_proof(
+    State(site): State<Arc<Site>>,
+    Path(txid): Path<Txid>,
+) -> ApiResult {
+    read(&site, move |view| {
+        let (position, _, txids) = containing_block(view, &txid)?;
+        let merkle = merkle_branch(txids, position.index as usize);
+        json(json!({ "block_height": position.height, "merkle": merkle, "pos": position.index }))
+    })
+    .await
+}
+
+pub(super) async fn merkle_block(
+    State(site): State<Arc<Site>>,
+    Path(txid): Path<Txid>,
+) -> ApiResult {
+    read(&site, move |view| {
+        let (_, header, txids) = containing_block(view, &txid)?;
+        let proof = MerkleProof::new(header, &txids, |other| *other == txid);
+        text(hex::encode(proof.to_bytes()))
+    })
+    .await
+}
+
+/// Returns a confirmed transaction's position, and the header and txids of its block.
+fn containing_block(
+    view: &View<'_>,
+    txid: &Txid,
+) -> Result<(TxPosition, BlockHeader, Vec<Txid>), RequestError> {
+    let missing =
+        || RequestError::not_found(format!("Transaction {txid} is unknown or unconfirmed."));
+    let position = view.branch.position(txid)?.ok_or_else(missing)?;
+    let block = view.site.reader().block(&position.block)?;
+    let block = block.ok_or_else(missing)?;
+    let txids = block.transactions.iter().map(Transaction::txid).collect();
+    Ok((position, block.header, txids))
+}
+
+/// Returns the sibling of each node on the path from leaf `index` to the merkle root.
+fn merkle_branch(mut level: Vec<Txid>, mut index: usize) -> Vec<Txid> {
+    let mut branch = Vec::new();
+    while let [_, .., last] = level[..] {
+        if level.len() % 2 == 1 {
+            level.push(last);
+        }
+        branch.push(level[index ^ 1]);
+        let parent =
+            |pair: &[Txid]| sha256d([*pair[0].as_bytes(), *pair[1].as_bytes()].as_flattened());
+        level = level.chunks(2).map(parent).map(Txid::from_bytes).collect();
+        index /= 2;
+    }
+    branch
+}
+
+/// Whether an output is spent, and by which input.
+#[derive(Serialize)]
+struct Outspend {
+    spent: bool,
+    #[serde(flatten)]
+    spender: Option<Spender>,
+}
+
+#[derive(Serialize)]
+struct Spender {
+    txid: Txid,
+    vin: u32,
+    status: Status,
+}
+
+/// An unknown output is not spent, as on Blockstream's server.
+pub(super) async fn outspend(
+    State(site): State<Arc<Site>>,
+    Path((txid, vout)): Path<(Txid, u32)>,
+) -> ApiResult {
+    read(&site, move |view| {
+        json(spends(view, vec![OutPoint { txid, vout }])?.pop())
+    })
+    .await
+}
+
+pub(super) async fn outspends(State(site): State<Arc<Site>>, Path(txid): Path<Txid>) -> ApiResult {
+    read(&site, move |view| {
+        let (found, _) = view.find(&txid)?;
+        let outpoints = (0..).zip(&found.tx.outputs);
+        let outpoints = outpoints.map(|(vout, _)| OutPoint { txid, vout });
+        json(spends(view, outpoints.collect())?)
+    })
+    .await
+}
+
+fn spends(view: &View<'_>, outpoints: Vec<OutPoint>) -> Result<Vec<Outspend>, RequestError> {
+    let mempool = &view.site.context.mempool;
+    let unconfirmed = mempool.spenders_blocking(outpoints.clone());
+    let in_mempool = |txid: Txid, outpoint: &OutPoint| {
+        let tx = mempool.get_blocking(txid)?;
+        let mut inputs = (0..).zip(&tx.inputs);
+        let (vin, _) = inputs.find(|(_, input)| input.previous_output == *outpoint)?;
+        Some((txid, vin, Status::UNCONFIRMED))
+    };
+    let describe = |(outpoint, unconfirmed): (&OutPoint, Option<Txid>)| {
+        let spender = match view.branch.spender(outpoint)? {
+            Some((txid, vin, position)) => Some((txid, vin, view.status(Some(position)))),
+            None => unconfirmed.and_then(|txid| in_mempool(txid, outpoint)),
+        };
+        Ok(Outspend {
+            spent: spender.is_some(),
+            spender: spender.map(|(txid, vin, status)| Spender { txid, vin, status }),
+        })
+    };
+    outpoints.iter().zip(unconfirmed).map(describe).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use quarry_core::primitives::merkle_root;
+
+    use super::*;
+
+    #[test]
+    fn merkle_branch_of_every_leaf_leads_to_the_root() {
+        for count in 1..=9 {
+            let txids: Vec<Txid> = (0..count).map(|n| Txid::from_bytes([n; 32])).collect();
+            for (index, txid) in txids.iter().enumerate() {
+                let mut node = *txid.as_bytes();
+                for (depth, sibling) in merkle_branch(txids.clone(), index).iter().enumerate() {
+                    let mut pair = [node, *sibling.as_bytes()];
+                    pair.rotate_left(index >> depth & 1);
+                    node = sha256d(pair.as_flattened());
+                }
+                assert_eq!(
+                    node,
+                    *merkle_root(&txids).0.as_bytes(),
+                    "{index} of {count}"
+                );
+            }
+        }
+    }
+}

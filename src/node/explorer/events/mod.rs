@@ -1,0 +1,313 @@
+//! `/events`: the node's event stream as server-sent events.
+//!
+//! Event IDs have the form `<run>-<number>`; numbering restarts with each run of the node. A
+//! reconnecting browser resumes after the ID in its `Last-Event-ID` header. Other clients can
+//! resume at `?from=<run>-<number>`, or at `?from=<number>` within the current run. If the
+//! requested events are no longer buffered or the node has restarted, the stream sends a `gap`
+//! event, and the client must reload its state.
+//!
+//! A stream that does not resume starts with the ID of the latest event (number -1 if there is
+//! none), so that a client can resume even if it loses the connection before its first event.
+
+mod record;
+
+use std::convert::Infallible;
+use std::num::ParseIntError;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use axum::extract::{Query, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::sse::{Event as Message, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
+use futures::{StreamExt, stream};
+pub use record::{StreamEvent, StreamRecord};
+use serde::Deserialize;
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::site::Site;
+use crate::events::{
+    BlockSummary, ChainEvent, Entry, Event, EventReader, Lagged, MempoolEvent, PeerEvent,
+    RemovalReason,
+};
+
+/// Interval of SSE keep-alive comments, which stop proxies and clients from timing out.
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
+
+#[derive(Debug, Deserialize)]
+pub(super) struct ResumeQuery {
+    /// ID of the first event to send.
+    from: Option<String>,
+}
+
+/// An event ID as sent by a client.
+struct EventId {
+    /// The run ID, if the client gave one.
+    run: Option<u64>,
+    /// Signed, because -1 precedes the first event.
+    number: i128,
+}
+
+impl FromStr for EventId {
+    type Err = ParseIntError;
+
+    fn from_str(text: &str) -> Result<Self, ParseIntError> {
+        let (run, number) = match text.split_once('-') {
+            Some((run, number)) => (Some(u64::from_str_radix(run, 16)?), number),
+            None => (None, text),
+        };
+        let number = number.parse()?;
+        Ok(Self { run, number })
+    }
+}
+
+/// One client's subscription to the event stream.
+struct Subscriber {
+    site: Arc<Site>,
+    events: EventReader,
+    _permit: OwnedSemaphorePermit,
+}
+
+pub(super) async fn events(
+    State(site): State<Arc<Site>>,
+    Query(query): Query<ResumeQuery>,
+    headers: HeaderMap,
+) -> Response {
+    let Ok(permit) = Arc::clone(&site.subscribers).try_acquire_owned() else {
+        return (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "too many event stream subscribers; try again later\n",
+        )
+            .into_response();
+    };
+    let resume_at = match resume_at(&query, &headers) {
+        Ok(resume_at) => resume_at,
+        Err(_) => {
+            let message = "Last-Event-ID and from must be <run>-<number>\n";
+            return (StatusCode::BAD_REQUEST, message).into_response();
+        }
+    };
+    let log = site.context.chain.events();
+    let resumed = resume_at.as_ref().and_then(|id| {
+        let number = u64::try_from(id.number).ok()?;
+        let is_here = id.run.is_none_or(|run| run == site.run) && number <= log.next_number();
+        is_here.then(|| log.subscribe_from(number))
+    });
+    let (events, first) = match resumed {
+        Some(events) => (events, None),
+        None => {
+            let events = log.subscribe();
+            let first = resume_at.map_or_else(Message::default, |_| gap(None));
+            let latest = i128::from(events.position()) - 1;
+            (events, Some(Ok(first.id(event_id(&site, latest)))))
+        }
+    };
+    let subscriber = Subscriber {
+        site,
+        events,
+        _permit: permit,
+    };
+    Sse::new(stream::iter(first).chain(stream::unfold(subscriber, next)))
+        .keep_alive(KeepAlive::new().interval(KEEP_ALIVE))
+        .into_response()
+}
+
+/// Returns the ID at which to resume: the one after `Last-Event-ID`, or else `?from=`. `None` means
+/// new events only.
+fn resume_at(query: &ResumeQuery, headers: &HeaderMap) -> Result<Option<EventId>, ParseIntError> {
+    if let Some(last) = headers.get("last-event-id") {
+        let last: EventId = last.to_str().unwrap_or_default().parse()?;
+        return Ok(Some(EventId {
+            run: last.run,
+            number: last.number.saturating_add(1),
+        }));
+    }
+    query.from.as_deref().map(str::parse).transpose()
+}
+
+async fn next(mut subscriber: Subscriber) -> Option<(Result<Message, Infallible>, Subscriber)> {
+    let entry = tokio::select! {
+        () = subscriber.site.cancel.cancelled() => return None,
+        entry = subscriber.events.next_entry() => entry,
+    };
+    let message = match entry {
+        Ok((number, entry)) => {
+            let id = event_id(&subscriber.site, number.into());
+            with_record(Message::default().id(id), &describe_entry(&entry))
+        }
+        Err(Lagged { missed }) => gap(Some(missed)),
+    };
+    Some((Ok(message), subscriber))
+}
+
+fn event_id(site: &Site, number: i128) -> String {
+    format!("{:016x}-{number}", site.run)
+}
+
+fn gap(missed: Option<u64>) -> Message {
+    let record = StreamRecord {
+        event: StreamEvent::Gap { missed },
+        timestamp: timestamp(SystemTime::now()),
+    };
+    with_record(Message::default(), &record)
+}
+
+fn with_record(message: Message, record: &StreamRecord) -> Message {
+    message.event(record.name()).data(record.data())
+}
+
+/// Unix time in seconds, with microseconds.
+fn timestamp(time: SystemTime) -> f64 {
+    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    since.as_micros() as f64 / 1e6
+}
+
+fn describe_entry(entry: &Entry) -> StreamRecord {
+    let (event, time) = match entry {
+        Entry::Event(event, time) => (describe(event), *time),
+        Entry::Released(block, time) => (connected(block), *time),
+        Entry::BlockSeen(seen) => {
+            let event = StreamEvent::BlockSeen {
+                hash: seen.hash,
+                parent: seen.parent,
+                height: seen.height,
+                mined: seen.mined,
+            };
+            (event, seen.time)
+        }
+    };
+    StreamRecord {
+        event,
+        timestamp: timestamp(time),
+    }
+}
+
+fn describe(event: &Event) -> StreamEvent {
+    match event {
+        Event::Chain(event) => chain(event),
+        Event::Mempool(MempoolEvent::Added {
+            txid, fee, local, ..
+        }) => StreamEvent::TxAdded {
+            txid: *txid,
+            fee: fee.to_decimal_string8(),
+            local: *local,
+        },
+        Event::Mempool(MempoolEvent::Removed { txid, reason }) => StreamEvent::TxRemoved {
+            txid: *txid,
+            reason: reason_name(*reason).to_owned(),
+        },
+        Event::Peer(PeerEvent::Connected {
+            peer,
+            address,
+            inbound,
+        }) => StreamEvent::PeerConnected {
+            peer: peer.clone(),
+            address: address.clone(),
+            inbound: *inbound,
+        },
+        Event::Peer(PeerEvent::Disconnected { peer, reason }) => StreamEvent::PeerDisconnected {
+            peer: peer.clone(),
+            reason: reason.clone(),
+        },
+    }
+}
+
+const fn connected(block: &BlockSummary) -> StreamEvent {
+    StreamEvent::BlockConnected {
+        hash: block.hash,
+        height: block.height,
+        transactions: block.transactions,
+        time: block.time,
+    }
+}
+
+fn chain(event: &ChainEvent) -> StreamEvent {
+    match *event {
+        ChainEvent::Connected {
+            hash,
+            height,
+            ref block,
+        } => connected(&BlockSummary::new(hash, height, block)),
+        ChainEvent::Disconnected { hash, height, .. } => {
+            StreamEvent::BlockDisconnected { hash, height }
+        }
+        ChainEvent::Reorg {
+            fork,
+            fork_height,
+            old_tip,
+            new_tip,
+            disconnected,
+            connected,
+        } => StreamEvent::Reorg {
+            fork,
+            fork_height,
+            old_tip,
+            new_tip,
+            disconnected,
+            connected,
+        },
+        ChainEvent::TipChanged { hash, height } => StreamEvent::Tip { hash, height },
+        ChainEvent::HeadersAdvanced { height } => StreamEvent::Headers { height },
+        ChainEvent::Rejected { hash, ref reason } => StreamEvent::BlockRejected {
+            hash,
+            reason: reason.clone(),
+        },
+    }
+}
+
+const fn reason_name(reason: RemovalReason) -> &'static str {
+    match reason {
+        RemovalReason::Confirmed => "confirmed",
+        RemovalReason::Conflict => "conflict",
+        RemovalReason::Replaced => "replaced",
+        RemovalReason::Evicted => "evicted",
+        RemovalReason::Expired => "expired",
+        RemovalReason::Reorg => "reorg",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quarry_core::primitives::BlockHash;
+    use serde_json::json;
+
+    use super::*;
+    use crate::events::BlockSeen;
+
+    #[test]
+    fn events_carry_the_time_at_which_they_happened() {
+        let time = UNIX_EPOCH + Duration::new(1_800_000_000, 123_456_789);
+        let event = Event::Chain(ChainEvent::HeadersAdvanced { height: 3 });
+        let record = describe_entry(&Entry::Event(Arc::new(event), time));
+        assert_eq!(record.name(), "headers");
+        assert_eq!(
+            record.data(),
+            r#"{"height":3,"timestamp":1800000000.123456}"#
+        );
+        let (hash, parent) = (BlockHash::from_bytes([1; 32]), BlockHash::ZERO);
+        let seen = BlockSeen {
+            hash,
+            parent,
+            height: 1,
+            mined: true,
+            time,
+        };
+        let expected = json!({
+            "hash": hash, "parent": parent, "height": 1, "mined": true,
+            "timestamp": 1_800_000_000.123_456,
+        });
+        let record = describe_entry(&Entry::BlockSeen(Arc::new(seen)));
+        assert_eq!(record.name(), "block_seen");
+        assert_eq!(record.data(), expected.to_string());
+    }
+
+    #[test]
+    fn initial_id_of_an_empty_log_resumes_at_the_first_event() {
+        let mut headers = HeaderMap::new();
+        headers.insert("last-event-id", "00000000000000ab--1".parse().unwrap());
+        let id = resume_at(&ResumeQuery { from: None }, &headers);
+        let id = id.unwrap().unwrap();
+        assert_eq!((id.run, id.number), (Some(0xab), 0));
+    }
+}

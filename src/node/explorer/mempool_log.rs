@@ -1,0 +1,244 @@
+//! [`MempoolLog`]: what the explorer needs to know about the mempool beyond the mempool's own
+//! indexes, derived from its events.
+
+use std::cmp::Reverse;
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use quarry_core::primitives::{Amount, Encode, PubkeyHash, Transaction, Txid, sha256};
+use tokio_util::sync::CancellationToken;
+
+use crate::events::{Event, EventLog, EventReader, MempoolEvent, RemovalReason};
+use crate::mempool::MempoolHandle;
+
+/// Maximum total size of the removed transactions that are remembered: about 2,000 ordinary ones.
+/// They stay in memory only, because replacements are cheap enough to fill a disk with.
+const MAX_REMOVED_BYTES: usize = 512 << 10;
+/// Number of transactions in `/mempool/recent`.
+const MAX_RECENT: usize = 10;
+
+/// A transaction that entered the mempool, in the format of `/mempool/recent`.
+#[derive(Debug, serde::Serialize)]
+pub(super) struct Recent {
+    txid: Txid,
+    fee: Amount,
+    vsize: usize,
+    /// The sum of the outputs, in satoshis.
+    value: u64,
+}
+
+/// A transaction that left the mempool without being confirmed.
+#[derive(Debug, Clone)]
+pub(super) struct Removed {
+    pub(super) txid: Txid,
+    pub(super) tx: Arc<Transaction>,
+    pub(super) reason: RemovalReason,
+}
+
+/// The owner of each script hash, and the number of outputs that pay it.
+type Scripts = HashMap<[u8; 32], (PubkeyHash, usize)>;
+
+/// When a transaction entered the mempool, earliest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Arrival {
+    /// Before the events that the log has seen, at this Unix time.
+    Earlier(u64),
+    /// With the event of this number.
+    Event(u64),
+}
+
+/// Follows the mempool's events.
+pub(super) struct MempoolLog {
+    events: EventLog,
+    mempool: MempoolHandle,
+    state: Mutex<State>,
+}
+
+/// The mempool as of the latest event.
+pub(super) struct State {
+    unread: EventReader,
+    entries: HashMap<Txid, (Arc<Transaction>, Arrival)>,
+    /// Whether `entries` lacks transactions that predate the log or a gap in the events.
+    is_partial: bool,
+    /// The scripts that `entries` pay. Built on first use.
+    scripts: Option<Scripts>,
+    /// Newest first.
+    removed: VecDeque<Removed>,
+    removed_bytes: usize,
+    /// Newest first.
+    recent: VecDeque<Recent>,
+}
+
+impl MempoolLog {
+    pub(super) fn new(events: &EventLog, mempool: MempoolHandle) -> Self {
+        Self {
+            events: events.clone(),
+            mempool,
+            state: Mutex::new(State {
+                // The mempool may have loaded its file already.
+                unread: events.subscribe_from(0),
+                entries: HashMap::new(),
+                is_partial: true,
+                scripts: None,
+                removed: VecDeque::new(),
+                removed_bytes: 0,
+                recent: VecDeque::new(),
+            }),
+        }
+    }
+
+    /// Applies events as they are published, until `cancel` is triggered.
+    pub(super) async fn follow(&self, cancel: CancellationToken) {
+        let mut wake = self.events.subscribe();
+        while cancel.run_until_cancelled(wake.next()).await.is_some() {
+            wake = self.events.subscribe();
+            // A request that holds the lock may be blocked, and applies the events itself.
+            if let Ok(mut state) = self.state.try_lock() {
+                state.apply_events();
+            }
+        }
+    }
+
+    /// Returns the current state. Blocks.
+    pub(super) fn current(&self) -> MutexGuard<'_, State> {
+        // The mempool thread publishes its pending events before it responds.
+        self.mempool.info_blocking();
+        // Poisoning is harmless: at worst, an entry is missing.
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        state.apply_events();
+        if state.is_partial {
+            state.is_partial = false;
+            for (txid, tx, time) in self.mempool.transactions_blocking() {
+                state.insert(txid, tx, Arrival::Earlier(time));
+            }
+            state.apply_events();
+        }
+        state
+    }
+}
+
+impl State {
+    fn apply_events(&mut self) {
+        while let Some(event) = self.unread.try_next() {
+            match event.as_ref().map(|(number, event)| (number, &**event)) {
+                Ok((number, Event::Mempool(MempoolEvent::Added { tx, txid, fee, .. }))) => {
+                    self.recent.retain(|recent| recent.txid != *txid);
+                    self.recent.truncate(MAX_RECENT - 1);
+                    self.recent.push_front(Recent {
+                        txid: *txid,
+                        fee: *fee,
+                        vsize: tx.encoded_len(),
+                        value: tx.outputs.iter().map(|output| output.value.0).sum(),
+                    });
+                    self.insert(*txid, Arc::clone(tx), Arrival::Event(*number));
+                }
+                Ok((_, Event::Mempool(MempoolEvent::Removed { txid, reason }))) => {
+                    if let Some(tx) = self.remove(txid)
+                        && *reason != RemovalReason::Confirmed
+                    {
+                        self.remember(Removed {
+                            txid: *txid,
+                            tx,
+                            reason: *reason,
+                        });
+                    }
+                }
+                Ok(_) => {}
+                Err(_) => {
+                    self.entries.clear();
+                    self.scripts = None;
+                    self.is_partial = true;
+                }
+            }
+        }
+    }
+
+    fn insert(&mut self, txid: Txid, tx: Arc<Transaction>, arrival: Arrival) {
+        if let Entry::Vacant(slot) = self.entries.entry(txid) {
+            if let Some(scripts) = &mut self.scripts {
+                add_scripts(scripts, &tx);
+            }
+            slot.insert((tx, arrival));
+        }
+    }
+
+    fn remove(&mut self, txid: &Txid) -> Option<Arc<Transaction>> {
+        let (tx, _) = self.entries.remove(txid)?;
+        if let Some(scripts) = &mut self.scripts {
+            for (hash, _) in script_hashes(&tx) {
+                if let Entry::Occupied(mut script) = scripts.entry(hash) {
+                    script.get_mut().1 -= 1;
+                    if script.get().1 == 0 {
+                        script.remove();
+                    }
+                }
+            }
+        }
+        Some(tx)
+    }
+
+    fn remember(&mut self, removed: Removed) {
+        self.removed_bytes += removed.tx.encoded_len();
+        self.removed.push_front(removed);
+        while self.removed_bytes > MAX_REMOVED_BYTES
+            && let Some(oldest) = self.removed.pop_back()
+        {
+            self.removed_bytes -= oldest.tx.encoded_len();
+        }
+    }
+
+    /// Iterates over the latest transactions that left the mempool unconfirmed and are not back in
+    /// it, newest first. A block may have confirmed one since.
+    pub(super) fn removed(&self) -> impl Iterator<Item = &Removed> {
+        let removed = self.removed.iter();
+        removed.filter(|removed| !self.entries.contains_key(&removed.txid))
+    }
+
+    pub(super) fn find_removed(&self, txid: &Txid) -> Option<Removed> {
+        self.removed()
+            .find(|removed| removed.txid == *txid)
+            .cloned()
+    }
+
+    /// Iterates over the IDs of the mempool's transactions and of the removed ones.
+    pub(super) fn txids(&self) -> impl Iterator<Item = Txid> {
+        let removed = self.removed.iter().map(|removed| removed.txid);
+        self.entries.keys().copied().chain(removed)
+    }
+
+    /// Returns the key hash of a P2PKH script that a mempool transaction pays, by its SHA-256.
+    pub(super) fn script_owner(&mut self, hash: &[u8; 32]) -> Option<PubkeyHash> {
+        let scripts = self.scripts.get_or_insert_with(|| {
+            let mut scripts = HashMap::new();
+            for (tx, _) in self.entries.values() {
+                add_scripts(&mut scripts, tx);
+            }
+            scripts
+        });
+        scripts.get(hash).map(|(owner, _)| *owner)
+    }
+
+    /// Returns the transactions that entered the mempool last, newest first. As in electrs, they
+    /// include those that have left it since.
+    pub(super) const fn recent(&self) -> &VecDeque<Recent> {
+        &self.recent
+    }
+
+    /// Sorts mempool transactions by arrival, newest first.
+    pub(super) fn sort_newest_first(&self, transactions: &mut [(Txid, Arc<Transaction>)]) {
+        let arrival = |txid: &Txid| self.entries.get(txid).map(|(_, arrival)| *arrival);
+        transactions.sort_by_cached_key(|(txid, _)| Reverse(arrival(txid)));
+    }
+}
+
+fn add_scripts(scripts: &mut Scripts, tx: &Transaction) {
+    for (hash, owner) in script_hashes(tx) {
+        scripts.entry(hash).or_insert((owner, 0)).1 += 1;
+    }
+}
+
+fn script_hashes(tx: &Transaction) -> impl Iterator<Item = ([u8; 32], PubkeyHash)> {
+    let scripts = tx.outputs.iter().map(|output| &output.script_pubkey);
+    scripts.filter_map(|script| Some((sha256(script.as_bytes()), script.as_p2pkh()?)))
+}

@@ -1,0 +1,292 @@
+//! `/metrics`, in the Prometheus text exposition format.
+
+use std::fmt::{Display, Write};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use axum::extract::State;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
+use quarry_core::primitives::unix_now;
+
+use super::health::why_not_ready;
+use super::site::Site;
+use crate::miner::StratumInfo;
+use crate::network::NetworkStatus;
+
+pub(super) async fn metrics(State(site): State<Arc<Site>>) -> Response {
+    let mempool = site.context.mempool.info().await;
+    let reader = site.reader();
+    let (tip, best) = (reader.tip(), reader.best_header());
+    let mut page = Page::default();
+    page.gauge(
+        "quarry_chain_height",
+        "Height of the active chain tip.",
+        tip.height,
+    );
+    page.gauge(
+        "quarry_chain_header_height",
+        "Height of the best known header.",
+        best.height,
+    );
+    page.gauge(
+        "quarry_chain_tip_timestamp_seconds",
+        "Header timestamp of the tip, as Unix time.",
+        tip.header.time,
+    );
+    let age = unix_now().saturating_sub(tip.header.time.into());
+    page.gauge(
+        "quarry_chain_tip_age_seconds",
+        "Seconds since the header timestamp of the tip.",
+        age,
+    );
+    page.gauge(
+        "quarry_database_memory_bytes",
+        "Memory used by RocksDB memtables and block cache, in bytes.",
+        reader.database_memory(),
+    );
+    let count = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
+    let counters = &site.counters;
+    page.counter(
+        "quarry_chain_blocks_connected_total",
+        "Blocks connected since startup.",
+        count(&counters.connected),
+    );
+    page.counter(
+        "quarry_chain_reorgs_total",
+        "Chain reorganisations since startup.",
+        count(&counters.reorgs),
+    );
+    page.counter(
+        "quarry_chain_blocks_rejected_total",
+        "Blocks rejected as invalid since startup.",
+        count(&counters.rejected),
+    );
+    page.counter(
+        "quarry_events_missed_total",
+        "Node events dropped before the chain counters could process them.",
+        count(&counters.missed),
+    );
+    if let Some(mempool) = mempool {
+        page.gauge(
+            "quarry_mempool_transactions",
+            "Transactions in the mempool.",
+            mempool.count,
+        );
+        page.gauge(
+            "quarry_mempool_bytes",
+            "Total serialized size of mempool transactions, in bytes.",
+            mempool.bytes,
+        );
+        page.gauge(
+            "quarry_mempool_usage_bytes",
+            "Estimated memory usage of the mempool, in bytes.",
+            mempool.usage,
+        );
+    }
+    if let Some(network) = site.network() {
+        page.gauge("quarry_network_peers", "Connected peers.", network.peers);
+        page.gauge(
+            "quarry_network_peers_inbound",
+            "Connected inbound peers.",
+            network.inbound,
+        );
+        network_metrics(&mut page, &network);
+    }
+    if let Some(network) = &site.config.network {
+        page.counter(
+            "quarry_network_poll_discoveries_total",
+            "Times since startup that only the periodic status poll revealed a peer's better \
+             chain.",
+            count(&network.counters().poll_discoveries),
+        );
+        page.counter(
+            "quarry_network_penalties_total",
+            "Times since startup that a peer's misbehavior score was raised.",
+            count(&network.counters().penalties),
+        );
+    }
+    if let Some(miner) = &site.context.miner {
+        let status = miner.status();
+        page.gauge(
+            "quarry_miner_hashes_per_second",
+            "Hash rate of the CPU miner.",
+            status.hash_rate,
+        );
+        page.gauge(
+            "quarry_miner_threads",
+            "Number of CPU mining threads.",
+            status.threads,
+        );
+        page.counter(
+            "quarry_miner_blocks_found_total",
+            "Blocks found by the CPU miner that became the tip.",
+            status.blocks_found,
+        );
+        page.counter(
+            "quarry_miner_stale_blocks_total",
+            "Stale blocks found by the CPU miner.",
+            status.stale_blocks,
+        );
+        if let Some(time) = status.expected_time {
+            page.gauge(
+                "quarry_miner_expected_block_seconds",
+                "Expected seconds for the CPU miner to find a block at the current hash rate \
+                 and target.",
+                time.as_secs_f64(),
+            );
+        }
+    }
+    if let Some(stratum) = &site.context.stratum {
+        external_miners(&mut page, &stratum.info());
+    }
+    page.gauge(
+        "quarry_ready",
+        "1 if the node is ready (as reported by /ready), otherwise 0.",
+        u8::from(why_not_ready(&site).is_none()),
+    );
+    page.gauge(
+        "quarry_runtime_tasks",
+        "Number of live tokio tasks.",
+        tokio::runtime::Handle::current()
+            .metrics()
+            .num_alive_tasks(),
+    );
+    page.gauge(
+        "quarry_uptime_seconds",
+        "Seconds since startup.",
+        site.context.started.elapsed().as_secs(),
+    );
+    (
+        [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")],
+        page.text,
+    )
+        .into_response()
+}
+
+fn network_metrics(page: &mut Page, network: &NetworkStatus) {
+    let metrics = &network.metrics;
+    page.labelled(
+        "gauge",
+        "quarry_network_peers_by_direction",
+        "Connected peers, by connection direction.",
+        "direction",
+        &[
+            ("inbound", network.inbound),
+            ("outbound", network.peers.saturating_sub(network.inbound)),
+        ],
+    );
+    page.labelled(
+        "gauge",
+        "quarry_network_mesh_peers",
+        "Peers in the gossipsub mesh, by topic.",
+        "topic",
+        &[
+            ("blocks", metrics.mesh_blocks),
+            ("txs", metrics.mesh_transactions),
+        ],
+    );
+    page.counter(
+        "quarry_network_silent_links_total",
+        "Connections closed since startup because the peer's gossip did not arrive.",
+        metrics.silent_links,
+    );
+    page.gauge("quarry_network_bans", "Active bans.", metrics.bans);
+    page.gauge(
+        "quarry_network_known_peers",
+        "Peers in the address book.",
+        metrics.addresses,
+    );
+    page.labelled(
+        "counter",
+        "quarry_network_bytes_total",
+        "Bytes transferred on peer streams since startup, by direction.",
+        "direction",
+        &[
+            ("received", metrics.bytes.received),
+            ("sent", metrics.bytes.sent),
+        ],
+    );
+}
+
+fn external_miners(page: &mut Page, stratum: &StratumInfo) {
+    page.gauge(
+        "quarry_stratum_connections",
+        "Open Stratum connections.",
+        stratum.connections,
+    );
+    page.gauge(
+        "quarry_stratum_workers",
+        "Connected Stratum workers.",
+        stratum.active_workers,
+    );
+    page.gauge(
+        "quarry_stratum_hashes_per_second",
+        "Hash rate of Stratum workers, estimated from accepted shares.",
+        stratum.hash_rate,
+    );
+    page.counter(
+        "quarry_stratum_shares_accepted_total",
+        "Accepted Stratum shares.",
+        stratum.accepted,
+    );
+    page.counter(
+        "quarry_stratum_shares_stale_total",
+        "Stale Stratum shares.",
+        stratum.stale,
+    );
+    page.counter(
+        "quarry_stratum_shares_rejected_total",
+        "Rejected Stratum shares, excluding stale shares.",
+        stratum.rejected,
+    );
+    page.counter(
+        "quarry_stratum_blocks_found_total",
+        "Blocks found by Stratum workers that became the tip.",
+        stratum.blocks_found,
+    );
+    page.counter(
+        "quarry_stratum_stale_blocks_total",
+        "Stale blocks found by Stratum workers.",
+        stratum.stale_blocks,
+    );
+}
+
+#[derive(Default)]
+struct Page {
+    text: String,
+}
+
+impl Page {
+    fn gauge(&mut self, name: &str, help: &str, value: impl Display) {
+        self.metric("gauge", name, help, value);
+    }
+
+    fn counter(&mut self, name: &str, help: &str, value: impl Display) {
+        self.metric("counter", name, help, value);
+    }
+
+    /// Writes a metric with one sample per value of `label`.
+    fn labelled<V: Display>(
+        &mut self,
+        kind: &str,
+        name: &str,
+        help: &str,
+        label: &str,
+        values: &[(&str, V)],
+    ) {
+        // Writing to a string cannot fail.
+        let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
+        for (word, value) in values {
+            let _ = writeln!(self.text, "{name}{{{label}=\"{word}\"}} {value}");
+        }
+    }
+
+    fn metric(&mut self, kind: &str, name: &str, help: &str, value: impl Display) {
+        // Writing to a string cannot fail.
+        let _ = writeln!(
+            self.text,
+            "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}"
+        );
+    }
+}

@@ -1,0 +1,50 @@
+//! The block explorer: web pages, the Esplora API, metrics, health checks and an event stream,
+//! served on a dedicated port.
+//!
+//! `application` returns the routes, which a node serves. Users of the library call [`serve`]. Only
+//! the API's broadcast and faucet endpoints modify the node.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `server`, `error` | routes, limits and security headers |
+//! | `site` | the state that the handlers share |
+//! | `access` | the origins that may use the API, and the clients that may broadcast |
+//! | `pages` | HTML pages |
+//! | `esplora` | `/api`, the Esplora API |
+//! | `index` | the index of spends, script hashes and address totals, built on demand |
+//! | `mempool_log` | what the mempool's events add to its own indexes |
+//! | `regtest` | the tools and the well-known addresses of a development chain |
+//! | `spent`, `script` | the outputs that a transaction spends; script disassembly |
+//! | `health` | `/healthy` and `/ready` |
+//! | `metrics`, `counters` | `/metrics` and the event counters behind it |
+//! | `events` | `/events`, the node's event stream |
+//! | `format` | formatting of times, numbers and untrusted bytes |
+//! | `compat` | [`serve`] and its configuration |
+
+mod access;
+mod compat;
+mod counters;
+mod error;
+mod esplora;
+mod events;
+mod format;
+mod health;
+mod index;
+mod mempool_log;
+mod metrics;
+mod pages;
+mod regtest;
+mod script;
+mod server;
+mod site;
+mod spent;
+
+#[cfg(test)]
+mod tests;
+
+pub(crate) use access::{BroadcastPolicy, CorsOrigin};
+pub use compat::{ExplorerConfig, serve};
+pub use events::{StreamEvent, StreamRecord};
+pub(crate) use server::{application, limits};
+pub(crate) use site::Config;
+pub use site::ExplorerContext;

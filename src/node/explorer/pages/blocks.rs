@@ -1,0 +1,110 @@
+//! `/blocks`: the active chain, newest block first. The home page shows the start of the same list.
+
+use std::sync::Arc;
+
+use axum::extract::{Query, State};
+use axum::response::Html;
+use maud::{Markup, html};
+use quarry_core::primitives::{Block, PubkeyHash};
+use serde::Deserialize;
+
+use super::layout::{self, address_link, short_block_link};
+use crate::chain::{ChainReader, HeaderInfo};
+use crate::explorer::error::RequestError;
+use crate::explorer::format::age;
+use crate::explorer::site::Site;
+
+/// Blocks per page.
+const PAGE_SIZE: u32 = 50;
+
+/// `?before=HEIGHT`: lists the blocks below a height, so that a page stays the same as the chain
+/// grows.
+#[derive(Debug, Deserialize)]
+pub(super) struct Before {
+    #[serde(default)]
+    before: Option<u32>,
+}
+
+pub(super) async fn blocks(
+    State(site): State<Arc<Site>>,
+    Query(Before { before }): Query<Before>,
+) -> Result<Html<String>, RequestError> {
+    site.blocking(move |site| {
+        let tip = site.reader().tip().height;
+        let highest = before.unwrap_or(u32::MAX).checked_sub(1);
+        let highest = highest
+            .ok_or_else(|| {
+                RequestError::not_found("There are no blocks before the genesis block.")
+            })?
+            .min(tip);
+        let body = html! {
+            h1 { "Blocks" }
+            section.card #blocks {
+                (list(site, highest, PAGE_SIZE)?)
+                nav.pages {
+                    @if highest < tip {
+                        a href={ "/blocks?before=" (highest.saturating_add(PAGE_SIZE + 1)) } {
+                            "← newer"
+                        }
+                    }
+                    (older(highest, PAGE_SIZE))
+                }
+            }
+        };
+        Ok(layout::page(site, "Blocks", &body))
+    })
+    .await
+}
+
+/// Renders the link to the page after `count` blocks from `highest` down, if there are older
+/// blocks.
+pub(super) fn older(highest: u32, count: u32) -> Markup {
+    html! {
+        @if let Some(last) = highest.checked_sub(count) {
+            a href={ "/blocks?before=" (last + 1) } { "older →" }
+        }
+    }
+}
+
+/// Renders a table of `count` active-chain blocks from height `highest` down.
+pub fn list(site: &Site, highest: u32, count: u32) -> Result<Markup, RequestError> {
+    let reader = site.reader();
+    let lowest = (highest + 1).saturating_sub(count);
+    let infos = (lowest..=highest)
+        .rev()
+        .filter_map(|height| reader.header_info(&reader.hash_at(height)?));
+    let blocks: Vec<(HeaderInfo, Option<PubkeyHash>)> = infos
+        .map(|info| Ok((info, miner(reader, &info)?)))
+        .collect::<Result<_, RequestError>>()?;
+    Ok(html! {
+        table {
+            tr {
+                th { "Height" }
+                th { "Hash" }
+                th.wide { "Miner" }
+                th.number title="Transactions" { "Txs" }
+                th.number { "Age" }
+            }
+            @for (block, miner) in &blocks {
+                tr id={ "block-" (block.hash) } {
+                    td { (block.height) }
+                    td { (short_block_link(&block.hash)) }
+                    td.wide { @if let Some(miner) = miner { (address_link(site, *miner)) } }
+                    td.number { (block.tx_count.unwrap_or(0)) }
+                    td.number { (age(block.header.time)) }
+                }
+            }
+        }
+    })
+}
+
+/// Returns the recipient of the block's first coinbase output.
+fn miner(reader: &ChainReader, info: &HeaderInfo) -> Result<Option<PubkeyHash>, RequestError> {
+    let Some(bytes) = reader.raw_block(&info.hash)? else {
+        return Ok(None);
+    };
+    let coinbase =
+        Block::transaction_at(&bytes, 0).map_err(|error| RequestError::internal(&error))?;
+    let first = coinbase.and_then(|tx| tx.outputs.into_iter().next());
+    Ok(first.and_then(|output| output.script_pubkey.as_p2pkh()))
+}

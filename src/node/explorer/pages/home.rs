@@ -1,0 +1,201 @@
+//! `/`: the node's status, the block tree, the latest blocks and reorgs, and the mempool.
+
+use std::sync::Arc;
+
+use axum::extract::{Request, State};
+use axum::response::Html;
+use maud::{Markup, html};
+use quarry_core::primitives::unix_now;
+use quarry_core::util::format::{age, bytes, count, hash_rate};
+use quarry_core::util::units::format_duration;
+
+use super::block_tree::block_tree;
+use super::layout::{self, block_link, card, tx_link};
+use super::transaction::removal_label;
+use super::{blocks, forks};
+use crate::chain::Tip;
+use crate::explorer::error::RequestError;
+use crate::explorer::format::{difficulty, utc};
+use crate::explorer::health::why_not_ready;
+use crate::explorer::regtest;
+use crate::explorer::site::Site;
+use crate::http;
+
+/// Number of recent blocks listed.
+const RECENT: u32 = 15;
+/// Number of transactions listed of each kind: unconfirmed, dropped and removed.
+const LISTED: usize = 10;
+
+pub(super) async fn home(
+    State(site): State<Arc<Site>>,
+    request: Request,
+) -> Result<Html<String>, RequestError> {
+    let is_local = http::is_local(&request);
+    site.blocking(move |site| {
+        let reader = site.reader();
+        let tip = reader.tip();
+        let latest = html! {
+            (blocks::list(site, tip.height, RECENT)?)
+            nav.pages { (blocks::older(tip.height, RECENT)) }
+        };
+        let body = html! {
+            h1.visually-hidden { "Overview" }
+            // The failure can quote paths, which are not for other machines.
+            @if !is_local && site.context.chain.failure().borrow().is_some() {
+                p.notice #not-ready { "Not ready: the chain has failed; see the node's log" }
+            } @else if let Some(reason) = why_not_ready(site) {
+                p.notice #not-ready { "Not ready: " (reason) }
+            }
+            (tiles(site, &tip))
+            (card("block-tree", "Block tree", block_tree(reader)))
+            div.columns #lists {
+                (card("blocks", "Latest blocks", latest))
+                div.stack { (mempool(site)) (dropped(site)?) (removed(site)?) }
+            }
+            (forks::reorganisations(&site.counters.latest_reorgs()))
+            (node(site, &tip))
+        };
+        Ok(layout::page(site, "Overview", &body))
+    })
+    .await
+}
+
+fn tiles(site: &Site, tip: &Tip) -> Markup {
+    let tile = |name: &str, value: String, note: String| {
+        html! { div.card { dt { (name) } dd { strong { (value) } span.muted { (note) } } } }
+    };
+    let auto = regtest::auto_mining(site);
+    let timed = auto.block_time.map(format_duration);
+    html! {
+        dl.tiles #status {
+            (tile("Height", tip.height.to_string(), age(tip.header.time, unix_now())))
+            @if let Some(mempool) = site.context.mempool.info_blocking() {
+                (tile("Mempool", mempool.count.to_string(), bytes(mempool.bytes)))
+            }
+            @if let Some(network) = site.network() {
+                (tile("Peers", network.peers.to_string(), format!("{} inbound", network.inbound)))
+            }
+            @if auto.automine {
+                (tile("Automine", "on".to_owned(), "a block per transaction".to_owned()))
+            }
+            @if let Some(time) = &timed {
+                (tile("Block time", time.clone(), "mined on a timer".to_owned()))
+            }
+            // Beside automatic blocks, an idle miner would suggest that nothing is mined.
+            @let miner = site.context.miner.as_ref().map(|miner| miner.status());
+            @if let Some(miner) = miner.filter(|miner| miner.running || !(auto.automine || timed.is_some())) {
+                @let rate = if miner.running { hash_rate(miner.hash_rate) } else { "idle".to_owned() };
+                (tile("Miner", rate, format!("{} found", count(miner.blocks_found, "block"))))
+            }
+        }
+    }
+}
+
+fn node(site: &Site, tip: &Tip) -> Markup {
+    let spec = site.reader().spec();
+    let target = tip.header.bits.to_target();
+    let body = html! {
+        dl.facts {
+            dt { "Name" } dd { (site.node_name()) }
+            @if let Some(peer_id) = &site.config.peer_id {
+                dt { "Peer ID" } dd.mono { (peer_id) }
+            }
+            dt { "Network" } dd { (spec.name) }
+            dt { "Chain ID" } dd.mono { (spec.chain_id()) }
+            dt { "Tip" } dd { (block_link(&tip.hash)) }
+            dt { "Tip time" } dd { (utc(tip.header.time)) }
+            dt { "Difficulty" } dd { (difficulty(target.map_or(0.0, |target| target.difficulty()))) }
+            @if let Some(miner) = site.context.miner.as_ref().map(|miner| miner.status()).filter(|miner| miner.running) {
+                dt { "Mining on" } dd { (count(miner.threads, "thread")) }
+            }
+            @if let Some(stratum) = &site.context.stratum {
+                @let stratum = stratum.info();
+                dt { "External miners" }
+                dd {
+                    (stratum.active_workers) " (" (hash_rate(stratum.hash_rate)) "), "
+                    (count(stratum.accepted, "share")) ", " (count(stratum.blocks_found, "block")) " found"
+                }
+            }
+            dt { "For programs" }
+            dd { a href="/api/blocks" { "Esplora API" } " under /api, " a href="/metrics" { "metrics" } }
+        }
+    };
+    card("node", "This node", body)
+}
+
+fn mempool(site: &Site) -> Markup {
+    let mempool = &site.context.mempool;
+    let txids = mempool.first_ids_blocking(LISTED).into_iter();
+    let entries: Vec<_> = txids
+        .filter_map(|txid| mempool.entry_blocking(txid))
+        .collect();
+    let body = html! {
+        @if entries.is_empty() {
+            p.muted { "The mempool is empty." }
+        } @else {
+            table {
+                tr { th { "Transaction" } th.number { "Bytes" } th.number { "Fee" } }
+                @for entry in entries {
+                    tr {
+                        td {
+                            (tx_link(&entry.txid))
+                            @if regtest::is_held(site, &entry.txid) {
+                                " " span.badge.warn title="Automatic blocks leave it out; quarry mine 1 confirms it" { "held" }
+                            }
+                        }
+                        td.number { (entry.size) }
+                        td.number { (entry.fee) }
+                    }
+                }
+            }
+        }
+    };
+    card("mempool", "Mempool: next to be mined", body)
+}
+
+/// Lists the transactions that the regtest tool `reorg` dropped and that have not come back.
+fn dropped(site: &Site) -> Result<Markup, RequestError> {
+    let dropped = regtest::tools(site).map(|tools| tools.dropped(LISTED + 1));
+    let dropped = dropped.transpose()?.unwrap_or_default();
+    Ok(html! {
+        @if !dropped.is_empty() {
+            (card("dropped", "Dropped by reorg", html! {
+                table {
+                    @for txid in dropped.iter().take(LISTED) {
+                        tr { td { (tx_link(txid)) } td.number { span.badge.bad { "dropped" } } }
+                    }
+                }
+                @if dropped.len() > LISTED {
+                    p.muted { "Only the latest " (LISTED) " are listed." }
+                }
+            }))
+        }
+    })
+}
+
+fn removed(site: &Site) -> Result<Markup, RequestError> {
+    let latest: Vec<_> = site
+        .mempool_log
+        .current()
+        .removed()
+        .take(LISTED)
+        .cloned()
+        .collect();
+    let mut removed = Vec::new();
+    for candidate in latest {
+        if site.reader().transaction(&candidate.txid)?.is_none() {
+            removed.push(candidate);
+        }
+    }
+    Ok(html! {
+        @if !removed.is_empty() {
+            (card("removed", "Replaced or dropped", html! {
+                table {
+                    @for removed in removed {
+                        tr { td { (tx_link(&removed.txid)) } td.number { span.badge.warn { (removal_label(removed.reason)) } } }
+                    }
+                }
+            }))
+        }
+    })
+}

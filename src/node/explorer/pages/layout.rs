@@ -1,0 +1,196 @@
+//! The HTML page frame, and the components shared by all pages.
+
+use std::fmt::Display;
+
+use axum::response::Html;
+use maud::{DOCTYPE, Markup, html};
+use quarry_core::keys::Address;
+use quarry_core::primitives::{Amount, BlockHash, PubkeyHash, Txid, UncheckedAmount};
+use quarry_core::util::format::tail;
+use quarry_core::util::input::escape_controls;
+use quarry_core::util::units::format_duration;
+use serde::Deserialize;
+
+use crate::chain::HeaderInfo;
+use crate::explorer::error::RequestError;
+use crate::explorer::format::utc;
+use crate::explorer::regtest;
+use crate::explorer::site::Site;
+
+/// Wraps `body` in a complete HTML document. maud escapes all interpolated values.
+pub(super) fn page(site: &Site, title: &str, body: &Markup) -> Html<String> {
+    let node = site.node_name();
+    let document = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) " · " (node) " · Quarry" }
+                link rel="icon" href="/icon.svg";
+                link rel="stylesheet" href="/shared/theme.css";
+                link rel="stylesheet" href="/shared/block-tree.css";
+                link rel="stylesheet" href="/style.css";
+                script type="module" src="/live.js" {}
+            }
+            body {
+                header {
+                    a.brand href="/" { img src="/icon.svg" alt="" width="22" height="22"; "Quarry" }
+                    span.node title=[&site.config.peer_id] { (node) }
+                    span.badge title="Network" { (site.reader().spec().name) }
+                    span #auto-mining { (auto_mining(site)) }
+                    nav {
+                        a href="/" { "Overview" }
+                        a href="/blocks" { "Blocks" }
+                        a href="/forks" { "Forks" }
+                    }
+                    form action="/search" role="search" {
+                        input type="search" name="q" aria-label="Search" autocomplete="off" spellcheck="false"
+                            placeholder="Height, address, hash or part of a hash";
+                    }
+                }
+                main { (body) }
+            }
+        }
+    };
+    Html(document.into_string())
+}
+
+/// Renders a badge for each way in which the node mines without being asked, and for a mock time.
+fn auto_mining(site: &Site) -> Markup {
+    let auto = regtest::auto_mining(site);
+    html! {
+        @if auto.automine {
+            span.badge.good title="The node mines a block for each transaction" { "automine" }
+        }
+        @if let Some(time) = auto.block_time {
+            span.badge.good { "block every " (format_duration(time)) }
+        }
+        @if let Ok(time @ 1..) = u32::try_from(site.config.time.mock_time()) {
+            span.badge.warn title=(utc(time)) { "mock time" }
+        }
+    }
+}
+
+/// Renders a titled section. Live updates match sections by `id`.
+pub(super) fn card(id: &str, title: &str, body: Markup) -> Markup {
+    html! { section.card id=(id) { h2 { (title) } (body) } }
+}
+
+/// The `?page=N` query parameter, counted from 1.
+#[derive(Debug, Deserialize)]
+pub(super) struct Paging {
+    #[serde(default)]
+    page: Option<usize>,
+}
+
+impl Paging {
+    /// Returns the requested page of `items`, and the links to its neighbours under `path`.
+    pub(super) fn select<'a, T>(
+        &self,
+        items: &'a [T],
+        page_size: usize,
+        path: &str,
+    ) -> Result<(&'a [T], Markup), RequestError> {
+        let pages = items.len().div_ceil(page_size).max(1);
+        let page = self.page.unwrap_or(1);
+        if !(1..=pages).contains(&page) {
+            return Err(RequestError::not_found(format!(
+                "Page {page} not found; the last page is {pages}."
+            )));
+        }
+        let links = html! {
+            @if pages > 1 {
+                nav.pages {
+                    @if page > 1 {
+                        a href={ (path) "?page=" (page - 1) } { "← previous" }
+                    }
+                    span.muted { "page " (page) " of " (pages) }
+                    @if page < pages {
+                        a href={ (path) "?page=" (page + 1) } { "next →" }
+                    }
+                }
+            }
+        };
+        let listed = items.chunks(page_size).nth(page - 1);
+        Ok((listed.unwrap_or_default(), links))
+    }
+}
+
+/// Links to `href` by the end of a hash, as the commands print it. The tooltip has the full hash.
+pub(super) fn short_link(href: &str, hash: &impl Display) -> Markup {
+    let text = hash.to_string();
+    html! { a.mono.short href=(href) title=(text) { "…" (tail(&text)) } }
+}
+
+pub(super) fn block_link(hash: &BlockHash) -> Markup {
+    html! { a.mono href={ "/block/" (hash) } { (hash) } }
+}
+
+pub(super) fn short_block_link(hash: &BlockHash) -> Markup {
+    short_link(&format!("/block/{hash}"), hash)
+}
+
+pub(super) fn tx_link(txid: &Txid) -> Markup {
+    short_link(&format!("/tx/{txid}"), txid)
+}
+
+/// Links to an address, and labels it if it is the faucet or a test account.
+pub(super) fn address_link(site: &Site, hash: PubkeyHash) -> Markup {
+    let address = Address::new(hash, site.reader().spec().address_version).to_string();
+    let link = html! { a.mono href={ "/address/" (address) } { (address) } };
+    match regtest::label(site, hash) {
+        Some(label) => html! { span.labelled { (link) " " span.badge { (label) } } },
+        None => link,
+    }
+}
+
+/// The state of a block. It may differ from that of its branch's tip.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum BlockState {
+    Active,
+    Stale,
+    Pending,
+    Invalid,
+}
+
+impl BlockState {
+    pub(super) const fn of(info: &HeaderInfo) -> Self {
+        match info.tx_count {
+            _ if info.in_active_chain => Self::Active,
+            _ if info.is_invalid => Self::Invalid,
+            Some(_) => Self::Stale,
+            None => Self::Pending,
+        }
+    }
+
+    pub(super) const fn label(self) -> &'static str {
+        match self {
+            Self::Active => "active chain",
+            Self::Stale => "stale",
+            Self::Pending => "header only",
+            Self::Invalid => "invalid",
+        }
+    }
+
+    pub(super) fn badge(self) -> Markup {
+        html! {
+            span.badge.good[self == Self::Active].warn[self == Self::Stale].bad[self == Self::Invalid] { (self.label()) }
+        }
+    }
+}
+
+/// Formats an output value. Blocks that were never connected may contain out-of-range values, which
+/// are shown in satoshis.
+pub(super) fn value(value: UncheckedAmount) -> String {
+    value.check().map_or_else(
+        |_| format!("{} satoshis", value.0),
+        |amount: Amount| amount.to_string(),
+    )
+}
+
+/// Truncates user input for display in an error message.
+pub(super) fn shown(text: &str) -> String {
+    escape_controls(&text.chars().take(80).collect::<String>())
+}

@@ -1,0 +1,41 @@
+//! What the explorer knows about a development chain: its tools and its well-known addresses.
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{PubkeyHash, Txid};
+
+use super::site::Site;
+use crate::miner::{AutoMining, MinerHandle, Regtest, faucet_payout};
+
+fn is_regtest(site: &Site) -> bool {
+    **site.reader().spec() == ChainSpec::regtest()
+}
+
+/// Returns the regtest tools, or `None` on another network.
+pub(super) fn tools(site: &Site) -> Option<Regtest> {
+    let context = &site.context;
+    let miner = context.miner.as_ref().filter(|_| is_regtest(site))?;
+    Some(miner.regtest(&context.chain, &context.mempool))
+}
+
+/// Returns when the node mines blocks without being asked.
+pub(super) fn auto_mining(site: &Site) -> AutoMining {
+    let miner = site.context.miner.as_ref();
+    miner.map(MinerHandle::auto_mining).unwrap_or_default()
+}
+
+/// Names the owner of an address, if it is the faucet or a test account.
+pub(super) fn label(site: &Site, owner: PubkeyHash) -> Option<String> {
+    if owner == faucet_payout() && is_regtest(site) {
+        return Some("faucet".to_owned());
+    }
+    let mut accounts = site.config.test_accounts.iter();
+    let index = accounts.position(|account| *account == owner)?;
+    Some(format!("test account {index}"))
+}
+
+/// Returns whether automatic blocks are on and leave out this mempool transaction.
+pub(super) fn is_held(site: &Site, txid: &Txid) -> bool {
+    let auto = auto_mining(site);
+    (auto.automine || auto.block_time.is_some())
+        && tools(site).is_some_and(|tools| tools.is_held(txid))
+}

@@ -1,0 +1,119 @@
+//! The configuration and the state that all request handlers share.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Instant;
+
+use quarry_core::primitives::PubkeyHash;
+use quarry_core::util::format::tail;
+use tokio::sync::{Semaphore, watch};
+use tokio_util::sync::CancellationToken;
+
+use super::access::{BroadcastPolicy, CorsOrigin};
+use super::counters::Counters;
+use super::error::RequestError;
+use super::index::Index;
+use super::mempool_log::MempoolLog;
+use crate::chain::{ChainHandle, ChainReader, SettableClock};
+use crate::http::{HostPolicy, PermitPool};
+use crate::mempool::MempoolHandle;
+use crate::miner::{MinerHandle, StratumHandle};
+use crate::network::{NetworkHandle, NetworkStatus};
+
+/// Configuration of the explorer.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Config {
+    /// Host names accepted in the `Host` header, in addition to `localhost` and IP addresses.
+    pub(crate) allowed_hosts: Vec<String>,
+    /// Whether `/ready` fails while no peers are connected. Set if peers or bootnodes are
+    /// configured.
+    pub(crate) expects_peers: bool,
+    /// The directory of the index. `None` keeps the index in memory.
+    pub(crate) index_dir: Option<PathBuf>,
+    /// The name that the pages show for this node.
+    pub(crate) node_name: Option<String>,
+    pub(crate) peer_id: Option<String>,
+    /// Lets `/ready` say why the node is behind or alone.
+    pub(crate) network: Option<NetworkHandle>,
+    /// The origins whose pages may use the Esplora API.
+    pub(crate) cors_origins: Vec<CorsOrigin>,
+    pub(crate) broadcast: BroadcastPolicy,
+    /// The test accounts of `up --fund`, by their number. Empty on other networks than regtest.
+    pub(crate) test_accounts: Vec<PubkeyHash>,
+    /// The clock that `setmocktime` sets.
+    pub(crate) time: SettableClock,
+}
+
+/// Handles to the node's components, from which the explorer reads.
+#[derive(Clone)]
+pub struct ExplorerContext {
+    /// The chain and the event stream.
+    pub chain: ChainHandle,
+    /// The mempool.
+    pub mempool: MempoolHandle,
+    /// The CPU miner, if running.
+    pub miner: Option<MinerHandle>,
+    /// The Stratum server, if running.
+    pub stratum: Option<StratumHandle>,
+    /// The P2P network status, if networking is running.
+    pub network: Option<watch::Receiver<NetworkStatus>>,
+    /// When the node started.
+    pub started: Instant,
+}
+
+/// State shared by all request handlers.
+pub struct Site {
+    pub(super) context: ExplorerContext,
+    pub(super) config: Config,
+    pub(super) index: Arc<Index>,
+    pub(super) mempool_log: MempoolLog,
+    pub(super) counters: Arc<Counters>,
+    pub(super) subscribers: Arc<Semaphore>,
+    pub(super) cancel: CancellationToken,
+    /// Random ID of this run of the node, used in event IDs.
+    pub(super) run: u64,
+    pub(super) hosts: HostPolicy,
+    /// Concurrency limit for pages that read from disk.
+    pub(super) permits: PermitPool,
+}
+
+impl Site {
+    pub(super) fn reader(&self) -> &ChainReader {
+        self.context.chain.reader()
+    }
+
+    /// Returns the name of this node: the configured one, or else the end of its peer ID.
+    pub(super) fn node_name(&self) -> String {
+        match (&self.config.node_name, &self.config.peer_id) {
+            (Some(name), _) => name.clone(),
+            (None, Some(peer_id)) => format!("node …{}", tail(peer_id)),
+            (None, None) => "node".to_owned(),
+        }
+    }
+
+    /// Returns the current P2P network status.
+    pub(super) fn network(&self) -> Option<NetworkStatus> {
+        self.context
+            .network
+            .as_ref()
+            .map(|status| status.borrow().clone())
+    }
+
+    /// Acquires a permit and runs `work` on a blocking thread, for disk reads and blocking mempool
+    /// queries.
+    pub(super) async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> Result<T, RequestError> + Send + 'static,
+    ) -> Result<T, RequestError> {
+        let permit = self
+            .permits
+            .acquire()
+            .await
+            .ok_or_else(|| RequestError::unavailable("The node is busy"))?;
+        let site = Arc::clone(self);
+        match permit.run(move || work(&site)).await {
+            Ok(result) => result,
+            Err(error) => Err(RequestError::internal(&error)),
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! Compression of responses with gzip, for clients that accept it.
+
+use std::io::{self, Write};
+use std::mem;
+
+use axum::body::{Body, Bytes, HttpBody, to_bytes};
+use axum::extract::Request;
+use axum::http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, VARY};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use futures::{StreamExt, stream};
+use quarry_core::util::log;
+use tokio::task::{spawn_blocking, yield_now};
+
+/// A smaller body fits in one packet anyway.
+const MIN_BYTES: u64 = 1024;
+/// The beginnings of the content types that are worth compressing.
+const TEXT_TYPES: [&str; 3] = ["text/", "application/json", "image/svg+xml"];
+
+/// Middleware that compresses text.
+pub(super) async fn compress(request: Request, next: Next) -> Response {
+    let is_accepted = request.method() == Method::GET && accepts_gzip(request.headers());
+    let (mut head, body) = next.run(request).await.into_parts();
+    let kind = head.headers.get(CONTENT_TYPE);
+    let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
+    let length = body.size_hint().exact();
+    if !TEXT_TYPES.iter().any(|text| kind.starts_with(text))
+        || length.is_some_and(|length| length < MIN_BYTES)
+    {
+        return Response::from_parts(head, body);
+    }
+    let headers = &mut head.headers;
+    headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
+    if !is_accepted {
+        return Response::from_parts(head, body);
+    }
+    headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    headers.remove(CONTENT_LENGTH);
+    if length.is_none() {
+        return Response::from_parts(head, compress_stream(body));
+    }
+    match compress_whole(body).await {
+        Ok(bytes) => Response::from_parts(head, bytes.into()),
+        Err(error) => {
+            log::error!(%error, "cannot compress a response");
+            StatusCode::INTERNAL_SERVER_ERROR.into_response()
+        }
+    }
+}
+
+fn accepts_gzip(headers: &HeaderMap) -> bool {
+    let lists = headers.get_all(ACCEPT_ENCODING).iter();
+    let mut codings = lists.flat_map(|list| list.to_str().unwrap_or_default().split(','));
+    codings.any(|coding| {
+        let (name, weight) = coding.split_once(';').unwrap_or((coding, "q=1"));
+        let weight = weight.trim().trim_start_matches(['q', 'Q', '=']);
+        name.trim().eq_ignore_ascii_case("gzip") && weight.parse().is_ok_and(|q: f32| q > 0.0)
+    })
+}
+
+fn encoder() -> GzEncoder<Vec<u8>> {
+    GzEncoder::new(Vec::new(), Compression::default())
+}
+
+async fn compress_whole(body: Body) -> io::Result<Vec<u8>> {
+    let bytes = to_bytes(body, usize::MAX).await.map_err(io::Error::other)?;
+    spawn_blocking(move || {
+        let mut encoder = encoder();
+        encoder.write_all(&bytes)?;
+        encoder.finish()
+    })
+    .await?
+}
+
+/// Flushes after each chunk, so that the client can decode an event as soon as it is sent.
+fn compress_stream(body: Body) -> Body {
+    let start = Some((body.into_data_stream(), encoder()));
+    Body::from_stream(stream::try_unfold(start, async |state| {
+        let Some((mut chunks, mut encoder)) = state else {
+            return io::Result::Ok(None);
+        };
+        let Some(chunk) = chunks.next().await else {
+            return Ok(Some((Bytes::from(encoder.finish()?), None)));
+        };
+        // Chunks are small, but a long run of them must not occupy the executor.
+        yield_now().await;
+        encoder.write_all(&chunk.map_err(io::Error::other)?)?;
+        encoder.flush()?;
+        let bytes = Bytes::from(mem::take(encoder.get_mut()));
+        Ok(Some((bytes, Some((chunks, encoder)))))
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use flate2::write::GzDecoder;
+
+    use super::*;
+
+    #[test]
+    fn gzip_must_be_listed_with_a_weight_above_zero() {
+        for (list, is_accepted) in [
+            ("gzip, deflate, br", true),
+            ("br, GZIP; q=0.5", true),
+            ("gzip;q=0", false),
+            ("identity", false),
+            ("", false),
+        ] {
+            let headers = HeaderMap::from_iter([(ACCEPT_ENCODING, HeaderValue::from_static(list))]);
+            assert_eq!(accepts_gzip(&headers), is_accepted, "{list}");
+        }
+    }
+
+    #[tokio::test]
+    async fn each_chunk_of_a_stream_can_be_decoded_before_the_next() {
+        let events = ["data: one\n\n", "data: two\n\n"];
+        let body = Body::from_stream(stream::iter(events.map(io::Result::Ok)));
+        let mut chunks = compress_stream(body).into_data_stream();
+        let mut decoder = GzDecoder::new(Vec::new());
+        for event in events {
+            let chunk = chunks.next().await.unwrap().unwrap();
+            decoder.write_all(&chunk).unwrap();
+            decoder.flush().unwrap();
+            assert_eq!(mem::take(decoder.get_mut()), event.as_bytes());
+        }
+        let trailer = chunks.next().await.unwrap().unwrap();
+        decoder.write_all(&trailer).unwrap();
+        assert!(decoder.finish().unwrap().is_empty());
+        assert!(chunks.next().await.is_none());
+    }
+}

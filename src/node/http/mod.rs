@@ -1,0 +1,34 @@
+//! HTTP connection handling shared by the RPC server, the explorer and the dashboard.
+//!
+//! - [`serve()`] runs a router with limits on connections, headers and idle time. Only this module
+//!   uses `hyper` directly.
+//! - `serve_browsers` adds compression and room for cookies, and `asset` adds revalidation.
+//! - `Server` keeps the connections of either while its router is replaced.
+//! - [`HostPolicy`] rejects DNS rebinding and cross-origin requests.
+//! - [`PermitPool`] limits the number of concurrent blocking handlers.
+//! - [`reject_connection`] responds to a connection over the limit, on any TCP listener.
+
+mod asset;
+mod client;
+mod compat;
+mod compress;
+mod host_policy;
+mod idle;
+mod locality;
+mod permits;
+mod serve;
+mod server;
+#[cfg(test)]
+pub(crate) mod testing;
+mod write_timeout;
+
+pub use asset::asset;
+pub use client::get;
+#[allow(deprecated)]
+pub use compat::*;
+pub use host_policy::{HostPolicy, HostRejection};
+pub use locality::is_local;
+pub use permits::{Permit, PermitPool};
+pub use serve::serve_browsers;
+pub use serve::{HEADER_BYTES, Limits, reject_connection, serve};
+pub(crate) use server::Server;

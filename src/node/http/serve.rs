@@ -1,0 +1,273 @@
+//! The HTTP accept loop.
+//!
+//! `axum::serve` cannot limit header size, idle time or the number of connections, so this loop
+//! drives hyper's HTTP/1 server directly. [`serve`] spawns one task, which owns the connection
+//! tasks. The cancellation token stops all of them, and the caller joins the returned handle.
+
+use std::convert::Infallible;
+use std::io::Write;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{ConnectInfo, Request};
+use axum::http::HeaderValue;
+use axum::http::header::{CONNECTION, CONTENT_TYPE};
+use axum::middleware::from_fn;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use quarry_core::util::log;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::task::{JoinError, JoinHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::compress::compress;
+use super::idle::{BusyBody, Connection, IdleList};
+use super::write_timeout::WriteTimeoutStream;
+
+/// Maximum size of the request line and headers, in bytes (Bitcoin Core's `MAX_HEADERS_SIZE`).
+/// Larger requests get status 431.
+pub const HEADER_BYTES: usize = 8192;
+/// The same limit for servers that browsers use. Cookies ignore ports, so a browser also sends those
+/// of every other application on the same host.
+const BROWSER_HEADER_BYTES: usize = 64 << 10;
+/// Maximum number of request headers. Requests with more get status 431.
+const HEADER_COUNT: usize = 64;
+/// Timeout for reading request headers, which is also the keep-alive timeout. Clients that reuse
+/// connections rely on it matching Bitcoin Core's `DEFAULT_HTTP_SERVER_TIMEOUT`.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
+/// A connection is closed if the client reads none of a pending response for this long.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time that in-flight requests get to finish at shutdown.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
+/// Delay after a failed accept (usually "too many open files"), so that the loop does not spin.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Response sent, best effort, to a connection over the limit.
+const BUSY: &[u8] =
+    b"HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nContent-Length: 21\r\n\
+Connection: close\r\n\r\ntoo many connections\n";
+
+/// Resource limits of one HTTP server.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    /// Maximum number of open connections, which bounds tasks, file descriptors and memory. At the
+    /// limit, a new connection evicts the longest-idle one. If none is idle, the new connection
+    /// gets status 503 and is closed.
+    pub connections: usize,
+}
+
+/// Serves `app` on `listener` until `cancel` fires, then gives in-flight requests three seconds to
+/// finish. Each request carries the client's socket address as a [`ConnectInfo`] extension.
+pub fn serve(
+    name: &'static str,
+    listener: TcpListener,
+    app: Router,
+    limits: Limits,
+    cancel: CancellationToken,
+) -> JoinHandle<()> {
+    tokio::spawn(accept(name, listener, app, limits, HEADER_BYTES, cancel))
+}
+
+/// Like [`serve`], but compresses responses and accepts larger headers.
+pub fn serve_browsers(
+    name: &'static str,
+    listener: TcpListener,
+    app: Router,
+    limits: Limits,
+    cancel: CancellationToken,
+) -> JoinHandle<()> {
+    let app = app.layer(from_fn(compress));
+    tokio::spawn(accept(
+        name,
+        listener,
+        app,
+        limits,
+        BROWSER_HEADER_BYTES,
+        cancel,
+    ))
+}
+
+async fn accept(
+    name: &'static str,
+    listener: TcpListener,
+    app: Router,
+    limits: Limits,
+    header_bytes: usize,
+    cancel: CancellationToken,
+) {
+    let slots = Arc::new(Semaphore::new(limits.connections));
+    let idle = Arc::<IdleList>::default();
+    let mut connections = JoinSet::new();
+    loop {
+        let accepted = tokio::select! {
+            // A stopping server must not accept a connection that it would then close.
+            biased;
+            () = cancel.cancelled() => break,
+            Some(ended) = connections.join_next(), if !connections.is_empty() => {
+                report(name, ended);
+                continue;
+            }
+            accepted = listener.accept() => accepted,
+        };
+        let stream = match accepted {
+            Ok((stream, _)) => stream,
+            Err(error) => {
+                log::warn!(server = name, %error, "cannot accept a connection");
+                sleep(ACCEPT_PAUSE).await;
+                continue;
+            }
+        };
+        if slots.available_permits() == 0 && !idle.evict_oldest() {
+            reject_connection(stream, BUSY);
+            continue;
+        }
+        // A slot is free now, or will be once the evicted connection's task has run.
+        let Ok(slot) = slots.clone().acquire_owned().await else {
+            break;
+        };
+        let idle = Arc::clone(&idle);
+        let connection = connection(stream, app.clone(), idle, header_bytes, cancel.clone());
+        connections.spawn(async move {
+            connection.await;
+            drop(slot);
+        });
+    }
+    drop(listener);
+    while let Some(ended) = connections.join_next().await {
+        report(name, ended);
+    }
+}
+
+/// Writes `response`, best effort, to a connection that exceeds a server's limit, and closes it.
+///
+/// The write bypasses tokio, which does not write to a new socket until its reactor has reported
+/// the socket as writable.
+pub fn reject_connection(stream: TcpStream, response: &[u8]) {
+    // The response fits in the empty send buffer, so the write does not block.
+    let _ = stream
+        .into_std()
+        .and_then(|mut stream| stream.write_all(response));
+}
+
+/// Logs a panic in a connection task. Such a panic is a bug, but closes only that connection.
+fn report(name: &'static str, ended: Result<(), JoinError>) {
+    if let Err(error) = ended {
+        log::error!(server = name, %error, "HTTP connection task failed");
+    }
+}
+
+async fn connection(
+    stream: TcpStream,
+    app: Router,
+    idle: Arc<IdleList>,
+    header_bytes: usize,
+    cancel: CancellationToken,
+) {
+    // Disable Nagle's algorithm. A failure only adds latency to small responses.
+    let _ = stream.set_nodelay(true);
+    let client = stream.peer_addr().ok();
+    let io = TokioIo::new(WriteTimeoutStream::new(stream, WRITE_TIMEOUT));
+    let mut builder = http1::Builder::new();
+    builder
+        .timer(TokioTimer::new())
+        // Some clients match `Content-Length` case-sensitively.
+        .title_case_headers(true)
+        .header_read_timeout(HEADER_TIMEOUT)
+        .max_headers(HEADER_COUNT)
+        .max_buf_size(header_bytes);
+    let close = CancellationToken::new();
+    let state = Connection::new(idle, close.clone());
+    let app = TowerToHyperService::new(app);
+    let stopping = cancel.clone();
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        if let Some(client) = client {
+            request.extensions_mut().insert(ConnectInfo(client));
+        }
+        let busy = state.begin();
+        let response = app.call(request);
+        let stopping = stopping.clone();
+        async move {
+            let mut response = response.await?;
+            // Without this, nginx holds events back until its buffer is full.
+            let kind = response.headers().get(CONTENT_TYPE);
+            if kind.is_some_and(|kind| kind == "text/event-stream") {
+                let no = HeaderValue::from_static("no");
+                response.headers_mut().insert("x-accel-buffering", no);
+            }
+            // The client must not send another request to a stopping server.
+            if stopping.is_cancelled() {
+                let close = HeaderValue::from_static("close");
+                response.headers_mut().insert(CONNECTION, close);
+            }
+            Ok::<_, Infallible>(response.map(|body| BusyBody::new(body, busy)))
+        }
+    });
+    let mut connection = pin!(builder.serve_connection(io, service));
+    // These errors are caused by the client: resets, malformed requests and timeouts.
+    tokio::select! {
+        result = connection.as_mut() => {
+            if let Err(error) = result {
+                log::debug!(%error, "connection ended");
+            }
+            return;
+        }
+        () = close.cancelled() => return,
+        () = cancel.cancelled() => connection.as_mut().graceful_shutdown(),
+    }
+    let _ = timeout(SHUTDOWN_GRACE, connection).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::testing::get;
+    use super::*;
+
+    #[test]
+    fn response_that_stops_the_server_closes_its_connection() {
+        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+        let cancel = CancellationToken::new();
+        let stop = cancel.clone();
+        let handler = move || {
+            stop.cancel();
+            std::future::ready(())
+        };
+        let app = Router::new().route("/", axum::routing::get(handler));
+        let address = runtime.block_on(async {
+            let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+            let address = listener.local_addr().expect("an address");
+            serve("test", listener, app, Limits { connections: 1 }, cancel);
+            address
+        });
+        let mut stream = std::net::TcpStream::connect(address).expect("the server listens");
+        stream
+            .write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            .expect("a request");
+        let response = std::io::read_to_string(stream).expect("a response");
+        assert!(response.contains("Connection: close\r\n"), "{response}");
+    }
+
+    // The 503 response must reach the client although the socket was only just accepted.
+    /// Covers scenario R7.
+    #[test]
+    fn connection_over_limit_gets_503() {
+        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+        let cancel = CancellationToken::new();
+        let address = runtime.block_on(async {
+            let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+            let address = listener.local_addr().expect("an address");
+            let limits = Limits { connections: 0 };
+            serve("test", listener, Router::new(), limits, cancel.clone());
+            address
+        });
+        let response = get(address, "/");
+        assert_eq!(response.status, 503);
+        assert_eq!(response.body, "too many connections\n");
+        cancel.cancel();
+    }
+}

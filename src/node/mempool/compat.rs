@@ -1,0 +1,159 @@
+//! Deprecated aliases that keep the previous public names compiling.
+
+use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
+
+use super::{
+    Accepted, AddressDelta, Candidate, ChainView, Cursor, MempoolHandle, Page, Pool, RejectError,
+    TxSource, TxSubmission,
+};
+use quarry_core::consensus::{ChainSpec, RuleError};
+use quarry_core::primitives::{OutPoint, Transaction, Txid};
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `PackageResult`")]
+pub use super::PackageResult as PackageAnswer;
+#[doc(hidden)]
+#[deprecated(note = "renamed to `Page`")]
+pub use super::Page as Portion;
+#[doc(hidden)]
+#[deprecated(note = "renamed to `TxSubmission`")]
+pub use super::TxSubmission as Offer;
+#[doc(hidden)]
+#[deprecated(note = "renamed to `corrupt_files`")]
+pub use super::corrupt_files as damaged_files;
+
+impl AddressDelta {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `MAX_TXIDS`")]
+    pub const MOST: usize = Self::MAX_TXIDS;
+}
+
+impl RejectError {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `is_misbehavior`")]
+    pub fn is_senders_fault(&self) -> bool {
+        self.is_misbehavior()
+    }
+}
+
+impl MempoolHandle {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `get_cached`")]
+    pub fn glimpse(&self, txid: &Txid) -> Option<Arc<Transaction>> {
+        self.get_cached(txid)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `page`")]
+    pub async fn portion(&self, after: Option<Cursor>, max_bytes: u64) -> Page {
+        self.page(after, max_bytes).await
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `page_blocking`")]
+    pub fn portion_blocking(&self, after: Option<Cursor>, max_bytes: u64) -> Page {
+        self.page_blocking(after, max_bytes)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `local_transactions`")]
+    pub async fn own_transactions(&self) -> Vec<Arc<Transaction>> {
+        self.local_transactions().await
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `local_transactions_blocking`")]
+    pub fn own_transactions_blocking(&self) -> Vec<Arc<Transaction>> {
+        self.local_transactions_blocking()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `fits_chain_limits`")]
+    pub async fn has_room_below(&self, parents: BTreeSet<Txid>, size: u64) -> bool {
+        self.fits_chain_limits(parents, size).await
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `fits_chain_limits_blocking`")]
+    pub fn has_room_below_blocking(&self, parents: BTreeSet<Txid>, size: u64) -> bool {
+        self.fits_chain_limits_blocking(parents, size)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `submit_with_fee_limits_blocking`")]
+    pub fn offer_blocking(
+        &self,
+        submissions: Vec<TxSubmission>,
+        source: TxSource,
+    ) -> Vec<Result<Accepted, RejectError>> {
+        self.submit_with_fee_limits_blocking(submissions, source)
+    }
+}
+
+impl Pool {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `page`")]
+    pub fn portion(&self, after: Option<Cursor>, max_bytes: u64) -> Page {
+        self.page(after, max_bytes)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `local_transactions`")]
+    pub fn own_transactions(&self) -> Vec<Arc<Transaction>> {
+        self.local_transactions()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `fits_chain_limits`")]
+    pub fn has_room_below(&self, parents: &BTreeSet<Txid>, size: u64) -> bool {
+        self.fits_chain_limits(parents, size)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `required_outpoints`")]
+    pub fn wanted_coins(tx: &Transaction, txid: Txid) -> impl Iterator<Item = OutPoint> {
+        Self::required_outpoints(tx, txid)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `outpoints_for_revalidation`")]
+    pub fn wanted_coins_to_return(&self) -> HashSet<OutPoint> {
+        self.outpoints_for_revalidation()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `needs_revalidation`")]
+    pub const fn is_unsettled(&self) -> bool {
+        self.needs_revalidation()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `has_deferred`")]
+    pub fn has_more_to_return(&self) -> bool {
+        self.has_deferred()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `prepare_revalidation`")]
+    pub fn doubt(&mut self, spec: &ChainSpec, tip_height: u32, median_time_past: u32, now: u64) {
+        self.prepare_revalidation(spec, tip_height, median_time_past, now)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `revalidate`")]
+    pub fn settle(
+        &mut self,
+        view: &ChainView<'_>,
+        now: u64,
+        verify: &mut dyn FnMut(&Candidate) -> Result<(), RuleError>,
+    ) {
+        self.revalidate(view, now, verify)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `request_full_revalidation`")]
+    pub fn unsettle(&mut self) {
+        self.request_full_revalidation()
+    }
+}

@@ -1,0 +1,324 @@
+//! Mempool entries, and candidates on their way to becoming entries.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use quarry_core::consensus::{ChainSpec, ScriptChecks, has_relative_lock, is_final};
+use quarry_core::primitives::{Amount, Coin, OutPoint, Transaction, TxIn, Txid};
+
+use super::rate::{FeeRate, Rank};
+use crate::events::MempoolEvent;
+
+/// Memory per entry beyond its serialized size: structs, index slots (indexes may be half empty)
+/// and allocator overhead. Rounded up from measurements, so that real memory use stays within the
+/// mempool's limit.
+const ENTRY_OVERHEAD: u64 = 1700;
+/// Memory per input beyond its serialized size: the spent coin and its slots in the spender and
+/// address indexes.
+const INPUT_OVERHEAD: u64 = 350;
+/// Memory per output beyond its serialized size, including its slot in the address index.
+const OUTPUT_OVERHEAD: u64 = 150;
+
+/// Totals for a set of transactions, such as an entry and its ancestors.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Package {
+    /// Number of transactions.
+    pub count: u64,
+    /// Serialized size in bytes.
+    pub size: u64,
+    /// Number of signature operations.
+    pub sigops: u64,
+    /// Modified fees in satoshis: base fees plus `prioritisetransaction` deltas.
+    pub fee: i128,
+}
+
+impl Package {
+    /// Returns the fee rate of the whole set.
+    pub fn rate(&self) -> FeeRate {
+        FeeRate::new(self.fee, self.size)
+    }
+
+    /// Returns the fees as an amount, or zero if fee deltas make them negative.
+    pub(super) fn paid(&self) -> Amount {
+        let units = u64::try_from(self.fee.max(0)).unwrap_or(u64::MAX);
+        Amount::from_units(units).unwrap_or(Amount::MAX)
+    }
+
+    pub(super) fn add(&mut self, other: &Self) {
+        self.count += other.count;
+        self.size += other.size;
+        self.sigops += other.sigops;
+        self.fee += other.fee;
+    }
+
+    pub(super) fn subtract(&mut self, other: &Self) {
+        self.count -= other.count;
+        self.size -= other.size;
+        self.sigops -= other.sigops;
+        self.fee -= other.fee;
+    }
+}
+
+/// Why a transaction is being admitted, which determines the policy checks that apply.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum AdmissionKind {
+    /// An ordinary submission: all checks apply.
+    New,
+    /// Part of a CPFP package. Fees are checked for the whole package instead, and RBF is not
+    /// allowed.
+    InPackage,
+    /// Previously confirmed or in the mempool. No minimum fee applies, RBF is not allowed, and the
+    /// ancestor limit is higher.
+    Readded,
+}
+
+/// The circumstances in which a transaction is submitted.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Arrival {
+    /// Arrival time in Unix seconds.
+    pub(super) time: u64,
+    /// Whether it was submitted locally (wallet or RPC).
+    pub(super) local: bool,
+    /// Whether it still has to be announced to peers.
+    pub(super) relay: bool,
+    /// Whether a user submitted it just now, which readmits a transaction that `reorg` dropped.
+    pub(super) by_hand: bool,
+    pub(super) kind: AdmissionKind,
+    /// The submitter's `maxfeerate`, in sat/kvB.
+    pub(super) max_fee_rate: Option<u64>,
+}
+
+/// A transaction that has passed every admission check except script verification.
+#[derive(Debug, Clone)]
+pub struct Candidate {
+    pub(super) tx: Arc<Transaction>,
+    pub(super) txid: Txid,
+    pub(super) fee: Amount,
+    pub(super) priority: i64,
+    pub(super) size: u64,
+    pub(super) sigops: u64,
+    pub(super) spent: Vec<Coin>,
+    pub(super) parents: BTreeSet<Txid>,
+    /// The mempool transactions that inserting this one evicts by RBF.
+    pub(super) replaced: Replaced,
+    pub(super) time: u64,
+    pub(super) height: u32,
+    pub(super) local: bool,
+    pub(super) relay: bool,
+}
+
+impl Candidate {
+    /// Returns the txid.
+    pub const fn txid(&self) -> Txid {
+        self.txid
+    }
+
+    /// Returns the script checks that must pass before insertion. They can run on any thread.
+    pub fn script_checks(&self) -> ScriptChecks<'_> {
+        ScriptChecks::new(&self.tx, &self.spent)
+    }
+
+    /// Returns the base fee.
+    pub const fn fee(&self) -> Amount {
+        self.fee
+    }
+
+    /// Returns the serialized size in bytes.
+    pub const fn size(&self) -> u64 {
+        self.size
+    }
+
+    /// Returns the totals for this transaction alone, using its modified fee.
+    pub(super) fn sums(&self) -> Package {
+        Package {
+            count: 1,
+            size: self.size,
+            sigops: self.sigops,
+            fee: i128::from(self.fee.units()) + i128::from(self.priority),
+        }
+    }
+}
+
+/// The transactions that a replacement evicts.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Replaced {
+    /// Direct conflicts: transactions that spend one of the same coins.
+    pub(super) direct: BTreeSet<Txid>,
+    /// The direct conflicts and all their descendants.
+    pub(super) all: BTreeSet<Txid>,
+}
+
+/// A mempool transaction with its links and cached totals (Bitcoin Core's `CTxMemPoolEntry`).
+#[derive(Debug, Clone)]
+pub(super) struct Entry {
+    pub(super) tx: Arc<Transaction>,
+    pub(super) txid: Txid,
+    pub(super) fee: Amount,
+    /// Fee delta from `prioritisetransaction`, in satoshis.
+    pub(super) priority: i64,
+    /// Totals for this transaction alone.
+    pub(super) own: Package,
+    /// The coins it spends, in input order.
+    pub(super) spent: Vec<Coin>,
+    /// Arrival time in Unix seconds.
+    pub(super) time: u64,
+    /// Tip height at arrival.
+    pub(super) height: u32,
+    pub(super) local: bool,
+    /// Whether it had to be announced to peers on arrival.
+    pub(super) relay: bool,
+    /// Sequence number in arrival order.
+    pub(super) arrival: i64,
+    /// In-mempool parents.
+    pub(super) parents: BTreeSet<Txid>,
+    /// In-mempool children.
+    pub(super) children: BTreeSet<Txid>,
+    /// Totals for this transaction and its in-mempool ancestors.
+    pub(super) ancestors: Package,
+    /// Totals for this transaction and its in-mempool descendants.
+    pub(super) descendants: Package,
+}
+
+impl Entry {
+    pub(super) fn new(candidate: Candidate, arrival: i64) -> Self {
+        let own = candidate.sums();
+        Self {
+            tx: candidate.tx,
+            txid: candidate.txid,
+            fee: candidate.fee,
+            priority: candidate.priority,
+            own,
+            spent: candidate.spent,
+            time: candidate.time,
+            height: candidate.height,
+            local: candidate.local,
+            relay: candidate.relay,
+            arrival,
+            parents: candidate.parents,
+            children: BTreeSet::new(),
+            ancestors: own,
+            descendants: own,
+        }
+    }
+
+    /// Returns the sort key for mining, the ancestor score: the lower of the ancestor fee rate and
+    /// the entry's own, so that a child gains nothing from a high-fee parent (Bitcoin Core,
+    /// `CompareTxMemPoolEntryByAncestorFee`).
+    pub(super) fn mining_rank(&self) -> Rank {
+        self.rank(mining_rate(&self.own, &self.ancestors))
+    }
+
+    /// Returns the sort key for eviction, the descendant score: the higher of the descendant fee
+    /// rate and the entry's own (Bitcoin Core, `CompareTxMemPoolEntryByDescendantScore`).
+    pub(super) fn eviction_rank(&self) -> Rank {
+        self.rank(self.own.rate().max(self.descendants.rate()))
+    }
+
+    pub(super) const fn rank(&self, rate: FeeRate) -> Rank {
+        Rank {
+            rate,
+            arrival: Reverse(self.arrival),
+            txid: self.txid,
+        }
+    }
+
+    /// Returns the totals for this transaction alone, using its base fee.
+    pub(super) fn base_totals(&self) -> Package {
+        Package {
+            fee: self.fee.units().into(),
+            ..self.own
+        }
+    }
+
+    /// Returns an upper estimate of the entry's memory use, in bytes.
+    pub(super) fn usage(&self) -> u64 {
+        let (inputs, outputs) = (self.tx.inputs.len() as u64, self.tx.outputs.len() as u64);
+        ENTRY_OVERHEAD + self.own.size + inputs * INPUT_OVERHEAD + outputs * OUTPUT_OVERHEAD
+    }
+
+    pub(super) fn outpoints(&self) -> impl Iterator<Item = OutPoint> {
+        self.tx.inputs.iter().map(|input| input.previous_output)
+    }
+
+    /// Returns whether, after a reorg, a lock time, relative lock or coinbase maturity might bar
+    /// this entry from a block at `height`. `median_time_past` is that of the block's parent. The
+    /// entry was valid before the reorg, and the chain below the fork point is unchanged.
+    pub(super) fn may_be_premature(
+        &self,
+        spec: &ChainSpec,
+        height: u32,
+        median_time_past: u32,
+    ) -> bool {
+        let is_immature = |coin: &Coin| {
+            coin.is_coinbase && height.saturating_sub(coin.height) < spec.coinbase_maturity
+        };
+        let has_sequence_lock = |input: &TxIn| has_relative_lock(self.tx.version, input.sequence);
+        !is_final(&self.tx, height, median_time_past)
+            || self.tx.inputs.iter().any(has_sequence_lock)
+            || self.spent.iter().any(is_immature)
+    }
+
+    /// Returns the event that announces this entry's addition.
+    pub(super) fn added(&self) -> MempoolEvent {
+        MempoolEvent::Added {
+            tx: Arc::clone(&self.tx),
+            txid: self.txid,
+            fee: self.fee,
+            local: self.local,
+            relay: self.relay,
+        }
+    }
+
+    pub(super) fn info(&self) -> EntryInfo {
+        EntryInfo {
+            txid: self.txid,
+            fee: self.fee,
+            priority: self.priority,
+            size: self.own.size,
+            sigops: self.own.sigops,
+            time: self.time,
+            height: self.height,
+            local: self.local,
+            depends: self.parents.iter().copied().collect(),
+            spent_by: self.children.iter().copied().collect(),
+            ancestors: self.ancestors,
+            descendants: self.descendants,
+        }
+    }
+}
+
+/// Returns the ancestor score, given a transaction's own totals and the totals including its
+/// ancestors that are not yet in the block.
+pub(super) fn mining_rate(own: &Package, needed: &Package) -> FeeRate {
+    own.rate().min(needed.rate())
+}
+
+/// Details of a mempool transaction, as reported by `getmempoolentry`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EntryInfo {
+    /// The txid.
+    pub txid: Txid,
+    /// The base fee.
+    pub fee: Amount,
+    /// Fee delta from `prioritisetransaction`, in satoshis.
+    pub priority: i64,
+    /// Serialized size in bytes.
+    pub size: u64,
+    /// Number of signature operations.
+    pub sigops: u64,
+    /// Arrival time in Unix seconds.
+    pub time: u64,
+    /// Tip height at arrival.
+    pub height: u32,
+    /// Whether it was submitted locally (wallet or RPC).
+    pub local: bool,
+    /// In-mempool parents.
+    pub depends: Vec<Txid>,
+    /// In-mempool children.
+    pub spent_by: Vec<Txid>,
+    /// Totals for this transaction and its in-mempool ancestors.
+    pub ancestors: Package,
+    /// Totals for this transaction and its in-mempool descendants.
+    pub descendants: Package,
+}

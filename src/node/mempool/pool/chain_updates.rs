@@ -1,0 +1,235 @@
+//! Updates of the [`Pool`] when blocks are connected and disconnected.
+//!
+//! A connected block removes the transactions it confirms or conflicts with. Disconnected blocks
+//! are queued until the reorg ends. Their transactions are then re-added, lowest block first, and
+//! the affected entries are revalidated, because inputs may now be missing, immature or timelocked.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use quarry_core::consensus::{ChainSpec, RuleError};
+use quarry_core::primitives::{Block, BlockHash, OutPoint, Txid};
+
+use super::Pool;
+use crate::events::{MempoolEvent, RemovalReason};
+use crate::mempool::admission::ChainView;
+use crate::mempool::entry::{Candidate, Entry};
+use crate::mempool::error::{RejectClass, RejectError};
+use crate::mempool::persist::Saved;
+use crate::mempool::reorg::{MAX_LOCAL_CONFIRMED, PendingTx};
+
+impl Pool {
+    /// Removes the transactions that a newly connected block confirms or conflicts with. The
+    /// coinbase is skipped, because it spends no coins.
+    pub fn block_connected(&mut self, hash: BlockHash, height: u32, block: &Block) {
+        self.tip = hash;
+        self.estimator.block(height);
+        if self.graph.is_empty() && self.fee_deltas.is_empty() && self.dropped.is_empty() {
+            return;
+        }
+        for tx in block.transactions.iter().skip(1) {
+            let txid = tx.txid();
+            self.fee_deltas.remove(&txid);
+            self.dropped.remove(&txid);
+            self.confirm(&txid, height);
+            for input in &tx.inputs {
+                if let Some(other) = self.graph.spender(&input.previous_output).copied() {
+                    self.remove_with_descendants(&other, RemovalReason::Conflict);
+                }
+            }
+        }
+    }
+
+    /// Removes a confirmed transaction, after any in-mempool ancestors, which must be confirmed
+    /// too.
+    fn confirm(&mut self, txid: &Txid, height: u32) {
+        let Some(entry) = self.graph.get(txid) else {
+            return;
+        };
+        let mut confirmed = self.graph.ancestors_of(&entry.parents);
+        confirmed.sort_by_key(|txid| self.graph.entries()[txid].ancestors.count);
+        confirmed.push(*txid);
+        for txid in confirmed {
+            self.estimator.confirmed(&txid, height);
+            if self.graph.unlink(&txid).is_some_and(|entry| entry.local) {
+                self.local_confirmed.push_back(txid);
+            }
+            self.events.push(MempoolEvent::Removed {
+                txid,
+                reason: RemovalReason::Confirmed,
+            });
+        }
+        let surplus = self
+            .local_confirmed
+            .len()
+            .saturating_sub(MAX_LOCAL_CONFIRMED);
+        self.local_confirmed.drain(..surplus);
+    }
+
+    /// Retries, after a new block, the transactions that the ancestor limit deferred. The arguments
+    /// are as for [`Pool::revalidate`].
+    pub fn readmit(
+        &mut self,
+        view: &ChainView<'_>,
+        now: u64,
+        verify: &mut dyn FnMut(&Candidate) -> Result<(), RuleError>,
+    ) {
+        for pending in self.reorg.take_deferred() {
+            match self.check_pending(&pending, view, now, verify) {
+                Ok(candidate) => {
+                    // If the mempool is full the transaction is dropped; there is no submitter to
+                    // notify.
+                    let _ = self.insert(candidate, now);
+                }
+                Err(error) => self.reorg.defer(pending, &error),
+            }
+        }
+    }
+
+    fn check_pending(
+        &self,
+        pending: &PendingTx,
+        view: &ChainView<'_>,
+        now: u64,
+        verify: &mut dyn FnMut(&Candidate) -> Result<(), RuleError>,
+    ) -> Result<Candidate, RejectError> {
+        let PendingTx {
+            tx, txid, arrival, ..
+        } = pending;
+        let candidate =
+            self.validator()
+                .check_arrival(Arc::clone(tx), *txid, view, *arrival, now)?;
+        verify(&candidate)?;
+        Ok(candidate)
+    }
+
+    /// Revalidates the transactions queued by [`Pool::prepare_revalidation`] and re-adds the valid
+    /// ones. `verify` checks a candidate's scripts, possibly from a cache. `now` is in Unix
+    /// seconds.
+    pub fn revalidate(
+        &mut self,
+        view: &ChainView<'_>,
+        now: u64,
+        verify: &mut dyn FnMut(&Candidate) -> Result<(), RuleError>,
+    ) {
+        let (queue, revalidate_all) = self.reorg.take_all();
+        if revalidate_all {
+            // The mempool was emptied, so no entry was validated against a different tip.
+            self.tip = view.tip;
+        }
+        let before = queue.iter();
+        let before = before.filter(|pending| pending.entry_height.is_some());
+        let before: HashSet<Txid> = before.map(|pending| pending.txid).collect();
+
+        let mut new_txids = HashSet::new();
+        let mut removed = Vec::new();
+        for pending in queue {
+            match self.check_pending(&pending, view, now, verify) {
+                Ok(mut candidate) => {
+                    if !before.contains(&pending.txid) {
+                        new_txids.insert(pending.txid);
+                    }
+                    candidate.height = pending.entry_height.unwrap_or(candidate.height);
+                    let number = pending.number.unwrap_or_else(|| self.graph.next_arrival());
+                    self.graph.link_at(candidate, number);
+                }
+                Err(error) => {
+                    if pending.entry_height.is_some() {
+                        removed.push((pending.txid, removal_reason(&error)));
+                    }
+                    self.reorg.defer(pending, &error);
+                }
+            }
+        }
+        let evicted = self.trim_to_size(now).into_iter();
+        let evicted = evicted.filter(|txid| !new_txids.contains(txid));
+        removed.extend(evicted.map(|txid| (txid, RemovalReason::Evicted)));
+        // A transaction can be queued twice, as an entry and from a disconnected block. It is not
+        // removed if either copy was accepted.
+        removed.retain(|(txid, _)| !self.graph.contains(txid));
+        for (txid, reason) in removed {
+            // The confirming block is unknown, so no confirmation time can be recorded.
+            if reason == RemovalReason::Confirmed {
+                self.estimator.forget(&txid);
+            }
+            self.estimator.dropped(&txid);
+            self.events.push(MempoolEvent::Removed { txid, reason });
+        }
+        let added = self.graph.in_order(new_txids.iter()).into_iter();
+        let added: Vec<_> = added.map(Entry::added).collect();
+        self.events.extend(added);
+    }
+
+    /// Records that the tip block was disconnected, leaving `parent` as the tip. The mempool's
+    /// invariants hold again only after [`Pool::revalidate`].
+    pub fn block_disconnected(&mut self, parent: BlockHash, block: Arc<Block>) {
+        self.tip = parent;
+        self.reorg.add_block(block);
+    }
+
+    /// Returns whether a call to [`Pool::revalidate`] is due.
+    pub const fn needs_revalidation(&self) -> bool {
+        self.reorg.needs_revalidation()
+    }
+
+    /// Returns whether any transactions are deferred for [`Pool::readmit`].
+    pub fn has_deferred(&self) -> bool {
+        self.reorg.has_deferred()
+    }
+
+    /// Returns the outpoints to look up for [`Pool::readmit`], or for [`Pool::revalidate`] after
+    /// [`Pool::prepare_revalidation`].
+    pub fn outpoints_for_revalidation(&self) -> HashSet<OutPoint> {
+        self.reorg.outpoints_for_revalidation()
+    }
+
+    /// Marks the whole mempool for revalidation, after chain events were missed.
+    pub fn request_full_revalidation(&mut self) {
+        self.reorg.request_full_revalidation()
+    }
+
+    /// Returns the transactions to persist, parents before children: the mempool's entries and
+    /// those a reorg may still re-add, followed by the dropped ones. `now` is in Unix seconds.
+    pub fn to_save(&self, now: u64) -> Vec<Saved> {
+        let mut saved =
+            self.reorg
+                .to_save(&self.graph, &self.fee_deltas, &self.local_confirmed, now);
+        saved.extend(self.dropped().into_iter().map(|tx| Saved::dropped(tx, now)));
+        saved
+    }
+
+    /// Queues the transactions of disconnected blocks for [`Pool::revalidate`], followed by the
+    /// entries that the reorg may have invalidated, which are removed until then. `tip_height` and
+    /// `median_time_past` describe the new tip. `now` is in Unix seconds.
+    pub fn prepare_revalidation(
+        &mut self,
+        spec: &ChainSpec,
+        tip_height: u32,
+        median_time_past: u32,
+        now: u64,
+    ) {
+        self.reorg.prepare(
+            &mut self.graph,
+            &self.local_confirmed,
+            spec,
+            tip_height,
+            median_time_past,
+            now,
+        );
+    }
+}
+
+/// Maps a failed revalidation to the reason reported for the entry's removal.
+const fn removal_reason(error: &RejectError) -> RemovalReason {
+    match error.class() {
+        // Confirmed on the new branch, or in a block whose event was missed.
+        RejectClass::InChain => RemovalReason::Confirmed,
+        RejectClass::Conflict => RemovalReason::Conflict,
+        RejectClass::Invalid
+        | RejectClass::MissingInputs
+        | RejectClass::AboveFeeLimit
+        | RejectClass::NotNow
+        | RejectClass::Stopped
+        | RejectClass::Storage => RemovalReason::Reorg,
+    }
+}

@@ -1,0 +1,478 @@
+//! [`Pool`], which combines the mempool's components and records their changes as events.
+
+mod chain_updates;
+
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{
+    Amount, BlockHash, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid,
+};
+
+use super::addresses::AddressDelta;
+use super::admission::{self, ChainView, Validator};
+use super::block_assembly::{self, TemplateTransactions};
+use super::entry::{AdmissionKind, Arrival, Candidate, Entry, EntryInfo, Replaced};
+use super::error::RejectError;
+use super::eviction::RollingMinFee;
+use super::fee_estimator::{Estimator, FeeEstimate};
+use super::graph::{TxGraph, parents_first};
+use super::pagination::{self, Cursor, Page};
+use super::policy::Policy;
+use super::priority::{FeeDeltas, Priority, TooManyPriorities};
+use super::rbf::Pair;
+use super::reorg::ReorgQueue;
+use super::short_ids;
+use crate::events::{MempoolEvent, RemovalReason};
+
+/// Mempool statistics, as reported by `getmempoolinfo`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MempoolInfo {
+    /// Whether loading of the saved mempool has finished.
+    pub is_loaded: bool,
+    /// Number of transactions.
+    pub count: usize,
+    /// Total serialized size in bytes.
+    pub bytes: u64,
+    /// Upper estimate of memory use, in bytes.
+    pub usage: u64,
+    /// Limit on `usage`, in bytes.
+    pub max_usage: u64,
+    /// Sum of base fees.
+    pub total_fee: Amount,
+    /// Current minimum fee rate for admission, in sat/kvB (`mempoolminfee`).
+    pub min_fee_rate: u64,
+    /// Configured minimum relay fee rate, in sat/kvB.
+    pub min_relay_fee: u64,
+    /// Incremental relay fee rate for replacements, in sat/kvB.
+    pub incremental_fee: u64,
+}
+
+/// The mempool's state. It does no I/O: the time and the chain's coins are passed in.
+///
+/// Every change is recorded as an event, which the owner collects with [`Pool::take_events`].
+#[derive(Debug)]
+pub struct Pool {
+    policy: Policy,
+    graph: TxGraph,
+    min_fee: RollingMinFee,
+    fee_deltas: FeeDeltas,
+    reorg: ReorgQueue,
+    /// Recently confirmed local transactions, oldest first, so that a reorg can restore the flag.
+    local_confirmed: VecDeque<Txid>,
+    /// Transactions that `reorg` dropped. They stay out until they are submitted by hand.
+    dropped: HashMap<Txid, Arc<Transaction>>,
+    /// Transaction count and bytes of the last block template.
+    last_template: Mutex<Option<(usize, u64)>>,
+    tip: BlockHash,
+    pub(super) estimator: Estimator,
+    /// Whether loading of the saved mempool has finished.
+    pub(super) is_loaded: bool,
+    events: Vec<MempoolEvent>,
+    /// Number of events already collected.
+    events_taken: u64,
+}
+
+impl Pool {
+    /// Creates an empty mempool on top of `tip`.
+    pub fn new(policy: Policy, tip: BlockHash) -> Self {
+        Self {
+            policy,
+            graph: TxGraph::default(),
+            min_fee: RollingMinFee::default(),
+            fee_deltas: FeeDeltas::default(),
+            reorg: ReorgQueue::default(),
+            local_confirmed: VecDeque::new(),
+            dropped: HashMap::new(),
+            last_template: Mutex::default(),
+            tip,
+            estimator: Estimator::default(),
+            is_loaded: true,
+            events: Vec::new(),
+            events_taken: 0,
+        }
+    }
+
+    pub(super) const fn graph(&self) -> &TxGraph {
+        &self.graph
+    }
+
+    pub(super) const fn policy(&self) -> &Policy {
+        &self.policy
+    }
+
+    pub(super) const fn validator(&self) -> Validator<'_> {
+        Validator {
+            graph: &self.graph,
+            policy: &self.policy,
+            fee_deltas: &self.fee_deltas,
+            min_fee: &self.min_fee,
+            dropped: &self.dropped,
+        }
+    }
+
+    fn rolling_min_fee(&self, now: u64) -> u64 {
+        self.min_fee.rate_at(&self.graph, &self.policy, now)
+    }
+
+    /// Adds a transaction tentatively, without trimming or events. Follow with
+    /// [`Self::finish_insert`] or [`Self::unlink`].
+    pub(super) fn link(&mut self, candidate: Candidate) {
+        self.graph.link(candidate);
+    }
+
+    /// Undoes [`Self::link`].
+    pub(super) fn unlink(&mut self, txid: &Txid) {
+        self.graph.unlink(txid);
+    }
+
+    /// Evicts transactions until memory use is within the limit, and returns their txids.
+    fn trim_to_size(&mut self, now: u64) -> Vec<Txid> {
+        let evicted = self
+            .min_fee
+            .trim_to_size(&mut self.graph, &self.policy, now);
+        for txid in &evicted {
+            self.estimator.dropped(txid);
+        }
+        evicted
+    }
+
+    /// Returns the tip that the entries were validated against.
+    pub const fn tip(&self) -> BlockHash {
+        self.tip
+    }
+
+    /// Returns the events recorded since the previous call, in order.
+    pub fn take_events(&mut self) -> Vec<MempoolEvent> {
+        self.events_taken += self.events.len() as u64;
+        std::mem::take(&mut self.events)
+    }
+
+    /// Returns the sequence number of the next event, starting at 1 (Bitcoin Core,
+    /// `mempool_sequence`).
+    pub const fn sequence(&self) -> u64 {
+        1 + self.events_taken + self.events.len() as u64
+    }
+
+    /// Adds a candidate whose scripts have been verified, then trims the mempool to its size limit.
+    /// `now` is in Unix seconds.
+    ///
+    /// The pool must not have changed since the candidate was checked.
+    ///
+    /// # Errors
+    /// Returns [`RejectError::Full`] if trimming evicts the candidate itself.
+    pub fn insert(&mut self, candidate: Candidate, now: u64) -> Result<(), RejectError> {
+        let txid = candidate.txid;
+        self.remove_replaced(&candidate.replaced);
+        self.graph.link(candidate);
+        self.finish_insert(&[txid], now);
+        if self.graph.contains(&txid) {
+            Ok(())
+        } else {
+            Err(RejectError::Full)
+        }
+    }
+
+    /// Completes the insertion of linked transactions: trims the mempool, then records events for
+    /// the additions that remain and for older entries that were evicted.
+    pub(super) fn finish_insert(&mut self, added: &[Txid], now: u64) {
+        let evicted = self.trim_to_size(now);
+        for entry in added.iter().filter_map(|txid| self.graph.get(txid)) {
+            if entry.parents.is_empty() {
+                let rate = entry.base_totals().rate().per_kilobyte();
+                self.estimator.arrived(entry.txid, rate, entry.height);
+            }
+            self.dropped.remove(&entry.txid);
+            self.events.push(entry.added());
+        }
+        let others = evicted
+            .into_iter()
+            .filter(|evicted| !added.contains(evicted));
+        self.events.extend(others.map(|txid| MempoolEvent::Removed {
+            txid,
+            reason: RemovalReason::Evicted,
+        }));
+    }
+
+    fn remove_with_descendants(&mut self, txid: &Txid, reason: RemovalReason) {
+        for txid in self.graph.unlink_with_descendants(txid) {
+            self.estimator.dropped(&txid);
+            self.events.push(MempoolEvent::Removed { txid, reason });
+        }
+    }
+
+    /// Returns a transaction if it is in the mempool.
+    pub fn get(&self, txid: &Txid) -> Option<&Arc<Transaction>> {
+        self.graph.get(txid).map(|entry| &entry.tx)
+    }
+
+    /// Returns the details of a mempool transaction.
+    pub fn entry(&self, txid: &Txid) -> Option<EntryInfo> {
+        self.graph.get(txid).map(Entry::info)
+    }
+
+    /// Returns a transaction's in-mempool ancestors, parents before children.
+    pub fn ancestors(&self, txid: &Txid) -> Option<Vec<EntryInfo>> {
+        let entry = self.graph.get(txid)?;
+        Some(self.infos(&self.graph.ancestors_of(&entry.parents)))
+    }
+
+    /// Returns a transaction's in-mempool descendants, parents before children.
+    pub fn descendants(&self, txid: &Txid) -> Option<Vec<EntryInfo>> {
+        self.graph.get(txid)?;
+        Some(self.infos(&self.graph.descendants_of(txid)))
+    }
+
+    fn infos(&self, txids: &[Txid]) -> Vec<EntryInfo> {
+        let entries = self.graph.in_order(txids.iter());
+        entries.into_iter().map(Entry::info).collect()
+    }
+
+    /// Returns the mempool transaction that spends an outpoint.
+    pub fn spender(&self, outpoint: &OutPoint) -> Option<Txid> {
+        self.graph.spender(outpoint).copied()
+    }
+
+    /// Returns the number of transactions.
+    pub fn len(&self) -> usize {
+        self.graph.len()
+    }
+
+    /// Returns whether the mempool is empty.
+    pub fn is_empty(&self) -> bool {
+        self.graph.is_empty()
+    }
+
+    /// Returns all txids, highest ancestor score first.
+    pub fn ids(&self) -> impl Iterator<Item = Txid> {
+        self.graph
+            .by_ancestor_score()
+            .iter()
+            .rev()
+            .map(|rank| rank.txid)
+    }
+
+    /// Returns the details of all transactions, highest ancestor score first.
+    pub fn entries(&self) -> Vec<EntryInfo> {
+        self.ids().filter_map(|txid| self.entry(&txid)).collect()
+    }
+
+    /// Returns all transactions with their arrival times in Unix seconds, parents before children.
+    pub fn transactions(&self) -> Vec<(Txid, Arc<Transaction>, u64)> {
+        let entries = self.graph.parents_first();
+        entries
+            .map(|entry| (entry.txid, Arc::clone(&entry.tx), entry.time))
+            .collect()
+    }
+
+    /// Returns the locally submitted transactions, parents before children.
+    pub fn local_transactions(&self) -> Vec<Arc<Transaction>> {
+        let own = parents_first(self.graph.iter().filter(|entry| entry.local));
+        own.into_iter().map(|entry| Arc::clone(&entry.tx)).collect()
+    }
+
+    /// Returns mempool statistics. `now` is in Unix seconds.
+    pub fn info(&self, now: u64) -> MempoolInfo {
+        MempoolInfo {
+            is_loaded: self.is_loaded,
+            count: self.graph.len(),
+            bytes: self.graph.total().size,
+            usage: self.graph.usage(),
+            max_usage: self.policy.max_usage,
+            total_fee: self.graph.total().paid(),
+            min_fee_rate: self.rolling_min_fee(now).max(self.policy.min_relay_fee),
+            min_relay_fee: self.policy.min_relay_fee,
+            incremental_fee: self.policy.incremental_fee,
+        }
+    }
+
+    /// Adds `delta` satoshis to a transaction's fee delta. The transaction need not be in the
+    /// mempool.
+    ///
+    /// # Errors
+    /// Returns [`TooManyPriorities`] if the limit on fee deltas has been reached.
+    pub fn prioritise(&mut self, txid: Txid, delta: i64) -> Result<(), TooManyPriorities> {
+        let (before, after) = self.fee_deltas.add(txid, delta)?;
+        self.graph.change_fee_delta(txid, before, after);
+        Ok(())
+    }
+
+    /// Returns all fee deltas.
+    pub fn priorities(&self) -> Vec<Priority> {
+        self.fee_deltas.list(&self.graph)
+    }
+
+    /// Returns the effect of the mempool's transactions on the balance of an address.
+    pub fn address_delta(&self, key: &PubkeyHash) -> AddressDelta {
+        self.graph.addresses().delta(&self.graph, key)
+    }
+
+    /// Returns the transactions that pay an address or spend its coins, parents before children.
+    pub fn address_transactions(&self, key: &PubkeyHash) -> Vec<(Txid, Arc<Transaction>)> {
+        self.graph.addresses().transactions(&self.graph, key)
+    }
+
+    /// Removes expired transactions and their descendants. `now` is in Unix seconds.
+    pub fn expire(&mut self, now: u64) {
+        let Some(oldest) = now.checked_sub(self.policy.expiry) else {
+            return;
+        };
+        let old: Vec<Txid> = self
+            .graph
+            .iter()
+            .filter(|entry| entry.time < oldest)
+            .map(|entry| entry.txid)
+            .collect();
+        for txid in old {
+            self.remove_with_descendants(&txid, RemovalReason::Expired);
+        }
+    }
+
+    /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes.
+    /// Returns `None` if there is not enough data.
+    ///
+    /// `target` is capped at [`MAX_TARGET`](super::MAX_TARGET). If no fee rate met it, the nearest
+    /// higher target is used. The estimate is at least the mempool's minimum fee rate and the
+    /// incremental relay fee, because the default minimum of 0 would not be a useful estimate.
+    pub fn estimate_fee(&self, target: u32, max_block_size: u32, now: u64) -> Option<FeeEstimate> {
+        let min_fee_rate = self.rolling_min_fee(now);
+        self.estimator.estimate(
+            &self.graph,
+            &self.policy,
+            min_fee_rate,
+            target,
+            max_block_size,
+        )
+    }
+
+    /// Returns up to `max_bytes` of transactions in descending ancestor score, starting after the
+    /// cursor `after`, or from the top.
+    ///
+    /// Each transaction is preceded by its ancestors that have not been sent yet, so a peer that
+    /// processes pages in order never lacks a parent. An ancestor sent early may be repeated on a
+    /// later page. A transaction that, with its ancestors, exceeds a whole page is skipped and ends
+    /// the page, which may then be empty. The cost therefore depends on `max_bytes`, not on the
+    /// mempool's size.
+    pub fn page(&self, after: Option<Cursor>, max_bytes: u64) -> Page {
+        pagination::page(&self.graph, after, max_bytes)
+    }
+
+    /// Returns the transaction for each short ID under `key`, or `None` if no transaction or
+    /// several match it. Takes one pass over the mempool, regardless of the number of IDs.
+    pub fn by_short_ids(&self, key: &ShortIdKey, ids: &[ShortId]) -> Vec<Option<Arc<Transaction>>> {
+        short_ids::by_short_ids(&self.graph, key, ids)
+    }
+
+    /// Selects transactions for a block within `max_bytes` and `max_sigops`, parents before
+    /// children. Packages with a negative modified fee are excluded.
+    pub fn template(&self, max_bytes: u64, max_sigops: u64) -> TemplateTransactions {
+        let template = block_assembly::template(&self.graph, self.tip, max_bytes, max_sigops);
+        let bytes = template.transactions.iter().map(|tx| tx.size).sum();
+        let last = self.last_template.lock();
+        *last.unwrap_or_else(PoisonError::into_inner) = Some((template.transactions.len(), bytes));
+        template
+    }
+
+    /// Returns the transaction count and bytes of the last [`Self::template`].
+    pub(super) fn last_template(&self) -> Option<(usize, u64)> {
+        *self
+            .last_template
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the transactions that stay out of the mempool until they are submitted by hand.
+    pub(super) fn dropped(&self) -> Vec<Arc<Transaction>> {
+        self.dropped.values().cloned().collect()
+    }
+
+    /// Keeps transactions that are not in the mempool from entering it, except by hand.
+    pub(super) fn add_dropped(&mut self, transactions: Vec<Arc<Transaction>>) {
+        let by_txid = transactions.into_iter().map(|tx| (tx.txid(), tx));
+        self.dropped.extend(by_txid);
+    }
+
+    /// Undoes [`Self::add_dropped`].
+    pub(super) fn remove_dropped(&mut self, txids: &[Txid]) {
+        for txid in txids {
+            self.dropped.remove(txid);
+        }
+    }
+
+    /// Removes the transactions that a pair replaces and links the pair, without trimming.
+    pub(super) fn insert_pair(&mut self, pair: Pair) {
+        let Pair {
+            parent,
+            mut child,
+            replaced,
+            ..
+        } = pair;
+        self.remove_replaced(&replaced);
+        // The child was validated while its parent was not yet in the mempool.
+        let mut inputs = child.tx.inputs.iter();
+        if inputs.any(|input| input.previous_output.txid == parent.txid) {
+            child.parents.insert(parent.txid);
+        }
+        self.graph.link(parent);
+        self.graph.link(child);
+    }
+
+    fn remove_replaced(&mut self, replaced: &Replaced) {
+        for txid in &replaced.direct {
+            self.remove_with_descendants(txid, RemovalReason::Replaced);
+        }
+    }
+
+    /// Returns the outpoints to look up in the UTXO set before validating `tx`: its inputs, and its
+    /// own outputs, which reveal whether it is already confirmed.
+    pub fn required_outpoints(tx: &Transaction, txid: Txid) -> impl Iterator<Item = OutPoint> {
+        admission::required_outpoints(tx, txid)
+    }
+
+    /// Runs every admission check except script verification. `now` is in Unix seconds.
+    ///
+    /// # Errors
+    /// Returns the first check that fails.
+    pub fn check(
+        &self,
+        tx: Arc<Transaction>,
+        txid: Txid,
+        view: &ChainView<'_>,
+        now: u64,
+        local: bool,
+    ) -> Result<Candidate, RejectError> {
+        let arrival = Arrival {
+            time: now,
+            local,
+            relay: local,
+            by_hand: local,
+            kind: AdmissionKind::New,
+            max_fee_rate: None,
+        };
+        self.validator().check_arrival(tx, txid, view, arrival, now)
+    }
+
+    /// Runs the checks that need no UTXO lookup. `tip_height` and `median_time_past` describe the
+    /// tip.
+    ///
+    /// # Errors
+    /// Returns the first check that fails.
+    pub fn check_without_coins(
+        &self,
+        spec: &ChainSpec,
+        tx: &Transaction,
+        txid: &Txid,
+        tip_height: u32,
+        median_time_past: u32,
+    ) -> Result<(), RejectError> {
+        self.validator()
+            .check_without_coins(spec, tx, txid, tip_height, median_time_past)
+    }
+
+    /// Returns whether a transaction of `size` bytes that spends from `parents` would stay within
+    /// the ancestor and descendant limits.
+    pub fn fits_chain_limits(&self, parents: &BTreeSet<Txid>, size: u64) -> bool {
+        self.validator().fits_chain_limits(parents, size)
+    }
+}

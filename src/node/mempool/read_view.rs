@@ -1,0 +1,76 @@
+//! A shared copy of the txid index, for readers that cannot wait while the mempool thread spends
+//! milliseconds on a batch.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use quarry_core::primitives::{Transaction, Txid};
+
+use crate::events::MempoolEvent;
+
+/// The mempool's transactions as of the last published event. Clones share the same data.
+#[derive(Debug, Clone, Default)]
+pub(super) struct ReadView(Arc<RwLock<Contents>>);
+
+#[derive(Debug, Default)]
+struct Contents {
+    all: HashMap<Txid, Arc<Transaction>>,
+    /// Local transactions that have not been sent to any peer.
+    unbroadcast: HashSet<Txid>,
+}
+
+impl ReadView {
+    // Ignoring poison is safe: each insertion or removal leaves the contents usable.
+    fn read(&self) -> RwLockReadGuard<'_, Contents> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn write(&self) -> RwLockWriteGuard<'_, Contents> {
+        self.0.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn get(&self, txid: &Txid) -> Option<Arc<Transaction>> {
+        self.read().all.get(txid).cloned()
+    }
+
+    pub(super) fn with_unbroadcast<T>(&self, read: impl FnOnce(&HashSet<Txid>) -> T) -> T {
+        read(&self.read().unbroadcast)
+    }
+
+    pub(super) fn mark_broadcast(&self, txids: impl IntoIterator<Item = Txid>) {
+        // Callers hash transactions to get their IDs, which a node that only relays can skip.
+        if self.read().unbroadcast.is_empty() {
+            return;
+        }
+        let txids: Vec<Txid> = txids.into_iter().collect();
+        let mut contents = self.write();
+        for txid in &txids {
+            contents.unbroadcast.remove(txid);
+        }
+    }
+
+    /// Applies mempool events in order.
+    pub(super) fn apply(&self, events: &[MempoolEvent]) {
+        let mut contents = self.write();
+        for event in events {
+            match event {
+                MempoolEvent::Added {
+                    tx,
+                    txid,
+                    local,
+                    relay,
+                    ..
+                } => {
+                    contents.all.insert(*txid, Arc::clone(tx));
+                    if *local && *relay {
+                        contents.unbroadcast.insert(*txid);
+                    }
+                }
+                MempoolEvent::Removed { txid, .. } => {
+                    contents.all.remove(txid);
+                    contents.unbroadcast.remove(txid);
+                }
+            }
+        }
+    }
+}

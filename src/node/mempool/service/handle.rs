@@ -1,0 +1,672 @@
+//! [`MempoolHandle`] and the commands it sends to the mempool thread, each with a oneshot reply.
+
+use std::collections::{BTreeSet, HashSet};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use quarry_core::primitives::{
+    Amount, OutPoint, PubkeyHash, ShortId, ShortIdKey, Transaction, Txid,
+};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::chain::Clock;
+use crate::mempool::addresses::AddressDelta;
+use crate::mempool::block_assembly::TemplateTransactions;
+use crate::mempool::entry::EntryInfo;
+use crate::mempool::error::RejectError;
+use crate::mempool::fee_estimator::{FeeEstimate, MAX_TARGET};
+use crate::mempool::orphanage::{OrphanInfo, PeerName};
+use crate::mempool::pagination::{Cursor, Page};
+use crate::mempool::persist::{self, Contents, Saved};
+use crate::mempool::pool::{MempoolInfo, Pool};
+use crate::mempool::priority::{Priority, TooManyPriorities};
+use crate::mempool::rate::FeeRate;
+use crate::mempool::read_view::ReadView;
+
+/// The origin of a submitted transaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TxSource {
+    /// This node's wallet or RPC server.
+    Local,
+    /// A peer. Transactions with missing inputs are kept as orphans, within the peer's quota.
+    Peer(PeerName),
+}
+
+/// A transaction to submit, with an optional fee limit.
+#[derive(Debug, Clone)]
+pub struct TxSubmission {
+    /// The transaction.
+    pub tx: Arc<Transaction>,
+    /// Reject the transaction if its fee rate exceeds this many sat/kvB (`maxfeerate`).
+    pub max_fee_rate: Option<u64>,
+}
+
+impl TxSubmission {
+    /// Creates a submission without a fee limit.
+    pub const fn new(tx: Arc<Transaction>) -> Self {
+        Self {
+            tx,
+            max_fee_rate: None,
+        }
+    }
+}
+
+/// A transaction that was accepted or was already in the mempool.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Accepted {
+    /// The txid.
+    pub txid: Txid,
+    /// The base fee.
+    pub fee: Amount,
+    /// Serialized size in bytes.
+    pub size: u64,
+    /// False if the transaction was already in the mempool.
+    pub newly: bool,
+}
+
+/// The result of submitting a package.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PackageResult {
+    /// The result for each transaction, in submission order.
+    pub answers: Vec<Result<Accepted, RejectError>>,
+    /// The transactions accepted on their combined fee rate, because some paid too little alone.
+    pub together: Vec<Txid>,
+    /// The combined fee rate of `together`.
+    pub rate: Option<FeeRate>,
+    /// The transactions that the package replaced.
+    pub replaced: Vec<Txid>,
+}
+
+impl PackageResult {
+    /// Returns a result that rejects all `count` transactions with [`RejectError::Stopped`].
+    pub(in crate::mempool) fn stopped(count: usize) -> Self {
+        Self {
+            answers: vec![Err(RejectError::Stopped); count],
+            together: Vec::new(),
+            rate: None,
+            replaced: Vec::new(),
+        }
+    }
+}
+
+/// What to use from an imported mempool file, besides its transactions.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ImportOptions {
+    /// Replace the stored arrival times with the current time.
+    pub(crate) use_current_time: bool,
+    /// Add the stored fee deltas to the current ones.
+    pub(crate) apply_fee_deltas: bool,
+    /// Treat the file's local transactions as local ones, which this node broadcasts.
+    pub(crate) keep_local: bool,
+}
+
+/// The path of the saved mempool file and a warning if `fees.dat` was not saved, or an error
+/// message.
+pub(crate) type SaveResult = Result<(PathBuf, Option<String>), String>;
+
+/// A read-only closure that runs on the mempool thread.
+type Query = Box<dyn FnOnce(&Pool) + Send>;
+
+/// How to process a batch of transactions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::mempool) enum Mode {
+    /// Validate and accept each transaction individually.
+    Each,
+    /// Like `Each`, for a submission that no user asked for.
+    Rebroadcast,
+    /// Treat the batch as a child with its parents, allowing CPFP (`submitpackage`).
+    Package,
+    /// Validate each transaction as if the earlier ones were accepted, but change nothing
+    /// (`testmempoolaccept`).
+    DryRun,
+}
+
+/// A batch of transactions, with their txids, for the mempool thread to process.
+pub(in crate::mempool) struct BatchRequest {
+    pub(in crate::mempool) submissions: Vec<(Txid, TxSubmission)>,
+    pub(in crate::mempool) source: TxSource,
+    pub(in crate::mempool) mode: Mode,
+    pub(in crate::mempool) reply: oneshot::Sender<PackageResult>,
+}
+
+/// A request to the mempool thread.
+pub(in crate::mempool) enum Command {
+    /// Validate transactions and accept the valid ones.
+    Submit(BatchRequest),
+    /// Run a read-only query.
+    Query(Query),
+    /// Change state that no event reports.
+    Update(Box<dyn FnOnce(&mut Pool) + Send>),
+    /// Add to a transaction's fee delta.
+    Prioritise(Txid, i64, oneshot::Sender<Result<(), TooManyPriorities>>),
+    /// Validate transactions read from a mempool file, and reply when all are processed.
+    Restore(Vec<Saved>, oneshot::Sender<()>),
+    /// List the orphans.
+    Orphans(oneshot::Sender<Vec<OrphanInfo>>),
+    /// Write the mempool file and `fees.dat`.
+    Save(oneshot::Sender<SaveResult>),
+    /// Shut the thread down.
+    Stop,
+}
+
+/// A cloneable handle to the mempool thread.
+///
+/// The thread answers each query after applying all chain events published before it. Once the
+/// thread has stopped, queries return empty results and submissions fail with
+/// [`RejectError::Stopped`].
+///
+/// # Panics
+/// The `_blocking` methods panic if called from within an async runtime.
+#[derive(Clone)]
+pub struct MempoolHandle {
+    pub(in crate::mempool) commands: mpsc::Sender<Command>,
+    pub(in crate::mempool) changed: watch::Receiver<u64>,
+    pub(in crate::mempool) clock: Clock,
+    pub(in crate::mempool) read_view: ReadView,
+    /// The fee rate in sat/kvB that replaces every estimate, if a test has set one.
+    pub(in crate::mempool) fixed_fee_estimate: Arc<Mutex<Option<u64>>>,
+}
+
+/// Defines the async and the blocking form of a query.
+macro_rules! query {
+    ($(#[$doc:meta])* $name:ident, $blocking:ident, ($($arg:ident: $type:ty),*) -> $output:ty, |$pool:ident| $body:expr) => {
+        $(#[$doc])*
+        pub async fn $name(&self, $($arg: $type),*) -> $output {
+            let (query, response) = query_command(move |$pool: &Pool| $body);
+            match self.commands.send(query).await {
+                Ok(()) => response.await.unwrap_or_default(),
+                Err(_) => <$output>::default(),
+            }
+        }
+
+        #[doc = concat!("Blocking form of [`Self::", stringify!($name), "`].")]
+        pub fn $blocking(&self, $($arg: $type),*) -> $output {
+            let (query, response) = query_command(move |$pool: &Pool| $body);
+            match self.commands.blocking_send(query) {
+                Ok(()) => response.blocking_recv().unwrap_or_default(),
+                Err(_) => <$output>::default(),
+            }
+        }
+    };
+}
+
+fn query_command<A: Send + 'static>(
+    query: impl FnOnce(&Pool) -> A + Send + 'static,
+) -> (Command, oneshot::Receiver<A>) {
+    let (reply, response) = oneshot::channel();
+    let query = move |pool: &Pool| {
+        // The caller may have dropped the receiver.
+        let _ = reply.send(query(pool));
+    };
+    (Command::Query(Box::new(query)), response)
+}
+
+impl MempoolHandle {
+    /// Looks up a transaction without waiting for the mempool thread. The result may be slightly
+    /// stale; [`MempoolHandle::get`] is exact.
+    #[must_use]
+    pub fn get_cached(&self, txid: &Txid) -> Option<Arc<Transaction>> {
+        self.read_view.get(txid)
+    }
+
+    query! {
+        /// Returns a transaction if it is in the mempool.
+        get, get_blocking, (txid: Txid) -> Option<Arc<Transaction>>, |pool| pool.get(&txid).cloned()
+    }
+    query! {
+        /// Returns whether a transaction is in the mempool.
+        contains, contains_blocking, (txid: Txid) -> bool, |pool| pool.get(&txid).is_some()
+    }
+    query! {
+        /// Returns all txids, highest ancestor score first.
+        ids, ids_blocking, () -> Vec<Txid>, |pool| pool.ids().collect()
+    }
+    query! {
+        /// Returns the `count` txids with the highest ancestor scores, highest first.
+        first_ids, first_ids_blocking, (count: usize) -> Vec<Txid>, |pool| pool.ids().take(count).collect()
+    }
+    query! {
+        /// Returns the details of a mempool transaction.
+        entry, entry_blocking, (txid: Txid) -> Option<EntryInfo>, |pool| pool.entry(&txid)
+    }
+    query! {
+        /// Returns the details of all transactions, highest ancestor score first.
+        entries, entries_blocking, () -> Vec<EntryInfo>, |pool| pool.entries()
+    }
+    query! {
+        /// Returns all transactions with their arrival times in Unix seconds, parents before
+        /// children.
+        transactions, transactions_blocking, () -> Vec<(Txid, Arc<Transaction>, u64)>, |pool| pool.transactions()
+    }
+    query! {
+        /// Returns the locally submitted transactions, parents before children.
+        local_transactions, local_transactions_blocking, () -> Vec<Arc<Transaction>>, |pool| pool.local_transactions()
+    }
+    query! {
+        /// Returns one page of the mempool; see [`Pool::page`].
+        page, page_blocking, (after: Option<Cursor>, max_bytes: u64) -> Page, |pool| pool.page(after, max_bytes)
+    }
+    query! {
+        /// Returns the mempool transaction that spends an outpoint.
+        spends, spends_blocking, (outpoint: OutPoint) -> Option<Txid>, |pool| pool.spender(&outpoint)
+    }
+    query! {
+        /// Returns the effect of the mempool's transactions on the balance of an address.
+        address_delta, address_delta_blocking, (key: PubkeyHash) -> AddressDelta, |pool| pool.address_delta(&key)
+    }
+    query! {
+        /// Returns the transactions that pay an address or spend its coins, parents before
+        /// children.
+        address_transactions, address_transactions_blocking, (key: PubkeyHash) -> Vec<(Txid, Arc<Transaction>)>,
+        |pool| pool.address_transactions(&key)
+    }
+    query! {
+        /// Looks up transactions by BIP152 short ID; see [`Pool::by_short_ids`]. Returns an empty
+        /// list once the mempool has stopped.
+        by_short_ids, by_short_ids_blocking, (key: ShortIdKey, ids: Vec<ShortId>) -> Vec<Option<Arc<Transaction>>>,
+        |pool| pool.by_short_ids(&key, &ids)
+    }
+    query! {
+        /// Selects transactions for a block within `max_bytes` and `max_sigops`. Returns `None`
+        /// once the mempool has stopped.
+        template, template_blocking, (max_bytes: u64, max_sigops: u64) -> Option<TemplateTransactions>,
+        |pool| Some(pool.template(max_bytes, max_sigops))
+    }
+
+    /// Returns mempool statistics, or `None` once the mempool has stopped.
+    pub async fn info(&self) -> Option<MempoolInfo> {
+        let (query, response) = self.info_command();
+        self.commands.send(query).await.ok()?;
+        response.await.ok()
+    }
+
+    /// Blocking form of [`Self::info`].
+    pub fn info_blocking(&self) -> Option<MempoolInfo> {
+        let (query, response) = self.info_command();
+        self.commands.blocking_send(query).ok()?;
+        response.blocking_recv().ok()
+    }
+
+    fn info_command(&self) -> (Command, oneshot::Receiver<MempoolInfo>) {
+        let now = (self.clock)();
+        query_command(move |pool| pool.info(now))
+    }
+
+    query! {
+        /// Returns a transaction's in-mempool ancestors, or `None` if it is not in the mempool.
+        ancestors, ancestors_blocking, (txid: Txid) -> Option<Vec<EntryInfo>>, |pool| pool.ancestors(&txid)
+    }
+    query! {
+        /// Returns a transaction's in-mempool descendants, or `None` if it is not in the mempool.
+        descendants, descendants_blocking, (txid: Txid) -> Option<Vec<EntryInfo>>, |pool| pool.descendants(&txid)
+    }
+    query! {
+        /// Returns whether a transaction of `size` bytes that spends from `parents` would stay
+        /// within the ancestor and descendant limits.
+        fits_chain_limits, fits_chain_limits_blocking, (parents: BTreeSet<Txid>, size: u64) -> bool,
+        |pool| pool.fits_chain_limits(&parents, size)
+    }
+    query! {
+        /// Returns all txids, highest ancestor score first, and the current [`Pool::sequence`].
+        ids_at, ids_at_blocking, () -> (Vec<Txid>, u64), |pool| (pool.ids().collect(), pool.sequence())
+    }
+    query! {
+        /// Returns the mempool transaction, if any, that spends each outpoint.
+        spenders, spenders_blocking, (outpoints: Vec<OutPoint>) -> Vec<Option<Txid>>,
+        |pool| outpoints.iter().map(|outpoint| pool.spender(outpoint)).collect()
+    }
+    query! {
+        /// Returns all fee deltas set by `prioritisetransaction`.
+        priorities, priorities_blocking, () -> Vec<Priority>, |pool| pool.priorities()
+    }
+
+    /// Validates a transaction and adds it to the mempool. If it is already there, the call
+    /// succeeds with [`Accepted::newly`] set to false.
+    ///
+    /// # Errors
+    /// Returns the reject reason.
+    pub async fn submit(
+        &self,
+        tx: impl Into<Arc<Transaction>>,
+        source: TxSource,
+    ) -> Result<Accepted, RejectError> {
+        single_result(self.submit_many(vec![tx.into()], source).await)
+    }
+
+    /// Blocking form of [`Self::submit`].
+    ///
+    /// # Errors
+    /// Returns the reject reason.
+    pub fn submit_blocking(
+        &self,
+        tx: impl Into<Arc<Transaction>>,
+        source: TxSource,
+    ) -> Result<Accepted, RejectError> {
+        single_result(self.submit_many_blocking(vec![tx.into()], source))
+    }
+
+    /// Like [`Self::submit_blocking`] from a local source, for an automatic rebroadcast. A
+    /// transaction that `reorg` dropped is rejected.
+    pub(crate) fn resubmit_blocking(
+        &self,
+        tx: impl Into<Arc<Transaction>>,
+    ) -> Result<Accepted, RejectError> {
+        let submissions = vec![TxSubmission::new(tx.into())];
+        let command = submit_command(submissions, TxSource::Local, Mode::Rebroadcast);
+        single_result(self.send_blocking(command).answers)
+    }
+
+    /// Keeps confirmed transactions out of the mempool after their blocks are disconnected, until
+    /// they are submitted by hand or confirmed again.
+    pub(crate) fn add_dropped_blocking(&self, transactions: Vec<Arc<Transaction>>) {
+        self.update_blocking(move |pool| pool.add_dropped(transactions));
+    }
+
+    /// Undoes [`Self::add_dropped_blocking`].
+    pub(crate) fn remove_dropped_blocking(&self, txids: Vec<Txid>) {
+        self.update_blocking(move |pool| pool.remove_dropped(&txids));
+    }
+
+    /// Returns the transactions that stay out of the mempool until they are submitted by hand.
+    pub(crate) fn dropped_blocking(&self) -> Vec<Arc<Transaction>> {
+        self.update_blocking(|pool| pool.dropped())
+    }
+
+    /// Returns the transaction count and bytes of the last block template, if there was one.
+    pub(crate) fn last_template_blocking(&self) -> Option<(usize, u64)> {
+        self.update_blocking(|pool| pool.last_template())
+    }
+
+    /// Returns the mempool transaction, if any, that spends each outpoint, or `None` once the
+    /// mempool has stopped.
+    pub(crate) fn spending_transactions_blocking(
+        &self,
+        outpoints: Vec<OutPoint>,
+    ) -> Option<Vec<Option<Arc<Transaction>>>> {
+        self.query_blocking(move |pool| {
+            let spender = |outpoint| pool.get(&pool.spender(outpoint)?).cloned();
+            outpoints.iter().map(spender).collect()
+        })
+    }
+
+    /// Runs `query` on the mempool thread. Returns `None` once the thread has stopped.
+    fn query_blocking<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&Pool) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (query, response) = query_command(query);
+        self.commands.blocking_send(query).ok()?;
+        response.blocking_recv().ok()
+    }
+
+    /// Runs `update` on the mempool thread. Returns the default once the thread has stopped.
+    fn update_blocking<T: Default + Send + 'static>(
+        &self,
+        update: impl FnOnce(&mut Pool) -> T + Send + 'static,
+    ) -> T {
+        let (reply, response) = oneshot::channel();
+        // A failed send drops `reply`, and the caller may have dropped the receiver.
+        let update = move |pool: &mut Pool| drop(reply.send(update(pool)));
+        let _ = self
+            .commands
+            .blocking_send(Command::Update(Box::new(update)));
+        response.blocking_recv().unwrap_or_default()
+    }
+
+    /// Records that transactions were sent to a peer.
+    pub(crate) fn mark_broadcast(&self, txids: impl IntoIterator<Item = Txid>) {
+        self.read_view.mark_broadcast(txids);
+    }
+
+    /// Calls `read` with the local transactions that have not been sent to any peer yet.
+    pub(crate) fn with_unbroadcast<T>(&self, read: impl FnOnce(&HashSet<Txid>) -> T) -> T {
+        self.read_view.with_unbroadcast(read)
+    }
+
+    /// Submits a batch, which is faster than one at a time because signatures are verified in
+    /// parallel. Children may precede their parents. Results are in submission order.
+    pub async fn submit_many<T: Into<Arc<Transaction>>>(
+        &self,
+        transactions: Vec<T>,
+        source: TxSource,
+    ) -> Vec<Result<Accepted, RejectError>> {
+        let submissions = transactions
+            .into_iter()
+            .map(|tx| TxSubmission::new(tx.into()));
+        let (command, response, count) = submit_command(submissions.collect(), source, Mode::Each);
+        match self.commands.send(command).await {
+            Ok(()) => {
+                response
+                    .await
+                    .unwrap_or_else(|_| PackageResult::stopped(count))
+                    .answers
+            }
+            Err(_) => PackageResult::stopped(count).answers,
+        }
+    }
+
+    /// Blocking form of [`Self::submit_many`].
+    pub fn submit_many_blocking<T: Into<Arc<Transaction>>>(
+        &self,
+        transactions: Vec<T>,
+        source: TxSource,
+    ) -> Vec<Result<Accepted, RejectError>> {
+        let submissions = transactions
+            .into_iter()
+            .map(|tx| TxSubmission::new(tx.into()));
+        self.submit_with_fee_limits_blocking(submissions.collect(), source)
+    }
+
+    /// Like [`Self::submit_many_blocking`], with an optional `maxfeerate` for each transaction.
+    pub fn submit_with_fee_limits_blocking(
+        &self,
+        submissions: Vec<TxSubmission>,
+        source: TxSource,
+    ) -> Vec<Result<Accepted, RejectError>> {
+        self.send_blocking(submit_command(submissions, source, Mode::Each))
+            .answers
+    }
+
+    /// Validates each transaction as if the earlier ones were accepted, without changing the
+    /// mempool (`testmempoolaccept`). A transaction that is already in the mempool fails with
+    /// [`RejectError::AlreadyInMempool`].
+    pub fn test_accept_blocking(
+        &self,
+        submissions: Vec<TxSubmission>,
+    ) -> Vec<Result<Accepted, RejectError>> {
+        self.send_blocking(submit_command(submissions, TxSource::Local, Mode::DryRun))
+            .answers
+    }
+
+    /// Submits a package of parents followed by their child (`submitpackage`). Parents that pay too
+    /// little alone are accepted only if the child pays for them.
+    pub fn submit_package_blocking(&self, submissions: Vec<TxSubmission>) -> PackageResult {
+        self.send_blocking(submit_command(submissions, TxSource::Local, Mode::Package))
+    }
+
+    fn send_blocking(
+        &self,
+        (command, response, count): (Command, oneshot::Receiver<PackageResult>, usize),
+    ) -> PackageResult {
+        match self.commands.blocking_send(command) {
+            Ok(()) => response
+                .blocking_recv()
+                .unwrap_or_else(|_| PackageResult::stopped(count)),
+            Err(_) => PackageResult::stopped(count),
+        }
+    }
+
+    /// Returns the orphan transactions, oldest first.
+    pub fn orphans_blocking(&self) -> Vec<OrphanInfo> {
+        let (reply, response) = oneshot::channel();
+        match self.commands.blocking_send(Command::Orphans(reply)) {
+            Ok(()) => response.blocking_recv().unwrap_or_default(),
+            Err(_) => Vec::new(),
+        }
+    }
+
+    /// Adds `delta` satoshis to a transaction's fee delta. The transaction need not be in the
+    /// mempool.
+    ///
+    /// # Errors
+    /// Returns a message if there are too many fee deltas or the mempool has stopped.
+    pub fn prioritise_blocking(&self, txid: Txid, delta: i64) -> Result<(), String> {
+        let (reply, response) = oneshot::channel();
+        let stopped = || RejectError::Stopped.to_string();
+        self.commands
+            .blocking_send(Command::Prioritise(txid, delta, reply))
+            .map_err(|_| stopped())?;
+        let result = response.blocking_recv().map_err(|_| stopped())?;
+        result.map_err(|error| error.to_string())
+    }
+
+    /// Estimates the fee rate needed to confirm within `target` blocks of `max_block_size` bytes;
+    /// see [`Pool::estimate_fee`]. Returns `None` if there is not enough data.
+    pub fn estimate_fee_blocking(&self, target: u32, max_block_size: u32) -> Option<FeeEstimate> {
+        if let Some(rate) = self.fixed_fee_estimate() {
+            let blocks = target.clamp(1, MAX_TARGET);
+            return Some(FeeEstimate { rate, blocks });
+        }
+        let now = (self.clock)();
+        self.query_blocking(move |pool| pool.estimate_fee(target, max_block_size, now))?
+    }
+
+    /// Returns the fee rate in sat/kvB that replaces every estimate, if one is set. Does not wait
+    /// for the mempool thread, and also works after it has stopped.
+    pub(crate) fn fixed_fee_estimate(&self) -> Option<u64> {
+        let fixed = self.fixed_fee_estimate.lock();
+        *fixed.unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes every fee estimate `rate` sat/kvB, or returns to the estimator if it is `None`.
+    pub(crate) fn set_fixed_fee_estimate(&self, rate: Option<u64>) {
+        let fixed = self.fixed_fee_estimate.lock();
+        *fixed.unwrap_or_else(PoisonError::into_inner) = rate;
+    }
+
+    /// Writes the mempool file now, as at shutdown, and returns its path.
+    ///
+    /// # Errors
+    /// Returns a message if no file is configured, the write fails or the mempool has stopped.
+    pub fn save_blocking(&self) -> Result<PathBuf, String> {
+        self.save_with_warning_blocking().map(|(path, _)| path)
+    }
+
+    /// Like [`Self::save_blocking`], but also reports a failure to save the fee estimates.
+    pub(crate) fn save_with_warning_blocking(&self) -> SaveResult {
+        let (reply, response) = oneshot::channel();
+        let stopped = || RejectError::Stopped.to_string();
+        self.commands
+            .blocking_send(Command::Save(reply))
+            .map_err(|_| stopped())?;
+        response.blocking_recv().unwrap_or_else(|_| Err(stopped()))
+    }
+
+    /// Imports a file written by [`Self::save_blocking`], and returns once all its transactions are
+    /// processed. If `as_new` is set, the current time replaces the stored arrival times. Stored
+    /// fee deltas are ignored.
+    ///
+    /// # Errors
+    /// Returns a message if the file is missing, unreadable or corrupt, or the mempool has stopped.
+    pub fn import_blocking(&self, path: &Path, as_new: bool) -> Result<(), String> {
+        let options = ImportOptions {
+            use_current_time: as_new,
+            apply_fee_deltas: false,
+            keep_local: true,
+        };
+        self.import_with_blocking(path, options).map(drop)
+    }
+
+    /// Like [`Self::import_blocking`], with all options. Returns the number of the file's
+    /// transactions that are not in the mempool afterwards.
+    pub(crate) fn import_with_blocking(
+        &self,
+        path: &Path,
+        options: ImportOptions,
+    ) -> Result<usize, String> {
+        if !path.is_file() {
+            return Err(format!("file not found: {}", path.display()));
+        }
+        let (records, corruption) = persist::load(path)
+            .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+        if let Some(corruption) = corruption {
+            return Err(format!("{} is corrupt: {corruption}", path.display()));
+        }
+        let mut contents = Contents::from(records);
+        // Fee deltas come first, because they can decide whether a transaction is accepted.
+        if options.apply_fee_deltas {
+            for (txid, delta) in contents.fee_deltas {
+                self.prioritise_blocking(txid, delta).map_err(|error| {
+                    format!(
+                        "stopped at the fee delta of {txid}, after applying those before \
+                        it: {error}"
+                    )
+                })?;
+            }
+        }
+        let now = (self.clock)();
+        let mut txids = HashSet::new();
+        for saved in &mut contents.transactions {
+            if options.use_current_time {
+                saved.time = now;
+            }
+            saved.local &= options.keep_local;
+            txids.insert(saved.tx.txid());
+        }
+        let (reply, response) = oneshot::channel();
+        let stopped = || RejectError::Stopped.to_string();
+        self.commands
+            .blocking_send(Command::Restore(contents.transactions, reply))
+            .map_err(|_| stopped())?;
+        response.blocking_recv().map_err(|_| stopped())?;
+        self.query_blocking(move |pool| {
+            txids.iter().filter(|txid| pool.get(txid).is_none()).count()
+        })
+        .ok_or_else(stopped)
+    }
+
+    /// Returns a watch channel whose counter increases when the mempool's contents or a fee delta
+    /// change.
+    pub fn changed(&self) -> watch::Receiver<u64> {
+        self.changed.clone()
+    }
+
+    /// Asks the mempool thread to stop. Commands sent earlier are still processed.
+    pub async fn stop(&self) {
+        // Sending fails only if the thread has already stopped.
+        let _ = self.commands.send(Command::Stop).await;
+    }
+
+    /// Blocking form of [`Self::stop`].
+    pub fn stop_blocking(&self) {
+        let _ = self.commands.blocking_send(Command::Stop);
+    }
+}
+
+/// Builds a submit command. Also returns the reply receiver and the number of transactions.
+fn submit_command(
+    submissions: Vec<TxSubmission>,
+    source: TxSource,
+    mode: Mode,
+) -> (Command, oneshot::Receiver<PackageResult>, usize) {
+    let (reply, response) = oneshot::channel();
+    let count = submissions.len();
+    // Hash on the caller's thread, to keep this work off the single mempool thread.
+    let submissions = submissions
+        .into_iter()
+        .map(|submission| (submission.tx.txid(), submission));
+    let command = Command::Submit(BatchRequest {
+        submissions: submissions.collect(),
+        source,
+        mode,
+        reply,
+    });
+    (command, response, count)
+}
+
+fn single_result(answers: Vec<Result<Accepted, RejectError>>) -> Result<Accepted, RejectError> {
+    answers
+        .into_iter()
+        .next()
+        .unwrap_or(Err(RejectError::Stopped))
+}

@@ -1,0 +1,556 @@
+//! The `mempool` OS thread, which is the sole owner of the [`Pool`].
+//!
+//! It runs a single-threaded runtime that waits for commands, chain events and verified batches.
+//! Published chain events are applied before each query or submission. Scripts are verified on the
+//! runtime's blocking threads (`mempool-scripts`, one per core) while other commands proceed. An
+//! idle mempool verifies a few signatures itself.
+
+mod accept;
+mod batch;
+pub(super) mod handle;
+mod load;
+mod orphans;
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use accept::Acceptor;
+use batch::{Batch, BatchItem, Origin, ScriptVerifier, fetch_coins, parents_first};
+use handle::{BatchRequest, Command, MempoolHandle, Mode, TxSource, TxSubmission};
+use load::Loader;
+pub use load::corrupt_files;
+use orphans::OrphanProcessor;
+use quarry_core::consensus::{RuleError, ScriptChecks};
+use quarry_core::os::threads::{BACKGROUND_NICENESS, lower_priority};
+use quarry_core::primitives::{Coin, OutPoint, Txid};
+use quarry_core::util::log;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinError;
+
+use crate::chain::{ChainHandle, ChainReader, Clock, SignatureCache, Tip};
+use crate::events::{ChainEvent, Event, EventReader, Lagged, PeerEvent};
+use crate::mempool::admission::ChainView;
+use crate::mempool::entry::{AdmissionKind, Arrival, Candidate};
+use crate::mempool::error::MempoolError;
+use crate::mempool::policy::Policy;
+use crate::mempool::pool::Pool;
+use crate::mempool::read_view::ReadView;
+
+/// Maximum batches in script verification at once. Further commands wait, which bounds memory while
+/// keeping the cores busy.
+const MAX_BATCHES_IN_FLIGHT: usize = 8;
+/// Capacity of the command channel. Senders wait when it is full, which bounds memory if
+/// transactions arrive faster than they are validated.
+const COMMAND_QUEUE: usize = 64;
+/// Number and length of the waits for chain events when the chain's tip is ahead of the mempool's.
+const CATCH_UP_TRIES: u32 = 100;
+const CATCH_UP_WAIT: Duration = Duration::from_millis(2);
+
+/// [`Pool::revalidate`] or [`Pool::readmit`].
+type Step = fn(&mut Pool, &ChainView<'_>, u64, &mut dyn FnMut(&Candidate) -> Result<(), RuleError>);
+
+/// The join handle of the mempool thread.
+#[derive(Debug)]
+pub struct MempoolTask {
+    thread: JoinHandle<Result<(), MempoolError>>,
+    ended: oneshot::Receiver<()>,
+}
+
+impl MempoolTask {
+    /// Waits until the thread exits, whether by request, error or panic. [`MempoolTask::join`] then
+    /// reports which.
+    pub async fn ended(&mut self) {
+        // Nothing is ever sent: the thread drops the sender when it exits.
+        let _ = (&mut self.ended).await;
+    }
+
+    /// Blocks until the thread exits.
+    ///
+    /// # Errors
+    /// Returns the fatal error that stopped the thread. The node must then shut down.
+    ///
+    /// # Panics
+    /// Resumes the thread's panic, if it panicked.
+    pub fn join(self) -> Result<(), MempoolError> {
+        match self.thread.join() {
+            Ok(result) => result,
+            Err(panic) => std::panic::resume_unwind(panic),
+        }
+    }
+}
+
+/// Starts the mempool thread for `chain`, with an empty mempool.
+///
+/// # Errors
+/// Fails if the thread or its runtime cannot be created.
+pub fn spawn(
+    chain: ChainHandle,
+    policy: Policy,
+    clock: Clock,
+) -> std::io::Result<(MempoolHandle, MempoolTask)> {
+    start(chain, policy, clock, None)
+}
+
+/// Starts the mempool thread for `chain`. The mempool is loaded from `file`, and saved to it on
+/// shutdown. An unreadable file is logged and ignored.
+///
+/// # Errors
+/// Fails if the thread or its runtime cannot be created.
+pub fn spawn_with_file(
+    chain: ChainHandle,
+    policy: Policy,
+    clock: Clock,
+    file: PathBuf,
+) -> std::io::Result<(MempoolHandle, MempoolTask)> {
+    start(chain, policy, clock, Some(file))
+}
+
+fn start(
+    chain: ChainHandle,
+    policy: Policy,
+    clock: Clock,
+    file: Option<PathBuf>,
+) -> std::io::Result<(MempoolHandle, MempoolTask)> {
+    let (commands, receiver) = mpsc::channel(COMMAND_QUEUE);
+    let (changed, watch) = watch::channel(0);
+    let (alive, ended) = oneshot::channel::<()>();
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .max_blocking_threads(cores)
+        .thread_name("mempool-scripts")
+        .on_thread_start(|| lower_priority(BACKGROUND_NICENESS))
+        .build()?;
+    // Subscribe before reading the tip, so that a block in between is seen twice rather than
+    // missed.
+    let events = chain.events().subscribe();
+    let read_view = ReadView::default();
+    let task = Task {
+        read_view: read_view.clone(),
+        pool: Pool::new(policy, chain.reader().tip().hash),
+        reader: chain.reader().clone(),
+        chain,
+        clock: Arc::clone(&clock),
+        events,
+        changed,
+        loader: Loader::new(file),
+        orphans: OrphanProcessor::default(),
+        verifier: ScriptVerifier::new(cores),
+        is_busy: false,
+        revision: 0,
+        last_expiry: 0,
+    };
+    let thread = thread::Builder::new()
+        .name("mempool".into())
+        .spawn(move || {
+            let _alive = alive;
+            runtime.block_on(task.run(receiver))
+        })?;
+    let handle = MempoolHandle {
+        commands,
+        changed: watch,
+        clock,
+        read_view,
+        fixed_fee_estimate: Arc::default(),
+    };
+    Ok((handle, MempoolTask { thread, ended }))
+}
+
+/// The state of the mempool thread.
+struct Task {
+    pool: Pool,
+    read_view: ReadView,
+    chain: ChainHandle,
+    reader: ChainReader,
+    clock: Clock,
+    events: EventReader,
+    changed: watch::Sender<u64>,
+    loader: Loader,
+    orphans: OrphanProcessor,
+    verifier: ScriptVerifier,
+    /// Whether other commands were queued behind the latest one.
+    is_busy: bool,
+    /// Counts chain events. A batch's coins are read again if the count has changed.
+    revision: u64,
+    /// Unix time of the last expiry check after a submission. The check reads every entry, so it
+    /// runs once a second at most.
+    last_expiry: u64,
+}
+
+impl Task {
+    async fn run(mut self, mut commands: mpsc::Receiver<Command>) -> Result<(), MempoolError> {
+        self.loader.load(&mut self.pool, self.reader.tip().height);
+        loop {
+            tokio::select! {
+                event = self.events.next() => {
+                    self.on_event(event)?;
+                    self.drain()?;
+                }
+                Some(batch) = self.verifier.join_next() => self.on_verified(batch).await?,
+                command = commands.recv(), if self.verifier.batches_in_flight() < MAX_BATCHES_IN_FLIGHT => match command {
+                    None | Some(Command::Stop) => break,
+                    Some(command) => {
+                        self.is_busy = !commands.is_empty();
+                        self.on_command(command).await?;
+                    }
+                },
+                () = std::future::ready(()), if self.has_background_work() => self.run_background_work().await?,
+            }
+            self.publish();
+        }
+        // Finish the batches in flight, so that every submitter gets a reply.
+        while let Some(batch) = self.verifier.join_next().await {
+            self.on_verified(batch).await?;
+        }
+        // Apply the remaining chain events, so that the file includes transactions from a
+        // last-moment reorg.
+        self.catch_up().await?;
+        self.publish();
+        self.loader.save_on_shutdown(&self.pool, &self.clock);
+        Ok(())
+    }
+
+    /// Returns whether orphans or loaded transactions are ready for validation.
+    fn has_background_work(&self) -> bool {
+        self.orphans.is_ready() || self.loader.is_ready(&self.pool)
+    }
+
+    async fn run_background_work(&mut self) -> Result<(), MempoolError> {
+        if self.orphans.is_ready() {
+            let items = self.orphans.next_batch((self.clock)());
+            if !items.is_empty() {
+                self.begin(items, Mode::Each, Origin::Orphans).await?;
+            }
+        }
+        if self.loader.is_ready(&self.pool) {
+            let items = self.loader.next_batch(&mut self.pool, (self.clock)());
+            if !items.is_empty() {
+                self.begin(items, Mode::Each, Origin::Restore).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn on_submission(&mut self, submission: BatchRequest) -> Result<(), MempoolError> {
+        let BatchRequest {
+            submissions,
+            source,
+            mode,
+            reply,
+        } = submission;
+        let now = (self.clock)();
+        let local = source == TxSource::Local;
+        let to_item = |(txid, TxSubmission { tx, max_fee_rate })| BatchItem {
+            txid,
+            tx,
+            arrival: Arrival {
+                time: now,
+                local,
+                relay: local,
+                by_hand: local && mode != Mode::Rebroadcast,
+                kind: AdmissionKind::New,
+                max_fee_rate,
+            },
+        };
+        let items = submissions.into_iter().map(to_item).collect();
+        self.begin(items, mode, Origin::Submitted(source, reply))
+            .await
+    }
+
+    /// Runs the first validation pass on a batch and starts verifying its scripts.
+    /// [`Task::on_verified`] continues from there.
+    async fn begin(
+        &mut self,
+        items: Vec<BatchItem>,
+        mode: Mode,
+        origin: Origin,
+    ) -> Result<(), MempoolError> {
+        self.finish_parents(&items).await?;
+        self.catch_up().await?;
+        let mut batch = Batch {
+            order: parents_first(&items),
+            scripts: vec![None; items.len()],
+            items,
+            mode,
+            origin,
+            coins: HashMap::new(),
+            revision: self.revision,
+        };
+        batch.coins = fetch_coins(&self.pool, &self.reader, &batch.items)?;
+        let scripts = batch.first_pass(&self.pool, &self.chain, (self.clock)());
+        if scripts.is_empty() || !self.is_busy && self.verifier.prefers_inline(&scripts) {
+            batch.verify_inline(&scripts, self.chain.signature_cache());
+            return self.finish(batch).await;
+        }
+        self.verifier
+            .start(batch, scripts, self.chain.signature_cache());
+        Ok(())
+    }
+
+    async fn on_verified(&mut self, batch: Result<Batch, JoinError>) -> Result<(), MempoolError> {
+        let batch = self.verifier.complete(batch);
+        self.finish(batch).await
+    }
+
+    /// Finishes any in-flight batches that contain a parent of `items`, which would otherwise be
+    /// rejected for missing inputs.
+    async fn finish_parents(&mut self, items: &[BatchItem]) -> Result<(), MempoolError> {
+        while self.verifier.has_parent_of(items)
+            && let Some(batch) = self.verifier.join_next().await
+        {
+            self.on_verified(batch).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs the second validation pass on a batch, accepts the valid transactions and delivers the
+    /// results.
+    async fn finish(&mut self, mut batch: Batch) -> Result<(), MempoolError> {
+        self.catch_up().await?;
+        if self.revision != batch.revision {
+            batch.coins = fetch_coins(&self.pool, &self.reader, &batch.items)?;
+        }
+        let mut acceptor = Acceptor {
+            pool: &mut self.pool,
+            chain: &self.chain,
+            clock: &self.clock,
+        };
+        let outcome = match batch.mode {
+            Mode::Each | Mode::Rebroadcast => acceptor.accept_each(&batch),
+            Mode::Package => acceptor.accept_package(&batch),
+            Mode::DryRun => acceptor.test_accept(&batch),
+        };
+        // Bitcoin Core checks for expiry whenever it accepts a transaction.
+        if batch.mode != Mode::DryRun && outcome.answers.iter().any(Result::is_ok) {
+            let now = (self.clock)();
+            if std::mem::replace(&mut self.last_expiry, now) != now {
+                self.pool.expire(now);
+            }
+        }
+        self.orphans
+            .after_batch(&batch, &outcome.answers, &self.clock);
+        self.publish();
+        match batch.origin {
+            Origin::Submitted(_, reply) => {
+                // The caller may have dropped the receiver.
+                let _ = reply.send(outcome);
+            }
+            Origin::Restore => self.loader.batch_done(),
+            Origin::Orphans => self.orphans.batch_done(),
+        }
+        Ok(())
+    }
+
+    async fn on_command(&mut self, command: Command) -> Result<(), MempoolError> {
+        // Send errors are ignored, because the caller may have dropped the receiver.
+        match command {
+            Command::Submit(submission) => self.on_submission(submission).await?,
+            Command::Query(query) => {
+                self.catch_up().await?;
+                // Publish first, so that a caller that has the reply also finds every event that
+                // led to it.
+                self.publish();
+                query(&self.pool);
+            }
+            Command::Prioritise(txid, delta, reply) => {
+                self.catch_up().await?;
+                let result = self.pool.prioritise(txid, delta);
+                // A fee delta can change the block template.
+                self.notify_changed();
+                let _ = reply.send(result);
+            }
+            Command::Update(update) => {
+                self.catch_up().await?;
+                update(&mut self.pool);
+            }
+            Command::Restore(found, reply) => self.loader.import(found, reply),
+            Command::Orphans(reply) => {
+                let _ = reply.send(self.orphans.orphanage.list());
+            }
+            Command::Save(reply) => {
+                self.catch_up().await?;
+                let _ = reply.send(self.loader.save(&self.pool, &self.clock));
+            }
+            Command::Stop => {}
+        }
+        Ok(())
+    }
+
+    /// Applies all published chain events. If the chain's tip is still ahead, waits briefly for its
+    /// events: a transaction validated against one tip but attributed to another could invalidate a
+    /// block template.
+    async fn catch_up(&mut self) -> Result<(), MempoolError> {
+        for _ in 0..CATCH_UP_TRIES {
+            self.drain()?;
+            if self.pool.tip() == self.reader.tip().hash && !self.pool.needs_revalidation() {
+                return Ok(());
+            }
+            if let Ok(event) = tokio::time::timeout(CATCH_UP_WAIT, self.events.next()).await {
+                self.on_event(event)?;
+            }
+        }
+        // Blocks are arriving faster than the mempool can follow, as in IBD, or a long reorg is in
+        // progress. Anything validated now is corrected by later events, which cover every block
+        // that was ever on the active chain.
+        Ok(())
+    }
+
+    fn drain(&mut self) -> Result<(), MempoolError> {
+        while let Some(event) = self.events.try_next() {
+            self.on_event(event)?;
+        }
+        Ok(())
+    }
+
+    fn on_event(&mut self, event: Result<(u64, Arc<Event>), Lagged>) -> Result<(), MempoolError> {
+        let event = match event {
+            Ok((_, event)) => event,
+            Err(lagged) => {
+                log::debug!(
+                    missed = lagged.missed,
+                    "mempool missed chain events; revalidating all transactions"
+                );
+                self.orphans.orphanage.clear();
+                self.revision += 1;
+                self.pool.request_full_revalidation();
+                return self.revalidate();
+            }
+        };
+        let event = match &*event {
+            Event::Chain(event) => event,
+            Event::Peer(PeerEvent::Disconnected { peer, .. }) => {
+                self.orphans.orphanage.remove_peer(peer);
+                return Ok(());
+            }
+            Event::Peer(PeerEvent::Connected { .. }) | Event::Mempool(_) => return Ok(()),
+        };
+        self.revision += 1;
+        match event {
+            ChainEvent::Connected {
+                hash,
+                height,
+                block,
+            } => {
+                self.pool.block_connected(*hash, *height, block);
+                self.orphans.after_block(block);
+            }
+            ChainEvent::Disconnected { block, .. } => {
+                self.pool
+                    .block_disconnected(block.header.prev_block, Arc::clone(block));
+                self.orphans.after_disconnect(block);
+            }
+            ChainEvent::TipChanged { hash, .. } => {
+                // Revalidate only at the latest tip. Otherwise the chain may be midway through
+                // another reorg, and a transaction would be dropped for lacking a coin that later
+                // blocks restore. Another `TipChanged` will follow.
+                let is_latest = *hash == self.reader.tip().hash;
+                if is_latest && self.pool.needs_revalidation() {
+                    self.revalidate()?;
+                } else if is_latest && self.pool.has_deferred() {
+                    self.readmit()?;
+                }
+                let now = (self.clock)();
+                self.pool.expire(now);
+                self.orphans.orphanage.expire(now);
+            }
+            ChainEvent::Reorg { .. }
+            | ChainEvent::HeadersAdvanced { .. }
+            | ChainEvent::Rejected { .. } => {}
+        }
+        Ok(())
+    }
+
+    fn revalidate(&mut self) -> Result<(), MempoolError> {
+        let (moves, tip) = (self.reader.tip_change_count(), self.reader.tip());
+        let spec = self.reader.spec();
+        self.pool
+            .prepare_revalidation(spec, tip.height, tip.median_time_past, (self.clock)());
+        self.run_revalidation(moves, &tip, Pool::revalidate)
+    }
+
+    fn readmit(&mut self) -> Result<(), MempoolError> {
+        let (moves, tip) = (self.reader.tip_change_count(), self.reader.tip());
+        self.run_revalidation(moves, &tip, Pool::readmit)
+    }
+
+    /// Runs `step` against `tip`. `moves` is the chain's tip change counter, read before `tip`. If
+    /// the tip changes while the coins are read, the transactions stay queued until that change's
+    /// `TipChanged` event.
+    fn run_revalidation(&mut self, moves: u64, tip: &Tip, step: Step) -> Result<(), MempoolError> {
+        let wanted = self.pool.outpoints_for_revalidation();
+        let coins = read_coins(&self.reader, wanted).map_err(MempoolError::Storage)?;
+        // Check the database's tip first: it is updated before the block index, which holds the
+        // counter.
+        let stats = self.reader.coin_stats();
+        let read = stats.map_err(|error| MempoolError::Storage(error.to_string()))?;
+        if read.tip != tip.hash || self.reader.tip_change_count() != moves {
+            return Ok(());
+        }
+        let (reader, cache) = (&self.reader, self.chain.signature_cache());
+        let median_time_at = |height| reader.median_time_at(height);
+        let view = view(reader, tip, &coins, &median_time_at);
+        step(&mut self.pool, &view, (self.clock)(), &mut |candidate| {
+            verify_once(cache, candidate.txid(), candidate.script_checks())
+        });
+        Ok(())
+    }
+
+    fn publish(&mut self) {
+        let events = self.pool.take_events();
+        if events.is_empty() {
+            return;
+        }
+        self.read_view.apply(&events);
+        let events = events.into_iter().map(Event::Mempool);
+        self.chain.events().publish_all(events, &mut self.events);
+        self.notify_changed();
+    }
+
+    fn notify_changed(&self) {
+        self.changed
+            .send_modify(|count| *count = count.wrapping_add(1));
+    }
+}
+
+/// Looks up outpoints in the UTXO set, omitting those that are not in it.
+fn read_coins(
+    reader: &ChainReader,
+    wanted: impl IntoIterator<Item = OutPoint>,
+) -> Result<HashMap<OutPoint, Coin>, String> {
+    let wanted: Vec<OutPoint> = wanted.into_iter().collect();
+    let coins = reader.coins(&wanted).map_err(|error| error.to_string())?;
+    Ok(wanted
+        .into_iter()
+        .zip(coins)
+        .filter_map(|(outpoint, coin)| Some((outpoint, coin?)))
+        .collect())
+}
+
+fn view<'a>(
+    reader: &'a ChainReader,
+    tip: &Tip,
+    coins: &'a HashMap<OutPoint, Coin>,
+    median_time_at: &'a dyn Fn(u32) -> u32,
+) -> ChainView<'a> {
+    ChainView {
+        spec: reader.spec(),
+        tip: tip.hash,
+        tip_height: tip.height,
+        median_time_past: tip.median_time_past,
+        median_time_at,
+        coins,
+    }
+}
+
+/// Verifies a transaction's scripts unless the signature cache, shared with block validation,
+/// already has it. Caches a success.
+fn verify_once(
+    cache: &SignatureCache,
+    txid: Txid,
+    checks: ScriptChecks<'_>,
+) -> Result<(), RuleError> {
+    cache.verify_all(vec![(txid, checks)]).into_iter().collect()
+}

@@ -1,0 +1,90 @@
+//! Lookup of mempool transactions by BIP152 short ID, for compact block reconstruction.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry as Slot;
+use std::sync::Arc;
+
+use quarry_core::primitives::{ShortId, ShortIdKey, Transaction};
+
+use super::graph::TxGraph;
+
+/// Implements [`Pool::by_short_ids`](super::Pool::by_short_ids).
+pub(super) fn by_short_ids(
+    graph: &TxGraph,
+    key: &ShortIdKey,
+    ids: &[ShortId],
+) -> Vec<Option<Arc<Transaction>>> {
+    let candidates = graph.entries().iter();
+    unambiguous(
+        ids,
+        candidates.map(|(txid, entry)| (key.short_id(txid), &entry.tx)),
+    )
+}
+
+fn unambiguous<'a>(
+    ids: &[ShortId],
+    candidates: impl Iterator<Item = (ShortId, &'a Arc<Transaction>)>,
+) -> Vec<Option<Arc<Transaction>>> {
+    /// The transactions that match a requested short ID.
+    enum Matches<'a> {
+        Zero,
+        One(&'a Arc<Transaction>),
+        Several,
+    }
+    let mut wanted: HashMap<ShortId, Matches<'_>> =
+        ids.iter().map(|id| (*id, Matches::Zero)).collect();
+    for (id, tx) in candidates {
+        if let Slot::Occupied(mut slot) = wanted.entry(id) {
+            let found = match slot.get() {
+                Matches::Zero => Matches::One(tx),
+                Matches::One(_) | Matches::Several => Matches::Several,
+            };
+            slot.insert(found);
+        }
+    }
+    ids.iter()
+        .map(|id| match wanted.get(id) {
+            Some(Matches::One(tx)) => Some(Arc::clone(tx)),
+            Some(Matches::Zero | Matches::Several) | None => None,
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::mempool::Policy;
+    use crate::mempool::tests::model::{COIN_VALUE, Model, initial_coin, make_tx};
+
+    #[test]
+    fn mempool_transactions_are_found_by_short_id() {
+        let mut model = Model::new(Policy::default(), 3);
+        let txs = [0, 1, 2].map(|n| make_tx(&[initial_coin(n)], &[COIN_VALUE - 1_000]));
+        for make_tx in &txs[..2] {
+            model.submit(make_tx).unwrap();
+        }
+        let key = ShortIdKey::new(&model.spec.genesis_block().header, 5);
+        let ids: Vec<_> = txs
+            .iter()
+            .rev()
+            .map(|tx| key.short_id(&tx.txid()))
+            .collect();
+        let found = model.pool.by_short_ids(&key, &ids);
+        let found: Vec<_> = found.iter().map(Option::as_deref).collect();
+        assert_eq!(found, [None, Some(&txs[1]), Some(&txs[0])]);
+        let other_key = ShortIdKey::new(&model.spec.genesis_block().header, 6);
+        assert_eq!(
+            model.pool.by_short_ids(&other_key, &ids),
+            [None, None, None]
+        );
+    }
+
+    #[test]
+    fn colliding_short_id_matches_nothing() {
+        let [a, b, c] = [0, 1, 2].map(|n| Arc::new(make_tx(&[initial_coin(n)], &[1])));
+        let [x, y] = [1, 2].map(|n| ShortId::from_bytes([n; 6]));
+        let candidates = [(x, &a), (y, &b), (x, &c)];
+        let found = unambiguous(&[y, x], candidates.into_iter());
+        assert_eq!(found, [Some(Arc::clone(&b)), None]);
+    }
+}

@@ -1,0 +1,408 @@
+//! The controller thread (`miner`), which publishes templates to the mining threads and submits
+//! their blocks to the chain.
+//!
+//! It publishes a new template when the tip changes, when the mempool changes (polled up to twice a
+//! second), and every second to update the timestamp. On chains with an emergency difficulty
+//! adjustment, a new timestamp can also change the target.
+//!
+//! The controller never blocks on the mempool. While transaction selection is pending, it still
+//! submits solved blocks and reacts to further tip changes.
+//!
+//! The same thread runs the timer of regtest's automatic blocks.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use quarry_core::primitives::{BlockHash, BlockHeader, PubkeyHash};
+use quarry_core::util::log;
+use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::time::MissedTickBehavior;
+
+use super::config::{HashRate, MinerConfig};
+use super::handle::MinerHandle;
+use super::hash_rate::HashRateAverage;
+use super::shared_work::SharedWork;
+use super::workers::{self, Report};
+use crate::chain::{BlockAccepted, ChainHandle, Clock, PreparedBlock};
+use crate::mempool::MempoolHandle;
+use crate::miner::pending_template::{
+    ErrorLog, PendingTemplate, empty_template, is_redundant, is_slow_block,
+};
+use crate::miner::template::{Template, TemplateError};
+
+/// Interval at which the mempool and the clock are polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The same for a paced miner that needs more than [`RARE_BLOCK`] for a block on average. A large
+/// lab has hundreds of those, and their polling would cost more than their hashing.
+const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const RARE_BLOCK: Duration = Duration::from_secs(100);
+
+/// A fatal miner failure. The node must shut down.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum MinerError {
+    /// A mining thread panicked, which indicates a bug.
+    #[error("a mining thread panicked")]
+    WorkerPanicked,
+    /// The controller thread panicked, which indicates a bug.
+    #[error("the mining controller thread panicked")]
+    Panicked,
+}
+
+/// Join handle of the controller thread, which in turn joins the mining threads.
+#[derive(Debug)]
+pub struct MinerTask {
+    thread: JoinHandle<Result<(), MinerError>>,
+    ended: oneshot::Receiver<()>,
+}
+
+impl MinerTask {
+    /// Waits until the controller thread exits, whether by request, error or panic.
+    /// [`MinerTask::join`] then returns the outcome.
+    pub async fn ended(&mut self) {
+        // No value is ever sent: the sender is dropped when the thread exits.
+        let _ = (&mut self.ended).await;
+    }
+
+    /// Blocks until all miner threads have exited.
+    ///
+    /// # Errors
+    /// Returns [`MinerError`] if a thread panicked; the node must then shut down.
+    pub fn join(self) -> Result<(), MinerError> {
+        self.thread.join().unwrap_or(Err(MinerError::Panicked))
+    }
+}
+
+/// Stops the mining threads when the controller thread exits, even by a panic.
+struct StopOnDrop(Arc<SharedWork>);
+
+impl Drop for StopOnDrop {
+    fn drop(&mut self) {
+        self.0.stop();
+    }
+}
+
+/// Starts the CPU miner: the controller thread `miner` and the mining threads `miner-0`, `miner-1`,
+/// … and `miner-paced`.
+///
+/// Stop them with [`MinerHandle::stop`], then join them with [`MinerTask::join`].
+///
+/// # Errors
+/// Fails if the OS cannot provide a thread, a timer or a random number.
+pub fn spawn(
+    config: MinerConfig,
+    chain: ChainHandle,
+    mempool: MempoolHandle,
+    clock: Clock,
+) -> std::io::Result<(MinerHandle, MinerTask)> {
+    let threads = config.threads.get().get() + 1;
+    let shared = Arc::new(SharedWork::new(config.enabled));
+    let wake = Arc::new(Notify::new());
+    let (alive, ended) = oneshot::channel::<()>();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build()?;
+    let stop = StopOnDrop(Arc::clone(&shared));
+    // Capacity for one solved block and one exit report per thread.
+    let (sender, reports) = mpsc::channel(2 * threads);
+    let salt = getrandom::u32().map_err(std::io::Error::other)?;
+    let workers = (0..=u16::MAX)
+        .take(threads)
+        .map(|index| workers::start(index, salt, &config, Arc::clone(&shared), sender.clone()))
+        .collect::<std::io::Result<Vec<_>>>()?;
+    let handle = MinerHandle {
+        config,
+        shared: Arc::clone(&shared),
+        wake: Arc::clone(&wake),
+        regtest: Arc::default(),
+    };
+    let regtest = handle.regtest(&chain, &mempool);
+    let controller = Controller {
+        tip_changes: chain.events().tip_changes(),
+        mempool_changed: mempool.changed(),
+        mempool,
+        chain,
+        clock,
+        payout: config.payout,
+        shared,
+        wake,
+        current: None,
+        pending: None,
+        rejected_tip: None,
+        last_mined_parent: None,
+        error_log: ErrorLog::default(),
+        rate: HashRateAverage::default(),
+        last_sample: (Instant::now(), 0),
+        pace: None,
+    };
+    let thread = thread::Builder::new().name("miner".into()).spawn(move || {
+        let _alive = alive;
+        let stop = stop;
+        let result = runtime.block_on(async {
+            tokio::select! {
+                result = controller.run(reports) => result,
+                never = regtest.run() => match never {},
+            }
+        });
+        drop(stop);
+        let panicked = workers
+            .into_iter()
+            .map(JoinHandle::join)
+            .filter(Result::is_err)
+            .count();
+        if panicked > 0 {
+            Err(MinerError::WorkerPanicked)
+        } else {
+            result
+        }
+    })?;
+    // Only the mining threads may keep the report channel open.
+    drop(sender);
+    Ok((handle, MinerTask { thread, ended }))
+}
+
+struct Controller {
+    chain: ChainHandle,
+    mempool: MempoolHandle,
+    mempool_changed: watch::Receiver<u64>,
+    clock: Clock,
+    payout: Option<PubkeyHash>,
+    shared: Arc<SharedWork>,
+    wake: Arc<Notify>,
+    tip_changes: watch::Receiver<()>,
+    current: Option<Arc<Template>>,
+    /// The next template, while the mempool selects its transactions.
+    pending: Option<PendingTemplate>,
+    /// Tip on which a mined block with mempool transactions was rejected. That indicates a bug;
+    /// mining continues on this tip with empty blocks.
+    rejected_tip: Option<BlockHash>,
+    /// Parent of this miner's most recent block that became the tip.
+    last_mined_parent: Option<BlockHash>,
+    error_log: ErrorLog,
+    rate: HashRateAverage,
+    /// Time and total hash count of the last hash rate sample.
+    last_sample: (Instant, u64),
+    /// The pace at the last hash rate sample.
+    pace: Option<HashRate>,
+}
+
+impl Controller {
+    async fn run(mut self, mut reports: mpsc::Receiver<Report>) -> Result<(), MinerError> {
+        let mut ticks = tokio::time::interval(POLL_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // `is_closed` would not do: it is already true while the last reports are still queued.
+        let mut reporting = true;
+        loop {
+            tokio::select! {
+                report = reports.recv(), if reporting => match report {
+                    Some(Report::Solved { template, extra_nonce, header }) => {
+                        self.on_solved(&template, extra_nonce, header).await;
+                        self.shared.in_flight.fetch_sub(1, Ordering::SeqCst);
+                    }
+                    Some(Report::Ended) if !self.shared.is_stopped() => return Err(MinerError::WorkerPanicked),
+                    Some(Report::Ended) => {}
+                    // All mining threads have exited.
+                    None => reporting = false,
+                },
+                _ = self.tip_changes.changed() => self.sync_to_tip(),
+                template = PendingTemplate::finish(&mut self.pending) => self.on_template(template),
+                _ = ticks.tick(), if !self.is_idle() => {
+                    self.sample_hash_rate();
+                    self.refresh();
+                    if self.finds_blocks_rarely() {
+                        ticks.reset_after(SLOW_POLL_INTERVAL);
+                    }
+                }
+                () = self.wake.notified() => {
+                    if self.shared.is_stopped() {
+                        return Ok(());
+                    }
+                    self.sample_hash_rate();
+                    self.request_template();
+                    if self.rate.is_empty() {
+                        // The first sample is not smoothed, so it must span a whole interval.
+                        ticks.reset();
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns whether there is nothing to poll for: no mining, and no hash rate left to report.
+    fn is_idle(&self) -> bool {
+        (self.payout.is_none() || !self.shared.wants_work()) && self.measured_rate() == 0.0
+    }
+
+    fn finds_blocks_rarely(&self) -> bool {
+        let work = f64::from_bits(self.shared.work.load(Ordering::Relaxed));
+        (self.pace).is_some_and(|pace| work > pace.get() * RARE_BLOCK.as_secs_f64())
+    }
+
+    fn measured_rate(&self) -> f64 {
+        f64::from_bits(self.shared.rate.load(Ordering::Relaxed))
+    }
+
+    /// Starts a template for the tip, unless one is already published or pending.
+    fn sync_to_tip(&mut self) {
+        let tip = self.chain.reader().tip().hash;
+        let pending = self.pending.as_ref();
+        if !self.has_work_for(&tip) && !pending.is_some_and(|pending| pending.is_for(&tip)) {
+            self.request_template();
+        }
+    }
+
+    fn has_work_for(&self, tip: &BlockHash) -> bool {
+        let current = self.current.as_ref();
+        current.is_some_and(|template| template.parent() == *tip)
+    }
+
+    /// Requests a new template from the mempool. If blocks are slow and the tip has no template
+    /// yet, publishes an empty one in the meantime.
+    fn request_template(&mut self) {
+        let Some(payout) = self.payout.filter(|_| self.shared.wants_work()) else {
+            if self.current.is_some() {
+                self.withdraw_work();
+            }
+            self.pending = None;
+            return;
+        };
+        self.mempool_changed.mark_unchanged();
+        let reader = self.chain.reader();
+        let (tip, now) = (reader.tip().hash, (self.clock)());
+        self.pending = (self.rejected_tip != Some(tip))
+            .then(|| PendingTemplate::request(reader, &self.mempool, payout, now));
+        if self.pending.is_some() && self.has_work_for(&tip) {
+            return;
+        }
+        match empty_template(reader, payout, now) {
+            Ok(empty) => {
+                let pace = self.shared.pace();
+                let rate = pace.map_or_else(|| self.measured_rate(), HashRate::get);
+                if self.pending.is_none() || is_slow_block(&empty, rate) {
+                    self.publish(empty);
+                } else if pace.is_some() {
+                    // The paced thread makes up for the wait, so it need not mine on the old tip.
+                    self.current = None;
+                    self.shared.clear();
+                }
+            }
+            Err(error) => self.fail(&error),
+        }
+    }
+
+    /// Handles the result of the mempool's transaction selection.
+    fn on_template(&mut self, template: Result<Template, TemplateError>) {
+        match template {
+            Ok(full) if full.parent() != self.chain.reader().tip().hash => self.sync_to_tip(),
+            Ok(full) if is_redundant(&full, self.current.as_deref()) => {}
+            Ok(full) => self.publish(full),
+            Err(error) => self.fail(&error),
+        }
+    }
+
+    /// Refreshes the template if the mempool or the time has changed.
+    fn refresh(&mut self) {
+        self.sync_to_tip();
+        let tip = self.chain.reader().tip().hash;
+        let Some(current) = self.current.as_ref().filter(|_| self.has_work_for(&tip)) else {
+            return;
+        };
+        let now = (self.clock)();
+        if current.needs_time_update(self.chain.reader().spec(), now) {
+            match current.at_time(self.chain.reader().spec(), now) {
+                Ok(template) => self.publish(template),
+                Err(error) => return self.fail(&error),
+            }
+        }
+        if self.pending.is_none() && self.mempool_changed.has_changed().unwrap_or(false) {
+            self.request_template();
+        }
+    }
+
+    fn publish(&mut self, template: Template) {
+        let template = Arc::new(template);
+        self.current = Some(Arc::clone(&template));
+        self.shared.publish(template);
+    }
+
+    /// Logs a template error and withdraws the outdated work. The next tick retries.
+    fn fail(&mut self, error: &TemplateError) {
+        self.error_log.log_once(error, "the CPU miner");
+        self.withdraw_work();
+    }
+
+    fn withdraw_work(&mut self) {
+        (self.current, self.pending) = (None, None);
+        self.shared.clear();
+    }
+
+    /// Submits a solved block to the chain.
+    ///
+    /// A stale block is submitted too, so that the fork is visible. The exception is a sibling of
+    /// this miner's own last block, which is only a race between its threads. It is dropped unless
+    /// that block has been disconnected.
+    ///
+    /// After a rejection, mining resumes on the next tick, so that a persistent error cannot cause
+    /// a busy loop.
+    async fn on_solved(&mut self, template: &Template, extra_nonce: u64, header: BlockHeader) {
+        let parent = template.parent();
+        if self.last_mined_parent == Some(parent) && parent != self.chain.reader().tip().hash {
+            return self.on_stale(template);
+        }
+        let block = PreparedBlock::mined(template.block(extra_nonce, header));
+        let hash = block.hash();
+        match self.chain.submit_prepared(block).await {
+            Ok(BlockAccepted::NewTip { height }) => {
+                self.last_mined_parent = Some(parent);
+                self.shared.blocks_found.fetch_add(1, Ordering::Relaxed);
+                log::info!(height, %hash, reward = %template.reward(), "mined a block");
+                self.request_template();
+            }
+            Ok(BlockAccepted::SideBranch { .. }) => self.on_stale(template),
+            Ok(BlockAccepted::AlreadyKnown) => self.request_template(),
+            Err(_) if parent != self.chain.reader().tip().hash => self.on_stale(template),
+            Err(error) if error.blames_block() => {
+                log::error!(%error, %hash, "mined block was rejected as invalid; mining empty blocks until the tip changes");
+                self.rejected_tip = Some(parent);
+                self.withdraw_work();
+            }
+            Err(error) => {
+                // The chain writer thread reports its own failure to the node.
+                log::debug!(%error, "cannot submit mined block");
+                self.withdraw_work();
+            }
+        }
+    }
+
+    /// Counts a mined block whose parent is no longer the tip.
+    fn on_stale(&mut self, template: &Template) {
+        self.shared.stale_blocks.fetch_add(1, Ordering::Relaxed);
+        log::info!(height = template.height(), "mined a stale block");
+        self.sync_to_tip();
+    }
+
+    /// Adds the hashes computed since the last sample to the moving average.
+    fn sample_hash_rate(&mut self) {
+        let now = Instant::now();
+        let (hashes, pace) = (self.shared.total_hashes(), self.shared.pace());
+        let (since, before) = std::mem::replace(&mut self.last_sample, (now, hashes));
+        if std::mem::replace(&mut self.pace, pace) != pace {
+            // Samples at the old rate would distort the average for many seconds.
+            self.rate.reset();
+            if self.shared.wants_work() {
+                return;
+            }
+        }
+        let is_mining = self.current.is_some() || self.pending.is_some() || hashes > before;
+        let rate = if is_mining && self.shared.wants_work() {
+            self.rate
+                .add(hashes.saturating_sub(before), now.duration_since(since))
+        } else {
+            self.rate.reset();
+            0.0
+        };
+        self.shared.rate.store(rate.to_bits(), Ordering::Relaxed);
+    }
+}

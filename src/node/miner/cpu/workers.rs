@@ -1,0 +1,225 @@
+//! The mining threads.
+//!
+//! Each thread has a private range of extra nonces, so no two threads hash the same header. A
+//! thread that finds a block reports it and waits for the next template, which the controller
+//! publishes whether or not the block is accepted.
+//!
+//! Paced mining has a thread of its own at normal priority. It must wake on time, and a thread
+//! cannot regain the priority that it gave up.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use quarry_core::os::threads::lower_priority;
+use quarry_core::primitives::{BlockHash, BlockHeader};
+use tokio::sync::mpsc;
+
+use super::config::MinerConfig;
+use super::duty_cycle::{ChunkSize, DutyCycle, NonceCursor};
+use super::shared_work::{SharedWork, Work};
+use crate::miner::sha256d::{HASHES_PER_NONCE, Kernel, NonceRange, NonceScanner};
+use crate::miner::template::Template;
+
+/// Bounds on how far the paced thread hashes ahead of its schedule. Short slices wake it often, and
+/// long ones waste more hashes when the tip changes, so the slice grows with the age of the tip.
+const MIN_SLICE: Duration = Duration::from_millis(20);
+const MAX_SLICE: Duration = Duration::from_millis(250);
+/// The fewest attempts in a slice. They cost less than waking the thread does, and last a small
+/// miner of a large lab until its next template.
+const MIN_SLICE_ATTEMPTS: u64 = 256;
+
+/// A message from a mining thread to the controller.
+#[derive(Debug)]
+pub(super) enum Report {
+    /// The thread found a header that meets the target.
+    Solved {
+        template: Arc<Template>,
+        extra_nonce: u64,
+        header: BlockHeader,
+    },
+    /// The thread exited, on shutdown or by a panic.
+    Ended,
+}
+
+/// Sends [`Report::Ended`] when dropped, including during a panic.
+struct ExitGuard(mpsc::Sender<Report>);
+
+impl Drop for ExitGuard {
+    fn drop(&mut self) {
+        // A send error means that the controller has already exited.
+        let _ = self.0.blocking_send(Report::Ended);
+    }
+}
+
+/// Spawns mining thread number `index`. The one after the configured threads is the paced thread.
+pub(super) fn start(
+    index: u16,
+    salt: u32,
+    config: &MinerConfig,
+    shared: Arc<SharedWork>,
+    reports: mpsc::Sender<Report>,
+) -> std::io::Result<JoinHandle<()>> {
+    let (kernel, niceness) = (config.kernel, config.niceness);
+    let duty_cycle = DutyCycle::new(config.share);
+    let is_paced = usize::from(index) == config.threads.get().get();
+    let name = if is_paced {
+        "miner-paced".to_owned()
+    } else {
+        format!("miner-{index}")
+    };
+    thread::Builder::new().name(name).spawn(move || {
+        let end = ExitGuard(reports);
+        if !is_paced {
+            lower_priority(niceness.get());
+        }
+        let kernel = kernel.unwrap_or_else(Kernel::fastest);
+        let worker = Worker::new(kernel, duty_cycle, NonceCursor::new(salt, index));
+        run(&shared, worker, is_paced, &end.0);
+    })
+}
+
+fn run(shared: &SharedWork, mut worker: Worker, is_paced: bool, reports: &mpsc::Sender<Report>) {
+    let wait = if is_paced {
+        SharedWork::wait_paced
+    } else {
+        SharedWork::wait
+    };
+    let mut seen = None;
+    let mut tip = (BlockHash::ZERO, Instant::now());
+    while let Some(work) = wait(shared, seen) {
+        seen = Some(work.generation);
+        if tip.0 != work.template.parent() {
+            tip = (work.template.parent(), Instant::now());
+        }
+        shared.in_flight.fetch_add(1, Ordering::SeqCst);
+        shared.active_threads.fetch_add(1, Ordering::Relaxed);
+        let found = if is_paced {
+            worker.mine_paced(shared, &work, tip.1)
+        } else {
+            worker.mine(shared, &work)
+        };
+        shared.active_threads.fetch_sub(1, Ordering::Relaxed);
+        if let Some((extra_nonce, header)) = found {
+            let report = Report::Solved {
+                template: work.template,
+                extra_nonce,
+                header,
+            };
+            if reports.blocking_send(report).is_err() {
+                return;
+            }
+        } else {
+            shared.in_flight.fetch_sub(1, Ordering::SeqCst);
+        }
+    }
+}
+
+/// State that a mining thread keeps across templates.
+pub(super) struct Worker {
+    kernel: Kernel,
+    chunk: ChunkSize,
+    duty_cycle: DutyCycle,
+    cursor: NonceCursor,
+}
+
+impl Worker {
+    pub(super) const fn new(kernel: Kernel, duty_cycle: DutyCycle, cursor: NonceCursor) -> Self {
+        Self {
+            kernel,
+            chunk: ChunkSize::new(),
+            duty_cycle,
+            cursor,
+        }
+    }
+
+    /// Mines `work` until it is solved or superseded. Returns the solution's extra nonce and
+    /// header.
+    pub(super) fn mine(&mut self, shared: &SharedWork, work: &Work) -> Option<(u64, BlockHeader)> {
+        let template = &work.template;
+        loop {
+            let extra_nonce = self.cursor.next_header();
+            let header = template.header(extra_nonce);
+            let scanner = NonceScanner::with_kernel(&header, template.target(), self.kernel);
+            while let Some(range) = self.cursor.take(self.chunk.count()) {
+                if !shared.is_current(work.generation) {
+                    return None;
+                }
+                let begin = Instant::now();
+                let found = scanner.run(range);
+                let took = begin.elapsed();
+                let hashes = u64::from(range.tried(found.as_ref())) * HASHES_PER_NONCE;
+                shared.hashes.fetch_add(hashes, Ordering::Relaxed);
+                if let Some(header) = found {
+                    return Some((extra_nonce, header));
+                }
+                self.finish_chunk(shared, work, range, took);
+            }
+        }
+    }
+
+    /// Like [`Self::mine`], following the schedule. Returns a solution when its attempt is due.
+    fn mine_paced(
+        &mut self,
+        shared: &SharedWork,
+        work: &Work,
+        tip_since: Instant,
+    ) -> Option<(u64, BlockHeader)> {
+        let (template, generation) = (&work.template, work.generation);
+        // Attempts that remain in the current slice.
+        let mut left = 0;
+        loop {
+            let extra_nonce = self.cursor.next_header();
+            let header = template.header(extra_nonce);
+            let scanner = NonceScanner::with_kernel(&header, template.target(), self.kernel);
+            loop {
+                if left == 0 {
+                    let slice = tip_since.elapsed().clamp(MIN_SLICE, MAX_SLICE);
+                    left = shared.with_schedule(generation, |schedule| {
+                        schedule.plan(Instant::now(), slice).max(MIN_SLICE_ATTEMPTS)
+                    })?;
+                }
+                let nonces = u32::try_from(left.div_ceil(HASHES_PER_NONCE)).unwrap_or(u32::MAX);
+                let Some(range) = self.cursor.take(nonces.min(self.chunk.count())) else {
+                    break;
+                };
+                let begin = Instant::now();
+                let found = scanner.first(range);
+                let took = begin.elapsed();
+                let all = u64::from(range.count) * HASHES_PER_NONCE;
+                let attempts = found.map_or(all, |(attempts, _)| attempts);
+                let last =
+                    shared.with_schedule(generation, |schedule| schedule.record(attempts))?;
+                left = left.saturating_sub(attempts);
+                self.finish_chunk(shared, work, range, took);
+                if left == 0 || found.is_some() {
+                    let begin = Instant::now();
+                    let is_due = shared.sleep_until_due(generation, last);
+                    self.duty_cycle.record_sleep(begin.elapsed());
+                    if let Some((_, header)) = found {
+                        return is_due.then_some((extra_nonce, header));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Adapts the chunk size, and sleeps if the CPU share requires it.
+    fn finish_chunk(
+        &mut self,
+        shared: &SharedWork,
+        work: &Work,
+        range: NonceRange,
+        took: Duration,
+    ) {
+        if range.count == self.chunk.count() {
+            self.chunk.adapt(took);
+        }
+        if let Some(duration) = self.duty_cycle.record_work(took) {
+            let begin = Instant::now();
+            shared.sleep(work.generation, duration);
+            self.duty_cycle.record_sleep(begin.elapsed());
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Block templates, CPU mining, on-demand block generation and the Stratum server.
+//!
+//! [`spawn`] starts the CPU miner and [`serve_stratum`] starts the server for external miners.
+//! [`generate_blocking`] and [`generate_block_blocking`] mine on the caller's thread.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `template`, `coinbase` | a block without proof of work, with a cheaply variable extra nonce |
+//! | `pending_template` | template construction after a tip change |
+//! | `generate` | blocks on demand |
+//! | `regtest` | automatic blocks, the faucet and reorgs on demand |
+//! | `sha256d` | nonce scanning, with kernels for several instruction sets |
+//! | `cpu` | the mining threads and their controller |
+//! | `stratum` | the Stratum v1 server |
+
+mod coinbase;
+mod compat;
+mod cpu;
+mod generate;
+mod pending_template;
+mod regtest;
+mod sha256d;
+mod stratum;
+mod template;
+#[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
+
+#[allow(deprecated)]
+pub use compat::*;
+pub(crate) use cpu::HashRate;
+pub use cpu::{
+    CpuShare, KernelSpeed, Latency, LatencyStats, MAX_THREADS, MinerConfig, MinerConfigError,
+    MinerError, MinerHandle, MinerStatus, MinerTask, Niceness, ThreadCount, TimeBase,
+    measure_kernels, measure_latency, spawn,
+};
+pub(crate) use generate::{Dating, generate_dated_blocking};
+pub use generate::{
+    GenerateError, GenerateOptions, generate_block_blocking, generate_blocking,
+    generate_with_options_blocking,
+};
+pub use regtest::AutoMining;
+pub(crate) use regtest::{Regtest, RegtestError, ReorgChanges, faucet_payout};
+pub use sha256d::{Kernel, KernelError, NonceRange, NonceScanner};
+pub use stratum::{
+    Payouts, SessionHarness, SessionReply, StratumConfig, StratumHandle, StratumInfo, WorkerInfo,
+    check_line, serve as serve_stratum,
+};
+pub use template::{
+    CoinbaseReserve, Template, TemplateError, build_template, build_template_blocking,
+    build_template_with_reserve_blocking,
+};

@@ -1,0 +1,211 @@
+//! Tools for developing against regtest, where a block takes two hashes.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `auto` | blocks on a timer, and a block for each transaction |
+//! | `faucet` | payments from a fixed, public key |
+//! | `reorg` | a competing branch with more work |
+//! | `double_spend` | conflicting transactions for that branch |
+
+mod auto;
+mod double_spend;
+mod faucet;
+mod reorg;
+
+use std::collections::{HashSet, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+pub use auto::AutoMining;
+pub(crate) use faucet::faucet_payout;
+use quarry_core::keys::{SecretKey, SighashCache, signed_script};
+use quarry_core::primitives::{
+    Amount, BlockHash, OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut, Txid,
+};
+pub(crate) use reorg::ReorgChanges;
+use tokio::sync::watch;
+
+use super::generate::GenerateError;
+use super::sha256d::{NonceRange, NonceScanner};
+use super::template::{Template, TemplateError};
+use crate::chain::{BlockAccepted, ChainHandle, PreparedBlock, SubmitError};
+use crate::mempool::{MempoolHandle, TemplateTx};
+
+/// How often an operation continues after other miners' blocks got in its way.
+const MAX_RACES: usize = 100;
+
+/// A failure of a regtest tool.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RegtestError {
+    #[error(
+        "the faucet cannot pay {wanted}: it can get at most {available}, because the regtest subsidy halves every 150 blocks"
+    )]
+    FaucetEmpty { wanted: Amount, available: Amount },
+    #[error(
+        "cannot disconnect {depth} blocks: the depth must be from 1 to the chain's height, which is {height}"
+    )]
+    Depth { depth: u32, height: u32 },
+    #[error("transaction {0} is neither in the active chain nor in the mempool")]
+    UnknownTransaction(Txid),
+    #[error("transaction {0} is already unconfirmed; mine a block first")]
+    Unconfirmed(Txid),
+    #[error(
+        "transaction {txid} has {confirmations} confirmations; use a depth of at least {confirmations}"
+    )]
+    TooDeep { txid: Txid, confirmations: u32 },
+    #[error(
+        "transaction {0} is a coinbase, which has no inputs and leaves the chain with its block"
+    )]
+    Coinbase(Txid),
+    #[error(
+        "cannot double-spend {0}: no unlocked wallet, test account or faucet of this node has a key for its inputs or for those of its ancestors"
+    )]
+    NoKey(Txid),
+    #[error(
+        "cannot double-spend {txid}: this node has no key for its inputs; use a depth of at least {confirmations} to replace its ancestor {ancestor} instead"
+    )]
+    AncestorTooDeep {
+        txid: Txid,
+        ancestor: Txid,
+        confirmations: u32,
+    },
+    #[error(
+        "cannot double-spend {0}: the same reorg drops it or a transaction that it spends from, or returns such a parent to the mempool"
+    )]
+    AlsoDropped(Txid),
+    #[error(
+        "cannot return {0} to the mempool: the same reorg drops or replaces it or a transaction that it spends from"
+    )]
+    CannotReturn(Txid),
+    #[error(
+        "transaction {txid} is in the mempool, so do not repeat the payment, but automine cannot mine its block and keeps trying: {cause}"
+    )]
+    NotMined { txid: Txid, cause: Box<Self> },
+    #[error("other miners keep extending the chain; pause them and try again")]
+    Outpaced,
+    #[error("database: {0}")]
+    Database(String),
+    #[error(transparent)]
+    Generate(#[from] GenerateError),
+    #[error(transparent)]
+    Template(#[from] TemplateError),
+    #[error(transparent)]
+    Submit(#[from] SubmitError),
+}
+
+fn database(error: impl ToString) -> RegtestError {
+    RegtestError::Database(error.to_string())
+}
+
+/// State that all users of the tools share.
+#[derive(Debug, Default)]
+pub(super) struct RegtestState {
+    pub(super) settings: watch::Sender<AutoMining>,
+    /// Held for a whole operation, so that the tools do not race each other.
+    turn: Mutex<()>,
+    /// The mempool transactions that a reorg returned, which automatic blocks leave out.
+    held: Mutex<HashSet<Txid>>,
+    /// The latest transactions that reorgs dropped, newest first.
+    dropped: Mutex<VecDeque<Txid>>,
+}
+
+impl RegtestState {
+    /// Applies `settings`, which then cover the transactions that a reorg returned, too.
+    pub(super) fn set_auto_mining(&self, settings: AutoMining) {
+        lock(&self.held).clear();
+        self.settings.send_replace(settings);
+    }
+}
+
+/// Ignores poisoning, because no update of the state has steps that depend on each other.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The tools. Their methods block, and must be used on regtest only.
+#[derive(Clone)]
+pub(crate) struct Regtest {
+    pub(super) chain: ChainHandle,
+    pub(super) mempool: MempoolHandle,
+    pub(super) state: Arc<RegtestState>,
+}
+
+/// A block that a tool mined or disconnected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+pub(crate) struct BlockId {
+    pub(crate) hash: BlockHash,
+    pub(crate) height: u32,
+}
+
+impl Regtest {
+    fn take_turn(&self) -> MutexGuard<'_, ()> {
+        lock(&self.state.turn)
+    }
+
+    fn is_confirmed(&self, txid: &Txid) -> Result<bool, RegtestError> {
+        let found = self.chain.reader().transaction(txid);
+        Ok(found.map_err(database)?.is_some())
+    }
+
+    /// Mines a block on any known `parent`, and returns it and whether it is on the active chain.
+    /// The caller must finish with [`ChainHandle::sync_blocking`].
+    fn mine_on(
+        &self,
+        parent: BlockHash,
+        transactions: Vec<TemplateTx>,
+        payout: PubkeyHash,
+        time: u64,
+    ) -> Result<(BlockId, bool), RegtestError> {
+        let context = self.chain.parent_context(&parent);
+        let context = context.ok_or(SubmitError::UnknownParent(parent))?;
+        let template = Template::assemble(
+            self.chain.reader().spec(),
+            context,
+            transactions,
+            payout,
+            time,
+        )?;
+        // The random extra nonce makes the block differ from one that it replaces.
+        let extra_nonce =
+            getrandom::u64().map_err(|error| GenerateError::Random(error.to_string()))?;
+        let scanner = NonceScanner::new(&template.header(extra_nonce), template.target());
+        let header = scanner.run(NonceRange {
+            first: 0,
+            count: u32::MAX,
+        });
+        let header = header.expect("every second hash meets the regtest target");
+        let block = PreparedBlock::mined(template.block(extra_nonce, header));
+        let id = BlockId {
+            hash: block.hash(),
+            height: template.height(),
+        };
+        let accepted = self.chain.submit_prepared_blocking(block.defer_sync())?;
+        Ok((id, matches!(accepted, BlockAccepted::NewTip { .. })))
+    }
+}
+
+fn output(to: &PubkeyHash, value: Amount) -> TxOut {
+    TxOut {
+        value: value.into(),
+        script_pubkey: Script::p2pkh(to),
+    }
+}
+
+/// Builds a signed transaction. Its inputs are final, so `lock_time` only changes the txid.
+fn signed(inputs: &[(OutPoint, SecretKey)], outputs: Vec<TxOut>, lock_time: u32) -> Transaction {
+    let input = |(coin, _): &(OutPoint, SecretKey)| TxIn {
+        previous_output: *coin,
+        script_sig: Script::default(),
+        sequence: SEQUENCE_FINAL,
+    };
+    let mut tx = Transaction {
+        version: 2,
+        inputs: inputs.iter().map(input).collect(),
+        outputs,
+        lock_time,
+    };
+    let digests = SighashCache::new(&tx);
+    for (index, (_, key)) in inputs.iter().enumerate() {
+        tx.inputs[index].script_sig = signed_script(&digests, index, key);
+    }
+    tx
+}

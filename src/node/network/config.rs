@@ -1,0 +1,105 @@
+//! Configuration of the network layer.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use quarry_core::primitives::Work;
+
+use super::controls::Controls;
+
+pub(crate) const UP_COMMAND: &str = "quarry up";
+
+/// Settings of [`start`](super::start).
+#[derive(Debug, Clone)]
+pub(crate) struct Config {
+    /// TCP addresses to listen on. Port 0 picks a free port. mDNS finds no peers if the node
+    /// listens only on 127.0.0.1.
+    pub(crate) listen: Vec<SocketAddr>,
+    /// Also listen for QUIC on the same UDP ports, and prefer QUIC when dialing. Cannot be combined
+    /// with a private network.
+    pub(crate) quic: bool,
+    /// Discover peers on the LAN with mDNS.
+    pub(crate) mdns: bool,
+    /// Discover peers with Kademlia random walks. Useful from about 50 nodes.
+    pub(crate) kademlia: bool,
+    /// Our public addresses, advertised ahead of those that peers observe. Each is `host:port` or
+    /// a multiaddr. A DNS name goes only into the invitation, because peers exchange only IPs.
+    pub(crate) external: Vec<String>,
+    /// Make the router forward the listen port, with UPnP.
+    pub(crate) upnp: bool,
+    /// The operator's command line before ` --join INVITATION`, for messages about other networks.
+    pub(crate) up_command: String,
+    /// Manual peers (`--peer`): always connected, and exempt from limits and bans. Each is
+    /// `host:port`, `/ip4/…/tcp/…[/p2p/…]`, `/ip4/…/udp/…/quic-v1[/p2p/…]` or
+    /// `/dns4/…/tcp/…[/p2p/…]`.
+    pub(crate) peers: Vec<String>,
+    /// Bootnodes (`--bootnode`), in the same formats as `peers`.
+    pub(crate) bootnodes: Vec<String>,
+    /// Pre-shared key file of a private network. Only nodes with the same key can connect.
+    pub(crate) network_key_file: Option<PathBuf>,
+    /// File with the libp2p identity key. Created with mode 0600 if missing.
+    pub(crate) identity_file: PathBuf,
+    /// File with known addresses and bans. Created if missing.
+    pub(crate) peers_file: PathBuf,
+    /// Announce large blocks as compact blocks. If false, only the header is announced and peers
+    /// download the block, which is useful for comparing the two methods.
+    pub(crate) compact_blocks: bool,
+    /// Request addresses from peers and dial them. Disable this to keep a fixed topology.
+    pub(crate) ask_addresses: bool,
+    /// Timeouts for detecting broken connections.
+    pub(crate) link_times: LinkTimes,
+    /// Minimum chain work (`nMinimumChainWork`). Chains with less are neither stored nor relayed,
+    /// which protects a node that has no chain yet.
+    pub(crate) minimum_work: Work,
+    /// User agent sent to peers, such as `quarry/0.1.0`; at most 64 bytes.
+    pub(crate) agent: String,
+    /// The allowed peers and link shapes, which are in effect before the first connection.
+    pub(crate) controls: Controls,
+}
+
+/// Timeouts for detecting connections that are open but broken. The defaults suit every network;
+/// tests shorten them.
+#[derive(Debug, Clone, Copy)]
+pub struct LinkTimes {
+    /// A peer is reconnected if its status reports new blocks but it delivers no block gossip for
+    /// this long, or for ten target spacings if that is longer.
+    pub gossip_silence: Duration,
+    /// A second connection from a peer indicates a restart if the first is older than this.
+    pub restart_age: Duration,
+}
+
+impl Default for LinkTimes {
+    fn default() -> Self {
+        Self {
+            gossip_silence: Duration::from_secs(60),
+            restart_age: Duration::from_secs(10),
+        }
+    }
+}
+
+impl Config {
+    /// Default settings with mDNS and no peers, listening on `listen` and storing files in `dir`.
+    pub(crate) fn new(dir: &Path, listen: Vec<SocketAddr>) -> Self {
+        Self {
+            listen,
+            quic: false,
+            mdns: true,
+            kademlia: false,
+            external: Vec::new(),
+            upnp: false,
+            up_command: UP_COMMAND.into(),
+            peers: Vec::new(),
+            bootnodes: Vec::new(),
+            network_key_file: None,
+            identity_file: dir.join("node.key"),
+            peers_file: dir.join("peers.json"),
+            compact_blocks: true,
+            ask_addresses: true,
+            link_times: LinkTimes::default(),
+            minimum_work: Work::ZERO,
+            agent: concat!("quarry/", env!("CARGO_PKG_VERSION")).into(),
+            controls: Controls::default(),
+        }
+    }
+}

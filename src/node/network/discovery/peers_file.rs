@@ -1,0 +1,296 @@
+//! Persistence of the address book, anchors and bans in `peers.json`.
+//!
+//! The file is not essential: if it is corrupt, it is renamed with a warning and the node starts
+//! with an empty one. All its lists are bounded.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use libp2p::PeerId;
+use quarry_core::util::log;
+use serde::{Deserialize, Serialize};
+
+use super::address_book::{AddressBook, FilePeers, PeerAddresses};
+use crate::network::peers::{BanEntry, BanTarget, Bans, PeerTable};
+
+/// Outbound peers that are dialed first after a restart, to prevent eclipse attacks at startup.
+const MAX_ANCHORS: usize = 2;
+/// Maximum file size in bytes; we never write a larger file.
+const MAX_FILE: u64 = 4 << 20;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct File {
+    version: u32,
+    peers: FilePeers,
+    #[serde(default)]
+    anchors: Vec<String>,
+    #[serde(default)]
+    bans: Bans,
+}
+
+/// A borrowing version of [`File`], for serialization.
+#[derive(Debug, Serialize)]
+struct FileToWrite<'a> {
+    version: u32,
+    peers: FilePeers,
+    anchors: &'a [String],
+    bans: &'a Bans,
+}
+
+/// The contents of the peers file, with a flag for unsaved changes.
+#[derive(Debug)]
+pub struct PeerStore {
+    path: PathBuf,
+    table: AddressBook,
+    anchors: Vec<String>,
+    bans: Bans,
+    changed: bool,
+}
+
+impl PeerStore {
+    /// Loads the file, or starts empty if it is missing or corrupt.
+    pub(crate) fn load(path: &Path) -> Self {
+        let file = match read(path) {
+            Ok(Some(file)) => file,
+            Ok(None) => File::default(),
+            Err(error) => {
+                log::warn!(path = %path.display(), %error, "the peers file is corrupt; starting with an empty one");
+                let _ = fs::rename(path, path.with_extension("json.damaged"));
+                File::default()
+            }
+        };
+        Self {
+            path: path.into(),
+            table: AddressBook::from_file(file.peers),
+            anchors: file.anchors,
+            bans: file.bans,
+            changed: false,
+        }
+    }
+
+    pub(crate) fn address_book(&self) -> &AddressBook {
+        &self.table
+    }
+
+    /// Returns the address book and marks the store as changed.
+    pub(crate) fn address_book_mut(&mut self) -> &mut AddressBook {
+        self.changed = true;
+        &mut self.table
+    }
+
+    /// All tried peers: anchors first, then by most recent successful dial.
+    pub(crate) fn tried(&self) -> Vec<PeerAddresses> {
+        let mut peers = self.table.all_tried();
+        // The sort is stable, so the other peers keep their order.
+        peers.sort_by_key(|(peer, _)| !self.anchors.contains(&peer.to_string()));
+        peers
+    }
+
+    /// Marks all current outbound peers as tried at `unix`. Otherwise the entry of a long-lived
+    /// connection would age as if the peer were unreachable.
+    pub(crate) fn renew(&mut self, connected: &PeerTable, unix: u64) {
+        for (id, peer) in connected.iter() {
+            for link in peer.connections.iter().filter(|link| !link.inbound) {
+                self.address_book_mut().mark_tried(*id, &link.address, unix);
+            }
+        }
+    }
+
+    /// Stores the first [`MAX_ANCHORS`] of `peers` as anchors, unless there are none.
+    pub(crate) fn set_anchors(&mut self, peers: impl Iterator<Item = PeerId>) {
+        let anchors: Vec<_> = peers
+            .take(MAX_ANCHORS)
+            .map(|peer| peer.to_string())
+            .collect();
+        if !anchors.is_empty() && anchors != self.anchors {
+            self.anchors = anchors;
+            self.changed = true;
+        }
+    }
+
+    /// The bans that are active at `unix`.
+    pub(crate) fn bans(&self, unix: u64) -> Vec<(BanTarget, BanEntry)> {
+        self.bans.at(unix)
+    }
+
+    /// Bans `peer` for misbehavior, for 1 h, 12 h, then 24 h on repeat offences.
+    pub(crate) fn punish(&mut self, peer: PeerId, unix: u64) -> BanEntry {
+        self.changed = true;
+        self.bans.punish(peer, unix)
+    }
+
+    /// Bans `target` until the Unix time `until`.
+    pub(crate) fn ban(&mut self, target: &BanTarget, unix: u64, until: u64) {
+        self.changed = true;
+        self.bans.set(target, unix, until);
+    }
+
+    /// Lifts a ban. Returns whether it was active.
+    pub(crate) fn unban(&mut self, target: &BanTarget, unix: u64) -> bool {
+        self.changed = true;
+        self.bans.remove(target, unix)
+    }
+
+    /// See [`Bans::expire`].
+    pub(crate) fn expire_bans(&mut self, unix: u64) {
+        self.changed |= self.bans.expire(unix);
+    }
+
+    /// Lifts all bans.
+    pub(crate) fn clear_bans(&mut self) {
+        self.changed = true;
+        self.bans.clear();
+    }
+
+    /// Returns the path and content to write, if anything has changed since the last call.
+    pub(crate) fn take_changes(&mut self) -> Option<(PathBuf, Vec<u8>)> {
+        if !std::mem::take(&mut self.changed) {
+            return None;
+        }
+        let file = FileToWrite {
+            version: 1,
+            peers: self.table.to_file(),
+            anchors: &self.anchors,
+            bans: &self.bans,
+        };
+        let content = serde_json::to_vec_pretty(&file).ok()?;
+        Some((self.path.clone(), content))
+    }
+}
+
+/// Checks that the peers file at `path` is valid or absent, without modifying it.
+///
+/// # Errors
+/// Fails if the file cannot be read or parsed.
+pub fn check_peers_file(path: &Path) -> io::Result<()> {
+    read(path).map(drop)
+}
+
+fn read(path: &Path) -> io::Result<Option<File>> {
+    let length = match fs::metadata(path) {
+        Ok(metadata) => metadata.len(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(error),
+    };
+    if length > MAX_FILE {
+        return Err(io::Error::other("the file is too large"));
+    }
+    let mut file: File = serde_json::from_slice(&fs::read(path)?)?;
+    file.bans.truncate();
+    file.anchors.truncate(MAX_ANCHORS);
+    Ok(Some(file))
+}
+
+#[cfg(test)]
+mod tests {
+    use libp2p::Multiaddr;
+    use libp2p::swarm::ConnectionId;
+
+    use super::*;
+    use crate::network::peers::Connection;
+
+    fn address(last: u8) -> Multiaddr {
+        format!("/ip4/10.0.0.{last}/tcp/7667").parse().unwrap()
+    }
+
+    /// Covers scenario P15.
+    #[test]
+    fn peers_file_round_trips_with_anchors_first() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("peers.json");
+        let (old, new, anchor) = (PeerId::random(), PeerId::random(), PeerId::random());
+        let mut peers_file = PeerStore::load(&path);
+        let table = peers_file.address_book_mut();
+        table.mark_tried(old, &address(1), 100);
+        table.mark_tried(new, &address(2), 300);
+        table.mark_tried(anchor, &address(3), 50);
+        peers_file.set_anchors([anchor].into_iter());
+        peers_file.punish(old, 1_000);
+        let (path, content) = peers_file.take_changes().unwrap();
+        assert!(peers_file.take_changes().is_none(), "nothing changed since");
+        fs::write(&path, &content).unwrap();
+
+        let peers_file = PeerStore::load(&path);
+        let order: Vec<_> = peers_file
+            .tried()
+            .into_iter()
+            .map(|(peer, _)| peer)
+            .collect();
+        assert_eq!(order, [anchor, new, old]);
+        let ban = BanEntry {
+            created: 1_000,
+            until: 4_600,
+            times: 1,
+        };
+        assert_eq!(peers_file.bans(1_001), [(BanTarget::Peer(old), ban)]);
+        assert!(peers_file.bans(4_600).is_empty(), "the ban has expired");
+    }
+
+    /// P14: a full address book and ban list stay below the file size limit.
+    ///
+    /// Covers scenario P14.
+    #[test]
+    fn full_peers_file_round_trips() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("peers.json");
+        let mut peers_file = PeerStore::load(&path);
+        for i in 0..1_100_u16 {
+            let [a, b] = i.to_be_bytes();
+            let table = peers_file.address_book_mut();
+            let one = format!("/ip4/10.1.{a}.{b}/tcp/7667").parse().unwrap();
+            table.mark_tried(PeerId::random(), &one, 2 + u64::from(i));
+            let source = [20 + a, b, 1, 1].into();
+            let other = format!("/ip4/{}.{b}.1.1/tcp/7667", 30 + a).parse().unwrap();
+            table.add_advertised(PeerId::random(), &other, 2_000_000, 2_000_000, source);
+            peers_file.punish(PeerId::random(), u64::from(i));
+        }
+        let known = peers_file.address_book().len();
+        assert_eq!(known, 1_000);
+        let (path, content) = peers_file.take_changes().unwrap();
+        assert!(u64::try_from(content.len()).unwrap() < MAX_FILE);
+        fs::write(&path, &content).unwrap();
+        let again = PeerStore::load(&path);
+        assert_eq!(again.address_book().len(), known);
+        assert_eq!(again.tried(), peers_file.tried());
+    }
+
+    /// A peer connected for eight days must not count as unreachable for a week. If it did, ten
+    /// failed dials during a two-minute outage would remove it from the address book.
+    #[test]
+    fn connected_outbound_peer_stays_tried() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut peers_file = PeerStore::load(&dir.path().join("peers.json"));
+        let mut connected = PeerTable::default();
+        let (chosen, inbound_peer) = (PeerId::random(), PeerId::random());
+        for (last, peer, inbound) in [(1_u8, chosen, false), (2, inbound_peer, true)] {
+            let link = Connection {
+                id: ConnectionId::new_unchecked(usize::from(last)),
+                address: address(last),
+                inbound,
+                since: std::time::Duration::ZERO,
+                is_reconnect: false,
+            };
+            connected.connect(peer, link, false);
+        }
+        peers_file
+            .address_book_mut()
+            .mark_tried(chosen, &address(1), 100);
+        let later = 8 * 86_400;
+        peers_file.renew(&connected, later);
+        for attempt in 1..=10 {
+            peers_file
+                .address_book_mut()
+                .failed(&chosen, later + 10 * attempt);
+        }
+        assert_eq!(peers_file.tried(), [(chosen, vec![address(1)])]);
+    }
+
+    #[test]
+    fn corrupt_file_is_renamed() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("peers.json");
+        fs::write(&path, b"{ broken").unwrap();
+        assert!(PeerStore::load(&path).tried().is_empty());
+        assert!(path.with_extension("json.damaged").exists());
+    }
+}

@@ -1,0 +1,275 @@
+//! The handle through which the rest of the node controls the network task.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use quarry_core::primitives::ChainId;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::controls::{AllowedPeer, ControlError, Controls, LinkRule, check_length};
+use super::discovery::Route;
+use super::error::AddressError;
+use super::info::{
+    AddedPeer, BanInfo, Counters, Diagnosis, KnownPeer, NetworkStatus, PeerDetails, PeerInfo,
+};
+use super::invitation::Invitation;
+use super::limits::UPNP_TIMEOUT;
+use super::peers::BanTarget;
+use super::transport::{Bandwidth, ByteCounts, Shaper};
+
+/// A command from a [`NetworkHandle`] to the network task.
+#[derive(Debug)]
+pub(super) enum Command {
+    /// List connected peers.
+    Peers(oneshot::Sender<Vec<PeerDetails>>),
+    /// Add a manual peer. Replies true if it was not one already.
+    Add(Route, oneshot::Sender<bool>),
+    /// Remove a manual peer and disconnect it. Replies true if it was found.
+    Remove(RemoveTarget, oneshot::Sender<bool>),
+    /// Dial an address once.
+    Try(Route, oneshot::Sender<()>),
+    /// List manual peers.
+    Added(oneshot::Sender<Vec<AddedPeer>>),
+    /// List the address book.
+    Known(oneshot::Sender<Vec<KnownPeer>>),
+    /// Disconnect the matching peers. Replies true if there were any.
+    Disconnect(PeerChoice, oneshot::Sender<bool>),
+    /// Ban until a Unix time in seconds. Replies false for a manual peer, which cannot be banned.
+    Ban(BanTarget, u64, oneshot::Sender<bool>),
+    /// Lift a ban. Replies true if it was active.
+    Unban(BanTarget, oneshot::Sender<bool>),
+    /// List active bans.
+    Bans(oneshot::Sender<Vec<BanInfo>>),
+    /// Lift all bans.
+    ClearBans(oneshot::Sender<()>),
+    /// Enable or disable all connections.
+    SetActive(bool, oneshot::Sender<()>),
+    /// Replace the list of allowed peers.
+    SetAllowed(Option<Vec<AllowedPeer>>, oneshot::Sender<()>),
+    /// Panic, to test task supervision.
+    #[cfg(test)]
+    Panic,
+}
+
+/// Selects a connected peer.
+#[derive(Debug)]
+pub(super) enum PeerChoice {
+    /// By [`PeerInfo::number`].
+    Number(u64),
+    /// By peer ID, by [`PeerInfo::address`], or by `IP:port`.
+    Text(String),
+}
+
+/// The parsed argument of `remove_peer`.
+#[derive(Debug)]
+pub(super) enum RemoveTarget {
+    /// An address, as passed to `add_peer`.
+    Route(Route),
+    /// A peer ID.
+    Peer(String),
+}
+
+/// A cheaply cloned handle to the network task. Queries return empty results once the task has
+/// ended.
+#[derive(Debug, Clone)]
+pub struct NetworkHandle {
+    pub(super) commands: mpsc::Sender<Command>,
+    pub(super) status: watch::Receiver<NetworkStatus>,
+    pub(super) diagnosis: watch::Receiver<Diagnosis>,
+    pub(super) local_peer_id: String,
+    pub(super) chain_id: ChainId,
+    pub(super) listen: Arc<[SocketAddr]>,
+    pub(super) bandwidth: Bandwidth,
+    pub(super) allowed: watch::Receiver<Option<Vec<AllowedPeer>>>,
+    pub(super) shaper: Shaper,
+    pub(super) counters: Arc<Counters>,
+}
+
+impl NetworkHandle {
+    /// Sends a command and awaits the reply. Returns `None` if the task has ended.
+    async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
+        let (reply, answer) = oneshot::channel();
+        self.commands.send(command(reply)).await.ok()?;
+        answer.await.ok()
+    }
+
+    /// Returns the peers that have completed the status handshake, in no particular order.
+    pub async fn peers(&self) -> Vec<PeerInfo> {
+        let peers = self.peer_details().await;
+        peers.into_iter().map(|peer| peer.info).collect()
+    }
+
+    /// Like [`Self::peers`], with more fields.
+    pub(crate) async fn peer_details(&self) -> Vec<PeerDetails> {
+        self.ask(Command::Peers).await.unwrap_or_default()
+    }
+
+    /// Returns why the node has no peers or is behind them. It is updated twice per second.
+    #[doc(hidden)]
+    pub fn diagnosis(&self) -> Diagnosis {
+        self.diagnosis.borrow().clone()
+    }
+
+    pub(crate) fn counters(&self) -> &Counters {
+        &self.counters
+    }
+
+    /// Adds a manual peer, like `--peer`. Returns false if it was already added.
+    ///
+    /// # Errors
+    /// [`AddressError`] if `address` is invalid.
+    pub async fn add_peer(&self, address: &str) -> Result<bool, AddressError> {
+        let route = Route::parse(address)?;
+        let added = self.ask(|reply| Command::Add(route, reply)).await;
+        // No reply means that the node is shutting down, which is not the caller's error.
+        Ok(added.unwrap_or(true))
+    }
+
+    /// Dials a peer once, immediately, even if no outbound slot is free.
+    ///
+    /// # Errors
+    /// [`AddressError`] if `address` is invalid.
+    pub async fn try_peer(&self, address: &str) -> Result<(), AddressError> {
+        let route = Route::parse(address)?;
+        self.ask(|reply| Command::Try(route, reply)).await;
+        Ok(())
+    }
+
+    /// Given an address, undoes [`Self::add_peer`]; given a peer ID, disconnects that peer. Returns
+    /// whether the peer was found.
+    pub async fn remove_peer(&self, address_or_id: &str) -> bool {
+        let target = match Route::parse(address_or_id) {
+            Ok(route) => RemoveTarget::Route(route),
+            Err(_) => RemoveTarget::Peer(address_or_id.into()),
+        };
+        let removed = self.ask(|reply| Command::Remove(target, reply)).await;
+        removed.unwrap_or(false)
+    }
+
+    /// Returns the manual peers, added by `--peer` or [`Self::add_peer`].
+    pub async fn added_peers(&self) -> Vec<AddedPeer> {
+        self.ask(Command::Added).await.unwrap_or_default()
+    }
+
+    /// Returns the address book in random order, interleaved by netgroup, so that any prefix is a
+    /// fair sample.
+    pub async fn known_peers(&self) -> Vec<KnownPeer> {
+        self.ask(Command::Known).await.unwrap_or_default()
+    }
+
+    /// Disconnects the peer with this [`PeerInfo::number`], and returns whether it was found. A
+    /// manual peer is redialed.
+    pub async fn disconnect_number(&self, number: u64) -> bool {
+        let choice = PeerChoice::Number(number);
+        let found = self.ask(|reply| Command::Disconnect(choice, reply)).await;
+        found.unwrap_or(false)
+    }
+
+    /// Disconnects the peer with this ID or address, and returns whether it was found. A manual
+    /// peer is redialed.
+    pub async fn disconnect(&self, id_or_address: &str) -> bool {
+        let choice = PeerChoice::Text(id_or_address.into());
+        let found = self.ask(|reply| Command::Disconnect(choice, reply)).await;
+        found.unwrap_or(false)
+    }
+
+    /// Bans `target` until a Unix time in seconds, and disconnects matching peers. Returns false if
+    /// `target` is the ID of a manual peer. Manual peers are also exempt from subnet bans.
+    pub async fn ban(&self, target: BanTarget, until: u64) -> bool {
+        let done = self.ask(|reply| Command::Ban(target, until, reply)).await;
+        done.unwrap_or(false)
+    }
+
+    /// Lifts a ban. Returns whether it was active.
+    pub async fn unban(&self, target: BanTarget) -> bool {
+        let found = self.ask(|reply| Command::Unban(target, reply)).await;
+        found.unwrap_or(false)
+    }
+
+    /// Returns the active bans.
+    pub async fn bans(&self) -> Vec<BanInfo> {
+        self.ask(Command::Bans).await.unwrap_or_default()
+    }
+
+    /// Lifts all bans.
+    pub async fn clear_bans(&self) {
+        self.ask(Command::ClearBans).await;
+    }
+
+    /// Enables or disables networking. Disabling closes all connections and denies new ones while
+    /// the node keeps running, which is a way to create a fork.
+    pub async fn set_active(&self, active: bool) {
+        self.ask(|reply| Command::SetActive(active, reply)).await;
+    }
+
+    /// Replaces the list of the only peers that may connect, and disconnects all others. `None`
+    /// allows all peers.
+    pub(crate) async fn set_allowed_peers(
+        &self,
+        peers: Option<Vec<AllowedPeer>>,
+    ) -> Result<(), ControlError> {
+        check_length(peers.as_deref().unwrap_or_default())?;
+        self.ask(|reply| Command::SetAllowed(peers, reply)).await;
+        Ok(())
+    }
+
+    /// Replaces all link rules, also for open connections. `seed` seeds the jitter's
+    /// generator; the delays also depend on the peer ID and on the timing of the writes.
+    pub(crate) fn set_links(
+        &self,
+        rules: Vec<LinkRule>,
+        seed: Option<u64>,
+    ) -> Result<(), ControlError> {
+        self.shaper.set(rules, seed)
+    }
+
+    /// Returns the allowed peers and the link rules, also after the task has ended.
+    pub(crate) fn controls(&self) -> Controls {
+        Controls {
+            allowed: self.allowed.borrow().clone(),
+            links: self.shaper.rules(),
+        }
+    }
+
+    /// Makes the network task panic, to test task supervision.
+    #[cfg(test)]
+    pub(crate) async fn panic_in_its_task(&self) {
+        let _ = self.commands.send(Command::Panic).await;
+    }
+
+    /// Returns the bytes transferred over all connections since startup.
+    pub fn traffic(&self) -> ByteCounts {
+        self.bandwidth.total()
+    }
+
+    /// Returns our listen multiaddrs, including our peer ID.
+    pub fn listen_addresses(&self) -> Vec<String> {
+        self.status.borrow().listening.clone()
+    }
+
+    /// Returns the invitation with which other nodes can join this one.
+    #[doc(hidden)]
+    pub fn invitation(&self) -> Option<Invitation> {
+        let external = self.status.borrow().external.clone();
+        Invitation::to_this_node(self.chain_id, &external, &self.listen)
+    }
+
+    /// Waits until the node has an external address, for as long as UPnP may need to find one.
+    #[doc(hidden)]
+    pub async fn wait_for_external_address(&self) {
+        let mut status = self.status();
+        let known = status.wait_for(|status| !status.external.is_empty());
+        // After a timeout, the diagnosis names the cause.
+        let _ = tokio::time::timeout(UPNP_TIMEOUT, known).await;
+    }
+
+    /// Returns our peer ID.
+    pub fn local_peer_id(&self) -> &str {
+        &self.local_peer_id
+    }
+
+    /// Subscribes to the network status.
+    pub fn status(&self) -> watch::Receiver<NetworkStatus> {
+        self.status.clone()
+    }
+}

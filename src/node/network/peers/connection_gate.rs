@@ -1,0 +1,529 @@
+//! The connection gate: denies connections before other behaviours allocate state for them.
+//!
+//! Inbound connections are checked by IP before the Noise handshake. Bans by peer ID and slot
+//! limits are checked once the ID is known. The gate must be the swarm's first behaviour, because
+//! earlier behaviours would leak state for denied connections.
+
+use std::collections::{HashMap, HashSet};
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use libp2p::core::transport::PortUse;
+use libp2p::core::{ConnectedPoint, Endpoint};
+use libp2p::swarm::{
+    ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
+    THandlerOutEvent, ToSwarm, dummy,
+};
+use libp2p::{Multiaddr, PeerId};
+
+use super::connection_counts::{ConnectionCounts, Direction};
+use super::{BanTarget, Slots, Subnet};
+use crate::chain::{Clock, system_clock};
+use crate::network::discovery::{ip_of, is_local};
+use crate::network::limits::{MAX_PER_IP, MAX_PER_SUBNET};
+
+/// Maximum number of blocked peers, and of blocked subnets. The earliest to expire is evicted.
+const MAX_BLOCKED: usize = 1_000;
+
+/// The reason for denying a connection.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Denied(pub(super) &'static str);
+
+/// The Unix time by which blocks expire.
+struct BanClock(Clock);
+
+impl Default for BanClock {
+    fn default() -> Self {
+        Self(system_clock())
+    }
+}
+
+/// Enforces the list of allowed peers, bans, per-IP limits and connection slots.
+#[derive(Default)]
+pub(crate) struct ConnectionGate {
+    clock: BanClock,
+    /// Whether all connections are denied (`setnetworkactive false`).
+    closed: bool,
+    /// The only peers that may connect, if restricted. No ban or limit applies to them.
+    allowed: Option<HashSet<PeerId>>,
+    /// Blocked peers with expiry in Unix seconds, as in the peers file. The monotonic clock is
+    /// unsuitable because it stops during system suspend.
+    peers: HashMap<PeerId, u64>,
+    subnets: HashMap<Subnet, u64>,
+    inbound: HashMap<ConnectionId, IpAddr>,
+    /// Number of peers banned since startup, per IPv4 address or IPv6 /64.
+    bans: HashMap<Subnet, usize>,
+    counts: ConnectionCounts,
+}
+
+impl ConnectionGate {
+    /// Replaces the system clock, so that bans follow `setmocktime`.
+    pub(crate) fn set_clock(&mut self, clock: Clock) {
+        self.clock = BanClock(clock);
+    }
+
+    fn now(&self) -> u64 {
+        (self.clock.0)()
+    }
+
+    /// Starts or stops denying all connections.
+    pub(crate) fn set_closed(&mut self, closed: bool) {
+        self.closed = closed;
+    }
+
+    /// Whether all connections are denied.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed
+    }
+
+    /// Restricts connections to `allowed`, or lifts the restriction.
+    pub(crate) fn set_allowed(&mut self, allowed: Option<HashSet<PeerId>>) {
+        // All allowed peers may connect at the same moment.
+        let count = allowed.as_ref().map_or(0, HashSet::len);
+        self.counts.set_extra_pending(count);
+        self.allowed = allowed;
+    }
+
+    /// Whether there is a list of allowed peers.
+    pub(crate) fn is_restricted(&self) -> bool {
+        self.allowed.is_some()
+    }
+
+    /// Whether the list of allowed peers is empty.
+    pub(crate) fn allows_nobody(&self) -> bool {
+        self.allowed.as_ref().is_some_and(HashSet::is_empty)
+    }
+
+    /// Whether `peer` is on the list of allowed peers.
+    pub(crate) fn is_allowed(&self, peer: &PeerId) -> bool {
+        self.allowed.as_ref().is_some_and(|all| all.contains(peer))
+    }
+
+    /// Whether there is a list of allowed peers and `peer` is not on it.
+    pub(crate) fn is_excluded(&self, peer: &PeerId) -> bool {
+        self.is_restricted() && !self.is_allowed(peer)
+    }
+
+    /// Updates the inbound connection limit.
+    pub(crate) fn set_slots(&mut self, slots: Slots) {
+        self.counts.set_slots(slots);
+    }
+
+    /// Marks a manual peer: lifts any block on it and exempts it from slot limits.
+    pub(crate) fn add_manual(&mut self, peer: &PeerId) {
+        self.unblock_peer(peer);
+        self.counts.set_manual(peer, true);
+    }
+
+    /// Makes a former manual peer subject to slot limits again.
+    pub(crate) fn remove_manual(&mut self, peer: &PeerId) {
+        self.counts.set_manual(peer, false);
+    }
+
+    /// Denies connections with `peer` for `time`.
+    pub(crate) fn block_peer(&mut self, peer: PeerId, time: Duration) {
+        let until = self.now().saturating_add(time.as_secs());
+        insert_bounded(&mut self.peers, peer, until);
+    }
+
+    /// Lifts the block on `peer`.
+    pub(crate) fn unblock_peer(&mut self, peer: &PeerId) {
+        self.peers.remove(peer);
+    }
+
+    /// Denies connections with a peer or subnet for `time`.
+    pub(crate) fn block(&mut self, target: BanTarget, time: Duration) {
+        match target {
+            BanTarget::Peer(peer) => self.block_peer(peer, time),
+            BanTarget::Subnet(subnet) => {
+                let until = self.now().saturating_add(time.as_secs());
+                insert_bounded(&mut self.subnets, subnet, until);
+            }
+        }
+    }
+
+    /// Lifts a block set by [`Self::block`].
+    pub(crate) fn unblock(&mut self, target: &BanTarget) {
+        match target {
+            BanTarget::Peer(peer) => self.unblock_peer(peer),
+            BanTarget::Subnet(subnet) => {
+                self.subnets.remove(subnet);
+            }
+        }
+    }
+
+    /// Whether `ip` is in a blocked subnet.
+    pub(crate) fn is_ip_blocked(&self, ip: IpAddr) -> bool {
+        let now = self.now();
+        let mut subnets = self.subnets.iter();
+        subnets.any(|(subnet, end)| *end > now && subnet.contains(ip))
+    }
+
+    /// Records the ban of a peer at `ip`. Returns its IPv4 address or IPv6 /64, and the number of
+    /// bans recorded there.
+    pub(crate) fn count_ban(&mut self, ip: IpAddr) -> (Subnet, usize) {
+        if self.bans.len() >= MAX_BLOCKED {
+            self.bans.clear();
+        }
+        let owned = Subnet::of_owner(ip);
+        let count = self.bans.entry(owned).or_default();
+        *count += 1;
+        (owned, *count)
+    }
+
+    /// Whether `peer` is blocked.
+    pub(crate) fn is_blocked(&self, peer: &PeerId) -> bool {
+        self.peers
+            .get(peer)
+            .is_some_and(|until| *until > self.now())
+    }
+
+    /// Removes blocks that have expired at `unix`, so that setting the clock back cannot revive
+    /// them. Returns the unblocked peers.
+    pub(crate) fn take_expired(&mut self, unix: u64) -> Vec<PeerId> {
+        self.subnets.retain(|_, until| *until > unix);
+        let ended = self.peers.extract_if(|_, until| *until <= unix);
+        ended.map(|(peer, _)| peer).collect()
+    }
+
+    fn check_ban(&self, peer: &PeerId) -> Result<(), Denied> {
+        if self.closed {
+            return Err(Denied("networking is disabled"));
+        }
+        if self.is_excluded(peer) {
+            return Err(Denied("the peer is not on the list of allowed peers"));
+        }
+        if self.is_blocked(peer) && !self.is_allowed(peer) {
+            return Err(Denied("the peer is banned or incompatible"));
+        }
+        Ok(())
+    }
+
+    fn check_peer(
+        &mut self,
+        id: ConnectionId,
+        peer: &PeerId,
+        direction: Direction,
+    ) -> Result<(), ConnectionDenied> {
+        self.check_ban(peer).map_err(ConnectionDenied::new)?;
+        if self.is_allowed(peer) {
+            return Ok(());
+        }
+        let counted = self.counts.check(id, peer, direction);
+        counted.map_err(ConnectionDenied::new)
+    }
+
+    fn check_ip(&self, ip: IpAddr) -> Result<(), Denied> {
+        if self.closed {
+            return Err(Denied("networking is disabled"));
+        }
+        // An allowed peer may have any address, and the handshake will deny all others.
+        if self.is_restricted() {
+            return Ok(());
+        }
+        if self.is_ip_blocked(ip) {
+            return Err(Denied("the address is banned"));
+        }
+        if is_local(ip) {
+            return Ok(());
+        }
+        let same = |bits| {
+            let key = prefix(ip, bits);
+            self.inbound
+                .values()
+                .filter(|other| prefix(**other, bits) == key)
+                .count()
+        };
+        if same(HOST) >= MAX_PER_IP {
+            return Err(Denied("too many connections from this IP"));
+        }
+        if same(SUBNET) >= MAX_PER_SUBNET {
+            return Err(Denied("too many connections from this subnet"));
+        }
+        Ok(())
+    }
+}
+
+/// The (IPv4, IPv6) prefix lengths that count as one host and as one subnet.
+const HOST: (u32, u32) = (32, 64);
+const SUBNET: (u32, u32) = (24, 48);
+
+/// The prefix of an address. IPv4 and IPv6 prefixes never compare equal.
+fn prefix(ip: IpAddr, bits: (u32, u32)) -> (bool, u128) {
+    match ip {
+        IpAddr::V4(ip) => (false, u128::from(ip.to_bits() >> (32 - bits.0))),
+        IpAddr::V6(ip) => (true, ip.to_bits() >> (128 - bits.1)),
+    }
+}
+
+fn insert_bounded<K: Copy + Eq + std::hash::Hash>(map: &mut HashMap<K, u64>, key: K, until: u64) {
+    if map.len() >= MAX_BLOCKED
+        && !map.contains_key(&key)
+        && let Some(first) = map
+            .iter()
+            .min_by_key(|entry| *entry.1)
+            .map(|entry| *entry.0)
+    {
+        map.remove(&first);
+    }
+    map.insert(key, until);
+}
+
+impl NetworkBehaviour for ConnectionGate {
+    type ConnectionHandler = dummy::ConnectionHandler;
+    type ToSwarm = Infallible;
+
+    fn handle_pending_inbound_connection(
+        &mut self,
+        connection_id: ConnectionId,
+        _: &Multiaddr,
+        remote: &Multiaddr,
+    ) -> Result<(), ConnectionDenied> {
+        if let Some(ip) = ip_of(remote) {
+            self.check_ip(ip).map_err(ConnectionDenied::new)?;
+            self.inbound.insert(connection_id, ip);
+        }
+        let begun = self.counts.begin(connection_id, Direction::Inbound);
+        begun.map_err(ConnectionDenied::new)
+    }
+
+    fn handle_established_inbound_connection(
+        &mut self,
+        id: ConnectionId,
+        peer: PeerId,
+        _: &Multiaddr,
+        _: &Multiaddr,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.check_peer(id, &peer, Direction::Inbound)?;
+        Ok(dummy::ConnectionHandler)
+    }
+
+    fn handle_pending_outbound_connection(
+        &mut self,
+        id: ConnectionId,
+        peer: Option<PeerId>,
+        _: &[Multiaddr],
+        _: Endpoint,
+    ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
+        if let Some(peer) = peer {
+            self.check_ban(&peer).map_err(ConnectionDenied::new)?;
+        }
+        if !peer.is_some_and(|peer| self.counts.is_manual(&peer) || self.is_allowed(&peer)) {
+            let begun = self.counts.begin(id, Direction::Outbound);
+            begun.map_err(ConnectionDenied::new)?;
+        }
+        Ok(Vec::new())
+    }
+
+    fn handle_established_outbound_connection(
+        &mut self,
+        id: ConnectionId,
+        peer: PeerId,
+        _: &Multiaddr,
+        _: Endpoint,
+        _: PortUse,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.check_peer(id, &peer, Direction::Outbound)?;
+        Ok(dummy::ConnectionHandler)
+    }
+
+    fn on_swarm_event(&mut self, event: FromSwarm) {
+        let ended = match event {
+            FromSwarm::ConnectionEstablished(new) => {
+                let direction = match new.endpoint {
+                    ConnectedPoint::Listener { .. } => Direction::Inbound,
+                    ConnectedPoint::Dialer { .. } => Direction::Outbound,
+                };
+                self.counts
+                    .established(new.connection_id, new.peer_id, direction);
+                return;
+            }
+            FromSwarm::ConnectionClosed(closed) => closed.connection_id,
+            FromSwarm::ListenFailure(failure) => failure.connection_id,
+            FromSwarm::DialFailure(failure) => failure.connection_id,
+            _ => return,
+        };
+        self.inbound.remove(&ended);
+        self.counts.ended(&ended);
+    }
+
+    fn on_connection_handler_event(
+        &mut self,
+        _: PeerId,
+        _: ConnectionId,
+        event: THandlerOutEvent<Self>,
+    ) {
+        match event {}
+    }
+
+    fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Infallible, THandlerInEvent<Self>>> {
+        Poll::Pending
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quarry_core::primitives::unix_now;
+
+    use super::*;
+
+    fn try_connect(gate: &mut ConnectionGate, id: usize, ip: &str) -> bool {
+        let remote: Multiaddr = format!("{ip}/tcp/1").parse().unwrap();
+        let id = ConnectionId::new_unchecked(id);
+        let comes_in = gate.handle_pending_inbound_connection(id, &Multiaddr::empty(), &remote);
+        // These tests do not cover the limit on pending handshakes.
+        gate.counts.ended(&id);
+        comes_in.is_ok()
+    }
+
+    /// P8: one IP address cannot take all inbound slots.
+    ///
+    /// Covers scenario P8.
+    #[test]
+    fn per_ip_limits_apply_only_to_public_addresses() {
+        let mut gate = ConnectionGate::default();
+        let same: Vec<_> = (0..6)
+            .map(|i| try_connect(&mut gate, i, "/ip4/9.9.9.9"))
+            .collect();
+        assert_eq!(same, [true, true, true, true, false, false]);
+        let subnet: Vec<_> = (10..20)
+            .map(|i| try_connect(&mut gate, i, &format!("/ip4/9.9.9.{i}")))
+            .collect();
+        assert_eq!(subnet.iter().filter(|ok| **ok).count(), 4);
+        assert!((100..200).all(|i| try_connect(&mut gate, i, "/ip4/192.168.0.7")));
+        assert!((200..300).all(|i| try_connect(&mut gate, i, "/ip4/127.0.0.1")));
+    }
+
+    /// P8: 10,000 connections from distinct addresses in 40 subnets. Existing connections keep
+    /// their slots, and a freed slot is reused.
+    ///
+    /// Covers scenario P8.
+    #[test]
+    fn connections_are_limited_per_subnet() {
+        let mut gate = ConnectionGate::default();
+        assert!(try_connect(&mut gate, 0, "/ip4/8.8.8.8"));
+        let from = |i: usize| format!("/ip4/9.9.{}.{}", i % 40, i / 40);
+        let taken: Vec<_> = (1..=10_000)
+            .filter(|i| try_connect(&mut gate, *i, &from(*i)))
+            .collect();
+        assert_eq!(taken.len(), 40 * MAX_PER_SUBNET);
+        assert_eq!(
+            gate.inbound.len(),
+            1 + taken.len(),
+            "denied connections leave no state"
+        );
+        gate.inbound.remove(&ConnectionId::new_unchecked(taken[0]));
+        assert!(try_connect(&mut gate, 20_000, &from(taken[0])));
+        assert!(!try_connect(&mut gate, 20_001, &from(taken[0])));
+    }
+
+    /// P20: an IPv4-mapped IPv6 address equals its IPv4 address.
+    ///
+    /// Covers scenario P20.
+    #[test]
+    fn ban_applies_to_ipv4_mapped_addresses() {
+        let mut gate = ConnectionGate::default();
+        let banned = BanTarget::Subnet(Subnet::host("9.9.9.9".parse().unwrap()));
+        gate.block(banned, Duration::from_secs(60));
+        assert!(!try_connect(&mut gate, 1, "/ip4/9.9.9.9"));
+        assert!(!try_connect(&mut gate, 2, "/ip6/::ffff:9.9.9.9"));
+        assert!(try_connect(&mut gate, 3, "/ip4/9.9.9.8"));
+        gate.unblock(&banned);
+        assert!(try_connect(&mut gate, 4, "/ip4/9.9.9.9"));
+    }
+
+    /// Bans persist across restarts, but must not stop a connection to a `--peer`.
+    #[test]
+    fn manual_peer_is_exempt_from_bans_and_limits() {
+        let mut gate = ConnectionGate::default();
+        let peer = PeerId::random();
+        gate.block_peer(peer, Duration::from_secs(60));
+        gate.add_manual(&peer);
+        assert!(!gate.is_blocked(&peer) && gate.counts.is_manual(&peer));
+    }
+
+    #[test]
+    fn allowed_peers_are_exempt_from_bans_and_limits_and_all_others_are_denied() {
+        let mut gate = ConnectionGate::default();
+        let (manual, banned) = (PeerId::random(), PeerId::random());
+        gate.add_manual(&manual);
+        gate.block_peer(banned, Duration::MAX);
+        gate.block("9.9.9.9".parse().unwrap(), Duration::MAX);
+        let peers: Vec<_> = (0..200).map(|_| PeerId::random()).chain([banned]).collect();
+        gate.set_allowed(Some(peers.iter().copied().collect()));
+        let id = ConnectionId::new_unchecked;
+        let remote: Multiaddr = "/ip4/9.9.9.9/tcp/1".parse().unwrap();
+        for at in 0..peers.len() {
+            let pending = gate.handle_pending_inbound_connection(id(at), &remote, &remote);
+            assert!(pending.is_ok(), "{at}");
+        }
+        for (at, peer) in peers.iter().enumerate() {
+            assert!(gate.check_peer(id(at), peer, Direction::Inbound).is_ok());
+            gate.counts.established(id(at), *peer, Direction::Inbound);
+        }
+        assert!(
+            gate.check_peer(id(999), &manual, Direction::Inbound)
+                .is_err()
+        );
+        gate.set_allowed(None);
+        assert!(gate.check_ban(&manual).is_ok() && gate.check_ban(&banned).is_err());
+    }
+
+    /// An IPv6 attacker has 2^64 addresses and could use a new one after each ban.
+    #[test]
+    fn bans_are_counted_per_ipv4_address_or_ipv6_prefix() {
+        let mut gate = ConnectionGate::default();
+        let ip = |text: &str| -> IpAddr { text.parse().unwrap() };
+        let mut count = |text: &str| gate.count_ban(ip(text));
+        assert_eq!((count("9.9.9.9").1, count("9.9.9.8").1), (1, 1));
+        assert_eq!(count("::ffff:9.9.9.9").1, 2);
+        assert_eq!((count("2001:db8::1").1, count("2001:db8:0:1::1").1), (1, 1));
+        let (owned, times) = count("2001:db8::2:3");
+        assert_eq!((times, owned.to_string().as_str()), (2, "2001:db8::/64"));
+    }
+
+    #[test]
+    fn blocks_can_be_lifted_and_are_bounded() {
+        let mut gate = ConnectionGate::default();
+        let peer = PeerId::random();
+        gate.block_peer(peer, Duration::from_secs(60));
+        assert!(gate.is_blocked(&peer));
+        gate.unblock_peer(&peer);
+        assert!(!gate.is_blocked(&peer));
+        for _ in 0..2 * MAX_BLOCKED {
+            gate.block_peer(PeerId::random(), Duration::from_secs(60));
+        }
+        assert_eq!(gate.peers.len(), MAX_BLOCKED);
+    }
+
+    /// A ban that expires during system suspend must end in the gate as it does in `listbanned`.
+    #[test]
+    fn blocks_expire_by_wall_clock() {
+        let mut gate = ConnectionGate::default();
+        let peer = PeerId::random();
+        gate.block_peer(peer, Duration::from_secs(3_600));
+        let ip = IpAddr::from([203, 0, 113, 5]);
+        let subnet = ip.to_string().parse().unwrap();
+        gate.block(subnet, Duration::from_secs(3_600));
+        assert!(gate.take_expired(unix_now()).is_empty());
+        assert!(gate.is_blocked(&peer) && gate.is_ip_blocked(ip));
+        let morning = unix_now() + 8 * 3_600;
+        assert_eq!(gate.take_expired(morning), [peer]);
+        assert!(!gate.is_blocked(&peer) && !gate.is_ip_blocked(ip));
+    }
+
+    /// A manual ban can have any duration, so computing its expiry must not overflow.
+    #[test]
+    fn unlimited_block_duration_does_not_overflow() {
+        let mut gate = ConnectionGate::default();
+        let peer = PeerId::random();
+        gate.block_peer(peer, Duration::MAX);
+        assert!(gate.is_blocked(&peer));
+        let ip = "9.9.9.9".parse().unwrap();
+        gate.block(BanTarget::Subnet(Subnet::host(ip)), Duration::MAX);
+        assert!(gate.is_ip_blocked(ip));
+    }
+}

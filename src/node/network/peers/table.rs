@@ -1,0 +1,425 @@
+//! The state of connected peers.
+
+use std::collections::{HashMap, VecDeque};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use libp2p::swarm::ConnectionId;
+use libp2p::{Multiaddr, PeerId};
+use quarry_core::primitives::BlockHash;
+use quarry_core::util::TokenBucket;
+
+use super::activity::LinkActivity;
+use super::dialer::DisconnectReason;
+use super::eviction::EvictionCandidate;
+use crate::network::discovery::{NetGroup, ip_of, is_local};
+use crate::network::limits::{
+    HANDSHAKE_TIMEOUT, addresses_quota, block_transactions_quota, chain_quota, ignored_quota,
+    mempool_quota, status_quota,
+};
+use crate::network::sync::{PeerKey, PeerStatus};
+use crate::wire::Status;
+
+/// If a public outbound peer disconnects within this time, we assume that it had no free slot.
+const SHORT_CONNECTION: Duration = Duration::from_secs(60);
+
+/// Disconnected peers to remember, because their messages may still be under validation.
+const MAX_RECENT_PEERS: usize = 1_000;
+
+/// The data needed to ban a peer, retained after it disconnects.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Offender {
+    id: PeerId,
+    key: PeerKey,
+    pub(crate) ip: Option<IpAddr>,
+    /// Manual and local peers are never banned for misbehavior.
+    pub(crate) is_ban_exempt: bool,
+}
+
+/// One connection to a peer.
+#[derive(Debug, Clone)]
+pub(crate) struct Connection {
+    pub(crate) id: ConnectionId,
+    /// The remote address.
+    pub(crate) address: Multiaddr,
+    pub(crate) inbound: bool,
+    /// When the connection was established.
+    pub(crate) since: Duration,
+    /// An inbound connection from a peer that was already connected for a long time. If it stays
+    /// open, the peer has restarted.
+    pub(crate) is_reconnect: bool,
+}
+
+/// A connected peer.
+#[derive(Debug)]
+pub(crate) struct Peer {
+    /// Identifies the peer to the state machines that do not use libp2p types.
+    pub(crate) key: PeerKey,
+    /// Never empty.
+    pub(crate) connections: Vec<Connection>,
+    /// The latest status; `None` until the handshake completes.
+    pub(crate) status: Option<Status>,
+    /// The best block that the peer has relayed since that status.
+    pub(crate) relayed: Option<PeerStatus>,
+    /// The listen addresses in the latest identify message, and the connection that carried it.
+    pub(crate) identified: Option<(ConnectionId, Vec<Multiaddr>)>,
+    /// Whether the peer's connections come from different nodes with the same identity key.
+    pub(crate) has_twin: bool,
+    /// Whether the peer's identify message lists the protocols of another network.
+    pub(crate) is_on_other_network: bool,
+    /// Whether we have responded to an `info` request of the peer.
+    pub(crate) has_our_spec: bool,
+    /// Whether either side has requested addresses.
+    pub(crate) exchanges_addresses: bool,
+    /// Addresses received.
+    pub(crate) addresses_received: u64,
+    /// Deadline for the status handshake.
+    pub(crate) handshake_until: Duration,
+    /// When to request the peer's status next.
+    pub(crate) next_poll: Duration,
+    /// When to request addresses next.
+    pub(crate) next_addresses: Duration,
+    /// Our status request in flight.
+    pub(crate) status_request: Option<StatusRequest>,
+    /// When to send our status, if our tip has changed since the last one that the peer accepted.
+    pub(crate) tip_due: Option<Duration>,
+    /// A better tip that our periodic poll has revealed and the peer has not announced, with the
+    /// time by which the announcement is due.
+    pub(crate) polled_tip: Option<(Duration, BlockHash)>,
+    /// Keeps our status requests within the peer's quota.
+    pub(crate) status_requests: TokenBucket,
+    /// User agent from the latest status.
+    pub(crate) agent: String,
+    pub(crate) activity: LinkActivity,
+    /// Latest ping time.
+    pub(crate) latency: Option<Duration>,
+    /// Minimum ping time.
+    pub(crate) min_latency: Option<Duration>,
+    /// Whether we have logged that this ban-exempt peer misbehaves.
+    pub(crate) warned: bool,
+    /// The advertised listen address that matches the connection's IP.
+    pub(crate) listens: Option<Multiaddr>,
+    /// Whether the peer supports our Kademlia protocol.
+    pub(crate) kademlia: bool,
+    /// Whether the peer's identify message lists version 2 of the blocks protocol.
+    pub(crate) serves_hints: bool,
+    /// Manual peers are exempt from connection limits and bans.
+    pub(crate) manual: bool,
+    /// Whether the peer has a loopback or private address.
+    pub(crate) local: bool,
+    /// Whether we are disconnecting the peer to free a slot.
+    pub(crate) evicted: bool,
+    /// Gossip messages, requests and responses received.
+    pub(crate) received: u64,
+    /// Requests and responses sent.
+    pub(crate) sent: u64,
+    /// Inbound requests being served.
+    pub(crate) serving: usize,
+    /// Consecutive requests rejected by rate limits.
+    pub(crate) rate_limited: u32,
+    pub(crate) quotas: Quotas,
+    /// When the peer was last the first to relay a block.
+    pub(crate) block_at: Option<Duration>,
+    /// When the peer was last the first to relay transactions.
+    pub(crate) transactions_at: Option<Duration>,
+    /// When the peer last delivered block gossip, including duplicates.
+    pub(crate) delivered_at: Duration,
+    /// A tip that the peer reported by status but that gossip has not delivered, with the time.
+    pub(crate) ungossiped_tip: Option<(Duration, BlockHash)>,
+    /// Consecutive tips reported by status without any block gossip from the peer.
+    pub(crate) missed: u32,
+}
+
+/// A status request that we have sent.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct StatusRequest {
+    /// Whether it is the periodic poll, rather than the handshake or the report of a new tip.
+    pub(crate) is_poll: bool,
+    /// Whether a request from the peer has arrived meanwhile, which the response may predate.
+    pub(crate) is_crossed: bool,
+}
+
+/// The rate limits that we enforce on one peer.
+#[derive(Debug)]
+pub(crate) struct Quotas {
+    pub(crate) status: TokenBucket,
+    pub(crate) info: TokenBucket,
+    /// Bytes of headers and blocks served.
+    pub(crate) chain: TokenBucket,
+    pub(crate) block_transactions: TokenBucket,
+    pub(crate) mempool: TokenBucket,
+    pub(crate) addresses: TokenBucket,
+    /// Gossip messages from the peer that we ignore.
+    pub(crate) ignored: TokenBucket,
+}
+
+impl Peer {
+    fn new(key: PeerKey, connection: Connection, ip: Option<IpAddr>, manual: bool) -> Self {
+        let now = connection.since;
+        Self {
+            key,
+            connections: vec![connection],
+            status: None,
+            relayed: None,
+            identified: None,
+            has_twin: false,
+            is_on_other_network: false,
+            has_our_spec: false,
+            exchanges_addresses: false,
+            addresses_received: 0,
+            handshake_until: now + HANDSHAKE_TIMEOUT,
+            next_poll: now,
+            next_addresses: now,
+            status_request: None,
+            tip_due: None,
+            polled_tip: None,
+            status_requests: status_quota().with_margin(),
+            agent: String::new(),
+            activity: LinkActivity::default(),
+            latency: None,
+            min_latency: None,
+            warned: false,
+            listens: None,
+            kademlia: false,
+            serves_hints: false,
+            manual,
+            local: ip.is_some_and(is_local),
+            evicted: false,
+            received: 0,
+            sent: 0,
+            serving: 0,
+            rate_limited: 0,
+            quotas: Quotas {
+                status: status_quota(),
+                info: status_quota(),
+                chain: chain_quota(),
+                block_transactions: block_transactions_quota(),
+                mempool: mempool_quota(),
+                addresses: addresses_quota(),
+                ignored: ignored_quota(),
+            },
+            block_at: None,
+            transactions_at: None,
+            delivered_at: now,
+            ungossiped_tip: None,
+            missed: 0,
+        }
+    }
+
+    /// The best block that the peer has claimed or relayed; `None` before the handshake.
+    pub(crate) fn best(&self) -> Option<PeerStatus> {
+        let status = self.status.as_ref()?;
+        let relayed = self
+            .relayed
+            .filter(|relayed| relayed.work > status.total_work);
+        Some(relayed.unwrap_or(PeerStatus {
+            best_hash: status.best_hash,
+            best_height: status.best_height,
+            work: status.total_work,
+        }))
+    }
+
+    /// The remote address of the first connection.
+    pub(crate) fn address(&self) -> Option<&Multiaddr> {
+        self.connections
+            .first()
+            .map(|connection| &connection.address)
+    }
+
+    /// Whether the first connection is inbound.
+    pub(crate) fn inbound(&self) -> bool {
+        self.connections
+            .first()
+            .is_some_and(|connection| connection.inbound)
+    }
+
+    fn offender(&self, id: PeerId) -> Offender {
+        Offender {
+            id,
+            key: self.key,
+            ip: self.address().and_then(ip_of),
+            is_ban_exempt: self.manual || self.local,
+        }
+    }
+
+    /// Whether the peer is outbound or on the LAN, as opposed to a public peer that chose us.
+    pub(crate) fn is_outbound_or_local(&self) -> bool {
+        self.local || !self.inbound()
+    }
+
+    /// Classifies a disconnect at `now` for the dialer.
+    pub(crate) fn end(&self, now: Duration) -> DisconnectReason {
+        let since = self.connections.first().map_or(now, |first| first.since);
+        let is_short = self.status.is_none() || !self.local && now < since + SHORT_CONNECTION;
+        if self.evicted {
+            DisconnectReason::Evicted
+        } else if self.inbound() {
+            DisconnectReason::InboundClosed
+        } else if is_short {
+            DisconnectReason::Rejected
+        } else {
+            DisconnectReason::Lost
+        }
+    }
+}
+
+/// All connected peers.
+#[derive(Debug, Default)]
+pub(crate) struct PeerTable {
+    peers: HashMap<PeerId, Peer>,
+    by_key: HashMap<PeerKey, PeerId>,
+    next_key: u64,
+    /// Recently disconnected peers, newest first.
+    recent: VecDeque<Offender>,
+}
+
+impl PeerTable {
+    /// Adds a connection. Returns whether it is the first to this peer.
+    pub(crate) fn connect(&mut self, id: PeerId, connection: Connection, manual: bool) -> bool {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.connections.push(connection);
+            peer.manual |= manual;
+            return false;
+        }
+        self.next_key += 1;
+        let key = PeerKey(self.next_key);
+        let ip = ip_of(&connection.address);
+        self.peers
+            .insert(id, Peer::new(key, connection, ip, manual));
+        self.by_key.insert(key, id);
+        true
+    }
+
+    /// Removes a connection. If it was the last, returns the peer, which still lists it.
+    pub(crate) fn disconnect(&mut self, id: &PeerId, connection: ConnectionId) -> Option<Peer> {
+        let peer = self.peers.get_mut(id)?;
+        if peer.connections.iter().any(|other| other.id != connection) {
+            peer.connections.retain(|other| other.id != connection);
+            peer.has_twin &= peer.connections.len() > 1;
+            return None;
+        }
+        let peer = self.peers.remove(id)?;
+        self.by_key.remove(&peer.key);
+        self.recent.push_front(peer.offender(*id));
+        self.recent.truncate(MAX_RECENT_PEERS);
+        Some(peer)
+    }
+
+    /// The data needed to ban a connected or recently disconnected peer.
+    pub(crate) fn offender(&self, id: &PeerId) -> Option<Offender> {
+        let there = self.peers.get(id).map(|peer| peer.offender(*id));
+        there.or_else(|| self.recent.iter().find(|recent| recent.id == *id).copied())
+    }
+
+    /// The ID of the connected or recently disconnected peer with this key.
+    pub(crate) fn by_key_or_recent(&self, key: PeerKey) -> Option<PeerId> {
+        let recent = || self.recent.iter().find(|recent| recent.key == key);
+        self.by_key(key)
+            .or_else(|| recent().map(|recent| recent.id))
+    }
+
+    pub(crate) fn get(&self, id: &PeerId) -> Option<&Peer> {
+        self.peers.get(id)
+    }
+
+    pub(crate) fn get_mut(&mut self, id: &PeerId) -> Option<&mut Peer> {
+        self.peers.get_mut(id)
+    }
+
+    pub(crate) fn contains(&self, id: &PeerId) -> bool {
+        self.peers.contains_key(id)
+    }
+
+    /// The ID of the connected peer with this key.
+    pub(crate) fn by_key(&self, key: PeerKey) -> Option<PeerId> {
+        self.by_key.get(&key).copied()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&PeerId, &Peer)> {
+        self.peers.iter()
+    }
+
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&PeerId, &mut Peer)> {
+        self.peers.iter_mut()
+    }
+
+    /// The public netgroups of outbound peers.
+    pub(crate) fn outbound_groups(&self) -> Vec<NetGroup> {
+        let outbound = self.peers.values().filter(|peer| !peer.inbound());
+        let groups = outbound.filter_map(|peer| NetGroup::of_address(peer.address()?));
+        groups.filter(|group| *group != NetGroup::Local).collect()
+    }
+
+    /// Number of inbound peers, excluding those being evicted.
+    pub(crate) fn inbound(&self) -> usize {
+        let inbound = |peer: &&Peer| peer.inbound() && !peer.evicted;
+        self.peers.values().filter(inbound).count()
+    }
+
+    /// The inbound peers that may be evicted: those that are neither manual nor local.
+    pub(crate) fn eviction_candidates(&self) -> Vec<EvictionCandidate<PeerId>> {
+        let public = self
+            .peers
+            .iter()
+            .filter(|(_, peer)| peer.inbound() && !peer.local && !peer.manual && !peer.evicted);
+        public
+            .filter_map(|(id, peer)| {
+                let connection = peer.connections.first()?;
+                Some(EvictionCandidate {
+                    peer: *id,
+                    group: NetGroup::of_address(&connection.address)?,
+                    since: connection.since,
+                    latency: peer.min_latency,
+                    block: peer.block_at,
+                    transactions: peer.transactions_at,
+                })
+            })
+            .collect()
+    }
+
+    /// Number of outbound peers.
+    pub(crate) fn outbound(&self) -> usize {
+        self.peers.values().filter(|peer| !peer.inbound()).count()
+    }
+
+    /// Number of peers that have completed the handshake, and how many of those are inbound.
+    pub(crate) fn counts(&self) -> (usize, usize) {
+        let ready = self.peers.values().filter(|peer| peer.status.is_some());
+        let (mut all, mut inbound) = (0, 0);
+        for peer in ready {
+            all += 1;
+            inbound += usize::from(peer.inbound());
+        }
+        (all, inbound)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A peer must not escape a ban by disconnecting right after sending an invalid block.
+    #[test]
+    fn disconnected_peer_can_still_be_banned() {
+        let mut table = PeerTable::default();
+        let (id, link) = (PeerId::random(), ConnectionId::new_unchecked(1));
+        let connection = Connection {
+            id: link,
+            address: "/ip4/203.0.113.5/tcp/7667".parse().unwrap(),
+            inbound: true,
+            since: Duration::ZERO,
+            is_reconnect: false,
+        };
+        table.connect(id, connection, false);
+        let key = table.get(&id).unwrap().key;
+        assert!(table.disconnect(&id, link).is_some());
+        assert_eq!(
+            (table.by_key(key), table.by_key_or_recent(key)),
+            (None, Some(id))
+        );
+        let offender = table.offender(&id).unwrap();
+        assert_eq!(offender.ip, Some([203, 0, 113, 5].into()));
+        assert!(!offender.is_ban_exempt);
+        assert!(table.offender(&PeerId::random()).is_none());
+    }
+}

@@ -1,0 +1,275 @@
+//! Tracks inbound requests from their arrival until the peer has read the response.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use libp2p::PeerId;
+use libp2p::request_response::{InboundRequestId, ResponseChannel};
+use quarry_core::primitives::{Block, BlockHash, BlockHeader, Decode, Encode};
+
+use super::budget::{BudgetAction, ResponseBudget, SizeRange, Ticket};
+use super::message::{Reply, Version};
+use crate::network::discovery::NetGroup;
+use crate::network::sync::PeerKey;
+use crate::wire::limits::{BLOCKS_SOFT_LIMIT, MAX_HEADERS, MAX_MEMPOOL_PAGE_BYTES};
+use crate::wire::{BlockTransactionsRequest, HeadersRequest, MempoolCursor, Protocol};
+
+/// Size of a serialized block header.
+pub(crate) const HEADER_BYTES: usize = <BlockHeader as Decode>::MIN_LEN;
+
+/// Block bytes per byte reserved for signature hints. An ordinary input has 147 bytes or more, and
+/// its hint 32.
+const BLOCK_BYTES_PER_HINT_BYTE: usize = 4;
+
+/// A request that needs data from the chain or the mempool.
+#[derive(Debug)]
+pub(crate) enum Query {
+    Headers(HeadersRequest),
+    Blocks(Vec<BlockHash>, Version),
+    /// Transactions of a block that is not under reconstruction.
+    BlockTransactions(BlockTransactionsRequest),
+    /// The mempool page that follows this cursor.
+    Mempool(Option<MempoolCursor>),
+}
+
+impl Query {
+    pub(crate) fn protocol(&self) -> Protocol {
+        match self {
+            Self::Headers(_) => Protocol::Headers,
+            Self::Blocks(..) => Protocol::Blocks,
+            Self::BlockTransactions(_) => Protocol::BlockTransactions,
+            Self::Mempool(_) => Protocol::Mempool,
+        }
+    }
+
+    /// Size bounds of the response. `block` is the maximum block size, and `in_memory` is the block
+    /// whose transactions are requested, if it is in memory.
+    ///
+    /// Only a proven peer's minimum includes hints, so that a peer that never reads holds no more
+    /// memory by asking for them.
+    pub(crate) fn size(
+        &self,
+        block: usize,
+        in_memory: Option<&Block>,
+        is_proven: bool,
+    ) -> SizeRange {
+        match self {
+            Self::Headers(_) => SizeRange::exact(MAX_HEADERS * HEADER_BYTES),
+            Self::Blocks(hashes, version) => {
+                let each = match version {
+                    Version::V1 => block,
+                    Version::V2 => block + block / BLOCK_BYTES_PER_HINT_BYTE,
+                };
+                SizeRange {
+                    min: if is_proven { each } else { block },
+                    max: (hashes.len().max(1) * each).min(BLOCKS_SOFT_LIMIT + block),
+                }
+            }
+            // These responses are usually small and should not wait for a whole block's budget.
+            Self::BlockTransactions(request) => {
+                let bytes = in_memory.map(|in_memory| transactions_size(in_memory, request));
+                SizeRange::exact(bytes.unwrap_or(block))
+            }
+            Self::Mempool(_) => SizeRange::exact(MAX_MEMPOOL_PAGE_BYTES),
+        }
+    }
+}
+
+/// Total size of the requested transactions of `block`.
+fn transactions_size(block: &Block, request: &BlockTransactionsRequest) -> usize {
+    let indexes = request.indexes().iter();
+    let indexes = indexes.filter_map(|index| usize::try_from(*index).ok());
+    let transactions = indexes.filter_map(|index| block.transactions.get(index));
+    transactions.map(Encode::encoded_len).sum()
+}
+
+/// A request waiting for the response budget.
+pub(crate) struct QueuedRequest {
+    pub(crate) peer: PeerId,
+    pub(crate) query: Query,
+    pub(crate) channel: ResponseChannel<Reply>,
+}
+
+/// A request for transactions of a block that we are still reconstructing. Compact blocks are
+/// relayed before reconstruction, so a peer can query us while we query our own source.
+pub(crate) struct DeferredRequest {
+    pub(crate) peer: PeerId,
+    pub(crate) id: InboundRequestId,
+    pub(crate) request: BlockTransactionsRequest,
+    pub(crate) channel: ResponseChannel<Reply>,
+    /// When the request gets a rate-limited response.
+    pub(crate) until: Duration,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct OpenRequest {
+    peer: PeerId,
+    /// Distinguishes this connection from a later one with the same peer ID.
+    key: PeerKey,
+    /// The budget reservation; `None` while the request is deferred.
+    ticket: Option<Ticket>,
+}
+
+/// The inbound requests in progress, and the memory budget for their responses.
+#[derive(Default)]
+pub(crate) struct InboundRequests {
+    open: HashMap<(Protocol, InboundRequestId), OpenRequest>,
+    budget: ResponseBudget,
+    queued: HashMap<Ticket, QueuedRequest>,
+    deferred: Vec<DeferredRequest>,
+}
+
+impl InboundRequests {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    /// Registers a request. [`Self::enqueue`] or [`Self::defer`] must follow.
+    pub(crate) fn begin(
+        &mut self,
+        protocol: Protocol,
+        id: InboundRequestId,
+        peer: PeerId,
+        key: PeerKey,
+    ) {
+        let ticket = None;
+        self.open
+            .insert((protocol, id), OpenRequest { peer, key, ticket });
+    }
+
+    /// Holds a request until its block is reconstructed.
+    pub(crate) fn defer(&mut self, deferred: DeferredRequest) {
+        self.deferred.push(deferred);
+    }
+
+    /// Takes the deferred requests that match `which`.
+    pub(crate) fn take_deferred(
+        &mut self,
+        which: impl Fn(&DeferredRequest) -> bool,
+    ) -> Vec<DeferredRequest> {
+        self.deferred.extract_if(.., |one| which(one)).collect()
+    }
+
+    /// Drops a peer's deferred requests.
+    pub(crate) fn drop_deferred(&mut self, peer: PeerId) {
+        self.deferred.retain(|deferred| deferred.peer != peer);
+    }
+
+    /// Queues a request for the response budget. Returns false if it ended while deferred.
+    pub(crate) fn enqueue(
+        &mut self,
+        id: InboundRequestId,
+        group: NetGroup,
+        size: SizeRange,
+        queued: QueuedRequest,
+    ) -> bool {
+        let Some(open) = self.open.get_mut(&(queued.query.protocol(), id)) else {
+            return false;
+        };
+        let ticket = self.budget.request(open.key, group, size);
+        open.ticket = Some(ticket);
+        self.queued.insert(ticket, queued);
+        true
+    }
+
+    /// See [`ResponseBudget::is_proven`].
+    pub(crate) fn is_proven(&self, peer: PeerKey) -> bool {
+        self.budget.is_proven(peer)
+    }
+
+    /// See [`ResponseBudget::next`].
+    pub(crate) fn next(&mut self, now: Duration, peers: usize) -> Option<BudgetAction> {
+        self.budget.next(now, peers)
+    }
+
+    /// Takes the request for a granted reservation, unless it was cancelled. If one is returned,
+    /// [`Self::built`] must follow.
+    pub(crate) fn dequeue(&mut self, now: Duration, ticket: Ticket) -> Option<QueuedRequest> {
+        let queued = self.queued.remove(&ticket);
+        if queued.is_none() {
+            self.budget.finish(ticket, false);
+            self.budget.built(now, ticket, 0);
+        }
+        queued
+    }
+
+    /// See [`ResponseBudget::built`].
+    pub(crate) fn built(&mut self, now: Duration, ticket: Ticket, bytes: usize) -> bool {
+        self.budget.built(now, ticket, bytes)
+    }
+
+    /// Ends a request; `read` is whether the peer read the response. Returns the requesting peer if
+    /// the request was being tracked.
+    pub(crate) fn end(
+        &mut self,
+        protocol: Protocol,
+        id: InboundRequestId,
+        read: bool,
+    ) -> Option<(PeerId, PeerKey)> {
+        let open = self.open.remove(&(protocol, id))?;
+        match open.ticket {
+            Some(ticket) => {
+                self.queued.remove(&ticket);
+                self.budget.finish(ticket, read);
+            }
+            None => self.deferred.retain(|deferred| deferred.id != id),
+        }
+        Some((open.peer, open.key))
+    }
+
+    /// Cancels all requests of a peer that has disconnected or is being disconnected.
+    pub(crate) fn forget(&mut self, peer: PeerId, key: PeerKey) {
+        self.budget.remove_peer(key);
+        self.queued.retain(|_, queued| queued.peer != peer);
+        self.open.retain(|_, open| open.key != key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chain::testing::TestChain;
+    use crate::network::limits::MAX_SERVING_BYTES;
+    use crate::wire::limits::{MAX_BLOCK_BYTES, MAX_BLOCKS};
+
+    #[test]
+    fn response_sizes_fit_the_wire_limits() {
+        let hash = BlockHash::default();
+        let block = MAX_BLOCK_BYTES;
+        for count in [1, 2, 16, MAX_BLOCKS] {
+            for version in [Version::V1, Version::V2] {
+                for is_proven in [false, true] {
+                    let query = Query::Blocks(vec![hash; count], version);
+                    let size = query.size(block, None, is_proven);
+                    let has_room_for_hints = is_proven && version == Version::V2;
+                    let hints = if has_room_for_hints { block / 4 } else { 0 };
+                    assert_eq!(size.min, block + hints);
+                    assert!(size.min <= size.max && size.min <= MAX_SERVING_BYTES / 4);
+                    // A block and its hints each have a tag and a length of up to four bytes.
+                    assert!(size.max + 10 * count + 2 <= Protocol::Blocks.max_response());
+                }
+            }
+        }
+        let transactions =
+            BlockTransactionsRequest::new(hash, vec![0]).expect("one index is valid");
+        let size = Query::BlockTransactions(transactions).size(block, None, false);
+        assert!(size.max <= Protocol::BlockTransactions.max_response());
+    }
+
+    /// A few transactions must not wait for a whole block's budget, which five non-reading peers
+    /// can exhaust.
+    #[test]
+    fn transactions_of_a_block_in_memory_reserve_their_exact_size() {
+        let chain = TestChain::new();
+        let block = chain.extend(1).remove(0);
+        let transactions = |indexes| {
+            let request = BlockTransactionsRequest::new(block.hash(), indexes);
+            Query::BlockTransactions(request.expect("the indexes ascend"))
+        };
+        let coinbase = block.transactions[0].encoded_len();
+        let size = |indexes| transactions(indexes).size(MAX_BLOCK_BYTES, Some(&block), false);
+        assert_eq!(size(vec![0]), SizeRange::exact(coinbase));
+        // Index 1 does not exist, so the response will be empty.
+        assert_eq!(size(vec![0, 1]), SizeRange::exact(coinbase));
+    }
+}

@@ -1,0 +1,209 @@
+//! Misbehavior scoring and bans, applied consistently to the gate, the dialer and the peers file.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use libp2p::PeerId;
+use quarry_core::util::log;
+use quarry_core::util::{LogLimiter, millis};
+
+use super::context::Context;
+use crate::network::BanInfo;
+use crate::network::discovery::{PeerStore, ip_of};
+use crate::network::limits::{INCOMPATIBLE_PEER_TIMEOUT, MANUAL_PEER_LOG_LINES};
+use crate::network::peers::{BanAction, BanTarget, Dialer, Misbehavior, Peer, Scores};
+
+/// An IPv4 address or IPv6 /64 is banned once this many of its peers have been banned.
+const BANS_PER_IP: usize = 5;
+
+/// Owns the misbehavior scores, and decides which peers to ban or avoid.
+pub(super) struct BanManager {
+    scores: Scores,
+    /// Limits warnings about incompatible manual peers, which are redialed indefinitely.
+    manual_log_limiter: LogLimiter,
+}
+
+impl BanManager {
+    pub(super) fn new() -> Self {
+        Self {
+            scores: Scores::default(),
+            manual_log_limiter: LogLimiter::new("incompatible manual peers", MANUAL_PEER_LOG_LINES),
+        }
+    }
+
+    /// The current misbehavior score of a peer.
+    pub(super) fn score(&self, now: Duration, peer: &PeerId) -> f64 {
+        self.scores.get(millis(now), peer)
+    }
+
+    /// Adds to a peer's misbehavior score and bans it at the threshold, even if it has
+    /// disconnected. Manual and local peers are only logged, since they are the operator's own
+    /// machines.
+    pub(super) fn penalize(
+        &mut self,
+        ctx: &mut Context,
+        store: &mut PeerStore,
+        dialer: &mut Dialer,
+        id: PeerId,
+        misbehavior: Misbehavior,
+    ) {
+        // Messages sent before a ban may finish validation later and must not extend the ban.
+        if ctx.swarm.behaviour().gate.is_blocked(&id) {
+            return;
+        }
+        let now = ctx.now();
+        ctx.counters.penalties.fetch_add(1, Ordering::Relaxed);
+        let result = self.scores.punish(millis(now), id, misbehavior);
+        log::debug!(peer = %id, fault = ?misbehavior, score = self.score(now, &id), "peer misbehaved");
+        if result == BanAction::Tolerate {
+            return;
+        }
+        let Some(offender) = ctx.peers.offender(&id) else {
+            return;
+        };
+        if offender.is_ban_exempt || ctx.is_allowed(&id) {
+            let peer = ctx.peers.get_mut(&id);
+            let is_first = peer.is_some_and(|peer| !std::mem::replace(&mut peer.warned, true));
+            if is_first && ctx.may_log() {
+                log::warn!(peer = %id, fault = ?misbehavior, "local or manual peer is misbehaving; not banning it (logged once per connection)");
+            }
+            return;
+        }
+        let unix = ctx.chain.now();
+        let ban = store.punish(id, unix);
+        let time = Duration::from_secs(ban.until.saturating_sub(unix));
+        if ctx.may_log() {
+            log::warn!(peer = %id, fault = ?misbehavior, hours = time.as_secs() / 3_600, "peer banned");
+        }
+        let gate = &mut ctx.swarm.behaviour_mut().gate;
+        gate.block_peer(id, time);
+        if let Some((owned, banned)) = offender.ip.map(|ip| gate.count_ban(ip))
+            && banned >= BANS_PER_IP
+        {
+            let host = BanTarget::Subnet(owned);
+            gate.block(host, time);
+            store.ban(&host, unix, ban.until);
+        }
+
+        dialer.suspend(now, &id, time);
+        ctx.disconnect(id);
+    }
+
+    /// Disconnects a peer that serves no status or a wrong one, and avoids it for an hour
+    /// unless it is a manual peer.
+    pub(super) fn drop_incompatible(
+        &mut self,
+        ctx: &mut Context,
+        dialer: &mut Dialer,
+        id: PeerId,
+        reason: &str,
+    ) {
+        let now = ctx.now();
+        let manual = ctx.peers.get(&id).is_some_and(|peer| peer.manual);
+        let address = ctx.peers.get(&id).and_then(|peer| peer.address().cloned());
+        if manual || ctx.is_allowed(&id) {
+            ctx.last_failure = Some(format!("peer {id} is incompatible ({reason})"));
+            if self.manual_log_limiter.allows(millis(now)) {
+                log::warn!(peer = %id, ?address, reason, "manual peer is incompatible");
+            }
+        } else {
+            if ctx.may_log() {
+                log::info!(peer = %id, ?address, reason, "incompatible peer; ignoring it for an hour");
+            }
+            let gate = &mut ctx.swarm.behaviour_mut().gate;
+            gate.block_peer(id, INCOMPATIBLE_PEER_TIMEOUT);
+        }
+        dialer.suspend(now, &id, INCOMPATIBLE_PEER_TIMEOUT);
+        ctx.disconnect(id);
+    }
+}
+
+/// Applies a manual ban. Manual and allowed peers are exempt and must be removed first.
+pub(super) fn ban(
+    ctx: &mut Context,
+    store: &mut PeerStore,
+    dialer: &mut Dialer,
+    target: BanTarget,
+    until: u64,
+) -> bool {
+    if let BanTarget::Peer(peer) = &target
+        && (dialer.is_manual(peer) || ctx.is_allowed(peer))
+    {
+        return false;
+    }
+    let unix = ctx.chain.now();
+    store.ban(&target, unix, until);
+    let time = Duration::from_secs(until.saturating_sub(unix));
+    ctx.swarm.behaviour_mut().gate.block(target, time);
+    let now = ctx.now();
+
+    let is_banned = |id: &PeerId, peer: &Peer| match &target {
+        BanTarget::Peer(banned) => id == banned,
+        BanTarget::Subnet(subnet) => peer
+            .connections
+            .iter()
+            .any(|one| ip_of(&one.address).is_some_and(|ip| subnet.contains(ip))),
+    };
+    let banned: Vec<PeerId> = ctx
+        .peers
+        .iter()
+        .filter(|(id, peer)| !peer.manual && !ctx.is_allowed(id) && is_banned(id, peer))
+        .map(|(id, _)| *id)
+        .collect();
+    if let BanTarget::Peer(peer) = &target {
+        dialer.suspend(now, peer, time);
+    }
+    log::info!(%target, until, disconnected = banned.len(), "manual ban added");
+    for peer in banned {
+        ctx.disconnect(peer);
+    }
+    true
+}
+
+/// Lifts a ban. Returns whether it was active.
+pub(super) fn unban(
+    ctx: &mut Context,
+    store: &mut PeerStore,
+    dialer: &mut Dialer,
+    target: &BanTarget,
+) -> bool {
+    let found = store.unban(target, ctx.chain.now());
+    unblock(ctx, dialer, target);
+    found
+}
+
+/// Lifts all bans.
+pub(super) fn clear(ctx: &mut Context, store: &mut PeerStore, dialer: &mut Dialer) {
+    for (target, _) in store.bans(ctx.chain.now()) {
+        unblock(ctx, dialer, &target);
+    }
+    store.clear_bans();
+}
+
+/// Ends the bans that have expired. The dialer needs this too, because its monotonic clock follows
+/// neither `setmocktime` nor a system suspend.
+pub(super) fn expire(ctx: &mut Context, store: &mut PeerStore, dialer: &mut Dialer) {
+    let unix = ctx.chain.now();
+    store.expire_bans(unix);
+    for peer in ctx.swarm.behaviour_mut().gate.take_expired(unix) {
+        dialer.resume(&peer);
+    }
+}
+
+/// Lists the active bans.
+pub fn list(ctx: &Context, store: &PeerStore) -> Vec<BanInfo> {
+    let bans = store.bans(ctx.chain.now()).into_iter();
+    bans.map(|(target, ban)| BanInfo {
+        target: target.to_string(),
+        created: ban.created,
+        until: ban.until,
+    })
+    .collect()
+}
+
+fn unblock(ctx: &mut Context, dialer: &mut Dialer, target: &BanTarget) {
+    ctx.swarm.behaviour_mut().gate.unblock(target);
+    if let BanTarget::Peer(peer) = target {
+        dialer.resume(peer);
+    }
+}

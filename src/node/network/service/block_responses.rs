@@ -1,0 +1,223 @@
+//! Builds and decodes blocks responses. Both block, so they run in background tasks.
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::BlockHash;
+use quarry_core::util::log;
+
+use crate::chain::{ChainReader, HintSource, PreparedBlock};
+use crate::network::NetworkError;
+use crate::network::req_resp::{Reply, Version};
+use crate::network::sync::{BlocksResponse, Download, RequestFailure};
+use crate::wire::limits::BLOCKS_SOFT_LIMIT;
+use crate::wire::{HintedBlock, HintedBlocks, Response};
+
+/// Builds a response of at most `budget` bytes, hints included, but with at least one block if any
+/// is found. Stored invalid blocks are skipped, because the peer would penalize us for them.
+pub(super) fn build(
+    reader: &ChainReader,
+    hashes: &[BlockHash],
+    version: Version,
+    budget: usize,
+) -> Result<Reply, NetworkError> {
+    let mut blocks = Vec::with_capacity(hashes.len());
+    let mut bytes = 0;
+    for hash in hashes {
+        if bytes > BLOCKS_SOFT_LIMIT {
+            break;
+        }
+        if reader.header_info(hash).is_some_and(|info| info.is_invalid) {
+            continue;
+        }
+        let block = reader
+            .raw_block(hash)
+            .map_err(|error| NetworkError::Chain(error.to_string()))?;
+        let Some(block) = block else {
+            continue;
+        };
+        let hints = match version {
+            Version::V1 => Vec::new(),
+            Version::V2 => stored_hints(reader, hash),
+        };
+        let mut next = HintedBlock { block, hints };
+        if bytes + next.size() > budget {
+            if !blocks.is_empty() {
+                break;
+            }
+            // Every budget holds a block of the maximum size, but not necessarily its hints.
+            next.hints = Vec::new();
+        }
+        bytes += next.size();
+        blocks.push(next);
+    }
+    Ok(match version {
+        Version::V1 => {
+            Response::RawBlocks(blocks.into_iter().map(|one| one.block).collect()).into()
+        }
+        Version::V2 => Reply::HintedBlocks(HintedBlocks {
+            blocks,
+            is_unmetered: false,
+        }),
+    })
+}
+
+/// A block's hints. They are optional, so a damaged record does not stop the node.
+fn stored_hints(reader: &ChainReader, hash: &BlockHash) -> Vec<u8> {
+    reader.hints(hash).map_or_else(
+        |error| {
+            log::debug!(%hash, %error, "serving a block without its unreadable hints");
+            Vec::new()
+        },
+        Option::unwrap_or_default,
+    )
+}
+
+/// Decodes a response and prepares its blocks for the chain. `source` answers for their hints.
+pub(super) fn decode(
+    spec: &ChainSpec,
+    version: Version,
+    bytes: Vec<u8>,
+    source: &HintSource,
+) -> Result<BlocksResponse, RequestFailure> {
+    let response = match version {
+        Version::V1 => HintedBlocks::decode_unhinted(&bytes),
+        Version::V2 => HintedBlocks::decode(&bytes),
+    };
+    drop(bytes);
+    let response = response.map_err(malformed)?;
+    let response = response.ok_or(RequestFailure::RateLimited)?;
+    let hint_bytes: usize = response.blocks.iter().map(|one| one.hints.len()).sum();
+    let mut blocks = Vec::with_capacity(response.blocks.len());
+    for one in response.blocks {
+        let size = one.size();
+        let block = PreparedBlock::decode(spec, one.block).map_err(malformed)?;
+        let block = block.with_hints(&one.hints, source);
+        blocks.push(Download::prepared(block, size));
+    }
+    log::debug!(blocks = blocks.len(), hint_bytes, "blocks received");
+    Ok(BlocksResponse {
+        blocks,
+        is_unmetered: response.is_unmetered,
+    })
+}
+
+fn malformed(error: impl std::fmt::Display) -> RequestFailure {
+    log::debug!(%error, "malformed blocks response");
+    RequestFailure::Malformed
+}
+
+#[cfg(test)]
+mod tests {
+    use quarry_core::primitives::{Block, Encode};
+
+    use super::super::context::response_bytes;
+    use super::*;
+    use crate::chain::testing::{TestChain, coinbase_coin, pay};
+    use crate::wire::Protocol;
+
+    /// A chain whose last three blocks have one, no and one signature.
+    fn chain_with_payments() -> (TestChain, Vec<Block>) {
+        let chain = TestChain::new();
+        let maturity = chain.reader().spec().coinbase_maturity;
+        let funds = chain.extend(maturity + 2);
+        let spend = |index: usize| vec![pay(1, &[coinbase_coin(&funds[index])], &[(2, 1_000)])];
+        let blocks = [spend(0), Vec::new(), spend(1)].map(|transactions| {
+            let block = chain.block_on(chain.reader().tip().hash, transactions, 0);
+            chain.submit(&block).unwrap();
+            block
+        });
+        (chain, blocks.to_vec())
+    }
+
+    fn serve(chain: &TestChain, blocks: &[Block], version: Version, budget: usize) -> Reply {
+        let hashes: Vec<_> = blocks.iter().map(Block::hash).collect();
+        build(chain.reader(), &hashes, version, budget).expect("the blocks are stored")
+    }
+
+    /// P13.
+    ///
+    /// Covers scenario P13.
+    #[test]
+    fn blocks_response_respects_its_budget_but_has_at_least_one_block() {
+        let chain = TestChain::new();
+        let blocks = chain.extend(5);
+        let sizes: Vec<_> = blocks.iter().map(Encode::encoded_len).collect();
+        let served = |budget| {
+            let reply = serve(&chain, &blocks, Version::V1, budget);
+            match &reply {
+                Reply::Message(Response::RawBlocks(list)) => (list.len(), response_bytes(&reply)),
+                other => panic!("unexpected {other:?}"),
+            }
+        };
+        assert_eq!(served(0), (1, sizes[0]));
+        assert_eq!(served(sizes[0] + sizes[1]), (2, sizes[0] + sizes[1]));
+        assert_eq!(served(usize::MAX), (5, sizes.iter().sum::<usize>()));
+        // The peer would penalize us for sending an invalid block.
+        let handle = chain.handle();
+        let invalid = blocks[3].hash();
+        handle.invalidate_block_blocking(invalid).expect("known");
+        assert_eq!(served(usize::MAX).0, 3);
+    }
+
+    #[test]
+    fn hints_count_against_the_budget_and_never_displace_the_first_block() {
+        let (chain, blocks) = chain_with_payments();
+        let first = blocks[0].encoded_len();
+        let all = blocks.iter().map(Encode::encoded_len).sum::<usize>() + 64;
+        let hint_lengths = |budget| {
+            let reply = serve(&chain, &blocks, Version::V2, budget);
+            assert!(response_bytes(&reply) <= budget);
+            let Reply::HintedBlocks(response) = reply else {
+                panic!("unexpected {reply:?}");
+            };
+            let lengths = response.blocks.iter().map(|one| one.hints.len());
+            lengths.collect::<Vec<_>>()
+        };
+        assert_eq!(hint_lengths(all), [32, 0, 32]);
+        assert_eq!(hint_lengths(all - 1), [32, 0]);
+        assert_eq!(hint_lengths(first + 32), [32]);
+        assert_eq!(hint_lengths(first + 31), [0]);
+        let whole = serve(&chain, &blocks, Version::V2, usize::MAX);
+        assert_eq!(response_bytes(&whole), all);
+    }
+
+    #[test]
+    fn version_1_response_has_only_the_blocks() {
+        let (chain, blocks) = chain_with_payments();
+        let Reply::Message(Response::RawBlocks(sent)) =
+            serve(&chain, &blocks, Version::V1, usize::MAX)
+        else {
+            panic!("not a version 1 response");
+        };
+        let expected: Vec<_> = blocks.iter().map(Encode::to_bytes).collect();
+        assert_eq!(sent, expected);
+    }
+
+    #[test]
+    fn hints_of_a_wrong_length_fail_only_their_source() {
+        let spec = ChainSpec::regtest();
+        let response = HintedBlocks {
+            blocks: vec![HintedBlock {
+                block: spec.genesis_block().to_bytes(),
+                hints: vec![1; 33],
+            }],
+            is_unmetered: false,
+        };
+        let (bytes, source) = (response.into_pieces().concat(), HintSource::default());
+        let received = decode(&spec, Version::V2, bytes, &source).unwrap();
+        assert_eq!(received.blocks.len(), 1);
+        assert!(source.has_failed());
+    }
+
+    #[test]
+    fn malformed_and_rate_limited_responses_fail_the_request() {
+        let spec = ChainSpec::regtest();
+        for version in [Version::V1, Version::V2] {
+            let failure = |bytes| decode(&spec, version, bytes, &HintSource::default()).err();
+            let short_block = Response::RawBlocks(vec![vec![0; 79]]).encode(Protocol::Blocks);
+            let rate_limited = Response::RateLimited.encode(Protocol::Blocks);
+            assert_eq!(failure(short_block), Some(RequestFailure::Malformed));
+            assert_eq!(failure(vec![0x0a, 5]), Some(RequestFailure::Malformed));
+            assert_eq!(failure(rate_limited), Some(RequestFailure::RateLimited));
+        }
+    }
+}

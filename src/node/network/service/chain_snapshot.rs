@@ -1,0 +1,345 @@
+//! Chain queries for sync and gossip: snapshots, the sync target and minimum-work checks.
+
+use std::cmp::Reverse;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use quarry_core::primitives::{BlockHash, BlockHeader, Work};
+
+use crate::chain::{ChainReader, HeaderInfo};
+use crate::network::limits::MISSING_WINDOW;
+use crate::network::sync::{
+    CandidateTips, ChainSnapshot, CheckedHeaders, HeadersPresync, PeerStatus, PresyncError,
+    check_work, min_relay_height,
+};
+use crate::wire::limits::MAX_LOCATOR;
+
+/// The smallest unit of work.
+const ONE_HASH: Work = {
+    let mut bytes = [0; 32];
+    bytes[31] = 1;
+    Work::from_be_bytes(bytes)
+};
+
+/// Produces [`ChainSnapshot`]s. Shared between the event loop and its background tasks.
+#[derive(Debug)]
+pub(super) struct SnapshotSource {
+    /// Minimum chain work; chains with less are never stored.
+    minimum: Work,
+    /// Secret salt for presync commitments.
+    salt: [u8; 32],
+    /// Stamp of the latest snapshot. Locked during a read, so that stamps follow the order of
+    /// reads.
+    stamp: Mutex<u64>,
+    /// The tips that connected peers have.
+    tips: Mutex<CandidateTips>,
+}
+
+impl SnapshotSource {
+    /// Creates a source with no candidate tips. `salt` must be random.
+    pub(super) fn new(minimum: Work, salt: [u8; 32]) -> Self {
+        Self {
+            minimum,
+            salt,
+            stamp: Mutex::default(),
+            tips: Mutex::default(),
+        }
+    }
+
+    /// Replaces the candidate tips. Returns whether they changed.
+    pub(super) fn set_tips(&self, tips: CandidateTips) -> bool {
+        let mut known = lock(&self.tips);
+        let changed = *known != tips;
+        *known = tips;
+        changed
+    }
+
+    /// Adds a tip that a peer has just proven, so that the next snapshot includes it before sync
+    /// has processed the result.
+    pub(super) fn add_tip(&self, end: BlockHash) {
+        let mut known = lock(&self.tips);
+        if let Err(place) = known.had.binary_search(&end) {
+            known.had.insert(place, end);
+        }
+    }
+
+    /// Takes a snapshot of the chain. Blocking.
+    pub(super) fn read(&self, reader: &ChainReader) -> ChainSnapshot {
+        let mut stamp = lock(&self.stamp);
+        *stamp += 1;
+        let tips = lock(&self.tips).clone();
+        let (best, tip) = (reader.best_header(), reader.tip());
+        // Start the locator at the best header, so that peers do not resend known headers.
+        let mut locator = reader.locator();
+        if locator.first() != Some(&best.hash) {
+            locator.insert(0, best.hash);
+            locator.truncate(MAX_LOCATOR);
+        }
+        let had = tips.had.iter();
+        let mut better: Vec<_> = had
+            .filter_map(|end| reader.header_info(end))
+            .filter(|info| !info.is_invalid && info.chainwork > tip.chainwork)
+            .collect();
+        better.sort_by_key(|info| Reverse((info.chainwork, info.hash == best.hash)));
+        let first_missing = |end: &BlockHash| {
+            let missing = reader.missing_blocks_towards(end, 1);
+            missing.first().map(|(_, hash)| *hash)
+        };
+        let goal = better
+            .into_iter()
+            .find(|info| !tips.is_unavailable(|| first_missing(&info.hash)));
+        let (goal, goal_height, goal_work) = match goal {
+            Some(info) => (info.hash, info.height, info.chainwork),
+            None => (tip.hash, tip.height, tip.chainwork),
+        };
+        let mut missing = reader.missing_blocks_towards(&goal, MISSING_WINDOW);
+        // An invalid block counts as missing, and even our tip is invalid until `invalidateblock`
+        // has disconnected it.
+        if chain_up_to(reader, &goal).is_none() {
+            missing.clear();
+        }
+        ChainSnapshot {
+            stamp: *stamp,
+            tip_height: tip.height,
+            best_header: best.hash,
+            best_header_height: best.height,
+            best_header_work: best.chainwork,
+            goal,
+            goal_height,
+            goal_work,
+            locator,
+            missing,
+        }
+    }
+
+    /// Selects the headers that may be stored: their chain must exceed `min_work` and reach the
+    /// configured minimum chain work. Blocking.
+    pub(super) fn check_headers_work(
+        &self,
+        reader: &ChainReader,
+        now: u64,
+        headers: Vec<BlockHeader>,
+        min_work: Work,
+        presync: Option<Box<HeadersPresync>>,
+    ) -> Result<CheckedHeaders, PresyncError> {
+        if let Some(mut presync) = presync {
+            let store = presync.process(&headers, now)?;
+            let presync = Some(presync).filter(|presync| !presync.is_done());
+            return Ok(CheckedHeaders { store, presync });
+        }
+        let info = |hash: &BlockHash| reader.header_info(hash);
+        let known = |header: &&BlockHeader| info(&header.hash()).is_some();
+        let known = headers.iter().take_while(known).count();
+        let parent = headers.get(known).map(|header| header.prev_block);
+        let is_invalid = |hash| info(&hash).is_some_and(|info| info.is_invalid);
+        let Some(parent) = parent.filter(|parent| !is_invalid(*parent)) else {
+            // The headers are all known or follow an invalid block. The chain will store none of
+            // them, and reports which case applies.
+            return Ok(CheckedHeaders {
+                store: headers,
+                presync: None,
+            });
+        };
+        let start = reader.header_chain(&parent);
+        let start = start.ok_or(PresyncError::Unconnected)?;
+        let min_work = min_work.max(self.minimum.saturating_sub(ONE_HASH));
+        let new = headers[known..].to_vec();
+        check_work(reader.spec(), self.salt, min_work, start, new, now)
+    }
+
+    /// Whether a valid header's block should be relayed: its parent is not far behind our tip and
+    /// has the minimum chain work.
+    pub(super) fn should_relay(&self, reader: &ChainReader, header: &BlockHeader) -> bool {
+        let work_of = |hash: &BlockHash| reader.header_info(hash).map(|info| info.chainwork);
+        let oldest = reader.hash_at(min_relay_height(reader.tip().height));
+        let min_work = oldest.as_ref().and_then(work_of);
+        work_of(&header.prev_block) >= min_work.max(Some(self.minimum))
+    }
+}
+
+/// Whether a valid header's chain has more work than the active chain.
+pub(super) fn exceeds_tip_work(reader: &ChainReader, header: &BlockHeader) -> bool {
+    let parent = reader.header_info(&header.prev_block);
+    let own = header.bits.to_target().ok().map(|target| target.work());
+    let whole = parent.zip(own);
+    let whole = whole.and_then(|(parent, own)| parent.chainwork.checked_add(own));
+    whole > Some(reader.tip().chainwork)
+}
+
+/// The chain that ends at `hash`, if that header is known and not marked invalid.
+pub(super) fn chain_up_to(reader: &ChainReader, hash: &BlockHash) -> Option<PeerStatus> {
+    let is_valid = |info: &HeaderInfo| !info.is_invalid;
+    let info = reader.header_info(hash).filter(is_valid)?;
+    Some(PeerStatus {
+        best_hash: *hash,
+        best_height: info.height,
+        work: info.chainwork,
+    })
+}
+
+/// Ignores poisoning, because a panic cannot leave the guarded values inconsistent.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::super::task_result::TaskResult;
+    use super::super::validation::validate_headers;
+    use super::*;
+    use crate::chain::testing::TestChain;
+    use crate::network::sync::{HeadersValidationResult, PeerKey};
+
+    fn tips(had: &[BlockHash]) -> CandidateTips {
+        CandidateTips {
+            had: had.to_vec(),
+            stuck: Vec::new(),
+        }
+    }
+
+    /// ```text
+    /// genesis ── a1 ── a2
+    ///             └── b2 ── b3
+    /// ```
+    #[test]
+    fn block_exceeds_tip_work_only_on_a_better_chain() {
+        let chain = TestChain::new();
+        let a = chain.extend(2);
+        let b2 = chain.block_on(a[0].hash(), Vec::new(), 1);
+        assert!(!exceeds_tip_work(chain.reader(), &b2.header));
+        let next = chain.block_on(a[1].hash(), Vec::new(), 0);
+        assert!(exceeds_tip_work(chain.reader(), &next.header));
+        chain.submit(&b2).unwrap();
+        let b3 = chain.block_on(b2.hash(), Vec::new(), 1);
+        assert!(exceeds_tip_work(chain.reader(), &b3.header));
+    }
+
+    /// ```text
+    /// genesis ── a1            (ours)
+    ///        ├── b1 ── b2      (headers only; a peer has them)
+    ///        └── c1 … c3       (headers only; nobody has them)
+    /// ```
+    #[test]
+    fn sync_target_is_the_best_available_chain() {
+        let chain = TestChain::new();
+        let genesis = chain.reader().tip().hash;
+        let branch = |tag, length| {
+            let mut parent = genesis;
+            (0..length)
+                .map(|_| {
+                    let block = chain.block_on(parent, Vec::new(), tag);
+                    parent = block.hash();
+                    chain
+                        .handle()
+                        .submit_headers_blocking(vec![block.header])
+                        .unwrap();
+                    block
+                })
+                .collect::<Vec<_>>()
+        };
+        let (a, b, c) = (branch(1, 1), branch(2, 2), branch(3, 3));
+        chain.submit(&a[0]).unwrap();
+
+        let source = SnapshotSource::new(Work::ZERO, [0; 32]);
+        let alone = source.read(chain.reader());
+        assert_eq!(alone.goal, a[0].hash());
+        assert_eq!(alone.best_header, c[2].hash());
+        assert!(alone.missing.is_empty());
+
+        assert!(source.set_tips(tips(&[b[1].hash()])));
+        assert!(!source.set_tips(tips(&[b[1].hash()])));
+        let snapshot = source.read(chain.reader());
+        assert_eq!((snapshot.goal, snapshot.goal_height), (b[1].hash(), 2));
+        assert_eq!(snapshot.missing, [(1, b[0].hash()), (2, b[1].hash())]);
+        assert!(snapshot.stamp > alone.stamp);
+
+        source.add_tip(c[2].hash());
+        assert_eq!(source.read(chain.reader()).missing.len(), 3);
+        // No peer delivers c1, so chain b is the best available.
+        let had = vec![b[1].hash(), c[2].hash()];
+        let stuck = vec![c[0].hash()];
+        assert!(source.set_tips(CandidateTips { had, stuck }));
+        assert_eq!(source.read(chain.reader()).goal, b[1].hash());
+        // Unknown tips and tips with less work are not chosen.
+        assert!(source.set_tips(tips(&[genesis, BlockHash::from_bytes([9; 32])])));
+        assert_eq!(source.read(chain.reader()).goal, a[0].hash());
+    }
+
+    /// The headers of a separately mined chain of `length` blocks from the genesis block.
+    fn made_elsewhere(tag: u32, length: u32) -> Vec<BlockHeader> {
+        let chain = TestChain::new();
+        let blocks = (0..length).map(|_| {
+            let block = chain.block_on(chain.reader().tip().hash, Vec::new(), tag);
+            chain.submit(&block).unwrap();
+            block.header
+        });
+        blocks.collect()
+    }
+
+    /// H5.
+    ///
+    /// ```text
+    /// genesis ── a1 … a20    (ours)
+    ///        ├── b1 … b20    (as much work: not stored)
+    ///        └── c1 … c21    (more: stored)
+    /// ```
+    ///
+    /// Covers scenario H5.
+    #[test]
+    fn headers_without_more_work_are_not_stored() {
+        let chain = TestChain::new();
+        chain.extend(20);
+        let source = Arc::new(SnapshotSource::new(Work::ZERO, [1; 32]));
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let validate = |headers: Vec<BlockHeader>| {
+            let min_work = source.read(chain.reader()).goal_work;
+            let handle = chain.handle().clone();
+            let snapshot = Arc::clone(&source);
+            let call = validate_headers(handle, snapshot, PeerKey(1), headers, min_work, None);
+            match runtime.block_on(call) {
+                TaskResult::HeadersValidated {
+                    result,
+                    presync,
+                    has,
+                    ..
+                } => (result, presync.is_some(), has),
+                other => panic!("unexpected {other:?}"),
+            }
+        };
+        let accepted = HeadersValidationResult::Accepted;
+        assert_eq!(validate(made_elsewhere(2, 20)), (accepted, true, None));
+        assert_eq!(chain.reader().header_count(), 21);
+        let (result, in_presync, has) = validate(made_elsewhere(3, 21));
+        assert_eq!((result, in_presync), (accepted, false));
+        assert_eq!(has.unwrap().best_height, 21);
+        assert_eq!(chain.reader().header_count(), 42);
+        // A last header with false difficulty bits must not get the earlier headers stored.
+        let mut headers = made_elsewhere(4, 5);
+        headers[4].bits = quarry_core::primitives::CompactTarget(0x1000_ffff);
+        let result = validate(headers).0;
+        assert_eq!(result, HeadersValidationResult::Invalid);
+        assert_eq!(chain.reader().header_count(), 42);
+    }
+
+    /// H5 via gossip: blocks on old parents or below the minimum chain work are not relayed or
+    /// stored.
+    ///
+    /// Covers scenario H5.
+    #[test]
+    fn low_work_blocks_are_not_relayed() {
+        let chain = TestChain::new();
+        let blocks = chain.extend(20);
+        let at = |height: usize| {
+            let parent = blocks[height - 1].hash();
+            chain.block_on(parent, Vec::new(), 9).header
+        };
+        let source = SnapshotSource::new(Work::ZERO, [0; 32]);
+        let should_relay =
+            |source: &SnapshotSource, height| source.should_relay(chain.reader(), &at(height));
+        assert!(should_relay(&source, 20) && should_relay(&source, 13));
+        assert!(!should_relay(&source, 12) && !should_relay(&source, 1));
+        let strict = SnapshotSource::new(chain.reader().tip().chainwork, [0; 32]);
+        assert!(should_relay(&strict, 20) && !should_relay(&strict, 19));
+    }
+}

@@ -1,0 +1,162 @@
+//! Finds a wrong clock, which makes nodes reject each other's blocks.
+//!
+//! A peer's time is requested only while its tip differs from ours, or its clock did. The times
+//! serve only for a warning, and never adjust our clock.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use libp2p::{PeerId, identify};
+use quarry_core::util::format;
+
+use super::context::Context;
+use super::diagnosis::Warning;
+use crate::chain::ChainReader;
+use crate::network::discovery::ip_of;
+use crate::network::req_resp::info;
+
+/// How long the tips differ before the first request, and the pause between requests. A block
+/// normally propagates much faster.
+const REQUEST_DELAY: Duration = Duration::from_secs(5);
+/// The number of blocks in the median time past.
+const MEDIAN_SPAN: u32 = 11;
+
+struct PeerClock {
+    next_request: Duration,
+    /// Seconds by which our clock is ahead, if that exceeds the future time limit.
+    offset: Option<i64>,
+}
+
+/// The clocks of the connected peers that can report theirs.
+#[derive(Default)]
+pub(super) struct PeerClocks(HashMap<PeerId, PeerClock>);
+
+impl PeerClocks {
+    pub(super) fn on_identify(&mut self, now: Duration, id: PeerId, message: &identify::Info) {
+        if message.protocols.contains(&info::PROTOCOL) {
+            self.0.entry(id).or_insert(PeerClock {
+                next_request: now + REQUEST_DELAY,
+                offset: None,
+            });
+        }
+    }
+
+    pub(super) fn request_due(&mut self, ctx: &mut Context, now: Duration) {
+        self.0.retain(|id, _| ctx.peers.contains(id));
+        let tip = ctx.chain.reader().tip().hash;
+        for (id, clock) in &mut self.0 {
+            let best = ctx.peers.get(id).and_then(|peer| peer.best());
+            if clock.offset.is_some() || best.is_some_and(|best| best.best_hash != tip) {
+                if now < clock.next_request {
+                    continue;
+                }
+                ctx.swarm.behaviour_mut().info.send_request(id, ());
+            }
+            clock.next_request = now + REQUEST_DELAY;
+        }
+    }
+
+    pub(super) fn on_time(&mut self, ctx: &Context, id: &PeerId, time: u64) {
+        // A smaller difference could be the response's time in transit.
+        let drift = u64::from(ctx.chain.reader().spec().max_future_drift);
+        let limit = drift.max(info::TIMEOUT.as_secs());
+        if let Some(clock) = self.0.get_mut(id) {
+            let offset = ctx.chain.now().checked_signed_diff(time);
+            clock.offset = offset.filter(|offset| offset.unsigned_abs() > limit);
+        }
+    }
+
+    /// Untrusted peers raise the warning only if every peer's clock differs.
+    pub(super) fn warning(&self, ctx: &Context) -> Option<Warning> {
+        let differing = self
+            .0
+            .iter()
+            .filter_map(|(id, clock)| Some((id, clock.offset?)));
+        let (count, peers) = (differing.clone().count(), ctx.peers.counts().0);
+        let (id, offset) = differing
+            .filter(|(id, _)| count >= peers || ctx.is_trusted(id))
+            .min()?;
+        let ip = ip_of(ctx.peers.get(id)?.address()?)?;
+        let (direction, effect) = match offset {
+            0.. => ("ahead of", "that peer rejects this node's new blocks"),
+            _ => ("behind", "this node rejects that peer's new blocks"),
+        };
+        let suspect = if peers > 1 && 2 * count > peers {
+            format!("the clock of this machine, which differs from {count} of its {peers} peers")
+        } else {
+            "the clocks of both machines".to_owned()
+        };
+        let offset = format::duration(offset.unsigned_abs());
+        Some(Warning {
+            topic: format!("clock {direction}"),
+            text: format!(
+                "this node's clock is {offset} {direction} that of the peer at {ip}, so {effect}; check {suspect}"
+            ),
+        })
+    }
+}
+
+/// Warns if our own chain is dated in the future, as after mining with a clock that was ahead.
+pub(super) fn future_tip_warning(reader: &ChainReader, now: u64) -> Option<Warning> {
+    let limit = now.saturating_add(reader.spec().max_future_drift.into());
+    let is_future = |time: u32| u64::from(time) > limit;
+    let tip = reader.tip();
+    if !is_future(tip.header.time) {
+        return None;
+    }
+    // Unlike the timestamps, their medians never decrease, which allows a binary search.
+    let (mut low, mut high) = (0, tip.height);
+    while low < high {
+        let middle = low.midpoint(high);
+        if is_future(reader.median_time_at(middle)) {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    let first = (high.saturating_sub(MEDIAN_SPAN).max(1)..=tip.height)
+        .filter_map(|height| reader.header_info(&reader.hash_at(height)?))
+        .find(|block| is_future(block.header.time))?;
+    let ahead = format::duration(u64::from(tip.header.time) - now);
+    let (blocks, hash) = (
+        format::count(tip.height - first.height + 1, "block"),
+        first.hash,
+    );
+    Some(Warning {
+        topic: "future tip".into(),
+        text: format!(
+            "the clock is behind the chain tip by {ahead}, which can stop mining and sync; correct the clock if it is wrong; if it is right, wait that long, or give up the last {blocks} with: quarry rpc invalidateblock {hash}"
+        ),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::Ordering;
+
+    use super::*;
+    use crate::chain::testing::TestChain;
+
+    #[test]
+    fn invalidating_the_named_block_removes_exactly_the_future_blocks() {
+        const MONTH: u32 = 30 * 86_400;
+        for count in [1, 40] {
+            let chain = TestChain::new();
+            chain.extend(20);
+            let last_valid = chain.reader().tip();
+            let now = chain.clock.fetch_add(MONTH.into(), Ordering::Relaxed);
+            for number in 0..count {
+                let block = chain.block_with(chain.reader().tip().hash, Vec::new(), 0, |block| {
+                    block.header.time = last_valid.header.time + MONTH + number
+                });
+                chain.submit(&block).unwrap();
+            }
+            let text = future_tip_warning(chain.reader(), now).unwrap().text;
+            assert!(text.contains(&format!("the last {count} block")), "{text}");
+            let hash = text.rsplit(' ').next().unwrap().parse().unwrap();
+            chain.handle().invalidate_block_blocking(hash).unwrap();
+            assert_eq!(chain.reader().tip().hash, last_valid.hash);
+            assert!(future_tip_warning(chain.reader(), now).is_none());
+        }
+    }
+}

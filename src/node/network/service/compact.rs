@@ -1,0 +1,98 @@
+//! Drives compact block reconstruction: performs its mempool lookups, requests and assembly.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use libp2p::PeerId;
+use quarry_core::util::log;
+
+use super::context::{Context, Outgoing};
+use super::gossip::GossipRelay;
+use super::task_result::TaskResult;
+use crate::network::compact::{Action, CompactBlocks, assemble};
+use crate::wire::Request;
+
+/// Owns the reconstruction state machine and performs its actions.
+#[derive(Default)]
+pub(super) struct CompactDriver {
+    pub(super) machine: CompactBlocks,
+}
+
+impl CompactDriver {
+    /// Applies `input` to the state machine at the current time, and performs the resulting
+    /// actions.
+    pub(super) fn drive<A: IntoIterator<Item = Action>>(
+        &mut self,
+        ctx: &mut Context,
+        gossip: &mut GossipRelay,
+        input: impl FnOnce(&mut CompactBlocks, Duration) -> A,
+    ) {
+        for action in input(&mut self.machine, ctx.now()) {
+            self.perform(ctx, gossip, action);
+        }
+    }
+
+    fn perform(&mut self, ctx: &mut Context, gossip: &mut GossipRelay, action: Action) {
+        match action {
+            Action::Match { fill, key, ids } => {
+                let mempool = ctx.mempool.clone();
+                ctx.tasks.spawn(async move {
+                    let matches = mempool.by_short_ids(key, ids).await;
+                    TaskResult::CompactMatched { fill, matches }
+                });
+            }
+            Action::Request { fill, request } => {
+                let hash = fill.block;
+                match ctx.peers.by_key(fill.peer) {
+                    Some(peer) => {
+                        log::debug!(%peer, block = %hash, missing = request.indexes().len(), "requesting missing transactions of a compact block");
+                        let purpose = Outgoing::BlockTransactions(fill);
+                        ctx.send_request(peer, Request::BlockTransactions(request), purpose);
+                    }
+                    None => self.drive(ctx, gossip, |machine, now| {
+                        machine.on_request_failed(now, fill)
+                    }),
+                }
+            }
+            Action::Assemble {
+                fill,
+                header,
+                transactions,
+            } => {
+                ctx.tasks
+                    .spawn_blocking(move || TaskResult::CompactAssembled {
+                        fill,
+                        block: assemble(header, &transactions).map(Arc::new),
+                    });
+            }
+            Action::Submit {
+                peer,
+                block,
+                announce,
+            } => {
+                if announce {
+                    gossip.publish_block(ctx, block.hash(), Arc::clone(&block));
+                }
+                let source = ctx.peers.by_key(peer);
+                gossip.submit_block(ctx, source, block);
+            }
+            Action::FetchFull { peer, header } => {
+                let hash = header.hash();
+                log::debug!(block = %hash, "compact block not reconstructed; downloading the full block");
+                if let Some(source) = ctx.peers.by_key(peer) {
+                    gossip.submit_header(ctx, source, header);
+                }
+            }
+        }
+    }
+}
+
+/// Whether a peer other than `announcer` reports more work than our tip has, and so probably has the
+/// block that we are reconstructing.
+pub(super) fn is_other_peer_ahead(ctx: &Context, announcer: &PeerId) -> bool {
+    let work = ctx.chain.reader().tip().chainwork;
+    let others = ctx.peers.iter().filter(|(id, _)| *id != announcer);
+    others
+        .filter_map(|(_, peer)| peer.status.as_ref())
+        .any(|status| status.total_work > work)
+}

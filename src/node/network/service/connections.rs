@@ -1,0 +1,288 @@
+//! Established connections: registration, inbound eviction, duplicates and dead links.
+
+use std::hash::RandomState;
+use std::time::Duration;
+
+use libp2p::core::ConnectedPoint;
+use libp2p::swarm::{ConnectionError, ConnectionId, ListenError};
+use libp2p::{Multiaddr, PeerId, ping};
+use quarry_core::util::log;
+use quarry_core::util::millis;
+
+use super::clock::Timer;
+use super::context::Context;
+use super::status_exchange;
+use crate::events::{Event as NodeEvent, PeerEvent};
+use crate::network::discovery::{socket_text, strip_peer_id};
+use crate::network::handle::PeerChoice;
+use crate::network::peers::{Connection, Peer, Slots, evict};
+use crate::network::transport::short_reason;
+
+/// A peer that accidentally opened a second connection closes it within this time.
+const DUPLICATE_GRACE: Duration = Duration::from_secs(3);
+
+/// Time after which a new connection has carried its initial subscriptions and status messages.
+const SETTLE_TIME: Duration = Duration::from_secs(30);
+
+/// Minimum interval between hints about the network key, which any remote host can trigger.
+const KEY_HINT_INTERVAL: Duration = Duration::from_secs(600);
+
+/// Admits new connections to the peer table, and evicts inbound peers when the slots are full.
+pub(super) struct ConnectionManager {
+    /// Random per process, so that an attacker cannot predict which netgroups are protected.
+    salt: RandomState,
+    key_hint: Timer,
+}
+
+impl ConnectionManager {
+    pub(super) fn new() -> Self {
+        Self {
+            salt: RandomState::new(),
+            key_hint: Timer::new(KEY_HINT_INTERVAL),
+        }
+    }
+
+    /// Logs the likely cause of a failed inbound handshake, which the remote node does not learn.
+    pub(super) fn explain_failed_handshake(&mut self, ctx: &Context, error: &ListenError) {
+        if !matches!(error, ListenError::Transport(_)) || !self.key_hint.fire(ctx.now()) {
+            return;
+        }
+        if ctx.config.network_key_file.is_some() {
+            log::warn!(
+                "an inbound connection failed the handshake; if it is one of your nodes, give it the same --network-key-file (logged at most every 10 min)"
+            );
+        } else {
+            log::info!(
+                reason = short_reason(error),
+                "an inbound connection failed the handshake; a peer needs Noise, Yamux, an Ed25519 or secp256k1 identity, and no network key (logged at most every 10 min)"
+            );
+        }
+    }
+
+    /// Adds a connection to the peer table, and starts the handshake if it is the peer's first.
+    pub(super) fn on_connected(
+        &self,
+        ctx: &mut Context,
+        id: PeerId,
+        connection: ConnectionId,
+        endpoint: &ConnectedPoint,
+        manual: bool,
+    ) {
+        let now = ctx.now();
+        let inbound = endpoint.is_listener();
+        let address = strip_peer_id(endpoint.get_remote_address());
+        if manual {
+            ctx.swarm.behaviour_mut().gate.add_manual(&id);
+        }
+        let restart_age = ctx.config.link_times.restart_age;
+        let is_old = ctx.peers.get(&id).is_some_and(|peer| {
+            let first = peer.connections.first();
+            first.is_some_and(|first| now.saturating_sub(first.since) > restart_age)
+        });
+        let first = ctx.peers.connect(
+            id,
+            Connection {
+                id: connection,
+                address: address.clone(),
+                inbound,
+                since: now,
+                is_reconnect: is_old && inbound,
+            },
+            manual,
+        );
+        log::debug!(peer = %id, %address, inbound, first, "connected");
+        if first
+            && inbound
+            && !manual
+            && !ctx.is_allowed(&id)
+            && let Some(gone) = self.select_eviction(ctx, id)
+        {
+            ctx.evict(gone);
+        }
+        if first {
+            status_exchange::start_handshake(ctx, id);
+        } else if is_old && !inbound {
+            // We dialed an address without knowing that it belongs to a connected peer.
+            ctx.swarm.close_connection(connection);
+        }
+    }
+
+    /// Selects the peer to evict if `new_peer` exceeds the inbound limit. This is `new_peer` itself
+    /// if all others are protected.
+    fn select_eviction(&self, ctx: &Context, new_peer: PeerId) -> Option<PeerId> {
+        let slots = Slots::new(0, ctx.peers.outbound()).inbound;
+        if ctx.peers.inbound() <= usize::try_from(slots).unwrap_or(usize::MAX) {
+            return None;
+        }
+        let mut candidates = ctx.peers.eviction_candidates();
+        candidates.retain(|candidate| candidate.peer != new_peer);
+        Some(evict(&self.salt, candidates).unwrap_or(new_peer))
+    }
+}
+
+/// Removes a closed connection from the peer table. Returns the peer if it was its last.
+pub(super) fn on_disconnected(
+    ctx: &mut Context,
+    id: PeerId,
+    connection: ConnectionId,
+    cause: Option<ConnectionError>,
+) -> Option<Peer> {
+    let peer = ctx.peers.disconnect(&id, connection)?;
+    log::debug!(peer = %id, ?cause, "disconnected");
+    let is_wanted = !peer.is_on_other_network && (peer.manual || ctx.is_allowed(&id));
+    if peer.status.is_none() && is_wanted && !peer.inbound() && cause.is_some() {
+        ctx.last_failure = Some(format!(
+            "peer {id} closes the connection; it may have no free slot, may not allow this node, or may be connected to another node with the same node.key"
+        ));
+    }
+    if peer.status.is_some() {
+        let reason = match &cause {
+            Some(cause) => cause.to_string(),
+            None => "closed by us".into(),
+        };
+        // The node's event logger logs this event.
+        ctx.chain
+            .events()
+            .publish(NodeEvent::Peer(PeerEvent::Disconnected {
+                peer: id.to_string(),
+                reason,
+            }));
+    }
+    Some(peer)
+}
+
+/// Disconnects peers that have restarted without our noticing.
+///
+/// A second connection from a long-connected peer indicates a restart, unless the peer closes
+/// it promptly as an accidental duplicate. Gossipsub sends subscriptions only on the first
+/// connection, which is dead, so the peer would get no gossip. Closing all connections makes it
+/// reconnect cleanly.
+pub(super) fn check_restarted(ctx: &mut Context, now: Duration) {
+    let is_kept = |link: &Connection| link.is_reconnect && now >= link.since + DUPLICATE_GRACE;
+    let restarted = |peer: &Peer| peer.connections.iter().any(is_kept);
+    let peers = ctx.peers.iter().filter(|(_, peer)| restarted(peer));
+    let restarted: Vec<_> = peers.map(|(id, _)| *id).collect();
+    for id in restarted {
+        log::debug!(peer = %id, "peer has restarted; closing its connections");
+        ctx.disconnect(id);
+    }
+}
+
+/// Maximum listen addresses of a peer that are compared.
+const MAX_COMPARED_ADDRESSES: usize = 16;
+
+/// Records the listen addresses reported on one of a peer's connections, and detects two nodes that
+/// share an identity key: their connections are both new, but report different addresses. An old
+/// connection proves nothing, because it may be left from before a restart.
+pub(super) fn on_identify(
+    ctx: &mut Context,
+    id: PeerId,
+    connection: ConnectionId,
+    mut listens: Vec<Multiaddr>,
+) {
+    let (now, restart_age) = (ctx.now(), ctx.config.link_times.restart_age);
+    let Some(peer) = ctx.peers.get_mut(&id) else {
+        return;
+    };
+    listens.sort_unstable();
+    listens.truncate(MAX_COMPARED_ADDRESSES);
+    let is_new = |id| {
+        let mut all = peer.connections.iter();
+        all.any(|one| one.id == id && now <= one.since + restart_age)
+    };
+    // A starting node's list only grows, so each list must have an address that the other lacks.
+    let lacks = |one: &[Multiaddr], other: &[Multiaddr]| other.iter().any(|at| !one.contains(at));
+    if let Some((other, theirs)) = &peer.identified
+        && *other != connection
+        && is_new(*other)
+        && lacks(theirs, &listens)
+        && lacks(&listens, theirs)
+    {
+        log::debug!(peer = %id, ?listens, ?theirs, "two nodes use one peer ID");
+        peer.has_twin = true;
+    }
+    peer.identified = Some((connection, listens));
+}
+
+/// Closes duplicate outbound connections, which arise from dialing a peer both by address and
+/// by ID and waste one of its slots. Waits until the initial messages have been delivered.
+pub(super) fn close_duplicates(ctx: &mut Context, now: Duration) {
+    let is_settled = |link: &&Connection| now >= link.since + SETTLE_TIME;
+    let duplicates: Vec<_> = ctx
+        .peers
+        .iter()
+        .flat_map(|(_, peer)| peer.connections.iter().filter(|link| !link.inbound).skip(1))
+        .filter(is_settled)
+        .map(|link| link.id)
+        .collect();
+    for link in duplicates {
+        ctx.swarm.close_connection(link);
+    }
+}
+
+/// Records latency, or closes the connection on a ping failure. libp2p reports only the second
+/// consecutive failure and never closes the connection itself.
+pub(super) fn on_ping(ctx: &mut Context, event: ping::Event) {
+    match event.result {
+        Ok(time) => {
+            if let Some(peer) = ctx.peers.get_mut(&event.peer) {
+                let time = Duration::from_millis(millis(time));
+                peer.latency = Some(time);
+                peer.min_latency = Some(peer.min_latency.map_or(time, |t| t.min(time)));
+            }
+        }
+        // On a slow link, a ping waits behind large messages.
+        Err(ping::Failure::Timeout | ping::Failure::Other { .. }) if is_alive(ctx, &event.peer) => {
+        }
+        Err(error) => {
+            log::debug!(peer = %event.peer, %error, "ping failed; closing the connection");
+            ctx.swarm.close_connection(event.connection);
+        }
+    }
+}
+
+/// Whether data has recently arrived on a peer's only connection. Bytes are counted per peer, so they
+/// say nothing about one of several connections.
+fn is_alive(ctx: &Context, id: &PeerId) -> bool {
+    let is_alive = |peer: &Peer| peer.connections.len() == 1 && peer.activity.is_alive(ctx.now());
+    ctx.peers.get(id).is_some_and(is_alive)
+}
+
+/// Disconnects the peers that match an operator's selector. Returns whether there were any.
+pub(super) fn disconnect_matching(ctx: &mut Context, choice: &PeerChoice) -> bool {
+    let found = matching_peers(ctx, choice);
+    for peer in &found {
+        ctx.disconnect(*peer);
+    }
+    !found.is_empty()
+}
+
+/// The connected peers that match an operator's selector.
+fn matching_peers(ctx: &Context, choice: &PeerChoice) -> Vec<PeerId> {
+    let is_meant = |id: &PeerId, peer: &Peer| match choice {
+        PeerChoice::Number(number) => peer.key.0 == *number,
+        PeerChoice::Text(text) => {
+            id.to_string() == *text
+                || peer.connections.iter().any(|one| {
+                    one.address.to_string() == *text
+                        || socket_text(&one.address).as_ref() == Some(text)
+                })
+        }
+    };
+    let all = ctx.peers.iter();
+    all.filter(|(id, peer)| is_meant(id, peer))
+        .map(|(id, _)| *id)
+        .collect()
+}
+
+/// Enables or disables networking. Disabling closes all connections.
+pub(super) fn set_active(ctx: &mut Context, active: bool) {
+    log::info!(active, "network activity changed");
+    ctx.swarm.behaviour_mut().gate.set_closed(!active);
+    if !active {
+        let connected: Vec<PeerId> = ctx.swarm.connected_peers().copied().collect();
+        for peer in connected {
+            ctx.disconnect(peer);
+        }
+    }
+}

@@ -1,0 +1,321 @@
+//! The resources that all components share, and the effects by which they notify each other.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use libp2p::request_response::{OutboundRequestId, ResponseChannel};
+use libp2p::{PeerId, Swarm};
+use quarry_core::primitives::{BlockHash, ChainId, Encode};
+use quarry_core::util::log;
+use quarry_core::util::{LogLimiter, millis};
+use tokio::task::JoinSet;
+
+use super::clock::Clock;
+use super::task_result::TaskResult;
+use crate::chain::ChainHandle;
+use crate::mempool::MempoolHandle;
+use crate::network::behaviour::Behaviour;
+use crate::network::compact::ReconstructionId;
+use crate::network::limits::UNTRUSTED_LOG_LINES;
+use crate::network::peers::{Misbehavior, Peer, PeerTable};
+use crate::network::progress::{Progress, ResponseMeter};
+use crate::network::req_resp::{Envelope, HEADER_BYTES, Reply, Version};
+use crate::network::sync::{PeerKey, RequestId, SyncEvent};
+use crate::network::{Config, Counters};
+use crate::wire::{CompactBlock, HintedBlock, Protocol, Request, Response, Status};
+
+/// The purpose of an outbound request, which selects the component that gets its response.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Outgoing {
+    Status,
+    Sync(RequestId),
+    /// Missing transactions of a compact block.
+    BlockTransactions(ReconstructionId),
+    Mempool,
+    Addresses,
+}
+
+/// An outbound request in flight.
+struct OpenRequest {
+    peer: PeerId,
+    purpose: Outgoing,
+    meter: ResponseMeter,
+}
+
+/// A notification for another component. The event loop delivers effects in order, before it
+/// handles the next event.
+#[derive(Debug)]
+pub(super) enum Effect {
+    /// Add to a peer's misbehavior score.
+    Misbehaved(PeerId, Misbehavior),
+    /// Disconnect a peer that is on another chain, for the given reason.
+    Incompatible(PeerId, &'static str),
+    /// Feed an event to chain sync.
+    Sync(Box<SyncEvent>),
+    /// Our mempool may lack transactions that our peers have: we were behind them, or the operator
+    /// has moved our tip.
+    MempoolOutdated,
+    /// Reconstruct a compact block; `relayed` is whether we forwarded this announcement.
+    CompactBlock {
+        peer: PeerKey,
+        compact: Box<CompactBlock>,
+        relayed: bool,
+    },
+    /// A reconstructed block will not be submitted to the chain.
+    BlockDropped(BlockHash),
+    /// We dropped transactions from this peer and should download its mempool.
+    TransactionsDropped(PeerId),
+    /// Rebroadcast our own unconfirmed transactions soon.
+    RebroadcastSoon,
+    /// Update the status that handles see.
+    PublishStatus,
+}
+
+/// Identifies the chain that this node is on.
+pub(super) struct NetworkId {
+    pub(super) chain_id: ChainId,
+    genesis: BlockHash,
+}
+
+impl NetworkId {
+    /// Whether a peer with this status is on the same chain.
+    pub(super) fn matches(&self, status: &Status) -> bool {
+        status.chain_id == self.chain_id && status.genesis == self.genesis
+    }
+}
+
+/// The swarm, the connected peers and the node's other services, passed to each component call.
+pub(super) struct Context {
+    pub(super) config: Config,
+    pub(super) network: NetworkId,
+    pub(super) swarm: Swarm<Behaviour>,
+    pub(super) peers: PeerTable,
+    pub(super) chain: ChainHandle,
+    pub(super) mempool: MempoolHandle,
+    pub(super) tasks: JoinSet<TaskResult>,
+    pub(super) counters: Arc<Counters>,
+    /// Why a configured peer last failed to connect. Cleared by any successful handshake.
+    pub(super) last_failure: Option<String>,
+    /// Limits the log lines that any remote peer can trigger.
+    log_limiter: LogLimiter,
+    clock: Clock,
+    /// Outbound requests in flight. Each behaviour numbers its own.
+    outgoing: HashMap<(Protocol, Version, OutboundRequestId), OpenRequest>,
+    effects: VecDeque<Effect>,
+}
+
+impl Context {
+    pub(super) fn new(
+        config: Config,
+        swarm: Swarm<Behaviour>,
+        chain: ChainHandle,
+        mempool: MempoolHandle,
+        counters: Arc<Counters>,
+    ) -> Self {
+        let spec = chain.reader().spec();
+        let network = NetworkId {
+            chain_id: spec.chain_id(),
+            genesis: spec.genesis_block().hash(),
+        };
+        Self {
+            config,
+            network,
+            swarm,
+            peers: PeerTable::default(),
+            chain,
+            mempool,
+            tasks: JoinSet::new(),
+            counters,
+            last_failure: None,
+            log_limiter: LogLimiter::new("misbehaving and incompatible peers", UNTRUSTED_LOG_LINES),
+            clock: Clock::start(),
+            outgoing: HashMap::new(),
+            effects: VecDeque::new(),
+        }
+    }
+
+    /// The time since the network task started.
+    pub(super) fn now(&self) -> Duration {
+        self.clock.now()
+    }
+
+    /// Whether there is a list of allowed peers.
+    pub(super) fn is_restricted(&self) -> bool {
+        self.swarm.behaviour().gate.is_restricted()
+    }
+
+    /// Whether `peer` is on the list of allowed peers, which exempts it from quotas and bans.
+    pub(super) fn is_allowed(&self, peer: &PeerId) -> bool {
+        self.swarm.behaviour().gate.is_allowed(peer)
+    }
+
+    /// Whether we or the operator chose this peer, or it is on the LAN. Anyone can become one of the
+    /// other peers, any number of times.
+    pub(super) fn is_trusted(&self, id: &PeerId) -> bool {
+        let is_chosen = |peer: &Peer| peer.manual || peer.is_outbound_or_local();
+        self.peers.get(id).is_some_and(is_chosen) || self.is_allowed(id)
+    }
+
+    /// Whether the rate limit allows another log line that a remote peer has triggered.
+    pub(super) fn may_log(&mut self) -> bool {
+        self.log_limiter.allows(millis(self.clock.now()))
+    }
+
+    pub(super) fn emit(&mut self, effect: Effect) {
+        self.effects.push_back(effect);
+    }
+
+    pub(super) fn next_effect(&mut self) -> Option<Effect> {
+        self.effects.pop_front()
+    }
+
+    pub(super) fn penalize(&mut self, peer: PeerId, misbehavior: Misbehavior) {
+        self.emit(Effect::Misbehaved(peer, misbehavior));
+    }
+
+    pub(super) fn notify_sync(&mut self, event: SyncEvent) {
+        self.emit(Effect::Sync(Box::new(event)));
+    }
+
+    /// Sends a request to a connected peer.
+    pub(super) fn send_request(&mut self, peer: PeerId, request: Request, purpose: Outgoing) {
+        self.send_versioned(peer, request, Version::V1, purpose);
+    }
+
+    /// Like [`Self::send_request`], in a given version of the request's protocol.
+    pub(super) fn send_versioned(
+        &mut self,
+        peer: PeerId,
+        request: Request,
+        version: Version,
+        purpose: Outgoing,
+    ) {
+        let protocol = request.protocol();
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            peer.sent += 1;
+        }
+        let envelope = Envelope::new(request, version);
+        let open = OpenRequest {
+            peer,
+            purpose,
+            meter: ResponseMeter::new(self.now(), envelope.response_bytes.clone()),
+        };
+        let behaviour = self.swarm.behaviour_mut();
+        let behaviour = match version {
+            Version::V1 => behaviour.requests(protocol),
+            Version::V2 => &mut behaviour.hinted_blocks,
+        };
+        let id = behaviour.send_request(&peer, Ok(envelope));
+        self.outgoing.insert((protocol, version, id), open);
+    }
+
+    /// Whether a request to a peer awaits its response.
+    pub(super) fn has_open_requests(&self) -> bool {
+        !self.outgoing.is_empty()
+    }
+
+    /// Returns the requests whose responses are arriving in time. Only those of trusted peers count,
+    /// because a slow response keeps other peers from being tried.
+    pub(super) fn measure_responses(&mut self) -> Vec<(Outgoing, Progress)> {
+        let now = self.now();
+        let mut arriving = Vec::new();
+        for open in self.outgoing.values_mut() {
+            let round_trip = self.peers.get(&open.peer).and_then(|peer| peer.latency);
+            let progress = open.meter.update(now, round_trip.unwrap_or_default());
+            arriving.extend(progress.map(|progress| (open.peer, open.purpose, progress)));
+        }
+        let trusted = arriving.into_iter().filter(|(id, ..)| self.is_trusted(id));
+        trusted
+            .map(|(_, purpose, progress)| (purpose, progress))
+            .collect()
+    }
+
+    /// Removes a finished outbound request and returns its purpose.
+    pub(super) fn finish_request(
+        &mut self,
+        protocol: Protocol,
+        version: Version,
+        id: OutboundRequestId,
+    ) -> Option<Outgoing> {
+        Some(self.outgoing.remove(&(protocol, version, id))?.purpose)
+    }
+
+    /// Sends a response and charges its size to the peer's quota, unless it is unmetered.
+    pub(super) fn send_response(
+        &mut self,
+        peer: PeerId,
+        protocol: Protocol,
+        channel: ResponseChannel<Reply>,
+        response: impl Into<Reply>,
+    ) {
+        let mut response: Reply = response.into();
+        let is_allowed = self.is_allowed(&peer);
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            peer.sent += 1;
+            match &mut response {
+                // A LAN is much faster than the quota, which would set the pace of a long sync.
+                Reply::HintedBlocks(blocks) if is_allowed || peer.local => {
+                    blocks.is_unmetered = true;
+                }
+                reply if matches!(protocol, Protocol::Headers | Protocol::Blocks) => {
+                    peer.quotas.chain.charge(response_bytes(reply) as u64);
+                }
+                _ => {}
+            }
+        }
+        let behaviour = self.swarm.behaviour_mut().requests(protocol);
+        if behaviour.send_response(channel, response).is_err() {
+            log::debug!(%peer, "request ended before its response was sent");
+        }
+    }
+
+    pub(super) fn own_status(&self) -> Status {
+        let tip = self.chain.reader().tip();
+        Status {
+            chain_id: self.network.chain_id,
+            genesis: self.network.genesis,
+            best_hash: tip.hash,
+            best_height: tip.height,
+            total_work: tip.chainwork,
+            agent: self.config.agent.clone(),
+        }
+    }
+
+    /// Closes all connections to a peer. Cleanup happens on the resulting swarm events.
+    pub(super) fn disconnect(&mut self, id: PeerId) {
+        // An error only means that the peer is already disconnected.
+        let _ = self.swarm.disconnect_peer_id(id);
+    }
+
+    /// Disconnects a peer to free its slot.
+    pub(super) fn evict(&mut self, id: PeerId) {
+        log::debug!(peer = %id, "evicting peer to free a slot");
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.evicted = true;
+        }
+        self.disconnect(id);
+    }
+}
+
+/// Payload size of a response built by a background task, excluding protobuf overhead.
+pub(super) fn response_bytes(reply: &Reply) -> usize {
+    let response = match reply {
+        Reply::Message(response) => response,
+        Reply::HintedBlocks(hinted) => return hinted.blocks.iter().map(HintedBlock::size).sum(),
+        Reply::EncodedBlocks(_, bytes) => return bytes.len(),
+    };
+    match response {
+        Response::Headers(headers) => headers.len() * HEADER_BYTES,
+        Response::RawBlocks(blocks) => blocks.iter().map(Vec::len).sum(),
+        Response::BlockTransactions(list) => list.iter().map(Encode::encoded_len).sum(),
+        Response::Mempool(page) => {
+            let transactions = page.transactions.iter();
+            transactions.map(|one| one.encoded_len()).sum()
+        }
+        Response::Status(_)
+        | Response::Blocks(_)
+        | Response::Addresses(_)
+        | Response::RateLimited => 0,
+    }
+}

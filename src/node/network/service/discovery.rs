@@ -1,0 +1,293 @@
+//! Address discovery: address exchange, identify and Kademlia, and saving the peers file.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use libp2p::{Multiaddr, PeerId, identify};
+use quarry_core::os::files::{Readers, write_atomic};
+use quarry_core::primitives::unix_now;
+use quarry_core::util::log;
+use quarry_core::util::millis;
+
+use super::context::{Context, Outgoing};
+use super::task_result::TaskResult;
+use crate::network::KnownPeer;
+use crate::network::discovery::{
+    Confirmed, DiscoveredPeer, MulticastCheck, OwnAddresses, PeerStore, Scope, advertisable, ip_of,
+    kademlia_protocol_id, reachable, strip_peer_id, with_listen_port,
+};
+use crate::network::limits::{ADDRESSES_PERIOD, OUTBOUND_TARGET};
+use crate::network::peers::{Dialer, Peer, Slots, Source};
+use crate::wire::limits::MAX_ADDRESSES;
+use crate::wire::{PeerAddress, Request};
+
+/// Interval between address requests to a peer when we have enough outbound connections.
+const ADDRESS_REQUEST_INTERVAL: Duration = Duration::from_secs(1_800);
+/// Added to the quota period, because the peer's period starts slightly later than ours.
+const ADDRESS_REQUEST_MARGIN: Duration = Duration::from_secs(30);
+/// Maximum addresses of our own in a response.
+const MAX_OWN_ADDRESSES: usize = 4;
+/// Interval between Kademlia random walks while we need more outbound peers.
+const WALK_INTERVAL_SEEKING: Duration = Duration::from_secs(15);
+/// Interval between Kademlia random walks otherwise.
+const WALK_INTERVAL_IDLE: Duration = Duration::from_secs(600);
+
+/// Owns the address book and our own addresses, and keeps both up to date.
+pub(super) struct Discovery {
+    pub(super) store: PeerStore,
+    pub(super) own_addresses: OwnAddresses,
+    pub(super) multicast: MulticastCheck,
+    /// Random per process, so that an attacker cannot predict which addresses we dial or share.
+    salt: u64,
+    /// When the next Kademlia random walk is due.
+    next_walk: Duration,
+}
+
+impl Discovery {
+    pub(super) fn new(store: PeerStore, external: Vec<Multiaddr>, salt: u64) -> Self {
+        Self {
+            store,
+            own_addresses: OwnAddresses::new(external),
+            multicast: MulticastCheck::default(),
+            salt,
+            next_walk: Duration::ZERO,
+        }
+    }
+
+    /// Builds an addresses response from our own addresses and the address book, limited to the
+    /// scope of the peer's IP.
+    pub(super) fn addresses_for(&self, ctx: &Context, id: PeerId, max: u32) -> Vec<PeerAddress> {
+        let ip = ctx.peers.get(&id).and_then(|peer| ip_of(peer.address()?));
+        let Some(ip) = ip else { return Vec::new() };
+        let max = usize::try_from(max).map_or(MAX_ADDRESSES, |max| max.min(MAX_ADDRESSES));
+        let local = *ctx.swarm.local_peer_id();
+        let own = advertisable(ip, self.own_addresses.external()).into_iter();
+        let own = own.take(MAX_OWN_ADDRESSES);
+        let own = own.map(|address| (local, address.clone(), unix_now()));
+        let known = self
+            .store
+            .address_book()
+            .sample_for(self.salt, max, ip, &id);
+        own.chain(known)
+            .take(max)
+            .map(|(peer, address, last_seen)| PeerAddress {
+                peer: peer.to_bytes(),
+                address: address.to_vec(),
+                last_seen,
+            })
+            .collect()
+    }
+
+    /// Adds the addresses from a peer's response to the address book.
+    pub(super) fn on_addresses(&mut self, ctx: &mut Context, id: PeerId, list: &[PeerAddress]) {
+        if let Some(peer) = ctx.peers.get_mut(&id) {
+            peer.addresses_received += list.len() as u64;
+        }
+        let source = ctx.peers.get(&id).and_then(|peer| ip_of(peer.address()?));
+        let Some(source) = source else { return };
+        let (unix, local) = (unix_now(), *ctx.swarm.local_peer_id());
+        let mut news = 0;
+        for one in list {
+            let peer = PeerId::from_bytes(&one.peer).ok();
+            let address = Multiaddr::try_from(one.address.clone()).ok();
+            // Skip entries that do not parse; they may use a newer format.
+            let (Some(peer), Some(address)) = (peer, address) else {
+                continue;
+            };
+            if peer == local || ctx.swarm.behaviour().gate.is_blocked(&peer) {
+                continue;
+            }
+            let table = self.store.address_book_mut();
+            news += usize::from(table.add_advertised(peer, &address, one.last_seen, unix, source));
+        }
+        log::debug!(peer = %id, "told" = list.len(), news, "addresses");
+    }
+
+    /// Tops up the dialer with new addresses from the address book.
+    pub(super) fn find_candidates(
+        &self,
+        ctx: &Context,
+        dialer: &mut Dialer,
+        now: Duration,
+        slots: Slots,
+    ) {
+        let tip = ctx.chain.reader().tip().hash;
+        let spacing = ctx.chain.reader().spec().target_spacing;
+        dialer.update_extra_outbound(now, tip, spacing, slots);
+        let wants = dialer.wants(now, ctx.peers.outbound());
+        if wants == 0 {
+            return;
+        }
+        let gate = &ctx.swarm.behaviour().gate;
+        let skip =
+            |peer: &PeerId| ctx.peers.contains(peer) || dialer.knows(peer) || gate.is_blocked(peer);
+        // Vary the sample over time, so that rejected candidates do not keep recurring.
+        let salt = self.salt.wrapping_add(millis(now));
+        let table = self.store.address_book();
+        let candidates = table.candidates(unix_now(), salt, wants, skip);
+        for (peer, addresses) in candidates {
+            for address in addresses {
+                dialer.learn(Source::Advertised, peer, address, now);
+            }
+        }
+    }
+
+    /// Records a peer's listen addresses, and the address at which it observes us.
+    pub(super) fn on_identify(
+        &mut self,
+        ctx: &mut Context,
+        dialer: &mut Dialer,
+        id: PeerId,
+        info: &identify::Info,
+    ) {
+        let now = ctx.now();
+        let Some(peer) = ctx.peers.get_mut(&id) else {
+            return;
+        };
+        let Some(seen) = peer.address().cloned() else {
+            return;
+        };
+        let listens = reachable(&seen, &info.listen_addrs);
+        peer.listens = listens.first().cloned();
+        peer.kademlia = info
+            .protocols
+            .contains(&kademlia_protocol_id(&ctx.network.chain_id));
+        let is_inbound = peer.inbound();
+        let unsolicited = !peer.is_outbound_or_local();
+        for address in listens {
+            self.store
+                .address_book_mut()
+                .identified(id, &address, unix_now());
+            dialer.identified(id, address, now, unsolicited);
+        }
+        let observed = strip_peer_id(&info.observed_addr);
+        let ours = if is_inbound {
+            Some(observed)
+        } else {
+            with_listen_port(&observed, ctx.swarm.listeners())
+        };
+        if let Some((ours, witness)) = ours.zip(ip_of(&seen))
+            && let Some(Confirmed { evicted }) = self.own_addresses.seen(&ours, witness)
+        {
+            if ctx.may_log() {
+                log::info!(address = %ours, "external address confirmed by several peers");
+            }
+            if let Some(outdated) = evicted {
+                ctx.swarm.remove_external_address(&outdated);
+            }
+            ctx.swarm.add_external_address(ours);
+        }
+    }
+
+    /// Syncs the Kademlia routing table with the connected peers, and starts a random walk when
+    /// due.
+    pub(super) fn kademlia_tick(&mut self, ctx: &mut Context, now: Duration) {
+        let members = kademlia_members(ctx);
+        let is_seeking = ctx.peers.outbound() < OUTBOUND_TARGET;
+        let Some(kademlia) = ctx.swarm.behaviour_mut().kademlia.as_mut() else {
+            return;
+        };
+        let changed = kademlia.set_members(members);
+        let is_due = now >= self.next_walk || is_seeking && changed;
+        if is_due && kademlia.has_members() {
+            kademlia.walk();
+            self.next_walk = now
+                + if is_seeking {
+                    WALK_INTERVAL_SEEKING
+                } else {
+                    WALK_INTERVAL_IDLE
+                };
+        }
+    }
+
+    /// Adds a peer discovered by Kademlia to the address book, from which the dialer may pick it.
+    pub(super) fn on_kademlia_peer(&mut self, ctx: &Context, discovered: DiscoveredPeer) {
+        let local = *ctx.swarm.local_peer_id();
+        let Some(source) = widest_peer_ip(ctx) else {
+            return;
+        };
+        if discovered.peer == local || ctx.swarm.behaviour().gate.is_blocked(&discovered.peer) {
+            return;
+        }
+        let unix = unix_now();
+        for address in &discovered.addresses {
+            let address = strip_peer_id(address);
+            let table = self.store.address_book_mut();
+            if table.add_advertised(discovered.peer, &address, unix, unix, source) {
+                log::debug!(peer = %discovered.peer, %address, "found by Kademlia");
+            }
+        }
+    }
+
+    pub(super) fn known_peers(&self, ctx: &Context) -> Vec<KnownPeer> {
+        // Use a different order on each call.
+        let salt = self.salt.wrapping_add(millis(ctx.now()));
+        let all = self.store.address_book().all(salt).into_iter();
+        all.map(|(peer, address, last_seen)| KnownPeer {
+            peer_id: peer.to_string(),
+            address: address.to_string(),
+            last_seen,
+        })
+        .collect()
+    }
+
+    pub(super) fn save(&mut self, ctx: &mut Context) {
+        self.store.renew(&ctx.peers, unix_now());
+        self.store.address_book_mut().expire(unix_now());
+        // Manual peers are dialed anyway and need not be anchors.
+        let chosen = |peer: &Peer| !peer.inbound() && !peer.manual && peer.status.is_some();
+        let mut outbound: Vec<_> = ctx.peers.iter().filter(|(_, p)| chosen(p)).collect();
+        outbound.sort_by_key(|(_, peer)| peer.key);
+        self.store
+            .set_anchors(outbound.into_iter().map(|(id, _)| *id));
+        if let Some((path, content)) = self.store.take_changes() {
+            let write = move || write_atomic(&path, &content, Readers::AsUsual);
+            ctx.tasks
+                .spawn_blocking(move || TaskResult::PeersFileSaved(write()));
+        }
+    }
+}
+
+/// Requests addresses from outbound peers, after the handshake and then periodically.
+pub(super) fn request_addresses(ctx: &mut Context, now: Duration) {
+    if !ctx.config.ask_addresses {
+        return;
+    }
+    let pause = if ctx.peers.outbound() < OUTBOUND_TARGET {
+        ADDRESSES_PERIOD + ADDRESS_REQUEST_MARGIN
+    } else {
+        ADDRESS_REQUEST_INTERVAL
+    };
+    let mut due = Vec::new();
+    for (id, peer) in ctx.peers.iter_mut() {
+        if peer.status.is_some() && !peer.inbound() && now >= peer.next_addresses {
+            peer.next_addresses = now + pause;
+            peer.exchanges_addresses = true;
+            due.push(*id);
+        }
+    }
+    let max = u32::try_from(MAX_ADDRESSES).unwrap_or(u32::MAX);
+    for id in due {
+        ctx.send_request(id, Request::Addresses(max), Outgoing::Addresses);
+    }
+}
+
+/// The connected peers that support Kademlia, with their listen addresses. Only the widest
+/// scope is included, so that private addresses do not leak to a public network.
+fn kademlia_members(ctx: &Context) -> HashMap<PeerId, Multiaddr> {
+    let scope = widest_peer_ip(ctx).map(Scope::of);
+    let members = ctx.peers.iter().filter_map(|(id, peer)| {
+        let address = peer.listens.as_ref().filter(|_| peer.kademlia)?;
+        (ip_of(address).map(Scope::of) == scope).then(|| (*id, address.clone()))
+    });
+    members.collect()
+}
+
+/// The peer IP with the widest scope. It stands in as the source of Kademlia results, whose
+/// real source is unknown.
+fn widest_peer_ip(ctx: &Context) -> Option<IpAddr> {
+    let ip = |peer: &Peer| ip_of(peer.address()?);
+    let all = ctx.peers.iter().filter_map(|(_, peer)| ip(peer));
+    all.max_by_key(|ip| (Scope::of(*ip), *ip))
+}

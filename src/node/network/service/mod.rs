@@ -1,0 +1,813 @@
+//! The network task: an event loop that dispatches to components.
+//!
+//! [`Service`] waits for swarm events, background task results, commands, chain and mempool events,
+//! and timer ticks, and handles each without blocking. Each component owns its state and receives
+//! the shared [`Context`] as an argument. A component notifies another by emitting an [`Effect`].
+//!
+//! | component | job |
+//! |---|---|
+//! | [`Discovery`] | address book, address exchange, Kademlia |
+//! | [`DialManager`] | outbound dials, DNS, mDNS |
+//! | [`ConnectionManager`] | new connections, inbound eviction |
+//! | [`AllowList`] | the list of allowed peers |
+//! | [`BanManager`] | misbehavior scores and bans |
+//! | [`StatusExchange`] | handshake, reports of our tip, status polls |
+//! | [`SyncDriver`] | headers and block download |
+//! | [`MempoolSyncDriver`] | download of peers' mempools |
+//! | [`GossipRelay`] | relay of blocks and transactions |
+//! | [`ReaddedTransactions`] | announcement of the transactions of disconnected blocks |
+//! | [`CompactDriver`] | compact block reconstruction |
+//! | [`RequestServer`] | responses to peers' requests |
+//! | [`Reporter`] | status and peer details for handles |
+//! | [`Diagnoser`] | why the node has no peers or is behind them: other networks, clocks, UPnP |
+//!
+//! `validation`, `tx_validation`, `block_responses` and `chain_snapshot` contain the background
+//! tasks that call the chain and the mempool; each returns a [`TaskResult`].
+
+mod allowed;
+mod bans;
+mod block_responses;
+mod chain_snapshot;
+mod clock;
+mod clocks;
+mod compact;
+mod connections;
+mod context;
+mod decoder;
+mod diagnosis;
+mod dialing;
+mod discovery;
+mod gossip;
+mod hint_sources;
+mod mempool_sync;
+mod other_networks;
+mod port_mapping;
+mod readded;
+mod reporter;
+mod serving;
+mod start;
+mod status_exchange;
+mod sync;
+mod task_result;
+#[cfg(test)]
+mod tests;
+mod ticks;
+mod tx_validation;
+mod validation;
+
+use std::io::ErrorKind;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use allowed::AllowList;
+use bans::BanManager;
+use clock::Timer;
+use compact::{CompactDriver, is_other_peer_ahead};
+use connections::ConnectionManager;
+use context::{Context, Effect, Outgoing};
+use diagnosis::Diagnoser;
+use dialing::DialManager;
+use discovery::Discovery;
+use futures::StreamExt;
+use gossip::GossipRelay;
+use libp2p::request_response::{self, InboundRequestId, Message, OutboundFailure, ResponseChannel};
+use libp2p::swarm::SwarmEvent;
+use libp2p::{PeerId, Swarm, identify};
+use mempool_sync::MempoolSyncDriver;
+use quarry_core::util::log;
+use readded::ReaddedTransactions;
+use reporter::Reporter;
+use serving::RequestServer;
+pub(crate) use start::{canonical_peer_address, start};
+pub use start::{check_external_address, check_free, check_peer_address};
+use status_exchange::StatusExchange;
+use sync::SyncDriver;
+use task_result::TaskResult;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use crate::events::{ChainEvent, Event as NodeEvent, Lagged, MempoolEvent};
+use crate::network::behaviour::{Behaviour, BehaviourEvent};
+use crate::network::compact::{Action as CompactAction, CompactBlocks};
+use crate::network::gossip::{Delivery, drain_deliveries};
+use crate::network::handle::Command;
+use crate::network::peers::{Misbehavior, Peer, Source};
+use crate::network::req_resp::{Envelope, Query, Received, Reply, Version, info};
+use crate::network::sync::{RequestFailure, SyncEvent};
+use crate::network::{AllowedPeer, NetworkError};
+use crate::wire::{Protocol, Request, Response};
+
+/// Interval of peer maintenance: dials, polls and timeouts that are measured in seconds.
+const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
+/// Interval between writes of the peers file.
+const SAVE_INTERVAL: Duration = Duration::from_secs(300);
+/// Maximum queued chain and mempool events handled per loop iteration.
+const EVENTS_AT_ONCE: usize = 256;
+
+const NO_STATUS: &str = "the peer does not serve Quarry's status protocol";
+
+type RequestEvent = request_response::Event<Received, Reply>;
+
+/// The event loop and the components that it drives.
+struct Service {
+    ctx: Context,
+    discovery: Discovery,
+    dialing: DialManager,
+    connections: ConnectionManager,
+    allowed: AllowList,
+    bans: BanManager,
+    status: StatusExchange,
+    sync: SyncDriver,
+    mempool_sync: MempoolSyncDriver,
+    gossip: GossipRelay,
+    readded: ReaddedTransactions,
+    compact: CompactDriver,
+    server: RequestServer,
+    reporter: Reporter,
+    diagnoser: Diagnoser,
+    maintenance_timer: Timer,
+    save_timer: Timer,
+}
+
+impl Service {
+    /// Runs until `cancel` is cancelled or a fatal error occurs.
+    async fn run(
+        mut self,
+        mut commands: mpsc::Receiver<Command>,
+        cancel: CancellationToken,
+    ) -> Result<(), NetworkError> {
+        let mut events = self.ctx.chain.subscribe();
+        let mut tick = pin!(sleep(Duration::ZERO));
+        let mut commands_open = true;
+        loop {
+            tokio::select! {
+                () = cancel.cancelled() => break,
+                (event, deliveries) = next_event(&mut self.ctx.swarm) => {
+                    self.gossip.on_deliveries(&mut self.ctx, &deliveries);
+                    if let Some(event) = event {
+                        self.on_swarm_event(event);
+                    }
+                }
+                Some(joined) = self.ctx.tasks.join_next() => {
+                    let result = joined.map_err(|error| NetworkError::Task(error.to_string()))?;
+                    self.on_task_result(result)?;
+                    self.gossip.release_orphans(&mut self.ctx);
+                }
+                command = commands.recv(), if commands_open => match command {
+                    Some(command) => self.on_command(command),
+                    None => commands_open = false,
+                },
+                event = events.next() => {
+                    self.on_node_event(event);
+                    // One block can cause thousands of mempool removal events.
+                    for event in std::iter::from_fn(|| events.try_next()).take(EVENTS_AT_ONCE) {
+                        self.on_node_event(event);
+                    }
+                }
+                () = &mut tick => {
+                    self.on_tick();
+                    tick.as_mut().reset(Instant::now() + ticks::MAX_PAUSE);
+                }
+            }
+            self.apply_effects();
+            self.hasten(tick.as_mut());
+        }
+        self.shut_down().await;
+        Ok(())
+    }
+
+    /// Delivers all pending effects, then passes the state of compact block reconstruction to the
+    /// components that wait for it.
+    fn apply_effects(&mut self) {
+        self.deliver_effects();
+        // Only now, so that sync has learned of a reconstructed block before it could request it.
+        let compact = &self.compact.machine;
+        self.sync
+            .set_reconstructions(&mut self.ctx, compact.reconstructions());
+        self.server.serve_deferred(&mut self.ctx, compact);
+        self.deliver_effects();
+    }
+
+    /// Delivers all pending effects, including those that they cause.
+    fn deliver_effects(&mut self) {
+        while let Some(effect) = self.ctx.next_effect() {
+            let ctx = &mut self.ctx;
+            let (store, dialer) = (&mut self.discovery.store, &mut self.dialing.dialer);
+            match effect {
+                Effect::Misbehaved(peer, misbehavior) => {
+                    self.bans.penalize(ctx, store, dialer, peer, misbehavior)
+                }
+                Effect::Incompatible(peer, reason) => {
+                    self.bans.drop_incompatible(ctx, dialer, peer, reason)
+                }
+                Effect::Sync(event) => self.sync.handle(ctx, *event),
+                Effect::MempoolOutdated => self.mempool_sync.reset(),
+                Effect::CompactBlock {
+                    peer,
+                    compact,
+                    relayed,
+                } => {
+                    if ctx.peers.by_key(peer).is_some_and(|id| ctx.is_allowed(&id)) {
+                        self.compact.machine.refill_quota(peer);
+                    }
+                    self.drive_compact(|machine, now| {
+                        machine.announced(now, peer, *compact, relayed)
+                    })
+                }
+                Effect::BlockDropped(hash) => self.compact.machine.forget(&hash),
+                Effect::TransactionsDropped(peer) => {
+                    self.mempool_sync.on_transactions_dropped(ctx, peer)
+                }
+                Effect::RebroadcastSoon => self.gossip.rebroadcast_soon(ctx.now()),
+                Effect::PublishStatus => self.publish_status(),
+            }
+        }
+    }
+
+    fn on_swarm_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
+        let ctx = &mut self.ctx;
+        match event {
+            SwarmEvent::Behaviour(event) => self.on_behaviour_event(event),
+            SwarmEvent::ConnectionEstablished {
+                peer_id: peer,
+                connection_id: id,
+                endpoint,
+                ..
+            } => {
+                let manual =
+                    self.dialing
+                        .on_connected(&mut self.discovery, ctx.now(), peer, id, &endpoint);
+                self.connections
+                    .on_connected(ctx, peer, id, &endpoint, manual);
+                allowed::update_gossip(ctx, &peer);
+                self.mempool_sync.on_connected(ctx, &peer);
+            }
+            SwarmEvent::ConnectionClosed {
+                peer_id,
+                connection_id,
+                cause,
+                ..
+            } => {
+                if let Some(peer) = connections::on_disconnected(ctx, peer_id, connection_id, cause)
+                {
+                    self.on_peer_disconnected(peer_id, &peer);
+                }
+            }
+            SwarmEvent::OutgoingConnectionError {
+                connection_id,
+                peer_id,
+                error,
+            } => {
+                self.dialing
+                    .on_dial_error(ctx, &mut self.discovery, connection_id, peer_id, error)
+            }
+            SwarmEvent::NewListenAddr { address, .. } => {
+                log::info!(%address, "listening");
+                if ctx.config.mdns {
+                    self.discovery.multicast.on_listen_address(&address);
+                }
+                self.publish_status();
+            }
+            SwarmEvent::ExpiredListenAddr { address, .. } => {
+                log::info!(%address, "no longer listening");
+                self.publish_status();
+            }
+            SwarmEvent::ListenerClosed { reason, .. } => {
+                log::error!(?reason, "listener closed");
+                self.publish_status();
+            }
+            SwarmEvent::ListenerError { error, .. } => {
+                log::warn!(%error, "listener error");
+            }
+            SwarmEvent::IncomingConnectionError { error, .. } => {
+                log::debug!(%error, "inbound connection failed");
+                self.connections.explain_failed_handshake(ctx, &error);
+            }
+            // The remaining events are intermediate steps whose outcomes are handled above.
+            _ => {}
+        }
+    }
+
+    /// Removes a peer from every component after its last connection has closed.
+    fn on_peer_disconnected(&mut self, id: PeerId, peer: &Peer) {
+        let (now, key) = (self.ctx.now(), peer.key);
+        self.dialing.dialer.ended(now, &id, peer.end(now));
+        allowed::update_gossip(&mut self.ctx, &id);
+        self.sync
+            .handle(&mut self.ctx, SyncEvent::PeerGone { peer: key });
+        self.server.drop_deferred(id);
+        self.drive_compact(|machine, now| machine.remove_peer(now, key));
+        self.apply_effects();
+        self.mempool_sync.on_disconnected(&self.ctx, key);
+        self.server.remove_peer(&mut self.ctx, id, key);
+        self.server.serve_next(&mut self.ctx, &self.compact.machine);
+        self.publish_status();
+    }
+
+    fn on_behaviour_event(&mut self, event: BehaviourEvent) {
+        use Version::{V1, V2};
+        let ctx = &mut self.ctx;
+        match event {
+            BehaviourEvent::Identify(identify::Event::Received {
+                peer_id,
+                info,
+                connection_id,
+            }) => {
+                connections::on_identify(ctx, peer_id, connection_id, info.listen_addrs.clone());
+                sync::on_identify(ctx, &peer_id, &info);
+                let dialer = &mut self.dialing.dialer;
+                let ours = ctx.network.chain_id.short();
+                match status_exchange::network_of(&ours, &info) {
+                    Some(net) if net == ours => {
+                        self.diagnoser.clocks.on_identify(ctx.now(), peer_id, &info);
+                        self.discovery.on_identify(ctx, dialer, peer_id, &info);
+                    }
+                    Some(net) => {
+                        let others = &mut self.diagnoser.other_networks;
+                        others.on_identify(ctx, dialer, peer_id, net, &info);
+                    }
+                    None => ctx.emit(Effect::Incompatible(peer_id, NO_STATUS)),
+                }
+            }
+            BehaviourEvent::Identify(_) => {}
+            BehaviourEvent::Ping(event) => connections::on_ping(ctx, event),
+            BehaviourEvent::Mdns(event) | BehaviourEvent::MdnsIpv6(event) => {
+                self.dialing.on_mdns(ctx, event)
+            }
+            BehaviourEvent::Upnp(event) => {
+                let addresses = &mut self.discovery.own_addresses;
+                self.diagnoser.port_mapping.on_event(addresses, event);
+                self.publish_status();
+            }
+            BehaviourEvent::Info(info::Event::Message { peer, message, .. }) => {
+                self.diagnoser.on_info(ctx, peer, message)
+            }
+            BehaviourEvent::Info(_) => {}
+            BehaviourEvent::DuplicateId(addresses) => {
+                self.dialing
+                    .on_own_id_announced(ctx, &self.discovery, &addresses)
+            }
+            BehaviourEvent::Kademlia(peer) => self.discovery.on_kademlia_peer(ctx, peer),
+            BehaviourEvent::Status(event) => self.on_request_event(Protocol::Status, V1, event),
+            BehaviourEvent::Headers(event) => self.on_request_event(Protocol::Headers, V1, event),
+            BehaviourEvent::Blocks(event) => self.on_request_event(Protocol::Blocks, V1, event),
+            BehaviourEvent::HintedBlocks(event) => {
+                self.on_request_event(Protocol::Blocks, V2, event)
+            }
+            BehaviourEvent::BlockTransactions(event) => {
+                self.on_request_event(Protocol::BlockTransactions, V1, event)
+            }
+            BehaviourEvent::Mempool(event) => self.on_request_event(Protocol::Mempool, V1, event),
+            BehaviourEvent::Addresses(event) => {
+                self.on_request_event(Protocol::Addresses, V1, event)
+            }
+            BehaviourEvent::Gossip(event) => self.gossip.on_event(ctx, event),
+            BehaviourEvent::Gate(never) => match never {},
+        }
+    }
+
+    /// `version` is that of the behaviour's outbound requests.
+    fn on_request_event(&mut self, protocol: Protocol, version: Version, event: RequestEvent) {
+        let (ctx, compact) = (&mut self.ctx, &self.compact.machine);
+        match event {
+            RequestEvent::Message { peer, message, .. } => match message {
+                Message::Request {
+                    request_id,
+                    request: Ok(request),
+                    channel,
+                } => self.on_request(peer, request_id, request, channel),
+                Message::Request {
+                    request: Err(reason),
+                    ..
+                } => {
+                    log::debug!(%peer, reason, "malformed request");
+                    ctx.penalize(peer, Misbehavior::BadRequest);
+                }
+                Message::Response {
+                    request_id,
+                    response,
+                } => {
+                    if let Some(purpose) = ctx.finish_request(protocol, version, request_id) {
+                        self.on_response(peer, purpose, response);
+                    }
+                }
+            },
+            RequestEvent::OutboundFailure {
+                peer,
+                request_id,
+                error,
+                ..
+            } => {
+                if let Some(purpose) = ctx.finish_request(protocol, version, request_id) {
+                    self.on_request_failed(peer, purpose, &error);
+                }
+            }
+            RequestEvent::InboundFailure { request_id, .. } => self
+                .server
+                .finish(ctx, compact, protocol, request_id, false),
+            RequestEvent::ResponseSent { request_id, .. } => {
+                self.server.finish(ctx, compact, protocol, request_id, true)
+            }
+        }
+    }
+
+    fn on_request(
+        &mut self,
+        id: PeerId,
+        request_id: InboundRequestId,
+        Envelope {
+            request, version, ..
+        }: Envelope,
+        channel: ResponseChannel<Reply>,
+    ) {
+        let ctx = &mut self.ctx;
+        let protocol = request.protocol();
+        let Some(peer) = ctx.peers.get_mut(&id) else {
+            return;
+        };
+        peer.received += 1;
+        peer.exchanges_addresses |= protocol == Protocol::Addresses;
+        if !serving::check_limits(ctx, id, &request) {
+            ctx.send_response(id, protocol, channel, Response::RateLimited);
+            return;
+        }
+        let query = match request {
+            Request::Status(status) => {
+                let own = ctx.own_status();
+                let (tip, response) = (own.best_hash, Response::Status(own));
+                ctx.send_response(id, protocol, channel, response);
+                status_exchange::on_request(ctx, &self.sync, &self.gossip, id, status, tip);
+                return;
+            }
+            Request::Addresses(max) => {
+                let response = Response::Addresses(self.discovery.addresses_for(ctx, id, max));
+                ctx.send_response(id, protocol, channel, response);
+                return;
+            }
+            Request::Headers(request) => Query::Headers(request),
+            Request::Blocks(hashes) => Query::Blocks(hashes, version),
+            Request::BlockTransactions(request) => Query::BlockTransactions(request),
+            Request::Mempool(after) => Query::Mempool(after),
+        };
+        self.server
+            .serve(ctx, &self.compact.machine, id, request_id, query, channel);
+    }
+
+    fn on_response(&mut self, peer: PeerId, purpose: Outgoing, response: Reply) {
+        let ctx = &mut self.ctx;
+        if let Some(peer) = ctx.peers.get_mut(&peer) {
+            peer.received += 1;
+        }
+        match (purpose, response) {
+            (Outgoing::Status, Reply::Message(Response::Status(status))) => {
+                status_exchange::on_response(ctx, &self.sync, &self.gossip, peer, status)
+            }
+            (Outgoing::Status, _) => status_exchange::on_failed(ctx, &peer),
+            (Outgoing::Sync(request), reply) => self.sync.on_response(ctx, peer, request, reply),
+            (
+                Outgoing::BlockTransactions(fill),
+                Reply::Message(Response::BlockTransactions(txs)),
+            ) => self.drive_compact(|machine, now| machine.on_response(now, fill, txs)),
+            // Rate-limited: the peer is still waiting for the transactions itself.
+            (Outgoing::BlockTransactions(fill), _) => {
+                let may_wait = ctx.is_trusted(&peer) && !is_other_peer_ahead(ctx, &peer);
+                self.drive_compact(|machine, now| machine.on_not_ready(now, fill, may_wait))
+            }
+            (Outgoing::Mempool, Reply::Message(Response::Mempool(page))) => {
+                mempool_sync::validate_page(ctx, peer, page)
+            }
+            // Rate-limited: retry later.
+            (Outgoing::Mempool, _) => self.mempool_sync.on_transactions_dropped(ctx, peer),
+            (Outgoing::Addresses, Reply::Message(Response::Addresses(list))) => {
+                self.discovery.on_addresses(ctx, peer, &list)
+            }
+            // Rate-limited: the next request follows at the usual interval.
+            (Outgoing::Addresses, _) => {}
+        }
+    }
+
+    fn on_request_failed(&mut self, peer: PeerId, purpose: Outgoing, error: &OutboundFailure) {
+        log::debug!(%peer, ?purpose, %error, "request failed");
+        let ctx = &mut self.ctx;
+        // Our codec reports a malformed response with this error kind.
+        let is_malformed =
+            matches!(error, OutboundFailure::Io(e) if e.kind() == ErrorKind::InvalidData);
+        let is_timeout = match error {
+            OutboundFailure::Io(error) => error.kind() == ErrorKind::TimedOut,
+            other => matches!(other, OutboundFailure::Timeout),
+        };
+        match purpose {
+            Outgoing::Status => {
+                status_exchange::on_failed(ctx, &peer);
+                // A peer without a status may want our chain spec. Its handshake will time out.
+                let Some(has_status) = ctx.peers.get(&peer).map(|it| it.status.is_some()) else {
+                    return;
+                };
+                if has_status && matches!(error, OutboundFailure::UnsupportedProtocols) {
+                    ctx.emit(Effect::Incompatible(peer, NO_STATUS));
+                }
+            }
+            Outgoing::Sync(request) => {
+                let failure = if is_timeout {
+                    RequestFailure::Timeout
+                } else if is_malformed {
+                    RequestFailure::Malformed
+                } else {
+                    RequestFailure::Broken
+                };
+                // Sync assigns its own penalties.
+                self.sync.on_request_failed(ctx, request, failure);
+                return;
+            }
+            Outgoing::Mempool => {
+                // After `ConnectionClosed`, the peer may still have another connection.
+                if is_timeout || matches!(error, OutboundFailure::ConnectionClosed) {
+                    self.mempool_sync.on_timeout(ctx, &peer);
+                }
+            }
+            Outgoing::Addresses => {}
+            Outgoing::BlockTransactions(fill) => {
+                self.drive_compact(|machine, now| machine.on_request_failed(now, fill))
+            }
+        }
+        if is_malformed {
+            self.ctx.penalize(peer, Misbehavior::BadRequest);
+        }
+    }
+
+    fn on_task_result(&mut self, result: TaskResult) -> Result<(), NetworkError> {
+        let ctx = &mut self.ctx;
+        match result {
+            TaskResult::Snapshot(snapshot) => self.sync.on_snapshot(ctx, snapshot),
+            TaskResult::HeadersValidated {
+                peer,
+                result,
+                presync,
+                has,
+                snapshot,
+            } => {
+                let best = snapshot.best_header_height;
+                log::debug!(?peer, verdict = ?result, best, "headers validated");
+                let event = SyncEvent::HeadersValidated {
+                    peer,
+                    result,
+                    presync,
+                    has,
+                    snapshot,
+                };
+                self.sync.handle(ctx, event);
+            }
+            TaskResult::BlocksDecoded(request, result) => self.sync.on_blocks(ctx, request, result),
+            TaskResult::BlocksValidated { results, snapshot } => {
+                let (blocks, tip) = (results.len(), snapshot.tip_height);
+                log::debug!(blocks, tip, "blocks validated");
+                let event = SyncEvent::BlocksValidated { results, snapshot };
+                self.sync.on_validation_ended(ctx, event);
+            }
+            TaskResult::ResponseBuilt {
+                peer,
+                protocol,
+                ticket,
+                bytes,
+                channel,
+                response,
+            } => {
+                if self.server.on_built(ctx.now(), ticket, bytes) {
+                    ctx.send_response(peer, protocol, channel, response);
+                }
+                self.server.serve_next(ctx, &self.compact.machine);
+            }
+            TaskResult::AnnouncementChecked {
+                source,
+                id,
+                outcome,
+            } => self
+                .gossip
+                .on_announcement_checked(ctx, source, &id, outcome),
+            TaskResult::GossipBlockValidated {
+                source,
+                hash,
+                result,
+                has,
+                snapshot,
+            } => {
+                gossip::on_block_validated(ctx, source, result);
+                self.gossip.on_submitted(ctx, source, has, snapshot);
+                self.compact.machine.forget(&hash);
+            }
+            TaskResult::GossipHeaderSubmitted {
+                source,
+                has,
+                snapshot,
+            } => self.gossip.on_submitted(ctx, Some(source), has, snapshot),
+            TaskResult::CompactMatched { fill, matches } => {
+                let is_downloading = self.sync.machine.is_downloading_block(&fill.block);
+                self.drive_compact(|machine, now| {
+                    machine.matched(now, fill, matches, is_downloading)
+                })
+            }
+            TaskResult::CompactAssembled { fill, block } => {
+                self.drive_compact(|machine, now| machine.assembled(now, fill, block))
+            }
+            TaskResult::Announcement(publication) => self.gossip.publish(ctx, publication),
+            TaskResult::BatchValidated {
+                source,
+                id,
+                bytes,
+                result,
+            } => self
+                .gossip
+                .on_batch_validated(ctx, source, &id, bytes, result),
+            TaskResult::MempoolPageValidated {
+                source,
+                misbehavior,
+                new,
+                next,
+            } => {
+                let gossip = &mut self.gossip;
+                self.mempool_sync
+                    .on_page_validated(ctx, gossip, source, misbehavior, new, next);
+            }
+            TaskResult::OwnTransactions(own) => self.gossip.rebroadcast_own(ctx.now(), &own),
+            TaskResult::Readded(transactions) => {
+                for transaction in transactions {
+                    self.gossip.announce_transaction(ctx.now(), transaction);
+                }
+            }
+            TaskResult::Resolved { target, addresses } => {
+                self.dialing
+                    .on_resolved(ctx, &mut self.discovery, target, addresses)
+            }
+            TaskResult::PeersFileSaved(Ok(())) => {}
+            TaskResult::PeersFileSaved(Err(error)) => {
+                log::warn!(%error, "cannot write the peers file")
+            }
+            TaskResult::ChainStopped(reason) => return Err(NetworkError::Chain(reason)),
+        }
+        Ok(())
+    }
+
+    fn on_node_event(&mut self, event: Result<(u64, Arc<NodeEvent>), Lagged>) {
+        match event {
+            Ok((_, event)) => match &*event {
+                NodeEvent::Chain(event) => self.on_chain_event(event),
+                NodeEvent::Mempool(MempoolEvent::Added {
+                    tx, relay: true, ..
+                }) => self
+                    .gossip
+                    .announce_transaction(self.ctx.now(), Arc::clone(tx)),
+                // Other transactions from peers were relayed with their batch, and peer events are
+                // our own.
+                NodeEvent::Mempool(MempoolEvent::Added { .. } | MempoolEvent::Removed { .. })
+                | NodeEvent::Peer(_) => {}
+            },
+            // Events are only hints: rereading the chain and the mempool recovers everything.
+            Err(Lagged { missed }) => {
+                log::debug!(missed, "event subscription lagged");
+                self.on_tip_changed();
+                self.gossip.rebroadcast_soon(self.ctx.now());
+            }
+        }
+    }
+
+    fn on_chain_event(&mut self, event: &ChainEvent) {
+        match event {
+            ChainEvent::Connected { hash, block, .. } => {
+                self.compact.machine.on_connected(hash);
+                self.gossip
+                    .announce_tip(&mut self.ctx, &self.sync, *hash, block);
+            }
+            ChainEvent::TipChanged { .. } => self.on_tip_changed(),
+            ChainEvent::HeadersAdvanced { .. } | ChainEvent::Rejected { .. } => {
+                self.sync.refresh_snapshot(&mut self.ctx)
+            }
+            ChainEvent::Disconnected { hash, block, .. } => {
+                self.gossip.on_block_disconnected(hash);
+                self.readded.on_disconnected(self.ctx.now(), block);
+            }
+            // A `TipChanged` event follows.
+            ChainEvent::Reorg { .. } => {}
+        }
+    }
+
+    fn on_tip_changed(&mut self) {
+        self.sync.on_tip_changed(&mut self.ctx);
+        let due = self.gossip.announcements_sent_at().max(self.ctx.now());
+        status_exchange::on_tip_changed(&mut self.ctx, due);
+    }
+
+    /// Executes a command. A failed reply is ignored: it means that the handle stopped waiting.
+    fn on_command(&mut self, command: Command) {
+        let ctx = &mut self.ctx;
+        let (store, dialer) = (&mut self.discovery.store, &mut self.dialing.dialer);
+        match command {
+            Command::Peers(reply) => {
+                let _ = reply.send(self.reporter.peer_details(ctx, &self.bans, &self.sync));
+            }
+            Command::Add(route, reply) => {
+                let _ = reply.send(!dialer.has_manual(&route));
+                self.dialing.add_target(ctx, Source::Manual, route);
+            }
+            Command::Try(route, reply) => {
+                self.dialing.add_target(ctx, Source::OneShot, route);
+                let _ = reply.send(());
+            }
+            Command::Remove(target, reply) => {
+                ctx.last_failure = None;
+                let _ = reply.send(self.dialing.remove(ctx, target));
+            }
+            Command::Added(reply) => {
+                let _ = reply.send(self.dialing.manual_peers(ctx));
+            }
+            Command::Known(reply) => {
+                let _ = reply.send(self.discovery.known_peers(ctx));
+            }
+            Command::Disconnect(choice, reply) => {
+                let _ = reply.send(connections::disconnect_matching(ctx, &choice));
+            }
+            Command::Ban(target, until, reply) => {
+                let _ = reply.send(bans::ban(ctx, store, dialer, target, until));
+            }
+            Command::Unban(target, reply) => {
+                let _ = reply.send(bans::unban(ctx, store, dialer, &target));
+            }
+            Command::Bans(reply) => {
+                bans::expire(ctx, store, dialer);
+                let _ = reply.send(bans::list(ctx, store));
+            }
+            Command::ClearBans(reply) => {
+                bans::clear(ctx, store, dialer);
+                let _ = reply.send(());
+            }
+            Command::SetActive(active, reply) => {
+                connections::set_active(ctx, active);
+                self.publish_status();
+                let _ = reply.send(());
+            }
+            Command::SetAllowed(peers, reply) => {
+                self.set_allowed(peers);
+                self.dialing.dial_due(&mut self.ctx, &mut self.discovery);
+                let _ = reply.send(());
+            }
+            #[cfg(test)]
+            Command::Panic => panic!("boo in the network"),
+        }
+    }
+
+    fn set_allowed(&mut self, peers: Option<Vec<AllowedPeer>>) {
+        self.allowed
+            .set(&mut self.ctx, &mut self.dialing.dialer, peers);
+    }
+
+    fn drive_compact<A: IntoIterator<Item = CompactAction>>(
+        &mut self,
+        input: impl FnOnce(&mut CompactBlocks, Duration) -> A,
+    ) {
+        self.compact.drive(&mut self.ctx, &mut self.gossip, input);
+    }
+
+    fn publish_status(&self) {
+        self.reporter
+            .publish(&self.ctx, &self.discovery, &self.sync, &self.gossip);
+    }
+
+    /// Flushes pending gossip and saves the peers file. Connections close when the swarm is
+    /// dropped.
+    async fn shut_down(mut self) {
+        self.gossip.flush(&mut self.ctx, Duration::MAX);
+        self.ctx.tasks.abort_all();
+        // A write of the peers file cannot be aborted, and two concurrent writers would corrupt it.
+        self.join_tasks().await;
+        self.discovery.save(&mut self.ctx);
+        self.join_tasks().await;
+        log::debug!("network stopped");
+    }
+
+    async fn join_tasks(&mut self) {
+        while let Some(joined) = self.ctx.tasks.join_next().await {
+            if let Ok(TaskResult::PeersFileSaved(Err(error))) = joined {
+                log::warn!(%error, "cannot write the peers file");
+            }
+        }
+    }
+}
+
+/// Waits for a swarm event or for gossip deliveries. Deliveries are thread-local, so they are
+/// drained after every poll (see [`drain_deliveries`]).
+async fn next_event(
+    swarm: &mut Swarm<Behaviour>,
+) -> (Option<SwarmEvent<BehaviourEvent>>, Vec<Delivery>) {
+    use std::task::Poll;
+    std::future::poll_fn(|context| {
+        let poll = swarm.poll_next_unpin(context);
+        let deliveries = drain_deliveries();
+        match poll {
+            Poll::Ready(event) => Poll::Ready((event, deliveries)),
+            Poll::Pending if !deliveries.is_empty() => Poll::Ready((None, deliveries)),
+            Poll::Pending => Poll::Pending,
+        }
+    })
+    .await
+}

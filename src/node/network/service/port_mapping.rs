@@ -1,0 +1,48 @@
+//! The result of `--upnp`: an external address, or the reason for having none.
+
+use std::time::Duration;
+
+use libp2p::upnp;
+use quarry_core::util::log;
+
+use super::context::Context;
+use super::diagnosis::Warning;
+use crate::network::discovery::OwnAddresses;
+use crate::network::limits::UPNP_TIMEOUT;
+
+/// The failure that libp2p has reported, if any.
+#[derive(Default)]
+pub(super) struct PortMapping(Option<&'static str>);
+
+impl PortMapping {
+    pub(super) fn on_event(&mut self, addresses: &mut OwnAddresses, event: upnp::Event) {
+        match event {
+            upnp::Event::NewExternalAddr { external_addr, .. } => {
+                log::info!(address = %external_addr, "the router forwards the port (UPnP)");
+                addresses.mapped.insert(external_addr);
+            }
+            upnp::Event::ExpiredExternalAddr { external_addr, .. } => {
+                addresses.mapped.remove(&external_addr);
+            }
+            upnp::Event::GatewayNotFound => self.0 = Some("no router with UPnP has responded"),
+            upnp::Event::NonRoutableGateway => {
+                self.0 = Some("the router has no public address, so it is behind another NAT")
+            }
+        }
+    }
+
+    pub(super) fn warning(
+        &self,
+        ctx: &Context,
+        addresses: &OwnAddresses,
+        now: Duration,
+    ) -> Option<Warning> {
+        // libp2p has no event for a request that the router rejects.
+        let is_late = ctx.config.upnp && now >= UPNP_TIMEOUT && addresses.mapped.is_empty();
+        let rejected = "the router does not forward the port, which another machine may use";
+        let cause = self.0.or(is_late.then_some(rejected))?;
+        Some(Warning::from(&*format!(
+            "--upnp has failed: {cause}; to be reached from the Internet, forward a port and pass --external-address, or join a node that is reachable"
+        )))
+    }
+}

@@ -1,0 +1,147 @@
+//! Reports the network status and peer details to handles.
+
+use libp2p::Multiaddr;
+use libp2p::multiaddr::Protocol;
+use quarry_core::util::millis;
+use tokio::sync::watch;
+
+use super::bans::BanManager;
+use super::context::Context;
+use super::discovery::Discovery;
+use super::gossip::GossipRelay;
+use super::sync::SyncDriver;
+use crate::network::discovery::peer_id_of;
+use crate::network::transport::Bandwidth;
+use crate::network::{NetworkMetrics, NetworkStatus, PeerDetails, PeerInfo};
+
+/// Owns the status channel and the bandwidth counters.
+pub(super) struct Reporter {
+    status: watch::Sender<NetworkStatus>,
+    bandwidth: Bandwidth,
+}
+
+impl Reporter {
+    pub(super) fn new(status: watch::Sender<NetworkStatus>, bandwidth: Bandwidth) -> Self {
+        Self { status, bandwidth }
+    }
+
+    /// Passes each peer's byte counters to its activity record.
+    pub(super) fn sample_activity(&self, ctx: &mut Context) {
+        let now = ctx.now();
+        for (id, peer) in ctx.peers.iter_mut() {
+            peer.activity.sample(now, self.bandwidth.of(id));
+        }
+    }
+
+    /// Publishes the current status, and notifies subscribers if it has changed.
+    pub(super) fn publish(
+        &self,
+        ctx: &Context,
+        discovery: &Discovery,
+        sync: &SyncDriver,
+        gossip: &GossipRelay,
+    ) {
+        let (peers, inbound) = ctx.peers.counts();
+        let local = *ctx.swarm.local_peer_id();
+        let with_id = |address: &Multiaddr| match peer_id_of(address) {
+            Some(_) => address.to_string(),
+            None => format!("{address}/p2p/{local}"),
+        };
+        let listening = ctx.swarm.listeners().map(with_id).collect();
+        let external = discovery.own_addresses.external().map(with_id).collect();
+        let status = NetworkStatus {
+            active: !ctx.swarm.behaviour().gate.is_closed(),
+            peers,
+            inbound,
+            sync: sync.machine.state(),
+            listening,
+            external,
+            metrics: self.metrics(ctx, discovery, gossip),
+        };
+        self.status.send_if_modified(|current| {
+            // A change in the metrics alone does not wake subscribers.
+            let changed = current.active != status.active
+                || current.peers != status.peers
+                || current.inbound != status.inbound
+                || current.sync != status.sync
+                || current.listening != status.listening
+                || current.external != status.external;
+            *current = status;
+            changed
+        });
+    }
+
+    fn metrics(
+        &self,
+        ctx: &Context,
+        discovery: &Discovery,
+        gossip: &GossipRelay,
+    ) -> NetworkMetrics {
+        let gossipsub = &ctx.swarm.behaviour().gossip;
+        NetworkMetrics {
+            mesh_blocks: gossipsub.mesh_peers(&gossip.topics.blocks.hash()).count(),
+            mesh_transactions: gossipsub
+                .mesh_peers(&gossip.topics.transactions.hash())
+                .count(),
+            silent_links: gossip.silent_links,
+            bans: discovery.store.bans(ctx.chain.now()).len(),
+            addresses: discovery.store.address_book().len(),
+            bytes: self.bandwidth.total(),
+        }
+    }
+
+    /// Describes each peer that has completed the handshake.
+    pub(super) fn peer_details(
+        &self,
+        ctx: &Context,
+        bans: &BanManager,
+        sync: &SyncDriver,
+    ) -> Vec<PeerDetails> {
+        let now = ctx.now();
+        let gossip = &ctx.swarm.behaviour().gossip;
+        ctx.peers
+            .iter()
+            // The connections of excluded peers are being closed.
+            .filter(|(id, _)| !ctx.swarm.behaviour().gate.is_excluded(id))
+            .filter_map(|(id, peer)| {
+                let best = peer.best()?;
+                let connection = peer.connections.first()?;
+                let info = PeerInfo {
+                    number: peer.key.0,
+                    peer_id: id.to_string(),
+                    address: connection.address.to_string(),
+                    transport: transport(&connection.address),
+                    inbound: connection.inbound,
+                    reserved: peer.manual || ctx.is_allowed(id),
+                    connected_seconds: now.saturating_sub(connection.since).as_secs(),
+                    latency_ms: peer.latency.map(millis),
+                    least_latency_ms: peer.min_latency.map(millis),
+                    bytes: self.bandwidth.of(id),
+                    agent: peer.agent.clone(),
+                    height: best.best_height,
+                    best_hash: best.best_hash,
+                    work: best.work,
+                    score: bans.score(now, id),
+                    gossip_score: gossip.peer_score(id).unwrap_or_default(),
+                    messages_received: peer.received,
+                    messages_sent: peer.sent,
+                };
+                Some(PeerDetails {
+                    info,
+                    presync_height: sync.machine.presync_height(peer.key),
+                    exchanges_addresses: peer.exchanges_addresses,
+                    addresses_received: peer.addresses_received,
+                })
+            })
+            .collect()
+    }
+}
+
+/// The transport name of a connection: the last protocol in its multiaddr, other than `/p2p`.
+fn transport(address: &Multiaddr) -> String {
+    let parts = address
+        .iter()
+        .filter(|part| !matches!(part, Protocol::P2p(_)));
+    let last = parts.last().map_or("", |part| part.tag());
+    last.into()
+}

@@ -1,0 +1,355 @@
+//! Serves peers' requests for headers, blocks and transactions, within their quotas and the
+//! response memory budget.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use libp2p::PeerId;
+use libp2p::request_response::{InboundRequestId, ResponseChannel};
+use quarry_core::primitives::Block;
+use quarry_core::util::log;
+
+use super::context::{Context, response_bytes};
+use super::task_result::TaskResult;
+use super::{block_responses, mempool_sync, validation};
+use crate::chain::ChainReader;
+use crate::network::NetworkError;
+use crate::network::compact::{CompactBlocks, pick};
+use crate::network::discovery::NetGroup;
+use crate::network::limits::{
+    MAX_DEFERRAL, MAX_SERVING_PER_PEER, REQUEST_COST, blocks_request_cost,
+};
+use crate::network::peers::{Misbehavior, Peer};
+use crate::network::req_resp::{
+    BudgetAction, DeferredRequest, InboundRequests, Query, QueuedRequest, Reply, Ticket,
+};
+use crate::network::sync::PeerKey;
+use crate::wire::limits::MAX_BLOCK_BYTES;
+use crate::wire::{BlockTransactionsRequest, Protocol, Request, Response};
+
+/// Consecutive rate-limited requests that count as misbehavior. Honest nodes stay within 80% of the
+/// quotas.
+const MAX_RATE_LIMITED: u32 = 50;
+
+/// Owns the inbound requests that need the chain or the mempool, and builds their responses in
+/// background tasks.
+#[derive(Default)]
+pub(super) struct RequestServer {
+    requests: InboundRequests,
+}
+
+impl RequestServer {
+    /// Whether a request of a peer awaits its response.
+    pub(super) fn has_open_requests(&self) -> bool {
+        !self.requests.is_empty()
+    }
+
+    /// Starts serving an admitted request.
+    pub(super) fn serve(
+        &mut self,
+        ctx: &mut Context,
+        compact: &CompactBlocks,
+        id: PeerId,
+        request: InboundRequestId,
+        query: Query,
+        channel: ResponseChannel<Reply>,
+    ) {
+        if let Some(peer) = ctx.peers.get_mut(&id) {
+            peer.serving += 1;
+            self.requests.begin(query.protocol(), request, id, peer.key);
+        }
+        match query {
+            // Bounded by `MAX_SERVING_PER_PEER`, or for allowed peers by the stream limit.
+            Query::BlockTransactions(wanted) if compact.is_reconstructing(&wanted.block()) => {
+                self.requests.defer(DeferredRequest {
+                    peer: id,
+                    id: request,
+                    request: wanted,
+                    channel,
+                    until: ctx.now() + MAX_DEFERRAL,
+                });
+            }
+            query => self.enqueue(ctx, compact, id, request, query, channel),
+        }
+    }
+
+    /// Resumes the deferred requests whose block's reconstruction has succeeded or failed. Responds
+    /// to those that have waited too long as rate-limited, so that the peer can choose between
+    /// requesting again and another source.
+    pub(super) fn serve_deferred(&mut self, ctx: &mut Context, compact: &CompactBlocks) {
+        let now = ctx.now();
+        let is_ready = |one: &DeferredRequest| !compact.is_reconstructing(&one.request.block());
+        let is_due = |one: &DeferredRequest| is_ready(one) || one.until <= now;
+        for one in self.requests.take_deferred(is_due) {
+            if is_ready(&one) {
+                let query = Query::BlockTransactions(one.request);
+                self.enqueue(ctx, compact, one.peer, one.id, query, one.channel);
+            } else {
+                let protocol = Protocol::BlockTransactions;
+                ctx.send_response(one.peer, protocol, one.channel, Response::RateLimited);
+            }
+        }
+    }
+
+    /// Queues a request for the response budget, and starts all responses that fit.
+    fn enqueue(
+        &mut self,
+        ctx: &mut Context,
+        compact: &CompactBlocks,
+        id: PeerId,
+        request: InboundRequestId,
+        query: Query,
+        channel: ResponseChannel<Reply>,
+    ) {
+        let in_memory = in_memory_block(compact, &query).map(Arc::as_ref);
+        let peer = ctx.peers.get(&id);
+        let is_proven = peer.is_some_and(|peer| self.requests.is_proven(peer.key));
+        let size = query.size(max_block_size(ctx), in_memory, is_proven);
+        let address = peer.and_then(Peer::address);
+        let group = address
+            .and_then(NetGroup::of_address)
+            .unwrap_or(NetGroup::Local);
+        let queued = QueuedRequest {
+            peer: id,
+            query,
+            channel,
+        };
+        if self.requests.enqueue(request, group, size, queued) {
+            self.serve_next(ctx, compact);
+        }
+    }
+
+    /// Starts building all responses that fit the budget.
+    pub(super) fn serve_next(&mut self, ctx: &mut Context, compact: &CompactBlocks) {
+        let now = ctx.now();
+        let connected = ctx.peers.iter().count();
+        while let Some(step) = self.requests.next(now, connected) {
+            match step {
+                BudgetAction::Build { ticket, bytes } => {
+                    if let Some(queued) = self.requests.dequeue(now, ticket) {
+                        Self::build_response(ctx, compact, ticket, queued, bytes);
+                    }
+                }
+                BudgetAction::Disconnect { peer } => self.disconnect_stalled(ctx, peer),
+            }
+        }
+    }
+
+    fn build_response(
+        ctx: &mut Context,
+        compact: &CompactBlocks,
+        ticket: Ticket,
+        queued: QueuedRequest,
+        budget: usize,
+    ) {
+        let QueuedRequest {
+            peer,
+            query,
+            channel,
+        } = queued;
+        let protocol = query.protocol();
+        let in_memory = in_memory_block(compact, &query).cloned();
+        let reader = ctx.chain.reader().clone();
+        let mempool = ctx.mempool.clone();
+        ctx.tasks.spawn_blocking(move || {
+            let response = match &query {
+                Query::Headers(request) => Ok(validation::serve_headers(&reader, request).into()),
+                Query::Blocks(hashes, version) => {
+                    block_responses::build(&reader, hashes, *version, budget)
+                }
+                Query::BlockTransactions(request) => {
+                    block_transactions(&reader, in_memory.as_deref(), request).map(Reply::from)
+                }
+                Query::Mempool(after) => Ok(mempool_sync::serve(&mempool, *after, budget).into()),
+            };
+            match response {
+                Ok(response) => TaskResult::ResponseBuilt {
+                    peer,
+                    protocol,
+                    ticket,
+                    bytes: response_bytes(&response),
+                    channel,
+                    response,
+                },
+                Err(error) => TaskResult::ChainStopped(error.to_string()),
+            }
+        });
+    }
+
+    /// Records that a response of `bytes` was built. Returns false if its request has ended.
+    pub(super) fn on_built(&mut self, now: Duration, ticket: Ticket, bytes: usize) -> bool {
+        self.requests.built(now, ticket, bytes)
+    }
+
+    /// Disconnects a peer whose unread responses block other peers' requests. This is not
+    /// penalized, because its link may just be slow.
+    fn disconnect_stalled(&mut self, ctx: &mut Context, key: PeerKey) {
+        let Some(id) = ctx.peers.by_key(key) else {
+            return;
+        };
+        self.remove_peer(ctx, id, key);
+
+        if ctx.may_log() {
+            log::info!(peer = %id, "disconnecting peer: responses unread for 10 s are blocking other peers' requests");
+        }
+        ctx.disconnect(id);
+    }
+
+    /// Ends an inbound request; `read` is whether the peer read the response.
+    pub(super) fn finish(
+        &mut self,
+        ctx: &mut Context,
+        compact: &CompactBlocks,
+        protocol: Protocol,
+        request: InboundRequestId,
+        read: bool,
+    ) {
+        let Some((id, key)) = self.requests.end(protocol, request, read) else {
+            return;
+        };
+        if let Some(peer) = ctx.peers.get_mut(&id)
+            && peer.key == key
+        {
+            peer.serving = peer.serving.saturating_sub(1);
+        }
+        self.serve_next(ctx, compact);
+    }
+
+    /// Drops the deferred requests of a disconnected peer.
+    pub(super) fn drop_deferred(&mut self, id: PeerId) {
+        self.requests.drop_deferred(id);
+    }
+
+    /// Cancels all requests of a peer that has disconnected or is being disconnected.
+    pub(super) fn remove_peer(&mut self, ctx: &mut Context, id: PeerId, key: PeerKey) {
+        self.requests.forget(id, key);
+        if let Some(peer) = ctx.peers.get_mut(&id)
+            && peer.key == key
+        {
+            peer.serving = 0;
+        }
+    }
+}
+
+/// Applies a peer's concurrency limit and quotas to a request. Returns false if the request must be
+/// rejected as rate-limited.
+pub(super) fn check_limits(ctx: &mut Context, id: PeerId, request: &Request) -> bool {
+    // The stream limits and the response budget still bound an allowed peer's requests.
+    if ctx.is_allowed(&id) {
+        return true;
+    }
+    let now = ctx.now();
+    let Some(peer) = ctx.peers.get_mut(&id) else {
+        return false;
+    };
+    let is_busy = match request {
+        // These are served immediately and need no slot.
+        Request::Status(_) | Request::Addresses(_) => false,
+        Request::Headers(_)
+        | Request::Blocks(_)
+        | Request::BlockTransactions(_)
+        | Request::Mempool(_) => peer.serving >= MAX_SERVING_PER_PEER,
+    };
+    if !is_busy && admit(peer, now, request) {
+        peer.rate_limited = 0;
+        return true;
+    }
+    peer.rate_limited += 1;
+    if peer.rate_limited >= MAX_RATE_LIMITED {
+        peer.rate_limited = 0;
+        ctx.penalize(id, Misbehavior::Flood);
+    }
+    false
+}
+
+/// Charges a request's fixed cost to the peer's quota. Returns false if the quota is exhausted.
+fn admit(peer: &mut Peer, now: Duration, request: &Request) -> bool {
+    match request {
+        Request::Status(_) => peer.quotas.status.try_acquire(now, 1),
+        // Only status requests are allowed before the handshake.
+        _ if peer.status.is_none() => false,
+        Request::Headers(_) => peer.quotas.chain.try_acquire(now, REQUEST_COST),
+        Request::Blocks(hashes) => {
+            let cost = blocks_request_cost(hashes.len());
+            peer.quotas.chain.try_acquire(now, cost)
+        }
+        Request::BlockTransactions(_) => peer.quotas.block_transactions.try_acquire(now, 1),
+        Request::Mempool(_) => peer.quotas.mempool.try_acquire(now, 1),
+        Request::Addresses(_) => peer.quotas.addresses.try_acquire(now, 1),
+    }
+}
+
+/// The reconstructed block that a query refers to, while the chain is validating it.
+fn in_memory_block<'a>(compact: &'a CompactBlocks, query: &Query) -> Option<&'a Arc<Block>> {
+    match query {
+        Query::BlockTransactions(request) => compact.validating(&request.block()),
+        Query::Headers(_) | Query::Blocks(..) | Query::Mempool(_) => None,
+    }
+}
+
+/// The maximum block size of this chain, in bytes.
+fn max_block_size(ctx: &Context) -> usize {
+    let max = ctx.chain.reader().spec().max_block_size;
+    usize::try_from(max).map_or(MAX_BLOCK_BYTES, |max| max.min(MAX_BLOCK_BYTES))
+}
+
+/// Builds a block transactions response from `in_memory` or from disk. It is empty if any requested
+/// transaction is missing. Blocking.
+fn block_transactions(
+    reader: &ChainReader,
+    in_memory: Option<&Block>,
+    request: &BlockTransactionsRequest,
+) -> Result<Response, NetworkError> {
+    let transactions = match in_memory {
+        Some(block) => pick(block, request.indexes()),
+        None => reader
+            .block(&request.block())
+            .map_err(|error| NetworkError::Chain(error.to_string()))?
+            .map_or_else(Vec::new, |block| pick(&block, request.indexes())),
+    };
+    Ok(Response::BlockTransactions(transactions))
+}
+
+#[cfg(test)]
+mod tests {
+    use libp2p::swarm::ConnectionId;
+    use quarry_core::primitives::{BlockHash, ChainId, Work};
+
+    use super::*;
+    use crate::network::discovery::socket_address;
+    use crate::network::peers::{Connection, PeerTable};
+    use crate::wire::Status;
+    use crate::wire::limits::MAX_BLOCKS;
+
+    /// With only the flat 1 KiB request cost, a peer could trigger 16 million lookups of unknown
+    /// blocks in 10 s.
+    #[test]
+    fn lookups_of_unknown_blocks_are_charged() {
+        let mut peers = PeerTable::default();
+        let id = PeerId::random();
+        let connection = Connection {
+            id: ConnectionId::new_unchecked(1),
+            address: socket_address(([203, 0, 113, 5], 7667).into()),
+            inbound: true,
+            since: Duration::ZERO,
+            is_reconnect: false,
+        };
+        peers.connect(id, connection, false);
+        let peer = peers.get_mut(&id).expect("the peer is connected");
+        let request = Request::Blocks(vec![BlockHash::default(); MAX_BLOCKS]);
+        assert!(
+            !admit(peer, Duration::ZERO, &request),
+            "no requests before the handshake"
+        );
+        peer.status = Some(Status {
+            chain_id: ChainId::from_bytes([0; 32]),
+            genesis: BlockHash::default(),
+            best_hash: BlockHash::default(),
+            best_height: 0,
+            total_work: Work::ZERO,
+            agent: String::new(),
+        });
+        let admitted = (0..10_000).take_while(|_| admit(peer, Duration::ZERO, &request));
+        assert_eq!(admitted.count(), 1_008, "64 MiB at 65 KiB each");
+    }
+}

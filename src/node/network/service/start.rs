@@ -1,0 +1,300 @@
+//! Startup: validates the configuration, builds the swarm and spawns the network task.
+
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::sync::Arc;
+use std::time::Duration;
+
+use libp2p::Multiaddr;
+use libp2p::multiaddr::Protocol;
+use quarry_core::util::log;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tracing::Instrument;
+
+use super::allowed::AllowList;
+use super::bans::BanManager;
+use super::chain_snapshot::SnapshotSource;
+use super::clock::Timer;
+use super::compact::CompactDriver;
+use super::connections::ConnectionManager;
+use super::context::Context;
+use super::diagnosis::Diagnoser;
+use super::dialing::DialManager;
+use super::discovery::Discovery;
+use super::gossip::GossipRelay;
+use super::mempool_sync::MempoolSyncDriver;
+use super::readded::ReaddedTransactions;
+use super::reporter::Reporter;
+use super::serving::RequestServer;
+use super::status_exchange::StatusExchange;
+use super::sync::SyncDriver;
+use super::{MAINTENANCE_INTERVAL, SAVE_INTERVAL, Service};
+use crate::chain::ChainHandle;
+use crate::mempool::MempoolHandle;
+use crate::network::controls::check_length;
+use crate::network::discovery::{PeerStore, Route, is_dialable, quic_address, socket_address};
+use crate::network::gossip::MeshSize;
+use crate::network::limits::COMMAND_BUFFER;
+use crate::network::peers::{Dialer, Source, load_or_create_identity};
+use crate::network::sync::SyncState;
+use crate::network::transport::{Bandwidth, NetworkKey, Shaper};
+use crate::network::{
+    AddressError, Config, ControlError, Controls, Diagnosis, NetworkError, NetworkHandle,
+    NetworkMetrics, NetworkStatus, behaviour,
+};
+
+/// Starts the network task. Must be called inside a tokio runtime. The caller must have reserved
+/// the listen ports, or checked them with [`check_free`].
+///
+/// The task ends when `cancel` is cancelled. It fails if the chain stops or a background task
+/// panics; the caller should join it and stop the node on an error.
+pub(crate) fn start(
+    config: Config,
+    chain: ChainHandle,
+    mempool: MempoolHandle,
+    cancel: CancellationToken,
+) -> Result<(NetworkHandle, JoinHandle<Result<(), NetworkError>>), NetworkError> {
+    let Controls { allowed, links } = config.controls.clone();
+    let invalid = |part, error: ControlError| NetworkError::Setup {
+        part,
+        reason: error.to_string(),
+    };
+    check_length(allowed.as_deref().unwrap_or_default())
+        .map_err(|error| invalid("--allow-peer", error))?;
+    let shaper = Shaper::new(config.quic);
+    shaper
+        .set(links, None)
+        .map_err(|error| invalid("--link", error))?;
+    let key = load_or_create_identity(&config.identity_file)?;
+    let network_key = config.network_key_file.as_deref();
+    let network_key = network_key.map(NetworkKey::load).transpose()?;
+    let book = PeerStore::load(&config.peers_file);
+    let known = book.tried();
+    let id = chain.reader().spec().chain_id();
+    let mesh = match config.controls.allowed {
+        Some(_) => MeshSize::Unused,
+        None => MeshSize::for_known_peers(book.address_book().len()),
+    };
+    let bandwidth = Bandwidth::default();
+    let mut swarm = behaviour::build(
+        &config,
+        &id,
+        key,
+        network_key.as_ref(),
+        mesh,
+        bandwidth.clone(),
+        shaper.clone(),
+    )?;
+    let (gate, clock) = (&mut swarm.behaviour_mut().gate, chain.clone());
+    gate.set_clock(Arc::new(move || clock.now()));
+    for ban in book.bans(chain.now()) {
+        let left = ban.1.until.saturating_sub(chain.now());
+        gate.block(ban.0, Duration::from_secs(left));
+    }
+    let mut dialer = Dialer::default();
+    for (source, list) in [
+        (Source::Manual, &config.peers),
+        (Source::Bootnode, &config.bootnodes),
+    ] {
+        for address in list {
+            let route = Route::parse(address)?;
+            if source == Source::Manual
+                && let Some(peer) = route.peer()
+            {
+                swarm.behaviour_mut().gate.add_manual(&peer);
+            }
+            dialer.add(source, route, Duration::ZERO);
+        }
+    }
+    for (peer, addresses) in known {
+        let route = Route::Addresses {
+            addresses,
+            peer: Some(peer),
+        };
+        dialer.add(Source::Known, route, Duration::ZERO);
+    }
+    for address in &config.listen {
+        let by_quic = config.quic.then(|| quic_address(*address));
+        for address in [socket_address(*address)].into_iter().chain(by_quic) {
+            swarm
+                .listen_on(address.clone())
+                .map_err(|error| NetworkError::Listen {
+                    address: address.to_string(),
+                    reason: error.to_string(),
+                })?;
+        }
+    }
+    let external = external_addresses(&config.external)?;
+    for address in &external {
+        swarm.add_external_address(address.clone());
+    }
+
+    let mut salt = [0; 32];
+    getrandom::fill(&mut salt).map_err(|error| NetworkError::Setup {
+        part: "the random number generator",
+        reason: error.to_string(),
+    })?;
+    let address_salt = salt
+        .iter()
+        .fold(0, |all: u64, byte| all.rotate_left(8) ^ u64::from(*byte));
+    let local_peer_id = *swarm.local_peer_id();
+    let (commands, received) = mpsc::channel(COMMAND_BUFFER);
+    let (status, watched) = watch::channel(NetworkStatus {
+        active: true,
+        peers: 0,
+        inbound: 0,
+        sync: SyncState::Alone,
+        listening: Vec::new(),
+        external: Vec::new(),
+        metrics: NetworkMetrics::default(),
+    });
+    let (diagnosis, diagnosed) = watch::channel(Diagnosis::default());
+    let (allow_list, listed) = watch::channel(allowed.clone());
+    let handle = NetworkHandle {
+        chain_id: id,
+        listen: config.listen.as_slice().into(),
+        allowed: listed,
+        diagnosis: diagnosed,
+        commands,
+        status: watched,
+        local_peer_id: local_peer_id.to_string(),
+        bandwidth: bandwidth.clone(),
+        shaper,
+        counters: Arc::default(),
+    };
+    let counters = Arc::clone(&handle.counters);
+    let reader = chain.reader().clone();
+    let task = async move {
+        let source = Arc::new(SnapshotSource::new(config.minimum_work, salt));
+        let first = Arc::clone(&source);
+        let snapshot = tokio::task::spawn_blocking(move || first.read(&reader))
+            .await
+            .map_err(|error| NetworkError::Task(error.to_string()))?;
+        let mut service = Service {
+            ctx: Context::new(config, swarm, chain, mempool, counters),
+            discovery: Discovery::new(book, external, address_salt),
+            dialing: DialManager::new(dialer),
+            connections: ConnectionManager::new(),
+            allowed: AllowList::new(allow_list),
+            bans: BanManager::new(),
+            status: StatusExchange::new(),
+            sync: SyncDriver::new(snapshot, Arc::clone(&source)),
+            mempool_sync: MempoolSyncDriver::default(),
+            gossip: GossipRelay::new(&id, source),
+            readded: ReaddedTransactions::default(),
+            compact: CompactDriver::default(),
+            server: RequestServer::default(),
+            reporter: Reporter::new(status, bandwidth),
+            diagnoser: Diagnoser::new(diagnosis),
+            maintenance_timer: Timer::new(MAINTENANCE_INTERVAL),
+            save_timer: Timer::new(SAVE_INTERVAL),
+        };
+        service.set_allowed(allowed);
+        service.run(received, cancel).await
+    };
+    let span = log::info_span!("network");
+    Ok((handle, tokio::spawn(task.instrument(span))))
+}
+
+/// Parses the configured external addresses.
+fn external_addresses(texts: &[String]) -> Result<Vec<Multiaddr>, NetworkError> {
+    let mut all = Vec::new();
+    for text in texts {
+        let refused = |reason: String| NetworkError::External {
+            input: text.clone(),
+            reason,
+        };
+        match Route::parse_with(text, None).map_err(refused)? {
+            route if route.peer().is_some() => {
+                return Err(refused("peer IDs are not allowed".into()));
+            }
+            Route::Name { host, port, .. } => {
+                all.push(Multiaddr::from(Protocol::Dns(host.into())).with(Protocol::Tcp(port)))
+            }
+            Route::Addresses { addresses, .. } if addresses.iter().all(is_dialable) => {
+                all.extend(addresses)
+            }
+            Route::Addresses { .. } => return Err(refused("the address is not dialable".into())),
+        }
+    }
+    Ok(all)
+}
+
+/// Validates a peer address without starting the network.
+///
+/// # Errors
+/// [`AddressError`] with the input and the reason.
+pub fn check_peer_address(text: &str) -> Result<(), AddressError> {
+    Route::parse(text).map(drop)
+}
+
+/// Returns a peer address in the form in which [`NetworkHandle::added_peers`] lists it.
+pub(crate) fn canonical_peer_address(text: &str) -> Option<String> {
+    Route::parse(text).ok().map(|route| route.to_string())
+}
+
+/// Validates an external address without starting the network.
+///
+/// # Errors
+/// [`NetworkError::External`] with the input and the reason.
+pub fn check_external_address(text: &str) -> Result<(), NetworkError> {
+    external_addresses(&[text.to_owned()]).map(drop)
+}
+
+/// Checks that the TCP port, and the UDP port if `quic` is set, is free. libp2p enables port reuse,
+/// so it would otherwise share the port with another node and split the connections.
+///
+/// # Errors
+/// [`NetworkError::PortBusy`], or [`NetworkError::Listen`] if binding fails for another reason.
+pub fn check_free(address: SocketAddr, quic: bool) -> Result<(), NetworkError> {
+    let by_udp = || {
+        if quic {
+            UdpSocket::bind(address).map(drop)
+        } else {
+            Ok(())
+        }
+    };
+    match TcpListener::bind(address).and_then(|_| by_udp()) {
+        Ok(()) => Ok(()),
+        Err(error) if error.kind() == ErrorKind::AddrInUse => Err(NetworkError::PortBusy {
+            address: address.to_string(),
+        }),
+        Err(error) => Err(NetworkError::Listen {
+            address: address.to_string(),
+            reason: error.to_string(),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn external_address_must_be_dialable() {
+        let read = |text: &str| external_addresses(&[text.to_owned()]);
+        for good in [
+            "203.0.113.5:7667",
+            "[2001:db8::1]:7667",
+            "a.example:7667",
+            "/ip4/203.0.113.5/udp/7667/quic-v1",
+        ] {
+            assert_eq!(read(good).expect(good).len(), 1);
+        }
+        for bad in [
+            "203.0.113.5",
+            "203.0.113.5:0",
+            "0.0.0.0:7667",
+            "[::]:7667",
+            "224.0.0.1:7667",
+            "a.example",
+            "/ip4/203.0.113.5/tcp/7667/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN",
+        ] {
+            let error = read(bad).expect_err(bad).to_string();
+            let names_both = error.contains("--external-address") && error.contains(bad);
+            assert!(names_both, "{error}");
+        }
+    }
+}

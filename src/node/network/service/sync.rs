@@ -1,0 +1,368 @@
+//! Drives the chain sync state machine: performs its requests and validations.
+
+use std::sync::Arc;
+
+use libp2p::{PeerId, identify};
+use quarry_core::primitives::{Block, BlockHash};
+use quarry_core::util::log;
+use tokio::sync::oneshot;
+
+use super::block_responses;
+use super::chain_snapshot::SnapshotSource;
+use super::context::{Context, Effect, Outgoing};
+use super::decoder::Decoder;
+use super::hint_sources::HintSources;
+use super::task_result::TaskResult;
+use super::validation::{self, SubmitOrder};
+use crate::chain::PreparedBlock;
+use crate::network::behaviour::protocol_id;
+use crate::network::peers::Misbehavior;
+use crate::network::req_resp::{Reply, Version};
+use crate::network::sync::{
+    BlocksResponse, ChainSnapshot, PeerKey, Reconstructing, RequestFailure, RequestId, Sync,
+    SyncAction, SyncEvent, SyncMisbehavior,
+};
+use crate::wire::{HeadersRequest, Protocol, Request, Response};
+
+/// Blocks at which a validation task is full. A task reports its results together, so a task with
+/// all submitted blocks would let the chain run idle before sync submits more.
+const TASK_BLOCKS: usize = 256;
+/// Bytes at which a validation task is full.
+const TASK_BYTES: usize = 256 << 10;
+
+/// Owns the sync state machine and keeps it supplied with chain snapshots.
+pub(super) struct SyncDriver {
+    pub(super) machine: Sync,
+    source: Arc<SnapshotSource>,
+    /// Whether a snapshot is being taken.
+    is_reading: bool,
+    /// Whether the chain has changed since that snapshot was started.
+    is_stale: bool,
+    /// Tasks that are validating downloaded blocks.
+    validations: usize,
+    /// Whether the tip has changed while such tasks ran.
+    has_tip_changed: bool,
+    /// Resolves when the latest batch of blocks has been submitted, so that the next can follow.
+    blocks_sent: Option<oneshot::Receiver<()>>,
+    /// Our tip when we fell more than one block behind; `None` once we are synced.
+    behind_since: Option<BlockHash>,
+    hint_sources: HintSources,
+    decoder: Decoder,
+    /// The chain's count of manual validity changes that the state machine knows of.
+    validity_changes: u64,
+}
+
+impl SyncDriver {
+    /// `first` must be a snapshot taken from `source`.
+    pub(super) fn new(first: ChainSnapshot, source: Arc<SnapshotSource>) -> Self {
+        Self {
+            machine: Sync::new(first),
+            source,
+            is_reading: false,
+            is_stale: false,
+            validations: 0,
+            has_tip_changed: false,
+            blocks_sent: None,
+            behind_since: None,
+            hint_sources: HintSources::default(),
+            decoder: Decoder::default(),
+            validity_changes: 0,
+        }
+    }
+
+    /// Whether we fell more than one block behind and have not caught up yet.
+    pub(super) fn is_behind(&self) -> bool {
+        self.behind_since.is_some()
+    }
+
+    /// Feeds an event to the state machine and performs its actions.
+    pub(super) fn handle(&mut self, ctx: &mut Context, event: SyncEvent) {
+        self.check_validity_changes(ctx);
+        let actions = self.machine.on_event(ctx.now(), event);
+        self.apply(ctx, actions);
+    }
+
+    /// Notifies the state machine of `invalidateblock` and `reconsiderblock`, before any validation
+    /// result that they have caused.
+    fn check_validity_changes(&mut self, ctx: &mut Context) {
+        let reader = ctx.chain.reader();
+        let changes = reader.manual_validity_changes();
+        if std::mem::replace(&mut self.validity_changes, changes) != changes {
+            let is_invalid = |hash: &_| reader.header_info(hash).is_some_and(|it| it.is_invalid);
+            self.machine.on_validity_changed(is_invalid);
+            ctx.emit(Effect::MempoolOutdated);
+            self.refresh_snapshot(ctx);
+        }
+    }
+
+    /// Passes on the blocks that are being reconstructed from compact blocks.
+    pub(super) fn set_reconstructions(&mut self, ctx: &mut Context, list: Vec<Reconstructing>) {
+        let actions = self.machine.set_reconstructions(ctx.now(), list);
+        self.perform(ctx, actions);
+    }
+
+    /// Runs the state machine's timers, and logs the peers whose hints have turned out wrong.
+    pub(super) fn tick(&mut self, ctx: &mut Context) {
+        self.check_validity_changes(ctx);
+        let actions = self.machine.on_tick(ctx.now());
+        self.apply(ctx, actions);
+        if self.machine.is_idle() {
+            self.decoder.release();
+        }
+        for peer in self.hint_sources.take_failed() {
+            if ctx.may_log() {
+                log::warn!(%peer, "peer sent wrong signature hints; verifying its blocks without them");
+            }
+        }
+    }
+
+    /// Handles `peer`'s response to one of the state machine's requests.
+    pub(super) fn on_response(
+        &mut self,
+        ctx: &mut Context,
+        peer: PeerId,
+        request: RequestId,
+        reply: Reply,
+    ) {
+        match reply {
+            Reply::EncodedBlocks(version, bytes) => {
+                let spec = Arc::clone(ctx.chain.reader().spec());
+                let source = self.hint_sources.of(peer);
+                // The request stays in flight until the result arrives, which bounds these tasks.
+                let decode = move || block_responses::decode(&spec, version, bytes, &source);
+                let decoded = self.decoder.run(decode);
+                ctx.tasks.spawn(async move {
+                    // The event loop reports this panic like that of any other task.
+                    let result = decoded.await.expect("the thread that decodes blocks runs");
+                    TaskResult::BlocksDecoded(request, result)
+                });
+            }
+            Reply::Message(Response::Headers(headers)) => {
+                self.handle(ctx, SyncEvent::HeadersReceived { request, headers })
+            }
+            Reply::Message(Response::RateLimited) => {
+                self.on_request_failed(ctx, request, RequestFailure::RateLimited)
+            }
+            // Unreachable in practice: each codec decodes only its own protocol's responses.
+            Reply::Message(_) | Reply::HintedBlocks(_) => {
+                self.on_request_failed(ctx, request, RequestFailure::Malformed)
+            }
+        }
+    }
+
+    /// Completes [`Self::on_response`] for a blocks response.
+    pub(super) fn on_blocks(
+        &mut self,
+        ctx: &mut Context,
+        request: RequestId,
+        result: Result<BlocksResponse, RequestFailure>,
+    ) {
+        match result {
+            Ok(response) => {
+                let event = SyncEvent::BlocksReceived { request, response };
+                let actions = self.machine.on_event(ctx.now(), event);
+                self.apply(ctx, actions);
+            }
+            Err(failure) => self.on_request_failed(ctx, request, failure),
+        }
+    }
+
+    /// Reports a failed request to the state machine.
+    pub(super) fn on_request_failed(
+        &mut self,
+        ctx: &mut Context,
+        request: RequestId,
+        failure: RequestFailure,
+    ) {
+        self.handle(ctx, SyncEvent::RequestFailed { request, failure });
+    }
+
+    /// A snapshot costs as much as the download window is long, and each recent block changes the
+    /// tip. So while validation tasks run, the snapshots that they return must suffice.
+    pub(super) fn on_tip_changed(&mut self, ctx: &mut Context) {
+        self.has_tip_changed = self.validations > 0;
+        if !self.has_tip_changed {
+            self.refresh_snapshot(ctx);
+        }
+    }
+
+    /// Handles the result of a task that has validated downloaded blocks.
+    pub(super) fn on_validation_ended(&mut self, ctx: &mut Context, result: SyncEvent) {
+        self.validations -= 1;
+        self.handle(ctx, result);
+        if self.has_tip_changed {
+            self.on_tip_changed(ctx);
+        }
+        ctx.emit(Effect::PublishStatus);
+    }
+
+    /// Takes a new chain snapshot in the background, at most one at a time.
+    pub(super) fn refresh_snapshot(&mut self, ctx: &mut Context) {
+        if !self.begin_reading() {
+            return;
+        }
+        let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
+        ctx.tasks.spawn(validation::refresh(chain, snapshots));
+    }
+
+    /// Handles a snapshot requested by [`Self::refresh_snapshot`].
+    pub(super) fn on_snapshot(&mut self, ctx: &mut Context, snapshot: ChainSnapshot) {
+        #[cfg(test)]
+        ctx.counters
+            .snapshots
+            .fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        self.is_reading = false;
+        self.handle(ctx, SyncEvent::Snapshot(snapshot));
+        if self.is_stale {
+            self.refresh_snapshot(ctx);
+        }
+        ctx.emit(Effect::PublishStatus);
+    }
+
+    fn apply(&mut self, ctx: &mut Context, actions: Vec<SyncAction>) {
+        self.perform(ctx, actions);
+        // The sync target depends on which tips peers have.
+        let tips = self.machine.candidate_tips();
+        if self.source.set_tips(tips) {
+            self.refresh_snapshot(ctx);
+        }
+        let reader = ctx.chain.reader();
+        if self.has_caught_up(|| reader.tip().hash) {
+            ctx.emit(Effect::MempoolOutdated);
+        }
+    }
+
+    fn perform(&mut self, ctx: &mut Context, actions: Vec<SyncAction>) {
+        for action in actions {
+            match action {
+                SyncAction::RequestHeaders {
+                    peer,
+                    request,
+                    locator,
+                } => {
+                    let message = Request::Headers(HeadersRequest {
+                        locator,
+                        stop: BlockHash::default(),
+                    });
+                    send_request(ctx, peer, request, message, Version::V1);
+                }
+                SyncAction::RequestBlocks {
+                    peer,
+                    request,
+                    hashes,
+                } => {
+                    let version = self.blocks_version(ctx, peer);
+                    send_request(ctx, peer, request, Request::Blocks(hashes), version);
+                }
+                SyncAction::ValidateHeaders {
+                    peer,
+                    headers,
+                    min_work,
+                    presync,
+                } => {
+                    let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
+                    let call = validation::validate_headers(
+                        chain, snapshots, peer, headers, min_work, presync,
+                    );
+                    ctx.tasks.spawn(call);
+                }
+                SyncAction::ValidateBlocks { blocks, more } => self.submit(ctx, blocks, more),
+                SyncAction::Misbehaved {
+                    peer,
+                    misbehavior: SyncMisbehavior::Silent,
+                } if is_link_busy(ctx, peer) => {}
+                SyncAction::Misbehaved { peer, misbehavior } => {
+                    if let Some(peer) = ctx.peers.by_key_or_recent(peer) {
+                        ctx.penalize(peer, Misbehavior::Sync(misbehavior));
+                    }
+                }
+            }
+        }
+    }
+
+    /// The version in which to request blocks: with hints, unless the peer has none or wrong ones.
+    fn blocks_version(&mut self, ctx: &Context, key: PeerKey) -> Version {
+        let serves_hints = |id: &PeerId| ctx.peers.get(id).is_some_and(|peer| peer.serves_hints);
+        match ctx.peers.by_key(key).filter(serves_hints) {
+            Some(id) if !self.hint_sources.of(id).has_failed() => Version::V2,
+            _ => Version::V1,
+        }
+    }
+
+    /// Submits blocks to the chain in order, in as many validation tasks as they fill.
+    fn submit(&mut self, ctx: &mut Context, blocks: Vec<Arc<Block>>, more: bool) {
+        let mut task: Vec<PreparedBlock> = Vec::new();
+        let mut bytes = 0;
+        let count = blocks.len();
+        for (number, block) in (1..).zip(blocks) {
+            let block = self.machine.take_prepared(block);
+            bytes += block.raw_len();
+            task.push(block);
+            if number == count || task.len() >= TASK_BLOCKS || bytes >= TASK_BYTES {
+                let (chain, snapshots) = (ctx.chain.clone(), Arc::clone(&self.source));
+                let (blocks, more) = (std::mem::take(&mut task), more || number < count);
+                let order = self.next_order();
+                let call = validation::validate_blocks(chain, snapshots, blocks, more, order);
+                ctx.tasks.spawn(call);
+                self.validations += 1;
+                bytes = 0;
+            }
+        }
+    }
+
+    /// Whether IBD has ended since the last call, after advancing the tip. If the tip is unchanged,
+    /// peers only claimed to be ahead and we missed nothing.
+    fn has_caught_up(&mut self, tip: impl Fn() -> BlockHash) -> bool {
+        match self.machine.blocks_behind() {
+            0 => self.behind_since.take().is_some_and(|old| old != tip()),
+            1 => false,
+            _ => {
+                self.behind_since.get_or_insert_with(tip);
+                false
+            }
+        }
+    }
+
+    /// Returns the ordering token for the next batch of blocks.
+    fn next_order(&mut self) -> SubmitOrder {
+        let (sent, all_sent) = oneshot::channel();
+        let before = self.blocks_sent.replace(all_sent);
+        SubmitOrder { before, sent }
+    }
+
+    /// Returns whether to start a snapshot now. If one is in progress, another follows it.
+    fn begin_reading(&mut self) -> bool {
+        self.is_stale = self.is_reading;
+        self.is_reading = true;
+        !self.is_stale
+    }
+}
+
+/// Records whether a peer serves signature hints. Until it has identified itself, we request blocks
+/// in version 1.
+pub(super) fn on_identify(ctx: &mut Context, id: &PeerId, info: &identify::Info) {
+    let hinted = protocol_id(&ctx.network.chain_id, Protocol::Blocks, Version::V2);
+    if let Some(peer) = ctx.peers.get_mut(id) {
+        peer.serves_hints = info.protocols.contains(&hinted);
+    }
+}
+
+/// Whether congestion explains a timeout, which is then not the peer's fault.
+fn is_link_busy(ctx: &Context, key: PeerKey) -> bool {
+    let peer = ctx.peers.by_key(key).and_then(|id| ctx.peers.get(&id));
+    peer.is_some_and(|peer| peer.activity.is_busy(ctx.now()))
+}
+
+fn send_request(
+    ctx: &mut Context,
+    peer: PeerKey,
+    request: RequestId,
+    message: Request,
+    version: Version,
+) {
+    match ctx.peers.by_key(peer) {
+        Some(peer) => ctx.send_versioned(peer, message, version, Outgoing::Sync(request)),
+        // The peer has disconnected. Sync drops its requests on `PeerGone`.
+        None => log::debug!(?peer, "dropping request to a disconnected peer"),
+    }
+}

@@ -1,0 +1,187 @@
+//! The results that background tasks return to the event loop.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use libp2p::PeerId;
+use libp2p::gossipsub::{MessageAcceptance, MessageId};
+use libp2p::request_response::ResponseChannel;
+use quarry_core::primitives::{Block, BlockHash, Transaction};
+
+use crate::network::compact::ReconstructionId;
+use crate::network::gossip::{Form, Publication};
+use crate::network::peers::{Misbehavior, TargetId};
+use crate::network::req_resp::{Reply, Ticket};
+use crate::network::sync::{
+    BlockValidationResult, BlocksResponse, ChainSnapshot, HeadersPresync, HeadersValidationResult,
+    PeerKey, PeerStatus, RequestFailure, RequestId,
+};
+use crate::wire::{BlockGossip, MempoolCursor, Protocol};
+
+/// The result of a background task.
+#[derive(Debug)]
+pub(super) enum TaskResult {
+    /// A new chain snapshot.
+    Snapshot(ChainSnapshot),
+    /// Headers downloaded by sync were validated.
+    HeadersValidated {
+        peer: PeerKey,
+        result: HeadersValidationResult,
+        presync: Option<Box<HeadersPresync>>,
+        /// The chain that the headers prove the peer to have.
+        has: Option<PeerStatus>,
+        snapshot: ChainSnapshot,
+    },
+    /// The response to a blocks request was decoded.
+    BlocksDecoded(RequestId, Result<BlocksResponse, RequestFailure>),
+    /// Blocks downloaded by sync were validated.
+    BlocksValidated {
+        results: Vec<(BlockHash, BlockValidationResult)>,
+        snapshot: ChainSnapshot,
+    },
+    /// The response to an inbound request was built.
+    ResponseBuilt {
+        peer: PeerId,
+        protocol: Protocol,
+        ticket: Ticket,
+        /// Size of the response.
+        bytes: usize,
+        channel: ResponseChannel<Reply>,
+        response: Reply,
+    },
+    /// A block announcement passed or failed the checks for relay.
+    AnnouncementChecked {
+        source: PeerId,
+        id: MessageId,
+        outcome: AnnouncementResult,
+    },
+    /// A gossiped block was fully validated, after the relay decision.
+    GossipBlockValidated {
+        /// The sender, unless it disconnected before the block was reconstructed.
+        source: Option<PeerId>,
+        hash: BlockHash,
+        result: BlockValidationResult,
+        /// The chain that the block proves the sender to have.
+        has: Option<PeerStatus>,
+        snapshot: ChainSnapshot,
+    },
+    /// The header of an announced block was submitted to the chain.
+    GossipHeaderSubmitted {
+        source: PeerId,
+        /// The chain that the header proves the sender to have, if it was accepted.
+        has: Option<PeerStatus>,
+        snapshot: ChainSnapshot,
+    },
+    /// The short IDs of a compact block were looked up in the mempool.
+    CompactMatched {
+        fill: ReconstructionId,
+        matches: Vec<Option<Arc<Transaction>>>,
+    },
+    /// A compact block was assembled; `block` is `None` if it does not match its header.
+    CompactAssembled {
+        fill: ReconstructionId,
+        block: Option<Arc<Block>>,
+    },
+    /// The announcement of a large block was encoded.
+    Announcement(Publication),
+    /// A gossiped transaction batch was validated.
+    BatchValidated {
+        source: PeerId,
+        id: MessageId,
+        /// Size of the gossip message.
+        bytes: usize,
+        result: BatchResult,
+    },
+    /// A page of a peer's mempool was validated.
+    MempoolPageValidated {
+        source: PeerId,
+        misbehavior: Option<Misbehavior>,
+        new: Vec<Arc<Transaction>>,
+        next: Option<MempoolCursor>,
+    },
+    /// Our own unconfirmed transactions, for rebroadcast.
+    OwnTransactions(Vec<Arc<Transaction>>),
+    /// The transactions that a reorg has returned to the mempool.
+    Readded(Vec<Arc<Transaction>>),
+    /// A DNS lookup finished.
+    Resolved {
+        target: TargetId,
+        addresses: io::Result<Vec<SocketAddr>>,
+    },
+    /// The peers file was written.
+    PeersFileSaved(io::Result<()>),
+    /// The chain has stopped or failed.
+    ChainStopped(String),
+}
+
+/// The validation result reported to gossipsub, once per message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Relay {
+    /// Forward the message.
+    Accept,
+    /// Drop the message without a penalty.
+    Ignore,
+    /// Drop the message and penalize the sender.
+    Reject,
+}
+
+impl From<Relay> for MessageAcceptance {
+    fn from(relay: Relay) -> Self {
+        match relay {
+            Relay::Accept => Self::Accept,
+            Relay::Ignore => Self::Ignore,
+            Relay::Reject => Self::Reject,
+        }
+    }
+}
+
+/// The result of the relay checks on a block announcement.
+#[derive(Debug)]
+pub(super) enum AnnouncementResult {
+    /// A block that we lack: relay and process it.
+    NewBlock(BlockGossip),
+    /// A block that we already have: relay it.
+    Known(BlockHash, Form),
+    /// The parent is unknown: hold the message and request headers from the sender.
+    UnknownParent { parent: BlockHash, data: Vec<u8> },
+    /// The block has too little work or is on an invalid chain: drop the message.
+    Stale,
+    /// The timestamp is too far in the future: drop the message.
+    Future,
+    /// The message is invalid: drop it and penalize the sender.
+    Bad(Misbehavior),
+    /// Validation failed for a local reason.
+    OurFault,
+}
+
+impl AnnouncementResult {
+    /// The result to report to gossipsub.
+    pub(super) fn relay(&self) -> Relay {
+        match self {
+            Self::NewBlock(_) | Self::Known(..) => Relay::Accept,
+            Self::UnknownParent { .. } | Self::Stale | Self::Future | Self::OurFault => {
+                Relay::Ignore
+            }
+            Self::Bad(_) => Relay::Reject,
+        }
+    }
+}
+
+/// The result of validating a transaction batch.
+#[derive(Debug)]
+pub(super) struct BatchResult {
+    pub(super) relay: Relay,
+    pub(super) misbehavior: Option<Misbehavior>,
+    /// Whether a transaction was rejected only until a later block, which it may have overtaken.
+    pub(super) is_early: bool,
+    /// The transactions that were added to the mempool.
+    pub(super) new: Vec<Arc<Transaction>>,
+}
+
+impl BatchResult {
+    /// The new transactions that we must announce ourselves: none if the batch was relayed.
+    pub(super) fn left_to_announce(self, is_relayed: bool) -> Vec<Arc<Transaction>> {
+        if is_relayed { Vec::new() } else { self.new }
+    }
+}

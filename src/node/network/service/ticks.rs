@@ -1,0 +1,127 @@
+//! The work of the network task that time triggers.
+//!
+//! The task ticks every [`TICK`] only while a component waits for a short deadline. Otherwise it
+//! wakes for peer maintenance alone, because the idle nodes of a lab share a few cores.
+
+use std::pin::Pin;
+use std::time::Duration;
+
+use quarry_core::util::millis;
+use tokio::time::{Instant, Sleep};
+
+use super::context::Outgoing;
+use super::{Service, bans, connections, dialing, discovery, status_exchange, tx_validation};
+use crate::network::compact::CompactBlocks;
+
+/// Interval of the fast ticks, which is also the shortest delay of a transaction batch.
+const TICK: Duration = Duration::from_millis(100);
+/// Interval of the ticks of a node whose allowed peers are all connected and have nothing new.
+pub(super) const MAX_PAUSE: Duration = Duration::from_secs(2);
+
+impl Service {
+    /// Moves `tick` forward if work is waiting for it.
+    pub(super) fn hasten(&self, tick: Pin<&mut Sleep>) {
+        let now = self.ctx.now();
+        // The clocks are read one after the other, so the same deadline can differ a little.
+        let left = (tick.deadline()).saturating_duration_since(Instant::now() + TICK / 2);
+        let to_multiple = TICK - Duration::from_millis(millis(now) % millis(TICK));
+        if left <= to_multiple {
+            return;
+        }
+        let pause = if self.has_short_deadline() {
+            to_multiple
+        } else if self.needs_maintenance() {
+            self.maintenance_timer.remaining(now)
+        } else {
+            self.gossip.until_rebroadcast(now)
+        };
+        if pause < left {
+            tick.reset(Instant::now() + pause);
+        }
+    }
+
+    /// A node with a list of allowed peers discovers none, so it usually has nothing to maintain.
+    fn needs_maintenance(&self) -> bool {
+        let ctx = &self.ctx;
+        let has_work_for_peers = !self.sync.machine.is_idle()
+            || self.mempool_sync.has_work()
+            || self.readded.has_work()
+            || !self.compact.machine.reconstructions().is_empty();
+        !ctx.is_restricted() || has_work_for_peers && ctx.peers.iter().next().is_some()
+    }
+
+    fn has_short_deadline(&self) -> bool {
+        let ctx = &self.ctx;
+        self.gossip.has_waiting_messages()
+            || ctx.has_open_requests()
+            || self.server.has_open_requests()
+            || self.sync.is_behind()
+            || ctx.peers.iter().any(|(_, peer)| peer.tip_due.is_some())
+            || ctx.is_restricted() && (self.dialing.dialer).lacks_given(|id| ctx.peers.contains(id))
+    }
+
+    pub(super) fn on_tick(&mut self) {
+        let now = self.ctx.now();
+        self.gossip.flush(&mut self.ctx, now);
+        self.gossip.release_orphans(&mut self.ctx);
+        self.report_progress(now);
+        self.sync.tick(&mut self.ctx);
+        self.drive_compact(CompactBlocks::tick);
+        self.apply_effects();
+        self.server.serve_next(&mut self.ctx, &self.compact.machine);
+        self.status
+            .send_due(&mut self.ctx, &self.sync, &self.gossip);
+        if self.maintenance_timer.fire(now) {
+            self.maintain_peers(now);
+        } else if self.ctx.is_restricted() {
+            self.dialing.dial_due(&mut self.ctx, &mut self.discovery);
+        }
+        if self.save_timer.fire(now) {
+            self.discovery.save(&mut self.ctx);
+        }
+        if self.gossip.take_rebroadcast_due(now) {
+            let mempool = self.ctx.mempool.clone();
+            self.ctx
+                .tasks
+                .spawn(tx_validation::own_transactions(mempool));
+        }
+    }
+
+    /// Extends the stall timeouts of the requests whose responses are arriving.
+    fn report_progress(&mut self, now: Duration) {
+        for (purpose, progress) in self.ctx.measure_responses() {
+            match purpose {
+                Outgoing::Sync(request) => self.sync.machine.on_progress(now, request, progress),
+                Outgoing::BlockTransactions(fill) => {
+                    self.compact.machine.on_progress(fill, progress)
+                }
+                Outgoing::Status | Outgoing::Mempool | Outgoing::Addresses => {}
+            }
+        }
+    }
+
+    fn maintain_peers(&mut self, now: Duration) {
+        let ctx = &mut self.ctx;
+        self.reporter.sample_activity(ctx);
+        dialing::check_mdns_flood(ctx);
+        bans::expire(ctx, &mut self.discovery.store, &mut self.dialing.dialer);
+        self.dialing.dial_due(ctx, &mut self.discovery);
+        status_exchange::check_handshakes(ctx, now);
+        connections::check_restarted(ctx, now);
+        connections::close_duplicates(ctx, now);
+        if !self.sync.is_behind() {
+            self.mempool_sync.request_pages(ctx, now);
+            self.readded.look_up(ctx, now);
+        }
+        status_exchange::count_poll_discoveries(ctx, &self.gossip, now);
+        if !ctx.is_restricted() {
+            discovery::request_addresses(ctx, now);
+            self.discovery.kademlia_tick(ctx, now);
+        }
+        self.gossip.check_liveness(ctx, now);
+        let addresses = &self.discovery.own_addresses;
+        self.diagnoser
+            .update(ctx, &self.dialing.dialer, &self.sync, addresses);
+        self.publish_status();
+    }
+}

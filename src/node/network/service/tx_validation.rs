@@ -1,0 +1,238 @@
+//! Background tasks that submit peers' transactions to the mempool and query our own.
+
+use std::sync::Arc;
+
+use libp2p::PeerId;
+use libp2p::gossipsub::MessageId;
+use quarry_core::consensus::RuleError;
+use quarry_core::primitives::Transaction;
+use quarry_core::util::log;
+
+use super::task_result::{BatchResult, Relay, TaskResult};
+use crate::mempool::{Accepted, MempoolHandle, RejectError, TxSource};
+use crate::network::peers::Misbehavior;
+use crate::wire::{MempoolPage, decode_transaction_batch};
+
+/// Validates a gossiped transaction batch.
+///
+/// A batch is relayed only if every transaction is valid. A peer that relays a transaction invalid
+/// in any chain state has therefore skipped validation and is penalized. State-dependent rejections
+/// are never penalized; we announce the accepted transactions in our own batch.
+pub(super) async fn validate_batch(
+    mempool: MempoolHandle,
+    source: PeerId,
+    id: MessageId,
+    data: Vec<u8>,
+) -> TaskResult {
+    let bytes = data.len();
+    let transactions: Vec<_> = match decode_transaction_batch(&data) {
+        Ok(transactions) => transactions.into_iter().map(Arc::new).collect(),
+        Err(error) => {
+            log::debug!(%error, "malformed transaction gossip");
+            return TaskResult::BatchValidated {
+                source,
+                id,
+                bytes,
+                result: BatchResult {
+                    is_early: false,
+                    relay: Relay::Reject,
+                    misbehavior: Some(Misbehavior::BadGossip),
+                    new: Vec::new(),
+                },
+            };
+        }
+    };
+    drop(data);
+    let from = TxSource::Peer(source.to_string().into());
+    let results = mempool.submit_many(transactions.clone(), from).await;
+    let result = batch_result(transactions.into_iter().zip(results));
+    TaskResult::BatchValidated {
+        source,
+        id,
+        bytes,
+        result,
+    }
+}
+
+/// Validates a page of a peer's mempool. As with gossip, a transaction that is invalid in any chain
+/// state is penalized.
+pub(super) async fn validate_mempool_page(
+    mempool: MempoolHandle,
+    source: PeerId,
+    page: MempoolPage,
+) -> TaskResult {
+    let transactions = page.transactions;
+    let from = TxSource::Peer(source.to_string().into());
+    let results = mempool.submit_many(transactions.clone(), from).await;
+    let MempoolSummary {
+        misbehavior, new, ..
+    } = summarize(transactions.into_iter().zip(results));
+    TaskResult::MempoolPageValidated {
+        source,
+        misbehavior,
+        new,
+        next: page.next,
+    }
+}
+
+/// A summary of the mempool's results for a peer's transactions.
+struct MempoolSummary {
+    /// Whether every transaction was accepted or already known.
+    all_valid: bool,
+    is_early: bool,
+    misbehavior: Option<Misbehavior>,
+    new: Vec<Arc<Transaction>>,
+}
+
+/// Whether later blocks can make a rejected transaction valid. Orphans are retried by the mempool.
+const fn is_premature(error: &RejectError) -> bool {
+    matches!(
+        error,
+        RejectError::NotFinal { .. }
+            | RejectError::Rule(
+                RuleError::SequenceLock { .. } | RuleError::ImmatureCoinbase { .. }
+            )
+    )
+}
+
+fn summarize(
+    results: impl Iterator<Item = (Arc<Transaction>, Result<Accepted, RejectError>)>,
+) -> MempoolSummary {
+    let (mut all_valid, mut misbehavior) = (true, None);
+    let (mut new, mut is_early) = (Vec::new(), false);
+    for (transaction, result) in results {
+        match result {
+            Ok(accepted) if accepted.newly => new.push(transaction),
+            Ok(_) | Err(RejectError::AlreadyInMempool | RejectError::AlreadyKnown) => {}
+            Err(error) => {
+                all_valid = false;
+                is_early |= is_premature(&error);
+                if error.is_misbehavior() {
+                    log::debug!(%error, "batch contains an invalid transaction");
+                    misbehavior = Some(Misbehavior::InvalidTransaction);
+                }
+            }
+        }
+    }
+    MempoolSummary {
+        all_valid,
+        is_early,
+        misbehavior,
+        new,
+    }
+}
+
+fn batch_result(
+    results: impl Iterator<Item = (Arc<Transaction>, Result<Accepted, RejectError>)>,
+) -> BatchResult {
+    let MempoolSummary {
+        all_valid,
+        is_early,
+        misbehavior,
+        new,
+    } = summarize(results);
+    let relay = match misbehavior {
+        Some(_) => Relay::Reject,
+        None if all_valid && !new.is_empty() => Relay::Accept,
+        None => Relay::Ignore,
+    };
+    BatchResult {
+        relay,
+        misbehavior,
+        is_early,
+        new,
+    }
+}
+
+/// Fetches the mempool transactions that were submitted locally.
+pub(super) async fn own_transactions(mempool: MempoolHandle) -> TaskResult {
+    TaskResult::OwnTransactions(mempool.local_transactions().await)
+}
+
+#[cfg(test)]
+mod tests {
+    use quarry_core::primitives::{Amount, OutPoint, Txid};
+
+    use super::*;
+    use crate::chain::testing::{TestChain, coinbase_coin, pay};
+    use crate::mempool::testing::Running;
+
+    fn result_of(results: Vec<Result<Accepted, RejectError>>) -> BatchResult {
+        let transaction = Arc::new(Transaction {
+            version: 1,
+            inputs: Vec::new(),
+            outputs: Vec::new(),
+            lock_time: 0,
+        });
+        batch_result(results.into_iter().map(|r| (Arc::clone(&transaction), r)))
+    }
+
+    /// If we relayed a transaction that we could not verify, the next peer might find a bad
+    /// signature in it and penalize us.
+    #[test]
+    fn only_fully_validated_batches_are_relayed() {
+        let accepted = |newly| {
+            Ok(Accepted {
+                txid: Txid::ZERO,
+                fee: Amount::ZERO,
+                size: 100,
+                newly,
+            })
+        };
+        let unknown = || {
+            Err(RejectError::MissingInputs {
+                outpoint: OutPoint::NULL,
+            })
+        };
+        let check = |results, relay, misbehavior, announced| {
+            let result = result_of(results);
+            assert_eq!((result.relay, result.misbehavior), (relay, misbehavior));
+            let is_relayed = relay == Relay::Accept;
+            assert_eq!(result.left_to_announce(is_relayed).len(), announced);
+        };
+        let (good, known) = (accepted(true), accepted(false));
+        check(vec![good.clone(), known.clone()], Relay::Accept, None, 0);
+        let in_chain = Err(RejectError::AlreadyKnown);
+        check(vec![good.clone(), in_chain], Relay::Accept, None, 0);
+        check(vec![known], Relay::Ignore, None, 0);
+        check(vec![good.clone(), unknown()], Relay::Ignore, None, 1);
+        let misbehavior = Some(Misbehavior::InvalidTransaction);
+        let bad = Err(RejectError::Coinbase);
+        check(vec![good, unknown(), bad], Relay::Reject, misbehavior, 1);
+    }
+
+    /// Gossipsub does not forward a message whose validation finishes late, as with a busy mempool.
+    #[test]
+    fn late_validated_transactions_are_announced_again() {
+        let new = Ok(Accepted {
+            txid: Txid::ZERO,
+            fee: Amount::ZERO,
+            size: 100,
+            newly: true,
+        });
+        let result = result_of(vec![new]);
+        assert_eq!(result.relay, Relay::Accept);
+        assert_eq!(result.left_to_announce(false).len(), 1);
+    }
+
+    /// Only locally submitted transactions are rebroadcast.
+    #[test]
+    fn own_transactions_exclude_those_from_peers() {
+        let chain = TestChain::new();
+        let blocks = chain.extend(3);
+        let running = Running::over(&chain);
+        let mempool = running.handle();
+        let transaction = |at: usize| pay(1, &[coinbase_coin(&blocks[at])], &[(2, 1_000_000)]);
+        let (ours, theirs) = (transaction(0), transaction(1));
+        mempool
+            .submit_blocking(ours.clone(), TxSource::Local)
+            .unwrap();
+        let peer = TxSource::Peer("a peer".into());
+        mempool.submit_blocking(theirs, peer).unwrap();
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        match runtime.block_on(own_transactions(mempool.clone())) {
+            TaskResult::OwnTransactions(own) => assert_eq!(own, [Arc::new(ours)]),
+            other => panic!("unexpected {other:?}"),
+        }
+    }
+}

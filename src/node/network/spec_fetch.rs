@@ -1,0 +1,165 @@
+//! Downloads the chain spec of an invitation, before a node of that chain exists.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use futures::StreamExt;
+use libp2p::core::transport::timeout::TransportTimeout;
+use libp2p::identity::Keypair;
+use libp2p::request_response::{self, Message, OutboundFailure, ProtocolSupport};
+use libp2p::swarm::{self, NetworkBehaviour, SwarmEvent};
+use libp2p::{Multiaddr, Swarm, Transport as _};
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::ChainId;
+use tokio::net::lookup_host;
+
+use super::discovery::{Route, is_quic, socket_address};
+use super::limits::DIAL_TIMEOUT;
+use super::req_resp::{Codec, info};
+use super::transport::{self, Bandwidth, NetworkKey, Shaper, why_unreachable};
+use super::{Invitation, NetworkError, behaviour};
+use crate::wire::Protocol;
+
+/// Addresses of one DNS name that are tried, one after the other.
+const MAX_ADDRESSES: usize = 4;
+
+/// Why the node of an invitation has not supplied the chain spec.
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs)]
+pub enum FetchError {
+    #[error(transparent)]
+    Setup(#[from] NetworkError),
+    #[error("it cannot be reached ({0})")]
+    Unreachable(String),
+    #[error("it does not send its chain spec, so it probably runs an older version of Quarry")]
+    Unsupported,
+    #[error(
+        "it has not responded ({0}); it may allow only certain peers, have no free slot, or run an older version of Quarry on another network"
+    )]
+    NoResponse(String),
+    #[error("it has sent an invalid chain spec: {0}")]
+    Invalid(String),
+    #[error(
+        "it is on the network '{name}' with the chain ID {found}, but the invitation has another ID; copy the invitation again from `quarry status` on that node"
+    )]
+    WrongId { name: String, found: ChainId },
+}
+
+#[derive(NetworkBehaviour)]
+struct Client {
+    info: info::Behaviour,
+    /// Never responds. Without it, an older node would disconnect before it rejects `info`.
+    status: request_response::Behaviour<Codec>,
+}
+
+/// Returns a valid chain spec that has the invitation's chain ID.
+pub async fn fetch_spec(
+    invitation: &Invitation,
+    network_key_file: Option<&Path>,
+) -> Result<ChainSpec, FetchError> {
+    let network_key = network_key_file.map(NetworkKey::load).transpose();
+    let network_key = network_key.map_err(NetworkError::from)?;
+    let addresses = match &invitation.route {
+        Route::Addresses { addresses, .. } => addresses.clone(),
+        Route::Name { host, port, .. } => match lookup_host((host.as_str(), *port)).await {
+            Ok(found) => found.map(socket_address).take(MAX_ADDRESSES).collect(),
+            Err(error) => return Err(FetchError::Unreachable(error.to_string())),
+        },
+    };
+    let mut reasons = Vec::new();
+    for address in addresses {
+        match request(&invitation.chain_id, address, network_key.as_ref()).await {
+            Err(FetchError::Unreachable(reason)) => reasons.push(reason),
+            Ok(spec) if spec.chain_id() != invitation.chain_id => {
+                return Err(FetchError::WrongId {
+                    found: spec.chain_id(),
+                    name: spec.name,
+                });
+            }
+            result => return result,
+        }
+    }
+    reasons.dedup();
+    Err(FetchError::Unreachable(reasons.join("; ")))
+}
+
+/// Connects with a temporary identity. The timeouts of the dial and the request end the loop.
+async fn request(
+    chain: &ChainId,
+    address: Multiaddr,
+    network_key: Option<&NetworkKey>,
+) -> Result<ChainSpec, FetchError> {
+    let (key, quic) = (Keypair::generate_ed25519(), is_quic(&address));
+    let transport = transport::build(
+        &key,
+        network_key,
+        quic,
+        Bandwidth::default(),
+        Shaper::new(quic),
+    )?;
+    let mut swarm = Swarm::new(
+        TransportTimeout::new(transport, DIAL_TIMEOUT).boxed(),
+        Client {
+            info: info::behaviour(ProtocolSupport::Outbound),
+            status: behaviour::requests(chain, Protocol::Status),
+        },
+        key.public().into(),
+        swarm::Config::with_tokio_executor(),
+    );
+    let unreachable = |error| {
+        FetchError::Unreachable(why_unreachable(&error).unwrap_or_else(|| error.to_string()))
+    };
+    swarm.dial(address).map_err(unreachable)?;
+    loop {
+        match swarm.select_next_some().await {
+            SwarmEvent::OutgoingConnectionError { error, .. } => return Err(unreachable(error)),
+            SwarmEvent::ConnectionEstablished { peer_id, .. } => {
+                swarm.behaviour_mut().info.send_request(&peer_id, ());
+            }
+            SwarmEvent::Behaviour(ClientEvent::Info(info::Event::Message {
+                message: Message::Response { response, .. },
+                ..
+            })) => return Ok(response.spec),
+            SwarmEvent::Behaviour(ClientEvent::Info(info::Event::OutboundFailure {
+                error,
+                ..
+            })) => {
+                return Err(match error {
+                    OutboundFailure::UnsupportedProtocols => FetchError::Unsupported,
+                    OutboundFailure::Io(error) if error.kind() == ErrorKind::InvalidData => {
+                        FetchError::Invalid(error.to_string())
+                    }
+                    other => FetchError::NoResponse(other.to_string()),
+                });
+            }
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn node_without_the_info_protocol_is_recognised() {
+        let (key, chain) = (Keypair::generate_ed25519(), ChainSpec::dev().chain_id());
+        let mut old = Swarm::new(
+            transport::build(&key, None, false, Bandwidth::default(), Shaper::new(false)).unwrap(),
+            Client {
+                info: info::behaviour(ProtocolSupport::Outbound),
+                status: behaviour::requests(&chain, Protocol::Status),
+            },
+            key.public().into(),
+            swarm::Config::with_tokio_executor(),
+        );
+        old.listen_on("/ip4/127.0.0.1/tcp/0".parse().unwrap())
+            .unwrap();
+        let SwarmEvent::NewListenAddr { address, .. } = old.select_next_some().await else {
+            panic!("the first event is the address");
+        };
+        tokio::spawn(old.count());
+        let result = fetch_spec(&Invitation::new(chain, &address).unwrap(), None).await;
+        assert!(matches!(result, Err(FetchError::Unsupported)), "{result:?}");
+    }
+}

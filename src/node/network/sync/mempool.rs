@@ -1,0 +1,270 @@
+//! Mempool sync (as in BIP35): decides which peers' mempools to download. It is a state machine
+//! without I/O or a clock.
+//!
+//! A transaction is gossiped once, and only its originating node rebroadcasts it. After startup,
+//! IBD or a healed partition we therefore download the mempools of a few peers, page by page. A
+//! peer is queried only once it has our tip, so that both mempools build on the same blocks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quarry_core::util::TokenBucket;
+
+use super::PeerKey;
+use crate::network::limits::mempool_quota;
+use crate::wire::MempoolCursor;
+
+/// Peers whose mempools are downloaded per [`PERIOD`]. More would mostly return duplicates.
+const PEERS_PER_PERIOD: u64 = 4;
+const PERIOD: Duration = Duration::from_secs(600);
+/// Maximum pages per download (64 MB), so that a peer cannot prolong it forever.
+const MAX_PAGES: u32 = 64;
+/// After we drop a peer's transactions, its mempool is requested once none has been dropped for
+/// this long.
+const QUIET_PERIOD: Duration = Duration::from_secs(2);
+/// Extra delay before retrying a request that timed out. An immediate retry would saturate a slow
+/// link forever.
+const TIMEOUT_BACKOFF: Duration = Duration::from_secs(150);
+
+/// Progress of the download of one peer's mempool.
+#[derive(Debug)]
+struct Download {
+    pages: u32,
+    /// The cursor of the next page to request, if any. `Some(None)` is the first page.
+    next: Option<Option<MempoolCursor>>,
+    /// Keeps our requests within the peer's quota.
+    quota: TokenBucket,
+}
+
+impl Download {
+    /// A download that starts at the first page.
+    fn new() -> Self {
+        Self {
+            pages: 0,
+            next: Some(None),
+            quota: mempool_quota().with_margin(),
+        }
+    }
+
+    /// Restarts from the first page.
+    fn restart(&mut self) {
+        self.pages = 0;
+        self.next = Some(None);
+    }
+}
+
+/// Schedules mempool downloads from peers.
+#[derive(Debug)]
+pub(crate) struct MempoolSync {
+    new_peers: TokenBucket,
+    downloads: BTreeMap<PeerKey, Download>,
+    /// Peers whose transactions we dropped, with the time of the latest drop.
+    dropped: BTreeMap<PeerKey, Duration>,
+}
+
+impl Default for MempoolSync {
+    fn default() -> Self {
+        Self {
+            new_peers: TokenBucket::new(PEERS_PER_PERIOD, PERIOD),
+            downloads: BTreeMap::new(),
+            dropped: BTreeMap::new(),
+        }
+    }
+}
+
+impl MempoolSync {
+    /// Starts over, because any peer may have transactions that we lack. Peers whose transactions we
+    /// dropped are still queried.
+    pub(crate) fn reset(&mut self) {
+        *self = Self {
+            dropped: std::mem::take(&mut self.dropped),
+            ..Self::default()
+        };
+    }
+
+    /// Forgets a disconnected peer.
+    pub(crate) fn remove_peer(&mut self, peer: PeerKey) {
+        self.downloads.remove(&peer);
+        self.dropped.remove(&peer);
+    }
+
+    /// Records that we dropped transactions from `peer`. They will not be resent, so its mempool is
+    /// downloaded regardless of [`PEERS_PER_PERIOD`].
+    pub(crate) fn on_dropped(&mut self, now: Duration, peer: PeerKey) {
+        self.dropped.insert(peer, now);
+    }
+
+    /// Downloads the mempool of `peer` as soon as it has our tip, regardless of
+    /// [`PEERS_PER_PERIOD`].
+    pub(crate) fn expedite(&mut self, peer: PeerKey) {
+        self.on_dropped(Duration::ZERO, peer);
+    }
+
+    /// Records that a request to `peer` timed out.
+    pub(crate) fn on_timeout(&mut self, now: Duration, peer: PeerKey) {
+        self.dropped.entry(peer).or_insert(now + TIMEOUT_BACKOFF);
+    }
+
+    /// Whether a download has yet to begin or to continue.
+    pub(crate) fn has_work(&self) -> bool {
+        self.downloads.is_empty()
+            || !self.dropped.is_empty()
+            || self.downloads.values().any(|it| it.next.is_some())
+    }
+
+    /// Returns the peers to query now, each with its cursor. `synced` are the peers that have our
+    /// tip. The newest peers go first, because they may come from the other side of a partition.
+    pub(crate) fn due(
+        &mut self,
+        now: Duration,
+        synced: impl Iterator<Item = PeerKey>,
+    ) -> Vec<(PeerKey, Option<MempoolCursor>)> {
+        let synced: BTreeSet<_> = synced.collect();
+        let downloads = &mut self.downloads;
+        self.dropped.retain(|peer, last| {
+            let is_over = now >= last.saturating_add(QUIET_PERIOD) && synced.contains(peer);
+            if is_over {
+                downloads
+                    .entry(*peer)
+                    .or_insert_with(Download::new)
+                    .restart();
+            }
+            !is_over
+        });
+        for peer in synced.into_iter().rev() {
+            if !self.downloads.contains_key(&peer) && self.new_peers.try_acquire(now, 1) {
+                self.downloads.insert(peer, Download::new());
+            }
+        }
+        let mut due = Vec::new();
+        for (peer, download) in self.downloads.iter_mut().rev() {
+            if download.next.is_some() && download.quota.try_acquire(now, 1) {
+                download.pages += 1;
+                due.extend(download.next.take().map(|from| (*peer, from)));
+            }
+        }
+        due
+    }
+
+    /// Records a received page, with the cursor of the following page if there is one.
+    pub(crate) fn on_page(&mut self, peer: PeerKey, next: Option<MempoolCursor>) {
+        // A pending restart takes precedence over the cursor.
+        if let Some(download) = self.downloads.get_mut(&peer)
+            && download.pages < MAX_PAGES
+            && download.next.is_none()
+        {
+            download.next = next.map(Some);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quarry_core::util::millis;
+
+    use super::*;
+    use crate::network::testing::ms;
+
+    #[test]
+    fn few_peers_are_queried_and_each_page_once() {
+        let mut sync = MempoolSync::default();
+        let synced = || (1..=8).map(PeerKey);
+        let first = sync.due(ms(0), synced());
+        assert_eq!(first, [8, 7, 6, 5].map(|peer| (PeerKey(peer), None)));
+        assert_eq!(sync.due(ms(1_000), synced()), []);
+        sync.on_page(PeerKey(7), Some([1; 32]));
+        sync.on_page(PeerKey(8), None);
+        assert_eq!(sync.due(ms(2_000), synced()), [(PeerKey(7), Some([1; 32]))]);
+        assert_eq!(sync.due(ms(3_000), synced()), []);
+        // The remaining peers are queried in the next period. A reset starts over.
+        assert_eq!(sync.due(PERIOD, synced()).len(), 4);
+        sync.reset();
+        assert_eq!(sync.due(PERIOD, synced()), first);
+        // A reconnected peer has a new key.
+        sync.remove_peer(PeerKey(8));
+        assert_eq!(
+            sync.due(ms(2 * millis(PERIOD)), [PeerKey(9)].into_iter())
+                .len(),
+            1
+        );
+    }
+
+    /// Transactions that a busy node ignores are not gossiped again.
+    #[test]
+    fn peer_is_queried_again_after_its_gossip_was_dropped() {
+        let mut sync = MempoolSync::default();
+        let synced = || [1, 2].map(PeerKey).into_iter();
+        assert_eq!(sync.due(ms(0), synced()).len(), 2);
+        sync.on_dropped(ms(5_000), PeerKey(1));
+        sync.on_dropped(ms(6_000), PeerKey(1));
+        assert_eq!(
+            sync.due(ms(7_999), synced()),
+            [],
+            "more transactions may still be dropped"
+        );
+        assert_eq!(sync.due(ms(8_000), synced()), [(PeerKey(1), None)]);
+        assert_eq!(sync.due(ms(9_000), synced()), []);
+        sync.on_dropped(ms(9_000), PeerKey(2));
+        sync.remove_peer(PeerKey(2));
+        assert!(sync.dropped.is_empty());
+    }
+
+    /// The downloads at startup use up the per-period limit, which must not delay recovery.
+    #[test]
+    fn recovery_bypasses_the_peer_limit() {
+        let mut sync = MempoolSync::default();
+        let synced = || (1..=6).map(PeerKey);
+        assert_eq!(sync.due(ms(0), synced()).len(), 4);
+        sync.on_dropped(ms(1_000), PeerKey(1));
+        sync.on_dropped(ms(1_000), PeerKey(3));
+        let due = sync.due(ms(3_000), synced());
+        assert_eq!(due, [3, 1].map(|peer| (PeerKey(peer), None)));
+    }
+
+    #[test]
+    fn reset_keeps_the_peers_whose_gossip_was_dropped() {
+        let mut sync = MempoolSync::default();
+        sync.on_dropped(ms(0), PeerKey(1));
+        sync.reset();
+        let due = sync.due(ms(2_000), (1..=6).map(PeerKey));
+        assert_eq!(due, [6, 5, 4, 3, 1].map(|peer| (PeerKey(peer), None)));
+    }
+
+    #[test]
+    fn timed_out_request_is_retried_after_a_delay() {
+        let mut sync = MempoolSync::default();
+        let synced = || [1].map(PeerKey).into_iter();
+        assert_eq!(sync.due(ms(0), synced()).len(), 1);
+        sync.on_timeout(ms(10_000), PeerKey(1));
+        assert_eq!(sync.due(ms(10_000 + millis(TIMEOUT_BACKOFF)), synced()), []);
+        assert_eq!(
+            sync.due(
+                ms(10_000 + millis(TIMEOUT_BACKOFF) + millis(QUIET_PERIOD)),
+                synced()
+            )
+            .len(),
+            1
+        );
+    }
+
+    /// A peer that always returns another cursor is cut off, and our requests stay within its
+    /// quota.
+    #[test]
+    fn endless_mempool_download_is_bounded() {
+        let mut sync = MempoolSync::default();
+        let peer = PeerKey(1);
+        let mut times = Vec::new();
+        for now in (0..600_000).step_by(500) {
+            for _ in sync.due(ms(now), [peer].into_iter()) {
+                times.push(now);
+                sync.on_page(peer, Some([1; 32]));
+            }
+        }
+        assert_eq!(times.len(), MAX_PAGES as usize);
+        let mut served = mempool_quota();
+        assert!(
+            times.iter().all(|now| served.try_acquire(ms(*now), 1)),
+            "{times:?}"
+        );
+    }
+}

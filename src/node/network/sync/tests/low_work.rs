@@ -1,0 +1,289 @@
+//! H5: floods of low-work headers (CVE-2019-25220, CVE-2024-52916).
+
+use std::sync::{Arc, OnceLock};
+
+use proptest::prelude::*;
+use quarry_core::consensus::HeaderChain;
+use quarry_core::primitives::BlockHeader;
+
+use super::node::{NOW, branch, flat, grow, steep, work};
+use super::peer::Behavior;
+use super::simulation::Simulation;
+use crate::network::sync::{HeadersPresync, PresyncError, SyncMisbehavior};
+
+/// Minimum number of headers that the attacker sends in each test.
+const FLOOD: usize = 100_000;
+
+/// A chain whose blocks each take about 8,000 hashes from height 80 on, so that a few of them have
+/// more work than a whole flood.
+fn honest() -> &'static [BlockHeader] {
+    static CHAIN: OnceLock<Vec<BlockHeader>> = OnceLock::new();
+    CHAIN.get_or_init(|| {
+        let spec = steep();
+        let mut end = HeaderChain::from_genesis(&spec);
+        let mut chain = grow(&spec, &mut end, 1, 1, 80);
+        chain.extend(grow(&spec, &mut end, 1, 10, 340));
+        chain
+    })
+}
+
+/// A single long chain with on-schedule timestamps, which keeps it at minimum difficulty.
+fn flood() -> Vec<BlockHeader> {
+    let spec = steep();
+    grow(&spec, &mut HeaderChain::from_genesis(&spec), 2, 10, FLOOD)
+}
+
+/// Runs until `peer` has sent the flood.
+fn run_flood(sim: &mut Simulation, peer: crate::network::sync::PeerKey) {
+    while sim.peers[&peer].headers_sent < FLOOD {
+        assert!(sim.now < 3_600_000, "the flood was not sent in time");
+        sim.run(sim.now + 10_000);
+    }
+}
+
+/// ```text
+/// genesis ── a1 … a400 … a420    (ours up to a400; an honest peer has all)
+///        └── x1 … x100000        (an attacker: a tenth of the work, and the claim of much more)
+/// ```
+///
+/// Covers scenario H5.
+#[test]
+fn long_low_work_chain_is_not_stored() {
+    let mut sim = Simulation::with_spec(steep());
+    sim.own(&honest()[..400]);
+    let attacker = sim.connect(1, flood(), Behavior::InflatesWork);
+    sim.connect(2, honest().to_vec(), Behavior::Honest);
+    run_flood(&mut sim, attacker);
+    assert_eq!(sim.header_count(), 420, "nothing of the flood is stored");
+    assert_eq!(sim.tip().0, 420, "honest blocks are fetched meanwhile");
+    assert!((1..=HeadersPresync::MAX_BYTES).contains(&sim.peak_presync_bytes));
+    sim.run(sim.now + 10_000);
+    assert!(
+        sim.misbehaviors
+            .contains(&(attacker, SyncMisbehavior::FalseClaim))
+    );
+    assert!(sim.misbehaviors.iter().all(|(peer, _)| *peer == attacker));
+}
+
+/// ```text
+/// genesis ── a1 … a400 … a420    (ours up to a400; an honest peer has all)
+///        ├── x1 … x2000
+///        ├── y1 … y2000          (an attacker: a new block in every response)
+///        └── …
+/// ```
+///
+/// Covers scenario H5.
+#[test]
+fn low_work_branches_are_not_stored() {
+    let mut sim = Simulation::with_spec(steep());
+    sim.own(&honest()[..400]);
+    let attacker = sim.connect(1, Vec::new(), Behavior::Branches);
+    sim.connect(2, honest().to_vec(), Behavior::Honest);
+    run_flood(&mut sim, attacker);
+    assert_eq!(sim.header_count(), 420, "nothing of the flood is stored");
+    assert_eq!(sim.tip().0, 420);
+    assert!((1..=HeadersPresync::MAX_BYTES).contains(&sim.peak_presync_bytes));
+    let misbehavior = (attacker, SyncMisbehavior::UnconnectedHeaders);
+    assert!(
+        !sim.misbehaviors.is_empty() && sim.misbehaviors.iter().all(|found| *found == misbehavior)
+    );
+}
+
+/// Attackers respond just within the stall timeout. Their presyncs must not occupy download slots.
+///
+/// Covers scenario H5.
+#[test]
+fn slow_floods_do_not_delay_honest_peers() {
+    let mut sim = Simulation::with_spec(steep());
+    sim.own(&honest()[..400]);
+    let flood = flood();
+    for key in 1..=3 {
+        let attacker = sim.connect(key, flood.clone(), Behavior::InflatesWork);
+        sim.peers.get_mut(&attacker).unwrap().delay = 1_900;
+    }
+    sim.run(10_000);
+    sim.connect(4, honest().to_vec(), Behavior::Honest);
+    sim.run(20_000);
+    assert_eq!((sim.header_count(), sim.tip().0), (420, 420));
+}
+
+/// A node with no blocks is protected by its configured minimum chain work.
+///
+/// Covers scenario H5.
+#[test]
+fn minimum_chain_work_protects_a_new_node() {
+    let mut sim = Simulation::with_spec(steep());
+    let spec = steep();
+    let mut known = HeaderChain::from_genesis(&spec);
+    for header in &honest()[..400] {
+        known.extend(&spec, header, &header.hash(), NOW).unwrap();
+    }
+    sim.minimum = known.work();
+    let line = sim.connect(1, flood(), Behavior::InflatesWork);
+    let branches = sim.connect(2, Vec::new(), Behavior::Branches);
+    run_flood(&mut sim, line);
+    assert_eq!(sim.header_count(), 0);
+    sim.connect(3, honest().to_vec(), Behavior::Honest);
+    run_flood(&mut sim, branches);
+    assert_eq!((sim.header_count(), sim.tip().0), (420, 420));
+}
+
+/// A node with no blocks and no minimum chain work must store the first branch, but further
+/// branches only if they have more work.
+///
+/// Covers scenario H5.
+#[test]
+fn new_node_stores_few_branches() {
+    let mut sim = Simulation::new();
+    let attacker = sim.connect(1, Vec::new(), Behavior::Branches);
+    run_flood(&mut sim, attacker);
+    assert!((2_000..=FLOOD / 5).contains(&sim.header_count()));
+    // The attacker withholds its blocks, so the honest chain is the sync target despite less work.
+    let chain = branch(&[], 1, 300);
+    sim.connect(2, chain.clone(), Behavior::Honest);
+    sim.run(sim.now + 120_000);
+    assert_eq!(sim.tip(), (300, chain[299].hash()));
+}
+
+/// ```text
+/// genesis ── a1 … a3000    (ours)
+///        └── b1 … b7000    (an honest peer)
+/// ```
+#[test]
+fn most_work_chain_wins_across_many_responses() {
+    let mut sim = Simulation::new();
+    sim.own(&branch(&[], 1, 3_000));
+    let heavier = branch(&[], 2, 7_000);
+    let peer = sim.connect(1, heavier.clone(), Behavior::Honest);
+    sim.run(60_000);
+    assert_eq!(sim.tip(), (7_000, heavier[6_999].hash()));
+    assert!(sim.peak_presync_bytes > 0, "the chain needed a presync");
+    // The headers needed to prove the work are sent twice, and the rest once.
+    assert_eq!(sim.peers[&peer].headers_sent, 4_000 + 7_000);
+    assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
+}
+
+/// Newly mined blocks with unknown parents must not restart a presync.
+#[test]
+fn block_announcements_do_not_restart_presync() {
+    let mut sim = Simulation::new();
+    // The last response of the presync pass is not full.
+    sim.minimum = work(4_500);
+    let chain = branch(&[], 2, 5_000);
+    let peer = sim.connect(1, chain, Behavior::Honest);
+    for _ in 0..50 {
+        sim.run(sim.now + 100);
+        sim.event(crate::network::sync::SyncEvent::UnknownParent { peer });
+    }
+    assert_eq!(sim.header_count(), 5_000);
+}
+
+/// Work proven in the presync pass must not admit different headers in the redownload.
+///
+/// Covers scenario H5.
+#[test]
+fn headers_that_differ_on_redownload_are_not_stored() {
+    let mut sim = Simulation::new();
+    sim.own(&branch(&[], 1, 3_000));
+    let theirs = branch(&[], 2, 5_000);
+    let attacker = sim.connect(1, theirs, Behavior::SwitchesChain);
+    sim.run(20_000);
+    assert_eq!(sim.header_count(), 3_000);
+    assert_eq!(sim.misbehaviors, [(attacker, SyncMisbehavior::FalseClaim)]);
+}
+
+/// Peers in IBD can be below our minimum chain work. Their tips must not count as false claims,
+/// which would get them banned within two minutes.
+#[test]
+fn honest_peers_below_minimum_work_are_not_penalized() {
+    let mut sim = Simulation::new();
+    sim.minimum = work(4_500);
+    let mut chain = branch(&[], 1, 2_000);
+    let peer = sim.connect(1, chain.clone(), Behavior::Honest);
+    let send_status = |sim: &mut Simulation, chain: &[BlockHeader]| {
+        let sender = sim.peers.get_mut(&peer).unwrap();
+        sender.chain = chain.to_vec();
+        let status = sender.status(&flat());
+        sim.event(crate::network::sync::SyncEvent::PeerStatus { peer, status });
+        sim.run(sim.now + 10_000);
+    };
+    for _ in 0..12 {
+        chain.extend(branch(&chain, 1, 10));
+        send_status(&mut sim, &chain);
+    }
+    assert!(sim.misbehaviors.is_empty(), "{:?}", sim.misbehaviors);
+    assert_eq!(sim.header_count(), 0);
+    let sent = sim.peers[&peer].headers_sent;
+    assert!(sent < 4 * chain.len(), "{sent} headers for as many tips");
+    chain.extend(branch(&chain, 1, 3_000));
+    for _ in 0..12 {
+        send_status(&mut sim, &chain);
+    }
+    assert_eq!(sim.tip().0, 5_120);
+}
+
+fn long() -> &'static [BlockHeader] {
+    static CHAIN: OnceLock<Vec<BlockHeader>> = OnceLock::new();
+    CHAIN.get_or_init(|| branch(&[], 5, 9_000))
+}
+
+fn presync(min_work: usize, salt: [u8; 32]) -> HeadersPresync {
+    let spec = flat();
+    let start = HeaderChain::from_genesis(&spec);
+    HeadersPresync::new(Arc::new(spec), salt, work(min_work as u64), start)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(24))]
+
+    // For any response size, presync releases nothing and redownload releases each header once.
+    #[test]
+    fn honest_chain_passes_presync_intact(min_work in 0..8_000_usize, salt: [u8; 32], size in 1..2_500_usize) {
+        let mut presync = presync(min_work, salt);
+        let mut stored = Vec::new();
+        for _pass in 0..2 {
+            let mut sent = 0;
+            while !presync.is_done() {
+                let response = &long()[sent..(sent + size).min(long().len())];
+                stored.extend(presync.process(response, NOW).unwrap());
+                prop_assert!(presync.bytes() <= HeadersPresync::MAX_BYTES);
+                sent += response.len();
+                if presync.height() == 0 {
+                    break;
+                }
+            }
+        }
+        prop_assert!(presync.is_done());
+        prop_assert!(stored.len() > min_work);
+        prop_assert_eq!(&stored[..], &long()[..stored.len()]);
+    }
+
+    // Wherever the redownloaded chain forks, only headers from the presync pass are released.
+    /// Covers scenario H5.
+    #[test]
+    fn only_presynced_headers_are_released(fork in 0..6_000_usize, salt: [u8; 32]) {
+        let mut presync = presync(6_500, salt);
+        for response in long().chunks(2_000) {
+            presync.process(response, NOW).unwrap();
+            if presync.height() == 0 {
+                break;
+            }
+        }
+        let mut other = long()[..fork].to_vec();
+        other.extend(branch(&long()[..fork], 6, 9_000 - fork));
+        let mut stored = Vec::new();
+        let mut rejected = false;
+        for response in other.chunks(2_000) {
+            match presync.process(response, NOW) {
+                Ok(released) => stored.extend(released),
+                Err(error) => {
+                    prop_assert_eq!(error, PresyncError::OtherChain);
+                    rejected = true;
+                    break;
+                }
+            }
+        }
+        prop_assert!(rejected && stored.len() <= fork);
+        prop_assert_eq!(&stored[..], &long()[..stored.len()]);
+    }
+}

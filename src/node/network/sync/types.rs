@@ -1,0 +1,346 @@
+//! The events, actions and data types of the sync state machine.
+
+use std::sync::Arc;
+
+use quarry_core::primitives::{Block, BlockHash, BlockHeader, Work};
+
+use super::downloads::BlocksResponse;
+use super::presync::HeadersPresync;
+
+/// Identifies a connected peer. Keys are never reused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PeerKey(pub u64);
+
+/// Links a request action to the event that completes it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct RequestId(pub u64);
+
+/// The best chain that a peer claims to have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PeerStatus {
+    /// Hash of the tip.
+    pub best_hash: BlockHash,
+    /// Height of the tip.
+    pub best_height: u32,
+    /// Total chain work at the tip.
+    pub work: Work,
+}
+
+/// The chains that could be chosen as the sync target.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CandidateTips {
+    /// Sorted, deduplicated tips that connected peers have claimed or proven, excluding peers that
+    /// withhold blocks.
+    pub had: Vec<BlockHash>,
+    /// Sorted hashes of blocks that no peer delivers. A chain whose first missing block is in this
+    /// list is not chosen as the sync target.
+    pub stuck: Vec<BlockHash>,
+}
+
+impl CandidateTips {
+    /// Whether a chain is excluded because no peer delivers its first missing block.
+    pub fn is_unavailable(&self, first_missing: impl FnOnce() -> Option<BlockHash>) -> bool {
+        // The list is usually empty, which avoids the chain lookup.
+        !self.stuck.is_empty() && first_missing().is_some_and(|hash| self.stuck.contains(&hash))
+    }
+}
+
+/// A snapshot of the local chain state, as input to sync.
+#[derive(Debug, Clone)]
+pub struct ChainSnapshot {
+    /// Sequence number. A snapshot older than the latest one received is ignored.
+    pub stamp: u64,
+    /// Height of the active tip.
+    pub tip_height: u32,
+    /// Hash of the best known header whose chain is not known to be invalid.
+    pub best_header: BlockHash,
+    /// Height of the best header.
+    pub best_header_height: u32,
+    /// Chain work of the best header.
+    pub best_header_work: Work,
+    /// Tip of the sync target: our own tip, or the available entry of [`CandidateTips::had`] with
+    /// the most work if that is more. The best header can have more work still, if the peer that
+    /// sent it has disconnected.
+    pub goal: BlockHash,
+    /// Height of the sync target.
+    pub goal_height: u32,
+    /// Chain work of the sync target.
+    pub goal_work: Work,
+    /// Block locator for headers requests, newest first.
+    pub locator: Vec<BlockHash>,
+    /// Height and hash of the first missing blocks of the sync target, in chain order.
+    pub missing: Vec<(u32, BlockHash)>,
+}
+
+/// An input to the sync state machine.
+#[derive(Debug)]
+pub(crate) enum SyncEvent {
+    /// A peer sent its status, in the handshake or a poll.
+    PeerStatus {
+        /// The peer.
+        peer: PeerKey,
+        /// The chain that the peer claims.
+        status: PeerStatus,
+    },
+    /// A peer sent or referenced a header that we know to be valid, so it should have the chain up
+    /// to it. This can differ from its latest status. A peer that only relayed the header may lack
+    /// the blocks.
+    PeerHas {
+        /// The peer.
+        peer: PeerKey,
+        /// The chain ending at that header.
+        status: PeerStatus,
+    },
+    /// A peer disconnected. Its requests need no failure events.
+    PeerGone {
+        /// The peer.
+        peer: PeerKey,
+    },
+    /// A new snapshot of the local chain.
+    Snapshot(ChainSnapshot),
+    /// A peer sent a block or header with an unknown parent, or one that we dropped under load.
+    UnknownParent {
+        /// The peer.
+        peer: PeerKey,
+    },
+    /// A headers response arrived.
+    HeadersReceived {
+        /// The completed request.
+        request: RequestId,
+        /// The headers, up to the protocol's limit.
+        headers: Vec<BlockHeader>,
+    },
+    /// A blocks response arrived.
+    BlocksReceived {
+        /// The completed request.
+        request: RequestId,
+        /// The blocks that the peer sent.
+        response: BlocksResponse,
+    },
+    /// A request failed.
+    RequestFailed {
+        /// The failed request.
+        request: RequestId,
+        /// The kind of failure.
+        failure: RequestFailure,
+    },
+    /// Header validation has finished.
+    HeadersValidated {
+        /// The peer that sent the headers.
+        peer: PeerKey,
+        /// The validation result.
+        result: HeadersValidationResult,
+        /// Presync state to use with the next response, if the chain has not been fully verified.
+        presync: Option<Box<HeadersPresync>>,
+        /// The chain that the stored headers prove the peer to have.
+        has: Option<PeerStatus>,
+        /// The chain state after validation.
+        snapshot: ChainSnapshot,
+    },
+    /// Block validation has finished, with a result for each block up to the first failure.
+    BlocksValidated {
+        /// The validation results by block hash.
+        results: Vec<(BlockHash, BlockValidationResult)>,
+        /// The chain state after validation.
+        snapshot: ChainSnapshot,
+    },
+}
+
+/// The reason that a request failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RequestFailure {
+    /// No response arrived within the protocol's timeout.
+    Timeout,
+    /// The peer rate-limited the request. This is not misbehavior.
+    RateLimited,
+    /// The response violates the schema or a size limit.
+    Malformed,
+    /// The connection or stream failed.
+    Broken,
+}
+
+/// The result of validating a batch of headers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HeadersValidationResult {
+    /// The headers are valid. They have been stored, unless they are in presync.
+    Accepted,
+    /// The parent of the first header is unknown.
+    Unconnected,
+    /// A header violates a consensus rule.
+    Invalid,
+    /// The redownloaded headers differ from those of the presync pass, or the chain is too long.
+    OtherChain,
+    /// The headers descend from a block marked invalid. This is not misbehavior, because the
+    /// operator may have invalidated a block that other nodes accept.
+    OnInvalid,
+    /// A header's timestamp is too far in the future; it may become valid later.
+    Future,
+    /// Validation failed for a local reason.
+    OurFault,
+}
+
+/// The result of validating a block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BlockValidationResult {
+    /// The block was stored or already known.
+    Accepted,
+    /// The block or one of its ancestors violates a consensus rule.
+    Invalid,
+    /// The transactions do not match the header's merkle root.
+    Mutated,
+    /// The parent block is unknown.
+    UnknownParent,
+    /// The timestamp is too far in the future; the block may become valid later.
+    Future,
+    /// Validation failed for a local reason.
+    OurFault,
+}
+
+/// An action that the caller must perform.
+#[derive(Debug)]
+pub(crate) enum SyncAction {
+    /// Request headers from a peer.
+    RequestHeaders {
+        /// The peer.
+        peer: PeerKey,
+        /// The ID to use in the response or failure event.
+        request: RequestId,
+        /// The block locator.
+        locator: Vec<BlockHash>,
+    },
+    /// Request blocks from a peer.
+    RequestBlocks {
+        /// The peer.
+        peer: PeerKey,
+        /// The ID to use in the response or failure event.
+        request: RequestId,
+        /// The block hashes, in chain order.
+        hashes: Vec<BlockHash>,
+    },
+    /// Validate headers and store those with enough proven work (see
+    /// [`check_work`](super::check_work)).
+    ValidateHeaders {
+        /// The peer that sent the headers.
+        peer: PeerKey,
+        /// A non-empty, contiguous sequence of headers.
+        headers: Vec<BlockHeader>,
+        /// The chain work that must be exceeded: the greater of the sync target's work and that of
+        /// the peer's earlier headers.
+        min_work: Work,
+        /// Presync state from earlier responses for the same chain, if any.
+        presync: Option<Box<HeadersPresync>>,
+    },
+    /// Submit blocks to the chain in order, after the blocks of all earlier actions.
+    ValidateBlocks {
+        /// The blocks, in chain order.
+        blocks: Vec<Arc<Block>>,
+        /// Whether more blocks will follow, so that the chain can batch its writes.
+        more: bool,
+    },
+    /// Penalize a peer.
+    Misbehaved {
+        /// The peer.
+        peer: PeerKey,
+        /// The violation.
+        misbehavior: SyncMisbehavior,
+    },
+}
+
+/// A protocol violation detected during sync.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SyncMisbehavior {
+    /// A request timed out.
+    Silent,
+    /// The peer claims more work than its headers prove.
+    FalseClaim,
+    /// The headers in a response are not contiguous.
+    DiscontinuousHeaders,
+    /// The peer repeatedly sent headers that do not connect to our locator.
+    UnconnectedHeaders,
+    /// A header violates a consensus rule.
+    InvalidHeaders,
+    /// The peer sent a block that we did not request.
+    UnsolicitedBlock,
+    /// A block's transactions do not match its header.
+    MutatedBlock,
+    /// A block violates a consensus rule.
+    InvalidBlock,
+    /// A response violates the schema or a size limit.
+    Malformed,
+}
+
+/// A node more than this many blocks behind is in IBD. A few blocks in transit must not pause
+/// mining.
+const IBD_THRESHOLD: u32 = 6;
+
+/// The progress of chain sync.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SyncState {
+    /// No peer has completed the status handshake.
+    Alone,
+    /// Headers are being downloaded.
+    Headers {
+        /// Height of our best header.
+        height: u32,
+        /// The highest tip claimed by a peer.
+        target: u32,
+    },
+    /// Blocks are being downloaded: a peer that has them is connected, and download started or
+    /// progressed within the last 15 s.
+    Blocks {
+        /// Height of our tip.
+        height: u32,
+        /// Height of the sync target.
+        target: u32,
+    },
+    /// No peer is known to deliver a better chain. Headers with more work may exist whose blocks
+    /// are unavailable.
+    Synced {
+        /// Height of our tip.
+        height: u32,
+    },
+}
+
+impl SyncState {
+    /// Whether the node is in initial block download: it is downloading many blocks for validated
+    /// headers, so mining on its tip would only create forks. Unproven claims do not count.
+    pub const fn is_initial_block_download(&self) -> bool {
+        matches!(self, Self::Blocks { .. }) && self.is_behind()
+    }
+
+    /// Like [`Self::is_initial_block_download`], but also true if a peer merely claims to be far
+    /// ahead.
+    pub const fn is_behind(&self) -> bool {
+        match self {
+            Self::Blocks { height, target } | Self::Headers { height, target } => {
+                target.saturating_sub(*height) > IBD_THRESHOLD
+            }
+            Self::Alone | Self::Synced { .. } => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ibd_requires_validated_headers() {
+        let (height, target) = (10, 10 + IBD_THRESHOLD);
+        let more = target + 1;
+        assert!(!SyncState::Blocks { height, target }.is_initial_block_download());
+        let far = SyncState::Blocks {
+            height,
+            target: more,
+        };
+        assert!(far.is_initial_block_download());
+        let claimed = SyncState::Headers {
+            height,
+            target: u32::MAX,
+        };
+        assert!(!claimed.is_initial_block_download());
+        assert!(!SyncState::Alone.is_initial_block_download());
+        // The state machine also reports `Synced` when the blocks for known headers are withheld.
+        assert!(!SyncState::Synced { height }.is_initial_block_download());
+    }
+}

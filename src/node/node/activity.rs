@@ -1,0 +1,253 @@
+//! Collects what the operator of a node wants to know: peers, blocks, own payments and reorgs.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+
+use quarry_core::primitives::{Amount, BlockHash, PubkeyHash, Transaction, Txid};
+use tokio::sync::broadcast::Receiver;
+use tokio::task::block_in_place;
+use tokio_util::sync::CancellationToken;
+
+use super::event_logger::Notice;
+use super::running::NodeView;
+use crate::events::{ChainEvent, Entry, Event, EventReader, MempoolEvent, RemovalReason};
+use crate::wallet_service::{Payment, PaymentKind};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum Activity {
+    /// A peer has connected or disconnected. `name` has the end of its ID, and its IP address.
+    Peer {
+        name: String,
+        has_joined: bool,
+    },
+    /// A block was connected. `reward` is what it pays to the operator.
+    Block {
+        height: u32,
+        is_mined_here: bool,
+        reward: Amount,
+    },
+    Payment(Payment, PaymentState),
+    Reorg(Reorg),
+    /// Events came faster than they were read.
+    Skipped,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum PaymentState {
+    Unconfirmed,
+    /// In the block at this height.
+    Confirmed(u32),
+    Replaced,
+    /// Removed from the mempool for any other reason.
+    Dropped,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub struct Reorg {
+    pub fork_height: u32,
+    pub disconnected: u32,
+    /// Whether the old chain was marked invalid, rather than overtaken.
+    pub is_invalidated: bool,
+    /// The operator's rewards and payments that the active chain lacks.
+    pub lost: Vec<Payment>,
+}
+
+/// Follows a node from its creation on. It needs a multi-threaded runtime.
+pub struct ActivityWatch {
+    node: NodeView,
+    payout: Option<PubkeyHash>,
+    /// A subscription keeps blocks in memory until it reads them, so only a terminal has one.
+    events: Option<EventReader>,
+    notices: Receiver<Notice>,
+    /// The names of the connected peers, by peer ID.
+    peers: BTreeMap<String, String>,
+    /// The latest block that this node has mined.
+    mined: Option<BlockHash>,
+    /// The operator's payments in the mempool.
+    unconfirmed: HashMap<Txid, Payment>,
+}
+
+impl ActivityWatch {
+    pub(super) fn new(node: NodeView, payout: Option<PubkeyHash>, is_polled: bool) -> Self {
+        Self {
+            events: is_polled.then(|| node.chain.subscribe()),
+            notices: node.notices(),
+            node,
+            payout,
+            peers: BTreeMap::new(),
+            mined: None,
+            unconfirmed: HashMap::new(),
+        }
+    }
+
+    /// Waits for a reorg. Returns `None` once the node stops.
+    pub async fn next_reorg(&mut self, stop: &CancellationToken) -> Option<Reorg> {
+        loop {
+            // The channel stays open while `self.node` exists, so an error means skipped reorgs.
+            if let Ok(notice) = stop.run_until_cancelled(self.notices.recv()).await? {
+                let Notice::Reorg {
+                    fork_height,
+                    old_tip,
+                    ..
+                } = notice;
+                return block_in_place(|| self.reorg(fork_height, old_tip, stop));
+            }
+        }
+    }
+
+    /// Returns what has happened since the last call.
+    pub async fn poll(&mut self, stop: &CancellationToken) -> Vec<Activity> {
+        let mut found = self.peer_changes().await;
+        block_in_place(|| self.read_events(&mut found, stop));
+        found
+    }
+
+    async fn peer_changes(&mut self) -> Vec<Activity> {
+        let peers = self.node.network().peers().await.into_iter().map(|peer| {
+            let end = &peer.peer_id[peer.peer_id.len().saturating_sub(6)..];
+            // The multiaddr starts with /ip4/IP or /ip6/IP.
+            let at = peer.address.split('/').nth(2).unwrap_or_default();
+            let name = format!("…{end} at {at}");
+            (peer.peer_id, name)
+        });
+        let before = std::mem::replace(&mut self.peers, peers.collect());
+        let mut found = Vec::new();
+        for (with, without, has_joined) in
+            [(&before, &self.peers, false), (&self.peers, &before, true)]
+        {
+            let changed = with.iter().filter(|(id, _)| !without.contains_key(*id));
+            found.extend(changed.map(|(_, name)| Activity::Peer {
+                name: name.clone(),
+                has_joined,
+            }));
+        }
+        found
+    }
+
+    fn read_events(&mut self, found: &mut Vec<Activity>, stop: &CancellationToken) {
+        let Some(reader) = &mut self.events else {
+            return;
+        };
+        let end = self.node.chain.events().next_number();
+        let mut mined: HashSet<_> = self.mined.into_iter().collect();
+        let mut events: Vec<Arc<Event>> = Vec::new();
+        while reader.position() < end
+            && let Some(entry) = reader.try_next_entry()
+        {
+            match entry {
+                Ok((_, Entry::Event(event, _))) => events.push(event),
+                Ok((_, Entry::BlockSeen(seen))) if seen.mined => {
+                    mined.insert(*self.mined.insert(seen.hash));
+                }
+                Ok((_, Entry::BlockSeen(_))) => {}
+                Ok((_, Entry::Released(..))) | Err(_) => {
+                    self.unconfirmed.clear();
+                    found.push(Activity::Skipped);
+                }
+            }
+        }
+        // One call for all events, because each call locks the wallets.
+        let all = events.iter().flat_map(|event| transactions(event));
+        let mut payments = self.payments(all).into_iter();
+        for event in &events {
+            let payments = payments.by_ref().take(transactions(event).len()).flatten();
+            match &**event {
+                Event::Chain(ChainEvent::Connected { hash, height, .. }) => {
+                    let (rewards, others): (Vec<_>, Vec<_>) =
+                        payments.partition(|it| it.kind == PaymentKind::Reward);
+                    found.push(Activity::Block {
+                        height: *height,
+                        is_mined_here: mined.contains(hash),
+                        reward: rewards.first().map_or(Amount::ZERO, |it| it.amount),
+                    });
+                    let state = PaymentState::Confirmed(*height);
+                    found.extend(others.into_iter().map(|it| Activity::Payment(it, state)));
+                }
+                Event::Mempool(MempoolEvent::Added { .. }) => {
+                    for payment in payments {
+                        self.unconfirmed.insert(payment.txid, payment);
+                        found.push(Activity::Payment(payment, PaymentState::Unconfirmed));
+                    }
+                }
+                Event::Mempool(MempoolEvent::Removed { txid, reason }) => {
+                    let payment = self.unconfirmed.remove(txid);
+                    let state = match reason {
+                        RemovalReason::Confirmed => continue,
+                        RemovalReason::Replaced | RemovalReason::Conflict => PaymentState::Replaced,
+                        RemovalReason::Evicted | RemovalReason::Expired | RemovalReason::Reorg => {
+                            PaymentState::Dropped
+                        }
+                    };
+                    found.extend(payment.map(|it| Activity::Payment(it, state)));
+                }
+                Event::Chain(ChainEvent::Reorg {
+                    fork_height,
+                    old_tip,
+                    ..
+                }) => {
+                    found.extend(
+                        self.reorg(*fork_height, *old_tip, stop)
+                            .map(Activity::Reorg),
+                    );
+                }
+                Event::Chain(_) | Event::Peer(_) => {}
+            }
+        }
+    }
+
+    fn payments<'a>(
+        &self,
+        transactions: impl Iterator<Item = &'a Transaction>,
+    ) -> Vec<Option<Payment>> {
+        let coin_type = self.node.chain.reader().spec().coin_type;
+        let transactions: Vec<_> = transactions.collect();
+        self.node
+            .wallets
+            .payments(coin_type, self.payout, &transactions)
+    }
+
+    /// Reads the disconnected blocks. Returns `None` if the node stops or its database fails.
+    fn reorg(
+        &self,
+        fork_height: u32,
+        old_tip: BlockHash,
+        stop: &CancellationToken,
+    ) -> Option<Reorg> {
+        let reader = self.node.chain.reader();
+        let old = reader.header_info(&old_tip)?;
+        let disconnected = old.height - fork_height;
+        let has_addresses = self.payout.is_some() || !self.node.wallets.names().is_empty();
+        let (mut hash, mut lost) = (old_tip, Vec::new());
+        for _ in (0..disconnected).take_while(|_| has_addresses) {
+            let block = reader.block(&hash).ok()?.filter(|_| !stop.is_cancelled())?;
+            for payment in self
+                .payments(block.transactions.iter())
+                .into_iter()
+                .flatten()
+            {
+                if reader.transaction(&payment.txid).ok()?.is_none() {
+                    lost.push(payment);
+                }
+            }
+            hash = block.header.prev_block;
+        }
+        Some(Reorg {
+            fork_height,
+            disconnected,
+            is_invalidated: old.is_invalid,
+            lost,
+        })
+    }
+}
+
+/// The transactions that an event adds to the chain or to the mempool.
+fn transactions(event: &Event) -> &[Transaction] {
+    match event {
+        Event::Chain(ChainEvent::Connected { block, .. }) => &block.transactions,
+        Event::Mempool(MempoolEvent::Added { tx, .. }) => std::slice::from_ref(tx),
+        _ => &[],
+    }
+}

@@ -1,0 +1,125 @@
+//! Deletes the chains and wallets of a data directory, and nothing else.
+//!
+//! A name proves nothing, because the directory may be another program's. A chain or a wallet is
+//! recognised by its content, and no symbolic link is followed.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::reindex::BACKUP_PREFIX;
+use super::{DataDir, NetworkDir};
+use crate::wallet::{files_of_wallet, wallets_dir};
+use crate::wallet_service;
+
+/// What a node writes in the directory of a network, besides its database and backups of that.
+const NETWORK_ENTRIES: [&str; 14] = [
+    "db.rebuild",
+    "db.salvage",
+    "db.verify",
+    "index",
+    wallet_service::INDEX_DIRECTORY,
+    "snapshots",
+    ".cookie",
+    "node.json",
+    "node.key",
+    "node.log",
+    "peers.json",
+    "peers.json.damaged",
+    "mempool.dat",
+    "fees.dat",
+];
+
+impl DataDir {
+    /// Returns true if the directory has a valid chain spec, which only Quarry writes.
+    #[doc(hidden)]
+    pub fn has_own_spec(&self) -> bool {
+        let spec = self.spec_file().symlink_metadata();
+        spec.is_ok_and(|spec| spec.is_file()) && self.chain(None).is_ok()
+    }
+
+    /// Deletes the chains that `is_selected` accepts, and returns true if no chain remains. `extra`
+    /// names the caller's own files beside each database. No node may be running here.
+    #[doc(hidden)]
+    pub fn erase_chains(
+        &self,
+        extra: &[&str],
+        is_selected: impl Fn(&NetworkDir) -> bool,
+    ) -> io::Result<bool> {
+        let has_own_spec = self.has_own_spec();
+        let is_chain = |network: &NetworkDir| {
+            // A corrupt database cannot show its spec.
+            let is_corrupt_chain =
+                || has_own_spec && network.has_chain() && network.path().join("node.key").exists();
+            is_directory(network.path()) && (is_corrupt_chain() || network.stored_spec().is_ok())
+        };
+        let networks = entries(self.path())?.into_iter().map(NetworkDir);
+        let (selected, kept): (Vec<_>, Vec<_>) = networks.filter(is_chain).partition(is_selected);
+        for network in &selected {
+            erase_network(network, extra)?;
+        }
+        Ok(kept.is_empty())
+    }
+
+    /// Deletes the wallets, which all chains of the directory share.
+    #[doc(hidden)]
+    pub fn erase_wallets(&self) -> io::Result<()> {
+        let named = wallets_dir(self.path());
+        let mut wallets = files_of_wallet(&self.wallet_file());
+        let in_named = entries(&named)?;
+        wallets.extend(in_named.iter().flat_map(|path| files_of_wallet(path)));
+        if self.has_own_spec() {
+            wallets.push(self.path().join("startup-wallets.json"));
+        }
+        wallets.iter().try_for_each(|path| remove(path))?;
+        remove_if_empty(&named);
+        Ok(())
+    }
+}
+
+fn erase_network(network: &NetworkDir, extra: &[&str]) -> io::Result<()> {
+    for path in entries(network.path())? {
+        let name = path.file_name().and_then(|name| name.to_str());
+        let name = name.unwrap_or_default();
+        if NETWORK_ENTRIES.contains(&name)
+            || extra.contains(&name)
+            || name.starts_with(BACKUP_PREFIX)
+        {
+            remove(&path)?;
+        }
+    }
+    // The database identifies the directory, so it is deleted last.
+    remove(&network.database())?;
+    remove_if_empty(network.path());
+    Ok(())
+}
+
+/// Returns true for a directory, and false for a link to one.
+pub(super) fn is_directory(path: &Path) -> bool {
+    path.symlink_metadata().is_ok_and(|found| found.is_dir())
+}
+
+/// Lists a directory. A link or a file has no entries.
+fn entries(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    if !is_directory(dir) {
+        return Ok(Vec::new());
+    }
+    fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect()
+}
+
+fn remove(path: &Path) -> io::Result<()> {
+    let removed = if is_directory(path) {
+        fs::remove_dir_all(path)
+    } else {
+        fs::remove_file(path)
+    };
+    match removed {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
+}
+
+fn remove_if_empty(dir: &Path) {
+    // This fails for a directory that has the user's files, which is the intended result.
+    let _ = fs::remove_dir(dir);
+}

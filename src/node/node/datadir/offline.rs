@@ -1,0 +1,299 @@
+//! Direct access to the chain database, for commands that run without a node.
+//!
+//! The database stays locked while it is open, so no node can start. [`OfflineChain::close`]
+//! flushes it and reports errors. Dropping it loses nothing either, since every change is written
+//! as one atomic batch.
+
+use std::sync::atomic::AtomicBool;
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{Block, BlockHash, Coin, OutPoint, PubkeyHash, Transaction};
+
+use super::NetworkDir;
+use super::open::{self, OpenError};
+use super::reindex::{self, RebuildError};
+use crate::chain::{
+    Audit, BlockAccepted, ChainError, ChainHandle, ChainOptions, ChainReader, ChainWriter,
+    PendingBlockResult, PreparedBlock, Revalidation, SettableClock, SubmitError, Tip,
+    WriterFailure,
+};
+use crate::mempool::{self, MempoolError, Policy, RejectError, TxSource};
+use crate::miner::{self, GenerateError, GenerateOptions};
+use crate::node::mock_time;
+use crate::storage::StorageError;
+
+/// An open chain database. Dropping it stops and joins the chain writer thread, because the process
+/// must not exit while RocksDB is open.
+pub struct OfflineChain {
+    /// `None` once the chain is closed.
+    open: Option<(ChainHandle, ChainWriter)>,
+    time: SettableClock,
+}
+
+/// The result of submitting a block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Submitted {
+    /// The block was accepted, on the active chain or on a side branch.
+    New,
+    /// The block was already stored.
+    Known,
+    /// The block's parent is unknown.
+    NoParent,
+}
+
+/// A transaction could not be mined into a block.
+#[derive(Debug, thiserror::Error)]
+pub enum MineError {
+    /// Mempool validation rejected the transaction.
+    #[error("the transaction was rejected: {0}")]
+    Refused(RejectError),
+    /// Generating the block failed.
+    #[error("cannot mine a block: {0}")]
+    Mining(GenerateError),
+    /// The temporary mempool failed to start or stop, or the miner returned no block.
+    #[error("{0}")]
+    Internal(String),
+}
+
+/// Revalidating the chain failed.
+#[derive(Debug, thiserror::Error)]
+pub enum RevalidateError {
+    /// Reading the chain or writing the scratch database failed.
+    #[error(transparent)]
+    Chain(#[from] ChainError),
+    /// The scratch directory cannot be removed, or there is not enough disk space for it.
+    #[error(transparent)]
+    Scratch(#[from] RebuildError),
+}
+
+/// A handle for the validation result of a submitted block.
+#[derive(Debug)]
+pub struct PendingBlock(PendingBlockResult);
+
+impl PendingBlock {
+    /// Blocks until the chain writer has processed the block.
+    ///
+    /// # Errors
+    /// The reason for rejection. An unknown parent is reported as [`Submitted::NoParent`] instead.
+    pub fn wait(self) -> Result<Submitted, SubmitError> {
+        match self.0.wait_blocking() {
+            Ok(BlockAccepted::NewTip { .. } | BlockAccepted::SideBranch { .. }) => {
+                Ok(Submitted::New)
+            }
+            Ok(BlockAccepted::AlreadyKnown) => Ok(Submitted::Known),
+            Err(SubmitError::UnknownParent(_)) => Ok(Submitted::NoParent),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl OfflineChain {
+    /// Opens the chain database of a network, and creates it if necessary.
+    ///
+    /// # Errors
+    /// [`OpenError`].
+    pub fn open(dir: &NetworkDir, spec: &ChainSpec) -> Result<Self, OpenError> {
+        let time = SettableClock::default();
+        let options = ChainOptions {
+            clock: time.clock(),
+            ..ChainOptions::default()
+        };
+        let open = open::open(dir, spec, options)?;
+        mock_time::resume(&time, open.0.reader());
+        Ok(Self {
+            open: Some(open),
+            time,
+        })
+    }
+
+    /// Returns the mock time that a chain from the future needs, or 0 for the system clock.
+    #[doc(hidden)]
+    pub fn mock_time(&self) -> u64 {
+        self.time.mock_time()
+    }
+
+    fn chain(&self) -> &ChainHandle {
+        let (chain, _) = self
+            .open
+            .as_ref()
+            .expect("the chain stays open until close or drop");
+        chain
+    }
+
+    /// Read access to the chain.
+    #[doc(hidden)]
+    pub fn reader(&self) -> &ChainReader {
+        self.chain().reader()
+    }
+
+    /// Returns the tip of the active chain.
+    pub fn tip(&self) -> Tip {
+        self.reader().tip()
+    }
+
+    /// Returns the hash of the active chain's block at `height`.
+    pub fn hash_at(&self, height: u32) -> Option<BlockHash> {
+        self.reader().hash_at(height)
+    }
+
+    /// Returns a stored block.
+    ///
+    /// # Errors
+    /// A database read error.
+    pub fn block(&self, hash: &BlockHash) -> Result<Option<Block>, StorageError> {
+        self.reader().block(hash)
+    }
+
+    /// Returns a stored block in serialized form.
+    ///
+    /// # Errors
+    /// A database read error.
+    pub fn raw_block(&self, hash: &BlockHash) -> Result<Option<Vec<u8>>, StorageError> {
+        self.reader().raw_block(hash)
+    }
+
+    /// Returns the UTXOs of an address.
+    ///
+    /// # Errors
+    /// A database read error.
+    pub fn address_coins(&self, hash: &PubkeyHash) -> Result<Vec<(OutPoint, Coin)>, StorageError> {
+        self.reader().address_coins(hash)
+    }
+
+    /// Returns true if an address has ever received coins on the active chain.
+    ///
+    /// # Errors
+    /// A database read error.
+    pub fn is_used(&self, hash: &PubkeyHash) -> Result<bool, StorageError> {
+        self.reader().has_history(hash)
+    }
+
+    /// Returns true if the block's header is in the block index.
+    pub fn has_header(&self, hash: &BlockHash) -> bool {
+        self.reader().header_info(hash).is_some()
+    }
+
+    /// Queues a block for validation without waiting for the result. Blocks are processed in order.
+    ///
+    /// # Errors
+    /// Fails if the chain writer has stopped.
+    pub fn send(&self, block: PreparedBlock) -> Result<PendingBlock, SubmitError> {
+        self.chain().send_block_blocking(block).map(PendingBlock)
+    }
+
+    /// Compares the stored UTXO set and indexes with values recomputed from the blocks. `progress`
+    /// receives the height after each block.
+    ///
+    /// # Errors
+    /// A database read error.
+    pub fn audit(&self, progress: &mut dyn FnMut(u32)) -> Result<Audit, StorageError> {
+        self.reader().audit(progress)
+    }
+
+    /// Revalidates the active chain in a scratch database inside the network directory, and
+    /// compares the result with the stored data. `progress` receives the numbers of finished and
+    /// total blocks.
+    ///
+    /// # Errors
+    /// A database or file system error, or too little disk space for the scratch database.
+    pub fn revalidate(
+        &self,
+        dir: &NetworkDir,
+        progress: &mut dyn FnMut(u64, u64),
+    ) -> Result<Revalidation, RevalidateError> {
+        let scratch = dir.scratch();
+        // Remove the scratch database of an interrupted run.
+        reindex::remove_all(&scratch)?;
+        reindex::check_space(dir, &scratch)?;
+        let mut report = |done, total| {
+            progress(done, total);
+            true
+        };
+        let result = self.reader().revalidate(&scratch, &mut report);
+        reindex::remove_all(&scratch)?;
+        Ok(result?.expect("the progress callback never cancels"))
+    }
+
+    /// Mines one block that contains `tx` and pays its reward to `payout`.
+    ///
+    /// # Errors
+    /// [`MineError`]. The chain is unchanged.
+    pub fn mine_transaction(
+        &self,
+        tx: Transaction,
+        payout: PubkeyHash,
+    ) -> Result<BlockHash, MineError> {
+        let internal = |error: &dyn std::fmt::Display| MineError::Internal(error.to_string());
+        let clock = self.time.clock();
+        let (mempool, task) =
+            mempool::spawn(self.chain().clone(), Policy::default(), clock.clone())
+                .map_err(|error| internal(&error))?;
+        let mined = mempool
+            .submit_blocking(tx, TxSource::Local)
+            .map_err(MineError::Refused)
+            .and_then(|_| {
+                let never = AtomicBool::new(false);
+                miner::generate_blocking(self.chain(), Some(&mempool), payout, 1, &clock, &never)
+                    .map_err(MineError::Mining)
+            });
+        mempool.stop_blocking();
+        match task.join() {
+            // The mempool's database error explains why mining failed.
+            Err(MempoolError::Storage(reason)) if mined.is_err() => {
+                return Err(MineError::Refused(RejectError::Storage(reason)));
+            }
+            joined => joined.map_err(|error| internal(&error))?,
+        }
+        let hashes = mined?;
+        hashes
+            .last()
+            .copied()
+            .ok_or_else(|| MineError::Internal("the miner returned no block".to_owned()))
+    }
+
+    /// Mines up to `count` coinbase-only blocks that pay `payout`, and returns their hashes. `more`
+    /// is the number of blocks that the caller will request afterwards.
+    ///
+    /// # Errors
+    /// Fails only if no block was mined.
+    pub fn mine(
+        &self,
+        payout: PubkeyHash,
+        count: u32,
+        more: u32,
+    ) -> Result<Vec<BlockHash>, GenerateError> {
+        let never = AtomicBool::new(false);
+        let clock = self.time.clock();
+        let wanted = GenerateOptions {
+            payout,
+            count,
+            more,
+            tries: u64::MAX,
+        };
+        miner::generate_with_options_blocking(self.chain(), None, &wanted, &clock, &never)
+    }
+
+    /// Flushes and closes the database.
+    ///
+    /// # Errors
+    /// The database error that stopped the chain writer or occurred during the flush.
+    pub fn close(mut self) -> Result<(), WriterFailure> {
+        self.shut()
+    }
+
+    fn shut(&mut self) -> Result<(), WriterFailure> {
+        let Some((chain, writer)) = self.open.take() else {
+            return Ok(());
+        };
+        chain.stop_blocking();
+        drop(chain);
+        writer.join()
+    }
+}
+
+impl Drop for OfflineChain {
+    fn drop(&mut self) {
+        // A caller that drops the chain without closing it is already returning another error.
+        let _ = self.shut();
+    }
+}

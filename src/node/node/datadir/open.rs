@@ -1,0 +1,140 @@
+//! Opens the chain database of a network directory, with errors that include a remedy.
+
+use std::io;
+use std::path::PathBuf;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use quarry_core::consensus::ChainSpec;
+use tokio_util::sync::CancellationToken;
+
+use super::NetworkDir;
+use super::reindex::recorded_pid;
+use crate::chain::{self, ChainError, ChainHandle, ChainOptions, ChainWriter};
+use crate::rpc::Client;
+use crate::storage::StorageError;
+
+/// How long a starting node waits for an offline command to release the database.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval between attempts to open the database.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+/// The chain database cannot be opened. Nothing was changed.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// Another process has the database open.
+    #[error("the data directory {} is in use by {}", .path.display(), user(.pid))]
+    InUse {
+        /// The network directory.
+        path: PathBuf,
+        /// The process ID, if the other process is a running node.
+        pid: Option<u32>,
+    },
+    /// The network directory cannot be created.
+    #[error("cannot create directory {}: {source}", .path.display())]
+    Folder {
+        /// The network directory.
+        path: PathBuf,
+        /// The I/O error.
+        source: io::Error,
+    },
+    /// A reindex is running or was interrupted.
+    #[error("the reindex of {} is unfinished: resume it with `quarry reindex`, adding --salvage if it was started with that flag", .0.display())]
+    UnfinishedReindex(PathBuf),
+    /// The database has data files but no `CURRENT` file. Opening it would create a new chain on
+    /// top of the old files.
+    #[error("the database is corrupt: the CURRENT file of {} is missing", .0.display())]
+    LostDatabase(PathBuf),
+    /// Any other failure to open the chain.
+    #[error(transparent)]
+    Chain(ChainError),
+}
+
+fn user(pid: &Option<u32>) -> String {
+    match pid {
+        Some(pid) => {
+            format!("a running node (process {pid}): stop it first, or choose another --datadir")
+        }
+        None => {
+            "another quarry process: wait for it to exit, or choose another --datadir".to_owned()
+        }
+    }
+}
+
+/// Like [`open`], but retries for a few seconds while an offline command holds the database. Fails
+/// immediately if a running node holds it, unless that node is stopping to restore a snapshot.
+pub(crate) fn open_when_free(
+    dir: &NetworkDir,
+    spec: &ChainSpec,
+    options: &ChainOptions,
+    stop: &CancellationToken,
+) -> Result<(ChainHandle, ChainWriter), OpenError> {
+    let start = Instant::now();
+    loop {
+        match open(dir, spec, options.clone()) {
+            Err(OpenError::InUse { .. })
+                if start.elapsed() < LOCK_TIMEOUT
+                    && !stop.is_cancelled()
+                    && (dir.snapshots().is_restoring() || Client::find(dir.path()).is_err()) =>
+            {
+                sleep(POLL_INTERVAL);
+            }
+            other => return other,
+        }
+    }
+}
+
+/// Opens the chain database of a network, and creates the directory and the database if necessary.
+pub(crate) fn open(
+    dir: &NetworkDir,
+    spec: &ChainSpec,
+    options: ChainOptions,
+) -> Result<(ChainHandle, ChainWriter), OpenError> {
+    dir.create().map_err(|source| OpenError::Folder {
+        path: dir.path().to_owned(),
+        source,
+    })?;
+    check_unfinished(dir)?;
+    let _no_restore = dir.finish_restore(spec)?;
+    if dir.has_lost_database() {
+        return Err(OpenError::LostDatabase(dir.database()));
+    }
+    let opened =
+        chain::open(&dir.database(), spec.clone(), options).map_err(|error| match error {
+            ChainError::Storage(StorageError::InUse(_)) => in_use(dir),
+            other => OpenError::Chain(other),
+        })?;
+    // A reindex may have started and been killed since the first check.
+    if let Err(error) = check_unfinished(dir) {
+        let (chain, writer) = opened;
+        chain.stop_blocking();
+        drop(chain);
+        // The unfinished reindex is the error to report, so ignore any error from closing.
+        let _ = writer.join();
+        return Err(error);
+    }
+    Ok(opened)
+}
+
+pub(super) fn in_use(dir: &NetworkDir) -> OpenError {
+    OpenError::InUse {
+        path: dir.path().to_owned(),
+        pid: running_node(dir),
+    }
+}
+
+/// Returns the process ID in `node.json`, unless a different process is known to hold the database
+/// lock. The file may be left over from a killed node.
+fn running_node(dir: &NetworkDir) -> Option<u32> {
+    let pid = recorded_pid(dir)?;
+    let holder = dir.lock_holder_pid();
+    holder.is_none_or(|holder| holder == pid).then_some(pid)
+}
+
+pub(super) fn check_unfinished(dir: &NetworkDir) -> Result<(), OpenError> {
+    if dir.has_unfinished_reindex() {
+        Err(OpenError::UnfinishedReindex(dir.path().to_owned()))
+    } else {
+        Ok(())
+    }
+}

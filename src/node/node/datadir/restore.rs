@@ -1,0 +1,57 @@
+//! Restores a snapshot while no node is running, and finishes a pending restore.
+
+use std::error::Error;
+use std::io;
+
+use quarry_core::consensus::ChainSpec;
+
+use super::NetworkDir;
+use super::lock::DatabaseLock;
+use super::open::{OpenError, check_unfinished, in_use};
+use crate::snapshot::{Lock, Snapshot, SnapshotError};
+use crate::storage::StorageError;
+
+impl NetworkDir {
+    /// Restores a snapshot without opening the current database, which may be corrupt.
+    #[doc(hidden)]
+    pub fn restore_snapshot(
+        &self,
+        name: &str,
+        spec: &ChainSpec,
+    ) -> Result<Snapshot, Box<dyn Error>> {
+        let snapshots = self.snapshots();
+        let lock = snapshots.lock()?;
+        check_unfinished(self)?;
+        // Check before committing, or a restore that is reported as failed would happen later.
+        if self.database().is_dir() && DatabaseLock::acquire(&self.database())?.is_none() {
+            return Err(in_use(self).into());
+        }
+        let snapshot = snapshots.begin_restore(&lock, name, spec)?;
+        snapshots.finish_restore(&lock, spec).map_err(|error| {
+            format!(
+                "the restore is unfinished, and the next command that opens the chain \
+                resumes it: {error}"
+            )
+        })?;
+        Ok(snapshot)
+    }
+
+    /// Finishes a pending restore. No other can begin while the returned lock is held.
+    pub(super) fn finish_restore(&self, spec: &ChainSpec) -> Result<Lock, OpenError> {
+        let snapshots = self.snapshots();
+        let finish = |lock| snapshots.finish_restore(&lock, spec).map(|()| lock);
+        snapshots
+            .lock()
+            .and_then(finish)
+            .map_err(|error| match error {
+                SnapshotError::Storage(StorageError::InUse(_)) => in_use(self),
+                other => OpenError::Folder {
+                    path: self.database(),
+                    source: io::Error::other(format!(
+                        "the restore of a snapshot is unfinished: {other}; fix that, or restore \
+                         another snapshot"
+                    )),
+                },
+            })
+    }
+}

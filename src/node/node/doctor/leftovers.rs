@@ -1,0 +1,143 @@
+//! Finds temporary files and databases that interrupted operations left in a data directory.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::os::files::is_temp_path;
+
+use super::{DoctorReport, shell_word};
+use crate::node::datadir::reindex::{BACKUP_PREFIX, dir_size};
+use crate::node::datadir::{DataDir, NetworkDir};
+use crate::wallet::wallets_dir;
+
+/// Suffix of the temporary files that earlier versions wrote for wallets and other JSON files.
+const FORMER_ENDING: &str = ".json.tmp";
+
+/// Reports leftover temporary files in the top level of the data directory and in the directory of
+/// named wallets.
+pub(super) fn check_datadir(found: &mut DoctorReport, path: &Path) {
+    unfinished_files(found, path);
+    unfinished_files(found, &wallets_dir(path));
+}
+
+/// Reports an ephemeral node of network `spec` that has died.
+pub(super) fn check_ephemeral(
+    found: &mut DoctorReport,
+    dir: &DataDir,
+    spec: &ChainSpec,
+    quarry: &dyn Fn(&str) -> String,
+) {
+    if let Some(death) = dir.ephemeral_death(spec) {
+        let why = "commands for this network fail until its data is deleted";
+        found.problem(death, why, Some(quarry("stop")));
+    }
+}
+
+/// Checks a network directory for temporary files and extra databases.
+pub(super) fn check_network_dir(found: &mut DoctorReport, dir: &NetworkDir) {
+    // A running node may be writing a temporary file right now.
+    if !found.is_used {
+        unfinished_files(found, dir.path());
+    }
+    leftover_databases(found, dir);
+    if !found.is_used && dir.snapshots().is_restoring() {
+        let why = "the database may look damaged until a command opens the chain, which finishes the restore";
+        found.note("the restore of a snapshot was interrupted", why, None);
+    }
+}
+
+/// Lists a directory in sorted order. An unreadable directory yields an empty list.
+pub(super) fn entries(dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    paths.sort();
+    paths
+}
+
+/// Reports the temporary files of interrupted atomic writes.
+fn unfinished_files(found: &mut DoctorReport, dir: &Path) {
+    let is_former = |path: &PathBuf| path.to_string_lossy().ends_with(FORMER_ENDING);
+    for path in entries(dir) {
+        if is_temp_path(&path) || is_former(&path) {
+            let what = format!("{} is left over from an interrupted write", path.display());
+            let why = "this temporary file is never read; the original file is intact";
+            found.note(what, why, Some(format!("rm {}", shell_word(&path))));
+        }
+    }
+}
+
+/// Reports backup and scratch databases next to the active one.
+fn leftover_databases(found: &mut DoctorReport, dir: &NetworkDir) {
+    for path in entries(dir.path()) {
+        let name = path
+            .file_name()
+            .map(|name| name.to_string_lossy().into_owned());
+        let Some(name) = name else {
+            continue;
+        };
+        let why = if name.starts_with(BACKUP_PREFIX) {
+            "this is an old database that the node does not need; it may hold the only copy of blocks that a reindex could not recover and no peer has"
+        } else if (path == dir.salvage() || path == dir.scratch()) && !found.is_used {
+            "an interrupted command left this temporary database; the node does not need it"
+        } else {
+            continue;
+        };
+        let kib = dir_size(&path) >> 10;
+        let what = format!("{} uses {kib} KiB", path.display());
+        found.note(what, why, Some(format!("rm -r {}", shell_word(&path))));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quarry_core::os::files::unfinished;
+
+    use super::super::examine;
+    use super::*;
+
+    #[test]
+    fn leftovers_are_reported_with_a_cleanup_command() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let dir = DataDir::new(tmp.path());
+        let network = dir.network(&ChainSpec::dev());
+        network.create().expect("the directory is writable");
+        fs::create_dir(wallets_dir(tmp.path())).expect("the directory is writable");
+        let files = [
+            unfinished(&dir.spec_file()),
+            unfinished(&tmp.path().join("wallets/shop.json")),
+            unfinished(&network.node_file()),
+            unfinished(&network.mempool_file()),
+            // The temporary name that earlier versions used.
+            tmp.path().join("wallet.json.tmp"),
+        ];
+        for file in &files {
+            fs::write(file, "").expect("the directory is writable");
+        }
+        let backup_path = network.path().join("db.damaged-1");
+        fs::create_dir(&backup_path).expect("the directory is writable");
+        let advice = || {
+            let settings = dir.settings_file();
+            let quarry = |command: &str| format!("quarry {command}");
+            let found = examine(&dir, Some("dev"), None, &settings, &quarry, &mut |_| {});
+            let fixes = found.findings.into_iter().map(|one| (one.what, one.fix));
+            fixes.collect::<Vec<_>>()
+        };
+        let advised = advice();
+        let says = |command: String| {
+            let mut fixes = advised.iter().filter_map(|(_, fix)| fix.as_ref());
+            assert!(fixes.any(|fix| *fix == command), "{command}: {advised:?}");
+        };
+        for file in &files {
+            says(format!("rm {}", shell_word(file)));
+        }
+        says(format!("rm -r {}", shell_word(&backup_path)));
+        fs::create_dir(network.rebuild()).expect("the directory is writable");
+        let advised = advice();
+        let swap = advised
+            .iter()
+            .find(|(what, _)| what.contains(&*network.rebuild().to_string_lossy()));
+        let fix = swap.and_then(|(_, fix)| fix.as_deref());
+        assert_eq!(fix, Some("quarry reindex"), "{advised:?}");
+    }
+}

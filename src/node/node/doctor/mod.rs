@@ -1,0 +1,537 @@
+//! Read-only diagnosis of a data directory. Each finding has a description, its consequence and,
+//! where possible, a shell command that fixes it.
+
+mod chain_spec;
+pub(super) mod compat;
+mod leftovers;
+mod optional_files;
+mod permissions;
+mod wallet;
+
+use std::fs;
+use std::io;
+use std::iter;
+use std::path::{Path, PathBuf};
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::Amount;
+
+use crate::chain::{ChainError, inspect};
+use crate::network::{self, NetworkError, check_identity, check_network_key};
+use crate::node::config::settings::NodeSettings;
+use crate::node::datadir::lock::lock_holder;
+use crate::node::datadir::reindex::recorded_pid;
+use crate::node::datadir::{DataDir, NetworkDir};
+use crate::rpc::results::GetNetworkInfo;
+use crate::rpc::{Client, ClientError};
+use crate::storage::StorageError;
+
+/// Name of the fact that holds the data directory's path. The JSON key `data_folder` of `quarry
+/// doctor` is derived from it, so it must not change.
+pub const DATADIR_FACT: &str = "Data folder";
+
+/// Free disk space, in bytes, below which a problem is reported: the node could soon fail to write.
+const LITTLE_SPACE: u64 = 256 << 20;
+
+/// Severity of a finding.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Level {
+    /// Something is broken or about to break.
+    Problem,
+    /// Information that requires no action.
+    Note,
+}
+
+/// One problem or note.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Finding {
+    /// The severity.
+    pub level: Level,
+    /// A description of the finding.
+    pub what: String,
+    /// Its consequence for the user.
+    pub why: String,
+    /// A shell command that fixes it, or `None` if no single command does.
+    pub fix: Option<String>,
+}
+
+/// The result of [`examine`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DoctorReport {
+    /// General information about the data directory, as name and value.
+    pub facts: Vec<(&'static str, String)>,
+    /// The problems and notes.
+    pub findings: Vec<Finding>,
+    /// True if a chain was found and inspected.
+    pub has_chain: bool,
+    /// True if a running node or another process has the database open.
+    pub is_used: bool,
+}
+
+impl DoctorReport {
+    /// Returns true if no finding is a problem.
+    pub fn is_healthy(&self) -> bool {
+        let mut findings = self.findings.iter();
+        findings.all(|finding| finding.level == Level::Note)
+    }
+
+    fn problem(&mut self, what: impl Into<String>, why: &str, fix: Option<String>) {
+        self.add(Level::Problem, what.into(), why, fix);
+    }
+
+    fn note(&mut self, what: impl Into<String>, why: &str, fix: Option<String>) {
+        self.add(Level::Note, what.into(), why, fix);
+    }
+
+    fn add(&mut self, level: Level, what: String, why: &str, fix: Option<String>) {
+        self.findings.push(Finding {
+            level,
+            what,
+            why: why.to_owned(),
+            fix,
+        });
+    }
+}
+
+/// Checks a data directory without modifying it.
+///
+/// `choice` is the `--chain` value, `wallet` the `--wallet` value and `settings` the configuration
+/// file. `quarry` expands a subcommand to a full command line for this data directory. `progress`
+/// receives the name of each column family as it is scanned.
+pub fn examine(
+    dir: &DataDir,
+    choice: Option<&str>,
+    wallet: Option<&str>,
+    settings: &Path,
+    quarry: &dyn Fn(&str) -> String,
+    progress: &mut dyn FnMut(&str),
+) -> DoctorReport {
+    let mut found = DoctorReport::default();
+    let path = dir.path();
+    found.facts.push((DATADIR_FACT, path.display().to_string()));
+    match fs::metadata(path) {
+        Ok(it) if it.is_dir() => check_mode(&mut found, path, &it),
+        Ok(_) => {
+            let why = "it cannot be used as a data directory: choose another --datadir";
+            found.problem(format!("{} is not a directory", path.display()), why, None);
+            return found;
+        }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            let what = format!(
+                "{} does not exist yet; is the path correct?",
+                path.display()
+            );
+            found.note(
+                what,
+                "the first command that needs the data directory creates it",
+                Some(quarry("up")),
+            );
+            return found;
+        }
+        Err(error) => {
+            let what = format!("{} cannot be read: {error}", path.display());
+            found.problem(
+                what,
+                "no command can work without access: run quarry as the directory's owner",
+                None,
+            );
+            return found;
+        }
+    }
+    check_space(&mut found, path);
+    if !permissions::is_allowed(&mut found, path) {
+        return found;
+    }
+    check_settings(&mut found, settings, &dir.settings_file());
+    let chain = dir.chain(choice);
+    wallet::check_all(&mut found, dir, wallet, chain.as_ref().ok(), quarry);
+    optional_files::check_datadir(&mut found, path);
+    leftovers::check_datadir(&mut found, path);
+    match chain {
+        Ok(spec) => {
+            leftovers::check_ephemeral(&mut found, dir, &spec, quarry);
+            let network = dir.network(&spec);
+            if choice.is_none() && !network.path().exists() {
+                chain_spec::forgotten(&mut found, dir, quarry);
+            }
+            if choice.is_some() || !chain_spec::contradicts_chain(&mut found, dir, &spec, quarry) {
+                check_network(&mut found, &network, &spec, quarry, progress);
+            }
+        }
+        Err(error) => chain_spec::unknown(&mut found, dir, choice, &error, quarry),
+    }
+    found
+}
+
+#[cfg(unix)]
+fn check_mode(found: &mut DoctorReport, path: &Path, it: &fs::Metadata) {
+    use std::os::unix::fs::PermissionsExt;
+
+    let mode = it.permissions().mode() & 0o777;
+    let forbidden = if quarry_core::os::pod::is_fs_group_dir(it) {
+        0o002
+    } else {
+        0o022
+    };
+    if mode & forbidden != 0 {
+        let what = format!(
+            "{} is writable by other users (mode {mode:03o})",
+            path.display()
+        );
+        let why = "they could replace the wallet or the chain database";
+        found.problem(what, why, Some(format!("chmod go-w {}", shell_word(path))));
+    }
+}
+
+#[cfg(not(unix))]
+fn check_mode(_: &mut DoctorReport, _: &Path, _: &fs::Metadata) {}
+
+fn check_space(found: &mut DoctorReport, path: &Path) {
+    match fs4::available_space(path) {
+        Ok(free) => {
+            found
+                .facts
+                .push(("Free space", format!("{} MiB", free >> 20)));
+            if free < LITTLE_SPACE {
+                let what = format!("only {} MiB of disk space is free", free >> 20);
+                found.problem(
+                    what,
+                    "the node stops when the disk is full: free some space",
+                    None,
+                );
+            }
+        }
+        Err(error) => {
+            let what = format!("cannot determine the free disk space: {error}");
+            found.note(what, "the node stops when the disk is full", None);
+        }
+    }
+}
+
+/// Checks the configuration file `file`. It may be absent if it is the default path, `usual`.
+fn check_settings(found: &mut DoctorReport, file: &Path, usual: &Path) {
+    match NodeSettings::read(file) {
+        Ok(settings) => {
+            let key = settings.network_key_file.as_deref();
+            if let Some(Err(error)) = key.map(check_network_key) {
+                found.problem(
+                    error.to_string(),
+                    "the node cannot start without its pre-shared key",
+                    None,
+                );
+            }
+        }
+        Err(_) if file == usual && !file.exists() => {}
+        Err(error) if !file.exists() => {
+            let why = "every command fails while --config or QUARRY_CONFIG names a missing file";
+            found.problem(error.to_string(), why, None);
+        }
+        Err(error) => {
+            let why = "every command reads this file: correct it, or move it aside";
+            found.problem(error.to_string(), why, Some(move_aside_command(file)));
+        }
+    }
+}
+
+fn check_network(
+    found: &mut DoctorReport,
+    dir: &NetworkDir,
+    spec: &ChainSpec,
+    quarry: &dyn Fn(&str) -> String,
+    progress: &mut dyn FnMut(&str),
+) {
+    let id = spec.chain_id();
+    found.facts.push((
+        "Network",
+        format!("{} (chain id {})", spec.name, id.short()),
+    ));
+    if !dir.path().exists() {
+        let what = format!("no chain for network '{}' yet", spec.name);
+        found.note(
+            what,
+            "the node creates it on first start",
+            Some(quarry("up")),
+        );
+        return;
+    }
+    found.is_used = check_node(found, dir);
+    check_key(found, dir);
+    optional_files::check_network_dir(found, dir);
+    leftovers::check_network_dir(found, dir);
+    if dir.has_unfinished_reindex() {
+        // While a reindex prepares the old database, the new one has no lock yet.
+        let holder = lock_holder(&dir.rebuild()).or_else(|| lock_holder(&dir.database()));
+        match holder {
+            Some(pid) => found.note(
+                format!("process {pid} is reindexing this chain"),
+                "the chain is unusable until the reindex finishes",
+                None,
+            ),
+            None if !dir.database().exists() => found.problem(
+                format!(
+                    "a reindex was interrupted before {} replaced the old database",
+                    dir.rebuild().display()
+                ),
+                "the new database is complete, but the chain is unusable until it is renamed",
+                Some(quarry("reindex")),
+            ),
+            None => found.problem(
+                "a reindex was interrupted",
+                "the chain is unusable until the reindex finishes; it resumes where it stopped",
+                Some(quarry(if is_broken(dir, spec) {
+                    "reindex --salvage"
+                } else {
+                    "reindex"
+                })),
+            ),
+        }
+    }
+    check_database(found, dir, spec, quarry, progress);
+}
+
+/// Returns true if RocksDB cannot open the database.
+fn is_broken(dir: &NetworkDir, spec: &ChainSpec) -> bool {
+    let found = inspect(&dir.database(), spec, false, &mut |_| {});
+    let is_unopenable = |error| matches!(error, ChainError::Storage(StorageError::Database(_)));
+    dir.has_lost_database() || found.is_err_and(is_unopenable)
+}
+
+/// Reports whether a node is running. Returns true if a node or any other process is using the
+/// database.
+fn check_node(found: &mut DoctorReport, dir: &NetworkDir) -> bool {
+    let holder = lock_holder(&dir.database());
+    match Client::find(dir.path()) {
+        Ok(client) => {
+            let pid = client.node().pid;
+            found.facts.push((
+                "Node",
+                format!("running (process {pid}); only some database checks are possible"),
+            ));
+            let info = client.get::<GetNetworkInfo>("getnetworkinfo", serde_json::json!([]));
+            for warning in info.map(|info| info.warnings).unwrap_or_default() {
+                let why = "the running node reports this; its stored data is not affected";
+                found.note(warning, why, None);
+            }
+            return true;
+        }
+        Err(ClientError::Stale { .. }) if holder.is_none() => found.note(
+            format!(
+                "{} and .cookie are left over from a node that was killed{}",
+                dir.node_file().display(),
+                recorded_pid(dir).map_or_else(String::new, |pid| format!(" (process {pid})"))
+            ),
+            "commands ignore these files, and the node replaces them at its next start",
+            None,
+        ),
+        Err(ClientError::NotRunning(_) | ClientError::Stale { .. }) => {}
+        Err(ClientError::File { path, source }) => {
+            let what = format!("cannot read {}: {source}", path.display());
+            let why =
+                "commands use this file to find the running node; if one is running, restart it";
+            found.note(what, why, Some(format!("rm {}", shell_word(&path))));
+        }
+        Err(error) => {
+            let why = match holder {
+                Some(_) => "a process has the database open but does not respond to RPC",
+                None => "commands cannot determine whether a node is running",
+            };
+            let remove = format!("rm {}", shell_word(&dir.node_file()));
+            found.note(error.to_string(), why, holder.is_none().then_some(remove));
+        }
+    }
+    match holder {
+        Some(pid) => found
+            .facts
+            .push(("Node", format!("process {pid} has the database open"))),
+        None => found.facts.push(("Node", "not running".to_owned())),
+    }
+    holder.is_some()
+}
+
+/// Checks the libp2p identity key, from which the peer ID is derived.
+fn check_key(found: &mut DoctorReport, dir: &NetworkDir) {
+    let file = network::Config::new(dir.path(), Vec::new()).identity_file;
+    let Err(error) = check_identity(&file) else {
+        return;
+    };
+    let (why, fix) = match &error {
+        NetworkError::File { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => (
+            "the node cannot start unless it can read its identity key",
+            format!("chmod 600 {}", shell_word(&file)),
+        ),
+        _ => (
+            "the node cannot start with this key; without the file it generates a new peer ID, so its /p2p/… addresses change",
+            move_aside_command(&file),
+        ),
+    };
+    found.problem(error.to_string(), why, Some(fix));
+}
+
+fn check_database(
+    found: &mut DoctorReport,
+    dir: &NetworkDir,
+    spec: &ChainSpec,
+    quarry: &dyn Fn(&str) -> String,
+    progress: &mut dyn FnMut(&str),
+) {
+    let unusable = "the chain is unusable until this is fixed; wallets are not affected";
+    let path = dir.database();
+    if dir.has_lost_database() {
+        let what = format!("the CURRENT file of {} is missing", path.display());
+        found.problem(what, unusable, Some(quarry("reindex --salvage")));
+        return;
+    }
+    if !path.join("CURRENT").exists() {
+        if !dir.has_unfinished_reindex() {
+            found.note(
+                "there is no database yet",
+                "the node creates it on first start",
+                Some(quarry("up")),
+            );
+        }
+        return;
+    }
+    let inspection = match inspect(&path, spec, !found.is_used, &mut |column| progress(column)) {
+        Ok(Some(inspection)) => inspection,
+        Ok(None) => {
+            let why = "the process creating the database is still running or was killed; the next command completes it";
+            found.note("the database has no block yet", why, Some(quarry("up")));
+            return;
+        }
+        Err(error) if found.is_used => {
+            let what = format!("cannot inspect the database while it is in use: {error}");
+            found.note(
+                what,
+                "stop the node for a complete check",
+                Some(quarry("rpc stop")),
+            );
+            return;
+        }
+        Err(error) => {
+            let fix = fix_for(&error, dir, spec, quarry);
+            found.problem(error.to_string(), unusable, fix);
+            return;
+        }
+    };
+    found.has_chain = true;
+    if let Some(stats) = &inspection.stats {
+        found.facts.push((
+            "Chain",
+            format!("height {}, tip {}", stats.height, stats.tip),
+        ));
+        let total = Amount::from_units(stats.total).map_or_else(
+            |_| format!("{} satoshis", stats.total),
+            |total| total.to_string(),
+        );
+        found.facts.push((
+            "Coins",
+            format!("{} UTXOs, total value {total}", stats.coins),
+        ));
+    }
+    let rows: u64 = inspection.columns.iter().map(|(_, scan)| scan.rows).sum();
+    if !inspection.columns.is_empty() {
+        found
+            .facts
+            .push(("Database", format!("{rows} entries read")));
+    }
+    if let Some(what) = &inspection.contradiction {
+        found.problem(what.clone(), unusable, Some(quarry("reindex")));
+    }
+    let unreadable = inspection.unreadable().map(|(column, scan)| {
+        let error = scan.first_error.as_deref().unwrap_or_default();
+        format!("part of column family '{column}' is unreadable: {error}")
+    });
+    let miscounted = inspection.miscounted().map(|(column, rows, expected)| {
+        format!("column family '{column}' has {rows} entries, expected {expected}")
+    });
+    for what in unreadable.chain(miscounted) {
+        let why = "the node stops when it reads the corrupt data; after a reindex, lost blocks are downloaded from peers";
+        found.problem(what, why, Some(quarry("reindex")));
+    }
+}
+
+/// Returns the command that fixes a database that cannot be opened, if there is one.
+fn fix_for(
+    error: &ChainError,
+    dir: &NetworkDir,
+    spec: &ChainSpec,
+    quarry: &dyn Fn(&str) -> String,
+) -> Option<String> {
+    match error {
+        ChainError::Storage(StorageError::Database(_)) => {
+            if permissions::has_unreadable_file(&dir.database()) {
+                return Some(format!("chmod -R u+rwX {}", shell_word(dir.path())));
+            }
+            Some(quarry("reindex --salvage"))
+        }
+        ChainError::Storage(StorageError::OlderSchema { .. }) => Some(quarry("reindex")),
+        ChainError::Damaged(_) | ChainError::Storage(StorageError::Damaged { .. }) => {
+            Some(quarry("reindex"))
+        }
+        // Another version of Quarry defined this built-in network differently, so the chain must
+        // start over.
+        ChainError::OtherNetwork { .. } if chain_spec::is_built_in(spec) => {
+            let (path, backup_path) = (dir.database(), dir.next_backup_path());
+            Some(format!(
+                "mv {} {}",
+                shell_word(&path),
+                shell_word(&backup_path)
+            ))
+        }
+        // No repair applies. For example, the data is intact but the user selected another chain
+        // spec.
+        ChainError::OtherNetwork { .. } | ChainError::Storage(_) | ChainError::Thread(_) => None,
+    }
+}
+
+/// Returns an unused name, next to `path`, to which a corrupt file can be moved. Earlier backups
+/// are never overwritten, because one may hold the only copy of a key.
+fn backup_path(path: &Path) -> PathBuf {
+    let named = |ending: String| {
+        let mut name = path.as_os_str().to_owned();
+        name.push(ending);
+        PathBuf::from(name)
+    };
+    let others = (2_u32..).map(|number| format!(".damaged-{number}"));
+    let mut names = iter::once(".damaged".to_owned()).chain(others).map(named);
+    let free = names.find(|name| fs::symlink_metadata(name).is_err());
+    free.expect("an unused suffix always exists")
+}
+
+fn move_aside_command(path: &Path) -> String {
+    format!("mv {} {}", shell_word(path), shell_word(&backup_path(path)))
+}
+
+/// Quotes a path, if necessary, so that a POSIX shell reads it as one word.
+pub fn shell_word(path: &Path) -> String {
+    let text = path.display().to_string();
+    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:@,=".contains(c);
+    if !text.is_empty() && text.chars().all(plain) {
+        text
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_are_quoted_for_the_shell() {
+        assert_eq!(shell_word(Path::new("/a/b-1.c")), "/a/b-1.c");
+        assert_eq!(shell_word(Path::new("/a b")), "'/a b'");
+        assert_eq!(shell_word(Path::new("/a'b")), r"'/a'\''b'");
+    }
+
+    #[test]
+    fn missing_datadir_is_a_note() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let dir = DataDir::new(tmp.path().join("mistyped"));
+        let settings = dir.settings_file();
+        let quarry = |command: &str| format!("quarry {command}");
+        let found = examine(&dir, None, None, &settings, &quarry, &mut |_| {});
+        assert!(found.is_healthy() && !found.has_chain);
+        assert!(found.findings[0].what.ends_with("is the path correct?"));
+    }
+}

@@ -1,0 +1,263 @@
+//! Checks each wallet file and its journal and history (the `.sent` and `.history` files).
+
+use std::io;
+use std::path::Path;
+
+use quarry_core::consensus::ChainSpec;
+
+use super::leftovers::entries;
+use super::{DoctorReport, backup_path, move_aside_command, shell_word};
+use crate::node::datadir::DataDir;
+use crate::wallet::{Wallet, WalletError, wallet_name, wallets_dir};
+
+/// Checks the default wallet and all named wallets, without decrypting them. `asked` is the
+/// `--wallet` value, and `spec` the chain spec if it could be loaded.
+pub(super) fn check_all(
+    found: &mut DoctorReport,
+    dir: &DataDir,
+    asked: Option<&str>,
+    spec: Option<&ChainSpec>,
+    quarry: &dyn Fn(&str) -> String,
+) {
+    let file = dir.wallet_file();
+    match Wallet::open(&file) {
+        Err(WalletError::NotFound { .. }) => found.facts.push(("Wallet", "none".to_owned())),
+        opened => {
+            let restore = quarry("restore-wallet");
+            if let Some(protection) = check_wallet(found, opened, &file, spec, &restore) {
+                let fact = format!("{}, {protection}", file.display());
+                found.facts.push(("Wallet", fact));
+            }
+        }
+    }
+    let of_wallet = |name: &str, command: &str| {
+        let name = shell_word(Path::new(name));
+        quarry(&format!("--wallet {name} {command}"))
+    };
+    let files = entries(&wallets_dir(dir.path()));
+    let named = files
+        .iter()
+        .filter_map(|file| Some((wallet_name(file)?, file)));
+    let named: Vec<_> = named.collect();
+    let mut healthy = Vec::new();
+    for (name, file) in &named {
+        let restore = of_wallet(name, "restore-wallet");
+        let protection = check_wallet(found, Wallet::open(file), file, spec, &restore);
+        healthy.extend(protection.map(|protection| format!("{name} ({protection})")));
+    }
+    if !healthy.is_empty() {
+        found.facts.push(("Wallets", healthy.join(", ")));
+    }
+    let asked = asked.filter(|asked| !asked.is_empty());
+    if let Some(missing) = asked.filter(|asked| named.iter().all(|(name, _)| name != asked)) {
+        let what = format!("wallet '{missing}' does not exist");
+        let why = "it was selected with --wallet; to recover a lost wallet from its recovery phrase, use `restore-wallet` instead of `create-wallet`";
+        found.problem(what, why, Some(of_wallet(missing, "create-wallet")));
+    }
+}
+
+/// Reports problems with the wallet in `file` and its journal. `restore` is the command that
+/// restores it from its recovery phrase. If the wallet opens, returns a description of its
+/// encryption status.
+fn check_wallet(
+    found: &mut DoctorReport,
+    opened: Result<Wallet, WalletError>,
+    file: &Path,
+    spec: Option<&ChainSpec>,
+    restore: &str,
+) -> Option<&'static str> {
+    let wallet = match opened {
+        Ok(wallet) => wallet,
+        Err(error) => {
+            let (why, fix) = fix_for(&error, file, restore);
+            found.problem(error.to_string(), &why, fix);
+            return None;
+        }
+    };
+    let lines = wallet.corrupt_journal_lines();
+    if lines > 0 {
+        let what = format!(
+            "corrupt lines, or lines of another wallet, in {}.sent: {lines}",
+            file.display()
+        );
+        let why = "unconfirmed transactions recorded only in those lines may be lost, and a recently generated address may be generated again; do not delete the file: its other lines are still needed";
+        found.note(what, why, None);
+    }
+    let coin_types = wallet.coin_types();
+    if let Some(spec) = spec
+        && !coin_types.is_empty()
+        && !coin_types.contains(&spec.coin_type)
+    {
+        let what = format!(
+            "{} has no address for network '{}'",
+            file.display(),
+            spec.name
+        );
+        let why = "the wallet has been used only on networks with another coin type, and its coins there are not visible on this network";
+        found.note(what, why, None);
+    }
+    Some(if wallet.is_encrypted() {
+        "encrypted"
+    } else {
+        "without passphrase"
+    })
+}
+
+/// Returns the consequence of a wallet error and the command that fixes it. The path in `error` may
+/// be the wallet's journal or history rather than `wallet`.
+fn fix_for(error: &WalletError, wallet: &Path, restore: &str) -> (String, Option<String>) {
+    let close = |path: &Path| Some(format!("chmod 600 {}", shell_word(path)));
+    let copy_of = |path: &str| {
+        let file = shell_word(wallet);
+        format!(
+            "{} && cp {path} {file} && chmod 600 {file}",
+            move_aside_command(wallet)
+        )
+    };
+    let (why, fix) = match error {
+        WalletError::WrongMode { path, .. } if path == wallet => (
+            "any user who can read the file can spend its coins",
+            close(path),
+        ),
+        WalletError::WrongMode { path, .. } => (
+            "this file reveals the wallet's payments, so the wallet does not open while other users can read it",
+            close(path),
+        ),
+        WalletError::Io { path, source, .. }
+            if source.kind() == io::ErrorKind::PermissionDenied =>
+        {
+            (
+                "the wallet cannot be opened unless this file is accessible",
+                close(path),
+            )
+        }
+        WalletError::Symlink { path }
+        | WalletError::NotAFile { path }
+        | WalletError::Io { path, .. }
+            if path != wallet =>
+        {
+            (
+                "the wallet does not open with this file; without it, transactions that are in no mempool are lost, and up to 20 recent addresses are generated again",
+                Some(move_aside_command(path)),
+            )
+        }
+        WalletError::Symlink { .. } if wallet.is_file() => (
+            "a wallet must be a regular file; the fix replaces the link with a copy of its target",
+            Some(copy_of(&shell_word(&backup_path(wallet)))),
+        ),
+        WalletError::UnknownVersion { .. } => ("the file is not corrupt and needs no repair", None),
+        _ => {
+            let why = format!(
+                "the wallet cannot be used; if you have a backup, run `{}`; otherwise the recovery phrase restores everything except imported keys",
+                copy_of("BACKUP")
+            );
+            return (
+                why,
+                Some(format!("{} && {restore}", move_aside_command(wallet))),
+            );
+        }
+    };
+    (why.to_owned(), fix)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::super::{Finding, Level, examine};
+    use super::*;
+    use crate::wallet::wallet_file;
+
+    fn diagnose_chain(dir: &DataDir, chain: &str, asked: Option<&str>) -> DoctorReport {
+        let settings = dir.settings_file();
+        let quarry = |command: &str| format!("quarry {command}");
+        examine(dir, Some(chain), asked, &settings, &quarry, &mut |_| {})
+    }
+
+    /// Returns the findings that mention `file`.
+    fn of_file<'a>(found: &'a DoctorReport, file: &Path) -> Vec<&'a Finding> {
+        let name = file.display().to_string();
+        let findings = found.findings.iter();
+        findings.filter(|one| one.what.contains(&name)).collect()
+    }
+
+    /// Named wallets are checked as well as the default wallet.
+    #[test]
+    fn every_wallet_is_checked_and_gets_its_own_fix() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let dir = DataDir::new(tmp.path());
+        let [default, shop, till] = ["", "my shop", "shop/till"]
+            .map(|name| wallet_file(tmp.path(), name).expect("valid name"));
+        for file in [&default, &shop, &till] {
+            Wallet::create(file, None).expect("the directory is writable");
+        }
+        let healthy = diagnose_chain(&dir, "dev", Some("shop/till"));
+        assert!(healthy.is_healthy(), "{healthy:?}");
+        let names = "my shop (without passphrase), shop/till (without passphrase)".to_owned();
+        assert!(healthy.facts.contains(&("Wallets", names)), "{healthy:?}");
+
+        for (file, restore) in [
+            (&default, "quarry restore-wallet"),
+            (&shop, "quarry --wallet 'my shop' restore-wallet"),
+        ] {
+            let whole = fs::read(file).expect("the path exists");
+            fs::write(file, &whole[1..]).expect("the directory is writable");
+            let found = diagnose_chain(&dir, "dev", None);
+            let [damaged] = of_file(&found, file)[..] else {
+                panic!("{found:?}")
+            };
+            assert_eq!(damaged.level, Level::Problem);
+            let fix = format!("{} && {restore}", move_aside_command(file));
+            assert_eq!(damaged.fix, Some(fix));
+            assert!(damaged.why.contains("cp BACKUP"), "{}", damaged.why);
+            fs::write(file, whole).expect("the directory is writable");
+        }
+        assert!(diagnose_chain(&dir, "dev", None).is_healthy());
+    }
+
+    #[test]
+    fn missing_wallet_and_foreign_coin_type_are_reported() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let dir = DataDir::new(tmp.path());
+        let found = diagnose_chain(&dir, "dev", Some("shop"));
+        let mut fixes = found.findings.iter().map(|one| one.fix.as_deref());
+        let create = "quarry --wallet shop create-wallet";
+        assert!(!found.is_healthy() && fixes.any(|fix| fix == Some(create)));
+
+        let mut wallet =
+            Wallet::create(dir.wallet_file(), None).expect("the directory is writable");
+        let here = ChainSpec::dev().coin_type;
+        wallet
+            .new_address(here + 1)
+            .expect("the directory is writable");
+        let found = diagnose_chain(&dir, "dev", None);
+        let levels = of_file(&found, wallet.path())
+            .into_iter()
+            .map(|one| one.level);
+        assert_eq!(levels.collect::<Vec<_>>(), [Level::Note], "{found:?}");
+        wallet.new_address(here).expect("the directory is writable");
+        let found = diagnose_chain(&dir, "dev", None);
+        assert!(of_file(&found, wallet.path()).is_empty(), "{found:?}");
+    }
+
+    /// An intact wallet behind a symbolic link must be copied, not restored from its recovery
+    /// phrase.
+    #[cfg(unix)]
+    #[test]
+    fn symlinked_wallet_is_replaced_by_its_target() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let dir = DataDir::new(tmp.path());
+        let elsewhere = tmp.path().join("elsewhere");
+        Wallet::create(&elsewhere, None).expect("the directory is writable");
+        let file = dir.wallet_file();
+        std::os::unix::fs::symlink("elsewhere", &file).expect("the directory is writable");
+        let found = diagnose_chain(&dir, "dev", None);
+        let fix = of_file(&found, &file)
+            .first()
+            .and_then(|one| one.fix.clone());
+        let fix = fix.expect("a command");
+        let mut shell = std::process::Command::new("sh");
+        let done = shell.args(["-c", &fix]).status().expect("run sh");
+        assert!(done.success() && diagnose_chain(&dir, "dev", None).is_healthy());
+    }
+}

@@ -1,0 +1,173 @@
+//! Logs chain, mempool and peer events, and forwards reorgs to the terminal UI.
+//!
+//! The task only reads the event log. If it lags, log lines are lost but the node is unaffected.
+
+use quarry_core::primitives::BlockHash;
+use quarry_core::util::LogLimiter;
+use quarry_core::util::log;
+use tokio::sync::broadcast;
+use tokio_util::sync::CancellationToken;
+
+use crate::events::{ChainEvent, Event, EventReader, MempoolEvent, PeerEvent};
+
+/// Capacity of the notice channel. A slower receiver loses the oldest notices.
+pub(super) const NOTICE_CAPACITY: usize = 64;
+
+/// Maximum log lines per hour for peer connections, and separately for rejected blocks. Remote
+/// peers control the rate of both.
+const LINES_PER_HOUR: u32 = 600;
+
+/// An event that the terminal UI displays immediately.
+#[derive(Debug, Clone)]
+pub enum Notice {
+    /// The active chain switched to another branch.
+    Reorg {
+        /// Height of the last common block.
+        fork_height: u32,
+        /// The tip before the reorg.
+        old_tip: BlockHash,
+        /// The tip after the reorg.
+        new_tip: BlockHash,
+        /// Number of blocks disconnected.
+        disconnected: u32,
+        /// Number of blocks connected.
+        connected: u32,
+    },
+}
+
+/// Logs events until `cancel` is cancelled.
+pub(super) async fn report(
+    mut events: EventReader,
+    notices: broadcast::Sender<Notice>,
+    cancel: CancellationToken,
+) -> Result<(), std::convert::Infallible> {
+    let started = std::time::Instant::now();
+    let mut budgets = Budgets {
+        peers: LogLimiter::new("peer connections", LINES_PER_HOUR),
+        rejected: LogLimiter::new("rejected blocks", LINES_PER_HOUR),
+    };
+    loop {
+        let event = tokio::select! {
+            () = cancel.cancelled() => return Ok(()),
+            event = events.next() => event,
+        };
+        match event {
+            Ok((_, event)) => {
+                let now = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
+                if budgets.allow(&event, now) {
+                    log_event(&event, &notices);
+                }
+            }
+            Err(lagged) => log::debug!(
+                missed = lagged.missed,
+                "the event logger lagged and skipped events"
+            ),
+        }
+    }
+}
+
+/// Rate limits for the log lines that remote peers can trigger.
+struct Budgets {
+    peers: LogLimiter,
+    rejected: LogLimiter,
+}
+
+impl Budgets {
+    fn allow(&mut self, event: &Event, now: u64) -> bool {
+        match event {
+            Event::Peer(_) => self.peers.allows(now),
+            Event::Chain(ChainEvent::Rejected { .. }) => self.rejected.allows(now),
+            Event::Chain(_) | Event::Mempool(_) => true,
+        }
+    }
+}
+
+fn log_event(event: &Event, notices: &broadcast::Sender<Notice>) {
+    match event {
+        Event::Chain(event) => log_chain_event(event, notices),
+        Event::Mempool(MempoolEvent::Added {
+            txid, fee, local, ..
+        }) => {
+            log::debug!(%txid, %fee, local, "transaction added");
+        }
+        Event::Mempool(MempoolEvent::Removed { txid, reason }) => {
+            log::debug!(%txid, ?reason, "transaction removed");
+        }
+        Event::Peer(PeerEvent::Connected {
+            peer,
+            address,
+            inbound,
+        }) => {
+            log::info!(peer, address, inbound, "peer connected");
+        }
+        Event::Peer(PeerEvent::Disconnected { peer, reason }) => {
+            log::info!(peer, reason, "peer disconnected");
+        }
+    }
+}
+
+fn log_chain_event(event: &ChainEvent, notices: &broadcast::Sender<Notice>) {
+    match event {
+        ChainEvent::Connected {
+            hash,
+            height,
+            block,
+        } => {
+            let transactions = block.transactions.len();
+            log::info!(height, %hash, transactions, "block connected");
+        }
+        ChainEvent::Disconnected { hash, height, .. } => {
+            log::info!(height, %hash, "block disconnected");
+        }
+        ChainEvent::Reorg {
+            fork_height,
+            old_tip,
+            new_tip,
+            disconnected,
+            connected,
+            ..
+        } => {
+            tracing::warn!(target: "reorg", fork_height, %old_tip, %new_tip, disconnected, connected, "REORG");
+            // Sending fails if no terminal UI has subscribed, which is fine.
+            let _ = notices.send(Notice::Reorg {
+                fork_height: *fork_height,
+                old_tip: *old_tip,
+                new_tip: *new_tip,
+                disconnected: *disconnected,
+                connected: *connected,
+            });
+        }
+        ChainEvent::TipChanged { hash, height } => log::debug!(height, %hash, "tip changed"),
+        ChainEvent::HeadersAdvanced { height } => log::debug!(height, "headers advanced"),
+        ChainEvent::Rejected { hash, reason } => log::warn!(%hash, reason, "block rejected"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// P19: a peer cannot fill the disk with log lines by reconnecting or by sending invalid
+    /// blocks. Other chain events are always logged.
+    ///
+    /// Covers scenario P19.
+    #[test]
+    fn peer_triggered_log_lines_are_rate_limited() {
+        let mut budgets = Budgets {
+            peers: LogLimiter::new("peers", LINES_PER_HOUR),
+            rejected: LogLimiter::new("blocks", LINES_PER_HOUR),
+        };
+        let gone = Event::Peer(PeerEvent::Disconnected {
+            peer: String::new(),
+            reason: String::new(),
+        });
+        let rejected = Event::Chain(ChainEvent::Rejected {
+            hash: BlockHash::default(),
+            reason: String::new(),
+        });
+        let advanced = Event::Chain(ChainEvent::HeadersAdvanced { height: 1 });
+        let mut logged = |event| (0..100_000).filter(|_| budgets.allow(event, 7)).count();
+        assert_eq!([logged(&gone), logged(&rejected)], [600, 600]);
+        assert_eq!(logged(&advanced), 100_000);
+    }
+}

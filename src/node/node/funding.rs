@@ -1,0 +1,84 @@
+//! Gives the test accounts of `up --fund` spendable coins.
+//!
+//! Each account gets a block reward, which is then buried until it matures. No reorg of a realistic
+//! depth can take such a coin away.
+
+use std::io;
+use std::sync::LazyLock;
+use std::sync::atomic::AtomicBool;
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::{Amount, Coin, PubkeyHash};
+
+use crate::chain::{ChainHandle, ChainReader, Clock};
+use crate::miner::{GenerateOptions, faucet_payout, generate_with_options_blocking};
+use crate::wallet::{Branch, MAX_TEST_ACCOUNTS, test_keys};
+
+/// Returns all test accounts, in order. Only regtest has any.
+pub(super) fn test_accounts(spec: &ChainSpec) -> Vec<PubkeyHash> {
+    static ACCOUNTS: LazyLock<Vec<PubkeyHash>> = LazyLock::new(|| {
+        let keys = test_keys(Branch::External, MAX_TEST_ACCOUNTS).into_iter();
+        keys.map(|key| key.public_key().pubkey_hash()).collect()
+    });
+    if *spec == ChainSpec::regtest() {
+        ACCOUNTS.clone()
+    } else {
+        Vec::new()
+    }
+}
+
+/// Mines to those of the first `count` test accounts that have no spendable coins. Blocking.
+///
+/// # Errors
+/// Reading the chain or mining failed, or the block subsidy has run out.
+pub(super) fn fund(chain: &ChainHandle, clock: &Clock, count: u32) -> io::Result<()> {
+    let reader = chain.reader();
+    let mut payouts = Vec::new();
+    for account in test_accounts(reader.spec())
+        .into_iter()
+        .take(count as usize)
+    {
+        if spendable(reader, &account)? == Amount::ZERO {
+            payouts.push((account, 1));
+        }
+    }
+    if payouts.is_empty() {
+        return Ok(());
+    }
+    let spec = reader.spec();
+    let rewards: u32 = payouts.iter().map(|(_, blocks)| blocks).sum();
+    if spec.subsidy_at(reader.tip().height.saturating_add(rewards)) == Amount::ZERO {
+        return Err(io::Error::other(
+            "the block subsidy of this chain has run out; use --ephemeral or another --datadir",
+        ));
+    }
+    payouts.push((faucet_payout(), spec.coinbase_maturity));
+    let mut more = rewards + spec.coinbase_maturity;
+    for (payout, count) in payouts {
+        more -= count;
+        let wanted = GenerateOptions {
+            payout,
+            count,
+            more,
+            tries: u64::MAX,
+        };
+        let mined =
+            generate_with_options_blocking(chain, None, &wanted, clock, &AtomicBool::new(false));
+        if mined.map_err(io::Error::other)?.len() < count as usize {
+            return Err(io::Error::other(
+                "the chain's timestamps are too far ahead to mine more blocks",
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the value of an address's confirmed and mature coins.
+pub(super) fn spendable(reader: &ChainReader, hash: &PubkeyHash) -> io::Result<Amount> {
+    let (tip, maturity) = (reader.tip().height, reader.spec().coinbase_maturity);
+    let is_mature = |coin: &Coin| !coin.is_coinbase || tip.saturating_sub(coin.height) >= maturity;
+    let coins = reader.address_coins(hash).map_err(io::Error::other)?;
+    let coins = coins.into_iter().map(|(_, coin)| coin).filter(is_mature);
+    let total = Amount::checked_sum(coins.map(|coin| coin.value));
+    total.ok_or_else(|| io::Error::other("an address holds more than the supply"))
+}

@@ -1,0 +1,53 @@
+//! The state that outlives the restart with which a running node restores a snapshot.
+//!
+//! Its sockets and HTTP connections stay open, and requests wait for the restored state.
+//! `node.json` and the cookie stay valid.
+
+use super::config::Config;
+use super::running::Published;
+use super::servers::Servers;
+use crate::chain::SettableClock;
+use crate::miner::{AutoMining, HashRate};
+use crate::network::Controls;
+
+/// The settings that RPC calls can change while the node runs.
+pub(super) struct Adjustable {
+    /// The clock, which `setmocktime` may have set.
+    pub(super) time: SettableClock,
+    pub(super) controls: Controls,
+    pub(super) hash_rate: Option<HashRate>,
+    pub(super) auto_mining: AutoMining,
+    /// In sat/kvB.
+    pub(super) fee_estimate: Option<u64>,
+    /// The wallets to load, besides those that every start loads.
+    pub(super) wallets: Vec<String>,
+    /// The wallets that exist and are not loaded, even if every start would load them.
+    pub(super) unloaded_wallets: Vec<String>,
+}
+
+impl Adjustable {
+    /// Returns the values for a node's first start.
+    pub(super) fn initial(config: &Config) -> Self {
+        Self {
+            time: SettableClock::default(),
+            controls: config.controls.clone(),
+            hash_rate: config.hash_rate,
+            auto_mining: config.auto_mining,
+            fee_estimate: None,
+            wallets: Vec::new(),
+            unloaded_wallets: Vec::new(),
+        }
+    }
+}
+
+/// The part of a stopped node that its clients can see.
+pub(super) struct Presence {
+    pub(super) servers: Servers,
+    pub(super) published: Published,
+}
+
+/// Everything that a node passes to its next start.
+pub struct Handover {
+    pub(super) presence: Presence,
+    pub(super) adjustable: Adjustable,
+}

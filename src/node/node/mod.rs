@@ -1,0 +1,75 @@
+//! The composition root: configures, starts, supervises and stops all components of a node.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `config` | settings, resolved configuration and port selection |
+//! | `datadir` | data directory layout, database locking, offline access and reindex |
+//! | `doctor` | read-only diagnosis of a data directory |
+//! | `start`, `running`, `tasks` | startup order, task supervision and graceful shutdown |
+//! | `handover` | state kept across the restart that restores a snapshot |
+//! | `servers`, `p2p_ports` | the sockets and HTTP connections, which outlive that restart |
+//! | `mock_time` | the clock of a regtest chain that is dated in the future |
+//! | `mining` | pauses mining during sync |
+//! | `funding` | coins for the test accounts on regtest |
+//! | `clock_watch` | warns when the system clock jumps |
+//! | `event_logger`, `telemetry` | logging of node events; log setup |
+//! | `activity` | peers, blocks, payments and reorgs, as they concern the operator |
+//! | `signals` | SIGINT, SIGTERM and SIGHUP |
+//! | `fd_limit` | file descriptor limit and its division among servers |
+//! | `database_error` | recognises database failures in an error chain |
+//! | `block_file` | Bitcoin Core's block file format |
+//! | `compat` | the released entry points and names, as adapters |
+
+mod activity;
+mod block_file;
+mod clock_watch;
+mod compat;
+mod config;
+mod database_error;
+mod datadir;
+mod doctor;
+mod event_logger;
+mod fd_limit;
+mod funding;
+mod handover;
+mod memory_limit;
+mod mining;
+mod mock_time;
+mod p2p_ports;
+mod running;
+mod servers;
+mod signals;
+mod start;
+mod tasks;
+mod telemetry;
+
+pub use crate::wallet_service::{Payment, PaymentKind};
+pub use activity::{Activity, ActivityWatch, PaymentState, Reorg};
+pub use block_file::{BlockFileError, BlockFileReader, write_record};
+pub use block_file::{XorKey, xor_key_beside};
+#[allow(deprecated)]
+pub use compat::*;
+pub use config::Config;
+pub use config::ports::{Bound, ListenAt, ListenAtError, PortError, Service};
+pub use config::settings::NodeSettings;
+pub use config::settings::SettingsError;
+pub use config::small_file::read_small_file;
+pub use config::{Endpoints, StratumSettings};
+pub use database_error::is_database_failure;
+pub use datadir::chain_choice;
+pub use datadir::ephemeral::Ephemeral;
+pub use datadir::offline::{MineError, OfflineChain, PendingBlock, RevalidateError, Submitted};
+pub use datadir::open::OpenError;
+pub use datadir::reindex::{RebuildError, Rebuilt, reindex};
+pub use datadir::{ChainChoiceError, DataDir, NetworkDir};
+pub use doctor::{DATADIR_FACT, DoctorReport, examine};
+pub use doctor::{Level, shell_word};
+pub use event_logger::Notice;
+pub use fd_limit::TooFewFiles;
+pub use fd_limit::raise_fd_limit;
+pub use handover::Handover;
+pub use running::{NodeError, NodeStatus, NodeView, RunningNode};
+pub use signals::stop_on_signals;
+pub use start::StartError;
+pub use start::start;
+pub use telemetry::{LogFormat, TelemetryError, init as init_telemetry};

@@ -1,0 +1,170 @@
+//! Chooses the P2P ports and reserves them for the life of the process.
+//!
+//! libp2p binds its own sockets, with `SO_REUSEPORT`, and closes them when a snapshot is restored.
+//! A reservation is a socket that is bound with that option too, but does not listen. So libp2p can
+//! share its port, while a program that looks for a free port finds it in use.
+
+use std::io;
+use std::iter;
+use std::net::{Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::os::fd::OwnedFd;
+
+use quarry_core::os::interfaces::is_ipv6_preferred;
+use tokio::net::TcpSocket;
+
+use super::config::Config;
+use super::config::ports::{self, ListenAt, Service};
+use super::start::StartError;
+use crate::network::{self, NetworkError};
+
+/// The reserved P2P listen addresses.
+pub(super) struct P2pPorts {
+    /// The primary address comes first.
+    pub(super) addresses: Vec<SocketAddr>,
+    /// The default port, if it was busy.
+    pub(super) instead_of: Option<u16>,
+    _reservations: Vec<TcpSocket>,
+}
+
+impl P2pPorts {
+    pub(super) fn reserve(config: &Config) -> Result<Self, StartError> {
+        let listen = with_defaults(&config.listen);
+        let (first, others) = (listen[0], &listen[1..]);
+        // Check the other addresses before binding any, because 0.0.0.0 and [::] conflict.
+        for other in others {
+            if let Some(port @ 1..) = other.port.or(first.port) {
+                let shared = SocketAddr::from(([0, 0, 0, 0], port));
+                network::check_free(other.resolve_secondary(shared), config.quic)?;
+            }
+        }
+        let is_busy = |address| is_port_busy(&listen, config.quic, address);
+        let bound = ports::bind_unless(Service::P2p, first, config.port_offset, is_busy)?;
+        let primary = bound.address;
+        if config.quic {
+            UdpSocket::bind(primary).map_err(failure(primary))?;
+        }
+        // The listener stays until the reservations exist, so that the port is never free.
+        let _listener = share(bound.listener).map_err(failure(primary))?;
+        let (mut addresses, mut reservations) = (Vec::new(), Vec::new());
+        let others = others.iter().map(|other| other.resolve_secondary(primary));
+        for address in iter::once(primary).chain(others) {
+            let socket = reserve(address).map_err(failure(address))?;
+            addresses.push(socket.local_addr().map_err(failure(address))?);
+            reservations.push(socket);
+        }
+        Ok(Self {
+            addresses,
+            instead_of: bound.instead_of,
+            _reservations: reservations,
+        })
+    }
+}
+
+/// Returns at least one address. Unless an IP is configured, it adds IPv6 where that is the
+/// machine's way to its network. Elsewhere, peers on the LAN would connect from public IPv6
+/// addresses, and get the limits of peers on the Internet.
+fn with_defaults(configured: &[ListenAt]) -> Vec<ListenAt> {
+    let mut listen = configured.to_vec();
+    if listen.is_empty() {
+        listen.push(ListenAt::default());
+    }
+    let has_ip = listen.iter().any(|at| at.ip.is_some());
+    if !has_ip && is_ipv6_preferred() {
+        listen.push(ListenAt {
+            ip: Some(Ipv6Addr::UNSPECIFIED.into()),
+            port: None,
+        });
+    }
+    listen
+}
+
+/// Lets sockets with `SO_REUSEPORT` bind the port of `listener`.
+fn share(listener: TcpListener) -> io::Result<TcpSocket> {
+    let socket = TcpSocket::from_std_stream(TcpStream::from(OwnedFd::from(listener)));
+    socket.set_reuseport(true)?;
+    Ok(socket)
+}
+
+fn reserve(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4(),
+        SocketAddr::V6(_) => TcpSocket::new_v6(),
+    }?;
+    socket.set_reuseport(true)?;
+    // `SO_REUSEADDR` ignores connections in TIME_WAIT. If it stayed set, any listener could bind.
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.set_reuseaddr(false)?;
+    Ok(socket)
+}
+
+fn failure(address: SocketAddr) -> impl Fn(io::Error) -> NetworkError {
+    move |error| match error.kind() {
+        io::ErrorKind::AddrInUse => NetworkError::PortBusy {
+            address: address.to_string(),
+        },
+        _ => NetworkError::Listen {
+            address: address.to_string(),
+            reason: error.to_string(),
+        },
+    }
+}
+
+/// Returns true if the port of the primary P2P address `first` is in use: on that address, on any
+/// further `listen` address that shares the port, or on UDP if `quic` is enabled.
+fn is_port_busy(listen: &[ListenAt], quic: bool, first: SocketAddr) -> bool {
+    let sharing = listen.iter().skip(1).filter(|other| other.port.is_none());
+    let sharing = sharing.map(|other| other.resolve_secondary(first));
+    iter::once(first).chain(sharing).any(|address| {
+        let checked = network::check_free(address, quic);
+        matches!(checked, Err(NetworkError::PortBusy { .. }))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(ip: &str, port: Option<u16>) -> ListenAt {
+        let ip = Some(ip.parse().expect("an IP"));
+        ListenAt { ip, port }
+    }
+
+    /// Such a default port must be skipped instead of failing the startup.
+    #[test]
+    fn port_is_busy_if_taken_on_udp_or_any_listen_address() {
+        // Get the port number from a TCP bind, so that it is known to be free on TCP afterwards.
+        let by_tcp = std::net::TcpListener::bind("127.0.0.1:0").expect("bind a port");
+        let by_udp = by_tcp.local_addr().expect("the socket is bound");
+        let _taken = std::net::UdpSocket::bind(by_udp).expect("the UDP port is free");
+        drop(by_tcp);
+        assert!(is_port_busy(&[], true, by_udp) && !is_port_busy(&[], false, by_udp));
+
+        let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("bind a port");
+        let by_tcp = taken.local_addr().expect("the socket is bound");
+        assert!(is_port_busy(&[], false, by_tcp));
+        // Only Linux routes all of 127.0.0.0/8 to loopback by default.
+        if cfg!(target_os = "linux") {
+            let beside = SocketAddr::from(([127, 0, 0, 2], by_tcp.port()));
+            let listen = |port| [at("127.0.0.2", None), at("127.0.0.1", port)];
+            assert!(is_port_busy(&listen(None), false, beside));
+            assert!(!is_port_busy(&listen(Some(1)), false, beside));
+            assert!(!is_port_busy(&listen(None)[..1], false, beside));
+        }
+    }
+
+    #[test]
+    fn reserved_port_is_busy_for_others_and_free_for_libp2p() {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("bind a port");
+        let address = listener.local_addr().expect("the socket is bound");
+        let listener = share(listener).expect("set an option");
+        let reservation = reserve(address).expect("the port is shared");
+        drop(listener);
+        assert!(is_port_busy(&[], false, address));
+        assert!(TcpStream::connect(address).is_err(), "nothing listens");
+        // libp2p binds with the same options as a reservation.
+        drop(reserve(address).expect("the port is shared"));
+        assert!(is_port_busy(&[], false, address));
+        drop(reservation);
+    }
+}

@@ -1,0 +1,484 @@
+//! A running node: status queries, task supervision and graceful shutdown.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quarry_core::primitives::{Amount, PubkeyHash};
+use quarry_core::util::log;
+use tokio::sync::broadcast;
+use tokio::time::{Instant, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use super::activity::ActivityWatch;
+use super::config::Endpoints;
+use super::datadir::NetworkDir;
+use super::event_logger::Notice;
+use super::funding;
+use super::handover::{Adjustable, Handover, Presence};
+use super::servers::Servers;
+use super::tasks::{TaskError, TaskExit, Tasks};
+use crate::chain::{ChainHandle, SettableClock, Tip};
+use crate::mempool::MempoolHandle;
+use crate::miner::{MinerHandle, MinerStatus, StratumHandle, StratumInfo};
+use crate::network::{NetworkHandle, NetworkStatus};
+use crate::rpc::{ClockChange, Cookie, NodeFile, Restart};
+use crate::wallet_service::WalletService;
+
+/// Shutdown timeout. Tasks still running after it are abandoned, which is safe for the database.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(9);
+
+/// How long a restore waits for the requests in flight before it cancels them.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The reported reason when a task returns `Ok` before shutdown was requested.
+const UNEXPECTED_EXIT: &str = "it exited unexpectedly";
+
+/// The node stopped abnormally. Its stored data is intact.
+#[derive(Debug, thiserror::Error)]
+pub enum NodeError {
+    /// A task returned an error, panicked or exited unexpectedly.
+    #[error("the node stopped because its task '{task}' failed: {reason}")]
+    Task {
+        /// The task's name.
+        task: &'static str,
+        /// The error or panic message.
+        reason: String,
+    },
+    /// Some tasks did not exit within the shutdown timeout.
+    #[error("the node stopped, but these tasks did not exit within {seconds} s: {tasks}")]
+    Stuck {
+        /// The task names, separated by commas.
+        tasks: String,
+        /// The timeout in seconds.
+        seconds: u64,
+    },
+}
+
+/// A [`NodeError`] with the typed error of the task that failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{error}")]
+pub struct Failure {
+    pub(super) error: NodeError,
+    /// `None` if the task exited without an error or did not exit in time.
+    #[source]
+    cause: Option<TaskError>,
+}
+
+/// Handles to the components of a started node.
+pub(super) struct Parts {
+    pub(super) chain: ChainHandle,
+    pub(super) mempool: MempoolHandle,
+    pub(super) network: NetworkHandle,
+    pub(super) miner: MinerHandle,
+    pub(super) stratum: Option<StratumHandle>,
+    pub(super) notices: broadcast::Sender<Notice>,
+    pub(super) wallets: WalletService,
+    pub(super) time: SettableClock,
+    pub(super) servers: Servers,
+    pub(super) restart: Restart,
+    /// Removes `node.json` and the RPC cookie when dropped.
+    pub(super) published: Published,
+}
+
+/// Guard that removes `node.json` and the RPC cookie, through which commands find the node.
+pub(super) struct Published {
+    dir: NetworkDir,
+    node_file: NodeFile,
+    cookie: Arc<Cookie>,
+}
+
+impl Published {
+    pub(super) const fn new(dir: NetworkDir, node_file: NodeFile, cookie: Arc<Cookie>) -> Self {
+        Self {
+            dir,
+            node_file,
+            cookie,
+        }
+    }
+
+    pub(super) fn cookie(&self) -> Arc<Cookie> {
+        Arc::clone(&self.cookie)
+    }
+}
+
+impl Drop for Published {
+    fn drop(&mut self) {
+        self.node_file.remove(self.dir.path());
+        self.cookie.remove();
+    }
+}
+
+/// A running node. It runs until [`RunningNode::run`] returns.
+pub struct RunningNode {
+    parts: Parts,
+    tasks: Tasks,
+    cancel: CancellationToken,
+}
+
+/// A snapshot of the node's state, for the status line.
+#[derive(Debug, Clone)]
+pub struct NodeStatus {
+    /// The tip of the active chain.
+    pub tip: Tip,
+    /// Peer count and sync state.
+    pub network: NetworkStatus,
+    /// Number of transactions in the mempool.
+    pub mempool: usize,
+    /// Status of the CPU miner.
+    pub miner: MinerStatus,
+    /// Status of the Stratum server, if it is enabled.
+    pub stratum: Option<StratumInfo>,
+}
+
+/// A cloneable handle for querying a node while [`RunningNode::run`] drives it.
+#[derive(Clone)]
+pub struct NodeView {
+    pub(super) chain: ChainHandle,
+    pub(super) wallets: WalletService,
+    mempool: MempoolHandle,
+    network: NetworkHandle,
+    miner: MinerHandle,
+    stratum: Option<StratumHandle>,
+    notices: broadcast::Sender<Notice>,
+    time: SettableClock,
+}
+
+impl NodeView {
+    /// Returns the node's current status.
+    pub async fn status(&self) -> NodeStatus {
+        let info = self.mempool.info().await;
+        NodeStatus {
+            tip: self.chain.reader().tip(),
+            network: self.network.status().borrow().clone(),
+            mempool: info.map_or(0, |info| info.count),
+            miner: self.miner.status(),
+            stratum: self.stratum.as_ref().map(StratumHandle::info),
+        }
+    }
+
+    /// Returns the value of an address's confirmed and mature coins. Blocking.
+    #[doc(hidden)]
+    pub fn spendable(&self, hash: &PubkeyHash) -> io::Result<Amount> {
+        funding::spendable(self.chain.reader(), hash)
+    }
+
+    /// Returns the mock time, if one is set.
+    #[doc(hidden)]
+    pub fn mock_time(&self) -> Option<u64> {
+        Some(self.time.mock_time()).filter(|time| *time != 0)
+    }
+
+    #[doc(hidden)]
+    pub const fn network(&self) -> &NetworkHandle {
+        &self.network
+    }
+
+    /// Starts to follow the node for the owner of its wallets and of `payout`. Unless it
+    /// `is_polled`, the watch reports only reorgs.
+    #[doc(hidden)]
+    pub fn watch_activity(&self, payout: Option<PubkeyHash>, is_polled: bool) -> ActivityWatch {
+        ActivityWatch::new(self.clone(), payout, is_polled)
+    }
+
+    /// Subscribes to future notices.
+    pub fn notices(&self) -> broadcast::Receiver<Notice> {
+        self.notices.subscribe()
+    }
+
+    /// Returns the multiaddrs at which other nodes can dial this one. Waits up to `timeout` for the
+    /// first to be known.
+    pub async fn peer_addresses(&self, timeout: Duration) -> Vec<String> {
+        let mut status = self.network.status();
+        let known = status.wait_for(|status| !status.listening.is_empty());
+        // After a timeout, return the addresses known so far.
+        let _ = tokio::time::timeout(timeout, known).await;
+        self.network.listen_addresses()
+    }
+}
+
+impl RunningNode {
+    pub(super) const fn new(parts: Parts, tasks: Tasks, cancel: CancellationToken) -> Self {
+        Self {
+            parts,
+            tasks,
+            cancel,
+        }
+    }
+
+    /// Returns the addresses that the node listens on.
+    pub const fn endpoints(&self) -> &Endpoints {
+        &self.parts.servers.endpoints
+    }
+
+    /// Returns the token that stops the node. It is also cancelled by a task failure and by the
+    /// `stop` RPC.
+    pub fn stop_token(&self) -> CancellationToken {
+        self.cancel.clone()
+    }
+
+    /// Returns a handle for status queries.
+    pub fn view(&self) -> NodeView {
+        NodeView {
+            chain: self.parts.chain.clone(),
+            mempool: self.parts.mempool.clone(),
+            network: self.parts.network.clone(),
+            miner: self.parts.miner.clone(),
+            stratum: self.parts.stratum.clone(),
+            wallets: self.parts.wallets.clone(),
+            notices: self.parts.notices.clone(),
+            time: self.parts.time.clone(),
+        }
+    }
+
+    /// Runs until the stop token is cancelled or a task fails, then shuts down gracefully: first
+    /// the tasks that submit work, then the mempool, and finally the chain. Shutdown takes less
+    /// than ten seconds.
+    ///
+    /// If the node stopped to restore a snapshot, returns the state with which to start it again.
+    #[doc(hidden)]
+    pub async fn supervise(mut self) -> Result<Option<Handover>, Failure> {
+        let cancel = self.cancel.clone();
+        let (restart, servers) = (&self.parts.restart, &self.parts.servers);
+        let ready_to_restart = async {
+            restart.requested().await;
+            if timeout(DRAIN_TIMEOUT, servers.drained()).await.is_err() {
+                log::warn!("the restore cancels the requests that are still running");
+            }
+        };
+        let mut is_restarting = false;
+        let mut failure = tokio::select! {
+            // Check cancellation first, so that a task exiting on request is not mistaken for a
+            // failure.
+            biased;
+            () = cancel.cancelled() => None,
+            ended = self.tasks.next() => ended.and_then(|ended| failure_of(ended, cancel.is_cancelled())),
+            () = ready_to_restart => {
+                is_restarting = true;
+                None
+            }
+        };
+        if let Some(error) = &failure {
+            log::error!(%error, "stopping");
+        }
+        cancel.cancel();
+        let adjustable = is_restarting.then(|| self.adjustable());
+        self.parts.chain.begin_shutdown();
+        let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
+        let shut_down = self.shut_down(is_restarting, &mut failure);
+        // A task that hangs at any shutdown step must not keep the process alive.
+        if timeout_at(deadline, shut_down).await.is_err() {
+            let error = NodeError::Stuck {
+                tasks: self.tasks.running().join(", "),
+                seconds: SHUTDOWN_TIMEOUT.as_secs(),
+            };
+            failure.get_or_insert(Failure { error, cause: None });
+        }
+        if let Some(error) = failure {
+            return Err(error);
+        }
+        let Some(adjustable) = adjustable else {
+            log::info!("node stopped");
+            return Ok(None);
+        };
+        // Only now, so that the old state never sees the saved time.
+        if let ClockChange::Set(time) = self.parts.restart.clock() {
+            adjustable.time.set(time);
+        }
+        let presence = Presence {
+            servers: self.parts.servers,
+            published: self.parts.published,
+        };
+        Ok(Some(Handover {
+            presence,
+            adjustable,
+        }))
+    }
+
+    fn adjustable(&self) -> Adjustable {
+        let wallets = self.parts.wallets.names();
+        let mut unloaded_wallets = self.parts.wallets.names_on_disk().unwrap_or_default();
+        unloaded_wallets.retain(|name| !wallets.contains(name));
+        Adjustable {
+            time: self.parts.time.clone(),
+            controls: self.parts.network.controls(),
+            hash_rate: self.parts.miner.target_hash_rate(),
+            auto_mining: self.parts.miner.auto_mining(),
+            fee_estimate: self.parts.mempool.fixed_fee_estimate(),
+            wallets,
+            unloaded_wallets,
+        }
+    }
+
+    /// Joins all other tasks before stopping the mempool and the chain, which those tasks still
+    /// need.
+    async fn shut_down(&mut self, is_restarting: bool, failure: &mut Option<Failure>) {
+        if is_restarting {
+            self.parts.servers.drained().await;
+        } else {
+            self.parts.servers.close().await;
+        }
+        let is_user = |name: &&str| !matches!(*name, "chain" | "mempool");
+        while self.tasks.running().iter().any(is_user) {
+            self.join_next(failure).await;
+        }
+        self.parts.mempool.stop().await;
+        self.parts.chain.stop().await;
+        while !self.tasks.running().is_empty() {
+            self.join_next(failure).await;
+        }
+    }
+
+    async fn join_next(&mut self, failure: &mut Option<Failure>) {
+        let ended = self.tasks.next().await;
+        if let Some(error) = ended.and_then(|ended| failure_of(ended, true)) {
+            log::error!(%error, "a task failed during shutdown");
+            // A task that exited without an error may only be a symptom. Prefer a later error,
+            // which is the likely cause.
+            if failure.as_ref().is_none_or(|first| first.cause.is_none()) {
+                *failure = Some(error);
+            }
+        }
+    }
+}
+
+/// Converts a task's exit into a node failure. An exit without an error is also a failure, unless
+/// the node is `stopping`.
+fn failure_of(ended: TaskExit, stopping: bool) -> Option<Failure> {
+    let cause = ended.result.err();
+    let reason = match &cause {
+        Some(cause) => cause.to_string(),
+        None if stopping => return None,
+        None => UNEXPECTED_EXIT.to_owned(),
+    };
+    let error = NodeError::Task {
+        task: ended.name,
+        reason,
+    };
+    Some(Failure { error, cause })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
+    use quarry_core::consensus::ChainSpec;
+    use tokio::runtime::Builder;
+
+    use super::super::config::settings::NodeSettings;
+    use super::super::config::{Config, StratumSettings};
+    use super::super::datadir::DataDir;
+    use super::super::datadir::offline::OfflineChain;
+    use super::super::mining::{ExpectedPeers, StopOnDrop, gate};
+    use super::super::start::start;
+    use super::*;
+
+    async fn start_on_loopback(dir: &DataDir) -> RunningNode {
+        let loopback = "127.0.0.1:0".parse().expect("valid address");
+        let config = Config {
+            listen: vec![loopback],
+            rpc_listen: loopback,
+            explorer_listen: loopback,
+            stratum: Some(StratumSettings {
+                listen: loopback,
+                payout: None,
+            }),
+            ..Config::new(dir.clone(), ChainSpec::regtest(), NodeSettings::default())
+        };
+        let node = start(&config, None, CancellationToken::new()).await;
+        node.expect("startup succeeds")
+    }
+
+    async fn run_until_failure(node: RunningNode) -> NodeError {
+        let failure = node.supervise().await.err();
+        failure.expect("the node fails").error
+    }
+
+    /// Injects a panic into the named task, on the thread that does its work.
+    async fn break_task(node: &RunningNode, name: &'static str) {
+        match name {
+            "chain" => node.parts.chain.panic_on_its_thread().await,
+            "mempool" => node.parts.mempool.panic_on_its_thread().await,
+            "miner" => {
+                let (miner, chain) = (node.parts.miner.clone(), node.parts.chain.clone());
+                let searched = move || miner.panic_on_its_threads(chain.reader());
+                tokio::task::spawn_blocking(searched)
+                    .await
+                    .expect("inject the panic");
+            }
+            "network" => node.parts.network.panic_in_its_task().await,
+            _ => node.tasks.panic_in(name),
+        }
+    }
+
+    /// Runs an async test with a bounded runtime shutdown, so that a leaked node thread cannot hang
+    /// the test.
+    fn run_bounded(test: impl Future<Output = ()>) {
+        let runtime = Builder::new_multi_thread().enable_all().build();
+        let runtime = runtime.expect("a runtime");
+        let result = catch_unwind(AssertUnwindSafe(|| runtime.block_on(test)));
+        runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
+        result.unwrap_or_else(|panic| resume_unwind(panic));
+    }
+
+    /// Covers scenario S2.
+    #[test]
+    fn dropping_an_unpolled_gate_stops_the_miner() {
+        run_bounded(async {
+            let tmp = tempfile::tempdir().expect("create a directory");
+            let node = start_on_loopback(&DataDir::new(tmp.path())).await;
+            let miner = StopOnDrop(node.parts.miner.clone());
+            let network = node.parts.network.clone();
+            let expected = ExpectedPeers {
+                configured: false,
+                mdns: false,
+                has_chain: false,
+            };
+            drop(gate(miner, None, network, expected, node.stop_token()));
+            let error = run_until_failure(node).await;
+            let NodeError::Task { task, reason } = &error else {
+                panic!("{error}");
+            };
+            assert_eq!(
+                (*task, reason.as_str()),
+                ("miner", "it exited unexpectedly")
+            );
+        });
+    }
+
+    /// Covers scenario S2.
+    #[test]
+    fn panic_in_any_task_is_reported_and_leaves_the_database_consistent() {
+        run_bounded(break_each_task());
+    }
+
+    async fn break_each_task() {
+        let tmp = tempfile::tempdir().expect("create a directory");
+        let dir = DataDir::new(tmp.path());
+        let first = start_on_loopback(&dir).await;
+        let names = first.tasks.running();
+        assert!(names.len() > 5, "{names:?}");
+        first.stop_token().cancel();
+        first.supervise().await.expect("graceful shutdown");
+        for name in names {
+            let node = start_on_loopback(&dir).await;
+            break_task(&node, name).await;
+            let begun = Instant::now();
+            let error = run_until_failure(node).await;
+            assert!(begun.elapsed() < SHUTDOWN_TIMEOUT, "{name} took too long");
+            let NodeError::Task { task, reason } = &error else {
+                panic!("{error}");
+            };
+            assert_eq!(*task, name, "{reason}");
+            assert!(reason.contains("panicked"), "{name}: {reason}");
+        }
+        let network = dir.network(&ChainSpec::regtest());
+        assert!(!network.node_file().exists(), "node.json must be removed");
+        let audit = tokio::task::spawn_blocking(move || {
+            let chain = OfflineChain::open(&network, &ChainSpec::regtest())
+                .expect("the database is unlocked");
+            chain.audit(&mut |_| {}).expect("read the database")
+        });
+        assert!(audit.await.expect("no panic").is_consistent());
+    }
+}

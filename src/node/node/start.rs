@@ -1,0 +1,585 @@
+//! Node startup.
+//!
+//! The order is: chain database (which locks the network directory), ports, mempool, network,
+//! miner, Stratum, wallets, RPC and explorer. `node.json` is written last, because it signals to
+//! commands that the node is ready. If a step fails, or shutdown is requested between steps, the
+//! components already started are stopped.
+
+use std::convert::Infallible;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::Router;
+use quarry_core::consensus::ChainSpec;
+use quarry_core::util::log;
+use tokio::sync::broadcast;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::clock_watch;
+use super::config::ports::PortError;
+use super::config::{Config, Endpoints};
+use super::datadir::open::{self, OpenError};
+use super::event_logger::{self, NOTICE_CAPACITY, Notice};
+use super::fd_limit::{FdLimit, TooFewFiles};
+use super::funding;
+use super::handover::{Adjustable, Handover, Presence};
+use super::mining::{self, ExpectedPeers};
+use super::mock_time;
+use super::running::{Parts, Published, RunningNode};
+use super::servers::Servers;
+use super::tasks::{TaskError, Tasks};
+use super::telemetry;
+use crate::chain::{ChainHandle, ChainOptions, SettableClock};
+use crate::explorer::{self, ExplorerContext};
+use crate::mempool::{self, MempoolHandle, Policy};
+use crate::miner::{self, MinerConfig, MinerHandle, Payouts, StratumConfig, StratumHandle};
+use crate::network::{self, Controls, NetworkError, NetworkHandle};
+use crate::rpc::{
+    self, ActiveCalls, Cookie, LongPolls, NodeFile, Restart, RpcConfig, RpcContext, RpcUser,
+};
+use crate::wallet_service::WalletService;
+
+/// How long opening the database may continue after shutdown is requested. The attempt is then
+/// abandoned, which is safe for the database.
+const OPEN_CANCEL_TIMEOUT: Duration = Duration::from_secs(4);
+/// Shutdown timeout for the components of a node that failed to start.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(4);
+/// Interval between checks whether the saved mempool has been loaded.
+const LOAD_POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// The node could not start. Its stored data is unchanged.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The file descriptor limit is too low.
+    #[error(transparent)]
+    Files(#[from] TooFewFiles),
+    /// The chain database cannot be opened.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// A listen port cannot be bound.
+    #[error(transparent)]
+    Port(#[from] PortError),
+    /// The P2P network failed to start.
+    #[error(transparent)]
+    Network(#[from] NetworkError),
+    /// The RPC cookie cannot be created.
+    #[error(transparent)]
+    Cookie(#[from] rpc::CookieError),
+    /// The OS failed to provide a thread, socket or file.
+    #[error("cannot start {what}: {source}")]
+    System {
+        /// The component that was being started.
+        what: &'static str,
+        /// The OS error.
+        source: io::Error,
+    },
+    /// Shutdown was requested during startup. This is not a failure.
+    #[error("shutdown was requested while the node was starting")]
+    Stopped,
+}
+
+/// Starts a node. Cancelling `stop` shuts it down, even during startup. With a `handover`, the node
+/// takes the place of one that stopped to restore a snapshot.
+///
+/// Must be called inside a tokio runtime. It may take seconds, because the database recovers after
+/// a crash.
+pub async fn start(
+    config: &Config,
+    handover: Option<Handover>,
+    stop: CancellationToken,
+) -> Result<RunningNode, StartError> {
+    let started = Instant::now();
+    super::memory_limit::warn_if_low();
+    let files = FdLimit::raise(config.stratum.is_some())?;
+    let (presence, adjustable) = match handover {
+        Some(handover) => (Some(handover.presence), handover.adjustable),
+        None => (None, Adjustable::initial(config)),
+    };
+    let time = adjustable.time.clone();
+    let (chain, writer) = {
+        let (dir, spec) = (config.network_dir(), config.spec.clone());
+        let options = ChainOptions {
+            clock: time.clock(),
+            ..ChainOptions::default()
+        };
+        let ended = stop.clone();
+        let open = move || open::open_when_free(&dir, &spec, &options, &ended);
+        tokio::select! {
+            opened = blocking(open) => opened.map_err(system("the chain"))??,
+            () = after_cancel(&stop, OPEN_CANCEL_TIMEOUT) => return Err(StartError::Stopped),
+        }
+    };
+    let mut starting = Starting {
+        config,
+        started,
+        tasks: Tasks::default(),
+        cancel: stop,
+        files,
+        time,
+        chain,
+        mempool: None,
+    };
+    let mut failure = starting.chain.failure();
+    starting.tasks.spawn_join("chain", async move {
+        // The channel changes if the thread fails, and closes when it exits.
+        let _ = failure.changed().await;
+        move || writer.join()
+    });
+    match starting.start_components(adjustable, presence).await {
+        Ok(parts) => Ok(RunningNode::new(parts, starting.tasks, starting.cancel)),
+        Err(error) => {
+            starting.abandon().await;
+            Err(error)
+        }
+    }
+}
+
+/// A node whose chain is open, and whose other components are being started.
+struct Starting<'a> {
+    config: &'a Config,
+    started: Instant,
+    tasks: Tasks,
+    cancel: CancellationToken,
+    files: FdLimit,
+    time: SettableClock,
+    chain: ChainHandle,
+    /// Set once the mempool runs, so that a failed start can stop it.
+    mempool: Option<MempoolHandle>,
+}
+
+/// The components that the RPC server and the explorer give access to, besides the chain.
+struct Components {
+    mempool: MempoolHandle,
+    network: NetworkHandle,
+    miner: MinerHandle,
+    stratum: Option<StratumHandle>,
+    wallets: WalletService,
+}
+
+impl Starting<'_> {
+    /// Starts everything but the chain. A `presence` is given on the restart after a restore.
+    async fn start_components(
+        &mut self,
+        adjustable: Adjustable,
+        presence: Option<Presence>,
+    ) -> Result<Parts, StartError> {
+        self.check_cancelled()?;
+        let is_restart = presence.is_some();
+        let (servers, published) = match presence {
+            Some(old) => (old.servers, Some(old.published)),
+            None => (Servers::bind(self.config, self.files.connections())?, None),
+        };
+        let users = self.rpc_users()?;
+        if !is_restart {
+            self.resume_mock_time();
+            // Before any request is handled, so that no client sees the accounts without coins.
+            self.fund_test_accounts().await?;
+        }
+
+        let mempool = self.start_mempool(adjustable.fee_estimate)?;
+        if is_restart {
+            // The first call after a restore must see the whole restored mempool.
+            self.wait_until_loaded(&mempool).await?;
+        }
+        let notices = self.start_event_logger();
+        self.tasks
+            .spawn("clock watch", clock_watch::watch(self.cancel.clone()));
+
+        self.check_cancelled()?;
+        let listen = servers.p2p.addresses.clone();
+        let network = self.start_network(listen, &adjustable.controls, &mempool)?;
+
+        self.check_cancelled()?;
+        let miner = self.start_miner(&adjustable, &mempool)?;
+        let stop_miner = mining::StopOnDrop(miner.clone());
+        let stratum = self.start_stratum(&servers, &mempool)?;
+        self.start_mining_gate(stop_miner, stratum.clone(), network.clone());
+
+        let components = Components {
+            mempool,
+            network,
+            miner,
+            stratum,
+            wallets: self.open_wallets(adjustable).await?,
+        };
+
+        self.check_cancelled()?;
+        let dir = self.config.network_dir();
+        let cookie = match &published {
+            Some(published) => published.cookie(),
+            None => Arc::new(Cookie::create(dir.path())?),
+        };
+        let (endpoints, restart) = (&servers.endpoints, servers.restart());
+        let context = self.rpc_context(&components);
+        self.start_wallet_sync(Arc::clone(&context));
+        let rpc = self.rpc_router(context, &cookie, users, endpoints, &restart);
+        let explorer = self.start_explorer(&components);
+        self.serve_http(&servers, rpc, explorer);
+
+        let node_file = node_file(endpoints, &components.network);
+        node_file.write(dir.path()).map_err(system("node.json"))?;
+        Ok(Parts {
+            chain: self.chain.clone(),
+            mempool: components.mempool,
+            network: components.network,
+            miner: components.miner,
+            stratum: components.stratum,
+            notices,
+            wallets: components.wallets,
+            time: self.time.clone(),
+            servers,
+            restart,
+            published: published.unwrap_or_else(|| Published::new(dir, node_file, cookie)),
+        })
+    }
+
+    /// Fails with [`StartError::Stopped`] if shutdown has been requested.
+    fn check_cancelled(&self) -> Result<(), StartError> {
+        if self.cancel.is_cancelled() {
+            Err(StartError::Stopped)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns the users that the RPC server accepts besides the cookie.
+    fn rpc_users(&self) -> Result<Vec<RpcUser>, StartError> {
+        let mut users = self.config.rpc_users.clone();
+        users.extend(self.config.password_user().map_err(system("the RPC"))?);
+        Ok(users)
+    }
+
+    fn resume_mock_time(&self) {
+        if let Some(time) = mock_time::resume(&self.time, self.chain.reader()) {
+            log::warn!(
+                time,
+                "the chain is dated in the future, so the node starts with the time of its tip as \
+                 the mock time; setmocktime changes it"
+            );
+        }
+    }
+
+    async fn fund_test_accounts(&mut self) -> Result<(), StartError> {
+        let count = self.config.test_accounts;
+        if count == 0 {
+            return Ok(());
+        }
+        let (chain, clock) = (self.chain.clone(), self.time.clock());
+        let funded = blocking(move || funding::fund(&chain, &clock, count)).await;
+        funded.flatten().map_err(system("with funded accounts"))
+    }
+
+    /// Starts the mempool, which loads its saved transactions in the background.
+    fn start_mempool(&mut self, fee_estimate: Option<u64>) -> Result<MempoolHandle, StartError> {
+        let (mempool, mut task) = mempool::spawn_with_file(
+            self.chain.clone(),
+            Policy::default(),
+            self.time.clock(),
+            self.config.network_dir().mempool_file(),
+        )
+        .map_err(system("the mempool"))?;
+        mempool.set_fixed_fee_estimate(fee_estimate);
+        self.mempool = Some(mempool.clone());
+        self.tasks.spawn_join("mempool", async move {
+            task.ended().await;
+            move || task.join()
+        });
+        Ok(mempool)
+    }
+
+    async fn wait_until_loaded(&mut self, mempool: &MempoolHandle) -> Result<(), StartError> {
+        while mempool.info().await.is_some_and(|info| !info.is_loaded) {
+            self.check_cancelled()?;
+            sleep(LOAD_POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Starts logging node events. Returns the channel on which they are also published.
+    fn start_event_logger(&mut self) -> broadcast::Sender<Notice> {
+        let (notices, _) = broadcast::channel(NOTICE_CAPACITY);
+        let reporter =
+            event_logger::report(self.chain.subscribe(), notices.clone(), self.cancel.clone());
+        self.tasks.spawn("notices", reporter);
+        notices
+    }
+
+    /// Starts the P2P network on the reserved addresses `listen`.
+    fn start_network(
+        &mut self,
+        listen: Vec<SocketAddr>,
+        controls: &Controls,
+        mempool: &MempoolHandle,
+    ) -> Result<NetworkHandle, StartError> {
+        let config = self.config;
+        let settings = network::Config {
+            quic: config.quic,
+            mdns: config.mdns,
+            kademlia: config.kademlia,
+            external: config.external_addresses.clone(),
+            upnp: config.upnp,
+            up_command: config.up_command.clone(),
+            peers: config.peers.clone(),
+            bootnodes: config.bootnodes.clone(),
+            network_key_file: config.network_key_file.clone(),
+            minimum_work: config.minimum_work,
+            controls: controls.clone(),
+            ..network::Config::new(config.network_dir().path(), listen)
+        };
+        let (chain, cancel) = (self.chain.clone(), self.cancel.clone());
+        let (handle, task) = network::start(settings, chain, mempool.clone(), cancel)?;
+        self.tasks.spawn("network", async move {
+            match task.await {
+                Ok(result) => result.map_err(TaskError::from),
+                Err(error) => Err(error.into()),
+            }
+        });
+        Ok(handle)
+    }
+
+    /// Starts the CPU miner, paused.
+    fn start_miner(
+        &mut self,
+        adjustable: &Adjustable,
+        mempool: &MempoolHandle,
+    ) -> Result<MinerHandle, StartError> {
+        let settings = MinerConfig {
+            threads: self.config.threads,
+            kernel: self.config.miner_kernel,
+            share: self.config.cpu_share,
+            niceness: self.config.miner_nice,
+            payout: self.config.mine_to,
+            // `mining::gate` enables it once the node is synced.
+            enabled: false,
+        };
+        let (miner, mut task) = miner::spawn(
+            settings,
+            self.chain.clone(),
+            mempool.clone(),
+            self.time.clock(),
+        )
+        .map_err(system("the miner"))?;
+        self.tasks.spawn_join("miner", async move {
+            task.ended().await;
+            move || task.join()
+        });
+        miner.set_hash_rate(adjustable.hash_rate);
+        miner.set_auto_mining(adjustable.auto_mining);
+        Ok(miner)
+    }
+
+    /// Starts the Stratum server, paused, if it is enabled.
+    fn start_stratum(
+        &mut self,
+        servers: &Servers,
+        mempool: &MempoolHandle,
+    ) -> Result<Option<StratumHandle>, StartError> {
+        let listener = servers.stratum_listener();
+        let Some(listener) = listener.map_err(system("the Stratum server"))? else {
+            return Ok(None);
+        };
+        let settings = StratumConfig {
+            payouts: Payouts {
+                address_version: self.config.spec.address_version,
+                node: self.config.stratum.and_then(|stratum| stratum.payout),
+            },
+            connections: self.files.miners(),
+        };
+        let (stratum, task) = miner::serve_stratum(
+            listener,
+            settings,
+            self.chain.clone(),
+            mempool.clone(),
+            self.time.clock(),
+            self.cancel.clone(),
+        )
+        .map_err(system("the Stratum server"))?;
+        self.tasks.spawn("stratum", task);
+        // `mining::gate` enables it together with the CPU miner.
+        stratum.set_enabled(false);
+        Ok(Some(stratum))
+    }
+
+    /// Starts the task that enables mining whenever the node is synced.
+    fn start_mining_gate(
+        &mut self,
+        miner: mining::StopOnDrop,
+        stratum: Option<StratumHandle>,
+        network: NetworkHandle,
+    ) {
+        let expected = ExpectedPeers {
+            configured: self.config.expects_peers(),
+            mdns: self.config.mdns,
+            has_chain: self.chain.reader().tip().height > 0,
+        };
+        let gate = mining::gate(miner, stratum, network, expected, self.cancel.clone());
+        self.tasks.spawn("mining gate", gate);
+    }
+
+    async fn open_wallets(&mut self, adjustable: Adjustable) -> Result<WalletService, StartError> {
+        let wallets =
+            WalletService::new(self.config.datadir.path()).with_max_tx_fee(self.config.max_tx_fee);
+        let loading = wallets.clone();
+        let load = move || load_wallets(&loading, &adjustable);
+        blocking(load).await.map_err(system("the wallets"))?;
+        Ok(wallets)
+    }
+
+    fn rpc_context(&self, components: &Components) -> Arc<RpcContext> {
+        Arc::new(RpcContext {
+            chain: self.chain.clone(),
+            mempool: components.mempool.clone(),
+            miner: Some(components.miner.clone()),
+            stratum: components.stratum.clone(),
+            network: Some(components.network.clone()),
+            expects_peers: self.config.expects_peers(),
+            wallet: components.wallets.clone(),
+            long_polls: LongPolls::default(),
+            stop: self.cancel.clone(),
+            clock: self.time.clock(),
+            started: self.started,
+            // `setmocktime` is for tests, so it is available only on regtest.
+            mock_time: (self.config.spec == ChainSpec::regtest()).then(|| self.time.clone()),
+            active: ActiveCalls::default(),
+            database: self.config.network_dir().database(),
+            set_debug_log: telemetry::set_debug,
+        })
+    }
+
+    fn start_wallet_sync(&mut self, context: Arc<RpcContext>) {
+        let sync = rpc::sync_wallets(context, self.cancel.clone());
+        self.tasks.spawn("wallets", sync);
+    }
+
+    fn rpc_router(
+        &self,
+        context: Arc<RpcContext>,
+        cookie: &Arc<Cookie>,
+        users: Vec<RpcUser>,
+        endpoints: &Endpoints,
+        restart: &Restart,
+    ) -> Router {
+        let settings = RpcConfig {
+            connections: Some(self.files.connections()),
+            allowed_hosts: self.config.allowed_hosts.clone(),
+            users,
+        };
+        let node = rpc::NodeInfo {
+            name: self.config.node_name.clone(),
+            p2p: Some(endpoints.p2p),
+            explorer: Some(endpoints.explorer),
+            controls: self.config.controls.clone(),
+            hash_rate: self.config.hash_rate,
+            restart: restart.clone(),
+        };
+        let cookie = Arc::clone(cookie);
+        rpc::router(context, cookie, settings, node, self.cancel.clone())
+    }
+
+    /// Starts the explorer's background work, and returns its routes.
+    fn start_explorer(&mut self, components: &Components) -> Router {
+        let (config, network) = (self.config, &components.network);
+        let context = ExplorerContext {
+            chain: self.chain.clone(),
+            mempool: components.mempool.clone(),
+            miner: Some(components.miner.clone()),
+            stratum: components.stratum.clone(),
+            network: Some(network.status()),
+            started: self.started,
+        };
+        let settings = explorer::Config {
+            allowed_hosts: config.allowed_hosts.clone(),
+            expects_peers: config.expects_peers(),
+            index_dir: Some(config.network_dir().path().join("index")),
+            node_name: config.node_name.clone(),
+            peer_id: Some(network.local_peer_id().to_string()),
+            network: Some(network.clone()),
+            cors_origins: config.esplora_cors.clone(),
+            broadcast: config.esplora_broadcast,
+            test_accounts: funding::test_accounts(&config.spec),
+            time: self.time.clone(),
+        };
+        let (router, background) = explorer::application(context, settings, self.cancel.clone());
+        self.tasks.spawn("explorer", async move {
+            background.await;
+            Ok::<(), Infallible>(())
+        });
+        router
+    }
+
+    /// Lets the HTTP servers handle requests, including those that have been waiting.
+    fn serve_http(&mut self, servers: &Servers, rpc: Router, explorer: Router) {
+        // The explorer comes first: a restore, which the RPC may begin at once, must remove both.
+        servers.explorer.install(explorer, self.cancel.clone());
+        servers.rpc.install(rpc, self.cancel.clone());
+        self.tasks
+            .spawn("http", servers.supervise(self.cancel.clone()));
+    }
+
+    /// Stops the components started so far.
+    async fn abandon(&mut self) {
+        self.cancel.cancel();
+        let ending = async {
+            if let Some(mempool) = &self.mempool {
+                mempool.stop().await;
+            }
+            self.chain.stop().await;
+            while self.tasks.next().await.is_some() {}
+        };
+        if timeout(ABORT_TIMEOUT, ending).await.is_err() {
+            log::warn!(
+                tasks = self.tasks.running().join(", "),
+                "abandoned tasks that did not exit in time"
+            );
+        }
+    }
+}
+
+/// Loads the startup wallets, or after a restore those that were loaded before it. A node works
+/// without them, so failures are only logged.
+fn load_wallets(service: &WalletService, before: &Adjustable) {
+    service.load_startup_wallets();
+    for name in &before.unloaded_wallets {
+        // This fails only for a wallet that is not loaded.
+        let _ = service.unload(name);
+    }
+    let loaded = service.names();
+    for name in before.wallets.iter().filter(|name| !loaded.contains(name)) {
+        if let Err(error) = service.load_from_disk(name) {
+            log::warn!(wallet = name, %error, "cannot load wallet");
+        }
+    }
+}
+
+/// Returns the contents of `node.json`, by which commands find this node.
+fn node_file(endpoints: &Endpoints, network: &NetworkHandle) -> NodeFile {
+    NodeFile {
+        pid: std::process::id(),
+        rpc: Endpoints::local(endpoints.rpc),
+        explorer: Some(Endpoints::local(endpoints.explorer)),
+        p2p: vec![format!(
+            "/ip4/127.0.0.1/tcp/{}/p2p/{}",
+            endpoints.p2p.port(),
+            network.local_peer_id()
+        )],
+    }
+}
+
+/// Completes `delay` after `stop` is cancelled.
+async fn after_cancel(stop: &CancellationToken, delay: Duration) {
+    stop.cancelled().await;
+    sleep(delay).await;
+}
+
+pub(super) fn system(what: &'static str) -> impl Fn(io::Error) -> StartError {
+    move |source| StartError::System { what, source }
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(io::Error::other)
+}

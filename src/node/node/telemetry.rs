@@ -1,0 +1,187 @@
+//! Log setup: writes `tracing` events as text or JSON lines, with a filter that can be changed at
+//! runtime.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use quarry_core::util::TokenBucket;
+use quarry_core::util::sync::lock;
+use serde::Deserialize;
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
+use tracing_subscriber::layer::{self, Layer, SubscriberExt};
+use tracing_subscriber::util::SubscriberInitExt;
+
+/// Default filters for dependencies that are noisy at `info`. Two are also noisy at `warn`:
+/// gossipsub when a block received by gossip is not republished, and yamux when a connection is
+/// lost before it is closed. mDNS logs an error for every packet on an interface without multicast,
+/// which the network reports once.
+const QUIET: [&str; 7] = [
+    "libp2p=warn",
+    "libp2p_gossipsub=error",
+    "libp2p_gossipsub::protocol=warn",
+    "libp2p_mdns=off",
+    "multistream_select=warn",
+    "yamux=error",
+    "netlink=warn",
+];
+
+/// Limits the warnings of gossipsub's decoder, which any peer can trigger. They are the only report
+/// of a message that is dropped for having an author, a signature or a sequence number.
+struct GossipLogLimit {
+    lines: Mutex<TokenBucket>,
+    started: Instant,
+}
+
+impl GossipLogLimit {
+    const LINES_PER_HOUR: u64 = 10;
+
+    fn new() -> Self {
+        let lines = TokenBucket::new(Self::LINES_PER_HOUR, Duration::from_secs(3_600));
+        Self {
+            lines: Mutex::new(lines),
+            started: Instant::now(),
+        }
+    }
+}
+
+impl<S: Subscriber> Layer<S> for GossipLogLimit {
+    fn event_enabled(&self, event: &Event<'_>, _: layer::Context<'_, S>) -> bool {
+        let source = (event.metadata().target(), *event.metadata().level());
+        source != ("libp2p_gossipsub::protocol", Level::WARN)
+            || lock(&self.lines).try_acquire(self.started.elapsed(), 1)
+    }
+}
+
+/// The log output format.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum LogFormat {
+    /// Human-readable text.
+    #[default]
+    Text,
+    /// One JSON object per line.
+    Json,
+}
+
+/// Logging cannot be initialized.
+#[derive(Debug, thiserror::Error)]
+pub enum TelemetryError {
+    /// The level or filter directives are invalid.
+    #[error(
+        "invalid log level '{text}' ({reason}): expected error, warn, info, debug or trace, or directives such as info,quarry::network=debug"
+    )]
+    Level {
+        /// The rejected input.
+        text: String,
+        /// The parse error.
+        reason: String,
+    },
+    /// A global subscriber is already installed.
+    #[error("logging is already initialized")]
+    Twice,
+}
+
+/// The process-wide log filter and its reload handle.
+static FILTER: OnceLock<Filter> = OnceLock::new();
+
+struct Filter {
+    /// The directives configured at startup.
+    directives: String,
+    /// Modules for which debug logging was enabled at runtime.
+    debugged: Mutex<BTreeSet<&'static str>>,
+    replace: Box<dyn Fn(EnvFilter) + Send + Sync>,
+}
+
+/// Enables debug logging for a top-level module such as `network`, or restores its startup level.
+pub(super) fn set_debug(part: &'static str, debug: bool) {
+    let Some(filter) = FILTER.get() else {
+        return;
+    };
+    let mut debugged = filter
+        .debugged
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner);
+    if debug {
+        debugged.insert(part)
+    } else {
+        debugged.remove(part)
+    };
+    let mut directives = filter.directives.clone();
+    for part in &*debugged {
+        directives += &format!(",quarry::{part}=debug");
+    }
+    // This cannot fail: the startup directives parsed, and only module names were appended.
+    if let Ok(new) = EnvFilter::try_new(directives) {
+        (filter.replace)(new);
+    }
+}
+
+/// Installs the global log subscriber, which writes to `writer`. `level` is a level or a list of
+/// filter directives.
+///
+/// # Errors
+/// [`TelemetryError`] if `level` is invalid or logging is already initialized.
+pub fn init(
+    level: &str,
+    format: LogFormat,
+    colours: bool,
+    writer: BoxMakeWriter,
+) -> Result<(), TelemetryError> {
+    let bad = |reason: String| TelemetryError::Level {
+        text: level.to_owned(),
+        reason,
+    };
+    // A typo such as "inof" would parse as a module name and silence all logging.
+    let plain = !level.contains(['=', ',']);
+    if plain
+        && level
+            .parse::<tracing::level_filters::LevelFilter>()
+            .is_err()
+    {
+        return Err(bad("unknown level".to_owned()));
+    }
+    let quiet = QUIET.join(",");
+    // The last directive for a target wins, so the user's directives come last.
+    let directives = match level {
+        "debug" | "trace" => level.to_owned(),
+        _ => format!("{quiet},{level}"),
+    };
+    let filter = EnvFilter::try_new(&directives).map_err(|error| bad(error.to_string()))?;
+    let builder = tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(writer)
+        // Drop log lines that cannot be written (closed pipe, full disk). Reporting the error on
+        // the same stream would panic.
+        .log_internal_errors(false)
+        .with_ansi(colours);
+    // Reloading fails only if the subscriber has been dropped, so its error is ignored.
+    let (done, replace): (_, Box<dyn Fn(EnvFilter) + Send + Sync>) = match format {
+        LogFormat::Text => {
+            let builder = builder.with_target(false).with_filter_reloading();
+            let handle = builder.reload_handle();
+            (
+                builder.finish().with(GossipLogLimit::new()).try_init(),
+                Box::new(move |filter| drop(handle.reload(filter))),
+            )
+        }
+        LogFormat::Json => {
+            let builder = builder.json().flatten_event(true).with_filter_reloading();
+            let handle = builder.reload_handle();
+            (
+                builder.finish().with(GossipLogLimit::new()).try_init(),
+                Box::new(move |filter| drop(handle.reload(filter))),
+            )
+        }
+    };
+    done.map_err(|_| TelemetryError::Twice)?;
+    // `FILTER` is still unset, because a second initialization would have failed above.
+    let _ = FILTER.set(Filter {
+        directives,
+        debugged: Mutex::default(),
+        replace,
+    });
+    Ok(())
+}

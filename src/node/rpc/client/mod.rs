@@ -1,0 +1,386 @@
+//! Blocking JSON-RPC client for the CLI. Connects to the node running on a data directory, or to a
+//! remote node.
+
+pub(crate) mod cli_params;
+pub(crate) mod node_file;
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use ureq::http::StatusCode;
+use zeroize::Zeroizing;
+
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::server::cookie::{COOKIE_FILE, Cookie};
+
+use node_file::{NODE_FILE, NodeFile};
+
+/// TCP connect timeout. The node is expected on this host or the local network.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout of the probe request that [`Client::find`] sends.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum response size. A maximum-size block with all transactions decoded is well below it.
+const MAX_RESPONSE_BYTES: u64 = 256 << 20;
+/// Size of each of a connection's two buffers. A lab keeps connections to hundreds of nodes.
+const BUFFER_BYTES: usize = 16 << 10;
+
+/// Why an RPC call failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ClientError {
+    /// No node is running on this data directory.
+    #[error("no node is running on {}; start one with `quarry up`", .0.display())]
+    NotRunning(PathBuf),
+    /// `node.json` exists, but nothing listens at the address it names.
+    #[error("cannot connect to {address} (from {}); the node was killed, or is starting or stopping", .file.display())]
+    Stale {
+        /// Path of `node.json`.
+        file: PathBuf,
+        /// The unreachable RPC address.
+        address: SocketAddr,
+    },
+    /// `node.json` or the cookie file cannot be read.
+    #[error("cannot read {}: {source}", .path.display())]
+    File {
+        /// Path of the file.
+        path: PathBuf,
+        /// The underlying error.
+        source: io::Error,
+    },
+    /// The node rejected the cookie.
+    #[error(
+        "the node at {0} rejected the RPC cookie; check whether another node is listening on that port"
+    )]
+    Unauthorized(SocketAddr),
+    /// The node address is not a resolvable `HOST:PORT`.
+    #[error("invalid node address '{host}' ({reason}); use HOST:PORT, such as 192.0.2.7:7668")]
+    NoAddress {
+        /// The address as given.
+        host: String,
+        /// Why it could not be resolved.
+        reason: String,
+    },
+    /// The connection to a remote node was refused.
+    #[error("cannot connect to a node at {0}; check its `quarry up --rpc-listen` address")]
+    Unreachable(SocketAddr),
+    /// The remote node rejected the user name and password.
+    #[error(
+        "the node at {0} rejected the user name or password; create credentials with `quarry rpc-auth USER` and pass them to its --rpc-auth"
+    )]
+    UnknownUser(SocketAddr),
+    /// The node returned a JSON-RPC error.
+    #[error(transparent)]
+    Rpc(RpcError),
+    /// The request timed out.
+    #[error("request to the node at {0} timed out")]
+    Timeout(SocketAddr),
+    /// The response is malformed, or the connection broke.
+    #[error("invalid response from {address}: {reason}")]
+    BadAnswer {
+        /// The RPC address.
+        address: SocketAddr,
+        /// What was wrong with the response.
+        reason: String,
+    },
+}
+
+impl ClientError {
+    /// Whether the error means that no node is running, so the database can be opened directly.
+    #[must_use]
+    pub fn is_offline(&self) -> bool {
+        match self {
+            Self::NotRunning(_) | Self::Stale { .. } => true,
+            // A corrupt `node.json` identifies no node. If a node is running anyway, it holds the
+            // database lock.
+            Self::File { source, .. } => source.kind() == io::ErrorKind::InvalidData,
+            _ => false,
+        }
+    }
+
+    /// The JSON-RPC error code, if the node returned one.
+    #[must_use]
+    pub fn code(&self) -> Option<i32> {
+        match self {
+            Self::Rpc(error) => Some(error.code),
+            _ => None,
+        }
+    }
+}
+
+/// A JSON-RPC client for one node.
+#[derive(Clone)]
+pub struct Client {
+    agent: ureq::Agent,
+    /// The `node.json` that located the node; `None` for a remote node.
+    file: Option<PathBuf>,
+    node: NodeFile,
+    authorization: Zeroizing<String>,
+    /// URL path of requests: `/` or `/wallet/NAME`.
+    path: String,
+}
+
+impl Client {
+    /// Locates the node running on a network's data directory and checks that it responds.
+    ///
+    /// # Errors
+    /// [`ClientError`]; [`is_offline`](ClientError::is_offline) is true if no node is running.
+    pub fn find(dir: &Path) -> Result<Self, ClientError> {
+        let file = dir.join(NODE_FILE);
+        let node = match NodeFile::read(dir) {
+            Ok(Some(node)) => node,
+            Ok(None) => return Err(ClientError::NotRunning(dir.to_owned())),
+            Err(source) => return Err(ClientError::File { path: file, source }),
+        };
+        let mut client = Self {
+            agent: agent(),
+            authorization: Zeroizing::new(String::new()),
+            path: "/".to_owned(),
+            file: Some(file),
+            node,
+        };
+        let cookie = match Cookie::read(dir) {
+            Ok(cookie) => cookie,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(client.stale()),
+            Err(source) => {
+                let path = dir.join(COOKIE_FILE);
+                return Err(ClientError::File { path, source });
+            }
+        };
+        client.authorization = basic(&cookie);
+        match client.call_within("uptime", json!([]), PROBE_TIMEOUT) {
+            Ok(_) => Ok(client),
+            // The node was killed and another process, possibly another node, now has its port.
+            Err(ClientError::Unauthorized(_) | ClientError::BadAnswer { .. })
+                if !may_be_alive(client.node.pid) =>
+            {
+                Err(client.stale())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Creates a client for a remote node, with `--rpc-auth` credentials. Sends no request.
+    ///
+    /// # Errors
+    /// [`ClientError::NoAddress`].
+    ///
+    /// # Security
+    /// The password and responses are not encrypted; see [`Client::is_loopback`].
+    pub fn remote(host: &str, user: &str, password: &str) -> Result<Self, ClientError> {
+        let invalid = |reason: String| ClientError::NoAddress {
+            host: host.to_owned(),
+            reason,
+        };
+        let found = host.to_socket_addrs();
+        let found: Vec<SocketAddr> = found.map_err(|error| invalid(error.to_string()))?.collect();
+        // A host name may resolve to both IPv4 and IPv6 while the node listens on only one.
+        let accepts_connections =
+            |at: &&SocketAddr| TcpStream::connect_timeout(at, CONNECT_TIMEOUT).is_ok();
+        let address = match &found[..] {
+            [one] => Some(one),
+            several => several.iter().find(accepts_connections).or(several.first()),
+        };
+        let rpc = *address
+            .ok_or_else(|| invalid("the host name did not resolve to any address".to_owned()))?;
+        Ok(Self {
+            agent: agent(),
+            authorization: basic(&Zeroizing::new(format!("{user}:{password}"))),
+            path: "/".to_owned(),
+            file: None,
+            node: NodeFile {
+                pid: 0,
+                rpc,
+                explorer: None,
+                p2p: Vec::new(),
+            },
+        })
+    }
+
+    /// Whether the node is reached over the loopback interface.
+    #[must_use]
+    pub fn is_loopback(&self) -> bool {
+        self.address().ip().is_loopback()
+    }
+
+    /// The contents of the node's `node.json`. For a remote node only `rpc` is set.
+    #[must_use]
+    pub fn node(&self) -> &NodeFile {
+        &self.node
+    }
+
+    /// Directs calls to the named wallet. The default wallet's name is empty.
+    #[must_use]
+    pub fn for_wallet(self, name: &str) -> Self {
+        // The space is the only character allowed in wallet names that needs URL encoding.
+        let path = format!("/wallet/{}", name.replace(' ', "%20"));
+        Self { path, ..self }
+    }
+
+    /// Calls a method with an array or object of parameters. There is no response timeout.
+    ///
+    /// # Errors
+    /// [`ClientError`].
+    pub fn call(&self, method: &str, params: Value) -> Result<Value, ClientError> {
+        self.post(method, params, None)
+    }
+
+    /// Like [`call`](Self::call), but fails with [`ClientError::Timeout`] after `timeout`.
+    #[doc(hidden)]
+    pub fn call_within(
+        &self,
+        method: &str,
+        params: Value,
+        timeout: Duration,
+    ) -> Result<Value, ClientError> {
+        self.post(method, params, Some(timeout))
+    }
+
+    /// Like [`call`](Self::call), but deserializes the result into `T`.
+    ///
+    /// # Errors
+    /// [`ClientError`]; [`ClientError::BadAnswer`] if the result does not match `T`.
+    pub fn get<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, ClientError> {
+        self.parse(method, &self.call(method, params)?)
+    }
+
+    /// Like [`get`](Self::get), but fails with [`ClientError::Timeout`] after `timeout`.
+    #[doc(hidden)]
+    pub fn get_within<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        params: Value,
+        timeout: Duration,
+    ) -> Result<T, ClientError> {
+        self.parse(method, &self.call_within(method, params, timeout)?)
+    }
+
+    /// Deserializes a result of [`call`](Self::call), for a caller that also needs the JSON exactly
+    /// as the node sent it.
+    #[doc(hidden)]
+    pub fn parse<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        result: &Value,
+    ) -> Result<T, ClientError> {
+        T::deserialize(result).map_err(|error| self.bad_response(format!("{method}: {error}")))
+    }
+
+    fn post(
+        &self,
+        method: &str,
+        params: Value,
+        limit: Option<Duration>,
+    ) -> Result<Value, ClientError> {
+        let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
+        let sent = self
+            .agent
+            .post(format!("http://{}{}", self.address(), self.path))
+            .config()
+            .timeout_global(limit)
+            .build()
+            .header("Authorization", self.authorization.as_str())
+            .header("Content-Type", "application/json")
+            .send(request.to_string());
+        let mut response = sent.map_err(|error| self.failure(error))?;
+        let status = response.status();
+        if status == StatusCode::UNAUTHORIZED {
+            return Err(match self.file {
+                Some(_) => ClientError::Unauthorized(self.address()),
+                None => ClientError::UnknownUser(self.address()),
+            });
+        }
+        let body = response
+            .body_mut()
+            .with_config()
+            .limit(MAX_RESPONSE_BYTES)
+            .read_to_string();
+        let body = body.map_err(|error| self.failure(error))?;
+        let Ok(Value::Object(mut reply)) = serde_json::from_str(&body) else {
+            let text: String = body.trim().chars().take(200).collect();
+            return Err(self.bad_response(format!("HTTP {status}: {text}")));
+        };
+        match reply.remove("error") {
+            None | Some(Value::Null) => reply
+                .remove("result")
+                .ok_or_else(|| self.bad_response("response has neither result nor error".into())),
+            Some(error) => Err(ClientError::Rpc(rpc_error(&error))),
+        }
+    }
+
+    /// The address to connect to: loopback if the node listens on the wildcard address.
+    fn address(&self) -> SocketAddr {
+        let mut address = self.node.rpc;
+        match address.ip() {
+            IpAddr::V4(ip) if ip.is_unspecified() => address.set_ip(Ipv4Addr::LOCALHOST.into()),
+            IpAddr::V6(ip) if ip.is_unspecified() => address.set_ip(Ipv6Addr::LOCALHOST.into()),
+            IpAddr::V4(_) | IpAddr::V6(_) => {}
+        }
+        address
+    }
+
+    fn stale(&self) -> ClientError {
+        let address = self.address();
+        match self.file.clone() {
+            Some(file) => ClientError::Stale { file, address },
+            None => ClientError::Unreachable(address),
+        }
+    }
+
+    fn bad_response(&self, reason: String) -> ClientError {
+        ClientError::BadAnswer {
+            address: self.address(),
+            reason,
+        }
+    }
+
+    fn failure(&self, error: ureq::Error) -> ClientError {
+        match error {
+            ureq::Error::ConnectionFailed => self.stale(),
+            ureq::Error::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                self.stale()
+            }
+            ureq::Error::Timeout(_) => ClientError::Timeout(self.address()),
+            other => self.bad_response(other.to_string()),
+        }
+    }
+}
+
+/// The HTTP Basic `Authorization` header value for `USER:PASSWORD`.
+fn basic(credentials: &str) -> Zeroizing<String> {
+    let encoded = Zeroizing::new(STANDARD.encode(credentials));
+    Zeroizing::new(format!("Basic {}", *encoded))
+}
+
+/// Ignores proxy environment variables, so that credentials go only to the node.
+fn agent() -> ureq::Agent {
+    ureq::Agent::config_builder()
+        .proxy(None)
+        .max_redirects(0)
+        .http_status_as_error(false)
+        .timeout_connect(Some(CONNECT_TIMEOUT))
+        .input_buffer_size(BUFFER_BYTES)
+        .output_buffer_size(BUFFER_BYTES)
+        .build()
+        .into()
+}
+
+fn rpc_error(error: &Value) -> RpcError {
+    let number = error.get("code").and_then(Value::as_i64);
+    let number = number.and_then(|number| i32::try_from(number).ok());
+    let message = error.get("message").and_then(Value::as_str);
+    RpcError::new(
+        number.unwrap_or(code::MISC_ERROR),
+        message.map_or_else(|| error.to_string(), str::to_owned),
+    )
+}
+
+/// Whether the process may still exist. Always `true` on systems without `/proc`.
+fn may_be_alive(pid: u32) -> bool {
+    let table = Path::new("/proc");
+    !table.join("self").exists() || table.join(pid.to_string()).exists()
+}

@@ -1,0 +1,120 @@
+//! The node services that RPC methods use.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Instant;
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::Address;
+use quarry_core::primitives::PubkeyHash;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::task::JoinError;
+use tokio_util::sync::CancellationToken;
+
+use super::server::active_calls::ActiveCalls;
+use crate::chain::{ChainHandle, ChainReader, Clock, SettableClock};
+use crate::mempool::MempoolHandle;
+use crate::miner::{MinerHandle, StratumHandle};
+use crate::network::NetworkHandle;
+use crate::wallet_service::{WalletContext, WalletService};
+
+/// Maximum concurrent long polls. Each holds a connection and a thread that other requests need.
+pub(crate) const MAX_LONG_POLLS: usize = 8;
+
+/// Limits the number of concurrent `getblocktemplate` long polls.
+#[derive(Debug)]
+pub struct LongPolls(Semaphore);
+
+impl Default for LongPolls {
+    fn default() -> Self {
+        Self(Semaphore::new(MAX_LONG_POLLS))
+    }
+}
+
+impl LongPolls {
+    /// Acquires a long poll permit; `None` if all are in use.
+    pub(crate) fn take(&self) -> Option<SemaphorePermit<'_>> {
+        self.0.try_acquire().ok()
+    }
+}
+
+/// Handles to the running node's services, shared by all RPC calls.
+pub struct RpcContext {
+    /// The chain state.
+    pub chain: ChainHandle,
+    /// The mempool.
+    pub mempool: MempoolHandle,
+    /// The CPU miner, if enabled.
+    pub miner: Option<MinerHandle>,
+    /// The Stratum server, if enabled.
+    pub stratum: Option<StratumHandle>,
+    /// The P2P network. Methods that require it return -31 if it is `None`.
+    pub network: Option<NetworkHandle>,
+    /// Whether peers are configured, so that having no connection means the node is isolated.
+    pub expects_peers: bool,
+    /// The loaded wallets.
+    pub wallet: WalletService,
+    /// Permits for `getblocktemplate` long polls.
+    pub long_polls: LongPolls,
+    /// Cancelling this token shuts the node down.
+    pub stop: CancellationToken,
+    /// Source of Unix time, for block timestamps and wallet records.
+    pub clock: Clock,
+    /// When the node started.
+    pub started: Instant,
+    /// The clock that `setmocktime` overrides, if the network allows that.
+    pub mock_time: Option<SettableClock>,
+    /// The calls in flight.
+    pub active: ActiveCalls,
+    /// The chain database directory, for `size_on_disk`.
+    pub database: PathBuf,
+    /// Enables or disables `debug` logging for a top-level module.
+    pub set_debug_log: fn(&'static str, bool),
+}
+
+impl RpcContext {
+    /// Read access to the chain.
+    pub(crate) fn reader(&self) -> &ChainReader {
+        self.chain.reader()
+    }
+
+    /// The node's Unix time, which `setmocktime` can override.
+    pub(crate) fn now(&self) -> u64 {
+        (self.clock)()
+    }
+
+    /// The chain spec.
+    pub(crate) fn spec(&self) -> &ChainSpec {
+        self.chain.reader().spec()
+    }
+
+    /// The subset of the services that wallets use.
+    pub(crate) fn wallet_context(&self) -> WalletContext {
+        WalletContext {
+            chain: self.chain.clone(),
+            mempool: self.mempool.clone(),
+            data_dir: self.wallet.data_dir().to_owned(),
+            clock: self.clock.clone(),
+            stop: self.stop.clone(),
+        }
+    }
+
+    /// Encodes a public key hash as an address of this network.
+    pub(crate) fn address(&self, hash: PubkeyHash) -> String {
+        Address::new(hash, self.spec().address_version).to_string()
+    }
+}
+
+/// Keeps the node's loaded wallets in sync with the chain and the mempool until `cancel` fires.
+///
+/// # Errors
+/// A sync pass panicked.
+pub async fn sync_wallets(
+    context: Arc<RpcContext>,
+    cancel: CancellationToken,
+) -> Result<(), JoinError> {
+    context
+        .wallet
+        .run_sync(context.wallet_context(), cancel)
+        .await
+}

@@ -1,0 +1,257 @@
+//! JSON representations of headers, blocks and transactions, matching Bitcoin Core
+//! (`rpc/blockchain.cpp`, `core_io.cpp`).
+//!
+//! Quarry has no witnesses, so `strippedsize` equals `size`, `weight` is four times `size`, and
+//! `hash` equals `txid`.
+
+use quarry_core::keys::Address;
+use quarry_core::primitives::{
+    Amount, Block, Coin, CompactTarget, Encode, Script, Transaction, TxIn, TxOut, Txid,
+};
+
+use super::script_asm::asm;
+use crate::chain::{ChainReader, HeaderInfo, Tip};
+use crate::rpc::results::{
+    CoinbaseSummary, DecimalAmount, DecodedInput, DecodedOutput, DecodedTransaction, GetBlock,
+    GetBlockHeader, GetRawTransaction, OutputValue, Prevout, ScriptPubKey, ScriptSig,
+};
+use crate::wallet::with_checksum;
+
+/// Weight units per non-witness byte (BIP141).
+pub(crate) const WEIGHT: usize = 4;
+
+/// The difficulty of a compact target; 0 if the encoding is invalid, which no accepted header's is.
+pub(crate) fn difficulty(bits: CompactTarget) -> f64 {
+    bits.to_target().map_or(0.0, |target| target.difficulty())
+}
+
+/// The expanded target in hex.
+pub(crate) fn target(bits: CompactTarget) -> String {
+    bits.to_target()
+        .map_or_else(|_| String::new(), |target| target.to_string())
+}
+
+/// A block's confirmation count, including the block itself; -1 if it is not on the active chain.
+pub(crate) fn confirmations(info: &HeaderInfo, tip: &Tip) -> i64 {
+    match tip.height.checked_sub(info.height) {
+        Some(above) if info.in_active_chain => i64::from(above) + 1,
+        Some(_) | None => -1,
+    }
+}
+
+/// The `getblockheader` result, which is also the start of the `getblock` result.
+pub(crate) fn header(reader: &ChainReader, info: &HeaderInfo, tip: &Tip) -> GetBlockHeader {
+    let HeaderInfo { header, height, .. } = *info;
+    let next = height.checked_add(1).filter(|_| info.in_active_chain);
+    GetBlockHeader {
+        hash: info.hash,
+        confirmations: confirmations(info, tip),
+        height,
+        version: header.version,
+        version_hex: format!("{:08x}", header.version),
+        merkleroot: header.merkle_root,
+        time: header.time,
+        mediantime: info.median_time_past,
+        nonce: header.nonce,
+        bits: header.bits.to_string(),
+        target: target(header.bits),
+        difficulty: difficulty(header.bits),
+        chainwork: info.chainwork,
+        tx_count: info.tx_count.unwrap_or(0) as usize,
+        previousblockhash: (height > 0).then_some(header.prev_block),
+        nextblockhash: next.and_then(|next| reader.hash_at(next)),
+    }
+}
+
+/// The `getblock` result. `tx` holds the block's txids or its decoded transactions.
+pub(crate) fn block<T>(header: GetBlockHeader, block: &Block, tx: Vec<T>) -> GetBlock<T> {
+    let size = block.encoded_len();
+    GetBlock {
+        header: GetBlockHeader {
+            tx_count: block.transactions.len(),
+            ..header
+        },
+        strippedsize: size,
+        size,
+        weight: size * WEIGHT,
+        coinbase_tx: block.transactions.first().and_then(coinbase_summary),
+        tx,
+    }
+}
+
+/// The decoded transactions of a block. `spent` holds the coins that the block spends, in block
+/// order, if undo data is available.
+pub(crate) fn block_transactions(
+    block: &Block,
+    spent: Option<&[Coin]>,
+    with_prevouts: bool,
+    version: u8,
+) -> Vec<GetRawTransaction> {
+    let mut spent = spent.map(<[Coin]>::iter);
+    let decode = |tx: &Transaction| {
+        let coins: Option<Vec<Coin>> = if tx.is_coinbase() {
+            None
+        } else {
+            spent
+                .as_mut()
+                .map(|spent| spent.take(tx.inputs.len()).copied().collect())
+        };
+        let rendered = TxView {
+            tx,
+            txid: tx.txid(),
+            spent: coins.as_deref(),
+            with_prevouts,
+        };
+        raw_transaction(&rendered, version)
+    };
+    block.transactions.iter().map(decode).collect()
+}
+
+fn coinbase_summary(coinbase: &Transaction) -> Option<CoinbaseSummary> {
+    let input = coinbase.inputs.first()?;
+    Some(CoinbaseSummary {
+        version: coinbase.version.cast_unsigned(),
+        locktime: coinbase.lock_time,
+        sequence: input.sequence,
+        coinbase: hex::encode(input.script_sig.as_bytes()),
+    })
+}
+
+/// A transaction and the data needed to render it as JSON.
+pub(crate) struct TxView<'a> {
+    pub(crate) tx: &'a Transaction,
+    pub(crate) txid: Txid,
+    /// The spent coins in input order, if known. Needed to compute the fee.
+    pub(crate) spent: Option<&'a [Coin]>,
+    /// Whether each input includes its `prevout`.
+    pub(crate) with_prevouts: bool,
+}
+
+/// The decoded transaction, without the fields that describe its block.
+pub(crate) fn transaction(rendered: &TxView<'_>, version: u8) -> DecodedTransaction {
+    let TxView {
+        tx,
+        txid,
+        spent,
+        with_prevouts,
+    } = *rendered;
+    let size = tx.encoded_len();
+    let inputs = tx.inputs.iter().enumerate().map(|(index, txin)| {
+        let coin = spent
+            .and_then(|spent| spent.get(index))
+            .filter(|_| with_prevouts);
+        input(tx, txin, coin, version)
+    });
+    let outputs = tx
+        .outputs
+        .iter()
+        .enumerate()
+        .map(|(n, output)| DecodedOutput {
+            value: output_value(output),
+            n,
+            script_pubkey: script_pubkey(&output.script_pubkey, version),
+        });
+    DecodedTransaction {
+        txid,
+        hash: txid,
+        version: tx.version.cast_unsigned(),
+        size,
+        vsize: size,
+        weight: size * WEIGHT,
+        locktime: tx.lock_time,
+        vin: inputs.collect(),
+        vout: outputs.collect(),
+        fee: spent.and_then(|spent| fee(tx, spent)).map(DecimalAmount),
+    }
+}
+
+/// The decoded transaction and its hex, without the fields that describe its block.
+pub(crate) fn raw_transaction(rendered: &TxView<'_>, version: u8) -> GetRawTransaction {
+    GetRawTransaction {
+        decoded: transaction(rendered, version),
+        hex: hex::encode(rendered.tx.to_bytes()),
+        in_active_chain: None,
+        blockhash: None,
+        confirmations: None,
+        time: None,
+        blocktime: None,
+    }
+}
+
+/// Sets the fields that describe the block containing a transaction.
+pub(crate) fn put_block_fields(result: &mut GetRawTransaction, info: &HeaderInfo, tip: &Tip) {
+    result.blockhash = Some(info.hash);
+    // For a stale block Bitcoin Core reports 0 here, but -1 in `getblock`.
+    result.confirmations = Some(u64::try_from(confirmations(info, tip)).unwrap_or(0));
+    result.time = Some(info.header.time);
+    result.blocktime = Some(info.header.time);
+}
+
+/// The fee of a transaction; `None` unless `spent` has one coin per input.
+pub(crate) fn fee(tx: &Transaction, spent: &[Coin]) -> Option<Amount> {
+    if spent.len() != tx.inputs.len() {
+        return None;
+    }
+    let inputs = Amount::checked_sum(spent.iter().map(|coin| coin.value))?;
+    let outputs = tx.outputs.iter().map(|output| output.value.check().ok());
+    let outputs = Amount::checked_sum(outputs.collect::<Option<Vec<_>>>()?)?;
+    inputs.checked_sub(outputs)
+}
+
+fn input(tx: &Transaction, input: &TxIn, coin: Option<&Coin>, version: u8) -> DecodedInput {
+    let script = hex::encode(input.script_sig.as_bytes());
+    if tx.is_coinbase() {
+        return DecodedInput::Coinbase {
+            coinbase: script,
+            sequence: input.sequence,
+        };
+    }
+    DecodedInput::Spend {
+        txid: input.previous_output.txid,
+        vout: input.previous_output.vout,
+        script_sig: ScriptSig {
+            asm: asm(input.script_sig.as_bytes(), true),
+            hex: script,
+        },
+        prevout: coin.map(|coin| Prevout {
+            generated: coin.is_coinbase,
+            height: coin.height,
+            value: DecimalAmount(coin.value),
+            script_pubkey: script_pubkey(&Script::p2pkh(&coin.pubkey_hash), version),
+        }),
+        sequence: input.sequence,
+    }
+}
+
+/// Values above `MAX_MONEY` can occur in blocks that were stored but never connected.
+fn output_value(output: &TxOut) -> OutputValue {
+    match output.value.check() {
+        Ok(value) => OutputValue::Valid(DecimalAmount(value)),
+        Err(_) => OutputValue::TooLarge(output.value.0.to_string()),
+    }
+}
+
+/// The `scriptPubKey` object.
+pub(crate) fn script_pubkey(script: &Script, version: u8) -> ScriptPubKey {
+    let bytes = script.as_bytes();
+    let hex = hex::encode(bytes);
+    let address = script.as_p2pkh().map(|hash| Address::new(hash, version));
+    let address = address.map(|address| address.to_string());
+    // Bitcoin's genesis output is P2PK, the only non-P2PKH output that can be in the chain.
+    let bare_key = match bytes {
+        [65, key @ .., 0xac] | [33, key @ .., 0xac] => Some(hex::encode(key)),
+        _ => None,
+    };
+    let (kind, descriptor) = match (&address, bare_key) {
+        (Some(address), _) => ("pubkeyhash", format!("addr({address})")),
+        (None, Some(key)) => ("pubkey", format!("pk({key})")),
+        (None, None) => ("nonstandard", format!("raw({hex})")),
+    };
+    ScriptPubKey {
+        asm: asm(bytes, false),
+        desc: with_checksum(descriptor),
+        hex,
+        address,
+        kind: kind.to_owned(),
+    }
+}

@@ -1,0 +1,313 @@
+//! Parses raw transactions from RPC arguments: JSON inputs and outputs as in
+//! `createrawtransaction`, and signed or unsigned hex.
+
+use std::collections::HashSet;
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::{Address, SighashCache, parse_script_sig, verify};
+use quarry_core::primitives::{
+    Amount, Decode, Encode, OutPoint, PubkeyHash, Reader, SEQUENCE_FINAL, Script, Transaction,
+    TxIn, TxOut, Txid,
+};
+use serde_json::{Map, Value};
+
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::schema::arguments::{Arguments, amount_of, type_name};
+use crate::rpc::schema::param::{Kind, Param, optional, required};
+use crate::wallet::spend::tx_builder::{SEQUENCE_LOCKED, SEQUENCE_REPLACEABLE};
+
+/// Practical minimum size of a signed P2PKH scriptSig: a push opcode, 64 bytes of signature and
+/// sighash type (shorter with probability about 2^-50), and 34 bytes for the public key push.
+const MIN_SCRIPT_SIG_BYTES: usize = 1 + 64 + 34;
+
+/// Default transaction version.
+const VERSION: i32 = 2;
+
+pub(crate) const OUTPUTS: Param = required(
+    "outputs",
+    Kind::ListOrObject,
+    "The outputs, as {\"address\": amount, ...} or an array of such objects",
+);
+pub(crate) const LOCKTIME: Param = optional(
+    "locktime",
+    Kind::Integer,
+    "The block height or Unix time before which the transaction cannot be mined",
+)
+.with_default("0");
+pub(crate) const TX_VERSION: Param =
+    optional("version", Kind::Integer, "Transaction version, 1 or 2").with_default("2");
+
+pub(crate) const INPUTS: Param = required(
+    "inputs",
+    Kind::List,
+    "The inputs, as [{\"txid\": \"hex\", \"vout\": n, \"sequence\": n}, ...]",
+);
+pub(crate) const REPLACEABLE: Param = optional(
+    "replaceable",
+    Kind::Boolean,
+    "Signal BIP125 replaceability in the sequence numbers. Mempool transactions are replaceable \
+     regardless",
+)
+.with_default("true");
+
+/// Accepted for compatibility with Bitcoin Core, and ignored.
+pub(crate) const ISWITNESS: Param = optional(
+    "iswitness",
+    Kind::Boolean,
+    "Ignored: transactions are always decoded in the non-witness format",
+);
+
+/// Builds an unsigned transaction from the arguments `inputs`, `outputs`, `locktime` and `version`.
+pub(crate) fn assemble(
+    args: &Arguments<'_>,
+    replaceable: Option<bool>,
+    address_version: u8,
+) -> Result<Transaction, RpcError> {
+    let lock_time = lock_time(args)?.unwrap_or(0);
+    Ok(Transaction {
+        version: version(args)?,
+        inputs: inputs(args, replaceable, lock_time)?,
+        outputs: outputs(args.any("outputs"), address_version)?,
+        lock_time,
+    })
+}
+
+/// Reads the [`LOCKTIME`] argument or option.
+pub(crate) fn lock_time(args: &Arguments<'_>) -> Result<Option<u32>, RpcError> {
+    let time = args.integer::<i64>(LOCKTIME.name)?;
+    time.map(u32::try_from)
+        .transpose()
+        .map_err(|_| RpcError::invalid_parameter("Invalid parameter, locktime out of range"))
+}
+
+/// Reads the [`INPUTS`] argument or option. Missing sequence numbers follow from `replaceable` and
+/// `lock_time`.
+pub(crate) fn inputs(
+    args: &Arguments<'_>,
+    replaceable: Option<bool>,
+    lock_time: u32,
+) -> Result<Vec<TxIn>, RpcError> {
+    let sequence = match (replaceable.unwrap_or(true), lock_time) {
+        (true, _) => SEQUENCE_REPLACEABLE,
+        (false, 0) => SEQUENCE_FINAL,
+        (false, _) => SEQUENCE_LOCKED,
+    };
+    let inputs = args.list(INPUTS.name).unwrap_or_default().iter();
+    let inputs: Vec<TxIn> = inputs
+        .map(|value| input(value, sequence))
+        .collect::<Result<_, _>>()?;
+    let is_final = |input: &TxIn| input.sequence > SEQUENCE_REPLACEABLE;
+    if replaceable == Some(true) && !inputs.is_empty() && inputs.iter().all(is_final) {
+        return Err(RpcError::invalid_parameter(
+            "Invalid parameter combination: Sequence number(s) contradict replaceable option",
+        ));
+    }
+    Ok(inputs)
+}
+
+/// Reads the [`TX_VERSION`] argument or option.
+pub(crate) fn version(args: &Arguments<'_>) -> Result<i32, RpcError> {
+    match args.integer::<i64>(TX_VERSION.name)? {
+        None => Ok(VERSION),
+        Some(1) => Ok(1),
+        Some(2) => Ok(2),
+        Some(_) => Err(RpcError::invalid_parameter(
+            "Invalid parameter, version out of range(1~2)",
+        )),
+    }
+}
+
+/// Parses `{"txid": …, "vout": …, "sequence": …}`. `sequence` is the default sequence number.
+fn input(value: &Value, sequence: u32) -> Result<TxIn, RpcError> {
+    let previous_output = named_outpoint(value)?;
+    let sequence = match value.get("sequence") {
+        None | Some(Value::Null) => sequence,
+        Some(value) => whole(value, "sequence number")?,
+    };
+    Ok(TxIn {
+        previous_output,
+        script_sig: Script::default(),
+        sequence,
+    })
+}
+
+/// Parses the outpoint of an input, with the errors of Bitcoin Core's `AddInputs`.
+pub(crate) fn named_outpoint(value: &Value) -> Result<OutPoint, RpcError> {
+    let not_a = |expected: &str, found: &Value| {
+        let found = type_name(found);
+        wrong_type(&format!(
+            "JSON value of type {found} is not of expected type {expected}"
+        ))
+    };
+    let fields = value.as_object().ok_or_else(|| not_a("object", value))?;
+    if !value["txid"].is_string() {
+        return Err(not_a("string", &value["txid"]));
+    }
+    Arguments::txid_in("txid", &value["txid"])?;
+    if !value["vout"].is_number() {
+        let message = "Invalid parameter, missing vout key";
+        return Err(RpcError::invalid_parameter(message));
+    }
+    outpoint(fields)
+}
+
+/// Parses the `txid` and `vout` members of an object.
+pub(crate) fn outpoint(fields: &Map<String, Value>) -> Result<OutPoint, RpcError> {
+    let missing =
+        |name: &str| RpcError::invalid_parameter(format!("Invalid parameter, missing {name} key"));
+    let txid = fields.get("txid").ok_or_else(|| missing("txid"))?;
+    let txid: Txid = Arguments::txid_in("txid", txid)?;
+    let vout = fields.get("vout").ok_or_else(|| missing("vout"))?;
+    if vout.as_i64().is_some_and(|vout| vout < 0) {
+        let message = "Invalid parameter, vout cannot be negative";
+        return Err(RpcError::invalid_parameter(message));
+    }
+    let vout = whole(vout, "vout")?;
+    Ok(OutPoint { txid, vout })
+}
+
+fn whole(value: &Value, name: &str) -> Result<u32, RpcError> {
+    if !value.is_number() {
+        return Err(wrong_type(&format!("{name}: expected a number")));
+    }
+    let number = value.as_u64().and_then(|number| u32::try_from(number).ok());
+    number.ok_or_else(|| {
+        RpcError::invalid_parameter(format!("Invalid parameter, {name} is out of range"))
+    })
+}
+
+/// Parses an object that maps addresses to amounts, or an array of single-entry objects.
+fn outputs(value: Option<&Value>, address_version: u8) -> Result<Vec<TxOut>, RpcError> {
+    let mut pairs: Vec<(&String, &Value)> = Vec::new();
+    match value {
+        Some(Value::Object(fields)) => pairs.extend(fields),
+        Some(Value::Array(list)) => {
+            for value in list {
+                let wrong = match value.as_object() {
+                    Some(fields) if fields.len() == 1 => {
+                        pairs.extend(fields);
+                        continue;
+                    }
+                    Some(_) => "must contain exactly one key",
+                    None => "not an object as expected",
+                };
+                let message = format!("Invalid parameter, key-value pair {wrong}");
+                return Err(RpcError::invalid_parameter(message));
+            }
+        }
+        Some(_) | None => {
+            return Err(RpcError::invalid_parameter(
+                "Invalid parameter, output argument must be non-null",
+            ));
+        }
+    }
+    let mut seen = HashSet::new();
+    pairs
+        .into_iter()
+        .map(|(name, value)| {
+            if name == "data" {
+                return Err(RpcError::invalid_parameter(
+                    "Invalid parameter, data outputs are not supported on this chain",
+                ));
+            }
+            let to = Address::parse(name, address_version)
+                .map_err(|error| RpcError::invalid_address(name, &error))?
+                .pubkey_hash();
+            if !seen.insert(to) {
+                let message = format!("Invalid parameter, duplicated address: {name}");
+                return Err(RpcError::invalid_parameter(message));
+            }
+            output(to, value)
+        })
+        .collect()
+}
+
+fn output(to: PubkeyHash, value: &Value) -> Result<TxOut, RpcError> {
+    Ok(TxOut {
+        value: output_amount(value)?.into(),
+        script_pubkey: Script::p2pkh(&to),
+    })
+}
+
+/// Parses the amount of an output.
+pub(crate) fn output_amount(value: &Value) -> Result<Amount, RpcError> {
+    if value.is_string() || value.is_number() {
+        amount_of("amount", value)
+    } else {
+        Err(wrong_type("Amount is not a number or string"))
+    }
+}
+
+/// Decodes a hex-encoded transaction.
+pub(crate) fn decode(hex_text: &str) -> Result<Transaction, RpcError> {
+    let failed = |reason: String| {
+        let message =
+            format!("TX decode failed. Make sure the tx has at least one input. ({reason})");
+        RpcError::new(code::DESERIALIZATION_ERROR, message)
+    };
+    let bytes = hex::decode(hex_text.trim()).map_err(|error| failed(error.to_string()))?;
+    Transaction::from_bytes(&bytes).map_err(|error| failed(error.to_string()))
+}
+
+/// Like [`decode`], but also accepts a transaction without inputs, as passed to
+/// `fundrawtransaction`. On the wire a zero input count would be the segwit marker; Bitcoin Core's
+/// `DecodeHexTx` makes the same exception.
+pub(crate) fn decode_unfunded(hex_text: &str) -> Result<Transaction, RpcError> {
+    decode(hex_text).or_else(|error| without_inputs(hex_text).ok_or(error))
+}
+
+fn without_inputs(hex_text: &str) -> Option<Transaction> {
+    let bytes = hex::decode(hex_text.trim()).ok()?;
+    let mut reader = Reader::new(&bytes);
+    let tx = Transaction {
+        version: i32::decode(&mut reader).ok()?,
+        inputs: reader.list().ok()?,
+        outputs: reader.list().ok()?,
+        lock_time: u32::decode(&mut reader).ok()?,
+    };
+    (tx.inputs.is_empty() && reader.remaining() == 0).then_some(tx)
+}
+
+/// Rejects a transaction that would exceed the consensus size limit once signed. Signature hashing
+/// is quadratic (CVE-2013-2292), so signing or verifying the 120,000 inputs that fit in a request
+/// would take minutes of CPU time.
+///
+/// # Errors
+/// -26 if the transaction is too large.
+pub(crate) fn check_size(tx: &Transaction, spec: &ChainSpec) -> Result<(), RpcError> {
+    let scripts = tx.inputs.iter().map(|input| input.script_sig.len());
+    let missing: usize = scripts
+        .map(|len| MIN_SCRIPT_SIG_BYTES.saturating_sub(len))
+        .sum();
+    let (size, most) = (tx.encoded_len() + missing, spec.max_tx_size());
+    if u32::try_from(size).is_ok_and(|size| size <= most) {
+        return Ok(());
+    }
+    Err(RpcError::new(
+        code::VERIFY_REJECTED,
+        format!(
+            "bad-txns-oversize, the signed transaction would be at least {size} bytes; the \
+             maximum is {most}"
+        ),
+    ))
+}
+
+/// Whether input `index` has a valid scriptSig for a P2PKH output to `hash`. `digests` must be the
+/// sighash cache of `tx`.
+pub(crate) fn is_signed(
+    tx: &Transaction,
+    digests: &SighashCache,
+    index: usize,
+    hash: &PubkeyHash,
+) -> bool {
+    let script = tx.inputs.get(index).map(|input| &input.script_sig);
+    let parsed = script.and_then(|script| parse_script_sig(script).ok());
+    parsed.is_some_and(|(signature, key)| {
+        let digest = || digests.signature_hash(index, &Script::p2pkh(hash));
+        key.pubkey_hash() == *hash && verify(&key, &digest(), &signature)
+    })
+}
+
+fn wrong_type(message: &str) -> RpcError {
+    RpcError::new(code::TYPE_ERROR, message)
+}

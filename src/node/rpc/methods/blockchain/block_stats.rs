@@ -1,0 +1,147 @@
+//! Per-block statistics for `getblockstats` (Bitcoin Core, `rpc/blockchain.cpp`).
+
+use quarry_core::primitives::{Block, Coin, Encode, Script, TxOut};
+use serde_json::{Map, Value, json};
+
+use crate::rpc::json::core_types;
+use crate::rpc::json::core_types::WEIGHT;
+
+/// Bitcoin Core's `PER_UTXO_OVERHEAD` in bytes: outpoint, height and coinbase flag.
+const PER_UTXO_OVERHEAD: i64 = 41;
+
+/// The reported fee rate percentiles, weighted by transaction size.
+const PERCENTILES: [u64; 5] = [10, 25, 50, 75, 90];
+
+/// Size of a UTXO set entry whose output serializes to `output` bytes.
+pub(crate) fn utxo_bytes(output: usize) -> i64 {
+    PER_UTXO_OVERHEAD.saturating_add(i64::try_from(output).unwrap_or(i64::MAX))
+}
+
+/// Statistics of one block.
+pub(crate) struct BlockStats {
+    fees: Vec<u64>,
+    /// Fee rate (sat/vB) and size of each non-coinbase transaction.
+    rates: Vec<(u64, u64)>,
+    sizes: Vec<u64>,
+    total_out: u64,
+    inputs: usize,
+    outputs: usize,
+    /// Net change in the number of UTXOs.
+    pub(crate) utxo_increase: i64,
+    /// Net change in the size of the UTXO set, in bytes.
+    pub(crate) utxo_bytes: i64,
+}
+
+impl BlockStats {
+    /// Computes the statistics from a block and its undo data. `None` if the two do not match.
+    pub(crate) fn of(block: &Block, spent: &[Coin]) -> Option<Self> {
+        let mut stats = Self {
+            fees: Vec::new(),
+            rates: Vec::new(),
+            sizes: Vec::new(),
+            total_out: 0,
+            inputs: 0,
+            outputs: 0,
+            utxo_increase: 0,
+            utxo_bytes: 0,
+        };
+        let mut rest = spent;
+        for tx in &block.transactions {
+            stats.outputs += tx.outputs.len();
+            for output in &tx.outputs {
+                stats.utxo_increase += 1;
+                stats.utxo_bytes += utxo_bytes(output.encoded_len());
+            }
+            if tx.is_coinbase() {
+                continue;
+            }
+            let (coins, after) = rest.split_at_checked(tx.inputs.len())?;
+            rest = after;
+            for coin in coins {
+                let output = TxOut {
+                    value: coin.value.into(),
+                    script_pubkey: Script::p2pkh(&coin.pubkey_hash),
+                };
+                stats.utxo_increase -= 1;
+                stats.utxo_bytes -= utxo_bytes(output.encoded_len());
+            }
+            let fee = core_types::fee(tx, coins)?.units();
+            let size = u64::try_from(tx.encoded_len()).ok()?;
+            for output in &tx.outputs {
+                stats.total_out = stats.total_out.checked_add(output.value.0)?;
+            }
+            stats.inputs += tx.inputs.len();
+            stats.fees.push(fee);
+            stats.sizes.push(size);
+            stats.rates.push((fee / size.max(1), size));
+        }
+        stats.fees.sort_unstable();
+        stats.sizes.sort_unstable();
+        stats.rates.sort_unstable();
+        rest.is_empty().then_some(stats)
+    }
+
+    pub(crate) fn to_json(&self) -> Map<String, Value> {
+        let count = u64::try_from(self.fees.len()).unwrap_or(u64::MAX);
+        let (fees, size): (u64, u64) = (self.fees.iter().sum(), self.sizes.iter().sum());
+        let average = |sum: u64, count: u64| sum.checked_div(count).unwrap_or(0);
+        let rates = || self.rates.iter().map(|(rate, _)| *rate);
+        let ends = |sorted: &[u64]| {
+            let least = sorted.first().copied().unwrap_or(0);
+            (least, sorted.last().copied().unwrap_or(0))
+        };
+        let ((min_fee, max_fee), (min_size, max_size)) = (ends(&self.fees), ends(&self.sizes));
+        let mut fields = Map::new();
+        let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
+        put("avgfee", json!(average(fees, count)));
+        put("avgfeerate", json!(average(fees, size)));
+        put("avgtxsize", json!(average(size, count)));
+        put("feerate_percentiles", json!(self.percentiles(size)));
+        put("ins", json!(self.inputs));
+        put("maxfee", json!(max_fee));
+        put("maxfeerate", json!(rates().next_back().unwrap_or(0)));
+        put("maxtxsize", json!(max_size));
+        put("medianfee", json!(median(&self.fees)));
+        put("mediantxsize", json!(median(&self.sizes)));
+        put("minfee", json!(min_fee));
+        put("minfeerate", json!(rates().next().unwrap_or(0)));
+        put("mintxsize", json!(min_size));
+        put("outs", json!(self.outputs));
+        for witness in ["swtotal_size", "swtotal_weight", "swtxs"] {
+            put(witness, json!(0));
+        }
+        put("total_out", json!(self.total_out));
+        put("total_size", json!(size));
+        put("total_weight", json!(size.saturating_mul(WEIGHT as u64)));
+        put("totalfee", json!(fees));
+        put("txs", json!(count + 1));
+        put("utxo_increase", json!(self.utxo_increase));
+        put("utxo_size_inc", json!(self.utxo_bytes));
+        fields
+    }
+
+    /// The fee rate at each of [`PERCENTILES`], where `total` is the size of all transactions.
+    fn percentiles(&self, total: u64) -> [u64; PERCENTILES.len()] {
+        PERCENTILES.map(|percent| {
+            let mut below = 0;
+            let reached = self.rates.iter().find(|(_, size)| {
+                below += size;
+                below * 100 >= total * percent
+            });
+            reached.or(self.rates.last()).map_or(0, |(rate, _)| *rate)
+        })
+    }
+}
+
+/// The median of a sorted slice; 0 if it is empty.
+fn median(sorted: &[u64]) -> u64 {
+    let middle = sorted.len() / 2;
+    match (
+        sorted.get(middle),
+        middle.checked_sub(1).and_then(|at| sorted.get(at)),
+    ) {
+        (None, _) => 0,
+        (Some(high), Some(low)) if sorted.len().is_multiple_of(2) => low.midpoint(*high),
+        (Some(high), _) => *high,
+    }
+}

@@ -1,0 +1,312 @@
+//! Block queries: `getblock`, `getblockheader`, `getblockstats` and `getchaintxstats`.
+
+use quarry_core::primitives::{Amount, Block, BlockHash, Coin, Decode, Encode, Transaction};
+use serde_json::{Map, Value, json};
+
+use super::block_stats::{BlockStats, utxo_bytes};
+use crate::chain::{ChainReader, HeaderInfo, Tip};
+use crate::rpc::error::{RpcError, code, db_read, truncated};
+use crate::rpc::json::core_types;
+use crate::rpc::methods::consistent_read::read_at_tip;
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, SAMPLE_BLOCK, optional, required};
+
+/// Default window of `getchaintxstats` in seconds: one month, as in Bitcoin Core.
+const STATS_SECONDS: u32 = 30 * 24 * 60 * 60;
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "getblock",
+        params: &[
+            required("blockhash", Kind::Text, "The block hash"),
+            optional(
+                "verbosity",
+                Kind::Verbosity,
+                "0 for hex-encoded data, 1 for an object with txids, 2 to add decoded \
+                 transactions, 3 to add the prevout of each input",
+            )
+            .with_default("1")
+            .with_alias("verbose"),
+        ],
+        description: "Returns a block from the active chain or a fork.",
+        result: "\"hex\" (string) with verbosity 0\n{\"hash\": \"hex\", \"confirmations\": n \
+            (-1 if not on the active chain), \"size\": n, \"strippedsize\": n, \"weight\": n, \
+            \"coinbase_tx\": {\"version\": n, \"locktime\": n, \"sequence\": n, \"coinbase\": \
+            \"hex\"}, \"height\": n, \"version\": n, \"versionHex\": \"hex\", \"merkleroot\": \
+            \"hex\", \"tx\": [\"txid\"|{...}, ...], \"time\": n, \"mediantime\": n, \"nonce\": \
+            n, \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \"chainwork\": \
+            \"hex\", \"nTx\": n, \"previousblockhash\"?: \"hex\", \"nextblockhash\"?: \"hex\"} \
+            (object)",
+        run: getblock,
+    },
+    Method {
+        name: "getblockheader",
+        params: &[
+            required("blockhash", Kind::Text, "The block hash"),
+            optional(
+                "verbose",
+                Kind::Boolean,
+                "true for an object, false for hex-encoded data",
+            )
+            .with_default("true"),
+        ],
+        description: "Returns a block header from the active chain or a fork.",
+        result: "\"hex\" (string) if verbose is false\n{\"hash\": \"hex\", \"confirmations\": n \
+            (-1 if not on the active chain), \"height\": n, \"version\": n, \"versionHex\": \
+            \"hex\", \"merkleroot\": \"hex\", \"time\": n, \"mediantime\": n, \"nonce\": n, \
+            \"bits\": \"hex\", \"target\": \"hex\", \"difficulty\": n, \"chainwork\": \"hex\", \
+            \"nTx\": n, \"previousblockhash\"?: \"hex\", \"nextblockhash\"?: \"hex\"} (object)",
+        run: getblockheader,
+    },
+    Method {
+        name: "getblockstats",
+        params: &[
+            required(
+                "hash_or_height",
+                Kind::IntegerOrText,
+                "The hash or height of a block on the active chain",
+            )
+            .with_example("0"),
+            optional(
+                "stats",
+                Kind::List,
+                "The statistics to return (default: all)",
+            ),
+        ],
+        description: "Returns statistics for a block. Amounts are in satoshis and fee rates in \
+            sat/vB. The coinbase counts only towards `outs`, `txs`, `subsidy` and the UTXO set \
+            changes.",
+        result: "{\"avgfee\"?: n, \"avgfeerate\"?: n, \"avgtxsize\"?: n, \"blockhash\"?: \
+            \"hex\", \"feerate_percentiles\"?: [n, ...] (10th, 25th, 50th, 75th, 90th by size), \
+            \"height\"?: n, \"ins\"?: n, \"maxfee\"?: n, \"maxfeerate\"?: n, \"maxtxsize\"?: n, \
+            \"medianfee\"?: n, \"mediantime\"?: n, \"mediantxsize\"?: n, \"minfee\"?: n, \
+            \"minfeerate\"?: n, \"mintxsize\"?: n, \"outs\"?: n, \"subsidy\"?: n, \
+            \"swtotal_size\"?: n, \"swtotal_weight\"?: n, \"swtxs\"?: n, \"time\"?: n, \
+            \"total_out\"?: n, \"total_size\"?: n, \"total_weight\"?: n, \"totalfee\"?: n, \
+            \"txs\"?: n, \"utxo_increase\"?: n, \"utxo_size_inc\"?: n, \
+            \"utxo_increase_actual\"?: n, \"utxo_size_inc_actual\"?: n} (object)",
+        run: getblockstats,
+    },
+    Method {
+        name: "getchaintxstats",
+        params: &[
+            optional(
+                "nblocks",
+                Kind::Integer,
+                "The window size in blocks (default: one month)",
+            ),
+            optional(
+                "blockhash",
+                Kind::Text,
+                "The last block of the window (default: the tip)",
+            )
+            .with_example(SAMPLE_BLOCK),
+        ],
+        description: "Returns the total number of transactions in the chain and their rate over \
+            a window of blocks.",
+        result: "{\"time\": n, \"txcount\": n, \"window_final_block_hash\": \"hex\", \
+            \"window_final_block_height\": n, \"window_block_count\": n, \"window_interval\"?: \
+            n (seconds), \"window_tx_count\"?: n, \"txrate\"?: n (per second)} (object)",
+        run: getchaintxstats,
+    },
+];
+
+/// Looks up the header whose hash is in the argument `name`.
+pub(crate) fn known_header(call: &Call<'_>, name: &str) -> Result<HeaderInfo, RpcError> {
+    let hash: BlockHash = call.args.required_block_hash(name)?;
+    let found = call.context.reader().header_info(&hash);
+    found.ok_or_else(|| RpcError::not_found("Block not found"))
+}
+
+fn getblockheader(call: &Call<'_>) -> RpcResult {
+    if call.args.boolean("verbose").unwrap_or(true) {
+        let reader = call.context.reader();
+        return read_at_tip(reader, |tip| {
+            let info = known_header(call, "blockhash")?;
+            Ok(json!(core_types::header(reader, &info, tip)))
+        });
+    }
+    let info = known_header(call, "blockhash")?;
+    Ok(json!(hex::encode(info.header.to_array())))
+}
+
+fn getblock(call: &Call<'_>) -> RpcResult {
+    let verbosity = call.args.verbosity("verbosity", 1)?;
+    let reader = call.context.reader();
+    let hash = known_header(call, "blockhash")?.hash;
+    let raw = db_read(reader.raw_block(&hash))?.ok_or_else(not_available)?;
+    if verbosity == 0 {
+        return Ok(json!(hex::encode(raw)));
+    }
+    let block = db_read(Block::from_bytes(&raw))?;
+    read_at_tip(reader, |tip| {
+        let info = known_header(call, "blockhash")?;
+        let header = core_types::header(reader, &info, tip);
+        if verbosity == 1 {
+            let txids = block.transactions.iter().map(Transaction::txid).collect();
+            return Ok(json!(core_types::block(header, &block, txids)));
+        }
+        // Only active-chain blocks have undo data, which fees and prevouts require.
+        let undo = db_read(reader.undo(&hash))?;
+        let spent = undo.as_ref().map(|undo| &undo.spent[..]);
+        let (with_prevouts, version) = (verbosity >= 3, reader.spec().address_version);
+        let decoded = core_types::block_transactions(&block, spent, with_prevouts, version);
+        Ok(json!(core_types::block(header, &block, decoded)))
+    })
+}
+
+fn not_available() -> RpcError {
+    RpcError::new(
+        code::MISC_ERROR,
+        "Block not available (not fully downloaded)",
+    )
+}
+
+fn getblockstats(call: &Call<'_>) -> RpcResult {
+    let reader = call.context.reader();
+    let (info, block, spent) = read_at_tip(reader, |tip| {
+        let info = block_by_hash_or_height(call, reader, tip)?;
+        if !info.in_active_chain {
+            let message = format!("Block is not in chain {}", reader.spec().name);
+            return Err(RpcError::invalid_parameter(message));
+        }
+        let block = db_read(reader.block(&info.hash))?.ok_or_else(not_available)?;
+        let undo = db_read(reader.undo(&info.hash))?.ok_or_else(not_available)?;
+        Ok((info, block, undo.spent))
+    })?;
+    let stats = stats(&info, &block, &spent, reader.spec().subsidy_at(info.height))?;
+    let Some(names) = call.args.list("stats").filter(|names| !names.is_empty()) else {
+        return Ok(Value::Object(stats));
+    };
+    let mut chosen = Map::new();
+    for name in names {
+        let Some(name) = name.as_str() else {
+            let message = "stats: each statistic name must be a string";
+            return Err(RpcError::new(code::TYPE_ERROR, message));
+        };
+        let Some(value) = stats.get(name) else {
+            let name = truncated(name);
+            let message = format!("Invalid selected statistic '{name}'");
+            return Err(RpcError::invalid_parameter(message));
+        };
+        chosen.insert(name.to_owned(), value.clone());
+    }
+    Ok(Value::Object(chosen))
+}
+
+fn block_by_hash_or_height(
+    call: &Call<'_>,
+    reader: &ChainReader,
+    tip: &Tip,
+) -> Result<HeaderInfo, RpcError> {
+    if call.args.text("hash_or_height").is_some() {
+        return known_header(call, "hash_or_height");
+    }
+    let height: i64 = call.args.required_integer("hash_or_height")?;
+    if height < 0 {
+        let message = format!("Target block height {height} is negative");
+        return Err(RpcError::invalid_parameter(message));
+    }
+    let hash = u32::try_from(height)
+        .ok()
+        .and_then(|height| reader.hash_at(height));
+    let above = || {
+        let message = format!(
+            "Target block height {height} after current tip {}",
+            tip.height
+        );
+        RpcError::invalid_parameter(message)
+    };
+    let hash = hash.ok_or_else(above)?;
+    reader.header_info(&hash).ok_or_else(above)
+}
+
+fn stats(
+    info: &HeaderInfo,
+    block: &Block,
+    spent: &[Coin],
+    subsidy: Amount,
+) -> Result<Map<String, Value>, RpcError> {
+    let damaged = || {
+        RpcError::new(
+            code::DATABASE_ERROR,
+            "database: undo data does not match the block",
+        )
+    };
+    let stats = BlockStats::of(block, spent).ok_or_else(damaged)?;
+    let mut fields = stats.to_json();
+    let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
+    put("blockhash", json!(info.hash));
+    put("height", json!(info.height));
+    put("mediantime", json!(info.median_time_past));
+    put("subsidy", json!(subsidy.units()));
+    put("time", json!(info.header.time));
+    // The `_actual` values exclude unspendable outputs. Only the genesis block can have one.
+    let outputs = block.transactions.iter().flat_map(|tx| &tx.outputs);
+    let (mut lost, mut lost_bytes) = (0_i64, 0_i64);
+    for output in outputs.filter(|output| output.script_pubkey.as_p2pkh().is_none()) {
+        lost += 1;
+        lost_bytes += utxo_bytes(output.encoded_len());
+    }
+    put("utxo_increase_actual", json!(stats.utxo_increase - lost));
+    put("utxo_size_inc_actual", json!(stats.utxo_bytes - lost_bytes));
+    fields.sort_keys();
+    Ok(fields)
+}
+
+fn getchaintxstats(call: &Call<'_>) -> RpcResult {
+    let reader = call.context.reader();
+    read_at_tip(reader, |tip| {
+        let last = match call.args.block_hash("blockhash")? {
+            None => tip.hash,
+            Some(hash) => hash,
+        };
+        let last = reader
+            .header_info(&last)
+            .ok_or_else(|| RpcError::not_found("Block not found"))?;
+        if !last.in_active_chain {
+            return Err(RpcError::invalid_parameter("Block is not in main chain"));
+        }
+        let blocks = window(call, last.height)?;
+        let first_height = last.height.saturating_sub(blocks);
+        let first = reader
+            .hash_at(first_height)
+            .and_then(|hash| reader.header_info(&hash))
+            .ok_or_else(|| RpcError::internal("the active chain has a gap"))?;
+        let before = reader.transactions_up_to(first_height);
+        let total = reader.transactions_up_to(last.height);
+        let mut fields = json!({
+            "time": last.header.time,
+            "txcount": total,
+            "window_final_block_hash": last.hash,
+            "window_final_block_height": last.height,
+            "window_block_count": blocks,
+        });
+        if let (Some(fields), true) = (fields.as_object_mut(), blocks > 0) {
+            let seconds = i64::from(last.median_time_past) - i64::from(first.median_time_past);
+            let count = total.saturating_sub(before);
+            fields.insert("window_interval".into(), json!(seconds));
+            fields.insert("window_tx_count".into(), json!(count));
+            if let (Ok(seconds @ 1..), Ok(count)) = (u32::try_from(seconds), u32::try_from(count)) {
+                let rate = f64::from(count) / f64::from(seconds);
+                fields.insert("txrate".into(), json!(rate));
+            }
+        }
+        Ok(fields)
+    })
+}
+
+/// The size in blocks of the window that ends at `height`.
+fn window(call: &Call<'_>, height: u32) -> Result<u32, RpcError> {
+    let Some(wanted) = call.args.integer::<i64>("nblocks")? else {
+        let month = STATS_SECONDS / call.context.spec().target_spacing.max(1);
+        return Ok(month.min(height.saturating_sub(1)));
+    };
+    let wanted = u32::try_from(wanted).ok();
+    wanted
+        .filter(|wanted| *wanted == 0 || *wanted < height)
+        .ok_or_else(|| {
+            RpcError::invalid_parameter(
+                "Invalid block count: should be between 0 and the block's height - 1",
+            )
+        })
+}

@@ -1,0 +1,240 @@
+//! UTXO set queries and Merkle inclusion proofs.
+
+use std::collections::BTreeSet;
+
+use quarry_core::primitives::{
+    Amount, Coin, Decode, Encode, MerkleProof, OutPoint, Script, Transaction, TxOut, Txid,
+};
+use serde_json::{Map, Value, json};
+
+use super::utxo_digest::{SetDigest, SetHash};
+use crate::chain::Tip;
+use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::json::amount::amount;
+use crate::rpc::json::core_types;
+use crate::rpc::methods::consistent_read::read_at_tip;
+use crate::rpc::results::{DecimalAmount, GetTxOut, ScriptPubKey};
+use crate::rpc::schema::arguments::Arguments;
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "gettxout",
+        params: &[
+            required("txid", Kind::Text, "The transaction id"),
+            required("n", Kind::Integer, "The output index").with_example("0"),
+            optional(
+                "include_mempool",
+                Kind::Boolean,
+                "Include outputs created by mempool transactions, and exclude outputs spent by \
+                 them",
+            )
+            .with_default("true"),
+        ],
+        description: "Returns details of an unspent transaction output.",
+        result: "null if the output is spent or unknown\n{\"bestblock\": \"hex\", \
+            \"confirmations\": n, \"value\": n, \"scriptPubKey\": {...}, \"coinbase\": \
+            true|false} (object)",
+        run: gettxout,
+    },
+    Method {
+        name: "gettxoutproof",
+        params: &[
+            required("txids", Kind::List, "The transaction ids").with_example(
+                r#"["4a5e1e4baab89f3a32518a88c31bc87f618f76673e2cc77ab2127b7afdeda33b"]"#,
+            ),
+            optional(
+                "blockhash",
+                Kind::Text,
+                "The block to search, on the active chain or a fork",
+            ),
+        ],
+        description: "Returns a Merkle proof that the given transactions are included in one \
+            block.",
+        result: "\"hex\" (string) the proof",
+        run: gettxoutproof,
+    },
+    Method {
+        name: "gettxoutsetinfo",
+        params: &[
+            optional(
+                "hash_type",
+                Kind::Text,
+                "The UTXO set hash to compute: \"hash_serialized_3\", \"muhash\" or \"none\". \
+                 Both hashes match Bitcoin Core's. muhash takes microseconds per UTXO, or \
+                 minutes for 100 million",
+            )
+            .with_default(r#""hash_serialized_3""#),
+            optional(
+                "hash_or_height",
+                Kind::IntegerOrText,
+                "Not supported: only the UTXO set at the tip is available",
+            ),
+            optional("use_index", Kind::Boolean, "Ignored").with_default("true"),
+        ],
+        description: "Returns statistics about the UTXO set. Scans the entire set. Quarry: \
+            `accumulator` is the incrementally updated digest that `quarry verify-chain` checks \
+            against the set.",
+        result: "{\"height\": n, \"bestblock\": \"hex\", \"txouts\": n, \"bogosize\": n, \
+            \"hash_serialized_3\"?: \"hex\", \"muhash\"?: \"hex\", \"total_amount\": n, \
+            \"transactions\": n, \"disk_size\": n, \"accumulator\": \"hex\"} (object)",
+        run: gettxoutsetinfo,
+    },
+    Method {
+        name: "verifytxoutproof",
+        params: &[required("proof", Kind::Text, "The hex-encoded proof").with_example("\"00\"")],
+        description: "Verifies a proof from gettxoutproof against the active chain.",
+        result: "[\"txid\", ...] (array) the proven transactions; empty if the proof is invalid",
+        run: verifytxoutproof,
+    },
+];
+
+fn gettxout(call: &Call<'_>) -> RpcResult {
+    let txid = call.args.required_txid("txid")?;
+    let vout: u32 = call.args.required_integer("n")?;
+    let outpoint = OutPoint { txid, vout };
+    let with_mempool = call.args.boolean("include_mempool").unwrap_or(true);
+    let (reader, mempool) = (call.context.reader(), &call.context.mempool);
+    read_at_tip(reader, |tip| {
+        if with_mempool {
+            if mempool.spends_blocking(outpoint).is_some() {
+                return Ok(Value::Null);
+            }
+            let made = mempool.get_blocking(txid).and_then(|tx| {
+                let output = tx.outputs.get(usize::try_from(vout).ok()?)?;
+                Some(mempool_output(call, tip, output))
+            });
+            if let Some(made) = made {
+                return Ok(made);
+            }
+        }
+        let coin = db_read(reader.coins(&[outpoint]))?.into_iter().next();
+        Ok(match coin.flatten() {
+            Some(coin) => json!(GetTxOut {
+                bestblock: tip.hash,
+                confirmations: (u64::from(tip.height) + 1).saturating_sub(coin.height.into()),
+                value: DecimalAmount(coin.value),
+                script_pubkey: script_of(call, &coin),
+                coinbase: coin.is_coinbase,
+            }),
+            None => Value::Null,
+        })
+    })
+}
+
+fn mempool_output(call: &Call<'_>, tip: &Tip, output: &TxOut) -> Value {
+    let version = call.context.spec().address_version;
+    json!(GetTxOut {
+        bestblock: tip.hash,
+        confirmations: 0,
+        value: DecimalAmount(output.value.check().unwrap_or(Amount::ZERO)),
+        script_pubkey: core_types::script_pubkey(&output.script_pubkey, version),
+        coinbase: false,
+    })
+}
+
+fn script_of(call: &Call<'_>, coin: &Coin) -> ScriptPubKey {
+    let version = call.context.spec().address_version;
+    core_types::script_pubkey(&Script::p2pkh(&coin.pubkey_hash), version)
+}
+
+fn gettxoutsetinfo(call: &Call<'_>) -> RpcResult {
+    let hash_type = call.args.text("hash_type").unwrap_or("hash_serialized_3");
+    let hash = SetHash::named(hash_type).ok_or_else(|| {
+        let other: String = hash_type.chars().take(40).collect();
+        RpcError::invalid_parameter(format!(
+            "'{other}' is not a valid hash_type; expected hash_serialized_3, muhash or none"
+        ))
+    })?;
+    if call.args.any("hash_or_height").is_some() {
+        return Err(RpcError::invalid_parameter(
+            "Querying specific block heights requires coinstatsindex, which is not supported",
+        ));
+    }
+    let (stats, coins) = db_read(call.context.reader().all_coins())?;
+    let mut set = SetDigest::new(hash);
+    for coin in coins {
+        call.check_cancelled()?;
+        let (outpoint, coin) = db_read(coin)?;
+        set.add(&outpoint, &coin);
+    }
+    let total = Amount::from_units(stats.total).unwrap_or(Amount::MAX);
+    let mut fields = Map::new();
+    let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
+    put("height", json!(stats.height));
+    put("bestblock", json!(stats.tip));
+    put("txouts", json!(stats.coins));
+    put("bogosize", json!(set.bogosize));
+    let transactions = set.transactions;
+    if let Some((name, hash)) = set.hash() {
+        put(name, json!(hash));
+    }
+    put("total_amount", json!(amount(total)));
+    put("transactions", json!(transactions));
+    put(
+        "disk_size",
+        json!(super::chain::size_on_disk(&call.context.database)),
+    );
+    put("accumulator", json!(stats.accumulator.to_hex()));
+    Ok(Value::Object(fields))
+}
+
+fn gettxoutproof(call: &Call<'_>) -> RpcResult {
+    let mut wanted = BTreeSet::new();
+    for value in call.args.list("txids").unwrap_or_default() {
+        let txid = Arguments::txid_in("txid", value)?;
+        if !wanted.insert(txid) {
+            let message = format!("Invalid parameter, duplicated txid: {txid}");
+            return Err(RpcError::invalid_parameter(message));
+        }
+    }
+    let Some(first) = wanted.first() else {
+        return Err(RpcError::invalid_parameter(
+            "Parameter 'txids' cannot be empty",
+        ));
+    };
+    let reader = call.context.reader();
+    let hash = match call.args.block_hash("blockhash")? {
+        Some(hash) if reader.header_info(&hash).is_none() => {
+            return Err(RpcError::not_found("Block not found"));
+        }
+        Some(hash) => hash,
+        None => {
+            let location = db_read(reader.transaction(first))?;
+            location
+                .ok_or_else(|| RpcError::not_found("Transaction not yet in block"))?
+                .block
+        }
+    };
+    let not_available = || RpcError::new(code::MISC_ERROR, "Block not available");
+    let block = db_read(reader.block(&hash))?.ok_or_else(not_available)?;
+    let txids: Vec<Txid> = block.transactions.iter().map(Transaction::txid).collect();
+    let found = txids.iter().filter(|txid| wanted.contains(txid)).count();
+    if found != wanted.len() {
+        return Err(RpcError::not_found(
+            "Not all transactions found in specified or retrieved block",
+        ));
+    }
+    let proof = MerkleProof::new(block.header, &txids, |txid| wanted.contains(txid));
+    Ok(json!(hex::encode(proof.to_bytes())))
+}
+
+fn verifytxoutproof(call: &Call<'_>) -> RpcResult {
+    let bytes = call.args.required_hex("proof", "Proof decode failed")?;
+    let proof = MerkleProof::from_bytes(&bytes).map_err(|error| {
+        let message = format!("Proof decode failed ({error})");
+        RpcError::new(code::DESERIALIZATION_ERROR, message)
+    })?;
+    let Some(proven) = proof.txids() else {
+        return Ok(json!([]));
+    };
+    let info = call.context.reader().header_info(&proof.header.hash());
+    let info = info.filter(|info| info.in_active_chain);
+    let info = info.ok_or_else(|| RpcError::not_found("Block not found in chain"))?;
+    // With a false transaction count, an inner Merkle node could pass as a txid (CVE-2017-12842).
+    if info.tx_count == Some(proof.count) {
+        Ok(json!(proven))
+    } else {
+        Ok(json!([]))
+    }
+}

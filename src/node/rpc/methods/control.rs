@@ -1,0 +1,303 @@
+//! Control methods: help, logging, shutdown, and the hidden methods that test harnesses call.
+
+use std::fs;
+use std::time::Duration;
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::Address;
+use serde_json::{Value, json};
+use tracing::{Level, enabled};
+
+use super::{by_category, find};
+use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::schema::core_methods::reason;
+use crate::rpc::schema::method::{
+    Call, Kind, Method, Param, RpcResult, SAMPLE_ADDRESS, SAMPLE_BLOCK, optional, required,
+};
+use crate::rpc::schema::openrpc::openrpc;
+
+const fn argument(name: &'static str) -> Param {
+    optional(name, Kind::Any, "Any value")
+}
+
+const ARGUMENTS: &[Param] = &[
+    argument("arg0"),
+    argument("arg1"),
+    argument("arg2"),
+    argument("arg3"),
+    argument("arg4"),
+    argument("arg5"),
+    argument("arg6"),
+    argument("arg7"),
+    argument("arg8"),
+    argument("arg9"),
+];
+
+const ECHO: Method = Method {
+    name: "echo",
+    params: ARGUMENTS,
+    description: "Returns its arguments unchanged, for testing clients.",
+    result: "[*, ...] (array)",
+    run: echo,
+};
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "getmemoryinfo",
+        params: &[
+            optional("mode", Kind::Text, "Only \"stats\" is supported").with_default(r#""stats""#)
+        ],
+        description: "Returns memory usage. No memory is locked, so all `locked` values are 0. Quarry: `resident` is the resident set size in bytes, if the operating system reports it.",
+        result: "{\"locked\": {\"used\": n, \"free\": n, \"total\": n, \"locked\": n, \"chunks_used\": n, \"chunks_free\": n}, \
+\"resident\": n|null} (object)",
+        run: getmemoryinfo,
+    },
+    Method {
+        name: "getrpcinfo",
+        params: &[],
+        description: "Returns the RPC calls in flight, oldest first, with their running time in microseconds.",
+        result: "{\"active_commands\": [{\"method\": \"str\", \"duration\": n}, ...], \"logpath\": \"str\" (always empty; logs go to standard error)} (object)",
+        run: getrpcinfo,
+    },
+    Method {
+        name: "help",
+        params: &[optional(
+            "command",
+            Kind::Text,
+            "The method to get help on (default: list all methods)",
+        )
+        .with_example("\"getblock\"")],
+        description: "Lists all methods, or returns the help for one method.",
+        result: "\"str\" (string) the help text",
+        run: help,
+    },
+    Method {
+        name: "rpc.discover",
+        params: &[],
+        description: "Returns an OpenRPC document that describes all methods, parameters and results.",
+        result: "{...} (object) the document",
+        run: discover,
+    },
+    Method {
+        name: "stop",
+        params: &[optional(
+            "wait",
+            Kind::Integer,
+            "Ignored; accepted for Bitcoin Core test harnesses",
+        )],
+        description: "Requests a graceful shutdown of the node.",
+        result: "\"str\" (string) a confirmation message",
+        run: stop,
+    },
+    Method {
+        name: "uptime",
+        params: &[],
+        description: "Returns the time since the node started.",
+        result: "n (numeric) seconds",
+        run: uptime,
+    },
+    ECHO,
+    Method {
+        name: "echojson",
+        ..ECHO
+    },
+    Method {
+        name: "getzmqnotifications",
+        params: &[],
+        description: "Returns an empty array, as ZMQ is not supported. Use the server-sent event stream at `/events` on the explorer port instead.",
+        result: "[...] (array)",
+        run: |_| Ok(json!([])),
+    },
+    Method {
+        name: "logging",
+        params: &[
+            optional(
+                "include",
+                Kind::List,
+                "Categories to enable debug logging for, or \"all\"",
+            ),
+            optional(
+                "exclude",
+                Kind::List,
+                "Categories to reset to the `--log-level` setting",
+            ),
+        ],
+        description: "Gets and sets the logging categories that log at debug level.",
+        result: "{\"<category>\": true|false, ...} (object)",
+        run: logging,
+    },
+    Method {
+        name: "mockscheduler",
+        params: &[required(
+            "delta_time",
+            Kind::Integer,
+            "The seconds by which to advance the timers, from 1 to 3600",
+        )],
+        description: "Advances the wallets' rebroadcast and unlock timers, without changing the clock (regtest only).",
+        result: "null",
+        run: mockscheduler,
+    },
+    Method {
+        name: "syncwithvalidationinterfacequeue",
+        params: &[],
+        description: "Waits until the mempool has processed all chain events. Mempool and wallet methods already do this implicitly.",
+        result: "null",
+        run: syncwithvalidationinterfacequeue,
+    },
+];
+
+fn help(call: &Call<'_>) -> RpcResult {
+    let Some(name) = call.args.text("command").filter(|name| !name.is_empty()) else {
+        return Ok(json!(overview()));
+    };
+    match find(name) {
+        Some(method) => Ok(json!(of_network(
+            method.help().trim_end(),
+            call.context.spec()
+        ))),
+        // As in Bitcoin Core, this is not an error: clients probe for methods by reading the text.
+        None => {
+            let rendered = truncated(name);
+            let note =
+                reason(name).map_or_else(String::new, |why| format!(" (not supported: {why})"));
+            Ok(json!(format!("help: unknown command: {rendered}{note}")))
+        }
+    }
+}
+
+/// Replaces the regtest address and genesis hash in the examples with this network's.
+fn of_network(text: &str, spec: &ChainSpec) -> String {
+    let (address, block) = (
+        SAMPLE_ADDRESS.trim_matches('"'),
+        SAMPLE_BLOCK.trim_matches('"'),
+    );
+    let first = spec.genesis_block().hash().to_string();
+    let text = text.replace(block, &first);
+    match Address::parse(address, ChainSpec::regtest().address_version) {
+        Ok(sample) => {
+            let ours = Address::new(sample.pubkey_hash(), spec.address_version);
+            text.replace(address, &ours.to_string())
+        }
+        Err(_) => text,
+    }
+}
+
+fn getrpcinfo(call: &Call<'_>) -> RpcResult {
+    let active = call.context.active.list();
+    let rendered = active
+        .into_iter()
+        .map(|(method, duration)| json!({ "method": method, "duration": micros(duration) }));
+    Ok(json!({ "active_commands": rendered.collect::<Vec<_>>(), "logpath": "" }))
+}
+
+fn micros(duration: Duration) -> u64 {
+    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+}
+
+fn getmemoryinfo(call: &Call<'_>) -> RpcResult {
+    if let Some(mode) = call.args.text("mode").filter(|mode| *mode != "stats") {
+        let mode: String = mode.chars().take(40).collect();
+        return Err(RpcError::invalid_parameter(format!("unknown mode {mode}")));
+    }
+    let locked = json!({
+        "used": 0, "free": 0, "total": 0, "locked": 0, "chunks_used": 0, "chunks_free": 0,
+    });
+    Ok(json!({ "locked": locked, "resident": resident_bytes() }))
+}
+
+/// The resident set size from `/proc`; `None` on other systems than Linux.
+fn resident_bytes() -> Option<u64> {
+    let status = fs::read_to_string("/proc/self/status").ok()?;
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmRSS:"))?;
+    let kilobytes: u64 = line.trim().trim_end_matches(" kB").parse().ok()?;
+    kilobytes.checked_mul(1024)
+}
+
+fn discover(_: &Call<'_>) -> RpcResult {
+    Ok(openrpc())
+}
+
+fn overview() -> String {
+    let section = |(category, methods): (&str, Vec<&Method>)| {
+        let lines: Vec<String> = methods.into_iter().map(Method::usage).collect();
+        format!("== {category} ==\n{}", lines.join("\n"))
+    };
+    let sections: Vec<String> = by_category().into_iter().map(section).collect();
+    sections.join("\n\n")
+}
+
+fn stop(call: &Call<'_>) -> RpcResult {
+    // The response is still sent, because shutdown waits for requests in flight.
+    call.context.stop.cancel();
+    Ok(json!("Quarry stopping"))
+}
+
+fn uptime(call: &Call<'_>) -> RpcResult {
+    Ok(json!(call.context.started.elapsed().as_secs()))
+}
+
+fn echo(call: &Call<'_>) -> RpcResult {
+    Ok(call.args.given().cloned().collect())
+}
+
+/// Defines the logging categories and a function that reports which are at `debug`. This is a macro
+/// because `tracing::enabled!` needs a literal target.
+macro_rules! log_categories {
+    ($($name:literal),+) => {
+        const LOG_CATEGORIES: &[&str] = &[$($name),+];
+
+        fn debug_categories() -> Value {
+            json!({ $($name: enabled!(target: concat!("quarry::", $name), Level::DEBUG)),+ })
+        }
+    };
+}
+log_categories!(
+    "chain", "explorer", "http", "mempool", "miner", "network", "node", "rpc"
+);
+
+fn logging(call: &Call<'_>) -> RpcResult {
+    for (list, debug) in [("include", true), ("exclude", false)] {
+        if call.args.list(list).is_none() {
+            continue;
+        }
+        let wanted = call.args.required_texts(list)?;
+        let is_all = |name: &str| matches!(name, "all" | "1");
+        let unknown = |name: &&&str| !is_all(name) && !LOG_CATEGORIES.contains(*name);
+        if let Some(unknown) = wanted.iter().find(unknown) {
+            let unknown: String = unknown.chars().take(40).collect();
+            let message = format!("unknown logging category {unknown}");
+            return Err(RpcError::invalid_parameter(message));
+        }
+        for category in LOG_CATEGORIES {
+            if wanted.iter().any(|name| name == category || is_all(name)) {
+                (call.context.set_debug_log)(category, debug);
+            }
+        }
+    }
+    Ok(debug_categories())
+}
+
+fn mockscheduler(call: &Call<'_>) -> RpcResult {
+    if call.context.mock_time.is_none() {
+        let message = "mockscheduler is for regression testing (--chain regtest) only";
+        return Err(RpcError::new(code::MISC_ERROR, message));
+    }
+    let seconds: i64 = call.args.required_integer("delta_time")?;
+    if !(1..=3600).contains(&seconds) {
+        let message = "delta_time must be between 1 and 3600 seconds (1 hr)";
+        return Err(RpcError::new(code::MISC_ERROR, message));
+    }
+    let elapsed = Duration::from_secs(seconds.unsigned_abs());
+    call.context
+        .wallet
+        .advance_timers(&call.wallet_context(), elapsed);
+    Ok(Value::Null)
+}
+
+fn syncwithvalidationinterfacequeue(call: &Call<'_>) -> RpcResult {
+    // The mempool responds only after processing all earlier events.
+    call.context.mempool.info_blocking();
+    Ok(Value::Null)
+}

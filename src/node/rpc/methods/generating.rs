@@ -1,0 +1,241 @@
+//! Methods that mine blocks on demand, for low-difficulty networks.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use quarry_core::keys::Address;
+use quarry_core::primitives::{Decode, Encode, PubkeyHash, Transaction, Txid};
+use serde_json::json;
+
+use crate::chain::PreparedBlock;
+use crate::miner::{
+    Dating, GenerateError, GenerateOptions, generate_block_blocking, generate_dated_blocking,
+};
+use crate::rpc::context::RpcContext;
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::results::GenerateBlock;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::Descriptor;
+
+const MAXTRIES: Param = optional(
+    "maxtries",
+    Kind::Integer,
+    "Maximum number of nonces to try across all blocks; the blocks found so far are returned \
+     (default: unlimited until the client disconnects; Bitcoin Core uses 1000000)",
+);
+
+const MORE: Param = optional(
+    "more",
+    Kind::Integer,
+    "Number of blocks that later calls will generate. Timestamps are backdated so that the last \
+     of those blocks has the current time, unless a mock time is set",
+)
+.with_default("0");
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "generateblock",
+        params: &[
+            required(
+                "output",
+                Kind::Text,
+                "The address or unranged descriptor that receives the block subsidy",
+            )
+            .with_example(r#""mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn""#),
+            required(
+                "transactions",
+                Kind::List,
+                "Mempool txids or hex-encoded transactions, in block order. Their fees are not \
+                 claimed",
+            ),
+            optional(
+                "submit",
+                Kind::Boolean,
+                "Submit the block; if false, return it as hex instead",
+            )
+            .with_default("true"),
+        ],
+        description: "Mines a block with exactly the given transactions, on one thread.",
+        result: "{\"hash\": \"hex\", \"hex\"?: \"hex\" (the block, if submit is false)} (object)",
+        run: generateblock,
+    },
+    Method {
+        name: "generatetoaddress",
+        params: &[
+            required("nblocks", Kind::Integer, "The number of blocks to mine"),
+            required(
+                "address",
+                Kind::Text,
+                "The address that receives the block rewards",
+            ),
+            MAXTRIES,
+            MORE,
+        ],
+        description: "Mines blocks to an address immediately, on one thread.",
+        result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if \
+            mining stopped early",
+        run: generatetoaddress,
+    },
+    Method {
+        name: "generatetodescriptor",
+        params: &[
+            required("num_blocks", Kind::Integer, "The number of blocks to mine"),
+            required(
+                "descriptor",
+                Kind::Text,
+                "The unranged descriptor that receives the block rewards",
+            )
+            .with_example(r#""addr(mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn)""#),
+            MAXTRIES,
+            MORE,
+        ],
+        description: "Mines blocks to a descriptor immediately, on one thread.",
+        result: "[\"hex\", ...] (array) the hashes of the mined blocks; fewer than requested if \
+            mining stopped early",
+        run: generatetodescriptor,
+    },
+];
+
+fn generatetoaddress(call: &Call<'_>) -> RpcResult {
+    let count: u32 = call.args.required_integer("nblocks")?;
+    let version = call.context.spec().address_version;
+    let payout = call.args.required_address("address", version)?;
+    generate(call, count, payout)
+}
+
+fn generatetodescriptor(call: &Call<'_>) -> RpcResult {
+    let count: u32 = call.args.required_integer("num_blocks")?;
+    let text = call.args.required_text("descriptor")?;
+    let descriptor = Descriptor::parse(text, call.context.spec())?;
+    generate(call, count, payout_of(&descriptor)?)
+}
+
+/// The public key hash of an unranged descriptor.
+fn payout_of(descriptor: &Descriptor) -> Result<PubkeyHash, RpcError> {
+    if descriptor.is_ranged() {
+        return Err(RpcError::invalid_parameter(
+            "Ranged descriptor not accepted. Maybe pass through deriveaddresses first?",
+        ));
+    }
+    let no_key = || RpcError::invalid_parameter("Cannot derive a key from the descriptor");
+    descriptor.hashes(0, 1).first().copied().ok_or_else(no_key)
+}
+
+fn generate(call: &Call<'_>, count: u32, payout: PubkeyHash) -> RpcResult {
+    let context = call.context;
+    let wanted = GenerateOptions {
+        payout,
+        count,
+        more: call.args.integer("more")?.unwrap_or(0),
+        tries: call.args.integer("maxtries")?.unwrap_or(u64::MAX),
+    };
+    let found = until_cancelled(call, |cancel| {
+        let mempool = Some(&context.mempool);
+        generate_dated_blocking(
+            &context.chain,
+            mempool,
+            &wanted,
+            dating(context),
+            &context.clock,
+            cancel,
+        )
+    })?;
+    Ok(json!(found))
+}
+
+/// Blocks are backdated only on the real clock.
+pub(super) fn dating(context: &RpcContext) -> Dating {
+    match &context.mock_time {
+        Some(clock) if clock.is_mocked() => Dating::StartNow,
+        Some(_) | None => Dating::EndNow,
+    }
+}
+
+fn generateblock(call: &Call<'_>) -> RpcResult {
+    let (text, spec) = (call.args.required_text("output")?, call.context.spec());
+    let payout = match (
+        Address::parse(text, spec.address_version),
+        Descriptor::parse(text, spec),
+    ) {
+        (Ok(address), _) => address.pubkey_hash(),
+        (Err(_), Ok(descriptor)) => payout_of(&descriptor)?,
+        (Err(error), Err(_)) => {
+            let message = format!("Error: Invalid address or descriptor ({error})");
+            return Err(RpcError::not_found(message));
+        }
+    };
+    let texts = call.args.required_texts("transactions")?;
+    let submit = call.args.boolean("submit").unwrap_or(true);
+    let transactions = texts
+        .into_iter()
+        .map(|text| transaction(call, text))
+        .collect::<Result<_, _>>()?;
+    let context = call.context;
+    let block = until_cancelled(call, |cancel| {
+        generate_block_blocking(&context.chain, transactions, payout, &context.clock, cancel)
+    })?;
+    let hash = block.hash();
+    if !submit {
+        let hex = Some(hex::encode(block.to_bytes()));
+        return Ok(json!(GenerateBlock { hash, hex }));
+    }
+    // If another block was connected first, this one ends up on a fork, as in Bitcoin Core.
+    context
+        .chain
+        .submit_prepared_blocking(PreparedBlock::mined(block))?;
+    Ok(json!(GenerateBlock { hash, hex: None }))
+}
+
+/// Resolves a mempool txid or decodes a hex transaction.
+fn transaction(call: &Call<'_>, text: &str) -> Result<Arc<Transaction>, RpcError> {
+    if let Ok(txid) = text.parse::<Txid>() {
+        return call
+            .context
+            .mempool
+            .get_blocking(txid)
+            .ok_or_else(|| RpcError::not_found(format!("Transaction {text} not in mempool.")));
+    }
+    let failed = |error: &dyn std::fmt::Display| {
+        let rendered: String = text.chars().take(MAX_QUOTED_CHARS).collect();
+        RpcError::new(
+            code::DESERIALIZATION_ERROR,
+            format!(
+                "Transaction decode failed for {rendered}. Make sure the tx has at least one \
+                 input. ({error})"
+            ),
+        )
+    };
+    let bytes = hex::decode(text).map_err(|error| failed(&error))?;
+    let tx = Transaction::from_bytes(&bytes).map_err(|error| failed(&error))?;
+    Ok(Arc::new(tx))
+}
+
+/// Maximum characters of a hex transaction quoted in an error message.
+const MAX_QUOTED_CHARS: usize = 80;
+
+/// Runs `mine` with a flag that is set when the client disconnects or the node shuts down.
+fn until_cancelled<T>(
+    call: &Call<'_>,
+    mine: impl FnOnce(&AtomicBool) -> Result<T, GenerateError>,
+) -> Result<T, RpcError> {
+    let flag = Arc::new(AtomicBool::new(false));
+    let watcher = {
+        let (flag, cancelled) = (Arc::clone(&flag), call.cancelled.clone());
+        call.runtime.spawn(async move {
+            cancelled.cancelled().await;
+            flag.store(true, Ordering::Relaxed);
+        })
+    };
+    let found = mine(&flag);
+    watcher.abort();
+    found.map_err(|error| match error {
+        GenerateError::Submit(error) => error.into(),
+        GenerateError::Proposal { reason, message } => RpcError::new(
+            code::VERIFY_ERROR,
+            format!("TestBlockValidity failed: {reason}, {message}"),
+        ),
+        GenerateError::Cancelled | GenerateError::Template(_) | GenerateError::Random(_) => {
+            RpcError::new(code::MISC_ERROR, error.to_string())
+        }
+    })
+}

@@ -1,0 +1,236 @@
+//! `getblocktemplate` (BIP22, BIP23), following Bitcoin Core's `rpc/mining.cpp`.
+//!
+//! With emergency difficulty adjustment the target depends on the block's timestamp. Unlike in
+//! Core, `mintime` and `maxtime` therefore bound the timestamps for which `bits` is valid, and
+//! `expires` says when to request a new template.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quarry_core::consensus::{ChainSpec, RuleError};
+use quarry_core::primitives::{Block, BlockHash, Encode, PubkeyHash, Txid};
+use serde_json::{Map, Value, json};
+use tokio::time::{sleep, timeout};
+
+use super::{EMPTY_BLOCK, decode_prefix};
+use crate::chain::ProposalError;
+use crate::miner::{CoinbaseReserve, Template, build_template_with_reserve_blocking};
+use crate::rpc::context::{MAX_LONG_POLLS, RpcContext};
+use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::json::core_types;
+use crate::rpc::schema::method::{Call, RpcResult};
+
+/// Maximum duration of a long poll, so that a vanished client cannot hold its permit forever.
+const LONG_POLL_TIME: Duration = Duration::from_secs(10 * 60);
+/// Mempool changes alone end a long poll only after this long, as in Bitcoin Core.
+const TRANSACTIONS_WAIT: Duration = Duration::from_secs(60);
+/// Interval at which the mempool is checked after [`TRANSACTIONS_WAIT`].
+const TRANSACTIONS_STEP: Duration = Duration::from_secs(10);
+/// Template lifetime in seconds, unless the target changes sooner.
+const EXPIRES: u64 = 120;
+/// Weight units per non-witness byte (BIP141).
+const WEIGHT: u64 = 4;
+
+pub(crate) fn getblocktemplate(call: &Call<'_>) -> RpcResult {
+    let none = Map::new();
+    let request = call.args.object("template_request").unwrap_or(&none);
+    match request.get("mode") {
+        None | Some(Value::Null) => {}
+        Some(Value::String(mode)) if mode == "template" => {}
+        Some(Value::String(mode)) if mode == "proposal" => return proposal(call, request),
+        Some(_) => return Err(RpcError::invalid_parameter("Invalid mode")),
+    }
+    check_ready_to_mine(call.context)?;
+    if let Some(Value::String(id)) = request.get("longpollid") {
+        long_poll(call, id)?;
+    }
+    template(call)
+}
+
+/// Rejects template requests during IBD or without peers, as Bitcoin Core does outside test
+/// networks. A private network may consist of one node, so having no peers only counts if peers are
+/// configured. Regtest is exempt.
+fn check_ready_to_mine(context: &RpcContext) -> Result<(), RpcError> {
+    let Some(network) = &context.network else {
+        return Ok(());
+    };
+    if *context.spec() == ChainSpec::regtest() {
+        return Ok(());
+    }
+    let expects_peers = context.expects_peers && !network.diagnosis().has_only_itself;
+    let status = network.status();
+    let status = status.borrow();
+    if expects_peers && status.peers == 0 {
+        let message = "Quarry is not connected!";
+        return Err(RpcError::new(code::CLIENT_NOT_CONNECTED, message));
+    }
+    if status.sync.is_initial_block_download() {
+        let message = "Quarry is in initial sync and waiting for blocks...";
+        return Err(RpcError::new(code::CLIENT_IN_INITIAL_DOWNLOAD, message));
+    }
+    Ok(())
+}
+
+/// BIP23 block proposal: validates everything but the proof of work. Returns null or the reject
+/// reason.
+fn proposal(call: &Call<'_>, request: &Map<String, Value>) -> RpcResult {
+    let Some(Value::String(data)) = request.get("data") else {
+        let message = "Missing data String key for proposal";
+        return Err(RpcError::new(code::TYPE_ERROR, message));
+    };
+    let failed = |reason: &dyn std::fmt::Display| {
+        RpcError::new(
+            code::DESERIALIZATION_ERROR,
+            format!("Block decode failed ({reason})"),
+        )
+    };
+    let bytes = hex::decode(data.trim()).map_err(|error| failed(&error))?;
+    let block: Block = decode_prefix(&bytes, "Block decode failed")?;
+    let is_empty = block.transactions.is_empty();
+    let now = (call.context.clock)();
+    match call.context.reader().check_proposal(block, now) {
+        Ok(()) => Ok(Value::Null),
+        Err(ProposalError::Rule(RuleError::CoinbaseMissing)) if is_empty => Ok(json!(EMPTY_BLOCK)),
+        Err(ProposalError::Storage(error)) => db_read(Err(error)),
+        Err(error) => Ok(json!(error.reject_reason())),
+    }
+}
+
+fn template(call: &Call<'_>) -> RpcResult {
+    let context = call.context;
+    let now = (context.clock)();
+    // Read the counter before building, so that a concurrent change ends a long poll on this ID.
+    let changes = *context.mempool.changed().borrow();
+    // The miner builds its own coinbase, so this payout address is never used.
+    let template = build_template_with_reserve_blocking(
+        context.reader(),
+        Some(&context.mempool),
+        PubkeyHash::ZERO,
+        now,
+        CoinbaseReserve::external(context.spec()),
+    )
+    .map_err(|error| RpcError::new(code::MISC_ERROR, error.to_string()))?;
+    Ok(describe_template(context.spec(), &template, changes, now))
+}
+
+fn describe_template(spec: &ChainSpec, template: &Template, changes: u64, now: u64) -> Value {
+    let (mintime, last) = template.times(spec).into_inner();
+    let drift = now.saturating_add(spec.max_future_drift.into());
+    let maxtime = drift.min(last.into());
+    json!({
+        "capabilities": ["proposal"],
+        "version": template.version(),
+        // BIP68, BIP112 and BIP113 are active from genesis on every network.
+        "rules": ["csv"],
+        "vbavailable": {},
+        "vbrequired": 0,
+        "previousblockhash": template.parent(),
+        "transactions": transactions(template),
+        "coinbaseaux": {},
+        "coinbasevalue": template.reward().units(),
+        "longpollid": long_poll_id(&template.parent(), changes),
+        "target": core_types::target(template.bits()),
+        "mintime": mintime,
+        "maxtime": maxtime,
+        "mutable": ["time", "transactions", "prevblock"],
+        "noncerange": "00000000ffffffff",
+        "sigoplimit": spec.max_block_sigops,
+        "sizelimit": spec.max_block_size,
+        "weightlimit": u64::from(spec.max_block_size) * WEIGHT,
+        "curtime": template.time(),
+        "bits": template.bits().to_string(),
+        "height": template.height(),
+        "expires": EXPIRES.min(maxtime.saturating_sub(template.time().into())),
+    })
+}
+
+fn transactions(template: &Template) -> Vec<Value> {
+    let mut positions: HashMap<Txid, usize> = HashMap::new();
+    let mut rendered = Vec::new();
+    for (index, entry) in (1..).zip(template.transactions()) {
+        let inputs = entry.tx.inputs.iter();
+        let mut depends: Vec<usize> = inputs
+            .filter_map(|input| positions.get(&input.previous_output.txid).copied())
+            .collect();
+        depends.sort_unstable();
+        depends.dedup();
+        positions.insert(entry.txid, index);
+        rendered.push(json!({
+            "data": hex::encode(entry.tx.to_bytes()),
+            "txid": entry.txid,
+            "hash": entry.txid,
+            "depends": depends,
+            "fee": entry.fee.units(),
+            "sigops": entry.sigops,
+            "weight": entry.size * WEIGHT,
+        }));
+    }
+    rendered
+}
+
+/// The `longpollid`: the tip hash followed by the mempool's change counter.
+fn long_poll_id(tip: &BlockHash, changes: u64) -> String {
+    format!("{tip}{changes}")
+}
+
+/// The inverse of [`long_poll_id`].
+fn read_long_poll_id(id: &str) -> Option<(BlockHash, u64)> {
+    let (tip, changes) = id.split_at_checked(64)?;
+    Some((tip.parse().ok()?, changes.parse().ok()?))
+}
+
+/// Waits until the template with this ID is outdated: immediately on a new tip, or after
+/// [`TRANSACTIONS_WAIT`] on a mempool change.
+fn long_poll(call: &Call<'_>, id: &str) -> Result<(), RpcError> {
+    let context = call.context;
+    let Some((tip, changes)) = read_long_poll_id(id) else {
+        return Err(RpcError::invalid_parameter(
+            "Invalid longpollid: use the value from a previous template",
+        ));
+    };
+    let Some(_permit) = context.long_polls.take() else {
+        let message =
+            format!("Too many long polls (maximum {MAX_LONG_POLLS}); retry without longpollid");
+        return Err(RpcError::new(code::MISC_ERROR, message));
+    };
+    call.wait(Some(LONG_POLL_TIME), async {
+        tokio::select! {
+            () = tip_changes(context, &tip) => {}
+            () = transactions_change(context, changes) => {}
+        }
+    });
+    call.check_cancelled()
+}
+
+async fn tip_changes(context: &Arc<RpcContext>, tip: &BlockHash) {
+    let mut events = context.chain.subscribe();
+    while context.reader().tip().hash == *tip {
+        // Any event, including a lag notification, is only a cue to check the tip again.
+        let _ = events.next().await;
+    }
+}
+
+async fn transactions_change(context: &Arc<RpcContext>, changes: u64) {
+    sleep(TRANSACTIONS_WAIT).await;
+    let mut changed = context.mempool.changed();
+    while *changed.borrow_and_update() == changes {
+        // The channel closes only at shutdown, which cancels the long poll.
+        let _ = timeout(TRANSACTIONS_STEP, changed.changed()).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_poll_id_round_trips() {
+        let tip = BlockHash::from_bytes([7; 32]);
+        let id = long_poll_id(&tip, 42);
+        assert_eq!(read_long_poll_id(&id), Some((tip, 42)));
+        for bad in ["", "00", &id[..64], &id[2..], &"é".repeat(40)] {
+            assert_eq!(read_long_poll_id(bad), None, "{bad}");
+        }
+    }
+}

@@ -1,0 +1,290 @@
+//! Mining methods: templates, block and header submission, and miner status.
+
+pub(crate) mod block_template;
+pub(crate) mod hash_rate;
+
+use block_template::getblocktemplate;
+use hash_rate::{HASH_RATE_BLOCKS, hash_rate};
+use quarry_core::consensus::{RuleError, required_bits};
+use quarry_core::primitives::{Amount, Block, BlockHeader, Decode, Reader};
+use serde::Deserialize;
+use serde_json::{Number, Value, json};
+
+use super::consistent_read::read_at_tip;
+use super::network::warnings;
+use crate::chain::{BlockAccepted, SubmitError, Tip};
+use crate::miner::{CoinbaseReserve, HashRate, WorkerInfo};
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::json::core_types;
+use crate::rpc::json::core_types::difficulty;
+use crate::rpc::results::{DecimalAmount, GetMiningInfo, GetMiningStatus, NextBlock};
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+
+/// Bitcoin Core's reject reason for a block without transactions.
+const EMPTY_BLOCK: &str = "bad-blk-length";
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "getblocktemplate",
+        params: &[optional(
+            "template_request",
+            Kind::Object,
+            "{\"mode\": \"template\" or \"proposal\", \"longpollid\": \"str\", \"data\": \"hex \
+             of a proposed block\", \"rules\": [...], \"capabilities\": [...]}",
+        )],
+        description: "Returns the data needed to build a block (BIP22, BIP23). With a \
+            longpollid, waits until the template is outdated. In proposal mode, validates a \
+            block except for its proof of work. Quarry: `rules` is not required, and `mintime` \
+            and `maxtime` bound the timestamps for which `bits` is valid.",
+        result: "{...} (object) the template, or null for a valid proposal, or \"str\" (string) \
+            the BIP22 reject reason of a proposal",
+        run: getblocktemplate,
+    },
+    Method {
+        name: "getmininginfo",
+        params: &[],
+        description: "Returns the current and next difficulty and the estimated network hash \
+            rate. Quarry: `miner` holds the result of getminingstatus.",
+        result: "{\"blocks\": n, \"bits\": \"hex\", \"difficulty\": n, \"target\": \"hex\", \
+\"networkhashps\": n, \"miner\": {...}, \"pooledtx\": n, \"blockmintxfee\": n, \"chain\": \
+\"str\", \"next\": {\"height\": n, \"bits\": \"hex\", \"difficulty\": n, \"target\": \"hex\"}, \
+\"warnings\": [\"str\", ...], \"currentblockweight\"?: n (of the last block template), \
+\"currentblocktx\"?: n} (object)",
+        run: getmininginfo,
+    },
+    Method {
+        name: "getminingstatus",
+        params: &[],
+        description: "Quarry: returns the status of the built-in CPU miner.",
+        result: "{\"running\": true|false, \"threads\": n, \"hashrate\": n, \"blocks_found\": \
+            n, \"stale_blocks\": n, \"expected_seconds\": n|null (mean time to find a block), \
+            \"address\": \"str\"|null, \"target_hashrate\": n|null (the rate set by \
+            sethashrate), \"keeps_rate\": true|false (false while the miner falls clearly \
+            behind that rate)} (object)",
+        run: getminingstatus,
+    },
+    Method {
+        name: "getstratuminfo",
+        params: &[],
+        description: "Quarry: returns Stratum server statistics, in total and per worker. Hash \
+            rates are estimated from the shares of the last few minutes.",
+        result: "{\"enabled\": true|false, \"listening\"?: \"str\", \"connections\"?: n, \
+            \"active_workers\"?: n, \"hashrate\"?: n, \"accepted\"?: n, \"stale\"?: n, \
+            \"rejected\"?: n, \"blocks_found\"?: n, \"stale_blocks\"?: n, \"workers\": [{...}, \
+            ...]} (object)",
+        run: getstratuminfo,
+    },
+    Method {
+        name: "sethashrate",
+        params: &[optional(
+            "rate",
+            Kind::Amount,
+            "Hashes per second, such as 5000 or \"1.5M\". 0 pauses the miner, and null removes \
+             pacing",
+        )
+        .with_example("250000")],
+        description: "Quarry: paces the CPU miner, so that the mean time to a block is the \
+            block's work divided by the rate. A pause returns once the miner's last block has \
+            been submitted.",
+        result: "null",
+        run: sethashrate,
+    },
+    Method {
+        name: "submitblock",
+        params: &[
+            required("hexdata", Kind::Text, "The hex-encoded block"),
+            optional("dummy", Kind::Text, "Ignored; reserved by BIP22"),
+        ],
+        description: "Submits a new block.",
+        result: "null if the block was accepted, or \"str\" (string) the BIP22 result, such as \
+            \"duplicate\", \"inconclusive\" or \"high-hash\"",
+        run: submitblock,
+    },
+    Method {
+        name: "submitheader",
+        params: &[required(
+            "hexdata",
+            Kind::Text,
+            "The hex-encoded 80-byte block header",
+        )
+        .with_example("\"00\"")],
+        description: "Submits a block header whose parent is known. The block is then \
+            downloaded from peers that have it.",
+        result: "null",
+        run: submitheader,
+    },
+];
+
+fn getmininginfo(call: &Call<'_>) -> RpcResult {
+    let unconfirmed = call
+        .context
+        .mempool
+        .info_blocking()
+        .map_or(0, |info| info.count);
+    let mut info = read_at_tip(call.context.reader(), |tip| {
+        Ok(mining_info(call, tip, unconfirmed))
+    })?;
+    if let Some((count, bytes)) = call.context.mempool.last_template_blocking() {
+        // Bitcoin Core counts the space reserved for the coinbase, not the coinbase itself.
+        let bytes = bytes + CoinbaseReserve::external(call.context.spec()).bytes();
+        let bytes = bytes.min(call.context.spec().max_block_size.into());
+        info.currentblockweight = Some(bytes * core_types::WEIGHT as u64);
+        info.currentblocktx = Some(count);
+    }
+    Ok(json!(info))
+}
+
+fn mining_info(call: &Call<'_>, tip: &Tip, unconfirmed: usize) -> GetMiningInfo {
+    let reader = call.context.reader();
+    let parent = reader.parent_context();
+    let now = u32::try_from((call.context.clock)())
+        .unwrap_or(u32::MAX)
+        .max(parent.median_time_past.saturating_add(1));
+    let next = required_bits(reader.spec(), &parent, now).bits;
+    GetMiningInfo {
+        blocks: tip.height,
+        bits: tip.header.bits.to_string(),
+        difficulty: difficulty(tip.header.bits),
+        target: core_types::target(tip.header.bits),
+        networkhashps: hash_rate(reader, tip.height, HASH_RATE_BLOCKS),
+        miner: miner_status(call),
+        pooledtx: unconfirmed,
+        blockmintxfee: Some(DecimalAmount(Amount::ZERO)),
+        chain: reader.spec().name.clone(),
+        next: NextBlock {
+            height: tip.height.saturating_add(1),
+            bits: next.to_string(),
+            difficulty: difficulty(next),
+            target: core_types::target(next),
+        },
+        warnings: warnings(call.context),
+        currentblockweight: None,
+        currentblocktx: None,
+    }
+}
+
+fn getminingstatus(call: &Call<'_>) -> RpcResult {
+    Ok(json!(miner_status(call)))
+}
+
+fn sethashrate(call: &Call<'_>) -> RpcResult {
+    // Forgetting the argument must not start mining at full speed.
+    if !call.args.contains("rate") {
+        let message = "rate is required: hashes per second, or null to remove pacing";
+        return Err(RpcError::invalid_parameter(message));
+    }
+    let rate = call.args.any("rate").map(HashRate::deserialize).transpose();
+    let rate = rate.map_err(|error| RpcError::invalid_parameter(format!("rate: {error}")))?;
+    let miner = call.context.miner.as_ref();
+    let Some(miner) = miner.filter(|miner| miner.status().payout.is_some()) else {
+        let message = "The CPU miner is off; restart the node with --hash-rate 0";
+        return Err(RpcError::new(code::MISC_ERROR, message));
+    };
+    miner.set_hash_rate(rate);
+    miner.wait_for_pause();
+    Ok(Value::Null)
+}
+
+fn miner_status(call: &Call<'_>) -> GetMiningStatus {
+    let Some(miner) = &call.context.miner else {
+        return GetMiningStatus {
+            running: false,
+            threads: 0,
+            hashrate: 0.into(),
+            blocks_found: 0,
+            stale_blocks: 0,
+            expected_seconds: None,
+            address: None,
+            target_hashrate: None,
+            keeps_rate: Some(true),
+        };
+    };
+    let status = miner.status();
+    GetMiningStatus {
+        running: status.running,
+        threads: status.threads,
+        hashrate: Number::from_f64(status.hash_rate).unwrap_or_else(|| 0.into()),
+        blocks_found: status.blocks_found,
+        stale_blocks: status.stale_blocks,
+        expected_seconds: status.expected_time.map(|time| time.as_secs_f64()),
+        address: status.payout.map(|payout| call.context.address(payout)),
+        target_hashrate: miner.target_hash_rate().map(HashRate::get),
+        keeps_rate: Some(miner.keeps_rate()),
+    }
+}
+
+fn getstratuminfo(call: &Call<'_>) -> RpcResult {
+    let Some(stratum) = &call.context.stratum else {
+        return Ok(json!({ "enabled": false, "workers": [] }));
+    };
+    let info = stratum.info();
+    let worker = |worker: &WorkerInfo| {
+        json!({
+            "name": worker.name,
+            "address": call.context.address(worker.payout),
+            "agent": worker.agent,
+            "connections": worker.connections,
+            "difficulty": worker.difficulty,
+            "hashrate": worker.hash_rate,
+            "accepted": worker.accepted,
+            "stale": worker.stale,
+            "rejected": worker.rejected,
+            "blocks_found": worker.blocks_found,
+            "stale_blocks": worker.stale_blocks,
+            "best_share": worker.best_share,
+            "last_share": worker.last_share,
+        })
+    };
+    Ok(json!({
+        "enabled": true,
+        "listening": info.listening,
+        "connections": info.connections,
+        "active_workers": info.active_workers,
+        "hashrate": info.hash_rate,
+        "accepted": info.accepted,
+        "stale": info.stale,
+        "rejected": info.rejected,
+        "blocks_found": info.blocks_found,
+        "stale_blocks": info.stale_blocks,
+        "workers": stratum.workers().iter().map(worker).collect::<Vec<_>>(),
+    }))
+}
+
+/// Follows Bitcoin Core's `submitblock` and `BIP22ValidationResult`.
+fn submitblock(call: &Call<'_>) -> RpcResult {
+    const FAILED: &str = "Block decode failed";
+    let block: Block = decode_prefix(&call.args.required_hex("hexdata", FAILED)?, FAILED)?;
+    let is_empty = block.transactions.is_empty();
+    match call.context.chain.submit_block_blocking(block) {
+        Err(SubmitError::Invalid(RuleError::CoinbaseMissing)) if is_empty => Ok(json!(EMPTY_BLOCK)),
+        Ok(BlockAccepted::NewTip { .. }) => Ok(Value::Null),
+        Ok(BlockAccepted::SideBranch { .. }) => Ok(json!("inconclusive")),
+        Ok(BlockAccepted::AlreadyKnown) => Ok(json!("duplicate")),
+        Err(error @ (SubmitError::Stopped | SubmitError::Storage(_))) => Err(error.into()),
+        Err(error) => Ok(json!(error.reject_reason())),
+    }
+}
+
+fn submitheader(call: &Call<'_>) -> RpcResult {
+    const FAILED: &str = "Block header decode failed";
+    let header: BlockHeader = decode_prefix(&call.args.required_hex("hexdata", FAILED)?, FAILED)?;
+    match call.context.chain.submit_headers_blocking(vec![header]) {
+        Ok(_) => Ok(Value::Null),
+        Err(SubmitError::UnknownParent(parent)) => Err(RpcError::new(
+            code::VERIFY_ERROR,
+            format!("Must submit previous header ({parent}) first"),
+        )),
+        Err(error @ (SubmitError::Stopped | SubmitError::Storage(_))) => Err(error.into()),
+        Err(error) => Err(RpcError::new(
+            code::VERIFY_ERROR,
+            format!("{}, {error}", error.reject_reason()),
+        )),
+    }
+}
+
+/// Decodes a block or a header and ignores any bytes after it, as Bitcoin Core does. `failure`
+/// prefixes the error message.
+fn decode_prefix<T: Decode>(bytes: &[u8], failure: &str) -> Result<T, RpcError> {
+    T::decode(&mut Reader::new(bytes))
+        .map_err(|error| RpcError::new(code::DESERIALIZATION_ERROR, format!("{failure} ({error})")))
+}

@@ -1,0 +1,424 @@
+//! Network methods: P2P status, peer information and traffic.
+
+mod controls;
+pub(crate) mod node_info;
+pub(crate) mod peers;
+
+use std::collections::{BTreeMap, HashSet};
+use std::hash::Hash;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use quarry_core::primitives::Amount;
+use serde_json::{Value, json};
+
+use crate::network::{NetworkHandle, PeerDetails};
+use crate::rpc::RpcContext;
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::results::{
+    ConnectionType, DecimalAmount, GetNetworkInfo, LocalAddress, PeerEntry, Reachability,
+};
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "getconnectioncount",
+        params: &[],
+        description: "Returns the number of connected peers.",
+        result: "n (numeric)",
+        run: getconnectioncount,
+    },
+    Method {
+        name: "getnetworkinfo",
+        params: &[],
+        description: "Returns the state of P2P networking. `version` is the Bitcoin Core version whose RPC interface is implemented, and `subversion` adds Quarry's version. Peers use their own protocol, so `protocolversion` refers only to the block and transaction formats.",
+        result: "{\"version\": n, \"subversion\": \"str\", \"protocolversion\": n, \"localservices\": \"hex\", \
+\"localservicesnames\": [\"str\", ...], \"localrelay\": true|false, \"timeoffset\": n, \"networkactive\": true|false, \
+\"connections\": n, \"connections_in\": n, \"connections_out\": n, \"networks\": [{\"name\": \"str\", \"limited\": true|false, \
+\"reachable\": true|false, \"proxy\": \"str\", \"proxy_randomize_credentials\": true|false}, ...], \"relayfee\": n, \
+\"incrementalfee\": n, \"localaddresses\": [{\"address\": \"str\", \"port\": n, \"score\": n}, ...], \
+\"multiaddresses\": [\"str\", ...] (Quarry: values for --peer), \"invitation\"?: \"str\" (Quarry: the argument of up --join), \
+        \"why_no_peers\"?: \"str\" (Quarry: present while no peer is connected), \
+\"warnings\": [\"str\", ...]} (object)",
+        run: getnetworkinfo,
+    },
+    Method {
+        name: "getnettotals",
+        params: &[],
+        description: "Returns the bytes sent and received since startup. Counts stream payloads of authenticated connections, excluding Noise, Yamux, TCP and IP overhead.",
+        result: "{\"totalbytesrecv\": n, \"totalbytessent\": n, \"timemillis\": n, \"uploadtarget\": {\"timeframe\": n, \
+\"target\": n, \"target_reached\": true|false, \"serve_historical_blocks\": true|false, \"bytes_left_in_cycle\": n, \
+\"time_left_in_cycle\": n}} (object)",
+        run: getnettotals,
+    },
+    Method {
+        name: "getnodeaddresses",
+        params: &[
+            optional(
+                "count",
+                Kind::Integer,
+                "The maximum number of addresses to return, or 0 for all",
+            )
+            .with_default("1"),
+            optional(
+                "network",
+                Kind::Text,
+                "Return only ipv4 or only ipv6 addresses (default: both)",
+            ),
+        ],
+        description: "Returns a random sample of the address book, spread over network groups. Quarry: `peerid` is the libp2p peer ID and `multiaddress` the value for `--peer`.",
+        result: "[{\"time\": n, \"services\": n, \"address\": \"str\", \"port\": n, \"network\": \"str\", \"peerid\": \"str\", \
+\"multiaddress\": \"str\"}, ...] (array)",
+        run: getnodeaddresses,
+    },
+    Method {
+        name: "getpeerinfo",
+        params: &[],
+        description: "Returns data about each connected peer. Bytes are counted as in `getnettotals`. Quarry: adds `peerid`, `multiaddress`, `transport`, `score` (misbehavior; banned at 100), `gossip_score` and message counts. `addrbind`, `last_transaction`, `last_block`, `inflight`, `addr_rate_limited`, `permissions`, `minfeefilter`, `session_id` and the per-message byte counts are always empty or 0.",
+        result: "[{\"id\": n, \"addr\": \"str\", \"network\": \"str\", \"transport\": \"str\", \"services\": \"hex\", \
+\"servicesnames\": [\"str\", ...], \"relaytxes\": true|false, \"lastsend\": n, \"lastrecv\": n, \"bytessent\": n, \
+\"bytesrecv\": n, \"conntime\": n, \"timeoffset\": n, \"pingtime\"?: n, \"minping\"?: n, \"version\": n, \"subver\": \"str\", \
+\"inbound\": true|false, \"startingheight\": n, \"presynced_headers\": n (-1 outside headers presync), \"synced_headers\": n, \"synced_blocks\": n, \"connection_type\": \"str\", \
+\"peerid\": \"str\", \"best_hash\": \"hex\", \"chainwork\": \"hex\", \"score\": n, \"gossip_score\": n, \
+\"messages_received\": n, \"messages_sent\": n, \"multiaddress\": \"str\", \"addrbind\": \"str\", \"last_transaction\": n, \
+\"last_block\": n, \"bip152_hb_to\": true|false, \"bip152_hb_from\": true|false, \"inflight\": [n, ...], \"permissions\": [\"str\", ...], \
+\"addr_relay_enabled\": true|false, \"addr_processed\": n, \"addr_rate_limited\": n, \
+\"minfeefilter\": n, \"bytessent_per_msg\": {\"<message>\": n, ...}, \"bytesrecv_per_msg\": {\"<message>\": n, ...}, \
+\"transport_protocol_type\": \"str\", \"session_id\": \"str\"}, ...] (array)",
+        run: getpeerinfo,
+    },
+    Method {
+        name: "ping",
+        params: &[],
+        description: "Has no effect: peers are already pinged every few seconds. See getpeerinfo for the results.",
+        result: "null",
+        run: ping,
+    },
+    Method {
+        name: "setnetworkactive",
+        params: &[required(
+            "state",
+            Kind::Boolean,
+            "true to enable networking, false to close all connections and reject new ones",
+        )],
+        description: "Enables or disables all P2P activity. Partitions that mine separately fork, and reorg when they reconnect.",
+        result: "true|false (boolean) the new state",
+        run: setnetworkactive,
+    },
+    controls::GET_ALLOWED_PEERS,
+    controls::SET_ALLOWED_PEERS,
+    controls::GET_LINKS,
+    node_info::GET_NODE_INFO,
+    controls::SET_LINKS,
+];
+
+pub(crate) fn network<'a>(call: &Call<'a>) -> Result<&'a NetworkHandle, RpcError> {
+    let none = || {
+        RpcError::new(
+            code::CLIENT_P2P_DISABLED,
+            "Error: Peer-to-peer functionality missing or disabled",
+        )
+    };
+    call.context.network.as_ref().ok_or_else(none)
+}
+
+/// The `warnings` of a result: why the node has no peers or does not follow them.
+pub(crate) fn warnings(context: &RpcContext) -> Vec<String> {
+    let network = context.network.as_ref();
+    network.map_or_else(Vec::new, |network| network.diagnosis().warnings)
+}
+
+fn setnetworkactive(call: &Call<'_>) -> RpcResult {
+    let active = call.args.boolean("state").unwrap_or(true);
+    call.runtime.block_on(network(call)?.set_active(active));
+    Ok(json!(active))
+}
+
+fn getconnectioncount(call: &Call<'_>) -> RpcResult {
+    let peers = network(call)?.status().borrow().peers;
+    Ok(json!(peers))
+}
+
+/// The Bitcoin Core version whose RPC interface is implemented. Clients select features by it.
+const CORE_VERSION: u32 = 310_000;
+/// Bitcoin Core's `PROTOCOL_VERSION`, reported because the data formats are the same.
+const FORMAT_VERSION: u32 = 70_016;
+/// The service flags of every node, in hex: it serves all blocks (`NODE_NETWORK`).
+const SERVICES: &str = "0000000000000001";
+/// Bitcoin Core's name for the flag in [`SERVICES`].
+const SERVICE_NAME: &str = "NETWORK";
+
+fn getnetworkinfo(call: &Call<'_>) -> RpcResult {
+    let status = network(call)
+        .map(|network| network.status().borrow().clone())
+        .ok();
+    let (peers, inbound) = status
+        .as_ref()
+        .map_or((0, 0), |status| (status.peers, status.inbound));
+    let active = status.as_ref().is_some_and(|status| status.active);
+    let reached = status.map_or_else(Vec::new, |status| {
+        deduplicated([status.external, status.listening].concat())
+    });
+    let sockets = reached.iter().filter_map(|address| socket(address));
+    // TCP and QUIC may listen on the same port.
+    let local: Vec<LocalAddress> = deduplicated(sockets)
+        .into_iter()
+        .map(|(address, port)| LocalAddress {
+            address,
+            port,
+            score: 1,
+        })
+        .collect();
+    let info = call.context.mempool.info_blocking();
+    let (relay_fee, incremental_fee) =
+        info.map_or((0, 0), |info| (info.min_relay_fee, info.incremental_fee));
+    let rate = |units: u64| DecimalAmount(Amount::from_units(units).unwrap_or(Amount::MAX));
+    let net = |name: &str| Reachability {
+        name: name.to_owned(),
+        limited: false,
+        reachable: call.context.network.is_some(),
+        proxy: String::new(),
+        proxy_randomize_credentials: false,
+    };
+    let alone = network(call)
+        .ok()
+        .and_then(|network| network.diagnosis().alone);
+    let invitation = network(call).ok().and_then(NetworkHandle::invitation);
+    Ok(json!(GetNetworkInfo {
+        version: CORE_VERSION,
+        subversion: subversion(),
+        protocolversion: FORMAT_VERSION,
+        localservices: SERVICES.to_owned(),
+        localservicesnames: vec![SERVICE_NAME.to_owned()],
+        localrelay: true,
+        timeoffset: 0,
+        networkactive: active,
+        connections: peers,
+        connections_in: inbound,
+        connections_out: peers.saturating_sub(inbound),
+        networks: vec![net("ipv4"), net("ipv6")],
+        relayfee: rate(relay_fee),
+        incrementalfee: rate(incremental_fee),
+        localaddresses: local,
+        multiaddresses: reached,
+        warnings: warnings(call.context),
+        why_no_peers: alone.filter(|_| peers == 0),
+        invitation: invitation.map(|invitation| invitation.to_string()),
+    }))
+}
+
+/// The BIP14 user agent. It must start with `/Satoshi:`, or btcd's RPC client (used by LND) assumes
+/// a version too old for `maxfeerate` and `testmempoolaccept`.
+fn subversion() -> String {
+    let (major, minor, build) = (
+        CORE_VERSION / 10_000,
+        CORE_VERSION / 100 % 100,
+        CORE_VERSION % 100,
+    );
+    let own = env!("CARGO_PKG_VERSION");
+    format!("/Satoshi:{major}.{minor}.{build}/Quarry:{own}/")
+}
+
+/// Removes duplicates, keeping the first occurrence.
+fn deduplicated<T: Eq + Hash + Clone>(all: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut seen = HashSet::new();
+    let new = all.into_iter().filter(|one| seen.insert(one.clone()));
+    new.collect()
+}
+
+/// The IP address and port of a multiaddress such as `/ip4/10.0.0.7/tcp/7667`.
+pub(crate) fn socket(multiaddress: &str) -> Option<(IpAddr, u16)> {
+    let mut parts = multiaddress.split('/').skip(2);
+    let address = parts.next()?.parse().ok()?;
+    matches!(parts.next()?, "tcp" | "udp").then_some(())?;
+    Some((address, parts.next()?.parse().ok()?))
+}
+
+/// Formats a multiaddress as `IP:PORT` like Bitcoin Core, or returns it unchanged if it has none.
+pub(crate) fn socket_text(multiaddress: &str) -> String {
+    let socket = socket(multiaddress).map(SocketAddr::from);
+    socket.map_or_else(|| multiaddress.to_owned(), |socket| socket.to_string())
+}
+
+fn ping(call: &Call<'_>) -> RpcResult {
+    network(call).map(|_| Value::Null)
+}
+
+fn getnodeaddresses(call: &Call<'_>) -> RpcResult {
+    let count: i64 = call.args.integer("count")?.unwrap_or(1);
+    let count = usize::try_from(count)
+        .map_err(|_| RpcError::invalid_parameter("Address count out of range"))?;
+    let wanted = call.args.text("network");
+    if let Some(other) = wanted.filter(|name| !matches!(*name, "ipv4" | "ipv6")) {
+        let other: String = other.chars().take(40).collect();
+        let message = format!("Network not recognized: {other}");
+        return Err(RpcError::invalid_parameter(message));
+    }
+    let known = call.runtime.block_on(network(call)?.known_peers());
+    let rendered = known.iter().filter_map(|peer| {
+        let (address, port) = socket(&peer.address)?;
+        let network = network_name(&peer.address);
+        wanted.is_none_or(|wanted| wanted == network).then(|| {
+            json!({
+                "time": peer.last_seen,
+                "services": 1,
+                "address": address,
+                "port": port,
+                "network": network,
+                "peerid": peer.peer_id,
+                "multiaddress": format!("{}/p2p/{}", peer.address, peer.peer_id),
+            })
+        })
+    });
+    let most = if count == 0 { usize::MAX } else { count };
+    Ok(rendered.take(most).collect())
+}
+
+fn getpeerinfo(call: &Call<'_>) -> RpcResult {
+    let mut peers = call.runtime.block_on(network(call)?.peer_details());
+    peers.sort_by(|PeerDetails { info: a, .. }, PeerDetails { info: b, .. }| {
+        (b.connected_seconds, &a.peer_id).cmp(&(a.connected_seconds, &b.peer_id))
+    });
+    let now = (call.context.clock)();
+    let entries = peers.into_iter().map(|peer| describe(peer, now));
+    Ok(json!(Vec::from_iter(entries)))
+}
+
+fn getnettotals(call: &Call<'_>) -> RpcResult {
+    let bytes = network(call)?.traffic();
+    let seconds = (call.context.clock)();
+    Ok(json!({
+        "totalbytesrecv": bytes.received,
+        "totalbytessent": bytes.sent,
+        "timemillis": seconds.saturating_mul(1_000),
+        // There is no upload limit.
+        "uploadtarget": {
+            "timeframe": 86_400,
+            "target": 0,
+            "target_reached": false,
+            "serve_historical_blocks": true,
+            "bytes_left_in_cycle": 0,
+            "time_left_in_cycle": 0,
+        },
+    }))
+}
+
+fn describe(details: PeerDetails, now: u64) -> PeerEntry {
+    let peer = details.info;
+    let seconds = |milliseconds| Duration::from_millis(milliseconds).as_secs_f64();
+    PeerEntry {
+        id: peer.number,
+        addr: socket_text(&peer.address),
+        network: network_name(&peer.address).to_owned(),
+        transport: peer.transport.clone(),
+        services: SERVICES.to_owned(),
+        servicesnames: vec![SERVICE_NAME.to_owned()],
+        relaytxes: true,
+        lastsend: peer.bytes.last_sent,
+        lastrecv: peer.bytes.last_received,
+        bytessent: peer.bytes.sent,
+        bytesrecv: peer.bytes.received,
+        conntime: now.saturating_sub(peer.connected_seconds),
+        timeoffset: 0,
+        version: 0,
+        subver: peer.agent,
+        inbound: peer.inbound,
+        startingheight: peer.height,
+        synced_headers: peer.height,
+        synced_blocks: peer.height,
+        connection_type: match (peer.inbound, peer.reserved) {
+            (true, _) => ConnectionType::Inbound,
+            (false, true) => ConnectionType::Manual,
+            (false, false) => ConnectionType::OutboundFullRelay,
+        },
+        peerid: peer.peer_id,
+        best_hash: peer.best_hash,
+        chainwork: peer.work,
+        score: peer.score,
+        gossip_score: peer.gossip_score,
+        messages_received: peer.messages_received,
+        messages_sent: peer.messages_sent,
+        presynced_headers: Some(details.presync_height.map_or(-1, i64::from)),
+        addr_relay_enabled: Some(details.exchanges_addresses),
+        addr_processed: Some(details.addresses_received),
+        // Addresses arrive only in response to our requests, so none are rate-limited.
+        addr_rate_limited: Some(0),
+        pingtime: peer.latency_ms.map(seconds),
+        minping: peer.least_latency_ms.map(seconds),
+        multiaddress: peer.address,
+        // Typed clients (`bitcoincore-rpc`, `corepc-types`) require the remaining fields. Most are
+        // placeholders, because the network layer does not track them per peer.
+        addrbind: String::new(),
+        last_transaction: 0,
+        last_block: 0,
+        bip152_hb_to: false,
+        bip152_hb_from: false,
+        inflight: Vec::new(),
+        permissions: Vec::new(),
+        minfeefilter: DecimalAmount(Amount::ZERO),
+        bytessent_per_msg: BTreeMap::new(),
+        bytesrecv_per_msg: BTreeMap::new(),
+        transport_protocol_type: peer.transport,
+        session_id: String::new(),
+    }
+}
+
+/// Prefix of IPv6 multiaddresses.
+const IPV6: &str = "/ip6/";
+
+/// Bitcoin Core's network name for a multiaddress.
+pub(crate) fn network_name(multiaddress: &str) -> &'static str {
+    if multiaddress.starts_with(IPV6) {
+        "ipv6"
+    } else {
+        "ipv4"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn local_addresses_are_deduplicated_across_transports() {
+        let reached = [
+            "/ip4/203.0.113.5/tcp/7667",
+            "/ip4/10.0.0.7/tcp/7667",
+            "/ip4/10.0.0.7/udp/7667/quic-v1",
+            "/ip4/203.0.113.5/tcp/7667",
+            "/ip6/::1/tcp/7667",
+        ];
+        assert_eq!(
+            deduplicated(reached),
+            [reached[0], reached[1], reached[2], reached[4]]
+        );
+        let sockets = deduplicated(reached.iter().filter_map(|address| socket(address)));
+        let rendered = sockets
+            .iter()
+            .map(|(address, port)| format!("{address} {port}"));
+        assert_eq!(
+            rendered.collect::<Vec<_>>(),
+            ["203.0.113.5 7667", "10.0.0.7 7667", "::1 7667"]
+        );
+    }
+
+    #[test]
+    fn subversion_passes_the_btcd_version_check() {
+        let version = subversion();
+        let bare = version.trim_end_matches('/').strip_prefix("/Satoshi:");
+        // The same string comparison as in btcd's RPC client.
+        assert!(bare.is_some_and(|bare| bare > "25.0.0"), "{version}");
+        assert!(version.contains("/Quarry:"));
+    }
+
+    #[test]
+    fn multiaddress_is_formatted_as_ip_and_port() {
+        for (multiaddress, rendered) in [
+            ("/ip4/10.0.0.7/tcp/7667", "10.0.0.7:7667"),
+            ("/ip6/::1/udp/7667/quic-v1", "[::1]:7667"),
+            ("/memory/7", "/memory/7"),
+        ] {
+            assert_eq!(socket_text(multiaddress), rendered);
+        }
+    }
+}

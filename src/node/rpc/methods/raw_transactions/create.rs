@@ -1,0 +1,144 @@
+//! Creating, decoding and combining raw transactions.
+
+use quarry_core::keys::SighashCache;
+use quarry_core::primitives::{Encode, OutPoint, Script, Transaction};
+use serde_json::json;
+
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::json::core_types;
+use crate::rpc::json::core_types::TxView;
+use crate::rpc::json::raw_transaction::{
+    INPUTS, ISWITNESS, LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble, check_size, decode,
+    decode_unfunded, is_signed,
+};
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, required};
+use crate::wallet_service::spend;
+
+/// An example transaction with one input and one output.
+const SAMPLE_TX: &str = r#""0200000001aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa0000000000fdffffff0140420f00000000001976a91424e8b21a9a3a4a8e5ae7bd9d0f3b3a5d1d3b1a5d88ac00000000""#;
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "combinerawtransaction",
+        params: &[required(
+            "txs",
+            Kind::List,
+            "The hex-encoded, partially signed transactions",
+        )],
+        description: "Combines partially signed copies of one transaction into a single transaction.",
+        result: "\"hex\" (string) the transaction",
+        run: combinerawtransaction,
+    },
+    Method {
+        name: "createrawtransaction",
+        params: &[INPUTS, OUTPUTS, LOCKTIME, REPLACEABLE, TX_VERSION],
+        description: "Creates an unsigned transaction. The inputs are not checked, and the transaction is neither stored nor broadcast.",
+        result: "\"hex\" (string) the transaction",
+        run: createrawtransaction,
+    },
+    Method {
+        name: "decoderawtransaction",
+        params: &[
+            required("hexstring", Kind::Text, "The hex-encoded transaction")
+                .with_example(SAMPLE_TX),
+            ISWITNESS,
+        ],
+        description: "Decodes a hex-encoded transaction.",
+        result: "{\"txid\": \"hex\", \"hash\": \"hex\", \"version\": n, \"size\": n, \"vsize\": n, \"weight\": n, \"locktime\": n, \
+\"vin\": [{...}, ...], \"vout\": [{\"value\": *, \"n\": n, \"scriptPubKey\": {...}}, ...]} (object)",
+        run: decoderawtransaction,
+    },
+    Method {
+        name: "decodescript",
+        params: &[required("hexstring", Kind::Text, "The hex-encoded script")
+            .with_example(r#""76a91424e8b21a9a3a4a8e5ae7bd9d0f3b3a5d1d3b1a5d88ac""#)],
+        description: "Decodes a hex-encoded output script. P2SH is not supported on this chain.",
+        result: "{\"asm\": \"str\", \"desc\": \"str\", \"address\"?: \"str\", \"type\": \"str\"} (object)",
+        run: decodescript,
+    },
+];
+
+fn createrawtransaction(call: &Call<'_>) -> RpcResult {
+    let replaceable = call.args.boolean(REPLACEABLE.name);
+    let tx = assemble(call.args, replaceable, call.context.spec().address_version)?;
+    Ok(json!(hex::encode(tx.to_bytes())))
+}
+
+fn decoderawtransaction(call: &Call<'_>) -> RpcResult {
+    let tx = decode_unfunded(call.args.required_text("hexstring")?)?;
+    let rendered = TxView {
+        tx: &tx,
+        txid: tx.txid(),
+        spent: None,
+        with_prevouts: false,
+    };
+    let version = call.context.spec().address_version;
+    Ok(json!(core_types::transaction(&rendered, version)))
+}
+
+fn decodescript(call: &Call<'_>) -> RpcResult {
+    let bytes = call
+        .args
+        .required_hex("hexstring", "argument must be hexadecimal string")?;
+    let version = call.context.spec().address_version;
+    let mut rendered = json!(core_types::script_pubkey(&Script::from(bytes), version));
+    if let Some(fields) = rendered.as_object_mut() {
+        // `decodescript` does not echo its input.
+        fields.remove("hex");
+    }
+    Ok(rendered)
+}
+
+fn combinerawtransaction(call: &Call<'_>) -> RpcResult {
+    let mut copies = Vec::new();
+    for value in call.args.list("txs").unwrap_or_default() {
+        let text = value.as_str().ok_or_else(|| {
+            RpcError::new(
+                code::TYPE_ERROR,
+                "txs: each transaction must be a hex string",
+            )
+        })?;
+        copies.push(decode(text)?);
+    }
+    let Some(mut combined) = copies.first().map(unsigned) else {
+        let message = "Missing transactions";
+        return Err(RpcError::new(code::DESERIALIZATION_ERROR, message));
+    };
+    if copies.iter().any(|copy| unsigned(copy) != combined) {
+        return Err(RpcError::invalid_parameter(
+            "Transactions must differ only in their signatures",
+        ));
+    }
+    check_size(&combined, call.context.spec())?;
+    let outpoints: Vec<OutPoint> = combined
+        .inputs
+        .iter()
+        .map(|input| input.previous_output)
+        .collect();
+    let coins = spend::coins_at(&call.wallet_context(), &outpoints)?;
+    // The signature hash excludes scriptSigs, so one cache serves every copy.
+    let digests = SighashCache::new(&combined);
+    for (index, coin) in coins.iter().enumerate() {
+        call.check_cancelled()?;
+        let Some(coin) = coin else {
+            let message = "Input not found or already spent";
+            return Err(RpcError::new(code::VERIFY_ERROR, message));
+        };
+        let signed = copies
+            .iter()
+            .find(|copy| is_signed(copy, &digests, index, &coin.pubkey_hash));
+        if let Some(signed) = signed {
+            combined.inputs[index].script_sig = signed.inputs[index].script_sig.clone();
+        }
+    }
+    Ok(json!(hex::encode(combined.to_bytes())))
+}
+
+/// A copy of the transaction with empty scriptSigs.
+fn unsigned(tx: &Transaction) -> Transaction {
+    let mut bare = tx.clone();
+    for input in &mut bare.inputs {
+        input.script_sig = Script::default();
+    }
+    bare
+}

@@ -1,0 +1,196 @@
+//! Package methods: `testmempoolaccept` and `submitpackage`.
+
+use std::sync::Arc;
+
+use quarry_core::primitives::{Amount, Decode, Transaction, Txid};
+use serde_json::{Map, Value, json};
+
+use super::relay::{MAX_BURN_AMOUNT, MAX_FEE_RATE, max_fee_rate};
+use crate::mempool::{Accepted, FeeRate, PackageResult, Policy, RejectError, TxSubmission};
+use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::json::amount::amount;
+use crate::rpc::results::{DecimalAmount, EffectiveFees, MempoolAcceptEntry};
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "submitpackage",
+        params: &[
+            required(
+                "package",
+                Kind::List,
+                "Hex-encoded signed transactions: the unconfirmed parents, followed by their child",
+            ),
+            MAX_FEE_RATE,
+            MAX_BURN_AMOUNT,
+        ],
+        description: "Submits a child and its parents to the mempool. Parents below the minimum fee rate are accepted if the child pays for them.",
+        result: "{\"package_msg\": \"str\", \"tx-results\": {\"<txid>\": {\"txid\": \"hex\", \"vsize\"?: n, \"fees\"?: {...}, \"error\"?: \"str\"}, ...}, \"replaced-transactions\": [\"txid\", ...]} (object)",
+        run: submitpackage,
+    },
+    Method {
+        name: "testmempoolaccept",
+        params: &[
+            required(
+                "rawtxs",
+                Kind::List,
+                "Hex-encoded signed transactions, parents before children",
+            ),
+            optional(
+                "maxfeerate",
+                Kind::Amount,
+                "Reject transactions with a higher fee rate, in coins/kvB; 0 for no limit",
+            )
+            .with_default("0.1"),
+        ],
+        description: "Tests whether the mempool would accept the transactions, without submitting them. Each may spend outputs of earlier ones.",
+        result: "[{\"txid\": \"hex\", \"wtxid\": \"hex\", \"allowed\"?: true|false, \"vsize\"?: n, \"fees\"?: {...}, \"reject-reason\"?: \"str\", \"reject-details\"?: \"str\", \"package-error\"?: \"str\"}, ...] (array)",
+        run: testmempoolaccept,
+    },
+];
+
+fn testmempoolaccept(call: &Call<'_>) -> RpcResult {
+    let offers = offers(call, "rawtxs")?;
+    let txids: Vec<Txid> = offers.iter().map(|offer| offer.tx.txid()).collect();
+    if let Some(error) = Policy::package_error(&offers, &txids) {
+        let entry = |txid: &Txid| MempoolAcceptEntry {
+            package_error: Some(error.to_owned()),
+            ..MempoolAcceptEntry::untested(*txid)
+        };
+        return Ok(json!(Vec::from_iter(txids.iter().map(entry))));
+    }
+    let responses = call.context.mempool.test_accept_blocking(offers);
+    let mut entries = Vec::new();
+    let mut failed = false;
+    for (txid, response) in txids.into_iter().zip(responses) {
+        // As in Bitcoin Core, transactions after a rejected one get no result, as they may depend
+        // on it.
+        entries.push(if failed {
+            MempoolAcceptEntry::untested(txid)
+        } else {
+            acceptance(txid, &response)
+        });
+        failed |= response.is_err();
+    }
+    Ok(json!(entries))
+}
+
+fn acceptance(txid: Txid, response: &Result<Accepted, RejectError>) -> MempoolAcceptEntry {
+    let mut entry = MempoolAcceptEntry::untested(txid);
+    entry.allowed = Some(response.is_ok());
+    match response {
+        Ok(accepted) => {
+            entry.vsize = Some(accepted.size);
+            let rate = FeeRate::new(accepted.fee.units().into(), accepted.size);
+            entry.fees = Some(fees(accepted.fee, rate, &[txid]));
+        }
+        Err(error) => {
+            let reason = error.reject_reason();
+            entry.reject_reason = Some(reason.to_owned());
+            if !matches!(error, RejectError::MissingInputs { .. }) {
+                entry.reject_details = Some(format!("{reason}, {error}"));
+            }
+        }
+    }
+    entry
+}
+
+fn fees(base: Amount, rate: FeeRate, together: &[Txid]) -> EffectiveFees {
+    let rate = Amount::from_units(rate.per_kilobyte()).unwrap_or(Amount::MAX);
+    EffectiveFees {
+        base: DecimalAmount(base),
+        effective_feerate: DecimalAmount(rate),
+        effective_includes: together.to_vec(),
+    }
+}
+
+fn submitpackage(call: &Call<'_>) -> RpcResult {
+    call.args.amount(MAX_BURN_AMOUNT.name)?;
+    let offers = offers(call, "package")?;
+    let txids: Vec<Txid> = offers.iter().map(|offer| offer.tx.txid()).collect();
+    if !Policy::is_child_with_parents(&offers, &txids) {
+        return Err(RpcError::new(
+            code::VERIFY_ERROR,
+            "package topology disallowed. not child-with-parents or parents depend on each other.",
+        ));
+    }
+    if let Some(error) = Policy::package_error(&offers, &txids) {
+        let entry = |txid: &Txid| {
+            let entry = json!({ "txid": txid, "error": "package-not-validated" });
+            (txid.to_string(), entry)
+        };
+        let entries: Map<String, Value> = txids.iter().map(entry).collect();
+        return Ok(
+            json!({ "package_msg": error, "tx-results": entries, "replaced-transactions": [] }),
+        );
+    }
+    let outcome = call.context.mempool.submit_package_blocking(offers);
+    let message = if outcome.answers.iter().all(Result::is_ok) {
+        "success"
+    } else {
+        "transaction failed"
+    };
+    let entries = txids.iter().zip(&outcome.answers);
+    let entries: Map<String, Value> = entries
+        .map(|(txid, response)| (txid.to_string(), result(txid, response, &outcome)))
+        .collect();
+    Ok(json!({
+        "package_msg": message,
+        "tx-results": entries,
+        "replaced-transactions": outcome.replaced,
+    }))
+}
+
+fn result(txid: &Txid, response: &Result<Accepted, RejectError>, outcome: &PackageResult) -> Value {
+    let accepted = match response {
+        Ok(accepted) => accepted,
+        Err(error) => {
+            let error = format!("{}, {error}", error.reject_reason());
+            return json!({ "txid": txid, "error": error });
+        }
+    };
+    let fees = match outcome.rate {
+        Some(rate) if outcome.together.contains(txid) => {
+            json!(fees(accepted.fee, rate, &outcome.together))
+        }
+        Some(_) | None if accepted.newly => {
+            let rate = FeeRate::new(accepted.fee.units().into(), accepted.size);
+            json!(fees(accepted.fee, rate, &[*txid]))
+        }
+        // For a transaction that was already in the mempool, Bitcoin Core reports only the base
+        // fee.
+        Some(_) | None => json!({ "base": amount(accepted.fee) }),
+    };
+    json!({ "txid": txid, "vsize": accepted.size, "fees": fees })
+}
+
+/// Decodes the transactions in the argument `name` and pairs each with `maxfeerate`.
+fn offers(call: &Call<'_>, name: &str) -> Result<Vec<TxSubmission>, RpcError> {
+    let max_fee_rate = max_fee_rate(call)?;
+    let list = call.args.list(name).unwrap_or_default();
+    if list.is_empty() || list.len() > Policy::MAX_PACKAGE_COUNT {
+        return Err(RpcError::invalid_parameter(format!(
+            "Array must contain between 1 and {} transactions.",
+            Policy::MAX_PACKAGE_COUNT
+        )));
+    }
+    let decode = |value: &Value| {
+        let Some(text) = value.as_str() else {
+            let message = format!("{name}: each transaction must be a hex string");
+            return Err(RpcError::new(code::TYPE_ERROR, message));
+        };
+        let failed = || {
+            let rendered = truncated(text);
+            let message =
+                format!("TX decode failed: {rendered} Make sure the tx has at least one input.");
+            RpcError::new(code::DESERIALIZATION_ERROR, message)
+        };
+        let bytes = hex::decode(text.trim()).map_err(|_| failed())?;
+        let tx = Transaction::from_bytes(&bytes).map_err(|_| failed())?;
+        Ok(TxSubmission {
+            tx: Arc::new(tx),
+            max_fee_rate,
+        })
+    };
+    list.iter().map(decode).collect()
+}

@@ -1,0 +1,250 @@
+//! Creating, combining and finalizing PSBTs (BIP174, BIP370), without a wallet.
+
+use quarry_core::primitives::{Encode, Script};
+use serde_json::{Value, json};
+
+use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::json::raw_transaction::{
+    INPUTS, ISWITNESS, LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble, check_size,
+    decode_unfunded,
+};
+use crate::rpc::schema::arguments::Arguments;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::psbt::version2::PsbtVersion;
+use crate::wallet::{InputState, Psbt};
+
+pub(crate) const JOINPSBTS: Method = Method {
+    name: "joinpsbts",
+    params: &[required(
+        "txs",
+        Kind::List,
+        "Two or more base64-encoded version 0 PSBTs with no inputs in common",
+    )
+    .with_example(r#"["PSBT1", "PSBT2"]"#)],
+    description: "Joins the inputs and outputs of several PSBTs into one, shuffled and without signatures.",
+    result: "\"str\" (string) the base64-encoded PSBT",
+    run: joinpsbts,
+};
+
+fn joinpsbts(call: &Call<'_>) -> RpcResult {
+    let texts = call.args.required_texts("txs")?;
+    if texts.len() < 2 {
+        return Err(RpcError::invalid_parameter(
+            "At least two PSBTs are required to join PSBTs.",
+        ));
+    }
+    let mut parts = Vec::with_capacity(texts.len());
+    for text in texts {
+        let part = Psbt::parse(text)?;
+        if part.version() != PsbtVersion::V0 {
+            let message = "joinpsbts only operates on version 0 PSBTs";
+            return Err(RpcError::invalid_parameter(message));
+        }
+        parts.push(part);
+    }
+    let mut salt = [0_u8; 32];
+    getrandom::fill(&mut salt).map_err(RpcError::internal)?;
+    Ok(json!(Psbt::join(&parts, &salt)?.to_text()))
+}
+
+/// Maximum total size of the previous transactions added to one PSBT. Each input embeds a whole
+/// transaction, so a request could otherwise exhaust memory at a cost of 42 bytes per input.
+pub(crate) const MAX_PREVIOUS: usize = 64 << 20;
+
+pub(crate) const PSBT: Param = required("psbt", Kind::Text, "The base64-encoded PSBT");
+
+pub(crate) const PSBT_VERSION: Param = optional(
+    "psbt_version",
+    Kind::Integer,
+    "The PSBT version: 0 (BIP174) or 2 (BIP370)",
+)
+.with_default("0");
+
+pub(crate) const CREATEPSBT: Method = Method {
+    name: "createpsbt",
+    params: &[
+        INPUTS,
+        OUTPUTS,
+        LOCKTIME,
+        REPLACEABLE,
+        TX_VERSION,
+        PSBT_VERSION,
+    ],
+    description: "Creates a PSBT from the given inputs and outputs. The inputs are not checked.",
+    result: "\"str\" (string) the base64-encoded PSBT",
+    run: createpsbt,
+};
+
+pub(crate) const CONVERTTOPSBT: Method = Method {
+    name: "converttopsbt",
+    params: &[
+        required("hexstring", Kind::Text, "The hex-encoded transaction"),
+        optional(
+            "permitsigdata",
+            Kind::Boolean,
+            "Discard any signatures instead of failing (default: false)",
+        ),
+        ISWITNESS,
+        PSBT_VERSION,
+    ],
+    description: "Converts a raw transaction to a PSBT.",
+    result: "\"str\" (string) the base64-encoded PSBT",
+    run: converttopsbt,
+};
+
+pub(crate) const COMBINEPSBT: Method = Method {
+    name: "combinepsbt",
+    params: &[required(
+        "txs",
+        Kind::List,
+        "Base64-encoded PSBTs of the same transaction",
+    )],
+    description: "Combines several PSBTs of the same transaction into one.",
+    result: "\"str\" (string) the base64-encoded PSBT",
+    run: combinepsbt,
+};
+
+pub(crate) const FINALIZEPSBT: Method = Method {
+    name: "finalizepsbt",
+    params: &[
+        PSBT,
+        optional(
+            "extract",
+            Kind::Boolean,
+            "Return the final transaction if the PSBT is complete (default: true)",
+        ),
+    ],
+    description: "Finalizes the signed inputs of a PSBT. If it is complete, returns a transaction ready for sendrawtransaction.",
+    result: "{\"psbt\"?: \"str\", \"hex\"?: \"hex\", \"complete\": true|false} (object)",
+    run: finalizepsbt,
+};
+
+/// Reads the [`PSBT_VERSION`] argument or option.
+pub(crate) fn psbt_version(args: &Arguments<'_>) -> Result<PsbtVersion, RpcError> {
+    match args.integer::<i64>(PSBT_VERSION.name)? {
+        None | Some(0) => Ok(PsbtVersion::V0),
+        Some(2) => Ok(PsbtVersion::V2),
+        Some(_) => Err(RpcError::invalid_parameter(
+            "The PSBT version can only be 2 or 0",
+        )),
+    }
+}
+
+/// Parses the `psbt` argument and checks its size.
+pub(crate) fn psbt_argument(call: &Call<'_>) -> Result<Psbt, RpcError> {
+    let psbt = Psbt::parse(call.args.required_text("psbt")?)?;
+    check_size(psbt.transaction(), call.context.spec())?;
+    Ok(psbt)
+}
+
+/// Adds each input's previous transaction, if the chain or the mempool has it.
+///
+/// # Errors
+/// The transactions exceed [`MAX_PREVIOUS`], or the call was cancelled.
+pub(crate) fn fill_previous(call: &Call<'_>, psbt: &mut Psbt) -> Result<(), RpcError> {
+    let mut budget = MAX_PREVIOUS;
+    for input in 0..psbt.transaction().inputs.len() {
+        call.check_cancelled()?;
+        let Some(point) = psbt.point(input) else {
+            continue;
+        };
+        // Avoid `Psbt::state` here: it verifies the signature, which is slow and irrelevant.
+        if psbt.is_final(input) || psbt.coin(input).is_some() {
+            continue;
+        }
+        let unconfirmed = call.context.mempool.get_blocking(point.txid);
+        let previous = match unconfirmed {
+            Some(unconfirmed) => Some((*unconfirmed).clone()),
+            None => db_read(call.context.reader().transaction(&point.txid))?.map(|at| at.tx),
+        };
+        if let Some(previous) = previous {
+            let left = budget.checked_sub(previous.encoded_len());
+            budget = left.ok_or_else(|| {
+                RpcError::invalid_parameter(
+                    "the previous transactions of the PSBT's inputs are too large in total",
+                )
+            })?;
+            psbt.put_previous(input, &previous);
+        }
+    }
+    Ok(())
+}
+
+fn createpsbt(call: &Call<'_>) -> RpcResult {
+    let replaceable = call.args.boolean(REPLACEABLE.name);
+    let tx = assemble(call.args, replaceable, call.context.spec().address_version)?;
+    Ok(json!(
+        Psbt::of_version(&tx, psbt_version(call.args)?)?.to_text()
+    ))
+}
+
+fn converttopsbt(call: &Call<'_>) -> RpcResult {
+    let mut tx = decode_unfunded(call.args.required_text("hexstring")?)?;
+    if call.args.boolean("permitsigdata").unwrap_or(false) {
+        for input in &mut tx.inputs {
+            input.script_sig = Script::default();
+        }
+    }
+    Ok(json!(
+        Psbt::of_version(&tx, psbt_version(call.args)?)?.to_text()
+    ))
+}
+
+/// The result of a signing method. As in Bitcoin Core, `complete` requires finalized inputs, not
+/// just signed ones, because clients then expect `hex`.
+pub(crate) fn processed(psbt: &Psbt) -> Value {
+    let mut response = json!({ "psbt": psbt.to_text(), "complete": psbt.is_complete() });
+    if let Some(tx) = psbt.extract() {
+        response["hex"] = json!(hex::encode(tx.to_bytes()));
+    }
+    response
+}
+
+/// The signing state of each input.
+///
+/// # Errors
+/// The call was cancelled.
+pub(crate) fn states(call: &Call<'_>, psbt: &Psbt) -> Result<Vec<InputState>, RpcError> {
+    let inputs = 0..psbt.transaction().inputs.len();
+    let state = |input| call.check_cancelled().map(|()| psbt.state(input));
+    inputs.map(state).collect()
+}
+
+/// Finalizes every signed input. Returns whether the PSBT is complete.
+///
+/// # Errors
+/// The call was cancelled.
+pub(crate) fn finalize_all(call: &Call<'_>, psbt: &mut Psbt) -> Result<bool, RpcError> {
+    for input in 0..psbt.transaction().inputs.len() {
+        call.check_cancelled()?;
+        psbt.finalize(input);
+    }
+    Ok(psbt.is_complete())
+}
+
+fn combinepsbt(call: &Call<'_>) -> RpcResult {
+    let list = call.args.list("txs").unwrap_or_default();
+    let mut combined: Option<Psbt> = None;
+    for value in list {
+        let text = value
+            .as_str()
+            .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "txs: each PSBT must be a string"))?;
+        let one = Psbt::parse(text)?;
+        match &mut combined {
+            Some(all) => all.combine(&one)?,
+            none => *none = Some(one),
+        }
+    }
+    let none = || RpcError::invalid_parameter("Parameter 'txs' cannot be empty");
+    Ok(json!(combined.ok_or_else(none)?.to_text()))
+}
+
+fn finalizepsbt(call: &Call<'_>) -> RpcResult {
+    let mut psbt = psbt_argument(call)?;
+    let extract = call.args.boolean("extract").unwrap_or(true);
+    let complete = finalize_all(call, &mut psbt)?;
+    match psbt.extract().filter(|_| extract) {
+        Some(tx) => Ok(json!({ "hex": hex::encode(tx.to_bytes()), "complete": complete })),
+        None => Ok(json!({ "psbt": psbt.to_text(), "complete": complete })),
+    }
+}

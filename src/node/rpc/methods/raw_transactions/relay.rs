@@ -1,0 +1,283 @@
+//! `getrawtransaction` and `sendrawtransaction`.
+
+use std::sync::Arc;
+
+use quarry_core::primitives::{
+    Amount, Block, BlockHash, COIN, Coin, Decode, Encode, Transaction, Txid,
+};
+use serde_json::json;
+
+use crate::chain::TxLocation;
+use crate::mempool::{Policy, RejectClass, RejectError, TxSource, TxSubmission};
+use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::json::core_types;
+use crate::rpc::json::core_types::TxView;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+
+pub(crate) const MAX_FEE_RATE: Param = optional(
+    "maxfeerate",
+    Kind::Amount,
+    "Reject transactions with a higher fee rate, in coins/kvB; 0 for no limit",
+)
+.with_default("0.1");
+pub(crate) const MAX_BURN_AMOUNT: Param = optional(
+    "maxburnamount",
+    Kind::Amount,
+    "The maximum value of provably unspendable outputs. Has no effect, as this chain allows none",
+)
+.with_default("0");
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "getrawtransaction",
+        params: &[
+            required("txid", Kind::Text, "The transaction id"),
+            optional(
+                "verbosity",
+                Kind::Verbosity,
+                "0 for hex-encoded data, 1 for an object, 2 to add the fee and prevouts",
+            )
+            .with_default("0")
+            .with_alias("verbose"),
+            optional(
+                "blockhash",
+                Kind::Text,
+                "The block to search, on the active chain or a fork",
+            ),
+        ],
+        description: "Returns a transaction from the mempool, the active chain or the given \
+            block. Quarry: unlike Bitcoin Core, also returns the genesis coinbase.",
+        result: "\"hex\" (string), or {\"txid\": \"hex\", \"hash\": \"hex\", \"version\": n, \
+\"size\": n, \"vsize\": n, \"weight\": n, \"locktime\": n, \"vin\": [{...}, ...], \"vout\": \
+[{...}, ...], \"fee\"?: n, \"hex\": \"hex\", \"in_active_chain\"?: true|false (present if \
+blockhash is given), \"blockhash\"?: \"hex\", \"confirmations\"?: n, \"time\"?: n, \
+\"blocktime\"?: n} (object)",
+        run: getrawtransaction,
+    },
+    Method {
+        name: "sendrawtransaction",
+        params: &[
+            required(
+                "hexstring",
+                Kind::Text,
+                "The hex-encoded signed transaction",
+            ),
+            MAX_FEE_RATE,
+            MAX_BURN_AMOUNT,
+        ],
+        description: "Submits a signed transaction to the mempool and relays it to peers.",
+        result: "\"hex\" (string) the transaction id",
+        run: sendrawtransaction,
+    },
+];
+
+/// A transaction and its location.
+struct Found {
+    tx: Transaction,
+    /// The containing block and the index in it; `None` for a mempool transaction.
+    location: Option<(BlockHash, usize)>,
+}
+
+fn getrawtransaction(call: &Call<'_>) -> RpcResult {
+    let txid = call.args.required_txid("txid")?;
+    let verbosity = call.args.verbosity("verbosity", 0)?;
+    let block = call.args.block_hash("blockhash")?;
+    let found = match block {
+        Some(hash) => find_in_block(call, &txid, hash)?,
+        None => find(call, &txid)?,
+    };
+    if verbosity == 0 {
+        return Ok(json!(hex::encode(found.tx.to_bytes())));
+    }
+    let reader = call.context.reader();
+    let spent = if verbosity >= 2 {
+        spent_coins(call, &found)?
+    } else {
+        None
+    };
+    let rendered = TxView {
+        tx: &found.tx,
+        txid,
+        spent: spent.as_deref(),
+        with_prevouts: true,
+    };
+    let mut result = core_types::raw_transaction(&rendered, call.context.spec().address_version);
+    if let Some((hash, _)) = found.location {
+        let tip = reader.tip();
+        if let Some(info) = reader.header_info(&hash) {
+            result.in_active_chain = block.is_some().then_some(info.in_active_chain);
+            core_types::put_block_fields(&mut result, &info, &tip);
+        }
+    }
+    Ok(json!(result))
+}
+
+/// Searches the chain, then the mempool. A transaction can be in neither while it moves between
+/// them, so a miss is retried through the mempool task, which first processes all published chain
+/// events, and then in the chain again.
+fn find(call: &Call<'_>, txid: &Txid) -> Result<Found, RpcError> {
+    let mempool = &call.context.mempool;
+    if let Some(found) = find_in_chain(call, txid)? {
+        return Ok(found);
+    }
+    let unconfirmed = mempool
+        .get_cached(txid)
+        .or_else(|| mempool.get_blocking(*txid));
+    if let Some(tx) = unconfirmed {
+        let tx = (*tx).clone();
+        return Ok(Found { tx, location: None });
+    }
+    find_in_chain(call, txid)?.ok_or_else(|| {
+        RpcError::not_found(
+            "No such mempool or blockchain transaction. Use \
+            gettransaction for wallet transactions.",
+        )
+    })
+}
+
+fn find_in_chain(call: &Call<'_>, txid: &Txid) -> Result<Option<Found>, RpcError> {
+    let found = db_read(call.context.reader().transaction(txid))?;
+    let found = found.map(
+        |TxLocation {
+             tx, block, index, ..
+         }| Found {
+            tx,
+            location: Some((block, usize::try_from(index).unwrap_or(usize::MAX))),
+        },
+    );
+    Ok(found)
+}
+
+fn find_in_block(call: &Call<'_>, txid: &Txid, hash: BlockHash) -> Result<Found, RpcError> {
+    let reader = call.context.reader();
+    if reader.header_info(&hash).is_none() {
+        return Err(RpcError::not_found("Block hash not found"));
+    }
+    let not_available = || RpcError::new(code::MISC_ERROR, "Block not available");
+    let block: Block = db_read(reader.block(&hash))?.ok_or_else(not_available)?;
+    let found = block
+        .transactions
+        .into_iter()
+        .enumerate()
+        .find(|(_, tx)| tx.txid() == *txid);
+    let (index, tx) = found
+        .ok_or_else(|| RpcError::not_found("No such transaction found in the provided block"))?;
+    Ok(Found {
+        tx,
+        location: Some((hash, index)),
+    })
+}
+
+/// The coins that a transaction spent, from its block's undo data. Only available on the active
+/// chain.
+fn spent_coins(call: &Call<'_>, found: &Found) -> Result<Option<Vec<Coin>>, RpcError> {
+    let Some((hash, index)) = found.location.filter(|_| !found.tx.is_coinbase()) else {
+        return Ok(None);
+    };
+    let reader = call.context.reader();
+    let (Some(undo), Some(block)) = (db_read(reader.undo(&hash))?, db_read(reader.block(&hash))?)
+    else {
+        return Ok(None);
+    };
+    // Undo data lists the spent coins of all non-coinbase transactions in block order.
+    let before = block
+        .transactions
+        .iter()
+        .take(index)
+        .skip(1)
+        .map(|tx| tx.inputs.len())
+        .sum::<usize>();
+    let coins = undo
+        .spent
+        .get(before..)
+        .and_then(|rest| rest.get(..found.tx.inputs.len()));
+    Ok(coins.map(<[Coin]>::to_vec))
+}
+
+fn sendrawtransaction(call: &Call<'_>) -> RpcResult {
+    let mut responses = send(std::slice::from_ref(call));
+    responses
+        .pop()
+        .unwrap_or_else(|| Err(rejected(&RejectError::Stopped)))
+}
+
+/// Batch handler for `sendrawtransaction`. Submits the transactions together and in order, so that
+/// their signatures are verified in parallel.
+pub(crate) fn send(calls: &[Call<'_>]) -> Vec<RpcResult> {
+    let Some(first) = calls.first() else {
+        return Vec::new();
+    };
+    let offers: Vec<Result<TxSubmission, RpcError>> = calls.iter().map(offer).collect();
+    let sent = offers.iter().flatten().cloned().collect();
+    let mempool = &first.context.mempool;
+    let mut outcomes = mempool
+        .submit_with_fee_limits_blocking(sent, TxSource::Local)
+        .into_iter();
+    let response = |offer: Result<TxSubmission, RpcError>| {
+        offer?;
+        match outcomes.next() {
+            Some(Ok(accepted)) => Ok(json!(accepted.txid)),
+            Some(Err(error)) => Err(rejected(&error)),
+            None => Err(rejected(&RejectError::Stopped)),
+        }
+    };
+    offers.into_iter().map(response).collect()
+}
+
+fn offer(call: &Call<'_>) -> Result<TxSubmission, RpcError> {
+    const FAILED: &str = "TX decode failed. Make sure the tx has at least one input.";
+    let bytes = call.args.required_hex("hexstring", FAILED)?;
+    let max_fee_rate = max_fee_rate(call)?;
+    call.args.amount(MAX_BURN_AMOUNT.name)?;
+    let tx = Transaction::from_bytes(&bytes).map_err(|error| {
+        RpcError::new(code::DESERIALIZATION_ERROR, format!("{FAILED} ({error})"))
+    })?;
+    Ok(TxSubmission {
+        tx: Arc::new(tx),
+        max_fee_rate,
+    })
+}
+
+/// The call's `maxfeerate` in sat/kvB; `None` for no limit.
+pub(crate) fn max_fee_rate(call: &Call<'_>) -> Result<Option<u64>, RpcError> {
+    let given = call.args.amount(MAX_FEE_RATE.name)?;
+    let rate = given.map_or(Policy::DEFAULT_MAX_FEE_RATE, Amount::units);
+    // Such a value is probably an absolute fee passed by mistake (Bitcoin Core, `ParseFeeRate`).
+    if rate >= COIN {
+        return Err(RpcError::invalid_parameter(
+            "Fee rates larger than or equal to 1BTC/kvB are not accepted",
+        ));
+    }
+    Ok((rate > 0).then_some(rate))
+}
+
+/// Maps a mempool rejection like Bitcoin Core's `JSONRPCTransactionError` and
+/// `TransactionErrorString`.
+fn rejected(error: &RejectError) -> RpcError {
+    let code = match error.class() {
+        RejectClass::MissingInputs => {
+            return RpcError::new(
+                code::VERIFY_ERROR,
+                format!("bad-txns-inputs-missingorspent, {error}"),
+            );
+        }
+        RejectClass::InChain => {
+            return RpcError::new(
+                code::VERIFY_ALREADY_IN_UTXO_SET,
+                "Transaction outputs already in utxo set",
+            );
+        }
+        RejectClass::AboveFeeLimit => {
+            return RpcError::new(
+                code::VERIFY_ERROR,
+                format!(
+                    "Fee exceeds maximum configured by user (e.g. -maxtxfee, maxfeerate): {error}"
+                ),
+            );
+        }
+        RejectClass::Storage => code::DATABASE_ERROR,
+        RejectClass::Stopped => code::MISC_ERROR,
+        RejectClass::Invalid | RejectClass::Conflict | RejectClass::NotNow => code::VERIFY_REJECTED,
+    };
+    RpcError::new(code, format!("{}, {error}", error.reject_reason()))
+}

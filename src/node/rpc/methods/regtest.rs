@@ -1,0 +1,291 @@
+//! Methods for developing against regtest: automatic blocks, the faucet and reorgs on demand.
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use quarry_core::keys::{Address, SecretKey};
+use quarry_core::primitives::{Amount, COIN, PubkeyHash, Txid};
+use serde_json::{Map, Value, json};
+
+use super::generating::dating;
+use crate::miner::{AutoMining, MinerHandle, Regtest, RegtestError, ReorgChanges};
+use crate::rpc::context::RpcContext;
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::results::{DecimalAmount, Faucet};
+use crate::rpc::schema::arguments::Arguments;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::{Branch, MAX_TEST_ACCOUNTS, test_keys};
+
+/// Maximum recipients of one faucet payment, which keeps it within the mempool's size limit.
+const MAX_RECIPIENTS: usize = 1000;
+
+/// The keys of the accounts that `quarry up --fund` pays, and as many of their change keys.
+static TEST_KEYS: LazyLock<HashMap<PubkeyHash, SecretKey>> = LazyLock::new(|| {
+    let branches = [Branch::External, Branch::Change].into_iter();
+    let keys = branches.flat_map(|branch| test_keys(branch, MAX_TEST_ACCOUNTS));
+    keys.map(|key| (key.public_key().pubkey_hash(), key))
+        .collect()
+});
+
+const PAYOUT: Param = optional(
+    "address",
+    Kind::Text,
+    "The address that receives the rewards of all automatic blocks (default: unchanged, at first the faucet)",
+);
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "faucet",
+        params: &[
+            required(
+                "address",
+                Kind::Any,
+                "The address to pay, or an array of addresses",
+            ),
+            optional(
+                "amount",
+                Kind::Amount,
+                "The amount for each address, in coins",
+            )
+            .with_default("1"),
+        ],
+        description: "Quarry: pays an address and confirms the payment in a block of its own (regtest only). If the faucet has too few mature coins, it first mines empty blocks: 100 on a fresh chain. It uses no wallet.",
+        result: "{\"txid\": \"hex\", \"vout\": n (the output of the first address; the others follow it), \"amount\": n, \"blockhash\": \"hex\", \"height\": n} (object)",
+        run: faucet,
+    },
+    Method {
+        name: "reorg",
+        params: &[
+            required("depth", Kind::Integer, "The number of blocks to disconnect"),
+            optional(
+                "drop",
+                Kind::List,
+                "Txids to remove, with their descendants, from the chain and the mempool. To submit them again, pass the result's dropped_hex to sendrawtransaction in order",
+            ),
+            optional(
+                "double_spend",
+                Kind::List,
+                "Txids to double-spend. If neither an unlocked wallet nor a --fund account has a key for the inputs, the nearest ancestor with known keys is replaced, such as a faucet payment",
+            ),
+            optional(
+                "unconfirm",
+                Kind::List,
+                "Txids to return, with their descendants, to the mempool. Automine and timed blocks leave them there until you mine a block, send a transaction that spends from them, call setautomine or setblocktime, or restart or restore the node. One that the mempool rejects is listed as dropped",
+            ),
+        ],
+        description: "Quarry: replaces the last blocks with a competing branch that is one block longer (regtest only). Other transactions are mined again at the same heights.",
+        result: "{\"fork\": {\"hash\": \"hex\", \"height\": n}, \"disconnected\": [{\"hash\": \"hex\", \"height\": n}, ...] (highest first), \"connected\": [{\"hash\": \"hex\", \"height\": n}, ...] (lowest first), \"dropped\": [\"txid\", ...] (including descendants, parents first), \"dropped_hex\": [\"hex\", ...] (the raw transactions, in the same order), \"double_spends\": [{\"txid\": \"hex\", \"replaced\": \"hex\" (txid or its ancestor), \"replacement\": \"hex\"}, ...], \"unconfirmed\": [\"txid\", ...] (returned to the mempool, including descendants)} (object)",
+        run: reorg,
+    },
+    Method {
+        name: "setautomine",
+        params: &[
+            required("enabled", Kind::Boolean, "Whether to mine automatically"),
+            PAYOUT,
+        ],
+        description: "Quarry: mines a block for each transaction that enters the mempool (regtest only). A call that sends a transaction returns once it is confirmed. If its block cannot be mined, the call fails with the txid and the cause, and the node keeps trying.",
+        result: "null",
+        run: setautomine,
+    },
+    Method {
+        name: "setblocktime",
+        params: &[
+            required(
+                "seconds",
+                Kind::Amount,
+                "The interval, from 0.01 seconds to a year, or 0 to stop",
+            )
+            .with_example("1"),
+            PAYOUT,
+        ],
+        description: "Quarry: mines a block with the mempool's transactions at a fixed interval (regtest only).",
+        result: "null",
+        run: setblocktime,
+    },
+];
+
+/// Runs `handle`. If automine is on, confirms what its calls sent before returning, so that a client
+/// never sees its own transaction unconfirmed.
+pub(crate) fn with_automine(
+    context: &RpcContext,
+    handle: impl FnOnce() -> Vec<RpcResult>,
+) -> Vec<RpcResult> {
+    let Some(miner) = context
+        .miner
+        .as_ref()
+        .filter(|miner| miner.auto_mining().automine)
+    else {
+        return handle();
+    };
+    let mempool = &context.mempool;
+    let changes = || *mempool.changed().borrow();
+    let before = changes();
+    let results = handle();
+    let has_changed = changes() != before;
+    let tools = miner.regtest(&context.chain, mempool);
+    let confirm = |result: RpcResult| {
+        let result = result?;
+        let sent = sent_txids(&result, has_changed);
+        // Sending a transaction that is already in the mempool changes nothing.
+        if has_changed || sent.iter().any(|txid| mempool.get_cached(txid).is_some()) {
+            tools.confirm(&sent)?;
+        }
+        Ok(result)
+    };
+    results.into_iter().map(confirm).collect()
+}
+
+/// Returns the txids in the result of a method that sends transactions: the result itself, the keys
+/// of `tx-results`, or `txid`. Queries have that key too, so it counts only if the mempool changed.
+fn sent_txids(result: &Value, has_changed: bool) -> Vec<Txid> {
+    let member = result["txid"].as_str().filter(|_| has_changed);
+    let package = result["tx-results"].as_object().into_iter();
+    let package = package.flat_map(Map::keys).map(String::as_str);
+    let texts = result.as_str().into_iter().chain(member).chain(package);
+    texts.filter_map(|text| text.parse().ok()).collect()
+}
+
+/// Returns the miner and its tools, or an error on another network.
+fn tools<'a>(call: &Call<'a>) -> Result<(&'a MinerHandle, Regtest), RpcError> {
+    let context = call.context;
+    let Some(miner) = context
+        .miner
+        .as_ref()
+        .filter(|_| context.mock_time.is_some())
+    else {
+        let message = "This method works only on regtest; start the node with --chain regtest";
+        return Err(RpcError::new(code::MISC_ERROR, message));
+    };
+    Ok((miner, miner.regtest(&context.chain, &context.mempool)))
+}
+
+/// Returns the current settings with the call's `address`, if it has one.
+fn settings(call: &Call<'_>, miner: &MinerHandle) -> Result<AutoMining, RpcError> {
+    let mut settings = miner.auto_mining();
+    if let Some(address) = call.args.text(PAYOUT.name) {
+        settings.payout = Some(parse_address(call, address)?);
+    }
+    Ok(settings)
+}
+
+fn parse_address(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcError> {
+    Ok(Address::parse(text, call.context.spec().address_version)?.pubkey_hash())
+}
+
+fn setautomine(call: &Call<'_>) -> RpcResult {
+    let (miner, tools) = tools(call)?;
+    let automine = call.args.boolean("enabled").unwrap_or_default();
+    miner.set_auto_mining(AutoMining {
+        automine,
+        ..settings(call, miner)?
+    });
+    tools.mine_each_transaction()?;
+    Ok(Value::Null)
+}
+
+fn setblocktime(call: &Call<'_>) -> RpcResult {
+    let (miner, tools) = tools(call)?;
+    let seconds = call.args.any("seconds");
+    let seconds = seconds.and_then(|value| value.as_f64().or_else(|| value.as_str()?.parse().ok()));
+    let block_time = match seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()) {
+        Some(Duration::ZERO) => None,
+        Some(time) if AutoMining::BLOCK_TIMES.contains(&time) => Some(time),
+        Some(_) | None => {
+            let message = "seconds must be a number from 0.01 to 31536000, or 0 to stop";
+            return Err(RpcError::invalid_parameter(message));
+        }
+    };
+    miner.set_auto_mining(AutoMining {
+        block_time,
+        ..settings(call, miner)?
+    });
+    // No timed block may appear after a call that stops them has returned.
+    tools.wait_for_turn();
+    Ok(Value::Null)
+}
+
+fn faucet(call: &Call<'_>) -> RpcResult {
+    let (_, tools) = tools(call)?;
+    let texts = match (call.args.text("address"), call.args.list("address")) {
+        (Some(text), _) => vec![text],
+        (None, Some(list)) if (1..=MAX_RECIPIENTS).contains(&list.len()) => {
+            call.args.required_texts("address")?
+        }
+        (None, _) => {
+            let message = format!(
+                "address must be an address or an array of 1 to {MAX_RECIPIENTS} addresses"
+            );
+            return Err(RpcError::invalid_parameter(message));
+        }
+    };
+    let recipients = texts.into_iter().map(|text| parse_address(call, text));
+    let recipients = recipients.collect::<Result<Vec<_>, _>>()?;
+    let value = match call.args.any("amount") {
+        Some(_) => call.args.positive_amount("amount")?,
+        None => Amount::from_units(COIN).expect("one coin is below the maximum"),
+    };
+    let (txid, block) = tools.faucet(&recipients, value, dating(call.context))?;
+    Ok(json!(Faucet {
+        txid,
+        vout: 0,
+        amount: DecimalAmount(value),
+        blockhash: block.hash,
+        height: block.height,
+    }))
+}
+
+fn reorg(call: &Call<'_>) -> RpcResult {
+    let (_, tools) = tools(call)?;
+    let depth = call.args.required_integer("depth")?;
+    let changes = ReorgChanges {
+        drop: txids(call, "drop")?,
+        double_spend: txids(call, "double_spend")?,
+        unconfirm: txids(call, "unconfirm")?,
+    };
+    let keys =
+        |hash: &PubkeyHash| wallet_key(call.context, hash).or_else(|| TEST_KEYS.get(hash).cloned());
+    Ok(json!(tools.reorg(depth, &changes, &keys)?))
+}
+
+fn txids(call: &Call<'_>, name: &str) -> Result<Vec<Txid>, RpcError> {
+    let list = call.args.list(name).unwrap_or_default();
+    list.iter()
+        .map(|value| Arguments::txid_in(name, value))
+        .collect()
+}
+
+/// Looks for a key in all loaded wallets. Locked and watch-only wallets have none to offer.
+fn wallet_key(context: &RpcContext, hash: &PubkeyHash) -> Option<SecretKey> {
+    context.wallet.names().iter().find_map(|name| {
+        let wallet = context.wallet.select(Some(name)).ok()?;
+        wallet
+            .with_keys(|wallet| wallet.secret_key_for(hash))
+            .ok()?
+            .ok()?
+    })
+}
+
+impl From<RegtestError> for RpcError {
+    fn from(error: RegtestError) -> Self {
+        let code = match error {
+            RegtestError::Submit(error) => return error.into(),
+            RegtestError::FaucetEmpty { .. } => code::WALLET_INSUFFICIENT_FUNDS,
+            RegtestError::UnknownTransaction(_) => code::INVALID_ADDRESS_OR_KEY,
+            RegtestError::Depth { .. }
+            | RegtestError::Unconfirmed(_)
+            | RegtestError::TooDeep { .. }
+            | RegtestError::Coinbase(_)
+            | RegtestError::NoKey(_)
+            | RegtestError::AncestorTooDeep { .. }
+            | RegtestError::AlsoDropped(_)
+            | RegtestError::CannotReturn(_) => code::INVALID_PARAMETER,
+            RegtestError::Database(_) => code::DATABASE_ERROR,
+            RegtestError::Outpaced
+            | RegtestError::NotMined { .. }
+            | RegtestError::Generate(_)
+            | RegtestError::Template(_) => code::MISC_ERROR,
+        };
+        Self::new(code, error.to_string())
+    }
+}

@@ -1,0 +1,57 @@
+//! Signing and verifying messages without a wallet.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use quarry_core::keys::{Address, SecretKey, message_signer, sign_message};
+use serde_json::{Value, json};
+
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::methods::raw_transactions::sign::key_of;
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, required};
+
+pub(crate) const SIGNMESSAGEWITHPRIVKEY: Method = Method {
+    name: "signmessagewithprivkey",
+    params: &[
+        required("privkey", Kind::Text, "The private key in WIF"),
+        required("message", Kind::Text, "The message to sign"),
+    ],
+    description: "Signs a message with the given private key, in Bitcoin's signed message format.",
+    result: "\"str\" (string) the base64-encoded signature",
+    run: signmessagewithprivkey,
+};
+
+pub(crate) const VERIFYMESSAGE: Method = Method {
+    name: "verifymessage",
+    params: &[
+        required("address", Kind::Text, "The signer's address"),
+        required("signature", Kind::Text, "The base64-encoded signature"),
+        required("message", Kind::Text, "The signed message"),
+    ],
+    description: "Verifies a signed message.",
+    result: "true|false (boolean)",
+    run: verifymessage,
+};
+
+pub(crate) fn signature_of(key: &SecretKey, message: &str) -> Value {
+    json!(STANDARD.encode(sign_message(key, message.as_bytes())))
+}
+
+fn signmessagewithprivkey(call: &Call<'_>) -> RpcResult {
+    let key = call.args.required_text("privkey")?;
+    let message = call.args.required_text("message")?;
+    Ok(signature_of(&key_of(call, key)?, message))
+}
+
+fn verifymessage(call: &Call<'_>) -> RpcResult {
+    let text = call.args.required_text("address")?;
+    let version = call.context.spec().address_version;
+    let hash = Address::parse(text, version)?.pubkey_hash();
+    let signature = STANDARD.decode(call.args.required_text("signature")?);
+    let malformed = || RpcError::new(code::TYPE_ERROR, "Malformed base64 encoding");
+    let signature = signature.map_err(|_| malformed())?;
+    let message = call.args.required_text("message")?;
+    let signer = <[u8; 65]>::try_from(signature)
+        .ok()
+        .and_then(|signature| message_signer(&signature, message.as_bytes()));
+    Ok(json!(signer == Some(hash)))
+}

@@ -1,0 +1,206 @@
+//! Utility methods: fee estimation, address validation, index status and mock time.
+
+pub(crate) mod descriptors;
+pub(crate) mod messages;
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::keys::Address;
+use quarry_core::primitives::{Amount, Script};
+use serde_json::{Map, Value, json};
+
+use crate::mempool::MAX_TARGET;
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::json::amount::amount;
+use crate::rpc::schema::arguments::amount_of;
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+
+pub(crate) const ESTIMATE_MODE: Param = optional(
+    "estimate_mode",
+    Kind::Text,
+    "\"unset\", \"economical\" or \"conservative\"; all modes give the same estimate",
+)
+.with_default(r#""unset""#);
+
+/// The descriptor and message signing methods.
+pub(crate) static KEY_METHODS: &[Method] = &[
+    descriptors::DERIVEADDRESSES,
+    descriptors::GETDESCRIPTORINFO,
+    messages::SIGNMESSAGEWITHPRIVKEY,
+    messages::VERIFYMESSAGE,
+];
+
+pub(crate) static METHODS: &[Method] = &[
+    Method {
+        name: "estimatesmartfee",
+        params: &[
+            required(
+                "conf_target",
+                Kind::Integer,
+                "The confirmation target in blocks (1 to 1008); targets above 48 are treated as 48",
+            ),
+            ESTIMATE_MODE,
+        ],
+        description: "Estimates the fee rate in coins/kvB needed to confirm within conf_target blocks. If no transaction met that target, estimates for the shortest target that was met. On regtest, `setfeeestimate` can set the result.",
+        result: "{\"feerate\": n, \"blocks\": n}, or {\"errors\": [...], \"blocks\": n} (object)",
+        run: estimatesmartfee,
+    },
+    Method {
+        name: "getindexinfo",
+        params: &[optional("index_name", Kind::Text, "Return only this index")],
+        description: "Returns the status of the indexes. They are written atomically with each block, so they are always synced. Quarry: `addressindex` holds the UTXOs and history of every address, and also serves as `txospenderindex`.",
+        result: "{\"<name>\": {\"synced\": true|false, \"best_block_height\": n}, ...} (object)",
+        run: getindexinfo,
+    },
+    Method {
+        name: "setfeeestimate",
+        params: &[optional(
+            "fee_rate",
+            Kind::Amount,
+            "The fee rate in sat/vB, with up to 3 decimals. Omit it or pass null to return to the estimator",
+        )],
+        description: "Quarry: sets the fee estimate for every confirmation target (regtest only). It applies to `estimatesmartfee`, the wallet's `conf_target` and Esplora's `/fee-estimates` until the node stops. The mempool's minimum fee does not change.",
+        result: "null",
+        run: setfeeestimate,
+    },
+    Method {
+        name: "setmocktime",
+        params: &[required(
+            "timestamp",
+            Kind::Integer,
+            "Unix time, or 0 to return to the system clock",
+        )],
+        description: "Freezes the node's clock at the given time (regtest only).",
+        result: "null",
+        run: setmocktime,
+    },
+    Method {
+        name: "validateaddress",
+        params: &[required("address", Kind::Text, "The address to validate")],
+        description: "Validates an address. If it is invalid, `error` gives the reason.",
+        result: "{\"isvalid\": true|false, \"address\"?: \"str\", \"scriptPubKey\"?: \"hex\", \"isscript\"?: true|false, \
+\"iswitness\"?: true|false, \"error\"?: \"str\", \"error_locations\"?: [n, ...]} (object)",
+        run: validateaddress,
+    },
+];
+
+/// Largest accepted `conf_target`, the horizon of Bitcoin Core's estimator.
+const MAX_CONF_TARGET: u32 = 1008;
+
+fn estimatesmartfee(call: &Call<'_>) -> RpcResult {
+    let target: u32 = call.args.required_integer("conf_target")?;
+    let target = conf_target(Some(target.into()))?;
+    check_estimate_mode(call.args.any(ESTIMATE_MODE.name))?;
+    let block_size = call.context.reader().spec().max_block_size;
+    match call
+        .context
+        .mempool
+        .estimate_fee_blocking(target, block_size)
+    {
+        Some(found) => {
+            let rate = Amount::from_units(found.rate).unwrap_or(Amount::MAX);
+            Ok(json!({ "feerate": amount(rate), "blocks": found.blocks }))
+        }
+        None => Ok(json!({
+            "errors": ["Insufficient data or no feerate found"],
+            "blocks": target,
+        })),
+    }
+}
+
+fn setfeeestimate(call: &Call<'_>) -> RpcResult {
+    if *call.context.spec() != ChainSpec::regtest() {
+        let message = "The fee estimate can be set only for regression testing (--chain regtest)";
+        return Err(RpcError::new(code::MISC_ERROR, message));
+    }
+    let rate = call.args.any("fee_rate").map(sat_per_kvb).transpose();
+    let rate = rate.map_err(|_| {
+        let message = "Invalid fee_rate: expected sat/vB, not negative and with up to 3 decimals";
+        RpcError::new(code::TYPE_ERROR, message)
+    })?;
+    call.context.mempool.set_fixed_fee_estimate(rate);
+    Ok(Value::Null)
+}
+
+/// Converts a `fee_rate` argument, in sat/vB with up to 3 decimals, to sat/kvB.
+pub(crate) fn sat_per_kvb(fee_rate: &Value) -> Result<u64, RpcError> {
+    // The argument is parsed as an amount, so 1 sat/vB reads as 10^8 satoshis.
+    const PARSED_PER_SAT_KVB: u64 = 100_000;
+    let units = amount_of("fee_rate", fee_rate)?.units();
+    if !units.is_multiple_of(PARSED_PER_SAT_KVB) {
+        let message = "Invalid amount: fee_rate is in sat/vB, with up to 3 decimals";
+        return Err(RpcError::new(code::TYPE_ERROR, message));
+    }
+    Ok(units / PARSED_PER_SAT_KVB)
+}
+
+/// Validates a confirmation target and clamps it to the estimator's horizon.
+///
+/// # Errors
+/// -8 if the target is out of range.
+pub(crate) fn conf_target(asked: Option<u64>) -> Result<u32, RpcError> {
+    let blocks = asked.and_then(|blocks| u32::try_from(blocks).ok());
+    match blocks.filter(|blocks| (1..=MAX_CONF_TARGET).contains(blocks)) {
+        Some(blocks) => Ok(blocks.min(MAX_TARGET)),
+        None => Err(RpcError::invalid_parameter(
+            "Invalid conf_target, must be between 1 and 1008",
+        )),
+    }
+}
+
+/// Rejects an unknown `estimate_mode`.
+pub(crate) fn check_estimate_mode(mode: Option<&Value>) -> Result<(), RpcError> {
+    const MODES: [&str; 3] = ["unset", "economical", "conservative"];
+    let is_known = |mode: &str| MODES.contains(&mode.to_lowercase().as_str());
+    match mode.filter(|mode| !mode.is_null()) {
+        Some(mode) if !mode.as_str().is_some_and(is_known) => Err(RpcError::invalid_parameter(
+            "Invalid estimate_mode parameter, must be one of: \"unset\", \"economical\", \"conservative\"",
+        )),
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn getindexinfo(call: &Call<'_>) -> RpcResult {
+    let height = call.context.reader().tip().height;
+    let wanted = call.args.text("index_name").filter(|name| !name.is_empty());
+    let names = ["txindex", "txospenderindex", "addressindex"].into_iter();
+    let found = names.filter(|name| wanted.is_none_or(|wanted| wanted == *name));
+    let state = json!({ "synced": true, "best_block_height": height });
+    let rendered: Map<String, Value> = found.map(|name| (name.to_owned(), state.clone())).collect();
+    Ok(Value::Object(rendered))
+}
+
+fn setmocktime(call: &Call<'_>) -> RpcResult {
+    let time: i64 = call.args.required_integer("timestamp")?;
+    let Some(clock) = &call.context.mock_time else {
+        let message = "setmocktime is for regression testing (--chain regtest) only";
+        return Err(RpcError::new(code::MISC_ERROR, message));
+    };
+    let latest = u32::MAX;
+    let time = u32::try_from(time).map_err(|_| {
+        RpcError::invalid_parameter(format!(
+            "Mocktime must be in the range [0, {latest}], not {time}."
+        ))
+    })?;
+    clock.set(time.into());
+    Ok(Value::Null)
+}
+
+fn validateaddress(call: &Call<'_>) -> RpcResult {
+    let text = call.args.required_text("address")?;
+    Ok(
+        match Address::parse(text, call.context.spec().address_version) {
+            Ok(address) => json!({
+                "isvalid": true,
+                "address": address.to_string(),
+                "scriptPubKey": hex::encode(Script::p2pkh(&address.pubkey_hash()).as_bytes()),
+                "isscript": false,
+                "iswitness": false,
+            }),
+            Err(error) => json!({
+                "isvalid": false,
+                "error_locations": [],
+                "error": error.to_string(),
+            }),
+        },
+    )
+}

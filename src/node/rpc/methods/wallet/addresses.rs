@@ -1,0 +1,424 @@
+//! Address and label methods.
+
+use std::collections::{BTreeSet, HashSet};
+
+use quarry_core::keys::Address;
+use quarry_core::primitives::{Amount, PubkeyHash, Script};
+use serde_json::{Map, Value, json};
+
+use super::descriptors::put_descriptor;
+use crate::IS_FOR_TESTS;
+use crate::rpc::context::RpcContext;
+use crate::rpc::error::{RpcError, code, db_read, truncated};
+use crate::rpc::json::amount::amount;
+use crate::rpc::methods::consistent_read::read_consistent;
+use crate::rpc::results::{DecimalAmount, GetAddressBalance};
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::wallet::{
+    self, AddressCoins, BalanceContext, Balances, OwnedAddress, TxStore, Wallet, check_label,
+};
+use crate::wallet_service::OpenWallet;
+use crate::wallet_service::addresses::{groupings, labelled};
+
+/// The wildcard label, which cannot be assigned to an address.
+const ANY_LABEL: &str = "*";
+
+pub(crate) const GETADDRESSBALANCE: Method = Method {
+    name: "getaddressbalance",
+    params: &[required(
+        "address",
+        Kind::Text,
+        "Any address on this network",
+    )],
+    description: "Quarry: returns the balance of any address. `balance` is the confirmed total; `pending` and `being_spent` are the amounts that mempool transactions add and spend; `transactions` counts the confirmed transactions that involve the address.",
+    result: "{\"address\": \"str\", \"balance\": n, \"spendable\": n, \"immature\": n, \"pending\": n, \"being_spent\": n, \"transactions\": n} (object)",
+    run: getaddressbalance,
+};
+
+pub(crate) const GETNEWADDRESS: Method = Method {
+    name: "getnewaddress",
+    params: &[
+        optional(
+            "label",
+            Kind::Text,
+            "The label for the address (default: empty)",
+        ),
+        optional(
+            "address_type",
+            Kind::Text,
+            "Must be \"legacy\", the only address type on this chain",
+        ),
+    ],
+    description: "Returns a new address for receiving payments.",
+    result: "\"str\" (string) the address",
+    run: getnewaddress,
+};
+
+pub(crate) const GETRAWCHANGEADDRESS: Method = Method {
+    name: "getrawchangeaddress",
+    params: &[optional(
+        "address_type",
+        Kind::Text,
+        "Must be \"legacy\", the only address type on this chain",
+    )],
+    description: "Returns a new change address, for use with raw transactions.",
+    result: "\"str\" (string) the address",
+    run: getrawchangeaddress,
+};
+
+pub(crate) const LISTADDRESSES: Method = Method {
+    name: "listaddresses",
+    params: &[optional(
+        "include_change",
+        Kind::Boolean,
+        "Include change addresses (default: false)",
+    )],
+    description: "Quarry: lists the wallet's addresses on this network, in order of creation.",
+    result: "[\"str\", ...] (array)",
+    run: listaddresses,
+};
+
+pub(crate) const GETADDRESSINFO: Method = Method {
+    name: "getaddressinfo",
+    params: &[required(
+        "address",
+        Kind::Text,
+        "Any address on this network",
+    )],
+    description: "Returns the wallet's information about an address.",
+    result: "{\"address\": \"str\", \"scriptPubKey\": \"hex\", \"ismine\": true|false, \"solvable\": true|false, \"desc\"?: \"str\", \"parent_desc\"?: \"str\", \"iswatchonly\": false, \"isscript\": false, \"iswitness\": false, \"pubkey\"?: \"hex\", \"iscompressed\"?: true, \"ischange\": true|false, \"timestamp\"?: n, \"hdkeypath\"?: \"str\", \"hdmasterfingerprint\"?: \"hex\", \"labels\": [\"str\", ...]} (object)",
+    run: getaddressinfo,
+};
+
+pub(crate) const SETLABEL: Method = Method {
+    name: "setlabel",
+    params: &[
+        required(
+            "address",
+            Kind::Text,
+            "The address, which need not belong to the wallet",
+        ),
+        required("label", Kind::Text, "The label"),
+    ],
+    description: "Sets the label of an address.",
+    result: "null",
+    run: setlabel,
+};
+
+pub(crate) const LISTLABELS: Method = Method {
+    name: "listlabels",
+    params: &[optional(
+        "purpose",
+        Kind::Text,
+        "\"receive\" for labels of wallet addresses, \"send\" for labels of other addresses (default: both)",
+    )],
+    description: "Lists all labels.",
+    result: "[\"str\", ...] (array)",
+    run: listlabels,
+};
+
+pub(crate) const GETADDRESSESBYLABEL: Method = Method {
+    name: "getaddressesbylabel",
+    params: &[required("label", Kind::Text, "The label")],
+    description: "Returns the addresses that have the given label.",
+    result: "{\"<address>\": {\"purpose\": \"str\"}, ...} (object)",
+    run: getaddressesbylabel,
+};
+
+pub(crate) const LISTADDRESSGROUPINGS: Method = Method {
+    name: "listaddressgroupings",
+    params: &[],
+    description: "Lists groups of wallet addresses whose common ownership is public, because they were used together as inputs or change.",
+    result: "[[[*, ...], ...], ...] (array) groups of [address, amount, label]",
+    run: listaddressgroupings,
+};
+
+fn getaddressbalance(call: &Call<'_>) -> RpcResult {
+    let address = call
+        .args
+        .required_address("address", call.context.spec().address_version)?;
+    let (transactions, (balance, sums)) = address_balance(call.context, address)?;
+    Ok(json!(GetAddressBalance {
+        address: call.context.address(address),
+        balance: DecimalAmount(balance),
+        spendable: DecimalAmount(sums.spendable),
+        immature: DecimalAmount(sums.immature),
+        pending: DecimalAmount(sums.pending),
+        being_spent: DecimalAmount(sums.being_spent),
+        transactions,
+    }))
+}
+
+fn check_type(call: &Call<'_>) -> Result<(), RpcError> {
+    match call.args.text("address_type") {
+        Some(kind) if kind != "legacy" => {
+            let kind: String = kind.chars().take(40).collect();
+            Err(RpcError::not_found(format!(
+                "Unknown address type '{kind}'; only \"legacy\" is supported"
+            )))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// The validated `label` argument, empty if omitted. Call this before modifying the wallet.
+pub(crate) fn label<'a>(call: &'a Call<'_>) -> Result<&'a str, RpcError> {
+    checked_label(call.args.text("label").unwrap_or_default())
+}
+
+/// Validates a label.
+pub(crate) fn checked_label(label: &str) -> Result<&str, RpcError> {
+    if label == ANY_LABEL {
+        return Err(RpcError::new(
+            code::WALLET_INVALID_LABEL_NAME,
+            "Invalid label name",
+        ));
+    }
+    check_label(label)?;
+    Ok(label)
+}
+
+fn getnewaddress(call: &Call<'_>) -> RpcResult {
+    let label = label(call)?;
+    check_type(call)?;
+    let coin_type = call.context.spec().coin_type;
+    // Sync first, so that an address already used by another copy of the wallet is skipped.
+    let hash = call.wallet()?.with_synced(|open| {
+        let hash = open.wallet.new_address(coin_type)?;
+        if !label.is_empty() {
+            open.wallet.set_label(&[hash], label)?;
+        }
+        Ok(hash)
+    })?;
+    Ok(json!(call.context.address(hash)))
+}
+
+fn getrawchangeaddress(call: &Call<'_>) -> RpcResult {
+    check_type(call)?;
+    let coin_type = call.context.spec().coin_type;
+    let new = |open: &mut OpenWallet<'_>| Ok(open.wallet.new_change_address(coin_type)?);
+    let hash = call.wallet()?.with_synced(new)?;
+    Ok(json!(call.context.address(hash)))
+}
+
+fn listaddresses(call: &Call<'_>) -> RpcResult {
+    let with_change = call.args.boolean("include_change").unwrap_or(false);
+    let coin_type = call.context.spec().coin_type;
+    let wallet = call.wallet()?;
+    let addresses = wallet.with_keys(|wallet| Ok(wallet.addresses(coin_type)))?;
+    let rendered = addresses
+        .iter()
+        .filter(|address| with_change || !address.is_change());
+    Ok(rendered
+        .map(|address| json!(call.context.address(address.hash)))
+        .collect())
+}
+
+fn getaddressinfo(call: &Call<'_>) -> RpcResult {
+    let spec = call.context.spec();
+    let hash = call
+        .args
+        .required_address("address", spec.address_version)?;
+    call.wallet()?.with_keys(|wallet| {
+        let owned = wallet.address(spec.coin_type, &hash);
+        let mut fields = Map::new();
+        let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
+        put("address", json!(call.context.address(hash)));
+        let script = Script::p2pkh(&hash);
+        put("scriptPubKey", json!(hex::encode(script.as_bytes())));
+        put("ismine", json!(owned.is_some()));
+        let descriptor = wallet.descriptor_of(&hash).filter(|_| owned.is_some());
+        let is_solvable = descriptor
+            .as_ref()
+            .is_some_and(|(one, _)| one.is_solvable());
+        put("solvable", json!(is_solvable));
+        put("iswatchonly", json!(false));
+        put("isscript", json!(false));
+        put("iswitness", json!(false));
+        if let Some((descriptor, index)) = &descriptor {
+            put_descriptor(&mut fields, call, descriptor, *index);
+            put_key(&mut fields, wallet, &hash);
+        }
+        let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
+        // As in Bitcoin Core, a labelled address is assumed to have been shared and is not change.
+        let is_change = owned.as_ref().is_some_and(OwnedAddress::is_change);
+        let is_change = is_change && wallet.label(&hash).is_none();
+        put("ischange", json!(is_change));
+        if let Some(owned) = &owned {
+            put("timestamp", json!(owned.created));
+        }
+        let is_listed = owned.as_ref().is_some_and(|owned| !owned.is_change());
+        let label = wallet.label(&hash).or(is_listed.then_some(""));
+        put("labels", label.into_iter().collect());
+        Ok(Value::Object(fields))
+    })
+}
+
+fn put_key(fields: &mut Map<String, Value>, wallet: &Wallet, hash: &PubkeyHash) {
+    let Some(key) = wallet.public_key(hash) else {
+        return;
+    };
+    let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
+    put("pubkey", json!(hex::encode(key.public.to_bytes())));
+    put("iscompressed", json!(true));
+    let path = key.origin.path_text();
+    if !path.is_empty() {
+        put("hdkeypath", json!(format!("m/{path}")));
+        put(
+            "hdmasterfingerprint",
+            json!(hex::encode(key.origin.fingerprint)),
+        );
+    }
+}
+
+fn setlabel(call: &Call<'_>) -> RpcResult {
+    let hash = address_of(call, call.args.required_text("address")?)?;
+    let label = label(call)?;
+    let wallet = call.wallet()?;
+    wallet.with_keys(|wallet| Ok(wallet.set_label(&[hash], label)?))?;
+    Ok(Value::Null)
+}
+
+const fn purpose(is_own: bool) -> &'static str {
+    if is_own { "receive" } else { "send" }
+}
+
+fn listlabels(call: &Call<'_>) -> RpcResult {
+    let wanted = call.args.text("purpose").filter(|text| !text.is_empty());
+    if wanted.is_some_and(|wanted| !["send", "receive", "refund"].contains(&wanted)) {
+        return Err(RpcError::invalid_parameter(
+            "Invalid 'purpose' argument, must be a known purpose string, typically 'send', or 'receive'.",
+        ));
+    }
+    let coin_type = call.context.spec().coin_type;
+    let wallet = call.wallet()?;
+    let labelled = wallet.with_keys(|wallet| Ok(labelled(wallet, coin_type)))?;
+    let labels: BTreeSet<String> = labelled
+        .into_values()
+        .filter(|(_, is_own)| wanted.is_none_or(|wanted| wanted == purpose(*is_own)))
+        .map(|(label, _)| label)
+        .collect();
+    Ok(json!(labels))
+}
+
+fn getaddressesbylabel(call: &Call<'_>) -> RpcResult {
+    let wanted = call.args.required_text("label")?;
+    let coin_type = call.context.spec().coin_type;
+    let wallet = call.wallet()?;
+    let labelled = wallet.with_keys(|wallet| Ok(labelled(wallet, coin_type)))?;
+    let found: Map<String, Value> = labelled
+        .into_iter()
+        .filter(|(_, (label, _))| label == wanted)
+        .map(|(hash, (_, is_own))| {
+            let fields = json!({ "purpose": purpose(is_own) });
+            (call.context.address(hash), fields)
+        })
+        .collect();
+    if found.is_empty() {
+        let wanted = truncated(wanted);
+        let message = format!("No addresses with label {wanted}");
+        return Err(RpcError::new(code::WALLET_INVALID_LABEL_NAME, message));
+    }
+    Ok(Value::Object(found))
+}
+
+fn listaddressgroupings(call: &Call<'_>) -> RpcResult {
+    let coin_type = call.context.spec().coin_type;
+    call.wallet()?.with_synced(|open| {
+        let labels = labelled(open.wallet, coin_type);
+        let entry = |(hash, balance): (PubkeyHash, Amount)| {
+            let mut fields = vec![json!(call.context.address(hash)), amount(balance)];
+            fields.extend(labels.get(&hash).map(|(label, _)| json!(label)));
+            Value::Array(fields)
+        };
+        let groups = groupings(open).into_iter();
+        Ok(groups
+            .map(|group| Value::Array(group.into_iter().map(entry).collect()))
+            .collect())
+    })
+}
+
+/// Parses an array of addresses.
+pub(crate) fn hashes(call: &Call<'_>, list: &[Value]) -> Result<Vec<PubkeyHash>, RpcError> {
+    let version = call.context.spec().address_version;
+    let read = |value: &Value| {
+        let text = value
+            .as_str()
+            .ok_or_else(|| RpcError::new(code::TYPE_ERROR, "addresses must be strings"))?;
+        let address = Address::parse(text, version);
+        address
+            .map(|address| address.pubkey_hash())
+            .map_err(|error| RpcError::invalid_address(text, &error))
+    };
+    list.iter().map(read).collect()
+}
+
+/// Collects addresses into a set, rejecting duplicates.
+pub(crate) fn unique(
+    call: &Call<'_>,
+    all: impl IntoIterator<Item = PubkeyHash>,
+) -> Result<HashSet<PubkeyHash>, RpcError> {
+    let mut seen = HashSet::new();
+    match all.into_iter().find(|hash| !seen.insert(*hash)) {
+        None => Ok(seen),
+        Some(twice) => {
+            let address = call.context.address(twice);
+            let message = format!("Invalid parameter, duplicated address: {address}");
+            Err(RpcError::invalid_parameter(message))
+        }
+    }
+}
+
+/// Parses a recipient address.
+pub(crate) fn address_of(call: &Call<'_>, text: &str) -> Result<PubkeyHash, RpcError> {
+    if text == "data" {
+        return Err(RpcError::invalid_parameter(
+            "data outputs are not supported on this chain",
+        ));
+    }
+    let address = Address::parse(text, call.context.spec().address_version);
+    address
+        .map(|address| address.pubkey_hash())
+        .map_err(|error| RpcError::invalid_address(text, &error))
+}
+
+/// Transactions from which on an address's balance is taken from a loaded wallet that has it.
+/// Reading fewer from the chain is as fast, and waits for no wallet.
+const MANY_TRANSACTIONS: usize = if IS_FOR_TESTS { 100 } else { 2_000 };
+
+/// The number of transactions and the balances of any address, read at one tip unless blocks arrive
+/// faster than the read. The mempool is read first, so a transaction mined in between counts once,
+/// as confirmed.
+fn address_balance(
+    context: &RpcContext,
+    address: PubkeyHash,
+) -> Result<(usize, (Amount, Balances)), RpcError> {
+    let reader = context.reader();
+    let is_large = reader
+        .each_history_since(&address, 0)
+        .nth(MANY_TRANSACTIONS)
+        .is_some();
+    let read = || {
+        let pending = context.mempool.address_transactions_blocking(address);
+        let involved = AddressCoins::involved(&pending);
+        let query = |store: &TxStore| store.address_coins(address, &involved);
+        if is_large
+            && let Some((count, coins)) = context
+                .wallet
+                .find_in_stores(&context.wallet_context(), query)
+        {
+            return Ok((count, coins.balances(&pending)?));
+        }
+        let at = BalanceContext {
+            tip_height: db_read(reader.coin_stats())?.height,
+            coinbase_maturity: wallet::coinbase_confirmations(context.spec()),
+        };
+        let coins = AddressCoins::read(at, address, reader.each_address_coin(&address), &involved);
+        Ok((
+            db_read(reader.history_len(&address))?,
+            db_read(coins)?.balances(&pending)?,
+        ))
+    };
+    // UTXO statistics are written atomically with the coins; the tip is published later.
+    Ok(read_consistent(|| db_read(reader.coin_stats()), read)?.0)
+}

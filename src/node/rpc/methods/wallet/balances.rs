@@ -1,0 +1,134 @@
+//! Balances and coin locking.
+
+use quarry_core::primitives::{Amount, OutPoint};
+use serde_json::json;
+
+use super::descriptors::outpoints;
+use super::options::{AVOID_REUSE, INCLUDE_WATCHONLY, check_avoid_reuse};
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::json::amount::amount;
+use crate::rpc::results::{BlockId, DecimalAmount, GetBalances, WalletBalances};
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+
+pub(crate) const MIN_CONFIRMATIONS: Param = optional(
+    "minconf",
+    Kind::Integer,
+    "Only include amounts with at least this many confirmations (default: 1)",
+);
+pub(crate) const GETBALANCE: Method = Method {
+    name: "getbalance",
+    params: &[
+        optional("dummy", Kind::Text, "Must be \"*\" or omitted"),
+        optional(
+            "minconf",
+            Kind::Integer,
+            "Only include coins with at least this many confirmations (default: 0)",
+        ),
+        INCLUDE_WATCHONLY,
+        AVOID_REUSE,
+    ],
+    description: "Returns the spendable balance: mature coins plus the wallet's own unconfirmed change.",
+    result: "n (numeric) the amount in coins",
+    run: getbalance,
+};
+
+pub(crate) const GETBALANCES: Method = Method {
+    name: "getbalances",
+    params: &[],
+    description: "Returns the wallet's trusted, untrusted pending and immature balances. They \
+        already omit the coins that wallet transactions outside the mempool spend, so the \
+        correction `nonmempool` is 0.",
+    result: "{\"mine\": {\"trusted\": n, \"untrusted_pending\": n, \"immature\": n, \
+        \"nonmempool\": n}, \"lastprocessedblock\": {\"hash\": \"hex\", \"height\": n}} \
+        (object)",
+    run: getbalances,
+};
+
+pub(crate) const LOCKUNSPENT: Method = Method {
+    name: "lockunspent",
+    params: &[
+        required(
+            "unlock",
+            Kind::Boolean,
+            "true to unlock the outputs, false to lock them",
+        ),
+        optional(
+            "transactions",
+            Kind::List,
+            "The outputs, each as {\"txid\": \"hex\", \"vout\": n} (default when unlocking: all)",
+        ),
+        optional(
+            "persistent",
+            Kind::Boolean,
+            "Store the lock in the wallet file so that it survives a restart. Unlocking always \
+             removes a stored lock",
+        )
+        .with_default("false"),
+    ],
+    description: "Locks or unlocks unspent outputs. Locked outputs are excluded from automatic \
+        coin selection.",
+    result: "true (boolean)",
+    run: lockunspent,
+};
+
+pub(crate) const LISTLOCKUNSPENT: Method = Method {
+    name: "listlockunspent",
+    params: &[],
+    description: "Lists the outputs locked with lockunspent.",
+    result: "[{\"txid\": \"hex\", \"vout\": n}, ...] (array)",
+    run: listlockunspent,
+};
+
+fn getbalance(call: &Call<'_>) -> RpcResult {
+    if call.args.text("dummy").is_some_and(|dummy| dummy != "*") {
+        return Err(RpcError::new(
+            code::METHOD_DEPRECATED,
+            "dummy first argument must be excluded or set to \"*\".",
+        ));
+    }
+    check_avoid_reuse(call)?;
+    let minimum: i64 = call.args.integer("minconf")?.unwrap_or(0);
+    call.wallet()?.with_synced(|open| {
+        if minimum <= 0 {
+            return Ok(amount(open.tx_store.balances().trusted));
+        }
+        let minimum = u32::try_from(minimum).unwrap_or(u32::MAX);
+        Ok(amount(open.tx_store.spendable(minimum)))
+    })
+}
+
+fn getbalances(call: &Call<'_>) -> RpcResult {
+    call.wallet()?.with_synced(|open| {
+        let sums = open.tx_store.balances();
+        let (hash, height) = open.tx_store.tip();
+        Ok(json!(GetBalances {
+            mine: WalletBalances {
+                trusted: DecimalAmount(sums.trusted),
+                untrusted_pending: DecimalAmount(sums.pending),
+                immature: DecimalAmount(sums.immature),
+                // Bitcoin Core counts the coins that inactive transactions spend in the balances
+                // above, and subtracts them here. Released clients rely on their being omitted.
+                nonmempool: Some(DecimalAmount(Amount::ZERO)),
+            },
+            lastprocessedblock: BlockId { hash, height },
+        }))
+    })
+}
+
+fn lockunspent(call: &Call<'_>) -> RpcResult {
+    let unlock = call.args.boolean("unlock").unwrap_or(false);
+    let points = call.args.list("transactions").map(outpoints).transpose()?;
+    let persistent = call.args.boolean("persistent").unwrap_or(false);
+    let chain = call.context.spec().chain_id();
+    call.wallet()?.with_synced(|open| {
+        open.set_coin_locks(chain, points, unlock, persistent)?;
+        Ok(json!(true))
+    })
+}
+
+fn listlockunspent(call: &Call<'_>) -> RpcResult {
+    call.wallet()?.with_synced(|open| {
+        let show = |point: &OutPoint| json!({ "txid": point.txid, "vout": point.vout });
+        Ok(open.locked_coins.iter().map(show).collect())
+    })
+}

@@ -1,0 +1,189 @@
+//! Fee bumping methods: replace-by-fee and child-pays-for-parent.
+
+use quarry_core::primitives::{Amount, Txid};
+use serde_json::{Value, json};
+
+use super::fees;
+use super::fees::{FEES, FeeReason, OLD_CONF_TARGET};
+use super::psbt::fill;
+use super::send::recipients;
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::json::amount::amount;
+use crate::rpc::json::raw_transaction::REPLACEABLE;
+use crate::rpc::methods::raw_transactions::psbt::{PSBT_VERSION, psbt_version};
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::{PreparedTransaction, Psbt};
+use crate::wallet_service::fee_bump::{BumpRate, BumpRequest};
+use crate::wallet_service::{OpenWallet, fee_bump, spend};
+
+const TXID: Param = required(
+    "txid",
+    Kind::Text,
+    "The id of an unconfirmed wallet transaction",
+);
+const OPTIONS: Param = optional("options", Kind::Object, "Fee and output options");
+const REPLACEMENT: &[Param] = &[
+    OLD_CONF_TARGET,
+    REPLACEABLE,
+    optional(
+        "outputs",
+        Kind::ListOrObject,
+        "New outputs that replace the original ones, as [{\"address\": n}, ...] or \
+         {\"address\": n, ...}",
+    ),
+    optional(
+        "original_change_index",
+        Kind::Integer,
+        "The 0-based index of the output that pays the increase (default: the output to a \
+         change address, or back to an address that is spent from)",
+    ),
+];
+
+pub(crate) const BUMPFEE: Method = Method {
+    name: "bumpfee",
+    params: &[TXID, OPTIONS.with_options(&[FEES, REPLACEMENT])],
+    description: "Replaces an unconfirmed transaction with one that pays a higher fee. The fee \
+        comes from the change, and inputs are added if necessary.",
+    result: "{\"txid\": \"hex\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
+    run: bumpfee,
+};
+
+pub(crate) const PSBTBUMPFEE: Method = Method {
+    name: "psbtbumpfee",
+    params: &[
+        TXID,
+        OPTIONS.with_options(&[FEES, REPLACEMENT, &[PSBT_VERSION]]),
+    ],
+    description: "Like bumpfee, but returns the replacement as an unsigned PSBT. Its inputs may \
+        belong to others.",
+    result: "{\"psbt\": \"str\", \"origfee\": n, \"fee\": n, \"errors\": [...]} (object)",
+    run: psbtbumpfee,
+};
+
+pub(crate) const BUMPFEEBYCHILD: Method = Method {
+    name: "bumpfeebychild",
+    params: &[
+        required(
+            "txid",
+            Kind::Text,
+            "The id of a sent or received mempool transaction with an unspent output to the wallet",
+        ),
+        required(
+            "fee_rate",
+            Kind::Amount,
+            "The target fee rate of parent and child together, in sat/vB",
+        ),
+    ],
+    description: "Quarry: bumps a transaction's fee by child-pays-for-parent, spending its \
+        wallet outputs back to the wallet. Use it for incoming transactions, or when a \
+        replacement is not wanted.",
+    result: "{\"txid\": \"hex\", \"fee\": n} (object)",
+    run: bumpfeebychild,
+};
+
+fn bumpfee(call: &Call<'_>) -> RpcResult {
+    let txid = call.args.required_txid("txid")?;
+    call.wallet()?.with_synced(|open| {
+        if !open.wallet.has_private_keys() {
+            return Err(RpcError::new(
+                code::WALLET_ERROR,
+                "bumpfee is not available with wallets that have private keys disabled. Use \
+                 psbtbumpfee instead.",
+            ));
+        }
+        let request = bump_request(call)?;
+        spend::check_unlocked(open)?;
+        let (old, prepared) = replacement(call, open, &txid, &request)?;
+        let metadata = fee_bump::replacement_metadata(&call.wallet_context(), open, txid);
+        let signed = spend::send(&call.wallet_context(), open, prepared, metadata)?;
+        Ok(json!({
+            "txid": signed.txid,
+            "origfee": amount(old),
+            "fee": amount(signed.fee),
+            "errors": [],
+        }))
+    })
+}
+
+fn psbtbumpfee(call: &Call<'_>) -> RpcResult {
+    let txid = call.args.required_txid("txid")?;
+    let version = psbt_version(call.args.options("options")?)?;
+    let request = BumpRequest {
+        allows_foreign_inputs: true,
+        ..bump_request(call)?
+    };
+    call.wallet()?.with_synced(|open| {
+        let (old, prepared) = replacement(call, open, &txid, &request)?;
+        let mut psbt = Psbt::of_version(&prepared.tx, version)?;
+        fill(call, open, &mut psbt, true)?;
+        Ok(json!({
+            "psbt": psbt.to_text(),
+            "origfee": amount(old),
+            "fee": amount(prepared.fee),
+            "errors": [],
+        }))
+    })
+}
+
+fn bumpfeebychild(call: &Call<'_>) -> RpcResult {
+    let txid = call.args.required_txid("txid")?;
+    let asked = call.args.any("fee_rate").unwrap_or(&Value::Null);
+    let rate = fees::per_byte(asked)?;
+    call.wallet()?.with_synced(|open| {
+        spend::check_unlocked(open)?;
+        let max_fee = call.context.wallet.max_tx_fee();
+        let signed = fee_bump::send_child(&call.wallet_context(), open, txid, rate, max_fee)?;
+        Ok(json!({ "txid": signed.txid, "fee": amount(signed.fee) }))
+    })
+}
+
+/// Reads the options of `bumpfee`.
+fn bump_request(call: &Call<'_>) -> Result<BumpRequest, RpcError> {
+    let options = call.args.options("options")?;
+    let rate = match fees::requested_rate(call, Some(options))? {
+        (rate, FeeReason::Explicit) => BumpRate::Exactly(rate),
+        (rate, _) => BumpRate::AtLeast(rate),
+    };
+    let outputs = options.any("outputs").map(|it| recipients(call, it));
+    let outputs = outputs.transpose()?;
+    if outputs.as_ref().is_some_and(Vec::is_empty) {
+        return Err(RpcError::invalid_parameter(
+            "Invalid parameter, output argument cannot be an empty array",
+        ));
+    }
+    let index = options.integer::<i128>("original_change_index")?;
+    let change_index = index.map(usize::try_from).transpose();
+    let change_index =
+        change_index.map_err(|_| RpcError::new(code::MISC_ERROR, "JSON integer out of range"))?;
+    if outputs.is_some() && change_index.is_some() {
+        return Err(RpcError::invalid_parameter(
+            "The options 'outputs' and 'original_change_index' are incompatible. You can only \
+             either specify a new set of outputs, or designate a change output to be recycled.",
+        ));
+    }
+    Ok(BumpRequest {
+        rate,
+        outputs,
+        change_index,
+        replaceable: options.boolean(REPLACEABLE.name).unwrap_or(true),
+        allows_foreign_inputs: false,
+        max_fee: call.context.wallet.max_tx_fee(),
+    })
+}
+
+/// Builds the replacement. Also returns the original fee.
+fn replacement(
+    call: &Call<'_>,
+    open: &mut OpenWallet<'_>,
+    txid: &Txid,
+    request: &BumpRequest,
+) -> Result<(Amount, PreparedTransaction), RpcError> {
+    fee_bump::prepare_replacement(&call.wallet_context(), open, txid, request).map_err(|error| {
+        if !error.is_creation_failure() {
+            return error.into();
+        }
+        let cause = RpcError::from(error).message;
+        let message = format!("Unable to create transaction. {cause}");
+        RpcError::new(code::WALLET_ERROR, message)
+    })
+}

@@ -1,0 +1,130 @@
+//! Fee rate arguments: an explicit rate, a confirmation target, or the mempool minimum.
+
+use quarry_core::primitives::Amount;
+use serde_json::Value;
+
+use crate::rpc::error::RpcError;
+use crate::rpc::methods::util::{ESTIMATE_MODE, check_estimate_mode, conf_target, sat_per_kvb};
+use crate::rpc::schema::arguments::{Arguments, amount_of};
+use crate::rpc::schema::method::{Call, Kind, Param, optional};
+use crate::wallet::FeeRate;
+
+/// The fee options. Most methods also accept them as top-level parameters.
+pub(crate) const FEES: &[Param] = &[FEE_RATE, CONF_TARGET, ESTIMATE_MODE];
+pub(crate) const FEE_RATE: Param = optional(
+    "fee_rate",
+    Kind::Amount,
+    "The fee rate in sat/vB, with up to 3 decimals (default: the mempool minimum, usually 0)",
+);
+pub(crate) const CONF_TARGET: Param = optional(
+    "conf_target",
+    Kind::Integer,
+    "Estimate the fee rate for confirmation within this many blocks",
+);
+
+/// The former name of `conf_target` in `bumpfee`.
+pub(crate) const OLD_CONF_TARGET: Param =
+    optional("confTarget", Kind::Integer, "Deprecated: use conf_target");
+
+/// The alternative fee option of `fundrawtransaction`, in coins/kvB.
+pub(crate) const FEE_PER_KILOBYTE: &[Param] = &[optional(
+    "feeRate",
+    Kind::Amount,
+    "The fee rate in coins/kvB, as an alternative to fee_rate",
+)];
+
+/// Where a fee rate came from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FeeReason {
+    Explicit,
+    Estimate,
+    MempoolMinimum,
+    /// The default of zero: no estimate was requested, or none is available.
+    Fallback,
+}
+
+impl FeeReason {
+    /// The name in `fee_reason` (Bitcoin Core, `StringForFeeReason`).
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Explicit => "None",
+            Self::Estimate => "Target 85% Threshold",
+            Self::MempoolMinimum => "Mempool Min Fee",
+            Self::Fallback => "Fallback fee",
+        }
+    }
+}
+
+/// The fee rate requested by the call's arguments or options.
+pub(crate) fn requested_rate(
+    call: &Call<'_>,
+    options: Option<&Arguments<'_>>,
+) -> Result<(FeeRate, FeeReason), RpcError> {
+    let value = |name| {
+        let within = options.and_then(|options| options.any(name));
+        match (call.args.any(name), within) {
+            (Some(_), Some(_)) => Err(RpcError::invalid_parameter(format!(
+                "Pass {name} either as an argument or in the options object, but not both"
+            ))),
+            (outside, within) => Ok(outside.or(within)),
+        }
+    };
+    let (target, mode) = (value("conf_target")?, value("estimate_mode")?);
+    let old_target = value(OLD_CONF_TARGET.name)?;
+    if target.is_some() && old_target.is_some() {
+        return Err(RpcError::invalid_parameter(
+            "confTarget and conf_target options should not both be set. Use conf_target (confTarget is deprecated).",
+        ));
+    }
+    let target = target.or(old_target);
+    let (name, rate) = match (value("fee_rate")?, value("feeRate")?) {
+        (Some(_), Some(_)) => {
+            return Err(RpcError::invalid_parameter(
+                "Cannot specify both fee_rate (sat/vB) and feeRate (BTC/kvB)",
+            ));
+        }
+        (Some(rate), None) => ("fee_rate", per_byte(rate)),
+        (None, Some(rate)) => {
+            let rate = amount_of("feeRate", rate).map(Amount::units);
+            ("feeRate", rate.map(FeeRate::per_kilobyte))
+        }
+        (None, None) => {
+            check_estimate_mode(mode)?;
+            return automatic_rate(call, target);
+        }
+    };
+    if target.is_some() {
+        return Err(RpcError::invalid_parameter(format!(
+            "Cannot specify both conf_target and {name}. Please provide either a confirmation target in blocks for automatic fee estimation, or an explicit fee rate."
+        )));
+    }
+    let mode = mode.and_then(Value::as_str);
+    if mode.is_some_and(|mode| !mode.eq_ignore_ascii_case("unset")) {
+        let message = format!("Cannot specify both estimate_mode and {name}");
+        return Err(RpcError::invalid_parameter(message));
+    }
+    Ok((rate?, FeeReason::Explicit))
+}
+
+/// The estimate for `target`, but at least the mempool's minimum, which rises when it is full.
+fn automatic_rate(
+    call: &Call<'_>,
+    target: Option<&Value>,
+) -> Result<(FeeRate, FeeReason), RpcError> {
+    let (mempool, block_size) = (&call.context.mempool, call.context.spec().max_block_size);
+    let blocks = target.map(|it| conf_target(it.as_u64())).transpose()?;
+    let estimate = blocks.and_then(|blocks| mempool.estimate_fee_blocking(blocks, block_size));
+    let info = mempool.info_blocking();
+    let minimum = info.map_or(0, |info| info.min_fee_rate.max(info.min_relay_fee));
+    let (rate, reason) = match estimate {
+        Some(estimate) if estimate.rate >= minimum => (estimate.rate, FeeReason::Estimate),
+        None if minimum == 0 => (0, FeeReason::Fallback),
+        Some(_) | None => (minimum, FeeReason::MempoolMinimum),
+    };
+    Ok((FeeRate::per_kilobyte(rate), reason))
+}
+
+/// Parses a fee rate in sat/vB with up to 3 decimals.
+pub(crate) fn per_byte(value: &Value) -> Result<FeeRate, RpcError> {
+    sat_per_kvb(value).map(FeeRate::per_kilobyte)
+}

@@ -1,0 +1,465 @@
+//! Wallet transaction history.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+
+use quarry_core::primitives::{
+    BlockHash, ChainId, Encode, PubkeyHash, SEQUENCE_FINAL, Transaction,
+};
+use serde_json::{Map, Value, json};
+
+use super::options::INCLUDE_WATCHONLY;
+use crate::rpc::error::{RpcError, code, db_read};
+use crate::rpc::json::amount::{amount, signed_amount};
+use crate::rpc::json::core_types;
+use crate::rpc::json::core_types::TxView;
+use crate::rpc::schema::method::{
+    Call, Kind, Method, RpcResult, join_with_commas, optional, required, wrap_in_place,
+};
+use crate::wallet::{Payee, Source, TxStatus, WalletTx};
+use crate::wallet_service::{OpenWallet, abandon, wallet_transaction};
+
+/// The wildcard that matches every label.
+const ANY_LABEL: &str = "*";
+
+pub(crate) const LISTTRANSACTIONS: Method = Method {
+    name: "listtransactions",
+    params: &[
+        optional(
+            "label",
+            Kind::Text,
+            "Only list incoming transactions with this label, or \"*\" for all (default)",
+        )
+        .with_alias("dummy"),
+        optional(
+            "count",
+            Kind::Integer,
+            "The number of entries to return (default: 10)",
+        ),
+        optional(
+            "skip",
+            Kind::Integer,
+            "The number of most recent entries to skip (default: 0)",
+        ),
+        INCLUDE_WATCHONLY,
+    ],
+    description: "Returns the most recent wallet history, oldest first, with one entry per output sent or received.",
+    result: "[{\"address\": \"str\", \"category\": \"str\", \"amount\": n, \"label\"?: \"str\", \"vout\": n, \"fee\"?: n, \"confirmations\": n, \"txid\": \"hex\", ...}, ...] (array)",
+    run: listtransactions,
+};
+
+pub(crate) const LISTSINCEBLOCK: Method = Method {
+    name: "listsinceblock",
+    params: &[
+        optional(
+            "blockhash",
+            Kind::Text,
+            "List transactions after this block, which may be stale (default: list all)",
+        ),
+        optional(
+            "target_confirmations",
+            Kind::Integer,
+            "Return as `lastblock` the block with this many confirmations (default: 1)",
+        ),
+        INCLUDE_WATCHONLY,
+        optional(
+            "include_removed",
+            Kind::Boolean,
+            "Include transactions from blocks disconnected by a reorg in `removed` (default: true)",
+        ),
+        optional(
+            "include_change",
+            Kind::Boolean,
+            "Include change outputs (default: false)",
+        ),
+        optional(
+            "label",
+            Kind::Text,
+            "Only list incoming transactions with this label",
+        ),
+    ],
+    description: "Returns the wallet's transactions since a block. Pass `lastblock` to the next call to poll without gaps.",
+    result: "{\"transactions\": [...], \"removed\"?: [...], \"lastblock\": \"hex\"} (object)",
+    run: listsinceblock,
+};
+
+pub(crate) const GETTRANSACTION: Method = Method {
+    name: "gettransaction",
+    params: &[
+        required("txid", Kind::Text, "The transaction id"),
+        INCLUDE_WATCHONLY,
+        optional(
+            "verbose",
+            Kind::Boolean,
+            "Include the decoded transaction in `decoded`, where change outputs have `ischange` (default: false)",
+        ),
+    ],
+    description: "Returns details of a wallet transaction.",
+    result: "{\"amount\": n, \"fee\"?: n, \"confirmations\": n, \"txid\": \"hex\", \"details\": [...], \"hex\"?: \"hex\", ...} (object)",
+    run: gettransaction,
+};
+
+pub(crate) const ABANDONTRANSACTION: Method = Method {
+    name: "abandontransaction",
+    params: &[required("txid", Kind::Text, "The transaction id")],
+    description: "Marks a wallet transaction that is neither confirmed nor in the mempool as abandoned, along with its descendants and the transactions it replaced, so that their inputs can be respent. Repeating the call has no effect. Anyone who has the transaction can still broadcast it.",
+    result: "null",
+    run: abandontransaction,
+};
+
+/// Formats history entries, adding the wallet's labels and comments.
+struct View<'a, 'w> {
+    call: &'a Call<'a>,
+    open: &'a OpenWallet<'w>,
+    chain: ChainId,
+    include_change: bool,
+    /// Whether transactions that a block conflicts with have receive entries.
+    include_conflicted: bool,
+    label: Option<&'a str>,
+    /// The text of each wallet descriptor used so far.
+    descriptors: RefCell<HashMap<Source, Option<String>>>,
+}
+
+impl<'a, 'w> View<'a, 'w> {
+    fn new(call: &'a Call<'a>, open: &'a OpenWallet<'w>, label: Option<&'a str>) -> Self {
+        Self {
+            call,
+            open,
+            chain: call.context.spec().chain_id(),
+            include_change: false,
+            include_conflicted: false,
+            label: label.filter(|label| *label != ANY_LABEL),
+            descriptors: RefCell::default(),
+        }
+    }
+
+    fn label_of(&self, payee: &Payee) -> Option<&str> {
+        let wallet = &self.open.wallet;
+        let owned = self.open.address(&payee.hash);
+        let is_listed = owned.is_some_and(|owned| !owned.is_change());
+        wallet.label(&payee.hash).or(is_listed.then_some(""))
+    }
+
+    /// Whether an output is change: part of an outgoing transaction, to an address that is not in
+    /// the address book.
+    fn is_change(&self, tx: &WalletTx, payee: &Payee) -> bool {
+        tx.is_outgoing() && self.label_of(payee).is_none()
+    }
+
+    /// The history entries of a transaction, sends before receives as in Bitcoin Core.
+    fn entries(&self, tx: &WalletTx, with_common: bool) -> Vec<Map<String, Value>> {
+        let mut entries = Vec::new();
+        let rendered: Vec<&Payee> = tx
+            .credits
+            .iter()
+            .filter(|credit| self.include_change || !self.is_change(tx, credit))
+            .collect();
+        if tx.is_outgoing() && self.label.is_none() {
+            let mut sent: Vec<&Payee> = tx.payees.iter().chain(rendered.iter().copied()).collect();
+            sent.sort_by_key(|payee| payee.vout);
+            for payee in sent {
+                let mut entry = self.entry(payee, "send");
+                let value = -i128::from(payee.value.units());
+                entry.insert("amount".into(), signed_amount(value));
+                if let Some(fee) = tx.fee {
+                    let fee = -i128::from(fee.units());
+                    entry.insert("fee".into(), signed_amount(fee));
+                }
+                entries.push(entry);
+            }
+        }
+        let category = match tx.place {
+            TxStatus::Block { height, .. } if tx.is_coinbase => {
+                if self.open.tx_store.is_immature(height) {
+                    "immature"
+                } else {
+                    "generate"
+                }
+            }
+            _ if tx.is_coinbase => "orphan",
+            _ => "receive",
+        };
+        // A conflicted transaction has no receive entries (Bitcoin Core, `ListTransactions`).
+        let is_viable = self.include_conflicted || self.open.tx_store.confirmations(tx.place) >= 0;
+        for payee in rendered.into_iter().filter(|_| is_viable) {
+            if self
+                .label
+                .is_some_and(|wanted| self.label_of(payee) != Some(wanted))
+            {
+                continue;
+            }
+            let mut entry = self.entry(payee, category);
+            entry.insert("amount".into(), amount(payee.value));
+            let parents = Vec::from_iter(self.parent_descriptor(&payee.hash));
+            entry.insert("parent_descs".into(), json!(parents));
+            entries.push(entry);
+        }
+        for entry in &mut entries {
+            let is_abandoned = tx.place == TxStatus::Abandoned;
+            entry.insert("abandoned".into(), json!(is_abandoned));
+            if with_common {
+                self.put_common(entry, tx);
+            }
+        }
+        entries
+    }
+
+    fn parent_descriptor(&self, hash: &PubkeyHash) -> Option<String> {
+        let wallet = &self.open.wallet;
+        let (source, _) = wallet.source_of(hash)?;
+        let text = || Some(wallet.descriptor(source)?.to_text(self.call.context.spec()));
+        let mut known = self.descriptors.borrow_mut();
+        known.entry(source).or_insert_with(text).clone()
+    }
+
+    fn entry(&self, payee: &Payee, category: &str) -> Map<String, Value> {
+        let mut entry = Map::new();
+        let mut put = |name: &str, value: Value| entry.insert(name.to_owned(), value);
+        put("address", json!(self.call.context.address(payee.hash)));
+        put("category", json!(category));
+        put("amount", Value::Null);
+        if let Some(label) = self.label_of(payee) {
+            put("label", json!(label));
+        }
+        put("vout", json!(payee.vout));
+        entry
+    }
+
+    /// Adds the fields common to all entries of a transaction.
+    fn put_common(&self, fields: &mut Map<String, Value>, tx: &WalletTx) {
+        let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
+        put(
+            "confirmations",
+            json!(self.open.tx_store.confirmations(tx.place)),
+        );
+        if tx.is_coinbase {
+            put("generated", json!(true));
+        }
+        match tx.place {
+            TxStatus::Block {
+                hash,
+                height,
+                index,
+                time,
+            } => {
+                put("blockhash", json!(hash));
+                put("blockheight", json!(height));
+                put("blockindex", json!(index));
+                put("blocktime", json!(time));
+            }
+            TxStatus::Mempool
+            | TxStatus::Sent
+            | TxStatus::Abandoned
+            | TxStatus::Conflicted { .. } => {
+                put("trusted", json!(self.open.tx_store.trusts(tx)));
+            }
+        }
+        put("txid", json!(tx.txid));
+        put("wtxid", json!(tx.txid));
+        let tx_store = &self.open.tx_store;
+        put(
+            "mempoolconflicts",
+            json!(tx_store.mempool_conflicts(&tx.txid)),
+        );
+        put("walletconflicts", json!(tx_store.wallet_conflicts(tx)));
+        if let Some(sent) = self.open.wallet.outgoing_payment(&self.chain, &tx.txid) {
+            if let Some(txid) = sent.replaced_by {
+                put("replaced_by_txid", json!(txid));
+            }
+            if let Some(txid) = sent.replaces {
+                put("replaces_txid", json!(txid));
+            }
+            if !sent.comment.is_empty() {
+                put("comment", json!(sent.comment));
+            }
+            if !sent.to.is_empty() {
+                put("to", json!(sent.to));
+            }
+        }
+        put("time", json!(tx.seen));
+        put("timereceived", json!(tx.seen));
+        put("bip125-replaceable", json!(self.replaceability(tx)));
+    }
+
+    /// Whether an unconfirmed transaction signals BIP125, itself or through a mempool ancestor.
+    fn replaceability(&self, tx: &WalletTx) -> &'static str {
+        let signals =
+            |tx: &Transaction| tx.inputs.iter().any(|it| it.sequence < SEQUENCE_FINAL - 1);
+        let Some(whole) = self.open.tx_store.unconfirmed_tx(&tx.txid) else {
+            return "no";
+        };
+        if signals(whole) {
+            return "yes";
+        }
+        if tx.place != TxStatus::Mempool {
+            return "unknown";
+        }
+        let mempool = &self.call.context.mempool;
+        let ancestors = mempool.ancestors_blocking(tx.txid).unwrap_or_default();
+        let mut ancestors = ancestors
+            .iter()
+            .filter_map(|it| mempool.get_cached(&it.txid));
+        if ancestors.any(|it| signals(&it)) {
+            "yes"
+        } else {
+            "no"
+        }
+    }
+}
+
+fn listtransactions(call: &Call<'_>) -> RpcResult {
+    let count: i64 = call.args.integer("count")?.unwrap_or(10);
+    let skip: i64 = call.args.integer("skip")?.unwrap_or(0);
+    let label = call.args.text("label");
+    if label == Some("") {
+        return Err(RpcError::invalid_parameter(
+            "Label argument must be a valid label name or \"*\".",
+        ));
+    }
+    let count = usize::try_from(count);
+    let count = count.map_err(|_| RpcError::invalid_parameter("Negative count"))?;
+    let skip = usize::try_from(skip);
+    let skip = skip.map_err(|_| RpcError::invalid_parameter("Negative from"))?;
+    call.wallet()?.with_synced(|open| {
+        let view = View::new(call, open, label);
+        let wanted = count.saturating_add(skip);
+        // Collect entries newest first until there are enough, then reverse.
+        let mut newest: Vec<Value> = Vec::new();
+        for tx in open.tx_store.newest_first() {
+            if newest.len() >= wanted {
+                break;
+            }
+            let entries = view.entries(&tx, true).into_iter().rev();
+            newest.extend(entries.map(Value::Object));
+        }
+        newest.truncate(wanted);
+        let mut listed: Vec<Value> = newest.into_iter().skip(skip).collect();
+        listed.reverse();
+        Ok(Value::Array(listed))
+    })
+}
+
+/// Whether the transaction conflicts with a block at or below `height`.
+fn conflicts_at_or_below(tx: &WalletTx, height: u32) -> bool {
+    tx.place
+        .conflicting_block()
+        .is_some_and(|(_, at)| at <= height)
+}
+
+fn listsinceblock(call: &Call<'_>) -> RpcResult {
+    let target: i64 = call.args.integer("target_confirmations")?.unwrap_or(1);
+    let target = u32::try_from(target).ok().filter(|target| *target > 0);
+    let target = target.ok_or_else(|| RpcError::invalid_parameter("Invalid parameter"))?;
+    let include_removed = call.args.boolean("include_removed").unwrap_or(true);
+    let since = match call.args.text("blockhash").filter(|text| !text.is_empty()) {
+        Some(_) => call.args.block_hash("blockhash")?,
+        None => None,
+    };
+    let reader = call.context.reader();
+    call.wallet()?.with_synced(|open| {
+        let mut view = View::new(call, open, call.args.text("label"));
+        view.include_change = call.args.boolean("include_change").unwrap_or(false);
+        // Walk back from the given block to the active chain.
+        let mut stale_blocks: Vec<BlockHash> = Vec::new();
+        let mut at = since;
+        let mut fork = None;
+        while let Some(hash) = at {
+            let info = reader.header_info(&hash);
+            let info = info.ok_or_else(|| RpcError::not_found("Block not found"))?;
+            if info.in_active_chain {
+                fork = Some(info.height);
+                break;
+            }
+            stale_blocks.push(hash);
+            at = Some(info.header.prev_block);
+        }
+        let first = fork.map_or(0, |height| height.saturating_add(1));
+        let newer = open.tx_store.history_since(first);
+        // Conflicts at or below the fork point were reported by an earlier call.
+        let newer = newer.filter(|tx| fork.is_none_or(|height| !conflicts_at_or_below(tx, height)));
+        let entries = newer.flat_map(|tx| view.entries(&tx, true));
+        let transactions = join_with_commas(entries.map(|entry| Value::Object(entry).to_string()));
+        view.include_conflicted = true;
+        let mut removed = Vec::new();
+        for hash in stale_blocks.iter().filter(|_| include_removed) {
+            let block = db_read(reader.block(hash))?;
+            let block = block
+                .ok_or_else(|| RpcError::new(code::INTERNAL_ERROR, "Can't read block from disk"))?;
+            for tx in &block.transactions {
+                let known = open.tx_store.transaction(&tx.txid());
+                let entries = known.iter().flat_map(|tx| view.entries(tx, true));
+                removed.extend(entries.map(Value::Object));
+            }
+        }
+        // Use the store's tip rather than the chain's, so that newer blocks are reported next time.
+        let (tip, height) = open.tx_store.tip();
+        let height = height.saturating_add(1).saturating_sub(target);
+        let last = reader.ancestor(&tip, height);
+        let removed = if include_removed {
+            format!(",\"removed\":{}", Value::Array(removed))
+        } else {
+            String::new()
+        };
+        let last = last.unwrap_or(tip);
+        let end = format!(r#"]{removed},"lastblock":"{last}"}}"#);
+        call.raw_result(wrap_in_place(r#"{"transactions":["#, transactions, &end))
+    })
+}
+
+fn gettransaction(call: &Call<'_>) -> RpcResult {
+    let txid = call.args.required_txid("txid")?;
+    let verbose = call.args.boolean("verbose").unwrap_or(false);
+    call.wallet()?.with_synced(|open| {
+        let tx = open.tx_store.transaction(&txid);
+        let tx = tx.ok_or_else(|| RpcError::not_found("Invalid or non-wallet transaction id"))?;
+        let view = View::new(call, open, None);
+        let mut fields = Map::new();
+        let fee = tx.fee.map_or(0, |fee| i128::from(fee.units()));
+        let is_young = match tx.place {
+            TxStatus::Block { height, .. } => tx.is_coinbase && open.tx_store.is_immature(height),
+            _ => tx.is_coinbase,
+        };
+        // An immature or orphaned coinbase does not count towards `amount`, but is in `details`.
+        let change = if is_young {
+            0
+        } else {
+            tx.balance_change() + fee
+        };
+        fields.insert("amount".into(), signed_amount(change));
+        if tx.fee.is_some() {
+            fields.insert("fee".into(), signed_amount(-fee));
+        }
+        view.put_common(&mut fields, &tx);
+        let details = view.entries(&tx, false).into_iter().map(Value::Object);
+        fields.insert("details".into(), details.collect());
+        if let Some(whole) = wallet_transaction(&call.wallet_context(), open, &txid)? {
+            fields.insert("hex".into(), json!(hex::encode(whole.to_bytes())));
+            if verbose {
+                let version = call.context.spec().address_version;
+                let rendered = TxView {
+                    tx: &whole,
+                    txid,
+                    spent: None,
+                    with_prevouts: false,
+                };
+                let mut decoded = json!(core_types::transaction(&rendered, version));
+                for change in tx.credits.iter().filter(|it| open.is_change(&it.hash)) {
+                    decoded["vout"][change.vout as usize]["ischange"] = json!(true);
+                }
+                fields.insert("decoded".into(), decoded);
+            }
+        }
+        let (hash, height) = open.tx_store.tip();
+        let last = json!({ "hash": hash, "height": height });
+        fields.insert("lastprocessedblock".into(), last);
+        Ok(Value::Object(fields))
+    })
+}
+
+fn abandontransaction(call: &Call<'_>) -> RpcResult {
+    let txid = call.args.required_txid("txid")?;
+    call.wallet()?.with_synced(|open| {
+        abandon(&call.wallet_context(), open, &txid)?;
+        Ok(Value::Null)
+    })
+}

@@ -1,0 +1,391 @@
+//! Options shared by the methods that fund a transaction.
+
+use std::collections::{HashMap, HashSet};
+use std::ops::RangeInclusive;
+
+use quarry_core::primitives::{Amount, OutPoint, PubkeyHash, Transaction, hash160};
+use serde_json::Value;
+
+use super::addresses::address_of;
+use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::json::raw_transaction::{self, REPLACEABLE};
+use crate::rpc::schema::arguments::{Arguments, type_name};
+use crate::rpc::schema::method::{Call, Kind, Param, optional};
+use crate::wallet::{Descriptor, WalletCoin};
+use crate::wallet_service::OpenWallet;
+use crate::wallet_service::spend::SpendRequest;
+
+pub(crate) const INCLUDE_WATCHONLY: Param = optional(
+    "include_watchonly",
+    Kind::Boolean,
+    "Ignored, as in Bitcoin Core 30 and later: a wallet is either entirely watch-only or has \
+     all its keys",
+);
+pub(crate) const AVOID_REUSE: Param =
+    optional("avoid_reuse", Kind::Boolean, "Not supported: must be false").with_default("false");
+
+/// Rejects `avoid_reuse=true`, as Bitcoin Core does for a wallet without that flag.
+pub(crate) fn check_avoid_reuse(call: &Call<'_>) -> Result<(), RpcError> {
+    match call.args.boolean(AVOID_REUSE.name) {
+        Some(true) => Err(RpcError::new(
+            code::WALLET_ERROR,
+            "wallet does not have the \"avoid reuse\" feature enabled",
+        )),
+        Some(false) | None => Ok(()),
+    }
+}
+
+/// Confirmation limits for automatic coin selection.
+pub(crate) const CONFIRMATIONS: &[Param] = &[
+    optional(
+        "minconf",
+        Kind::Integer,
+        "Only select coins with at least this many confirmations; does not apply to preselected \
+         inputs",
+    )
+    .with_default("0"),
+    optional(
+        "maxconf",
+        Kind::Integer,
+        "Only select coins with at most this many confirmations",
+    ),
+];
+
+/// Coin selection and change options. The aliases are the names in `fundrawtransaction`.
+pub(crate) const FUNDING: &[Param] = &[
+    optional(
+        "add_inputs",
+        Kind::Boolean,
+        "Allow adding wallet coins to the preselected inputs (default: true for \
+         fundrawtransaction, otherwise true only if no inputs are given)",
+    ),
+    optional(
+        "include_unsafe",
+        Kind::Boolean,
+        "Allow spending unconfirmed outputs received from others",
+    )
+    .with_default("false"),
+    optional(
+        "change_address",
+        Kind::Text,
+        "The address that receives the change (default: a new change address)",
+    )
+    .with_alias("changeAddress"),
+    optional(
+        "change_position",
+        Kind::Integer,
+        "The 0-based index of the change output (default: last)",
+    )
+    .with_alias("changePosition"),
+    optional(
+        "change_type",
+        Kind::Text,
+        "Must be \"legacy\", the only address type on this chain",
+    ),
+    optional(
+        "subtract_fee_from_outputs",
+        Kind::List,
+        "Indexes or addresses of the outputs from which the fee is deducted, in equal parts",
+    )
+    .with_alias("subtractFeeFromOutputs"),
+    optional(
+        "max_tx_weight",
+        Kind::Integer,
+        "The maximum transaction weight, at 4 weight units per byte",
+    )
+    .with_default("400000"),
+];
+
+/// Options of the methods that can return a transaction without broadcasting it.
+pub(crate) const TX_OPTIONS: &[Param] = &[
+    optional(
+        "lock_unspents",
+        Kind::Boolean,
+        "Lock the selected coins if the transaction is not broadcast",
+    )
+    .with_default("false")
+    .with_alias("lockUnspents"),
+    optional(
+        "locktime",
+        Kind::Integer,
+        "The block height or Unix time before which the transaction cannot be mined (default \
+         for send and sendall: the current height). The wallet keeps the transaction until then",
+    )
+    .with_alias("lock_time"),
+    REPLACEABLE,
+    optional(
+        "include_watching",
+        Kind::Boolean,
+        "Ignored, as in Bitcoin Core 30 and later",
+    )
+    .with_alias("includeWatching"),
+    optional(
+        "solving_data",
+        Kind::Object,
+        "The public keys of preselected inputs that are not the wallet's, as {\"pubkeys\": \
+         [\"hex\", ...], \"descriptors\": [\"str\", ...]}",
+    ),
+];
+
+/// Valid range of `max_tx_weight` (Bitcoin Core: 4 × `MIN_STANDARD_TX_NONWITNESS_SIZE` to
+/// `MAX_STANDARD_TX_WEIGHT`).
+const MAX_WEIGHTS: RangeInclusive<u64> = 260..=400_000;
+
+/// Valid range of an input's weight: from an input without a script to `MAX_STANDARD_TX_WEIGHT`.
+const INPUT_WEIGHTS: RangeInclusive<i64> = 165..=400_000;
+
+/// Parses the [`CONFIRMATIONS`] options into a range.
+pub(crate) fn confirmations(options: &Arguments<'_>) -> Result<RangeInclusive<u32>, RpcError> {
+    let min: i64 = options.integer("minconf")?.unwrap_or(0);
+    if min < 0 {
+        return Err(RpcError::invalid_parameter("Negative minconf"));
+    }
+    let max: i64 = options.integer("maxconf")?.unwrap_or(i64::MAX);
+    if max < min {
+        return Err(RpcError::invalid_parameter(format!(
+            "maxconf can't be lower than minconf: {max} < {min}"
+        )));
+    }
+    Ok(within(min, max))
+}
+
+/// Clamps `min..=max` to valid confirmation counts. The range is empty if `max` is negative.
+pub(crate) fn within(min: i64, max: i64) -> RangeInclusive<u32> {
+    let whole = |number: i64| u32::try_from(number.max(0)).unwrap_or(u32::MAX);
+    if max < 0 {
+        RangeInclusive::new(1, 0)
+    } else {
+        whole(min)..=whole(max)
+    }
+}
+
+/// Applies the [`FUNDING`], [`TX_OPTIONS`] and [`CONFIRMATIONS`] options to a spend request.
+pub(crate) fn apply_options(
+    call: &Call<'_>,
+    options: &Arguments<'_>,
+    request: &mut SpendRequest,
+) -> Result<(), RpcError> {
+    if let Some(address) = options.text("change_address") {
+        request.change = Some(address_of(call, address).map_err(|error| {
+            let message = "Change address must be a valid bitcoin address";
+            RpcError::not_found(format!("{message}: {}", error.message))
+        })?);
+    }
+    // Older Bitcoin Core clients pass -1 for "any position".
+    let position: Option<i64> = options.integer("change_position")?;
+    if let Some(position) = position.filter(|at| *at != -1) {
+        let at = usize::try_from(position).ok();
+        let at = at.filter(|at| *at <= request.recipients.len());
+        let outside = || RpcError::invalid_parameter("changePosition out of bounds");
+        request.change_position = Some(at.ok_or_else(outside)?);
+    }
+    let payers = options.list("subtract_fee_from_outputs");
+    request.fee_payers = fee_payers(call, &request.recipients, payers.unwrap_or_default())?;
+    request.include_unsafe = options.boolean("include_unsafe").unwrap_or(false);
+    request.confirmations = confirmations(options)?;
+    request.lock_time = raw_transaction::lock_time(options)?.or(request.lock_time);
+    request.replaceable = options.boolean(REPLACEABLE.name).unwrap_or(true);
+    request.max_fee = call.context.wallet.max_tx_fee();
+    if let Some(weight) = options.integer::<i64>("max_tx_weight")? {
+        let weight = u64::try_from(weight).ok();
+        let weight = weight.filter(|weight| MAX_WEIGHTS.contains(weight));
+        let outside = || {
+            let message = "Maximum transaction weight must be between 260 and 400000";
+            RpcError::new(code::WALLET_ERROR, message)
+        };
+        request.max_bytes = weight.ok_or_else(outside)? / 4;
+    }
+    if options.text("change_type").is_some() && request.change.is_some() {
+        return Err(RpcError::invalid_parameter(
+            "Cannot specify both change address and address type options",
+        ));
+    }
+    if options
+        .text("change_type")
+        .is_some_and(|kind| kind != "legacy")
+    {
+        return Err(RpcError::not_found(
+            "Unknown change type: only \"legacy\" is supported",
+        ));
+    }
+    request.add_inputs = options.boolean("add_inputs").unwrap_or(request.add_inputs);
+    Ok(())
+}
+
+/// Requires a weight or a public key for each of `coins` that is not the wallet's, as Bitcoin Core
+/// does. This keeps a mistyped outpoint from funding a transaction that nobody can sign.
+///
+/// `weights` are objects with `txid`, `vout` and `weight`.
+pub(crate) fn check_solvable<'a>(
+    call: &Call<'_>,
+    open: &OpenWallet<'_>,
+    options: &Arguments<'_>,
+    coins: &[WalletCoin],
+    weights: impl Iterator<Item = &'a Value>,
+) -> Result<(), RpcError> {
+    let with_weight: HashSet<OutPoint> =
+        weights.map(check_input_weight).collect::<Result<_, _>>()?;
+    let solvable = solvable_hashes(call, options)?;
+    let is_unsolvable = |coin: &&WalletCoin| {
+        let hash = &coin.coin.pubkey_hash;
+        !open.wallet.owns(hash) && !solvable.contains(hash) && !with_weight.contains(&coin.outpoint)
+    };
+    let Some(coin) = coins.iter().find(is_unsolvable) else {
+        return Ok(());
+    };
+    let (txid, vout) = (coin.outpoint.txid.to_string(), coin.outpoint.vout);
+    let message = format!(
+        "Not solvable pre-selected input COutPoint({txid:.10}, {vout}): it is not the wallet's; \
+         give its public key in solving_data"
+    );
+    Err(RpcError::new(code::WALLET_ERROR, message))
+}
+
+/// Checks an input's weight and returns its outpoint. The weight is not used, because all inputs
+/// have the same maximum size.
+fn check_input_weight(value: &Value) -> Result<OutPoint, RpcError> {
+    let point = raw_transaction::named_outpoint(value)?;
+    let (least, most) = INPUT_WEIGHTS.into_inner();
+    let wrong = match value["weight"].as_i64() {
+        None => "missing weight key".to_owned(),
+        Some(weight) if weight < least => format!("weight cannot be less than {least}"),
+        Some(weight) if weight > most => {
+            format!("weight cannot be greater than the maximum standard tx weight of {most}")
+        }
+        Some(_) => return Ok(point),
+    };
+    let message = format!("Invalid parameter, {wrong}");
+    Err(RpcError::invalid_parameter(message))
+}
+
+/// The hashes of the public keys in the `solving_data` option.
+fn solvable_hashes(
+    call: &Call<'_>,
+    options: &Arguments<'_>,
+) -> Result<HashSet<PubkeyHash>, RpcError> {
+    let data = options.any("solving_data").unwrap_or(&Value::Null);
+    let texts = |name: &str| -> Result<Vec<&str>, RpcError> {
+        let texts = match &data[name] {
+            Value::Null => Some(Vec::new()),
+            Value::Array(list) => list.iter().map(Value::as_str).collect(),
+            _ => None,
+        };
+        let message = format!("solving_data: {name} must be an array of strings");
+        texts.ok_or_else(|| RpcError::new(code::TYPE_ERROR, message))
+    };
+    let mut hashes = HashSet::new();
+    for text in texts("pubkeys")? {
+        let wrong = |what| RpcError::not_found(format!("Pubkey \"{}\" {what}", truncated(text)));
+        let key = hex::decode(text).map_err(|_| wrong("must be a hex string"))?;
+        if !matches!(key.len(), 33 | 65) {
+            return Err(wrong("must have a length of either 33 or 65 bytes"));
+        }
+        hashes.insert(hash160(&key));
+    }
+    // No script helps to spend a P2PKH output, so scripts are only checked.
+    if let Some(text) = texts("scripts")?.iter().find(|it| hex::decode(it).is_err()) {
+        let text = truncated(text);
+        return Err(RpcError::not_found(format!("'{text}' is not hex")));
+    }
+    for text in texts("descriptors")? {
+        call.check_cancelled()?;
+        let descriptors = Descriptor::parse_all(text, call.context.spec()).map_err(|error| {
+            RpcError::invalid_parameter(format!("Unable to parse descriptor: {error}"))
+        })?;
+        let solvable = descriptors.iter().filter(|it| it.is_solvable());
+        hashes.extend(solvable.flat_map(|descriptor| descriptor.hashes(0, 1)));
+    }
+    Ok(hashes)
+}
+
+/// Resolves a list of output indexes and addresses to the indexes of the recipients that pay the
+/// fee.
+pub(crate) fn fee_payers(
+    call: &Call<'_>,
+    recipients: &[(PubkeyHash, Amount)],
+    list: &[Value],
+) -> Result<Vec<usize>, RpcError> {
+    let wrong = |what: String| {
+        let message = format!("Invalid parameter 'subtract fee from output', {what}");
+        Err(RpcError::invalid_parameter(message))
+    };
+    let mut found = Vec::with_capacity(list.len());
+    let mut seen = HashSet::new();
+    // Use a map, as both lists may have 100,000 entries. A repeated address means its first output.
+    let positions = recipients.iter().enumerate().rev();
+    let positions: HashMap<PubkeyHash, usize> =
+        positions.map(|(at, (hash, _))| (*hash, at)).collect();
+    for payer in list {
+        let at = match payer {
+            Value::String(address) => {
+                let hash = address_of(call, address).ok();
+                match hash.and_then(|hash| positions.get(&hash)) {
+                    Some(at) => *at,
+                    None => {
+                        let address = truncated(address);
+                        return wrong(format!("destination {address} not found in tx outputs"));
+                    }
+                }
+            }
+            Value::Number(number) => {
+                let at = number.as_u64().and_then(|at| usize::try_from(at).ok());
+                match at.filter(|at| *at < recipients.len()) {
+                    Some(at) => at,
+                    None if number.as_i64().is_some_and(|at| at < 0) => {
+                        return wrong(format!("negative position: {number}"));
+                    }
+                    None => return wrong(format!("position too large: {number}")),
+                }
+            }
+            other => return wrong(format!("invalid value type: {}", type_name(other))),
+        };
+        if !seen.insert(at) {
+            return wrong(format!("duplicated position: {at}"));
+        }
+        found.push(at);
+    }
+    Ok(found)
+}
+
+/// Locks the inputs of an unbroadcast transaction if `lock_unspents` is set.
+pub(crate) fn lock_inputs(open: &mut OpenWallet<'_>, options: &Arguments<'_>, tx: &Transaction) {
+    if options.boolean("lock_unspents").unwrap_or(false) {
+        let used = tx.inputs.iter().map(|input| input.previous_output);
+        open.locked_coins.extend(used);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn confirmation_range_is_validated_and_clamped() {
+        const OPTIONS: Param = optional("options", Kind::Object, "").with_options(&[CONFIRMATIONS]);
+        let of = |options: Value| {
+            let options = Arguments::of_object(&OPTIONS, Some(&options))?;
+            confirmations(&options)
+        };
+        assert_eq!(of(json!({})), Ok(0..=u32::MAX));
+        assert_eq!(of(json!({ "minconf": 6, "maxconf": 6 })), Ok(6..=6));
+        let max = json!({ "minconf": 5_000_000_000_i64 });
+        assert_eq!(of(max), Ok(u32::MAX..=u32::MAX));
+        for (options, code) in [
+            (json!({ "minconf": -1 }), code::INVALID_PARAMETER),
+            (json!({ "maxconf": -1 }), code::INVALID_PARAMETER),
+            (
+                json!({ "minconf": 2, "maxconf": 1 }),
+                code::INVALID_PARAMETER,
+            ),
+            (json!({ "minconf": "1" }), code::TYPE_ERROR),
+            (json!({ "maxconf": 1.5 }), code::TYPE_ERROR),
+        ] {
+            let error = of(options.clone()).expect_err("invalid range");
+            assert_eq!(error.code, code, "{options}");
+        }
+        assert_eq!(within(-5, 0), 0..=0);
+        assert!(within(0, -1).is_empty() && within(3, 2).is_empty());
+    }
+}

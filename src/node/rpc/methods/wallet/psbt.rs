@@ -1,0 +1,163 @@
+//! Wallet methods that fund, update and sign PSBTs (BIP174).
+
+use quarry_core::primitives::Transaction;
+use serde_json::json;
+
+use super::raw::{FUND_OPTIONS, change_position, fund_raw};
+use crate::rpc::error::RpcError;
+use crate::rpc::json::amount::amount;
+use crate::rpc::json::raw_transaction::{LOCKTIME, OUTPUTS, REPLACEABLE, TX_VERSION, assemble};
+use crate::rpc::methods::raw_transactions::psbt::{
+    PSBT, PSBT_VERSION, fill_previous, finalize_all, processed, psbt_argument, psbt_version,
+};
+use crate::rpc::methods::raw_transactions::sign::{SIGHASH_TYPE, check_hash_type};
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional};
+use crate::wallet::Psbt;
+use crate::wallet_service::psbt::{add_key_origins, signing_key};
+use crate::wallet_service::{OpenWallet, spend, wallet_transaction};
+
+pub(crate) const WALLETCREATEFUNDEDPSBT: Method = Method {
+    name: "walletcreatefundedpsbt",
+    params: &[
+        optional(
+            "inputs",
+            Kind::List,
+            "Coins that must be spent, as [{\"txid\": \"hex\", \"vout\": n, \"sequence\": n}, ...] (default: none)",
+        ),
+        // Effectively required, but declared optional because it follows an optional parameter.
+        Param {
+            required: false,
+            ..OUTPUTS
+        },
+        LOCKTIME,
+        optional("options", Kind::Object, "Funding options").with_options(FUND_OPTIONS),
+        optional(
+            "bip32derivs",
+            Kind::Boolean,
+            "Include BIP32 derivation paths for inputs and change (default: true)",
+        ),
+        TX_VERSION,
+        PSBT_VERSION,
+    ],
+    description: "Creates and funds a PSBT with everything an offline signer needs. Also works in a watch-only wallet.",
+    result: "{\"psbt\": \"str\", \"fee\": n, \"changepos\": n} (object)",
+    run: walletcreatefundedpsbt,
+};
+
+pub(crate) const WALLETPROCESSPSBT: Method = Method {
+    name: "walletprocesspsbt",
+    params: &[
+        PSBT,
+        optional(
+            "sign",
+            Kind::Boolean,
+            "Sign the inputs for which the wallet has keys (default: true)",
+        ),
+        SIGHASH_TYPE,
+        optional(
+            "bip32derivs",
+            Kind::Boolean,
+            "Include BIP32 derivation paths (default: true)",
+        ),
+        optional(
+            "finalize",
+            Kind::Boolean,
+            "Finalize signed inputs (default: true)",
+        ),
+    ],
+    description: "Updates a PSBT with information from the wallet, and signs it.",
+    result: "{\"psbt\": \"str\", \"complete\": true|false, \"hex\"?: \"hex\"} (object)",
+    run: walletprocesspsbt,
+};
+
+/// Adds the previous transactions and, if `with_keys`, the origins of the wallet's keys.
+pub(crate) fn fill(
+    call: &Call<'_>,
+    open: &OpenWallet<'_>,
+    psbt: &mut Psbt,
+    with_keys: bool,
+) -> Result<(), RpcError> {
+    fill_previous(call, psbt)?;
+    // The wallet also has its transactions that are neither in the chain nor in the mempool.
+    for input in 0..psbt.transaction().inputs.len() {
+        let point = psbt
+            .point(input)
+            .filter(|point| open.tx_store.output(point).is_some());
+        if let Some(point) = point.filter(|_| !psbt.is_final(input) && psbt.coin(input).is_none())
+            && let Some(previous) = wallet_transaction(&call.wallet_context(), open, &point.txid)?
+        {
+            psbt.put_previous(input, &previous);
+        }
+    }
+    if with_keys {
+        add_key_origins(open, psbt);
+    }
+    Ok(())
+}
+
+fn walletcreatefundedpsbt(call: &Call<'_>) -> RpcResult {
+    let replaceable = call.args.options("options")?.boolean(REPLACEABLE.name);
+    let version = psbt_version(call.args)?;
+    let tx = assemble(call.args, replaceable, call.context.spec().address_version)?;
+    let with_keys = call.args.boolean("bip32derivs").unwrap_or(true);
+    call.wallet()?.with_synced(|open| {
+        let funded = fund_raw(call, open, &tx, tx.inputs.is_empty())?;
+        let mut psbt = Psbt::of_version(&funded.tx, version)?;
+        fill(call, open, &mut psbt, with_keys)?;
+        Ok(json!({
+            "psbt": psbt.to_text(),
+            "fee": amount(funded.fee),
+            "changepos": change_position(&funded),
+        }))
+    })
+}
+
+fn walletprocesspsbt(call: &Call<'_>) -> RpcResult {
+    let mut psbt = psbt_argument(call)?;
+    check_hash_type(call)?;
+    let sign = call.args.boolean("sign").unwrap_or(true);
+    let with_keys = call.args.boolean("bip32derivs").unwrap_or(true);
+    let finalize = call.args.boolean("finalize").unwrap_or(true);
+    call.wallet()?.with_synced(|open| {
+        fill(call, open, &mut psbt, with_keys)?;
+        if sign && open.wallet.has_private_keys() {
+            spend::check_unlocked(open)?;
+            sign_all(call, open, &mut psbt)?;
+        }
+        if finalize {
+            finalize_all(call, &mut psbt)?;
+        }
+        Ok(processed(&psbt))
+    })
+}
+
+/// Builds a finalized PSBT from the unsigned and signed versions of a wallet transaction.
+pub(crate) fn complete_psbt(
+    call: &Call<'_>,
+    open: &OpenWallet<'_>,
+    prepared: &Transaction,
+    signed: &Transaction,
+) -> Result<Psbt, RpcError> {
+    let mut psbt = Psbt::of(prepared)?;
+    fill(call, open, &mut psbt, true)?;
+    psbt.finalize_as(signed)?;
+    Ok(psbt)
+}
+
+/// Signs every input for which the wallet has the key.
+pub(crate) fn sign_all(
+    call: &Call<'_>,
+    open: &OpenWallet<'_>,
+    psbt: &mut Psbt,
+) -> Result<(), RpcError> {
+    for input in 0..psbt.transaction().inputs.len() {
+        call.check_cancelled()?;
+        let Some((_, hash)) = psbt.coin(input) else {
+            continue;
+        };
+        if let Some(key) = signing_key(open, psbt, input, &hash)? {
+            psbt.sign(input, &key);
+        }
+    }
+    Ok(())
+}

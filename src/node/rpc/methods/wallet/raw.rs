@@ -1,0 +1,182 @@
+//! Signing and funding raw transactions.
+
+use quarry_core::primitives::{Amount, Encode, OutPoint, PubkeyHash, Transaction, TxIn};
+use serde_json::json;
+
+use super::fees;
+use super::fees::{FEE_PER_KILOBYTE, FEES};
+use super::options::{
+    CONFIRMATIONS, FUNDING, TX_OPTIONS, apply_options, check_solvable, lock_inputs,
+};
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::json::amount::amount;
+use crate::rpc::json::raw_transaction::{ISWITNESS, decode, decode_unfunded};
+use crate::rpc::methods::raw_transactions::sign::{PREVTXS, SIGHASH_TYPE, SIGN_RESULT, sign};
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::{PaymentError, PreparedTransaction};
+use crate::wallet_service::spend::SpendRequest;
+use crate::wallet_service::{Error, OpenWallet, spend};
+
+pub(crate) const SIGNRAWTRANSACTIONWITHWALLET: Method = Method {
+    name: "signrawtransactionwithwallet",
+    params: &[
+        required("hexstring", Kind::Text, "The hex-encoded transaction"),
+        PREVTXS,
+        SIGHASH_TYPE,
+    ],
+    description: "Signs the inputs of a raw transaction that spend wallet coins.",
+    result: SIGN_RESULT,
+    run: signrawtransactionwithwallet,
+};
+
+/// The options that [`fund`] reads.
+pub(crate) const FUND_OPTIONS: &[&[Param]] =
+    &[FUNDING, CONFIRMATIONS, TX_OPTIONS, FEES, FEE_PER_KILOBYTE];
+/// Only `fundrawtransaction` has this option; other methods take weights with each input.
+const INPUT_WEIGHTS: &[Param] = &[optional(
+    "input_weights",
+    Kind::List,
+    "Inputs that are not the wallet's and lack solving_data, as [{\"txid\": \"hex\", \"vout\": n, \"weight\": n}, ...]. All inputs count with the same size",
+)];
+
+pub(crate) const FUNDRAWTRANSACTION: Method = Method {
+    name: "fundrawtransaction",
+    params: &[
+        required(
+            "hexstring",
+            Kind::Text,
+            "The hex-encoded transaction, with or without inputs",
+        ),
+        optional(
+            "options",
+            Kind::Object,
+            "Funding options. A boolean (formerly include_watching) is accepted and ignored",
+        )
+        .or_boolean()
+        .with_options(&[
+            FUNDING,
+            CONFIRMATIONS,
+            TX_OPTIONS,
+            FEES,
+            FEE_PER_KILOBYTE,
+            INPUT_WEIGHTS,
+        ]),
+        ISWITNESS,
+    ],
+    description: "Adds wallet inputs and change to a transaction to cover its outputs and fee. Does not sign it.",
+    result: "{\"hex\": \"hex\", \"fee\": n, \"changepos\": n} (object)",
+    run: fundrawtransaction,
+};
+
+fn signrawtransactionwithwallet(call: &Call<'_>) -> RpcResult {
+    let tx = decode(call.args.required_text("hexstring")?)?;
+    call.wallet()?.with_synced(|open: &mut OpenWallet<'_>| {
+        spend::check_unlocked(open)?;
+        sign(call, tx, |hash| Ok(open.wallet.secret_key_for(hash)?))
+    })
+}
+
+fn fundrawtransaction(call: &Call<'_>) -> RpcResult {
+    let tx = decode_unfunded(call.args.required_text("hexstring")?)?;
+    call.wallet()?.with_synced(|open| {
+        let funded = fund_raw(call, open, &tx, true)?;
+        Ok(json!({
+            "hex": hex::encode(funded.tx.to_bytes()),
+            "fee": amount(funded.fee),
+            "changepos": change_position(&funded),
+        }))
+    })
+}
+
+/// The index of the change output, or -1 if there is none.
+pub(crate) fn change_position(funded: &PreparedTransaction) -> i64 {
+    let position = funded.change_position.and_then(|at| i64::try_from(at).ok());
+    position.unwrap_or(-1)
+}
+
+/// A transaction before funding.
+pub(crate) struct Draft<'a> {
+    pub(crate) version: i32,
+    /// The preselected inputs, which keep their sequence numbers and scripts.
+    pub(crate) inputs: &'a [TxIn],
+    pub(crate) recipients: Vec<(PubkeyHash, Amount)>,
+    /// `None` discourages fee sniping.
+    pub(crate) lock_time: Option<u32>,
+    /// The default of the `add_inputs` option.
+    pub(crate) add_inputs: bool,
+}
+
+/// Funds a transaction that is returned unsigned. It keeps its lock time, even if that is 0.
+pub(crate) fn fund_raw(
+    call: &Call<'_>,
+    open: &mut OpenWallet<'_>,
+    tx: &Transaction,
+    add_inputs: bool,
+) -> Result<PreparedTransaction, RpcError> {
+    let mut recipients = Vec::with_capacity(tx.outputs.len());
+    for output in &tx.outputs {
+        let hash = output.script_pubkey.as_p2pkh();
+        let value = output.value.check().ok();
+        recipients.push(hash.zip(value).ok_or_else(|| {
+            RpcError::invalid_parameter("only P2PKH outputs are supported on this chain")
+        })?);
+    }
+    let draft = Draft {
+        version: tx.version,
+        inputs: &tx.inputs,
+        recipients,
+        lock_time: Some(tx.lock_time),
+        add_inputs,
+    };
+    let funded = fund(call, open, draft)?;
+    lock_inputs(open, call.args.options("options")?, &funded.tx);
+    Ok(funded)
+}
+
+/// Adds inputs and change to a transaction, as the call's options say.
+pub(crate) fn fund(
+    call: &Call<'_>,
+    open: &mut OpenWallet<'_>,
+    draft: Draft<'_>,
+) -> Result<PreparedTransaction, RpcError> {
+    const PRESELECTED_TOO_SMALL: &str = "The preselected coins total amount does not cover the transaction target. \
+Please allow other inputs to be automatically selected or include more coins manually";
+    let (options, context) = (call.args.options("options")?, call.wallet_context());
+    let (rate, _) = fees::requested_rate(call, Some(options))?;
+    let mut request = SpendRequest {
+        lock_time: draft.lock_time,
+        add_inputs: draft.add_inputs,
+        ..SpendRequest::new(draft.recipients, rate)
+    };
+    apply_options(call, options, &mut request)?;
+    if request.recipients.is_empty() {
+        let message = "TX must have at least one output";
+        return Err(RpcError::invalid_parameter(message));
+    }
+    let points: Vec<OutPoint> = draft.inputs.iter().map(|it| it.previous_output).collect();
+    request.fixed = spend::preselected_coins(&context, open, &points)?;
+    let named = call.args.list("inputs").or(options.list("inputs"));
+    let named = named.into_iter().flatten();
+    let weights = named.filter(|input| !input["weight"].is_null());
+    let weights = weights.chain(options.list("input_weights").unwrap_or_default());
+    check_solvable(call, open, options, &request.fixed, weights)?;
+
+    let adds_inputs = request.add_inputs;
+    let mut funded = spend::prepare(&context, open, request).map_err(|error| match error {
+        Error::Payment(PaymentError::NotEnoughFunds { .. }) if !adds_inputs => {
+            RpcError::new(code::WALLET_ERROR, PRESELECTED_TOO_SMALL)
+        }
+        other => RpcError::of_spend(other, code::WALLET_ERROR),
+    })?;
+    funded.tx.version = draft.version;
+    restore_inputs(&mut funded.tx, draft.inputs);
+    Ok(funded)
+}
+
+/// Gives the preselected inputs, which come first in `tx`, the sequence numbers and scripts that
+/// the caller chose.
+pub(crate) fn restore_inputs(tx: &mut Transaction, given: &[TxIn]) {
+    for (input, given) in tx.inputs.iter_mut().zip(given) {
+        input.clone_from(given);
+    }
+}

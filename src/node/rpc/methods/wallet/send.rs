@@ -1,0 +1,251 @@
+//! `sendtoaddress`, `sendmany` and `sendfrom`.
+
+use quarry_core::primitives::{Amount, PubkeyHash};
+use serde_json::{Map, Value, json};
+
+use super::addresses::{address_of, unique};
+use super::fees;
+use super::fees::{CONF_TARGET, FEE_RATE, FeeReason};
+use super::options::{AVOID_REUSE, check_avoid_reuse, fee_payers, within};
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::json::raw_transaction::{REPLACEABLE, output_amount};
+use crate::rpc::methods::util::ESTIMATE_MODE;
+use crate::rpc::results::{DecimalAmount, SendFrom};
+use crate::rpc::schema::method::{Call, Kind, Method, Param, RpcResult, optional, required};
+use crate::wallet::{PaymentError, SignedTransaction};
+use crate::wallet_service::spend::{SpendRequest, TxMetadata};
+use crate::wallet_service::{Error, spend};
+
+/// The value of `sendfrom`'s `from` that stands for the whole wallet.
+const ANY_ADDRESS: &str = "*";
+
+const COMMENT: Param = optional(
+    "comment",
+    Kind::Text,
+    "A comment, stored only in the wallet",
+);
+const VERBOSE: Param = optional(
+    "verbose",
+    Kind::Boolean,
+    "Return an object that includes the fee (default: false)",
+);
+/// The result description of `sendtoaddress` and `sendmany`.
+const SEND_RESULT: &str = "\"hex\" (string) the transaction id, or {\"txid\": \"hex\", \"fee\": n, \"change\": n, \"fee_reason\": \"str\"} (object)";
+
+pub(crate) const SENDFROM: Method = Method {
+    name: "sendfrom",
+    params: &[
+        required(
+            "from",
+            Kind::Text,
+            "The address to spend from, which also receives the change; \"*\" spends from the whole wallet, with change to a new address",
+        ),
+        required("to", Kind::Text, "The recipient address"),
+        required("amount", Kind::Amount, "The amount in coins"),
+        FEE_RATE,
+    ],
+    description: "Quarry: sends an amount using only the coins of one wallet address. Unlike sendtoaddress, it returns -6 only if the funds are insufficient.",
+    result: "{\"txid\": \"hex\", \"fee\": n, \"change\": n} (object)",
+    run: sendfrom,
+};
+
+pub(crate) const SENDTOADDRESS: Method = Method {
+    name: "sendtoaddress",
+    params: &[
+        required("address", Kind::Text, "The recipient address"),
+        required("amount", Kind::Amount, "The amount in coins"),
+        COMMENT,
+        optional(
+            "comment_to",
+            Kind::Text,
+            "The recipient's name, stored only in the wallet",
+        ),
+        optional(
+            "subtractfeefromamount",
+            Kind::Boolean,
+            "Deduct the fee from the amount sent (default: false)",
+        ),
+        REPLACEABLE,
+        CONF_TARGET,
+        ESTIMATE_MODE,
+        AVOID_REUSE,
+        FEE_RATE,
+        VERBOSE,
+    ],
+    description: "Sends an amount to an address. Change goes to a new address.",
+    result: SEND_RESULT,
+    run: sendtoaddress,
+};
+
+pub(crate) const SENDMANY: Method = Method {
+    name: "sendmany",
+    params: &[
+        optional("dummy", Kind::Text, "Must be empty"),
+        // Effectively required, but declared optional because it follows an optional parameter.
+        optional(
+            "amounts",
+            Kind::Object,
+            "The recipients and amounts, as {\"address\": n, ...}",
+        ),
+        optional(
+            "minconf",
+            Kind::Integer,
+            "Only spend coins with at least this many confirmations (ignored by Bitcoin Core)",
+        )
+        .with_default("0"),
+        COMMENT,
+        optional(
+            "subtractfeefrom",
+            Kind::List,
+            "Addresses or indexes of the outputs from which the fee is deducted, in equal parts",
+        ),
+        REPLACEABLE,
+        CONF_TARGET,
+        ESTIMATE_MODE,
+        FEE_RATE,
+        VERBOSE,
+    ],
+    description: "Sends to multiple addresses in one transaction.",
+    result: SEND_RESULT,
+    run: sendmany,
+};
+
+fn sendfrom(call: &Call<'_>) -> RpcResult {
+    let version = call.context.spec().address_version;
+    let from = match call.args.required_text("from")? {
+        ANY_ADDRESS => None,
+        _ => Some(call.args.required_address("from", version)?),
+    };
+    let to = call.args.required_address("to", version)?;
+    let paid = call.args.positive_amount("amount")?;
+    let (rate, _) = fees::requested_rate(call, None)?;
+    let context = call.wallet_context();
+    call.wallet()?.with_synced(|open| {
+        spend::check_unlocked(open)?;
+        if let Some(from) = from.filter(|from| !open.wallet.owns(from)) {
+            let address = call.context.address(from);
+            let message = format!("{address} is not an address of this wallet");
+            return Err(RpcError::new(code::INVALID_ADDRESS_OR_KEY, message));
+        }
+        let request = SpendRequest {
+            from,
+            max_fee: call.context.wallet.max_tx_fee(),
+            ..SpendRequest::new(vec![(to, paid)], rate)
+        };
+        let prepared = spend::prepare(&context, open, request).map_err(|error| match error {
+            Error::Payment(PaymentError::NotEnoughFunds { .. }) => error.into(),
+            other => RpcError::of_spend(other, code::WALLET_ERROR),
+        })?;
+        let signed = spend::send(&context, open, prepared, TxMetadata::default())?;
+        Ok(describe(&signed))
+    })
+}
+
+/// Sends `request` with the arguments that `sendtoaddress` and `sendmany` share.
+fn pay(call: &Call<'_>, request: SpendRequest, reason: FeeReason) -> RpcResult {
+    let request = SpendRequest {
+        replaceable: call.args.boolean(REPLACEABLE.name).unwrap_or(true),
+        max_fee: call.context.wallet.max_tx_fee(),
+        ..request
+    };
+    let text = |name| call.args.text(name).unwrap_or_default().to_owned();
+    let metadata = TxMetadata {
+        comment: text("comment"),
+        to: text("comment_to"),
+        replaces: None,
+    };
+    let context = call.wallet_context();
+    let signed = call.wallet()?.with_synced(|open| {
+        spend::check_unlocked(open)?;
+        let prepared = spend::prepare(&context, open, request)
+            .map_err(|error| RpcError::of_spend(error, code::WALLET_INSUFFICIENT_FUNDS))?;
+        Ok(spend::send(&context, open, prepared, metadata)?)
+    })?;
+    if !call.args.boolean(VERBOSE.name).unwrap_or(false) {
+        return Ok(json!(signed.txid));
+    }
+    let mut fields = describe(&signed);
+    fields["fee_reason"] = json!(reason.name());
+    Ok(fields)
+}
+
+fn sendtoaddress(call: &Call<'_>) -> RpcResult {
+    let to = address_of(call, call.args.required_text("address")?)?;
+    let paid = output_amount(call.args.any("amount").unwrap_or(&Value::Null))?;
+    let (rate, reason) = fees::requested_rate(call, None)?;
+    check_avoid_reuse(call)?;
+    let subtract = call.args.boolean("subtractfeefromamount").unwrap_or(false);
+    let request = SpendRequest {
+        fee_payers: if subtract { vec![0] } else { Vec::new() },
+        ..SpendRequest::new(vec![(to, paid)], rate)
+    };
+    pay(call, request, reason)
+}
+
+fn sendmany(call: &Call<'_>) -> RpcResult {
+    if call
+        .args
+        .text("dummy")
+        .is_some_and(|dummy| !dummy.is_empty())
+    {
+        return Err(RpcError::invalid_parameter(
+            "Dummy value must be set to \"\"",
+        ));
+    }
+    let amounts = call.args.any("amounts");
+    let amounts = amounts.ok_or_else(|| RpcError::new(code::MISC_ERROR, "Missing amounts"))?;
+    let (rate, reason) = fees::requested_rate(call, None)?;
+    let recipients = recipients(call, amounts)?;
+    let payers = call.args.list("subtractfeefrom").unwrap_or_default();
+    let fee_payers = fee_payers(call, &recipients, payers)?;
+    let least: i64 = call.args.integer("minconf")?.unwrap_or(0);
+    let request = SpendRequest {
+        fee_payers,
+        confirmations: within(least, i64::MAX),
+        ..SpendRequest::new(recipients, rate)
+    };
+    pay(call, request, reason)
+}
+
+/// Parses `{"address": n, ...}` or an array of such objects, rejecting duplicate addresses.
+pub(crate) fn recipients(
+    call: &Call<'_>,
+    value: &Value,
+) -> Result<Vec<(PubkeyHash, Amount)>, RpcError> {
+    let mut found: Vec<(PubkeyHash, Amount)> = Vec::new();
+    let mut take = |fields: &Map<String, Value>| {
+        for (address, value) in fields {
+            found.push((address_of(call, address)?, output_amount(value)?));
+        }
+        Ok::<(), RpcError>(())
+    };
+    match value {
+        Value::Object(fields) => take(fields)?,
+        Value::Array(list) => {
+            for one in list {
+                let fields = one.as_object();
+                take(fields.ok_or_else(|| {
+                    RpcError::invalid_parameter(
+                        "Invalid parameter, key-value pair not an object as expected",
+                    )
+                })?)?;
+            }
+        }
+        _ => {
+            return Err(RpcError::new(
+                code::TYPE_ERROR,
+                "outputs must be an object or an array of objects",
+            ));
+        }
+    }
+    unique(call, found.iter().map(|(hash, _)| *hash))?;
+    Ok(found)
+}
+
+fn describe(signed: &SignedTransaction) -> Value {
+    json!(SendFrom {
+        txid: signed.txid,
+        fee: DecimalAmount(signed.fee),
+        change: DecimalAmount(signed.change.unwrap_or(Amount::ZERO)),
+    })
+}

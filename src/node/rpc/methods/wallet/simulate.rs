@@ -1,0 +1,106 @@
+//! `simulaterawtransaction`: the balance change that transactions would cause.
+
+use std::collections::{HashMap, HashSet};
+
+use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Transaction};
+use serde_json::json;
+
+use super::options::INCLUDE_WATCHONLY;
+use crate::rpc::error::{RpcError, code};
+use crate::rpc::json::amount::signed_amount;
+use crate::rpc::json::raw_transaction::decode_unfunded;
+use crate::rpc::schema::method::{Call, Kind, Method, RpcResult, optional, required};
+use crate::wallet_service::spend::previous_coins;
+
+pub(crate) const SIMULATERAWTRANSACTION: Method = Method {
+    name: "simulaterawtransaction",
+    params: &[
+        required(
+            "rawtxs",
+            Kind::List,
+            "Hex-encoded transactions; each may spend outputs of earlier ones",
+        ),
+        optional("options", Kind::Object, "Ignored options").with_options(&[&[INCLUDE_WATCHONLY]]),
+    ],
+    description: "Returns the change in the wallet's balance if the transactions were signed and broadcast. They may be unsigned or have no inputs.",
+    result: "{\"balance_change\": n} (object)",
+    run: simulaterawtransaction,
+};
+
+fn simulaterawtransaction(call: &Call<'_>) -> RpcResult {
+    let texts = call.args.required_texts("rawtxs")?;
+    let transactions = texts.into_iter().map(decode_unfunded);
+    let transactions: Vec<Transaction> = transactions.collect::<Result<_, _>>()?;
+    let coin_type = call.context.spec().coin_type;
+    let wallet = call.wallet()?;
+    // Look up the coins before taking the wallet lock, as this can be slow.
+    let spent = transactions.iter().map(|tx| spent_coins(call, tx));
+    let spent: Vec<HashMap<OutPoint, Coin>> = spent.collect::<Result<_, _>>()?;
+    let change = wallet.with_synced(|open| {
+        let wallet = &*open.wallet;
+        change(&transactions, &spent, |hash| {
+            wallet.watches(coin_type, hash)
+        })
+    })?;
+    Ok(json!({ "balance_change": signed_amount(change) }))
+}
+
+/// The coins that a transaction spends, from the chain and the mempool.
+fn spent_coins(call: &Call<'_>, tx: &Transaction) -> Result<HashMap<OutPoint, Coin>, RpcError> {
+    call.check_cancelled()?;
+    let inputs = tx.inputs.iter().map(|input| input.previous_output);
+    Ok(previous_coins(
+        &call.wallet_context(),
+        &inputs.collect::<Vec<_>>(),
+    )?)
+}
+
+/// The balance change in satoshis of the addresses that `owns` matches. `coins` holds, per
+/// transaction, the inputs found in the chain or the mempool.
+fn change(
+    transactions: &[Transaction],
+    coins: &[HashMap<OutPoint, Coin>],
+    owns: impl Fn(&PubkeyHash) -> bool,
+) -> Result<i128, RpcError> {
+    let counted = |value: Amount, owner: &PubkeyHash| {
+        if owns(owner) {
+            i128::from(value.units())
+        } else {
+            0
+        }
+    };
+    let mut change = 0;
+    let mut spent: HashSet<OutPoint> = HashSet::new();
+    // The wallet's value in each output of the transactions processed so far.
+    let mut made: HashMap<OutPoint, i128> = HashMap::new();
+    for (tx, coins) in transactions.iter().zip(coins) {
+        for point in tx.inputs.iter().map(|input| input.previous_output) {
+            if !spent.insert(point) {
+                return Err(RpcError::invalid_parameter(
+                    "Transaction(s) are spending the same output more than once",
+                ));
+            }
+            change -= match (made.get(&point), coins.get(&point)) {
+                (Some(value), _) => *value,
+                (None, Some(coin)) => counted(coin.value, &coin.pubkey_hash),
+                (None, None) => {
+                    return Err(RpcError::invalid_parameter(
+                        "One or more transaction inputs are missing or have been spent already",
+                    ));
+                }
+            };
+        }
+        let txid = tx.txid();
+        for (vout, output) in (0..).zip(&tx.outputs) {
+            let value = output.value.check().map_err(|error| {
+                let message = format!("TX decode failed ({error})");
+                RpcError::new(code::DESERIALIZATION_ERROR, message)
+            })?;
+            let owner = output.script_pubkey.as_p2pkh();
+            let value = owner.map_or(0, |owner| counted(value, &owner));
+            change += value;
+            made.insert(OutPoint { txid, vout }, value);
+        }
+    }
+    Ok(change)
+}

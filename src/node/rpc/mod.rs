@@ -1,0 +1,50 @@
+//! JSON-RPC server with Bitcoin Core's methods, and a client for it.
+//!
+//! [`serve`] handles requests on a listener bound by the caller until its token is cancelled.
+//! Handlers run on blocking threads: they parse arguments, call a service and format the result.
+//! Clients authenticate with the cookie written by [`Cookie::create`], or as an [`RpcUser`].
+//! [`Client::find`] locates a local node for the CLI.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `server` | HTTP, authentication, resource limits, JSON-RPC framing and batches |
+//! | `client` | the blocking client, `node.json`, command-line arguments |
+//! | `schema` | method and parameter definitions, argument binding, OpenRPC, `docs/rpc.md` |
+//! | `methods` | the method table and handlers, one module per help category |
+//! | `results` | the result structs that handlers share with the CLI and the lab |
+//! | `json` | conversions between JSON and amounts, blocks, transactions and descriptors |
+//! | `context` | the node services available to handlers |
+//! | `error` | error codes, and the mapping from other modules' errors |
+
+mod client;
+mod compat;
+mod context;
+mod error;
+mod json;
+mod methods;
+mod restart;
+#[allow(missing_docs)]
+pub mod results;
+mod schema;
+mod server;
+
+#[cfg(test)]
+pub(crate) mod tests;
+
+pub use client::cli_params::{named_params, positional_params};
+pub use client::node_file::{NODE_FILE, NodeFile};
+pub use client::{Client, ClientError};
+#[allow(deprecated)]
+pub use compat::*;
+pub use context::{LongPolls, RpcContext, sync_wallets};
+pub use error::{RpcError, code};
+pub use schema::openrpc::openrpc;
+pub use schema::reference::reference;
+pub use server::active_calls::ActiveCalls;
+pub use server::cookie::{COOKIE_FILE, Cookie, CookieError};
+pub use server::users::{NewUserError, RpcUser, UserError};
+pub use server::{MAX_BODY, RpcConfig, serve};
+
+pub(crate) use methods::network::node_info::NodeInfo;
+pub(crate) use restart::{ClockChange, Restart};
+pub(crate) use server::{limits, router};

@@ -1,0 +1,437 @@
+//! Binds positional or named arguments to a method's declared parameters, checks their types, and
+//! provides typed accessors by name.
+
+use std::str::FromStr;
+
+use quarry_core::keys::Address;
+use quarry_core::primitives::{Amount, AmountError, BlockHash, PubkeyHash, Txid};
+use serde_json::{Map, Value};
+
+use super::param::Param;
+use crate::rpc::error::{RpcError, code, truncated};
+use crate::rpc::json::amount::parse_amount;
+
+/// Key that holds the leading positional arguments in a named call, as in Bitcoin Core.
+const POSITIONAL: &str = "args";
+
+/// The arguments of one call, or the members of an options object.
+///
+/// # Invariants
+/// There is one field per declared parameter, which [accepts](Param::accepts) the field's value.
+pub(crate) struct Arguments<'a> {
+    fields: Vec<Field<'a>>,
+}
+
+/// A declared parameter and its value in this call.
+struct Field<'a> {
+    param: &'a Param,
+    /// `None` if the argument was omitted.
+    value: Option<Value>,
+    /// The members, if the parameter is an options object.
+    options: Arguments<'a>,
+}
+
+impl<'a> Arguments<'a> {
+    /// Binds a request's `params` (array, object or null) to the declared parameters.
+    ///
+    /// # Errors
+    /// -32600 for any other JSON type, -1 with the help text for a wrong argument count, -8 for an
+    /// unknown name, and -3 for an unknown option or a wrongly typed argument or option.
+    pub(crate) fn bind(
+        params: &'a [Param],
+        given: Value,
+        help: impl Fn() -> String,
+    ) -> Result<Self, RpcError> {
+        let values = match given {
+            Value::Null => Vec::new(),
+            Value::Array(values) => values,
+            Value::Object(named) => in_order(params, named)?,
+            Value::Bool(_) | Value::Number(_) | Value::String(_) => {
+                return Err(RpcError::new(
+                    code::INVALID_REQUEST,
+                    "Params must be an array or object",
+                ));
+            }
+        };
+        if values.len() > params.len() {
+            return Err(RpcError::new(code::MISC_ERROR, help()));
+        }
+        let missing = |(at, param): (usize, &Param)| {
+            param.required && values.get(at).is_none_or(Value::is_null)
+        };
+        if params.iter().enumerate().any(missing) {
+            return Err(RpcError::new(code::MISC_ERROR, help()));
+        }
+        check_types(params, &values)?;
+        let mut values = values.into_iter();
+        let fields = params.iter();
+        let fields = fields.map(|param| Field::new(param, values.next()));
+        Ok(Self {
+            fields: fields.collect::<Result<_, _>>()?,
+        })
+    }
+
+    /// Binds the members of an options object. Unknown keys are rejected, because silently ignoring
+    /// a misspelled option would change what the call does.
+    pub(crate) fn of_object(param: &'a Param, value: Option<&Value>) -> Result<Self, RpcError> {
+        let mut fields = Vec::new();
+        if param.options.is_empty() {
+            return Ok(Self { fields });
+        }
+        let given = value.and_then(Value::as_object);
+        let mut given = given.cloned().unwrap_or_default();
+        for option in param.all_options() {
+            let value = take(&mut given, option)?;
+            if let Some(value) = value.as_ref().filter(|value| !option.accepts(value)) {
+                let (found, expected) = (type_name(value), option.kind.expected());
+                let message = format!(
+                    "JSON value of type {found} for field {} is not of expected type {expected}",
+                    option.name
+                );
+                return Err(RpcError::new(code::TYPE_ERROR, message));
+            }
+            fields.push(Field::new(option, value)?);
+        }
+        match given.keys().next() {
+            Some(unknown) => Err(RpcError::new(
+                code::TYPE_ERROR,
+                format!("Unexpected key {}", truncated(unknown)),
+            )),
+            None => Ok(Self { fields }),
+        }
+    }
+
+    fn field(&self, name: &str) -> Option<&Field<'a>> {
+        self.fields.iter().find(|field| field.param.name == name)
+    }
+
+    fn value(&self, name: &str) -> Option<&Value> {
+        let value = self.field(name)?.value.as_ref();
+        value.filter(|value| !value.is_null())
+    }
+
+    /// The members of an options object. All are unset if the object was omitted.
+    pub(crate) fn options(&self, name: &str) -> Result<&Self, RpcError> {
+        let field = self.field(name).ok_or_else(|| absent(name))?;
+        Ok(&field.options)
+    }
+
+    /// The supplied arguments in order, with `null` for skipped positions.
+    pub(crate) fn given(&self) -> impl Iterator<Item = &Value> {
+        self.fields.iter().map_while(|field| field.value.as_ref())
+    }
+
+    /// Whether the key is present, even as `null`. Used where treating `null` as omitted would be
+    /// dangerous.
+    pub(crate) fn contains(&self, name: &str) -> bool {
+        self.field(name).is_some_and(|field| field.value.is_some())
+    }
+
+    /// An optional string.
+    pub(crate) fn text(&self, name: &str) -> Option<&str> {
+        self.value(name)?.as_str()
+    }
+
+    /// A required string.
+    pub(crate) fn required_text(&self, name: &str) -> Result<&str, RpcError> {
+        self.text(name).ok_or_else(|| absent(name))
+    }
+
+    /// An optional array.
+    pub(crate) fn list(&self, name: &str) -> Option<&[Value]> {
+        self.value(name)?.as_array().map(Vec::as_slice)
+    }
+
+    /// An optional value of any type that the parameter allows.
+    pub(crate) fn any(&self, name: &str) -> Option<&Value> {
+        self.value(name)
+    }
+
+    /// A required array of strings.
+    pub(crate) fn required_texts(&self, name: &str) -> Result<Vec<&str>, RpcError> {
+        let not_a_text = |value: &Value| {
+            let found = truncated(&value.to_string());
+            RpcError::new(code::TYPE_ERROR, format!("{name}: {found} is not a string"))
+        };
+        self.list(name)
+            .ok_or_else(|| absent(name))?
+            .iter()
+            .map(|value| value.as_str().ok_or_else(|| not_a_text(value)))
+            .collect()
+    }
+
+    /// An optional boolean.
+    pub(crate) fn boolean(&self, name: &str) -> Option<bool> {
+        self.value(name)?.as_bool()
+    }
+
+    /// An optional integer that must fit in `T`.
+    pub(crate) fn integer<T: TryFrom<i128>>(&self, name: &str) -> Result<Option<T>, RpcError> {
+        let Some(value) = self.value(name) else {
+            return Ok(None);
+        };
+        let text = value.to_string();
+        let number = i128::from_str(&text).map_err(|_| {
+            RpcError::new(
+                code::TYPE_ERROR,
+                format!("{name}: {} is not an integer", truncated(&text)),
+            )
+        })?;
+        let in_range = T::try_from(number);
+        in_range.map(Some).map_err(|_| {
+            RpcError::invalid_parameter(format!("{name}: {} is out of range", truncated(&text)))
+        })
+    }
+
+    /// A required integer.
+    pub(crate) fn required_integer<T: TryFrom<i128>>(&self, name: &str) -> Result<T, RpcError> {
+        self.integer(name)?.ok_or_else(|| absent(name))
+    }
+
+    /// An optional object whose members are not declared in the method table.
+    pub(crate) fn object(&self, name: &str) -> Option<&Map<String, Value>> {
+        self.value(name)?.as_object()
+    }
+
+    /// A verbosity level; `false` and `true` mean 0 and 1.
+    pub(crate) fn verbosity(&self, name: &str, default: u8) -> Result<u8, RpcError> {
+        match self.boolean(name) {
+            Some(flag) => Ok(u8::from(flag)),
+            None => {
+                // Bitcoin Core clamps out-of-range levels instead of rejecting them.
+                let level: Option<i64> = self.integer(name)?;
+                Ok(level.map_or(default, |level| {
+                    u8::try_from(level.clamp(0, 255)).unwrap_or(u8::MAX)
+                }))
+            }
+        }
+    }
+
+    /// An optional amount.
+    pub(crate) fn amount(&self, name: &str) -> Result<Option<Amount>, RpcError> {
+        self.value(name)
+            .map(|value| amount_of(name, value))
+            .transpose()
+    }
+
+    /// A required amount greater than zero.
+    pub(crate) fn positive_amount(&self, name: &str) -> Result<Amount, RpcError> {
+        match self.amount(name)? {
+            Some(Amount::ZERO) => Err(RpcError::new(
+                code::TYPE_ERROR,
+                format!("Invalid {name}: must be at least 0.00000001"),
+            )),
+            Some(amount) => Ok(amount),
+            None => Err(absent(name)),
+        }
+    }
+
+    /// An optional block hash.
+    pub(crate) fn block_hash(&self, name: &str) -> Result<Option<BlockHash>, RpcError> {
+        self.text(name).map(|text| hash(name, text)).transpose()
+    }
+
+    /// A required block hash.
+    pub(crate) fn required_block_hash(&self, name: &str) -> Result<BlockHash, RpcError> {
+        hash(name, self.required_text(name)?)
+    }
+
+    /// A required txid.
+    pub(crate) fn required_txid(&self, name: &str) -> Result<Txid, RpcError> {
+        hash(name, self.required_text(name)?)
+    }
+
+    /// Parses a txid nested in an array or object.
+    pub(crate) fn txid_in(name: &str, value: &Value) -> Result<Txid, RpcError> {
+        match value.as_str() {
+            Some(text) => hash(name, text),
+            None => Err(RpcError::new(
+                code::TYPE_ERROR,
+                format!("{name}: transaction id must be a string"),
+            )),
+        }
+    }
+
+    /// Parses a block hash nested in an array.
+    pub(crate) fn block_hash_in(name: &str, value: &Value) -> Result<BlockHash, RpcError> {
+        match value.as_str() {
+            Some(text) => hash(name, text),
+            None => Err(RpcError::new(
+                code::TYPE_ERROR,
+                format!("{name}: block hash must be a string"),
+            )),
+        }
+    }
+
+    /// A required address with the given Base58 version byte.
+    pub(crate) fn required_address(&self, name: &str, version: u8) -> Result<PubkeyHash, RpcError> {
+        Ok(Address::parse(self.required_text(name)?, version)?.pubkey_hash())
+    }
+
+    /// A required hex string, decoded. `failure` prefixes the error message.
+    pub(crate) fn required_hex(&self, name: &str, failure: &str) -> Result<Vec<u8>, RpcError> {
+        hex::decode(self.required_text(name)?.trim()).map_err(|error| {
+            RpcError::new(code::DESERIALIZATION_ERROR, format!("{failure} ({error})"))
+        })
+    }
+}
+
+impl<'a> Field<'a> {
+    fn new(param: &'a Param, value: Option<Value>) -> Result<Self, RpcError> {
+        let options = Arguments::of_object(param, value.as_ref())?;
+        Ok(Self {
+            param,
+            value,
+            options,
+        })
+    }
+}
+
+/// Parses an amount in coins from a JSON number or string. `name` appears in the error message.
+pub(crate) fn amount_of(name: &str, value: &Value) -> Result<Amount, RpcError> {
+    let text = match value {
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    parse_amount(&text).map_err(|error| amount_error(name, &error))
+}
+
+/// Internal error for a handler that requires a parameter its table entry declares optional.
+fn absent(name: &str) -> RpcError {
+    RpcError::internal(format_args!("parameter {name} is missing"))
+}
+
+/// Removes a parameter or option from `named`, by name or alias.
+///
+/// # Errors
+/// -8 if the name and the alias have different values, because one would be ignored.
+fn take(named: &mut Map<String, Value>, param: &Param) -> Result<Option<Value>, RpcError> {
+    let by_alias = param.alias.and_then(|alias| named.remove_entry(alias));
+    match (named.remove(param.name), by_alias) {
+        (None | Some(Value::Null), Some((_, value))) => Ok(Some(value)),
+        (Some(value), Some((alias, other))) if !other.is_null() && other != value => {
+            Err(RpcError::invalid_parameter(format!(
+                "Parameter {} conflicts with its alias {alias}; specify only one of them",
+                param.name
+            )))
+        }
+        (value, _) => Ok(value),
+    }
+}
+
+/// Collects the options of `param` that a named call passed at the top level into an options
+/// object. Also returns the first option's name, for error messages.
+fn take_options(
+    params: &[Param],
+    named: &mut Map<String, Value>,
+    param: &Param,
+) -> Result<Option<(&'static str, Value)>, RpcError> {
+    let is_param = |option: &&Param| params.iter().any(|param| param.name == option.name);
+    let mut first = None;
+    let mut options = Map::new();
+    for option in param.all_options().filter(|option| !is_param(option)) {
+        if let Some(value) = take(named, option)? {
+            first = first.or(Some(option.name));
+            options.insert(option.name.to_owned(), value);
+        }
+    }
+    Ok(first.map(|first| (first, Value::Object(options))))
+}
+
+fn in_order(params: &[Param], mut named: Map<String, Value>) -> Result<Vec<Value>, RpcError> {
+    let mut values = match named.remove(POSITIONAL) {
+        None => Vec::new(),
+        Some(Value::Array(values)) => values,
+        Some(_) => {
+            return Err(RpcError::invalid_parameter(
+                "Parameter args must be an array",
+            ));
+        }
+    };
+    for (index, param) in params.iter().enumerate() {
+        let value = match (
+            take(&mut named, param)?,
+            take_options(params, &mut named, param)?,
+        ) {
+            (Some(_), Some((option, _))) => {
+                let name = param.name;
+                let message = format!("Parameter {name} conflicts with parameter {option}");
+                return Err(RpcError::invalid_parameter(message));
+            }
+            (Some(value), None) | (None, Some((_, value))) => value,
+            (None, None) => continue,
+        };
+        if index < values.len() {
+            let message = format!(
+                "Parameter {} specified twice both as positional and named argument",
+                param.name
+            );
+            return Err(RpcError::invalid_parameter(message));
+        }
+        values.resize(index, Value::Null);
+        values.push(value);
+    }
+    match named.keys().next() {
+        Some(unknown) => Err(RpcError::invalid_parameter(format!(
+            "Unknown named parameter {}",
+            truncated(unknown)
+        ))),
+        None => Ok(values),
+    }
+}
+
+fn check_types(params: &[Param], values: &[Value]) -> Result<(), RpcError> {
+    let wrong: Vec<String> = (1..)
+        .zip(params.iter().zip(values))
+        .filter(|(_, (param, value))| !param.accepts(value))
+        .map(|(number, (param, value))| wrong_type(number, param, value))
+        .collect();
+    if wrong.is_empty() {
+        return Ok(());
+    }
+    Err(RpcError::new(
+        code::TYPE_ERROR,
+        format!("Wrong type passed:\n{{\n{}\n}}", wrong.join(",\n")),
+    ))
+}
+
+fn wrong_type(number: usize, Param { name, kind, .. }: &Param, value: &Value) -> String {
+    let (found, expected) = (type_name(value), kind.expected());
+    format!(
+        "    \"Position {number} ({name})\": \"JSON value of type {found} is not of expected type {expected}\""
+    )
+}
+
+/// Bitcoin Core's name for the JSON type of a value.
+pub(crate) const fn type_name(value: &Value) -> &'static str {
+    match value {
+        Value::Null => "null",
+        Value::Bool(_) => "bool",
+        Value::Number(_) => "number",
+        Value::String(_) => "string",
+        Value::Array(_) => "array",
+        Value::Object(_) => "object",
+    }
+}
+
+fn hash<T: FromStr>(name: &str, text: &str) -> Result<T, RpcError> {
+    text.parse().map_err(|_| {
+        let length = text.chars().count();
+        let text = truncated(text);
+        RpcError::invalid_parameter(if length == 64 {
+            format!("{name} must be hexadecimal string (not '{text}')")
+        } else {
+            format!("{name} must be of length 64 (not {length}, for '{text}')")
+        })
+    })
+}
+
+fn amount_error(name: &str, error: &AmountError) -> RpcError {
+    let kind = match error {
+        AmountError::TooLarge { .. } | AmountError::TextTooLarge(_) | AmountError::Negative(_) => {
+            "Amount out of range"
+        }
+        AmountError::TooManyDecimals(_) | AmountError::NotANumber(_) => "Invalid amount",
+    };
+    RpcError::new(code::TYPE_ERROR, format!("{kind}: {name}: {error}"))
+}

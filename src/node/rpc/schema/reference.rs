@@ -1,0 +1,128 @@
+//! Generates `docs/rpc.md` from the method table. `tests/documents.rs` checks that it is up to
+//! date.
+
+use std::fmt::Write;
+
+use crate::rpc::error::CODES;
+use crate::rpc::methods::by_category;
+
+use super::core_methods::{CORE, reason};
+use super::method::{Method, Param};
+
+const HEAD: &str = "\
+# JSON-RPC reference
+
+Method names, parameters, results and error codes follow Bitcoin Core 31.99, with [a few differences](#differences-from-bitcoin-core).
+Extensions are marked \"Quarry:\".
+
+The same information is available from `quarry rpc help METHOD`, and as an OpenRPC document from `rpc.discover` or
+`http://127.0.0.1:7668/openrpc.json`. This page is generated from `src/node/rpc/methods`; regenerate it with
+`QUARRY_WRITE_RPC=1 make suite SUITE=documents`.
+
+## Making requests
+
+- **Command line.** `quarry rpc METHOD PARAM…` calls the node running on the data directory, like `bitcoin-cli`. Add
+  `--connect HOST:PORT --user USER` for a remote node.
+- **Endpoint.** `POST /` on port 7668, or `POST /wallet/NAME` to select a wallet. The server listens on loopback unless
+  `--rpc-listen` is set.
+- **Authentication.** HTTP Basic, with the contents of `.cookie` in the network's data directory (regenerated at every start) or
+  with an `--rpc-auth` user created by `quarry rpc-auth USER`.
+- **Protocol.** JSON-RPC 1.0, 1.1 or 2.0, selected by the `jsonrpc` member. A 2.0 request without `id` is a notification. A batch
+  may contain up to 50,000 requests.
+- **Parameters** are positional (an array) or named (an object, whose `args` member may hold the leading positional ones).
+- **Amounts** are in coins, with eight decimals. They are parsed exactly, from numbers or strings. Fee rates are in coins/kvB or
+  sat/vB, as each parameter states.
+- **Options objects** accept only the listed members. An unknown key or a wrong type fails with error -3 before the call has any
+  effect, and an option that differs from its alias fails with -8. Named calls may also pass options as top-level parameters.
+
+## Differences from Bitcoin Core
+
+These are deliberate. [Unsupported methods](#bitcoin-core-compatibility) are listed at the end.
+
+| area | Quarry |
+|---|---|
+| Scripts | P2PKH only: no witnesses, multisig or `data` outputs, and no version 3 (TRUC) transactions |
+| Relay policy | The minimum fee is 0 and the dust limit is 1 satoshi. Ancestor and descendant limits replace cluster limits |
+| Reject reasons | Script failures are `mandatory-script-verify-flag-failed`, BIP68 failures are `non-BIP68-final` in blocks too, and `bad-version` has no suffix |
+| Chain data | No pruning, block filters or UTXO snapshots. All transactions and addresses are indexed, and the address index serves as `txospenderindex` |
+| Mempool | Results have no cluster fields. `mempool_only` in `gettxspendingprevout` and `apply_unbroadcast_set` in `importmempool` are true by default |
+| `initialblockdownload` | True while the node is behind its peers or its best header, whatever the age of the tip |
+| `getpeerinfo` | `addr_rate_limited` is always 0, because addresses arrive only on request |
+| `generatetoaddress` | Large batches are backdated to end at the current time, unless a mock time is set |
+| `invalidateblock` | Fails with -8 for the genesis block, which Core ignores |
+| Wallets | Names may contain `/`, but are not paths. A wallet with private keys always has a recovery phrase, so `blank` returns a warning. A watch-only wallet reports `blank` only until it is unloaded. No `avoid_reuse` |
+| Wallet fees | Zero, or the mempool's minimum, unless `fee_rate` or `conf_target` is given. `conf_target` needs no `estimate_mode` |
+| Wallet transactions | Inputs and outputs are not shuffled, change is last, and the lock time is always the tip's height. Every input counts as 148 bytes. The unconfirmed change of a fee bump is spent if the safe coins do not suffice |
+| Sending | A transaction that the mempool rejects fails with -4 and is not stored, unless only its lock time is in the future. `sendmany` applies `minconf` |
+| Rebroadcast | Only transactions that spend the wallet's coins: every minute, after a reorg, and as soon as their absolute or relative lock time passes |
+| `abandontransaction` | Also abandons the transactions that the given one replaced |
+| Rescans | Loading a wallet or importing a descriptor covers the whole chain, whatever the `timestamp` or `rescan`. `abortrescan` stops only `rescanblockchain`. Other calls wait for a rescan, so `scanning` is always false |
+| Wallet results | `gettransaction` has no `fee` if an input is foreign. `getreceivedby*` and `listreceivedby*` omit inactive and replaced transactions. `getaddressinfo.timestamp` ignores the mock time. The balances omit the coins of inactive transactions, so `nonmempool` is 0 |
+| PSBTs | New ones are version 0 unless `psbt_version` is 2. Both versions are read |
+
+## HTTP status codes
+
+| status | meaning |
+|---|---|
+| 200 | Success, or any JSON-RPC 2.0 response |
+| 204 | Notification |
+| 400, 404, 500 | JSON-RPC 1.x error: invalid request, unknown method, any other error |
+| 401 | Authentication failed (sent after a delay) |
+| 403, 415 | Browser requests only: disallowed `Host` or `Origin`, content type other than `application/json` |
+| 405 | HTTP method other than POST |
+| 413, 431 | Body or headers too large |
+| 503 | Server overloaded |
+";
+
+/// The RPC reference in Markdown, as stored in `docs/rpc.md`.
+#[must_use]
+pub fn reference() -> String {
+    let mut text = HEAD.to_owned();
+    text += "\n## Error codes\n\n| code | meaning |\n|---|---|\n";
+    for (code, when) in CODES {
+        let _ = writeln!(text, "| {code} | {} |", when.trim());
+    }
+    for (category, methods) in by_category() {
+        let _ = writeln!(text, "\n## {category}");
+        for method in methods {
+            text += &section(method);
+        }
+    }
+    text += "\n## Bitcoin Core compatibility\n\nThe table lists every method of Bitcoin Core 31, including hidden ones, and the methods removed since version 22. An unsupported method returns error -32601 with the reason.\n\n| method | supported |\n|---|---|\n";
+    for name in CORE {
+        let _ = match reason(name) {
+            Some(why) => writeln!(text, "| `{name}` | no: {why} |"),
+            None => writeln!(text, "| [`{name}`](#{name}) | yes |"),
+        };
+    }
+    text
+}
+
+/// The table row of a parameter. For an option, `prefix` is the parent parameter's name and a dot.
+fn row(prefix: &str, param: &Param) -> String {
+    let alias = param
+        .alias
+        .map_or_else(String::new, |alias| format!(" or `{alias}`"));
+    let (name, type_summary, description) = (param.name, param.type_summary(), param.description);
+    format!("| `{prefix}{name}`{alias} | {type_summary} | {description} |\n")
+}
+
+fn section(method: &Method) -> String {
+    let mut text = format!("\n### {}\n\n{}\n", method.name, method.description);
+    if !method.params.is_empty() {
+        text += "\n| parameter | type | description |\n|---|---|---|\n";
+        for param in method.params {
+            text += &row("", param);
+            for option in param.all_options() {
+                text += &row(&format!("{}.", param.name), option);
+            }
+        }
+    }
+    let [example, _] = method.examples();
+    let _ = writeln!(
+        text,
+        "\n```text\n{}\n```\n\n```console\n$ {example}\n```",
+        method.result
+    );
+    text
+}

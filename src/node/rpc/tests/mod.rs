@@ -1,0 +1,210 @@
+//! RPC integration tests, against a full server on loopback with a chain in a temporary directory.
+
+mod cancellation;
+mod chain;
+mod client;
+mod core_compat;
+mod harness;
+mod http;
+mod mempool;
+mod parameters;
+mod protocol;
+mod results;
+mod schema;
+mod wallet;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use quarry_core::consensus::ChainSpec;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::net::TcpListener;
+use tokio::runtime::Runtime;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use super::{ActiveCalls, Cookie, LongPolls, NodeFile, RpcConfig, RpcContext, RpcUser};
+use crate::chain::SettableClock;
+use crate::chain::testing::TestChain;
+use crate::http::testing::{Response, exchange};
+use crate::mempool::testing::Running;
+use crate::miner::{self, MinerConfig, MinerTask};
+use crate::wallet::Wallet;
+use crate::wallet_service::WalletService;
+
+/// A test node without networking. Shuts down on drop.
+pub(crate) struct Node {
+    pub context: Arc<RpcContext>,
+    /// Declared before `chain` so that it is dropped first.
+    _mempool: Running,
+    pub chain: TestChain,
+    pub dir: TempDir,
+    pub address: SocketAddr,
+    pub stop: CancellationToken,
+    pub runtime: Runtime,
+    server: Option<JoinHandle<()>>,
+    miner_task: Option<MinerTask>,
+}
+
+impl Node {
+    /// A node with an unencrypted default wallet.
+    pub fn new() -> Self {
+        let node = Self::without_wallet();
+        Wallet::create(node.dir.path().join("wallet.json"), None).expect("empty directory");
+        node
+    }
+
+    pub fn without_wallet() -> Self {
+        Self::start(TestChain::new(), Vec::new(), false)
+    }
+
+    /// A node without a wallet that accepts these RPC users.
+    pub fn with_users(users: Vec<RpcUser>) -> Self {
+        Self::start(TestChain::new(), users, false)
+    }
+
+    /// A node on the real regtest chain, with a default wallet and a paused miner.
+    pub fn regtest() -> Self {
+        let node = Self::start(TestChain::with_spec(ChainSpec::regtest()), Vec::new(), true);
+        Wallet::create(node.dir.path().join("wallet.json"), None).expect("empty directory");
+        node
+    }
+
+    fn start(chain: TestChain, users: Vec<RpcUser>, has_miner: bool) -> Self {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let runtime = Runtime::new().expect("a runtime");
+        let mempool = Running::over(&chain);
+        let start_miner = || {
+            let config = MinerConfig {
+                enabled: false,
+                ..miner::testing::paid(1)
+            };
+            let (handle, mempool) = (chain.handle().clone(), mempool.handle().clone());
+            miner::spawn(config, handle, mempool, chain.as_clock()).expect("the miner starts")
+        };
+        let (miner, miner_task) = has_miner.then(start_miner).unzip();
+        let cookie = Arc::new(Cookie::create(dir.path()).expect("empty directory"));
+        let stop = CancellationToken::new();
+        let context = Arc::new(RpcContext {
+            chain: chain.handle().clone(),
+            mempool: mempool.handle().clone(),
+            miner,
+            stratum: None,
+            network: None,
+            expects_peers: false,
+            wallet: WalletService::new(dir.path()),
+            long_polls: LongPolls::default(),
+            stop: stop.clone(),
+            clock: chain.as_clock(),
+            started: Instant::now(),
+            mock_time: Some(SettableClock::default()),
+            active: ActiveCalls::default(),
+            database: chain.dir.path().to_owned(),
+            set_debug_log: |_, _| {},
+        });
+        let listener = runtime
+            .block_on(TcpListener::bind("127.0.0.1:0"))
+            .expect("a free port");
+        let address = listener.local_addr().expect("bound listener");
+        let inside = runtime.enter();
+        let config = RpcConfig {
+            connections: None,
+            allowed_hosts: vec!["node".to_owned()],
+            users,
+        };
+        let server = super::serve(listener, Arc::clone(&context), cookie, config, stop.clone());
+        NodeFile {
+            pid: std::process::id(),
+            rpc: address,
+            explorer: None,
+            p2p: Vec::new(),
+        }
+        .write(dir.path())
+        .expect("writable directory");
+        drop(inside);
+        Self {
+            context,
+            _mempool: mempool,
+            chain,
+            dir,
+            address,
+            stop,
+            runtime,
+            server: Some(server),
+            miner_task,
+        }
+    }
+
+    /// A valid `Authorization` header line.
+    pub fn authorization(&self) -> String {
+        let text = Cookie::read(self.dir.path()).expect("cookie written at startup");
+        format!(
+            "Authorization: Basic {}\r\n",
+            STANDARD.encode(text.as_bytes())
+        )
+    }
+
+    /// POSTs a body to `/` with valid headers.
+    pub fn post(&self, body: impl AsRef<[u8]>) -> Response {
+        self.post_to("/", body)
+    }
+
+    /// POSTs a body to `path` with valid headers.
+    pub fn post_to(&self, path: &str, body: impl AsRef<[u8]>) -> Response {
+        let body = body.as_ref();
+        let head = format!(
+            "POST {path} HTTP/1.1\r\nHost: {}\r\n{}Content-Type: application/json\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
+            self.address,
+            self.authorization(),
+            body.len()
+        );
+        exchange(self.address, &[head.as_bytes(), body].concat())
+    }
+
+    /// Sends one JSON-RPC 2.0 request and returns the response object.
+    pub fn request(&self, method: &str, params: Value) -> Value {
+        self.request_at("/", method, params)
+    }
+
+    /// Like `request`, but to a path that may select a wallet.
+    pub fn request_at(&self, path: &str, method: &str, params: Value) -> Value {
+        let body = json!({ "jsonrpc": "2.0", "id": 7, "method": method, "params": params });
+        let response = self.post_to(path, body.to_string());
+        assert_eq!(response.status, 200, "{method}: {response:?}");
+        let response: Value = serde_json::from_str(&response.body).expect("JSON");
+        assert_eq!(response["id"], json!(7));
+        response
+    }
+
+    /// The result of a call that must succeed.
+    pub fn call(&self, method: &str, params: Value) -> Value {
+        let mut response = self.request(method, params);
+        assert_eq!(response.get("error"), None, "{method}");
+        response["result"].take()
+    }
+
+    /// The error code of a call that must fail.
+    pub fn code(&self, method: &str, params: Value) -> i64 {
+        let response = self.request(method, params);
+        response["error"]["code"]
+            .as_i64()
+            .unwrap_or_else(|| panic!("{method} succeeded: {response}"))
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.stop.cancel();
+        if let Some(server) = self.server.take() {
+            let _ = self.runtime.block_on(server);
+        }
+        if let Some((miner, task)) = self.context.miner.as_ref().zip(self.miner_task.take()) {
+            miner.stop();
+            let _ = task.join();
+        }
+    }
+}

@@ -1,0 +1,378 @@
+//! Named snapshots of a network's chain, mempool and wallets.
+//!
+//! ```text
+//! <network>/snapshots/NAME/snapshot.json   the manifest
+//! <network>/snapshots/NAME/db              a RocksDB checkpoint; tables are hard links if possible
+//! <network>/snapshots/NAME/mempool.dat     and fees.dat
+//! <network>/snapshots/NAME/wallet.json     and wallets/, as in the data directory
+//! <network>/snapshots/.restoring           the name of the snapshot that is being restored
+//! <network>/snapshots/.scratch             a snapshot that is being written or deleted
+//! ```
+//!
+//! # Invariants
+//! - A snapshot appears and disappears by one rename, and never changes.
+//! - Writing `.restoring` commits a restore; nothing else has changed before. While that file
+//!   exists, opening the chain first repeats the whole restore. So an interrupted restore
+//!   leaves the old state or the new one.
+//! - A restore never replaces or deletes a wallet file, so no key is lost.
+//! - Every change, and every opening of the chain, holds the lock on the `snapshots` directory.
+
+mod files;
+mod wallets;
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::os::files::{Readers, create_private_dir, create_private_dir_all, write_atomic};
+use quarry_core::primitives::{BlockHash, unix_now};
+use quarry_core::util::log;
+use serde::{Deserialize, Serialize};
+
+use crate::chain::ChainReader;
+use crate::storage::{self, StorageError};
+use crate::wallet::WalletError;
+
+const MANIFEST: &str = "snapshot.json";
+const DATABASE: &str = "db";
+const MEMPOOL_FILES: [&str; 2] = ["mempool.dat", "fees.dat"];
+const RESTORING: &str = ".restoring";
+const SCRATCH: &str = ".scratch";
+
+/// The format of the manifest and of the directory that it describes.
+const VERSION: u32 = 1;
+/// Maximum length of a snapshot's name.
+const MAX_NAME: usize = 64;
+/// Attempts to take a checkpoint during which no block arrives.
+const CHECKPOINT_TRIES: u32 = 20;
+
+/// A snapshot operation failed.
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs)]
+pub enum SnapshotError {
+    #[error(
+        "invalid snapshot name: use 1 to {MAX_NAME} letters, digits, '.', '_' and '-', starting \
+         with a letter or digit"
+    )]
+    Name,
+    #[error("there is no snapshot named '{0}'")]
+    NotFound(String),
+    #[error("a snapshot named '{0}' exists already: delete it first, or choose another name")]
+    Exists(String),
+    #[error("snapshot '{name}' cannot be used: {reason}")]
+    Unusable { name: String, reason: String },
+    #[error(
+        "snapshot '{0}' has no clock, because an older version saved it: restore it without the \
+         clock and call setmocktime, or save it again"
+    )]
+    NoClock(String),
+    #[error("snapshot '{0}' is still being restored")]
+    Restoring(String),
+    #[error("blocks arrive faster than a snapshot can be taken: pause mining and try again")]
+    ChainMoves,
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    Wallet(#[from] WalletError),
+    #[error("{}: {source}", .path.display())]
+    Io { path: PathBuf, source: io::Error },
+}
+
+type Result<T> = std::result::Result<T, SnapshotError>;
+
+fn at(path: &Path) -> impl Fn(io::Error) -> SnapshotError {
+    move |source| SnapshotError::Io {
+        path: path.to_owned(),
+        source,
+    }
+}
+
+/// The description of a snapshot. Its fields are part of RPC results and of `--json` output.
+#[derive(Debug, Serialize, Deserialize)]
+#[allow(missing_docs)]
+pub struct Snapshot {
+    pub name: String,
+    pub height: u32,
+    pub hash: BlockHash,
+    /// When it was saved, in Unix seconds.
+    pub time: u64,
+    /// The node's mock time then, or 0 for the system clock. Older snapshots lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mocktime: Option<u64>,
+    /// What a save has left out, or how the state after a restore differs from the saved one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+impl Snapshot {
+    /// Adds a warning if `mock_time`, which applies after the restore, is not the saved one.
+    pub fn compare_clock(&mut self, mock_time: u64) {
+        let describe = |time: u64| match time {
+            0 => "the system clock".to_owned(),
+            time => format!("the mock time {time}"),
+        };
+        // A snapshot without a clock was most likely saved under the system clock.
+        let (saved, remedy) = match self.mocktime {
+            Some(saved) => (saved, "restore it with --clock (clock=true over RPC)"),
+            None => (0, "call setmocktime before the restore"),
+        };
+        if saved != mock_time {
+            let saved = self
+                .mocktime
+                .map_or("an unknown clock".to_owned(), describe);
+            self.warnings.push(format!(
+                "the node uses {}, but the snapshot was saved under {saved}, so time locks and \
+                 the mempool's expiry may differ: {remedy}",
+                describe(mock_time)
+            ));
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Manifest {
+    version: u32,
+    chain_id: String,
+    height: u32,
+    hash: BlockHash,
+    time: u64,
+    /// As in [`Snapshot`]. Versions that do not know the field ignore it.
+    #[serde(default)]
+    mocktime: Option<u64>,
+    /// The size of each database file, to detect a damaged snapshot before it replaces the chain.
+    database: BTreeMap<String, u64>,
+}
+
+impl Manifest {
+    fn describe(&self, name: &str) -> Snapshot {
+        Snapshot {
+            name: name.to_owned(),
+            height: self.height,
+            hash: self.hash,
+            time: self.time,
+            mocktime: self.mocktime,
+            warnings: Vec::new(),
+        }
+    }
+}
+
+/// The snapshots of one network. All methods block.
+#[derive(Debug)]
+pub struct Snapshots {
+    /// The network's directory.
+    network: PathBuf,
+    /// Its `snapshots` subdirectory, which need not exist.
+    dir: PathBuf,
+}
+
+/// Proof that the caller holds the lock of the snapshots. Without any, there is nothing to lock.
+pub struct Lock {
+    _dir: Option<File>,
+}
+
+impl Snapshots {
+    /// Refers to the snapshots in a network's directory.
+    pub(crate) fn of(network: &Path) -> Self {
+        Self {
+            network: network.to_owned(),
+            dir: network.join("snapshots"),
+        }
+    }
+
+    fn data_dir(&self) -> &Path {
+        self.network.parent().unwrap_or(&self.network)
+    }
+
+    /// Waits until no other process is changing a snapshot or opening the chain.
+    pub fn lock(&self) -> Result<Lock> {
+        if !self.dir.is_dir() {
+            return Ok(Lock { _dir: None });
+        }
+        let dir = File::open(&self.dir).map_err(at(&self.dir))?;
+        dir.lock().map_err(at(&self.dir))?;
+        Ok(Lock { _dir: Some(dir) })
+    }
+
+    fn path(&self, name: &str) -> Result<PathBuf> {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+        let is_valid = name.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && name.len() <= MAX_NAME
+            && name.chars().all(is_allowed);
+        is_valid
+            .then(|| self.dir.join(name))
+            .ok_or(SnapshotError::Name)
+    }
+
+    fn existing(&self, name: &str) -> Result<PathBuf> {
+        let path = Some(self.path(name)?).filter(|path| path.is_dir());
+        path.ok_or_else(|| SnapshotError::NotFound(name.to_owned()))
+    }
+
+    fn manifest(&self, name: &str) -> Result<Manifest> {
+        let bytes = fs::read(self.existing(name)?.join(MANIFEST));
+        let manifest = bytes.and_then(|bytes| Ok(serde_json::from_slice::<Manifest>(&bytes)?));
+        match manifest {
+            Ok(manifest) if manifest.version == VERSION => Ok(manifest),
+            Ok(_) => Err(unusable(name, "a newer version of quarry saved it")),
+            Err(error) => Err(unusable(name, &format!("cannot read {MANIFEST}: {error}"))),
+        }
+    }
+
+    /// Returns the mock time under which a snapshot was saved, or 0 for the system clock.
+    pub fn mock_time(&self, name: &str) -> Result<u64> {
+        let saved = self.manifest(name)?.mocktime;
+        saved.ok_or_else(|| SnapshotError::NoClock(name.to_owned()))
+    }
+
+    /// Lists the snapshots, oldest first. Unreadable ones are logged and left out.
+    pub fn list(&self) -> Result<Vec<Snapshot>> {
+        let mut found = Vec::new();
+        for name in files::names(&self.dir)? {
+            match self.manifest(&name) {
+                Ok(manifest) => found.push(manifest.describe(&name)),
+                Err(SnapshotError::Name | SnapshotError::NotFound(_)) => {}
+                Err(error) => log::warn!("{error}"),
+            }
+        }
+        found.sort_by_key(|snapshot| (snapshot.time, snapshot.height));
+        Ok(found)
+    }
+
+    /// Saves the open chain, the mempool's files, all wallets and the mock time. A running node
+    /// must have saved its mempool just before.
+    pub fn save(&self, name: &str, chain: &ChainReader, mock_time: u64) -> Result<Snapshot> {
+        let path = self.path(name)?;
+        create_private_dir_all(&self.dir).map_err(at(&self.dir))?;
+        let _lock = self.lock()?;
+        if path.exists() {
+            return Err(SnapshotError::Exists(name.to_owned()));
+        }
+        let scratch = self.dir.join(SCRATCH);
+        files::remove(&scratch)?;
+        // The next save removes the partial copy if this attempt to do so fails too.
+        let manifest = self
+            .write(&scratch, chain, mock_time)
+            .inspect_err(|_| drop(files::remove(&scratch)))?;
+        fs::rename(&scratch, &path).map_err(at(&path))?;
+        files::sync(&self.dir)?;
+        Ok(manifest.describe(name))
+    }
+
+    fn write(&self, to: &Path, chain: &ChainReader, mock_time: u64) -> Result<Manifest> {
+        create_private_dir(to).map_err(at(to))?;
+        // The chain comes last: wallets and the mempool catch up with it after a restore.
+        wallets::save(self.data_dir(), to)?;
+        for file in MEMPOOL_FILES {
+            files::mirror(&self.network.join(file), &to.join(file))?;
+        }
+        let database = to.join(DATABASE);
+        for _ in 0..CHECKPOINT_TRIES {
+            let tip = chain.tip();
+            chain.checkpoint(&database)?;
+            if chain.tip().hash != tip.hash {
+                files::remove(&database)?;
+                continue;
+            }
+            let manifest = Manifest {
+                version: VERSION,
+                chain_id: chain.spec().chain_id().to_string(),
+                height: tip.height,
+                hash: tip.hash,
+                time: unix_now(),
+                mocktime: Some(mock_time),
+                database: files::sizes(&database)?,
+            };
+            let path = to.join(MANIFEST);
+            let text = serde_json::to_vec_pretty(&manifest).map_err(io::Error::from);
+            text.and_then(|text| write_atomic(&path, &text, Readers::AsUsual))
+                .map_err(at(&path))?;
+            return Ok(manifest);
+        }
+        Err(SnapshotError::ChainMoves)
+    }
+
+    /// Deletes a snapshot.
+    pub fn delete(&self, name: &str) -> Result<()> {
+        let _lock = self.lock()?;
+        let (path, scratch) = (self.existing(name)?, self.dir.join(SCRATCH));
+        if self.pending()?.as_deref() == Some(name) {
+            return Err(SnapshotError::Restoring(name.to_owned()));
+        }
+        files::remove(&scratch)?;
+        fs::rename(&path, &scratch).map_err(at(&path))?;
+        files::remove(&scratch)
+    }
+
+    /// Returns true if a restore has been committed and not finished.
+    pub(crate) fn is_restoring(&self) -> bool {
+        self.dir.join(RESTORING).exists()
+    }
+
+    fn pending(&self) -> Result<Option<String>> {
+        let path = self.dir.join(RESTORING);
+        let read = || fs::read_to_string(&path).map_err(at(&path));
+        self.is_restoring().then(read).transpose()
+    }
+
+    /// Reads a snapshot's manifest, and checks that its database is whole and belongs to `spec`.
+    fn verify(&self, name: &str, spec: &ChainSpec) -> Result<Manifest> {
+        let manifest = self.manifest(name)?;
+        if manifest.chain_id != spec.chain_id().to_string() {
+            return Err(unusable(name, "it belongs to another network"));
+        }
+        let found = files::sizes(&self.path(name)?.join(DATABASE))?;
+        let mut expected = manifest.database.iter();
+        match expected.find(|(file, size)| found.get(*file) != Some(size)) {
+            Some((file, _)) => Err(unusable(
+                name,
+                &format!("its file {DATABASE}/{file} is missing or has changed"),
+            )),
+            None => Ok(manifest),
+        }
+    }
+
+    /// Checks that a snapshot can be restored, and commits to that. The chain may still be open.
+    pub(crate) fn begin_restore(&self, _: &Lock, name: &str, spec: &ChainSpec) -> Result<Snapshot> {
+        let manifest = self.verify(name, spec)?;
+        wallets::check(self.data_dir())?;
+        wallets::check(&self.path(name)?)?;
+        let marker = self.dir.join(RESTORING);
+        write_atomic(&marker, name.as_bytes(), Readers::AsUsual).map_err(at(&marker))?;
+        Ok(manifest.describe(name))
+    }
+
+    /// Carries out the committed restore, if there is one.
+    ///
+    /// # Errors
+    /// [`StorageError::InUse`] while the chain is open, even in this process. After any error, the
+    /// restore is still pending.
+    pub(crate) fn finish_restore(&self, _: &Lock, spec: &ChainSpec) -> Result<()> {
+        let Some(name) = self.pending()? else {
+            return Ok(());
+        };
+        self.verify(&name, spec)?;
+        let (from, database) = (self.path(&name)?, self.network.join(DATABASE));
+        create_private_dir_all(&database).map_err(at(&database))?;
+        // Only RocksDB can tell whether a thread of this process still has the database open.
+        storage::destroy(&database)?;
+        files::clone_database(&from.join(DATABASE), &database)?;
+        for file in MEMPOOL_FILES {
+            files::mirror(&from.join(file), &self.network.join(file))?;
+        }
+        files::sync(&self.network)?;
+        wallets::roll_back(self.data_dir(), &from, &spec.chain_id())?;
+        files::remove(&self.dir.join(RESTORING))?;
+        files::sync(&self.dir)?;
+        log::info!(name, "snapshot restored");
+        Ok(())
+    }
+}
+
+fn unusable(name: &str, reason: &str) -> SnapshotError {
+    SnapshotError::Unusable {
+        name: name.to_owned(),
+        reason: reason.to_owned(),
+    }
+}

@@ -1,0 +1,130 @@
+//! [`DerivedDb`]: a RocksDB instance with checksummed entries that can all be computed again. The
+//! explorer's index and the wallet indexes are such databases.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use quarry_core::primitives::{DecodeError, Reader};
+use rocksdb::{DB, ErrorKind, IteratorMode, Options, ReadOptions, WriteBatch};
+
+use super::checksum;
+use super::error::StorageError;
+
+/// The name of the database in checksums and error messages.
+pub(super) const NAME: &str = "index";
+const IDENTITY: &[u8] = b"v";
+
+pub(super) struct DerivedDb {
+    db: DB,
+    is_corrupt: AtomicBool,
+}
+
+impl DerivedDb {
+    /// Opens or creates a database. Fails if it was created with another `identity`.
+    pub fn open(path: &Path, options: &Options, identity: &[u8]) -> Result<Self, StorageError> {
+        let db = DB::open(options, path).map_err(|error| StorageError::from_open(error, path))?;
+        let store = Self {
+            db,
+            is_corrupt: AtomicBool::new(false),
+        };
+        match store.get(IDENTITY, |reader| {
+            Ok(reader.take(reader.remaining())? == identity)
+        })? {
+            Some(true) => {}
+            Some(false) => {
+                let reason = "another format or network".to_owned();
+                return Err(StorageError::corrupt(NAME, IDENTITY, reason));
+            }
+            None => {
+                let mut batch = DerivedBatch::default();
+                batch.put(IDENTITY, identity);
+                store.commit(batch)?;
+            }
+        }
+        Ok(store)
+    }
+
+    /// Whether a read or write has found corruption.
+    pub fn is_corrupt(&self) -> bool {
+        self.is_corrupt.load(Ordering::Relaxed)
+    }
+
+    /// Writes a batch atomically, without an fsync.
+    pub fn commit(&self, batch: DerivedBatch) -> Result<(), StorageError> {
+        self.watched(self.db.write(batch.0).map_err(StorageError::from))
+    }
+
+    /// Iterates over entries. `parse` gets the key, without its first byte, and the value.
+    pub fn entries<T, F>(
+        &self,
+        options: ReadOptions,
+        start: IteratorMode<'_>,
+        parse: F,
+    ) -> impl Iterator<Item = Result<T, StorageError>> + use<'_, T, F>
+    where
+        F: Fn(&mut Reader<'_>, &mut Reader<'_>) -> Result<T, DecodeError>,
+    {
+        self.db.iterator_opt(start, options).map(move |entry| {
+            let (key, entry) = self.watched(entry.map_err(StorageError::from))?;
+            let mut untagged = Reader::new(key.get(1..).unwrap_or_default());
+            self.decode(&key, &entry, |value| parse(&mut untagged, value))
+        })
+    }
+
+    pub fn get<T>(
+        &self,
+        key: &[u8],
+        parse: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
+    ) -> Result<Option<T>, StorageError> {
+        let entry = self.watched(self.db.get_pinned(key).map_err(StorageError::from))?;
+        entry
+            .map(|entry| self.decode(key, &entry, parse))
+            .transpose()
+    }
+
+    fn decode<T>(
+        &self,
+        key: &[u8],
+        entry: &[u8],
+        parse: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
+    ) -> Result<T, StorageError> {
+        self.watched(checksum::verify(NAME, key, entry).and_then(|value| {
+            parse(&mut Reader::new(value))
+                .map_err(|error| StorageError::undecodable(NAME, key, &error))
+        }))
+    }
+
+    /// Passes a result through, and records whether it reports corruption.
+    fn watched<T>(&self, result: Result<T, StorageError>) -> Result<T, StorageError> {
+        let is_corrupt = match &result {
+            Err(StorageError::Database(error)) => error.kind() == ErrorKind::Corruption,
+            Err(StorageError::Damaged { .. }) => true,
+            Ok(_) | Err(_) => false,
+        };
+        if is_corrupt {
+            self.is_corrupt.store(true, Ordering::Relaxed);
+        }
+        result
+    }
+
+    /// Writes a value without adding a checksum, for corruption tests.
+    #[cfg(test)]
+    pub fn put_raw(&self, key: &[u8], entry: &[u8]) {
+        self.db.put(key, entry).unwrap();
+    }
+}
+
+/// Changes that are written atomically.
+#[derive(Default)]
+pub(crate) struct DerivedBatch(WriteBatch);
+
+impl DerivedBatch {
+    pub(super) fn put(&mut self, key: &[u8], value: &[u8]) {
+        let checksum = checksum::suffix(NAME, key, value).unwrap_or_default();
+        self.0.put(key, [value, &checksum].concat());
+    }
+
+    pub(super) fn delete(&mut self, key: &[u8]) {
+        self.0.delete(key);
+    }
+}

@@ -1,0 +1,140 @@
+//! Key encodings. Integers are big-endian, so that byte order equals numeric order.
+
+use quarry_core::primitives::{BlockHash, OutPoint, PubkeyHash, Txid};
+
+/// Names of the column families.
+pub(super) mod column {
+    pub const META: &str = "meta";
+    pub const HEADERS: &str = "headers";
+    pub const BODIES: &str = "bodies";
+    pub const UNDO: &str = "undo";
+    pub const HEIGHTS: &str = "heights";
+    pub const COINS: &str = "coins";
+    pub const ADDRESS_COINS: &str = "address_coins";
+    pub const ADDRESS_HISTORY: &str = "address_history";
+    pub const TRANSACTIONS: &str = "transactions";
+
+    /// All column families. They are created before any data is written.
+    pub const ALL: [&str; 9] = [
+        META,
+        HEADERS,
+        BODIES,
+        UNDO,
+        HEIGHTS,
+        COINS,
+        ADDRESS_COINS,
+        ADDRESS_HISTORY,
+        TRANSACTIONS,
+    ];
+}
+
+/// Keys of the `meta` column family.
+pub(super) mod meta {
+    pub const SCHEMA: &[u8] = b"schema";
+    pub const CHAIN_ID: &[u8] = b"chain-id";
+    pub const SPEC: &[u8] = b"spec";
+    pub const COIN_STATS: &[u8] = b"coin-stats";
+    pub const ARCHIVED: &[u8] = b"archived";
+
+    /// The first byte of the keys of each list. No name starts with one of them.
+    pub const BY_HEIGHT: u8 = b'H';
+    pub const SIDE: u8 = b'B';
+    pub const SUMMARIES: u8 = b'A';
+}
+
+/// The key of a summary, and the lowest key at `height` in the other lists of `meta`.
+pub(super) fn list_start(list: u8, height: u32) -> [u8; 5] {
+    let mut key = [list; 5];
+    key[1..].copy_from_slice(&height.to_be_bytes());
+    key
+}
+
+/// The key of a header in a list of `meta`.
+pub(super) fn listed(list: u8, height: u32, hash: &BlockHash) -> [u8; 37] {
+    let mut key = [list; 37];
+    key[1..].copy_from_slice(&block(height, hash));
+    key
+}
+
+pub(super) fn parse_listed(key: &[u8]) -> Option<(u32, BlockHash)> {
+    let key = key.get(1..)?;
+    Some((u32::from_be_bytes(*key.first_chunk()?), parse_block(key)?))
+}
+
+/// The key of a block's body and undo data. Blocks arrive roughly in height order, so the height
+/// prefix lets compaction move SST files without rewriting them. With a hash prefix, every new file
+/// would overlap all others and bodies would be rewritten repeatedly.
+pub(super) fn block(height: u32, hash: &BlockHash) -> [u8; 36] {
+    let mut key = [0; 36];
+    key[..4].copy_from_slice(&height.to_be_bytes());
+    key[4..].copy_from_slice(hash.as_bytes());
+    key
+}
+
+const HINTS_LEN: usize = 37;
+
+/// The key of a block's signature hints, which follow its body in the `bodies` column family.
+/// Version 0.1.0 ignores keys of this length, so hints need no new schema version.
+pub(super) fn hints(height: u32, hash: &BlockHash) -> [u8; HINTS_LEN] {
+    let mut key = [b'h'; HINTS_LEN];
+    key[..36].copy_from_slice(&block(height, hash));
+    key
+}
+
+/// Whether a key of the `bodies` column family is that of a block's hints.
+pub(super) const fn is_hints(key: &[u8]) -> bool {
+    key.len() == HINTS_LEN
+}
+
+/// Extracts the block hash from a body or undo key. `None` for any other key.
+pub(super) fn parse_block(key: &[u8]) -> Option<BlockHash> {
+    let hash = key.get(4..)?.try_into().ok()?;
+    Some(BlockHash::from_bytes(hash))
+}
+
+const OUTPOINT_LEN: usize = 36;
+
+pub(super) fn outpoint(outpoint: &OutPoint) -> [u8; OUTPOINT_LEN] {
+    let mut key = [0; OUTPOINT_LEN];
+    key[..32].copy_from_slice(outpoint.txid.as_bytes());
+    key[32..].copy_from_slice(&outpoint.vout.to_be_bytes());
+    key
+}
+
+pub(super) fn parse_outpoint(key: &[u8]) -> Option<OutPoint> {
+    let (txid, vout) = key.split_at_checked(32)?;
+    Some(OutPoint {
+        txid: Txid::from_bytes(txid.try_into().ok()?),
+        vout: u32::from_be_bytes(vout.try_into().ok()?),
+    })
+}
+
+pub(super) fn address_coin(hash: &PubkeyHash, coin: &OutPoint) -> [u8; 20 + OUTPOINT_LEN] {
+    let mut key = [0; 20 + OUTPOINT_LEN];
+    key[..20].copy_from_slice(hash.as_bytes());
+    key[20..].copy_from_slice(&outpoint(coin));
+    key
+}
+
+pub(super) const ADDRESS_HISTORY_LEN: usize = 28;
+
+pub(super) fn address_history(
+    hash: &PubkeyHash,
+    height: u32,
+    index: u32,
+) -> [u8; ADDRESS_HISTORY_LEN] {
+    let mut key = [0; ADDRESS_HISTORY_LEN];
+    key[..20].copy_from_slice(hash.as_bytes());
+    key[20..24].copy_from_slice(&height.to_be_bytes());
+    key[24..].copy_from_slice(&index.to_be_bytes());
+    key
+}
+
+/// Extracts the height and the transaction index from an address history key.
+pub(super) fn parse_address_history(key: &[u8]) -> Option<(u32, u32)> {
+    let (height, index) = key.get(20..28)?.split_at(4);
+    Some((
+        u32::from_be_bytes(height.try_into().ok()?),
+        u32::from_be_bytes(index.try_into().ok()?),
+    ))
+}

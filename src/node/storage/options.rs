@@ -1,0 +1,247 @@
+//! RocksDB options.
+
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use quarry_core::util::caches;
+use rocksdb::{
+    BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, LruCacheOptions, Options,
+    WriteBufferManager,
+};
+
+use super::keys::column;
+
+/// Capacity of the block cache, shared by all column families and filled on demand. It fits the
+/// filter and index blocks for ten million UTXOs, which every lookup would otherwise read again.
+const BLOCK_CACHE_BYTES: usize = 64 << 20;
+/// The same for a small database. One rescan fills any capacity, with blocks that it reads once.
+const MIN_BLOCK_CACHE_BYTES: usize = 16 << 20;
+/// Between these two limits, the block cache grows by this much for each entry ever written.
+const BLOCK_CACHE_BYTES_PER_ENTRY: u64 = 3;
+/// Block cache shard bits. RocksDB's default gives 64 shards of 1 MiB and caches nothing larger
+/// than a shard, so the filter or index of a large SST file would be read on every lookup.
+const BLOCK_CACHE_SHARD_BITS: i32 = 1;
+/// Memtable size per column family. Larger memtables delay flushes; smaller ones create many SST
+/// files.
+const WRITE_BUFFER_BYTES: usize = 16 << 20;
+/// Total memtable size across all column families. Memory use reaches twice this while a flush is
+/// running. Each flush adds a level-0 file, so a smaller size means more compactions.
+const ALL_WRITE_BUFFERS_BYTES: usize = 32 << 20;
+/// The same for a new database, whose few files are cheap to compact.
+const MIN_WRITE_BUFFERS_BYTES: usize = 16 << 20;
+/// Between these two limits, the memtables grow by this much for each entry ever written.
+const WRITE_BUFFER_BYTES_PER_ENTRY: u64 = 8;
+/// Memtables per column family at which writes wait. With the default of 2, one slow fsync of a
+/// flush stalls them.
+const MAX_MEMTABLES: i32 = 3;
+/// The unit in which a memtable allocates. With the default of 1 MiB, the unused ends of nine
+/// memtables would count for much of their total size.
+const ARENA_BLOCK_BYTES: usize = 256 << 10;
+/// With [small caches](caches): the size of the block cache and of all memtables, and that unit.
+const SMALL_BYTES: usize = 2 << 20;
+const SMALL_ARENA_BLOCK_BYTES: usize = 32 << 10;
+/// Makes a memtable start each insertion from the position of the previous one, which is fast for
+/// the sorted keys of a batch. RocksDB keeps one position per key prefix, here the empty prefix.
+/// The `rocksdb` crate has no setter for this option.
+const INSERT_HINT: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.0";
+/// RocksDB would reserve 22 MiB for the write-ahead log and the manifest of even an empty database.
+/// The `rocksdb` crate has no setter for this option either.
+const NO_PREALLOCATION: &str = "allow_fallocate=false";
+/// Level-0 file count that triggers compaction. Spends touch the whole key range, so each
+/// compaction rewrites the entire next level: hundreds of megabytes at ten million UTXOs. Using 32
+/// instead of RocksDB's default of 4 cuts that work to an eighth, but each lookup checks more Bloom
+/// filters.
+const L0_COMPACTION_TRIGGER: i32 = 32;
+/// Level-0 file count at which RocksDB slows writes down.
+const L0_SLOWDOWN_TRIGGER: i32 = 3 * L0_COMPACTION_TRIGGER;
+/// Level-0 file count at which RocksDB stops writes until compaction catches up.
+const L0_STOP_TRIGGER: i32 = 4 * L0_COMPACTION_TRIGGER;
+/// Maximum total size of the write-ahead log, which bounds recovery time.
+const MAX_WAL_BYTES: u64 = 64 << 20;
+/// Maximum number of open files. Also capped at half the process limit, to leave descriptors for
+/// connections and logs.
+const MAX_OPEN_FILES: i32 = 256;
+/// Number of RocksDB info log files to keep.
+const KEEP_LOG_FILES: usize = 2;
+
+/// RocksDB's default depends on the libraries that it was built with, and a build without them
+/// cannot read compressed files.
+const COMPRESSION: DBCompressionType = DBCompressionType::None;
+
+/// Database-wide options.
+pub(super) fn database_options() -> Options {
+    let mut options = Options::default()
+        .get_options_from_string(NO_PREALLOCATION)
+        .expect("RocksDB knows this option");
+    options.set_compression_type(COMPRESSION);
+    options.create_if_missing(true);
+    options.create_missing_column_families(true);
+    options.set_paranoid_checks(true);
+    options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
+    // Flush all column families atomically, so that a lost WAL rolls back whole batches rather than
+    // single column families.
+    options.set_atomic_flush(true);
+    options.set_max_open_files(max_open_files());
+    // If one of several threads cannot start, as under a memory limit, RocksDB aborts the process
+    // without a reason.
+    options.set_max_file_opening_threads(1);
+    options.set_keep_log_file_num(KEEP_LOG_FILES);
+    // By default, RocksDB appends statistics to its info log every ten minutes, without bound.
+    options.set_stats_dump_period_sec(0);
+    options.set_max_total_wal_size(MAX_WAL_BYTES);
+    options.set_db_write_buffer_size(caches::size(ALL_WRITE_BUFFERS_BYTES, SMALL_BYTES));
+    options
+}
+
+/// Limits a chain database's memtables and the block cache, according to the size of that database.
+pub(super) struct WriteBuffers(WriteBufferManager);
+
+impl WriteBuffers {
+    /// Replaces the fixed limit in `options`.
+    pub(super) fn install(options: &mut Options) -> Self {
+        let manager = WriteBufferManager::new_write_buffer_manager(ALL_WRITE_BUFFERS_BYTES, false);
+        options.set_write_buffer_manager(&manager);
+        Self(manager)
+    }
+
+    /// Adapts the limits to a database to which `entries` entries have been written.
+    pub(super) fn resize(&self, entries: u64) {
+        let limit = |per_entry: u64, least: usize, most: usize| {
+            let bytes = usize::try_from(entries.saturating_mul(per_entry));
+            caches::size(bytes.unwrap_or(most).clamp(least, most), SMALL_BYTES)
+        };
+        self.0.set_buffer_size(limit(
+            WRITE_BUFFER_BYTES_PER_ENTRY,
+            MIN_WRITE_BUFFERS_BYTES,
+            ALL_WRITE_BUFFERS_BYTES,
+        ));
+        // The databases of a process share the cache, so the largest one decides.
+        static LARGEST: AtomicUsize = AtomicUsize::new(0);
+        let bytes = limit(
+            BLOCK_CACHE_BYTES_PER_ENTRY,
+            MIN_BLOCK_CACHE_BYTES,
+            BLOCK_CACHE_BYTES,
+        );
+        if LARGEST.fetch_max(bytes, Ordering::Relaxed) < bytes {
+            shared_cache().set_capacity(bytes);
+        }
+    }
+}
+
+fn max_open_files() -> i32 {
+    #[cfg(unix)]
+    let allowed = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    #[cfg(not(unix))]
+    let allowed: Option<u64> = None;
+    let half = allowed.and_then(|allowed| i32::try_from(allowed / 2).ok());
+    half.map_or(MAX_OPEN_FILES, |half| half.min(MAX_OPEN_FILES))
+}
+
+/// Options for one column family.
+pub(super) fn column_options(name: &str) -> Options {
+    let mut table = BlockBasedOptions::default();
+    table.set_block_cache(&shared_cache());
+    table.set_cache_index_and_filter_blocks(true);
+    // Every lookup needs the level-0 filter and index blocks, and they are small.
+    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
+    // These column families mostly serve point lookups, many of them for absent keys.
+    if matches!(name, column::COINS | column::TRANSACTIONS | column::HEADERS) {
+        table.set_bloom_filter(10.0, false);
+    }
+    // Parsing one option serializes all the others, so it is done once.
+    static BASE: LazyLock<Options> = LazyLock::new(|| {
+        let parsed = Options::default().get_options_from_string(INSERT_HINT);
+        parsed.expect("RocksDB knows this option")
+    });
+    let mut options = BASE.clone();
+    options.set_compression_type(COMPRESSION);
+    options.set_arena_block_size(caches::size(ARENA_BLOCK_BYTES, SMALL_ARENA_BLOCK_BYTES));
+    options.set_max_write_buffer_number(MAX_MEMTABLES);
+    options.set_block_based_table_factory(&table);
+    options.set_write_buffer_size(WRITE_BUFFER_BYTES);
+    options.set_level_zero_file_num_compaction_trigger(L0_COMPACTION_TRIGGER);
+    options.set_level_zero_slowdown_writes_trigger(L0_SLOWDOWN_TRIGGER);
+    options.set_level_zero_stop_writes_trigger(L0_STOP_TRIGGER);
+    options
+}
+
+/// Options for the explorer's index.
+pub(super) fn index_options() -> Options {
+    let mut table = BlockBasedOptions::default();
+    table.set_block_cache(&shared_cache());
+    table.set_cache_index_and_filter_blocks(true);
+    table.set_bloom_filter(10.0, false);
+    let mut options = database_options();
+    options.set_block_based_table_factory(&table);
+    options.set_write_buffer_size(WRITE_BUFFER_BYTES);
+    options.set_max_open_files(max_open_files() / 4);
+    options
+}
+
+/// Options for a wallet's index.
+pub(super) fn table_options() -> Options {
+    let mut options = index_options();
+    options.set_write_buffer_size(WRITE_BUFFER_BYTES / 2);
+    options.set_arena_block_size(caches::size(ARENA_BLOCK_BYTES, SMALL_ARENA_BLOCK_BYTES));
+    // Each compaction of level 0 rewrites the next level, so both have the same size.
+    options.set_level_zero_file_num_compaction_trigger(8);
+    options.set_max_bytes_for_level_base(4 * WRITE_BUFFER_BYTES as u64);
+    // Coin selection would otherwise step over the deleted rows of every consolidation.
+    options.add_compact_on_deletion_collector_factory(20_000, 10_000, 0.0);
+    options
+}
+
+/// The block cache shared by all column families of all databases in the process.
+pub(super) fn shared_cache() -> Cache {
+    static CACHE: std::sync::OnceLock<Cache> = std::sync::OnceLock::new();
+    CACHE
+        .get_or_init(|| {
+            let mut options = LruCacheOptions::default();
+            options.set_capacity(caches::size(BLOCK_CACHE_BYTES, SMALL_BYTES));
+            options.set_num_shard_bits(BLOCK_CACHE_SHARD_BITS);
+            Cache::new_lru_cache_opts(&options)
+        })
+        .clone()
+}
+
+/// Empties the block cache, so that a test reads the files that it has damaged.
+#[cfg(test)]
+pub(crate) fn clear_block_cache() {
+    shared_cache().set_capacity(0);
+    shared_cache().set_capacity(BLOCK_CACHE_BYTES);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_column_family_is_compressed() {
+        let dir = tempfile::tempdir().unwrap();
+        let columns = column::ALL.map(|name| (name, column_options(name)));
+        let columns = columns.into_iter().chain([("index", index_options())]);
+        drop(rocksdb::DB::open_cf_with_opts(&database_options(), &dir, columns).unwrap());
+        let log = std::fs::read_to_string(dir.path().join("LOG")).unwrap();
+        let mut settings = log
+            .lines()
+            .filter(|line| line.contains("Options.compression: "));
+        // The first is the default column family, which stays empty.
+        assert!(
+            settings.next().is_some() && settings.clone().count() > 0,
+            "{log}"
+        );
+        assert!(
+            settings.all(|line| line.ends_with("NoCompression")),
+            "{log}"
+        );
+    }
+
+    #[test]
+    fn memtables_grow_with_the_database() {
+        let buffers = WriteBuffers::install(&mut Options::default());
+        for (entries, mib) in [(0, 16), (3 << 20, 24), (10_000_000, 32), (u64::MAX, 32)] {
+            buffers.resize(entries);
+            assert_eq!(buffers.0.get_buffer_size(), mib << 20);
+        }
+    }
+}

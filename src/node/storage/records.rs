@@ -1,0 +1,159 @@
+//! Database records that are not consensus types, and their on-disk formats.
+
+use quarry_core::primitives::{
+    BlockHash, BlockHeader, BlockUndo, Coin, CoinStats, CompactTarget, Decode, Work,
+};
+use serde::{Deserialize, Serialize};
+
+use super::codec;
+use super::error::StorageError;
+use super::keys::{column, meta};
+
+/// The validation status of a block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BodyState {
+    /// Only the header is known.
+    HeaderOnly,
+    /// The body is stored and passed all checks that do not need the UTXO set.
+    Stored,
+    /// The block has been connected at least once, so it is fully valid.
+    Connected,
+    /// The block violates a consensus rule or was invalidated manually.
+    Invalid,
+}
+
+/// A block index record: a header and the data derived from its ancestors.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HeaderRecord {
+    /// The header.
+    pub header: BlockHeader,
+    /// The block height.
+    pub height: u32,
+    /// Cumulative work up to and including this block.
+    pub chainwork: Work,
+    /// The target without the emergency difficulty adjustment (see `consensus::required_bits`).
+    pub base: CompactTarget,
+    /// The maximum timestamp of this block and all its ancestors, in Unix seconds.
+    pub latest_time: u32,
+    /// The validation status.
+    pub state: BodyState,
+    /// Sequence number that breaks ties between chains of equal work (Bitcoin Core's
+    /// `nSequenceId`). `None` until the bodies of this block and all its ancestors are stored.
+    pub received: Option<u64>,
+    /// Number of transactions. `None` while the body is missing.
+    pub tx_count: Option<u32>,
+}
+
+/// The on-disk format of a [`HeaderRecord`].
+#[derive(Serialize, Deserialize)]
+pub(super) struct StoredHeader {
+    pub header: Vec<u8>,
+    pub height: u32,
+    pub chainwork: [u8; 32],
+    pub base: u32,
+    pub latest_time: u32,
+    pub state: BodyState,
+    pub received: Option<u64>,
+    pub tx_count: Option<u32>,
+}
+
+/// What the block index derives from the ancestors of a block. It is stored for archived blocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BlockSummary {
+    /// The median time past.
+    pub median_time: u32,
+    /// The number of transactions up to and including this block.
+    pub transactions: u64,
+}
+
+/// An entry of the list of headers by height. It has all that a [`BlockSummary`] is made from.
+pub(crate) struct ListedHeader {
+    pub hash: BlockHash,
+    pub height: u32,
+    pub time: u32,
+    pub tx_count: Option<u32>,
+}
+
+/// A transaction index entry: the location of a confirmed transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TransactionRecord {
+    /// Hash of the containing block.
+    pub block: BlockHash,
+    /// Index of the transaction in the block.
+    pub index: u32,
+}
+
+impl From<&HeaderRecord> for StoredHeader {
+    fn from(record: &HeaderRecord) -> Self {
+        Self {
+            header: record.header.to_array().to_vec(),
+            height: record.height,
+            chainwork: record.chainwork.to_be_bytes(),
+            base: record.base.0,
+            latest_time: record.latest_time,
+            state: record.state,
+            received: record.received,
+            tx_count: record.tx_count,
+        }
+    }
+}
+
+/// Decodes a header record and checks that the header's hash equals the key.
+pub(super) fn decode_header(key: &[u8], value: &[u8]) -> Result<HeaderRecord, StorageError> {
+    let stored: StoredHeader = codec::decode(column::HEADERS, key, value)?;
+    let header = BlockHeader::from_bytes(&stored.header)
+        .map_err(|error| StorageError::undecodable(column::HEADERS, key, &error))?;
+    if header.hash().as_bytes() != key {
+        let reason = "the header's hash does not match the key".to_owned();
+        return Err(StorageError::corrupt(column::HEADERS, key, reason));
+    }
+    Ok(HeaderRecord {
+        header,
+        height: stored.height,
+        chainwork: Work::from_be_bytes(stored.chainwork),
+        base: CompactTarget(stored.base),
+        latest_time: stored.latest_time,
+        state: stored.state,
+        received: stored.received,
+        tx_count: stored.tx_count,
+    })
+}
+
+/// Appends the same bytes as `codec::encode_into`, which writes the key hash one byte at a time.
+pub(super) fn encode_coin(coin: &Coin, out: &mut Vec<u8>) {
+    codec::encode_into(&coin.value, out);
+    out.extend_from_slice(coin.pubkey_hash.as_bytes());
+    codec::encode_into(&(coin.height, coin.is_coinbase), out);
+}
+
+/// Returns the same bytes as `codec::encode`, using [`encode_coin`].
+pub(super) fn encode_undo(undo: &BlockUndo) -> Vec<u8> {
+    let mut bytes = codec::encode(&undo.spent.len());
+    for coin in &undo.spent {
+        encode_coin(coin, &mut bytes);
+    }
+    bytes
+}
+
+/// Serializes the UTXO set statistics.
+pub(super) fn encode_stats(stats: &CoinStats) -> Vec<u8> {
+    codec::encode(&(
+        stats.tip.to_bytes(),
+        stats.height,
+        stats.coins,
+        stats.total,
+        stats.accumulator,
+    ))
+}
+
+pub(super) fn decode_stats(bytes: &[u8]) -> Result<CoinStats, StorageError> {
+    let (tip, height, coins, total, accumulator) =
+        codec::decode::<([u8; 32], _, _, _, _)>(column::META, meta::COIN_STATS, bytes)?;
+    Ok(CoinStats {
+        tip: BlockHash::from_bytes(tip),
+        height,
+        coins,
+        total,
+        accumulator,
+    })
+}

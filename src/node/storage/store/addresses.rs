@@ -1,0 +1,120 @@
+//! Address index queries: UTXOs and transaction history by public key hash.
+
+use quarry_core::primitives::{Coin, OutPoint, PubkeyHash, Txid};
+use rocksdb::{Direction, IteratorMode, PrefixRange};
+
+use super::{Entry, Store};
+use crate::storage::codec;
+use crate::storage::error::StorageError;
+use crate::storage::keys::{self, column};
+
+/// An address history entry: `(height, index in block, txid)`.
+pub type HistoryEntry = (u32, u32, Txid);
+
+impl Store {
+    /// Reads the UTXOs of an address, ordered by outpoint.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn address_coins(&self, hash: &PubkeyHash) -> Result<Vec<(OutPoint, Coin)>, StorageError> {
+        self.each_address_coin(hash).collect()
+    }
+
+    /// Iterates over the UTXOs of an address, ordered by outpoint.
+    pub fn each_address_coin(
+        &self,
+        hash: &PubkeyHash,
+    ) -> impl Iterator<Item = Result<(OutPoint, Coin), StorageError>> + use<'_> {
+        let column = column::ADDRESS_COINS;
+        let start = IteratorMode::From(hash.as_bytes(), Direction::Forward);
+        self.address_entries(column, hash, start).map(move |entry| {
+            let (key, value) = entry?;
+            let outpoint = key.get(20..).and_then(keys::parse_outpoint);
+            let outpoint = outpoint.ok_or_else(|| malformed(column, &key))?;
+            Ok((outpoint, codec::decode(column, &key, &value)?))
+        })
+    }
+
+    /// Reads up to `count` confirmed transactions of an address from `height` on, oldest first.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn history_since(
+        &self,
+        hash: &PubkeyHash,
+        height: u32,
+        count: usize,
+    ) -> Result<Vec<HistoryEntry>, StorageError> {
+        self.each_history_since(hash, height).take(count).collect()
+    }
+
+    /// Iterates over the confirmed transactions of an address from `height` on, oldest first.
+    pub(crate) fn each_history_since(
+        &self,
+        hash: &PubkeyHash,
+        height: u32,
+    ) -> impl Iterator<Item = Result<HistoryEntry, StorageError>> + use<'_> {
+        let first = keys::address_history(hash, height, 0);
+        let start = IteratorMode::From(&first, Direction::Forward);
+        self.address_entries(column::ADDRESS_HISTORY, hash, start)
+            .map(|entry| history_entry(&entry?))
+    }
+
+    /// Reads a page of an address's history, newest first: up to `count` transactions before the
+    /// position `(height, index in block)`, or the newest ones if `before` is `None`. The cost does
+    /// not depend on the length of the history.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn history_before(
+        &self,
+        hash: &PubkeyHash,
+        before: Option<(u32, u32)>,
+        count: usize,
+    ) -> Result<Vec<HistoryEntry>, StorageError> {
+        let (height, index) = before.unwrap_or((u32::MAX, u32::MAX));
+        let last = keys::address_history(hash, height, index);
+        let start = IteratorMode::From(&last, Direction::Reverse);
+        self.address_entries(column::ADDRESS_HISTORY, hash, start)
+            .map(|entry| history_entry(&entry?))
+            // The seek is inclusive, so skip the entry at `before` itself.
+            .filter(|entry| !matches!(entry, Ok((at, index, _)) if before == Some((*at, *index))))
+            .take(count)
+            .collect()
+    }
+
+    /// Counts the transactions in an address's history by scanning them in constant memory.
+    ///
+    /// # Errors
+    /// Fails on an I/O error or a corrupt record.
+    pub fn history_len(&self, hash: &PubkeyHash) -> Result<usize, StorageError> {
+        let first = keys::address_history(hash, 0, 0);
+        let start = IteratorMode::From(&first, Direction::Forward);
+        let mut entries = self.address_entries(column::ADDRESS_HISTORY, hash, start);
+        entries.try_fold(0, |count, entry| entry.map(|_| count + 1))
+    }
+
+    /// Iterates from `start` over the entries whose keys begin with `hash`.
+    fn address_entries<'s>(
+        &'s self,
+        column: &'static str,
+        hash: &PubkeyHash,
+        start: IteratorMode<'_>,
+    ) -> impl Iterator<Item = Result<Entry, StorageError>> + use<'s> {
+        self.entries_within(column, PrefixRange(hash.to_bytes()), start)
+    }
+}
+
+fn history_entry((key, value): &Entry) -> Result<HistoryEntry, StorageError> {
+    parse_history(key, value).ok_or_else(|| malformed(column::ADDRESS_HISTORY, key))
+}
+
+/// Parses an address history entry.
+pub(super) fn parse_history(key: &[u8], value: &[u8]) -> Option<HistoryEntry> {
+    let (height, index) = keys::parse_address_history(key)?;
+    Some((height, index, Txid::from_bytes(value.try_into().ok()?)))
+}
+
+fn malformed(column: &'static str, key: &[u8]) -> StorageError {
+    StorageError::corrupt(column, key, "malformed entry".into())
+}

@@ -1,0 +1,64 @@
+//! Consistent copies of an open database.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+
+use quarry_core::util::log;
+use rocksdb::checkpoint::Checkpoint;
+
+use super::Store;
+use crate::storage::StorageError;
+
+impl Store {
+    /// Writes a consistent copy of the database to `dir`, which must not exist. SST files are
+    /// hard-linked where possible.
+    pub(crate) fn checkpoint(&self, dir: &Path) -> Result<(), StorageError> {
+        // RocksDB copies by itself only after `EXDEV` or `ENOTSUP`, but file systems without hard
+        // links, such as exFAT and VirtualBox's shared folders, return `EPERM`.
+        Checkpoint::new(&self.db)?
+            .create_checkpoint(dir)
+            .or_else(|error| {
+                log::debug!(%error, "cannot link the database's files; copying them");
+                self.copy(dir)
+            })
+    }
+
+    fn copy(&self, dir: &Path) -> Result<(), StorageError> {
+        self.flush()?;
+        self.db.disable_file_deletions()?;
+        let copied = copy_files(&self.path, dir);
+        self.db.enable_file_deletions()?;
+        copied.map_err(|source| StorageError::Io {
+            path: dir.to_owned(),
+            source,
+        })
+    }
+}
+
+/// Copies a database that deletes no file meanwhile. Its files only grow, and each kind is copied
+/// after the kind that refers to it, so the copy is a state that a crash could have left.
+fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
+    let kinds: [fn(&str) -> bool; 3] = [
+        |name| name == "CURRENT",
+        |name| name.starts_with("MANIFEST-"),
+        |name| {
+            [".log", ".sst", ".blob"]
+                .iter()
+                .any(|end| name.ends_with(end))
+        },
+    ];
+    fs::create_dir(to)?;
+    for is_kind in kinds {
+        // Listed first, so that a write-ahead log is complete if the next one is in the list.
+        let entries = fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()?;
+        for entry in entries {
+            if entry.file_name().to_str().is_some_and(is_kind) {
+                let target = to.join(entry.file_name());
+                fs::copy(entry.path(), &target)?;
+                File::open(target)?.sync_all()?;
+            }
+        }
+    }
+    File::open(to)?.sync_all()
+}

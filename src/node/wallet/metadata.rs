@@ -1,0 +1,267 @@
+//! Wallet metadata: address labels, transaction records and locked coins.
+
+use std::collections::HashSet;
+
+use itertools::Itertools;
+use quarry_core::primitives::{ChainId, OutPoint, PubkeyHash, Txid};
+
+use super::error::WalletError;
+use super::persist::format::LockedCoinRecord;
+use super::persist::history::History;
+use super::persist::io::WriteLock;
+use super::persist::journal::Journal;
+use super::persist::outgoing::Outgoing;
+use super::spend::coin_selection::WalletCoin;
+use super::tx_store::TxRecord;
+use super::wallet::Wallet;
+
+/// Maximum length of a label in bytes, which keeps labels from filling the wallet file.
+pub const MAX_LABEL_BYTES: usize = 1_000;
+/// Maximum length of a transaction comment in bytes.
+pub const MAX_COMMENT_BYTES: usize = 1_000;
+
+impl Wallet {
+    /// Returns the label of an address, which need not belong to the wallet.
+    #[must_use]
+    pub fn label(&self, hash: &PubkeyHash) -> Option<&str> {
+        self.file.labels.get(hash).map(String::as_str)
+    }
+
+    /// Returns all labels with their addresses.
+    pub fn labels(&self) -> impl Iterator<Item = (&PubkeyHash, &str)> {
+        let labels = self.file.labels.iter();
+        labels.map(|(hash, label)| (hash, label.as_str()))
+    }
+
+    /// Sets the label of each address in `hashes`.
+    ///
+    /// # Errors
+    /// [`WalletError::TextTooLong`], or an I/O error.
+    pub fn set_label(&mut self, hashes: &[PubkeyHash], label: &str) -> Result<(), WalletError> {
+        check_label(label)?;
+        self.modify(|file, _| {
+            for hash in hashes {
+                file.labels.insert(*hash, label.to_owned());
+            }
+            Ok(())
+        })
+    }
+
+    /// Returns the recorded outgoing transactions of a chain, oldest first: all that are not deeply
+    /// confirmed, and any others that compaction has not yet pruned.
+    pub fn outgoing(&self, chain: &ChainId) -> impl Iterator<Item = &Outgoing> {
+        let all = self.journal.sent().iter();
+        all.filter(move |(of, _)| of == chain).map(|(_, sent)| sent)
+    }
+
+    /// Returns a recorded outgoing transaction.
+    #[must_use]
+    pub fn outgoing_payment(&self, chain: &ChainId, txid: &Txid) -> Option<&Outgoing> {
+        self.journal.sent().get(chain, txid)
+    }
+
+    /// Returns the recorded outgoing transactions that spend an outpoint.
+    #[must_use]
+    pub fn outgoing_spenders(&self, chain: &ChainId, point: &OutPoint) -> &[Txid] {
+        self.journal.sent().spenders(chain, point)
+    }
+
+    /// Returns the coins that are neither locked nor spent by an outgoing transaction that is still
+    /// pending: not abandoned, and not replaced by a later spend of one of its inputs.
+    pub(super) fn not_reserved(&self, chain: &ChainId, coins: &[WalletCoin]) -> Vec<WalletCoin> {
+        let locked: HashSet<OutPoint> = self.locked_coins(chain).collect();
+        let kept = |txid: &Txid| {
+            self.outgoing_payment(chain, txid)
+                .filter(|it| !it.abandoned)
+        };
+        let newest_spender = |point: &OutPoint| {
+            let spenders = self.outgoing_spenders(chain, point).iter();
+            spenders.rev().find(|txid| kept(txid).is_some())
+        };
+        let matches = |txid: &Txid| {
+            kept(txid).is_some_and(|sent| {
+                let mut inputs = sent.tx.inputs.iter();
+                inputs.all(|input| newest_spender(&input.previous_output) == Some(txid))
+            })
+        };
+        let is_free = |coin: &&WalletCoin| {
+            let spenders = self.outgoing_spenders(chain, &coin.outpoint);
+            !locked.contains(&coin.outpoint) && !spenders.iter().any(matches)
+        };
+        coins.iter().filter(is_free).copied().collect()
+    }
+
+    /// Records outgoing transactions in the journal, either before broadcast or after they were
+    /// sent by other means. When the journal is compacted, `is_settled` is called on each recorded
+    /// transaction, newest first, and those for which it returns `true` are dropped.
+    ///
+    /// # Errors
+    /// [`WalletError::TextTooLong`], or an I/O error.
+    pub fn record_outgoing(
+        &mut self,
+        chain: ChainId,
+        sent: &[Outgoing],
+        is_settled: impl FnMut(&Outgoing) -> bool,
+    ) -> Result<(), WalletError> {
+        for sent in sent {
+            check_length("comment", &sent.comment, MAX_COMMENT_BYTES)?;
+            check_length("comment", &sent.to, MAX_COMMENT_BYTES)?;
+        }
+        self.modify_journal(|journal, lock| journal.add(lock, chain, sent, is_settled))
+    }
+
+    /// Removes the record of an outgoing transaction that the mempool rejected.
+    ///
+    /// # Errors
+    /// Fails if the journal cannot be written.
+    pub fn forget_outgoing(&mut self, chain: ChainId, txid: Txid) -> Result<(), WalletError> {
+        self.modify_journal(|journal, lock| journal.reject(lock, chain, txid))
+    }
+
+    fn modify_journal(
+        &mut self,
+        change: impl FnOnce(&mut Journal, &WriteLock) -> Result<(), WalletError>,
+    ) -> Result<(), WalletError> {
+        if !self.file.outgoing.is_empty() {
+            // An empty change migrates the wallet file's outgoing transactions to the journal.
+            self.modify(|_, _| Ok(()))?;
+        }
+        let lock = WriteLock::acquire(&self.path)?;
+        self.refresh_journal()?;
+        change(&mut self.journal, &lock)
+    }
+
+    pub(crate) fn history_file(&self) -> History {
+        History::new(&self.path, self.file.id)
+    }
+
+    /// Streams the records of a chain's transactions from byte `offset` of the history on, each
+    /// with the offset at which it starts.
+    pub(crate) fn history(
+        &self,
+        chain: ChainId,
+        offset: u64,
+    ) -> Result<impl Iterator<Item = Result<(u64, TxRecord), WalletError>>, WalletError> {
+        let lines = self.history_file().lines_from(offset)?;
+        let lines = lines.filter_ok(move |(_, line)| line.chain == chain);
+        Ok(lines.filter_map_ok(|(start, line)| Some((start, line.record()?))))
+    }
+
+    /// Appends records to the history.
+    pub(crate) fn append_history(
+        &self,
+        chain: ChainId,
+        records: &[TxRecord],
+    ) -> Result<(), WalletError> {
+        let lock = WriteLock::acquire(&self.path)?;
+        self.history_file().append(&lock, chain, records)
+    }
+
+    /// Replaces the transactions and locked coins of a chain with those of the backup `saved`, or
+    /// removes them if there is no backup of this wallet. Keys, addresses and labels are kept. No
+    /// node may have the wallet loaded on that chain.
+    pub(crate) fn roll_back(
+        &mut self,
+        chain: &ChainId,
+        saved: Option<&Self>,
+    ) -> Result<(), WalletError> {
+        let saved = saved.filter(|saved| saved.file.id == self.file.id);
+        let history = self.history_file();
+        let lines = saved.map(|it| it.history_file().lines()).transpose()?;
+        let lines = lines.into_iter().flatten();
+        let lines = lines.filter_ok(|line| line.chain == *chain);
+        let (path, id) = (self.path.clone(), self.file.id);
+        self.modify_journal(|journal, lock| {
+            let others = History::new(&path, id).lines()?;
+            history.replace(
+                lock,
+                others.filter_ok(|line| line.chain != *chain).chain(lines),
+            )?;
+            let sent = saved.into_iter().flat_map(|saved| saved.outgoing(chain));
+            journal.replace_chain(lock, *chain, sent)
+        })?;
+        self.modify(|file, _| {
+            let locked = saved.iter().flat_map(|saved| &saved.file.locked_coins);
+            file.locked_coins.retain(|locked| locked.chain != *chain);
+            file.locked_coins
+                .extend(locked.filter(|locked| locked.chain == *chain));
+            Ok(())
+        })
+    }
+
+    /// Returns a chain's locked coins, which automatic coin selection skips.
+    pub fn locked_coins(&self, chain: &ChainId) -> impl Iterator<Item = OutPoint> {
+        let locked = self.file.locked_coins.iter();
+        locked
+            .filter(move |locked| locked.chain == *chain)
+            .map(LockedCoinRecord::outpoint)
+    }
+
+    /// Locks coins persistently, until [`Wallet::unlock_coins`].
+    ///
+    /// # Errors
+    /// Fails if the wallet file cannot be written.
+    pub fn lock_coins(&mut self, chain: ChainId, points: &[OutPoint]) -> Result<(), WalletError> {
+        self.modify(|file, _| {
+            let locked = file
+                .locked_coins
+                .iter()
+                .filter(|locked| locked.chain == chain);
+            let mut known: HashSet<OutPoint> = locked.map(LockedCoinRecord::outpoint).collect();
+            for point in points {
+                let (txid, vout) = (point.txid, point.vout);
+                if known.insert(*point) {
+                    file.locked_coins
+                        .push(LockedCoinRecord { chain, txid, vout });
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Unlocks the given coins, or all coins of the chain if `points` is `None`. Writes nothing if
+    /// none of them is locked.
+    ///
+    /// # Errors
+    /// Fails if the wallet file cannot be written.
+    pub fn unlock_coins(
+        &mut self,
+        chain: &ChainId,
+        points: Option<&[OutPoint]>,
+    ) -> Result<(), WalletError> {
+        let wanted: Option<HashSet<&OutPoint>> = points.map(|points| points.iter().collect());
+        let matches =
+            |point: &OutPoint| wanted.as_ref().is_none_or(|wanted| wanted.contains(point));
+        if !self.locked_coins(chain).any(|point| matches(&point)) {
+            return Ok(());
+        }
+        self.modify(|file, _| {
+            file.locked_coins
+                .retain(|locked| locked.chain != *chain || !matches(&locked.outpoint()));
+            Ok(())
+        })
+    }
+
+    /// Abandons outgoing transactions, so that their inputs can be spent again.
+    ///
+    /// # Errors
+    /// Fails if the journal cannot be written.
+    pub fn abandon(&mut self, chain: &ChainId, txids: &[Txid]) -> Result<(), WalletError> {
+        self.modify_journal(|journal, lock| journal.abandon(lock, *chain, txids))
+    }
+}
+
+/// Validates a label, so that a caller can fail early, before making other changes.
+///
+/// # Errors
+/// [`WalletError::TextTooLong`].
+pub fn check_label(label: &str) -> Result<(), WalletError> {
+    check_length("label", label, MAX_LABEL_BYTES)
+}
+
+fn check_length(what: &'static str, text: &str, max: usize) -> Result<(), WalletError> {
+    match text.len() {
+        found if found > max => Err(WalletError::TextTooLong { what, found, max }),
+        _ => Ok(()),
+    }
+}

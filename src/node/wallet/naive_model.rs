@@ -1,0 +1,195 @@
+//! A naive wallet for property tests. It has no indexes: each answer comes from a search of the
+//! whole chain and mempool.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quarry_core::primitives::{Amount, Block, OutPoint, PubkeyHash, Transaction, Txid, coins_of};
+
+use super::{TxStatus, TxStore, WalletBalances};
+
+#[derive(Default)]
+pub(crate) struct NaiveWallet {
+    /// Every transaction that ever concerned the wallet.
+    pub(crate) known: BTreeMap<Txid, Transaction>,
+    pub(crate) abandoned: BTreeSet<Txid>,
+    /// The wallet's outputs in `known`, with their values in satoshis.
+    outputs: BTreeMap<OutPoint, u64>,
+    /// The transactions of the chain and the mempool.
+    live: Vec<(Txid, Vec<OutPoint>, TxStatus)>,
+    height: u32,
+}
+
+fn inputs(tx: &Transaction) -> Vec<OutPoint> {
+    let points = tx.inputs.iter().map(|input| input.previous_output);
+    points.filter(|point| *point != OutPoint::NULL).collect()
+}
+
+impl NaiveWallet {
+    /// Looks at the chain, from height 1, and at the mempool, which lists parents first.
+    pub(crate) fn observe(
+        &mut self,
+        blocks: &[Block],
+        pool: &[Transaction],
+        owns: &dyn Fn(&PubkeyHash) -> bool,
+    ) {
+        self.live.clear();
+        self.height = 0;
+        for block in blocks {
+            self.height += 1;
+            let (hash, height, time) = (block.hash(), self.height, block.header.time);
+            for (index, tx) in (0..).zip(&block.transactions) {
+                self.see(
+                    tx,
+                    TxStatus::Block {
+                        hash,
+                        height,
+                        index,
+                        time,
+                    },
+                    owns,
+                );
+            }
+        }
+        for tx in pool {
+            self.see(tx, TxStatus::Mempool, owns);
+        }
+        while let Some(txid) = self
+            .known
+            .keys()
+            .find(|txid| self.inherits_abandonment(txid))
+        {
+            self.abandoned.insert(*txid);
+        }
+    }
+
+    fn see(&mut self, tx: &Transaction, status: TxStatus, owns: &dyn Fn(&PubkeyHash) -> bool) {
+        let txid = tx.txid();
+        let mut concerns_wallet = inputs(tx).iter().any(|it| self.outputs.contains_key(it));
+        for (point, coin) in coins_of(tx, txid, 0, false).filter(|it| owns(&it.1.pubkey_hash)) {
+            self.outputs.insert(point, coin.value.units());
+            concerns_wallet = true;
+        }
+        if concerns_wallet {
+            self.known.insert(txid, tx.clone());
+        }
+        self.abandoned.remove(&txid);
+        self.live.push((txid, inputs(tx), status));
+    }
+
+    fn live_status(&self, txid: &Txid) -> Option<TxStatus> {
+        self.live.iter().find(|it| it.0 == *txid).map(|it| it.2)
+    }
+
+    /// Returns a transaction and its ancestors in the wallet, as far as they are not live.
+    fn dead_lineage(&self, txid: Txid) -> BTreeSet<Txid> {
+        let (mut found, mut open) = (BTreeSet::new(), vec![txid]);
+        while let Some(txid) = open.pop() {
+            if self.known.contains_key(&txid)
+                && self.live_status(&txid).is_none()
+                && found.insert(txid)
+            {
+                open.extend(inputs(&self.known[&txid]).iter().map(|point| point.txid));
+            }
+        }
+        found
+    }
+
+    fn inherits_abandonment(&self, txid: &Txid) -> bool {
+        let is_dead = |it: &Txid| self.abandoned.contains(it) || self.known[it].is_coinbase();
+        !is_dead(txid) && self.dead_lineage(*txid).iter().any(is_dead)
+    }
+
+    pub(crate) fn status(&self, txid: &Txid) -> TxStatus {
+        if let Some(status) = self.live_status(txid) {
+            return status;
+        }
+        let lineage = self.dead_lineage(*txid);
+        let needed: Vec<OutPoint> = lineage
+            .iter()
+            .flat_map(|it| inputs(&self.known[it]))
+            .collect();
+        // `live` is in chain order, so this is the lowest conflict.
+        let rival = self
+            .live
+            .iter()
+            .find(|it| it.1.iter().any(|point| needed.contains(point)));
+        match rival.map(|it| it.2) {
+            Some(TxStatus::Block { hash, height, .. }) => TxStatus::Conflicted {
+                with: Some((hash, height)),
+            },
+            _ if self.abandoned.contains(txid) || self.known[txid].is_coinbase() => {
+                TxStatus::Abandoned
+            }
+            Some(_) => TxStatus::Conflicted { with: None },
+            None => TxStatus::Sent,
+        }
+    }
+
+    fn is_trusted(&self, txid: &Txid) -> bool {
+        let is_own =
+            |point: &OutPoint| self.outputs.contains_key(point) && self.is_trusted(&point.txid);
+        self.status(txid).is_confirmed() || inputs(&self.known[txid]).iter().all(is_own)
+    }
+
+    /// Asserts that the store has the same transactions, conflicts, coins and balances.
+    pub(crate) fn assert_matches(&self, store: &TxStore, maturity: u32, context: &str) {
+        let statuses: BTreeMap<Txid, TxStatus> =
+            self.known.keys().map(|it| (*it, self.status(it))).collect();
+        let found: BTreeMap<Txid, TxStatus> =
+            store.history().map(|tx| (tx.txid, tx.place)).collect();
+        assert_eq!(found, statuses, "{context}");
+        assert_eq!(store.newest_first().count(), statuses.len(), "{context}");
+        let mut spent = BTreeSet::new();
+        for tx in store.history() {
+            let points = inputs(&self.known[&tx.txid]);
+            let own = points
+                .iter()
+                .filter_map(|it| Some((*it, *self.outputs.get(it)?)));
+            let debits = tx
+                .debits
+                .iter()
+                .map(|(point, coin)| (*point, coin.value.units()));
+            assert_eq!(Vec::from_iter(debits), Vec::from_iter(own), "{context}");
+            let shares_input =
+                |other: &Transaction| inputs(other).iter().any(|it| points.contains(it));
+            let rivals = self
+                .known
+                .iter()
+                .filter(|it| *it.0 != tx.txid && shares_input(it.1));
+            let rivals: BTreeSet<Txid> = rivals.map(|it| *it.0).collect();
+            assert_eq!(store.wallet_conflicts(&tx), rivals, "{context}");
+            if !matches!(tx.place, TxStatus::Abandoned | TxStatus::Conflicted { .. }) {
+                spent.extend(points);
+            }
+        }
+        let (mut coins, mut sums) = (BTreeSet::new(), [0; 3]);
+        for (point, units) in self.outputs.iter().filter(|it| !spent.contains(it.0)) {
+            let is_coinbase = self.known[&point.txid].is_coinbase();
+            let category = match statuses[&point.txid] {
+                TxStatus::Block { height, .. }
+                    if is_coinbase && self.height + 1 - height < maturity =>
+                {
+                    2
+                }
+                TxStatus::Block { .. } | TxStatus::Mempool => {
+                    usize::from(!self.is_trusted(&point.txid))
+                }
+                _ => continue,
+            };
+            coins.insert(*point);
+            sums[category] += units;
+        }
+        let found: BTreeSet<OutPoint> = store.unspent().map(|coin| coin.outpoint).collect();
+        assert_eq!(found, coins, "{context}");
+        let [trusted, pending, immature] = sums.map(|sum| Amount::from_units(sum).expect("small"));
+        assert_eq!(
+            store.balances(),
+            WalletBalances {
+                trusted,
+                pending,
+                immature
+            },
+            "{context}"
+        );
+    }
+}

@@ -1,0 +1,113 @@
+//! In-memory index from public key hashes to their records in the wallet file.
+
+use std::collections::HashMap;
+
+use quarry_core::primitives::PubkeyHash;
+
+use super::format::WalletFile;
+
+/// The location of an address's record in the wallet file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AddressLocation {
+    /// An HD address: the position of its account, and its position in that account's address list.
+    Phrase { account: usize, address: usize },
+    /// An imported address: the position of its descriptor, and its derivation index.
+    Import { import: usize, index: u32 },
+}
+
+/// The locations of all addresses in a wallet file.
+#[derive(Debug, Default)]
+pub(crate) struct AddressIndex {
+    by_hash: HashMap<PubkeyHash, AddressLocation>,
+    /// Further locations of addresses that have several, oldest first. For example, a key can be
+    /// imported once per coin type.
+    others: HashMap<PubkeyHash, Vec<AddressLocation>>,
+    /// The derived hashes of each import, cached because each takes about 50 µs to derive.
+    derived: Vec<Derived>,
+}
+
+#[derive(Debug)]
+struct Derived {
+    descriptor: String,
+    first: u32,
+    hashes: Vec<PubkeyHash>,
+}
+
+impl AddressIndex {
+    /// Indexes `file`, reusing the hashes already derived for an earlier revision.
+    pub(crate) fn of(file: &WalletFile, before: Self) -> Self {
+        let mut known = before.derived;
+        // Reuse the old map's allocation, which is megabytes in a large wallet.
+        let mut locations = Self {
+            by_hash: before.by_hash,
+            ..Self::default()
+        };
+        locations.by_hash.clear();
+        for (import, record) in file.imports.iter().enumerate() {
+            let at = known
+                .iter()
+                .position(|old| old.descriptor == record.descriptor && old.first == record.first);
+            let mut all = match at {
+                Some(at) => known.swap_remove(at),
+                None => Derived {
+                    descriptor: record.descriptor.clone(),
+                    first: record.first,
+                    hashes: Vec::new(),
+                },
+            };
+            let count = u32::try_from(all.hashes.len()).unwrap_or(u32::MAX);
+            let missing = record.first.saturating_add(count);
+            if let Some(descriptor) = record.parsed().filter(|_| missing < record.end) {
+                all.hashes.extend(descriptor.hashes(missing, record.end));
+            }
+            let end = usize::try_from(record.end - record.first).unwrap_or(usize::MAX);
+            for (index, hash) in (record.first..).zip(all.hashes.iter().take(end)) {
+                locations.insert(*hash, AddressLocation::Import { import, index });
+            }
+            locations.derived.push(all);
+        }
+        // Insert HD addresses last, so that they take precedence over imports of the same address.
+        for (account, known) in file.accounts.iter().enumerate() {
+            for (address, record) in known.addresses.iter().enumerate() {
+                locations.insert(record.hash, AddressLocation::Phrase { account, address });
+            }
+        }
+        locations
+    }
+
+    pub(crate) fn get(&self, hash: &PubkeyHash) -> Option<AddressLocation> {
+        self.by_hash.get(hash).copied()
+    }
+
+    /// Returns all locations of an address, starting with the result of [`get`](Self::get).
+    pub(crate) fn all(&self, hash: &PubkeyHash) -> impl Iterator<Item = AddressLocation> {
+        let others = self.others.get(hash).into_iter().flatten().rev();
+        self.get(hash).into_iter().chain(others.copied())
+    }
+
+    /// Adds a location, which takes precedence over the address's existing ones.
+    pub(crate) fn insert(&mut self, hash: PubkeyHash, location: AddressLocation) {
+        if let Some(before) = self.by_hash.insert(hash, location) {
+            self.others.entry(hash).or_default().push(before);
+        }
+    }
+
+    /// Returns the number of locations, which can exceed the number of distinct addresses.
+    pub(crate) fn len(&self) -> usize {
+        self.by_hash.len() + self.others.values().map(Vec::len).sum::<usize>()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&PubkeyHash, &AddressLocation)> {
+        let others = self.others.iter();
+        let others = others
+            .flat_map(|(hash, locations)| locations.iter().map(move |location| (hash, location)));
+        self.by_hash.iter().chain(others)
+    }
+
+    /// Returns the cached hash at a derivation index of an import.
+    pub(crate) fn of_import(&self, import: usize, index: u32) -> Option<PubkeyHash> {
+        let derived = self.derived.get(import)?;
+        let at = index.checked_sub(derived.first)?;
+        derived.hashes.get(usize::try_from(at).ok()?).copied()
+    }
+}

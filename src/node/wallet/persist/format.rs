@@ -1,0 +1,588 @@
+//! The JSON wallet file format, versions 1 to 4, and its validation.
+//!
+//! The header, each account's xpub and the revealed addresses are unencrypted, so that a locked
+//! wallet can list and derive addresses. The BIP39 entropy is encrypted, or stored as a plaintext
+//! phrase if the wallet has no passphrase.
+//!
+//! | Version | Adds |
+//! |---|---|
+//! | 1 | the phrase, accounts and addresses |
+//! | 2 | imported descriptors, labels, watch-only wallets |
+//! | 3 | locked coins |
+//! | 4 | the public keys of imported hardened ranges |
+//!
+//! A file is written with the lowest version that can hold its content, so that older releases can
+//! read it.
+//!
+//! # Invariants
+//! For every file that [`WalletFile::parse`] accepts:
+//! - The bytes are exactly those that [`WalletFile::save`] would write, including the checksum.
+//! - Exactly one of `phrase` and `encryption` is present, or neither in a watch-only wallet.
+//! - The indexes of each branch run from 0 to its next index without gaps.
+//!
+//! The checksum detects accidental corruption. Authenticated encryption and
+//! [`WalletFile::check_accounts`] detect tampering.
+
+use std::collections::{BTreeMap, HashSet};
+use std::fmt;
+use std::io::{self, Write};
+use std::path::Path;
+
+use quarry_core::primitives::{
+    ChainId, Decode, Encode, OutPoint, PubkeyHash, Transaction, Txid, sha256,
+};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use sha2::{Digest, Sha256};
+use zeroize::Zeroizing;
+
+use super::io::{FileHash, WriteLock};
+use super::outgoing::Outgoing;
+use crate::wallet::descriptor::{Descriptor, KeyCache};
+use crate::wallet::error::WalletError;
+use crate::wallet::keychain::account::Account;
+use crate::wallet::keychain::encryption::EncryptedSecret;
+use crate::wallet::keychain::hd::{AccountKey, Branch, GAP_LIMIT, INDEX_END};
+use crate::wallet::keychain::lock::Unlocked;
+
+/// The value of `format` in every version.
+const FORMAT: &str = "quarry-wallet";
+/// The newest supported format version.
+pub(crate) const VERSION: u32 = 4;
+/// The version written if no version 4 field is in use.
+const THIRD_VERSION: u32 = 3;
+/// The version written if no later version's field is in use.
+const SECOND_VERSION: u32 = 2;
+/// The version written if no later version's field is in use.
+const FIRST_VERSION: u32 = 1;
+/// The version in the encryption's associated data. It is fixed, because all file versions encrypt
+/// the same data.
+const ENCRYPTION_VERSION: u32 = 1;
+
+/// A string that is zeroized on drop and redacted in `Debug` output.
+#[derive(Clone)]
+pub(crate) struct SecretText(pub(crate) Zeroizing<String>);
+
+impl fmt::Debug for SecretText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(secret)")
+    }
+}
+
+impl PartialEq for SecretText {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.as_str() == other.0.as_str()
+    }
+}
+
+impl Serialize for SecretText {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.0)
+    }
+}
+
+impl<'de> Deserialize<'de> for SecretText {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer).map(|text| Self(Zeroizing::new(text)))
+    }
+}
+
+/// The content of a wallet file.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct WalletFile {
+    format: String,
+    version: u32,
+    /// Creation time, in Unix seconds.
+    created: u64,
+    /// The wallet ID; see [`wallet_id`](crate::wallet::keychain::hd::wallet_id).
+    pub(crate) id: PubkeyHash,
+    /// The plaintext recovery phrase, if the wallet has no passphrase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) phrase: Option<SecretText>,
+    /// The encrypted entropy, if the wallet has a passphrase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) encryption: Option<EncryptedSecret>,
+    /// One account per coin type, in order of first use.
+    pub(crate) accounts: Vec<Account>,
+    /// Whether the wallet has no private keys and only watches imported descriptors.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(crate) watch_only: bool,
+    /// Imported descriptors, in import order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) imports: Vec<ImportRecord>,
+    /// Labels of the wallet's own and external addresses.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) labels: BTreeMap<PubkeyHash, String>,
+    /// Outgoing transactions stored by older releases. The next write moves them to the
+    /// [journal](super::journal).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) outgoing: Vec<OutgoingRecord>,
+    /// Coins excluded from automatic coin selection (persistent `lockunspent`).
+    #[serde(default, skip_serializing_if = "Vec::is_empty", rename = "kept_back")]
+    pub(crate) locked_coins: Vec<LockedCoinRecord>,
+    /// Hex double SHA-256 of the file's compact JSON, computed with this field empty.
+    checksum: String,
+}
+
+/// The fields that the encryption authenticates as associated data.
+#[derive(Debug, Clone, Serialize)]
+pub(crate) struct Header {
+    format: &'static str,
+    version: u32,
+    created: u64,
+    id: PubkeyHash,
+}
+
+/// Returns true if the file says that it is a wallet, of any version. The secrets are not kept.
+pub(crate) fn has_wallet_format(path: &std::path::Path) -> bool {
+    #[derive(Deserialize)]
+    struct Named {
+        format: String,
+    }
+    let bytes = zeroize::Zeroizing::new(std::fs::read(path).unwrap_or_default());
+    serde_json::from_slice(&bytes).is_ok_and(|named: Named| named.format == FORMAT)
+}
+
+impl WalletFile {
+    /// Creates a file with no secret or addresses. The caller sets `phrase`, `encryption` or
+    /// `watch_only`.
+    pub(crate) fn new(id: PubkeyHash, created: u64) -> Self {
+        Self {
+            format: FORMAT.to_owned(),
+            version: FIRST_VERSION,
+            created,
+            id,
+            phrase: None,
+            encryption: None,
+            accounts: Vec::new(),
+            watch_only: false,
+            imports: Vec::new(),
+            labels: BTreeMap::new(),
+            outgoing: Vec::new(),
+            locked_coins: Vec::new(),
+            checksum: String::new(),
+        }
+    }
+
+    pub(crate) fn header(&self) -> Header {
+        Header {
+            format: FORMAT,
+            version: ENCRYPTION_VERSION,
+            created: self.created,
+            id: self.id,
+        }
+    }
+
+    /// Returns whether another revision of this file has the same accounts and imported
+    /// descriptors, ignoring their index ranges.
+    pub(crate) fn has_keys_of(&self, other: &Self) -> bool {
+        fn key(import: &ImportRecord) -> (u32, &str) {
+            (import.coin_type, &import.descriptor)
+        }
+        let (ours, theirs) = (self.imports.iter(), other.imports.iter());
+        self.accounts.len() == other.accounts.len() && ours.map(key).eq(theirs.map(key))
+    }
+
+    /// Updates the version and checksum, then atomically replaces the file that `lock` protects.
+    pub(crate) fn save(&mut self, lock: &WriteLock) -> Result<FileHash, WalletError> {
+        self.complete();
+        lock.replace_with(|writer| self.write_to(writer))
+    }
+
+    /// Returns the bytes that [`save`](Self::save) would write.
+    #[cfg(test)]
+    pub(crate) fn render(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.for_each_chunk(|chunk| bytes.extend_from_slice(chunk));
+        bytes
+    }
+
+    fn complete(&mut self) {
+        self.version = self.needed_version();
+        self.put_checksum();
+    }
+
+    fn put_checksum(&mut self) {
+        self.checksum.clear();
+        let mut hasher = Sha256::new();
+        serde_json::to_writer(CallbackWriter(|chunk: &[u8]| hasher.update(chunk)), self)
+            .expect(ALWAYS_JSON);
+        self.checksum = hex::encode(sha256(&hasher.finalize()));
+    }
+
+    /// Streams the JSON to `writer`, because a large wallet's text has tens of megabytes.
+    fn write_to(&self, mut writer: impl Write) -> io::Result<()> {
+        serde_json::to_writer_pretty(&mut writer, self)?;
+        writer.write_all(b"\n")
+    }
+
+    /// Passes the bytes that [`save`](Self::save) would write to a callback, in chunks.
+    fn for_each_chunk(&self, take: impl FnMut(&[u8])) {
+        let mut whole = self.clone();
+        whole.complete();
+        whole.write_to(CallbackWriter(take)).expect(ALWAYS_JSON);
+    }
+
+    /// Returns whether [`save`](Self::save) would write exactly `bytes`.
+    fn renders_as(&self, bytes: &[u8]) -> bool {
+        let mut rest = Some(bytes);
+        self.for_each_chunk(|chunk| rest = rest.and_then(|rest| rest.strip_prefix(chunk)));
+        rest.is_some_and(<[u8]>::is_empty)
+    }
+
+    /// Returns the lowest format version that can represent the content.
+    fn needed_version(&self) -> u32 {
+        if self.imports.iter().any(|it| !it.cache.is_empty()) {
+            return VERSION;
+        }
+        let is_first = !self.watch_only
+            && self.imports.is_empty()
+            && self.labels.is_empty()
+            && self.outgoing.is_empty();
+        match (self.locked_coins.is_empty(), is_first) {
+            (true, true) => FIRST_VERSION,
+            (true, false) => SECOND_VERSION,
+            (false, _) => THIRD_VERSION,
+        }
+    }
+
+    /// Returns the creation time, in Unix seconds.
+    pub(crate) const fn created(&self) -> u64 {
+        self.created
+    }
+
+    pub(crate) const fn version(&self) -> u32 {
+        self.version
+    }
+
+    /// Parses and validates a wallet file. `path` is used only in errors.
+    pub(crate) fn parse(bytes: &[u8], path: &Path) -> Result<Self, WalletError> {
+        let corrupt = |what: String| WalletError::Corrupt {
+            path: path.to_owned(),
+            what,
+        };
+        check_version(bytes, path)?;
+        // serde's message may quote the input, which contains the phrase, so report only the
+        // position.
+        let file: Self = serde_json::from_slice(bytes).map_err(|error| {
+            corrupt(format!(
+                "invalid content at line {}, column {}",
+                error.line(),
+                error.column()
+            ))
+        })?;
+        // Matching bytes imply a correct checksum. Recompute it only to explain a mismatch.
+        if !file.renders_as(bytes) {
+            let mut summed = file.clone();
+            summed.put_checksum();
+            let what = if file.checksum == summed.checksum {
+                "it was modified by another program"
+            } else {
+                "checksum mismatch"
+            };
+            return Err(corrupt(what.to_owned()));
+        }
+        match (&file.phrase, &file.encryption) {
+            (None, None) if file.watch_only && file.accounts.is_empty() => {}
+            (Some(_), None) if !file.watch_only => {}
+            (None, Some(encrypted)) if !file.watch_only => {
+                encrypted
+                    .check_encoding()
+                    .map_err(|what| corrupt(what.to_owned()))?;
+                encrypted.params()?;
+            }
+            _ => {
+                return Err(corrupt(
+                    "it must contain either a plaintext or an encrypted recovery phrase".to_owned(),
+                ));
+            }
+        }
+        for import in &file.imports {
+            import.check().map_err(corrupt)?;
+            if import.secret.is_some() == file.watch_only {
+                return Err(corrupt(
+                    "it mixes descriptors with and without private keys".to_owned(),
+                ));
+            }
+        }
+        if file.outgoing.iter().any(|sent| sent.outgoing().is_none()) {
+            return Err(corrupt(
+                "an outgoing transaction cannot be decoded".to_owned(),
+            ));
+        }
+        let mut coin_types = HashSet::new();
+        let mut hashes = HashSet::new();
+        for account in &file.accounts {
+            account.check().map_err(corrupt)?;
+            if !coin_types.insert(account.coin_type) {
+                return Err(corrupt(format!(
+                    "coin type {} is listed twice",
+                    account.coin_type
+                )));
+            }
+            if !account
+                .addresses
+                .iter()
+                .all(|address| hashes.insert(address.hash))
+            {
+                return Err(corrupt("an address is listed twice".to_owned()));
+            }
+        }
+        Ok(file)
+    }
+
+    /// Returns the account of a coin type, if it exists.
+    pub(crate) fn account(&self, coin_type: u32) -> Option<&Account> {
+        self.accounts
+            .iter()
+            .find(|account| account.coin_type == coin_type)
+    }
+
+    /// Returns the position and next index of the active imported descriptor for a branch, if any.
+    pub(crate) fn next_import(&self, coin_type: u32, branch: Branch) -> Option<(usize, u32)> {
+        let mut imports = self.imports.iter().enumerate();
+        imports
+            .find(|(_, record)| {
+                record.active && record.coin_type == coin_type && record.branch() == branch
+            })
+            .map(|(at, record)| (at, record.next))
+    }
+
+    /// Checks that the unencrypted keys derive from the seed, to detect addresses injected by an
+    /// attacker. Covers every account xpub, and the addresses selected by `is_new` (about 0.1 ms
+    /// each).
+    pub(crate) fn check_accounts<'a>(
+        &self,
+        path: &Path,
+        is_new: impl Fn(&PubkeyHash) -> bool,
+        key_of: impl Fn(u32) -> Option<&'a AccountKey>,
+    ) -> Result<(), WalletError> {
+        for account in &self.accounts {
+            let right = key_of(account.coin_type).map(AccountKey::public);
+            if right.is_none() || right != account.public() || !account.derives(&is_new) {
+                return Err(WalletError::Corrupt {
+                    path: path.to_owned(),
+                    what: format!(
+                        "keys of coin type {} do not derive from the wallet's seed",
+                        account.coin_type
+                    ),
+                });
+            }
+        }
+        Ok(())
+    }
+}
+
+const ALWAYS_JSON: &str = "strings and numbers always serialize to JSON";
+
+/// A writer that passes each chunk to a callback, without buffering.
+struct CallbackWriter<F>(F);
+
+impl<F: FnMut(&[u8])> Write for CallbackWriter<F> {
+    fn write(&mut self, chunk: &[u8]) -> io::Result<usize> {
+        self.0(chunk);
+        Ok(chunk.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Checks only `format` and `version`, so that a newer file is reported as unsupported rather than
+/// corrupt.
+fn check_version(bytes: &[u8], path: &Path) -> Result<(), WalletError> {
+    #[derive(Deserialize)]
+    struct Probe {
+        format: String,
+        version: u64,
+    }
+    let corrupt = |what: &str| WalletError::Corrupt {
+        path: path.to_owned(),
+        what: what.to_owned(),
+    };
+    let probe: Probe = serde_json::from_slice(bytes)
+        .map_err(|_| corrupt("it is not JSON with a format and a version"))?;
+    if probe.format != FORMAT {
+        return Err(corrupt("it is not a Quarry wallet file"));
+    }
+    if !(u64::from(FIRST_VERSION)..=u64::from(VERSION)).contains(&probe.version) {
+        return Err(WalletError::UnknownVersion {
+            path: path.to_owned(),
+            found: probe.version,
+            known: VERSION,
+        });
+    }
+    Ok(())
+}
+
+/// An imported descriptor, as stored in the wallet file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ImportRecord {
+    /// The BIP44 coin type that the descriptor was imported for.
+    pub(crate) coin_type: u32,
+    /// The public descriptor, in the network-independent encoding.
+    pub(crate) descriptor: String,
+    /// The private descriptor, encrypted under a key derived from the seed, in hex.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) secret: Option<String>,
+    /// The wallet owns the indexes `first..end`; `0..1` for an unranged descriptor.
+    pub(crate) first: u32,
+    pub(crate) end: u32,
+    /// The next index to reveal.
+    pub(crate) next: u32,
+    /// Whether new addresses are derived from this descriptor.
+    pub(crate) active: bool,
+    /// Whether the descriptor's addresses are change addresses.
+    pub(crate) change: bool,
+    /// The descriptor's birth time (earliest possible use), in Unix seconds.
+    pub(crate) created: u64,
+    /// The public keys at `first..end` of a hardened range; empty for other descriptors.
+    #[serde(default, skip_serializing_if = "KeyCache::is_empty")]
+    pub(crate) cache: KeyCache,
+}
+
+impl ImportRecord {
+    pub(crate) const fn branch(&self) -> Branch {
+        if self.change {
+            Branch::Change
+        } else {
+            Branch::External
+        }
+    }
+
+    /// Marks the indexes below `next` as revealed, and extends the range [`GAP_LIMIT`] beyond them.
+    /// A hardened range is extended only if the wallet is unlocked.
+    pub(crate) fn mark_used(&mut self, next: u32, unlocked: Option<&Unlocked>) {
+        let next = self.next.max(next);
+        let end = self.end.max(next.saturating_add(GAP_LIMIT).min(INDEX_END));
+        if self.cache.is_empty() {
+            self.end = end;
+        } else if end > self.end
+            && let Some(private) = unlocked.and_then(|unlocked| unlocked.decrypt_import(self))
+        {
+            self.cache = self.cache.covering(&private, self.first, end);
+            self.end = self.cache.indexes().end;
+        }
+        self.next = next.min(self.end);
+    }
+
+    /// Parses the descriptor, which was validated when the file was loaded.
+    pub(crate) fn parsed(&self) -> Option<Descriptor> {
+        Some(Descriptor::from_file(&self.descriptor)?.with_cache(&self.cache))
+    }
+
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let Some(descriptor) = self.parsed() else {
+            return Err("an imported descriptor cannot be read".to_owned());
+        };
+        let range = self.first..=self.end;
+        let range_is_right = if descriptor.is_ranged() {
+            self.first < self.end && self.end <= INDEX_END
+        } else {
+            (self.first, self.end) == (0, 1) && !self.active
+        };
+        if !range_is_right || !range.contains(&self.next) || self.coin_type >= INDEX_END {
+            return Err("an imported descriptor has an invalid range".to_owned());
+        }
+        let is_cache_right = if descriptor.has_hardened_range() {
+            self.cache.indexes() == (self.first..self.end)
+        } else {
+            self.cache.is_empty()
+        };
+        if !is_cache_right {
+            return Err("an imported descriptor's cached keys do not match its range".to_owned());
+        }
+        match &self.secret {
+            Some(encrypted) if hex::decode(encrypted).is_err() => {
+                Err("an encrypted private key is not valid hex".to_owned())
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+}
+
+/// The stored form of an outgoing transaction.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct OutgoingRecord {
+    /// The chain on which the transaction was sent.
+    pub(crate) chain: ChainId,
+    /// The signed transaction in hex.
+    pub(crate) tx: String,
+    /// Unix time in seconds.
+    pub(crate) time: u64,
+    /// Whether the transaction was abandoned, which releases its inputs.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(crate) abandoned: bool,
+    /// The sender's comment.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) comment: String,
+    /// The sender's name for the recipient (`comment_to`).
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) to: String,
+    /// The transaction that this one replaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) replaces: Option<Txid>,
+    /// The transaction that replaced this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) replaced_by: Option<Txid>,
+}
+
+/// A locked coin, which automatic coin selection skips.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct LockedCoinRecord {
+    pub(crate) chain: ChainId,
+    pub(crate) txid: Txid,
+    pub(crate) vout: u32,
+}
+
+impl LockedCoinRecord {
+    pub(crate) const fn outpoint(&self) -> OutPoint {
+        OutPoint {
+            txid: self.txid,
+            vout: self.vout,
+        }
+    }
+}
+
+impl OutgoingRecord {
+    pub(crate) fn of(chain: ChainId, sent: &Outgoing) -> Self {
+        Self {
+            chain,
+            tx: hex::encode(sent.tx.to_bytes()),
+            time: sent.time,
+            abandoned: sent.abandoned,
+            comment: sent.comment.clone(),
+            to: sent.to.clone(),
+            replaces: sent.replaces,
+            replaced_by: sent.replaced_by,
+        }
+    }
+
+    /// Decodes the record. Returns `None` if the transaction is malformed.
+    pub(crate) fn outgoing(&self) -> Option<Outgoing> {
+        let tx = Transaction::from_bytes(&hex::decode(&self.tx).ok()?).ok()?;
+        Some(Outgoing {
+            txid: tx.txid(),
+            tx,
+            time: self.time,
+            abandoned: self.abandoned,
+            comment: self.comment.clone(),
+            to: self.to.clone(),
+            replaces: self.replaces,
+            replaced_by: self.replaced_by,
+        })
+    }
+}
+
+/// Lets serde omit flags that have their default value.
+#[allow(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+pub(crate) fn is_false(value: &bool) -> bool {
+    !*value
+}

@@ -1,0 +1,389 @@
+//! The wallet journal: an append-only file, `<wallet>.sent`, of changes too frequent to justify
+//! rewriting the wallet file.
+//!
+//! Each line records one change: a transaction was sent, abandoned or rejected, or an address was
+//! revealed. Replaying the lines in order rebuilds the state. A payment therefore has a constant
+//! cost, and the wallet file does not grow with the transactions sent.
+//!
+//! The journal holds no keys. Losing it loses only the outgoing transactions recorded nowhere else,
+//! with their metadata, and the newest addresses are revealed again unless they have received
+//! funds.
+//!
+//! # Invariants
+//! - A line consists of a hex checksum, a space and an [`Entry`] in JSON. The checksum covers the
+//!   wallet ID and the entry, so corrupt lines and another wallet's lines are skipped.
+//! - Lines are appended under the wallet's write lock and fsynced. The next writer terminates a
+//!   line torn by a crash in a way that invalidates it.
+//! - Once the journal has doubled in size, the next outgoing transaction compacts it: the file is
+//!   rewritten atomically without the settled transactions.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{BufRead, BufReader, Seek, SeekFrom, Write};
+use std::path::{Path, PathBuf};
+
+use quarry_core::primitives::{ChainId, PubkeyHash, Txid, sha256d};
+use quarry_core::util::log;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::format::OutgoingRecord;
+use super::io::{self, WriteLock};
+use super::outgoing::{Outgoing, OutgoingSet};
+use crate::wallet::error::WalletError;
+use crate::wallet::keychain::hd::Branch;
+
+/// Suffix appended to the wallet file's path.
+const SUFFIX: &str = ".sent";
+/// Length of a line's checksum in bytes, before hex encoding.
+const CHECKSUM_BYTES: usize = 8;
+/// Minimum journal size for compaction, in bytes.
+const MIN_COMPACT_BYTES: u64 = 1 << 20;
+
+/// One change recorded in the journal.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Entry {
+    /// Adds or updates an outgoing transaction.
+    Sent(OutgoingRecord),
+    /// Marks an outgoing transaction as abandoned.
+    Abandoned { chain: ChainId, txid: Txid },
+    /// Removes an outgoing transaction that the mempool rejected.
+    #[serde(rename = "refused")]
+    Rejected { chain: ChainId, txid: Txid },
+    /// Reveals an address. Older releases wrote this entry as `change`, for change addresses only.
+    #[serde(rename = "issued", alias = "change")]
+    Revealed(RevealedAddress),
+}
+
+/// An address revealed since the wallet file was last written.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct RevealedAddress {
+    #[serde(default = "change")]
+    pub(crate) branch: Branch,
+    pub(crate) coin_type: u32,
+    pub(crate) index: u32,
+    /// Unix time in seconds.
+    pub(crate) created: u64,
+}
+
+const fn change() -> Branch {
+    Branch::Change
+}
+
+/// An open journal file and the state obtained by replaying it.
+#[derive(Debug)]
+pub(crate) struct Journal {
+    path: PathBuf,
+    /// The wallet ID, which every line's checksum covers.
+    wallet: PubkeyHash,
+    /// Kept open so that another file cannot reuse its inode number.
+    file: Option<File>,
+    /// File offset after the last complete line replayed.
+    read: u64,
+    /// The file size that triggers the next compaction.
+    compact_from: u64,
+    /// Set when revealing an address triggered a rewrite. That path cannot identify settled
+    /// transactions, so the next outgoing transaction prunes them.
+    prune_pending: bool,
+    /// Number of lines skipped as invalid.
+    corrupt_lines: u64,
+    state: JournalState,
+}
+
+/// The result of replaying the journal.
+#[derive(Debug, Default)]
+struct JournalState {
+    sent: OutgoingSet,
+    /// Revealed addresses, oldest first.
+    revealed: Vec<RevealedAddress>,
+}
+
+impl Journal {
+    /// Creates the handle for a wallet's journal. Nothing is read until [`refresh`](Self::refresh).
+    pub(crate) fn new(wallet_path: &Path, wallet: PubkeyHash) -> Self {
+        Self {
+            path: io::with_suffix(wallet_path, SUFFIX),
+            wallet,
+            file: None,
+            read: 0,
+            compact_from: MIN_COMPACT_BYTES,
+            prune_pending: false,
+            corrupt_lines: 0,
+            state: JournalState::default(),
+        }
+    }
+
+    /// Returns the outgoing transactions.
+    pub(crate) const fn sent(&self) -> &OutgoingSet {
+        &self.state.sent
+    }
+
+    /// Returns the number of lines skipped as invalid.
+    pub(crate) const fn corrupt_lines(&self) -> u64 {
+        self.corrupt_lines
+    }
+
+    /// Returns the revealed addresses that the wallet file may lack, oldest first.
+    pub(crate) fn revealed(&self) -> &[RevealedAddress] {
+        &self.state.revealed
+    }
+
+    /// Keeps in memory only the revealed addresses that are still missing from the wallet file.
+    pub(crate) fn retain_revealed(&mut self, is_missing: impl Fn(&RevealedAddress) -> bool) {
+        self.state.revealed.retain(is_missing);
+    }
+
+    /// Appends an entry for a revealed address.
+    pub(crate) fn append_revealed(
+        &mut self,
+        lock: &WriteLock,
+        revealed: RevealedAddress,
+    ) -> Result<(), WalletError> {
+        if self.read >= self.compact_from {
+            self.rewrite(lock)?;
+            self.prune_pending = true;
+        }
+        self.append(lock, vec![Entry::Revealed(revealed)])
+    }
+
+    /// Loads an outgoing transaction that an older release stored in the wallet file, unless the
+    /// journal already has it.
+    pub(crate) fn load_legacy(&mut self, record: &OutgoingRecord) {
+        let sent = record.outgoing();
+        let sent = sent.filter(|sent| self.state.sent.get(&record.chain, &sent.txid).is_none());
+        if let Some(sent) = sent {
+            self.state.sent.insert(record.chain, sent);
+        }
+    }
+
+    /// Replays the lines appended by any process since the last call. Returns `true` if the file
+    /// was replaced or removed, so that the state was rebuilt from scratch.
+    ///
+    /// # Errors
+    /// Fails if the file is accessible to other users, and on I/O errors.
+    pub(crate) fn refresh(&mut self) -> Result<bool, WalletError> {
+        let on_disk = fs::symlink_metadata(&self.path).ok();
+        let known = match &self.file {
+            Some(file) => file.metadata().ok(),
+            None => None,
+        };
+        let is_same = match (&known, &on_disk) {
+            (None, None) => return Ok(false),
+            (Some(known), Some(on_disk)) => {
+                io::same_file(known, on_disk) && on_disk.len() >= self.read
+            }
+            (Some(_), None) | (None, Some(_)) => false,
+        };
+        match on_disk {
+            Some(on_disk) if is_same && on_disk.len() == self.read => return Ok(false),
+            Some(_) if is_same => {}
+            Some(_) => {
+                let (file, seen) = io::open_checked(&self.path, OpenOptions::new().read(true))?;
+                self.reset(Some(file));
+                self.compact_from = seen.len().max(MIN_COMPACT_BYTES);
+            }
+            None => self.reset(None),
+        }
+        self.replay()?;
+        Ok(!is_same)
+    }
+
+    fn reset(&mut self, file: Option<File>) {
+        (self.file, self.read, self.state) = (file, 0, JournalState::default());
+        self.corrupt_lines = 0;
+    }
+
+    fn replay(&mut self) -> Result<(), WalletError> {
+        let Some(file) = &self.file else {
+            return Ok(());
+        };
+        let failed = |source| io::io_error("read", &self.path, source);
+        let mut lines = BufReader::new(file);
+        lines.seek(SeekFrom::Start(self.read)).map_err(failed)?;
+        let mut line = Vec::new();
+        let corrupt_lines = self.corrupt_lines;
+        loop {
+            line.clear();
+            let count = lines.read_until(b'\n', &mut line).map_err(failed)?;
+            if line.pop() != Some(b'\n') {
+                // End of file, or an incomplete line.
+                break;
+            }
+            self.read += count as u64;
+            match parse_line(&self.wallet, &line) {
+                Some(entry) => self.state.apply(entry),
+                None => self.corrupt_lines += 1,
+            }
+        }
+        let lines = self.corrupt_lines - corrupt_lines;
+        if lines > 0 {
+            // Warn once, not per line: a journal left by another wallet may have thousands.
+            log::warn!(
+                file = %self.path.display(),
+                lines,
+                "skipped wallet journal lines that are corrupt or belong to another wallet; unconfirmed transactions or recent addresses may be missing"
+            );
+        }
+        Ok(())
+    }
+
+    /// Appends outgoing transactions. If compaction is due, first drops those for which
+    /// `is_settled` returns `true`.
+    pub(crate) fn add(
+        &mut self,
+        lock: &WriteLock,
+        chain: ChainId,
+        sent: &[Outgoing],
+        mut is_settled: impl FnMut(&Outgoing) -> bool,
+    ) -> Result<(), WalletError> {
+        if self.prune_pending || self.read >= self.compact_from {
+            let settled = |(of, sent): &&(ChainId, Outgoing)| *of == chain && is_settled(sent);
+            let settled = self.state.sent.iter().rev().filter(settled);
+            let settled: Vec<Txid> = settled.map(|(_, sent)| sent.txid).collect();
+            for txid in &settled {
+                self.state.sent.remove(&chain, txid);
+            }
+            self.rewrite(lock)?;
+            self.prune_pending = false;
+        }
+        let record = |sent| Entry::Sent(OutgoingRecord::of(chain, sent));
+        self.append(lock, sent.iter().map(record).collect())
+    }
+
+    /// Marks outgoing transactions as abandoned.
+    pub(crate) fn abandon(
+        &mut self,
+        lock: &WriteLock,
+        chain: ChainId,
+        txids: &[Txid],
+    ) -> Result<(), WalletError> {
+        let known = txids.iter().copied();
+        let known = known.filter(|txid| self.state.sent.get(&chain, txid).is_some());
+        let entries: Vec<Entry> = known.map(|txid| Entry::Abandoned { chain, txid }).collect();
+        self.append(lock, entries)
+    }
+
+    /// Removes an outgoing transaction that the mempool rejected.
+    pub(crate) fn reject(
+        &mut self,
+        lock: &WriteLock,
+        chain: ChainId,
+        txid: Txid,
+    ) -> Result<(), WalletError> {
+        self.append(lock, vec![Entry::Rejected { chain, txid }])
+    }
+
+    /// Replaces all outgoing transactions of a chain.
+    pub(crate) fn replace_chain<'a>(
+        &mut self,
+        lock: &WriteLock,
+        chain: ChainId,
+        sent: impl Iterator<Item = &'a Outgoing>,
+    ) -> Result<(), WalletError> {
+        let mut kept = OutgoingSet::default();
+        let others = self.state.sent.iter().filter(|(of, _)| *of != chain);
+        for (of, sent) in others
+            .cloned()
+            .chain(sent.map(|sent| (chain, sent.clone())))
+        {
+            kept.insert(of, sent);
+        }
+        let before = std::mem::replace(&mut self.state.sent, kept);
+        self.rewrite(lock).inspect_err(|_| self.state.sent = before)
+    }
+
+    fn append(&mut self, lock: &WriteLock, entries: Vec<Entry>) -> Result<(), WalletError> {
+        if entries.is_empty() {
+            return Ok(());
+        }
+        if self.file.is_none() {
+            self.rewrite(lock)?;
+        }
+        let failed = |source| io::io_error("write", &self.path, source);
+        let (mut file, seen) = io::open_checked(&self.path, OpenOptions::new().append(true))?;
+        let mut bytes = Vec::new();
+        if seen.len() > self.read {
+            // Terminate a torn line. The `?` invalidates it even if only its newline was missing.
+            bytes.extend(b"?\n");
+        }
+        for entry in &entries {
+            write_line(&mut bytes, &self.wallet, entry);
+        }
+        let written = file.write_all(&bytes).and_then(|()| file.sync_data());
+        if let Err(source) = written {
+            // Truncate, so that a failed append is not replayed at the next start. If that fails
+            // too, report the original error.
+            let _ = file.set_len(seen.len());
+            return Err(failed(source));
+        }
+        self.read = seen.len() + bytes.len() as u64;
+        for entry in entries {
+            self.state.apply(entry);
+        }
+        Ok(())
+    }
+
+    /// Atomically rewrites the journal from the in-memory state.
+    pub(crate) fn rewrite(&mut self, lock: &WriteLock) -> Result<(), WalletError> {
+        let bytes = self.render();
+        lock.replace_sibling(SUFFIX, &bytes)?;
+        let (file, seen) = io::open_checked(&self.path, OpenOptions::new().read(true))?;
+        self.file = Some(file);
+        self.read = seen.len();
+        self.corrupt_lines = 0;
+        self.compact_from = seen.len().saturating_mul(2).max(MIN_COMPACT_BYTES);
+        Ok(())
+    }
+
+    /// Writes the in-memory state as the journal of the wallet copy that `lock` protects.
+    pub(crate) fn copy_to(&self, lock: &WriteLock) -> Result<(), WalletError> {
+        lock.replace_sibling(SUFFIX, &self.render())
+    }
+
+    fn render(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for (chain, sent) in self.state.sent.iter() {
+            let entry = Entry::Sent(OutgoingRecord::of(*chain, sent));
+            write_line(&mut bytes, &self.wallet, &entry);
+        }
+        for revealed in &self.state.revealed {
+            write_line(&mut bytes, &self.wallet, &Entry::Revealed(*revealed));
+        }
+        bytes
+    }
+}
+
+impl JournalState {
+    fn apply(&mut self, entry: Entry) {
+        match entry {
+            Entry::Sent(record) => {
+                if let Some(payment) = record.outgoing() {
+                    self.sent.insert(record.chain, payment);
+                }
+            }
+            Entry::Abandoned { chain, txid } => self.sent.abandon(&chain, &txid),
+            Entry::Rejected { chain, txid } => self.sent.remove(&chain, &txid),
+            Entry::Revealed(revealed) => self.revealed.push(revealed),
+        }
+    }
+}
+
+fn checksum(wallet: &PubkeyHash, entry: &[u8]) -> String {
+    let hash = sha256d(&[wallet.as_bytes().as_slice(), entry].concat());
+    hex::encode(&hash[..CHECKSUM_BYTES])
+}
+
+pub(super) fn write_line(bytes: &mut Vec<u8>, wallet: &PubkeyHash, entry: &impl Serialize) {
+    let entry = serde_json::to_vec(entry).expect("strings and numbers always serialize to JSON");
+    bytes.extend(checksum(wallet, &entry).bytes());
+    bytes.push(b' ');
+    bytes.extend(entry);
+    bytes.push(b'\n');
+}
+
+pub(super) fn parse_line<T: DeserializeOwned>(wallet: &PubkeyHash, line: &[u8]) -> Option<T> {
+    let (found, entry) = line.split_at_checked(2 * CHECKSUM_BYTES)?;
+    let entry = entry.strip_prefix(b" ")?;
+    let fits = checksum(wallet, entry).as_bytes() == found;
+    fits.then(|| serde_json::from_slice(entry).ok()).flatten()
+}

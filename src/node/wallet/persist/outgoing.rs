@@ -1,0 +1,127 @@
+//! The wallet's outgoing transactions in memory, as replayed from the journal.
+//!
+//! # Invariants
+//! A replaced transaction's `replaced_by` names its replacement for as long as the replacement is
+//! in the set.
+
+use std::collections::{BTreeMap, HashMap};
+
+use quarry_core::primitives::{ChainId, OutPoint, Transaction, Txid};
+
+/// A transaction that the wallet sent, with its metadata.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Outgoing {
+    /// The signed transaction.
+    pub tx: Transaction,
+    /// The transaction ID.
+    pub txid: Txid,
+    /// When the transaction was sent, in Unix seconds.
+    pub time: u64,
+    /// Whether the transaction was abandoned, which releases its inputs.
+    pub abandoned: bool,
+    /// The sender's comment.
+    pub comment: String,
+    /// The sender's name for the recipient (`comment_to`).
+    pub to: String,
+    /// The transaction that this one replaces.
+    pub replaces: Option<Txid>,
+    /// The transaction that replaced this one.
+    pub replaced_by: Option<Txid>,
+}
+
+impl Outgoing {
+    /// Creates a record without comments or replacement links.
+    #[must_use]
+    pub fn new(tx: Transaction, time: u64) -> Self {
+        Self {
+            txid: tx.txid(),
+            tx,
+            time,
+            abandoned: false,
+            comment: String::new(),
+            to: String::new(),
+            replaces: None,
+            replaced_by: None,
+        }
+    }
+}
+
+/// Outgoing transactions of all chains, indexed by txid and by spent outpoint.
+#[derive(Debug, Default)]
+pub(crate) struct OutgoingSet {
+    /// Keyed by sequence number, so in the order sent.
+    transactions: BTreeMap<u64, (ChainId, Outgoing)>,
+    sequences: HashMap<(ChainId, Txid), u64>,
+    by_input: HashMap<(ChainId, OutPoint), Vec<Txid>>,
+    next: u64,
+}
+
+impl OutgoingSet {
+    /// Iterates oldest first.
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &(ChainId, Outgoing)> {
+        self.transactions.values()
+    }
+
+    pub(crate) fn get(&self, chain: &ChainId, txid: &Txid) -> Option<&Outgoing> {
+        let sequence = self.sequences.get(&(*chain, *txid))?;
+        self.transactions.get(sequence).map(|(_, sent)| sent)
+    }
+
+    fn get_mut(&mut self, chain: &ChainId, txid: &Txid) -> Option<&mut Outgoing> {
+        let sequence = self.sequences.get(&(*chain, *txid))?;
+        self.transactions.get_mut(sequence).map(|(_, sent)| sent)
+    }
+
+    /// Returns the transactions that spend an outpoint, oldest first.
+    pub(crate) fn spenders(&self, chain: &ChainId, point: &OutPoint) -> &[Txid] {
+        let found = self.by_input.get(&(*chain, *point));
+        found.map_or(&[], Vec::as_slice)
+    }
+
+    /// Adds a transaction, or updates an existing one without changing the order.
+    pub(crate) fn insert(&mut self, chain: ChainId, sent: Outgoing) {
+        let txid = sent.txid;
+        let replaced = sent.replaces.and_then(|old| self.get_mut(&chain, &old));
+        if let Some(replaced) = replaced {
+            replaced.replaced_by = Some(txid);
+        }
+        if let Some(known) = self.get_mut(&chain, &txid) {
+            *known = sent;
+            return;
+        }
+        for input in &sent.tx.inputs {
+            let spenders = self.by_input.entry((chain, input.previous_output));
+            spenders.or_default().push(txid);
+        }
+        self.sequences.insert((chain, txid), self.next);
+        self.transactions.insert(self.next, (chain, sent));
+        self.next += 1;
+    }
+
+    pub(crate) fn abandon(&mut self, chain: &ChainId, txid: &Txid) {
+        if let Some(known) = self.get_mut(chain, txid) {
+            known.abandoned = true;
+        }
+    }
+
+    pub(crate) fn remove(&mut self, chain: &ChainId, txid: &Txid) {
+        let sequence = self.sequences.remove(&(*chain, *txid));
+        let Some((_, sent)) = sequence.and_then(|sequence| self.transactions.remove(&sequence))
+        else {
+            return;
+        };
+        for input in &sent.tx.inputs {
+            let at = (*chain, input.previous_output);
+            if let Some(spenders) = self.by_input.get_mut(&at) {
+                spenders.retain(|spender| spender != txid);
+                if spenders.is_empty() {
+                    self.by_input.remove(&at);
+                }
+            }
+        }
+        let replaced = sent.replaces.and_then(|old| self.get_mut(chain, &old));
+        if let Some(replaced) = replaced.filter(|old| old.replaced_by == Some(*txid)) {
+            replaced.replaced_by = None;
+        }
+    }
+}

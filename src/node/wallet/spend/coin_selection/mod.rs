@@ -1,0 +1,372 @@
+//! Deterministic coin selection.
+//!
+//! Size estimates assume maximum-length signatures. The fee rate paid is therefore never below the
+//! requested rate, and exceeds it only by the bytes that shorter signatures save.
+
+mod branch_and_bound;
+
+use std::cmp::Reverse;
+use std::collections::HashSet;
+
+use quarry_core::primitives::{Amount, Coin, OutPoint, compact_size_len};
+
+use crate::wallet::error::PaymentError;
+
+/// Minimum change amount in satoshis; a smaller remainder is added to the fee. This is Bitcoin
+/// Core's P2PKH dust limit, the cost of creating and spending an output at 3 sat/vB
+/// (`GetDustThreshold`).
+pub const DUST_LIMIT: u64 = 546;
+/// Maximum size of a built transaction in bytes: Bitcoin Core's relay limit
+/// (`MAX_STANDARD_TX_WEIGHT` / 4).
+pub const MAX_TX_BYTES: u64 = 100_000;
+
+/// Version and lock time.
+const FIXED_BYTES: u64 = 4 + 4;
+/// Outpoint 36, script length 1, signature push 1 + 72, key push 1 + 33, sequence 4. A low-S DER
+/// signature has at most 71 bytes, plus one for the sighash type.
+pub const INPUT_BYTES: u64 = 36 + 1 + 73 + 34 + 4;
+/// Value 8, script length 1, script 25.
+pub(super) const OUTPUT_BYTES: u64 = 8 + 1 + 25;
+
+/// A UTXO available to coin selection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct WalletCoin {
+    /// The output's txid and index.
+    pub outpoint: OutPoint,
+    /// The output's value, address and height.
+    pub coin: Coin,
+    /// Number of confirmations; 0 in the mempool.
+    pub confirmations: u32,
+}
+
+/// A fee rate in satoshis per 1,000 bytes (sat/kvB).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FeeRate(u64);
+
+impl FeeRate {
+    /// The zero fee rate.
+    pub const ZERO: Self = Self(0);
+
+    /// Creates a fee rate from sat/kvB.
+    #[must_use]
+    pub const fn per_kilobyte(units: u64) -> Self {
+        Self(units)
+    }
+
+    /// Creates a fee rate from sat/vB, saturating on overflow.
+    #[must_use]
+    pub const fn per_byte(units: u64) -> Self {
+        Self(units.saturating_mul(1000))
+    }
+
+    /// Returns the fee rate in sat/kvB.
+    #[must_use]
+    pub const fn units_per_kilobyte(self) -> u64 {
+        self.0
+    }
+
+    /// Returns the fee for `bytes` bytes, rounded up.
+    ///
+    /// # Errors
+    /// [`PaymentError::FeeRateTooHigh`] if the fee exceeds the maximum supply.
+    pub fn fee(self, bytes: u64) -> Result<Amount, PaymentError> {
+        let too_high = || PaymentError::FeeRateTooHigh { rate: self.0 };
+        let units = (u128::from(bytes) * u128::from(self.0)).div_ceil(1000);
+        let units = u64::try_from(units).map_err(|_| too_high())?;
+        Amount::from_units(units).map_err(|_| too_high())
+    }
+}
+
+/// The amount and constraints that a coin selection must satisfy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Target {
+    /// Sum of all recipients' amounts.
+    pub amount: Amount,
+    /// Number of recipients.
+    pub outputs: u64,
+    /// The fee rate to pay.
+    pub fee_rate: FeeRate,
+    /// Whether the fee is subtracted from the recipients' amounts.
+    pub recipients_pay: bool,
+    /// The maximum transaction size in bytes, at most [`MAX_TX_BYTES`].
+    pub max_bytes: u64,
+}
+
+impl Target {
+    /// Returns the maximum signed size for these input and output counts, or fails if it exceeds
+    /// `max_bytes`.
+    fn bytes(&self, inputs: u64, outputs: u64) -> Result<u64, PaymentError> {
+        match tx_bytes(inputs, outputs)? {
+            bytes if bytes > self.max_bytes => Err(PaymentError::TooLarge {
+                bytes,
+                inputs,
+                outputs,
+            }),
+            bytes => Ok(bytes),
+        }
+    }
+}
+
+/// The result of coin selection. The coins sum to amount + fee + change, minus any part of the fee
+/// that the recipients pay.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Selection {
+    /// The selected coins, preselected ones first. Never empty.
+    pub coins: Vec<WalletCoin>,
+    /// The fee.
+    pub fee: Amount,
+    /// The change amount, which is never below [`DUST_LIMIT`].
+    pub change: Option<Amount>,
+}
+
+impl Selection {
+    /// Returns the part of the fee to subtract from the recipients' `amount`, in satoshis.
+    pub(super) fn recipients_part(&self, amount: Amount) -> u64 {
+        let coins: u64 = self.coins.iter().map(|coin| coin.coin.value.units()).sum();
+        let change = self.change.map_or(0, Amount::units);
+        (amount.units() + self.fee.units() + change).saturating_sub(coins)
+    }
+}
+
+/// Selects coins for `target`. Tries a changeless selection, then the smallest sufficient single
+/// coin, then largest-first. The order of `coins` does not affect the result.
+///
+/// # Errors
+/// [`PaymentError::NotEnoughFunds`], [`PaymentError::TooLarge`], [`PaymentError::FeeRateTooHigh`],
+/// [`PaymentError::SumOverflow`], [`PaymentError::DuplicateCoin`].
+pub fn select_coins(coins: &[WalletCoin], target: &Target) -> Result<Selection, PaymentError> {
+    select_with(&[], coins, target)
+}
+
+/// Like [`select_coins`], but always spends the `fixed` coins, in order, and adds others only if
+/// needed.
+///
+/// # Errors
+/// See [`select_coins`].
+pub fn select_with(
+    fixed: &[WalletCoin],
+    coins: &[WalletCoin],
+    target: &Target,
+) -> Result<Selection, PaymentError> {
+    let mut seen: HashSet<OutPoint> = HashSet::with_capacity(coins.len());
+    let all = fixed.iter().chain(coins);
+    if let Some(twice) = all.clone().find(|coin| !seen.insert(coin.outpoint)) {
+        return Err(PaymentError::DuplicateCoin(twice.outpoint));
+    }
+    let fixed_sum = sum(fixed.iter())?;
+    if !fixed.is_empty() && fixed_sum >= needed(target, count(fixed))? {
+        return finish(fixed.to_vec(), fixed_sum, target);
+    }
+    // Sort by descending value, descending age, then outpoint. A total order makes the result
+    // deterministic.
+    let mut sorted = coins.to_vec();
+    sorted.sort_by_key(|c| (Reverse(c.coin.value), Reverse(c.confirmations), c.outpoint));
+    let start = (fixed, fixed_sum);
+    if let Some(chosen) = without_change(start, &sorted, target)? {
+        return Ok(chosen);
+    }
+    let single = needed(target, count(fixed) + 1)?;
+    let covers = |coin: &&WalletCoin| {
+        let total = coin.coin.value.checked_add(fixed_sum);
+        total.is_some_and(|total| total >= single)
+    };
+    if let Some(one) = sorted.iter().rev().find(covers) {
+        let total = sum(fixed.iter().chain([one]))?;
+        return finish([fixed, &[*one]].concat(), total, target);
+    }
+    select_largest(start, &sorted, target)
+}
+
+/// Searches for a changeless selection by branch and bound.
+fn without_change(
+    (fixed, fixed_sum): (&[WalletCoin], Amount),
+    sorted: &[WalletCoin],
+    target: &Target,
+) -> Result<Option<Selection>, PaymentError> {
+    // Use effective values: each coin's value minus the fee for its input.
+    let sender_input_fee = sender_input_fee(target)?;
+    let values: Vec<u64> = sorted
+        .iter()
+        .map_while(|coin| coin.coin.value.checked_sub(sender_input_fee))
+        .map(Amount::units)
+        .take_while(|worth| *worth > 0)
+        .collect();
+    // This ignores that the input count's CompactSize grows beyond 252; the result is rechecked
+    // below.
+    let min = needed(target, count(fixed))?.checked_sub(fixed_sum);
+    let Some(min) = min.map(Amount::units) else {
+        return Ok(None);
+    };
+    let change_costs = target.fee_rate.fee(OUTPUT_BYTES + INPUT_BYTES)?.units();
+    let max = if target.recipients_pay {
+        // The recipients pay the fee, so any excess would be the sender's pure loss.
+        min
+    } else {
+        min.saturating_add(change_costs)
+    };
+    let Some(found) = branch_and_bound::search(&values, min, max) else {
+        return Ok(None);
+    };
+    let chosen = found.into_iter().filter_map(|at| sorted.get(at));
+    let chosen: Vec<WalletCoin> = fixed.iter().chain(chosen).copied().collect();
+    let total = sum(chosen.iter())?;
+    match needed(target, count(&chosen)) {
+        Ok(needed) if total >= needed => {}
+        Ok(_) | Err(PaymentError::TooLarge { .. }) => return Ok(None),
+        Err(error) => return Err(error),
+    }
+    Ok(Some(finish_without_change(chosen, total, target)?))
+}
+
+/// Selects largest-first, which minimizes the number of inputs.
+fn select_largest(
+    (fixed, fixed_sum): (&[WalletCoin], Amount),
+    sorted: &[WalletCoin],
+    target: &Target,
+) -> Result<Selection, PaymentError> {
+    let available = sum(fixed.iter().chain(sorted))?;
+    if available < target.amount {
+        return Err(PaymentError::NotEnoughFunds {
+            available,
+            needed: needed(target, 1)?,
+        });
+    }
+    let mut chosen = fixed.to_vec();
+    let mut total = fixed_sum;
+    // Stop at the first coin that costs more to spend than it is worth; the rest are smaller.
+    let input_cost = sender_input_fee(target)?;
+    for coin in sorted
+        .iter()
+        .take_while(|coin| coin.coin.value > input_cost)
+    {
+        chosen.push(*coin);
+        total = total
+            .checked_add(coin.coin.value)
+            .ok_or(PaymentError::SumOverflow)?;
+        if total >= needed(target, count(&chosen))? {
+            return finish(chosen, total, target);
+        }
+    }
+    let needed = needed(target, count(&chosen).max(1))?;
+    Err(PaymentError::NotEnoughFunds { available, needed })
+}
+
+/// Splits the excess between change and fee. `total` must cover the target without a change output.
+fn finish(
+    coins: Vec<WalletCoin>,
+    total: Amount,
+    target: &Target,
+) -> Result<Selection, PaymentError> {
+    let inputs = count(&coins);
+    let rest = total
+        .checked_sub(target.amount)
+        .ok_or(PaymentError::SumOverflow)?;
+    // Check for dust first: the transaction may fit the size limit only without a change output.
+    if rest.units() < DUST_LIMIT {
+        return finish_without_change(coins, total, target);
+    }
+    let fee = target
+        .fee_rate
+        .fee(target.bytes(inputs, target.outputs + 1)?)?;
+    let change = if target.recipients_pay {
+        Some(rest)
+    } else {
+        rest.checked_sub(fee)
+    };
+    match change.filter(|change| change.units() >= DUST_LIMIT) {
+        Some(change) => Ok(Selection {
+            coins,
+            fee,
+            change: Some(change),
+        }),
+        None => finish_without_change(coins, total, target),
+    }
+}
+
+/// Completes a selection without change. The excess goes to the fee, and reduces what fee-paying
+/// recipients owe.
+fn finish_without_change(
+    coins: Vec<WalletCoin>,
+    total: Amount,
+    target: &Target,
+) -> Result<Selection, PaymentError> {
+    let rest = total
+        .checked_sub(target.amount)
+        .ok_or(PaymentError::SumOverflow)?;
+    let fee = if target.recipients_pay {
+        let whole = target
+            .fee_rate
+            .fee(target.bytes(count(&coins), target.outputs)?)?;
+        whole.max(rest)
+    } else {
+        rest
+    };
+    Ok(Selection {
+        coins,
+        fee,
+        change: None,
+    })
+}
+
+/// Returns the sender's fee for one input, which is zero if the recipients pay the fee.
+fn sender_input_fee(target: &Target) -> Result<Amount, PaymentError> {
+    if target.recipients_pay {
+        Ok(Amount::ZERO)
+    } else {
+        target.fee_rate.fee(INPUT_BYTES)
+    }
+}
+
+/// Returns the value that `inputs` inputs must have without change: the amount, plus the fee if the
+/// sender pays it.
+fn needed(target: &Target, inputs: u64) -> Result<Amount, PaymentError> {
+    let fee = target.fee_rate.fee(target.bytes(inputs, target.outputs)?)?;
+    if target.recipients_pay {
+        return Ok(target.amount);
+    }
+    target
+        .amount
+        .checked_add(fee)
+        .ok_or(PaymentError::SumOverflow)
+}
+
+fn sum<'a>(coins: impl Iterator<Item = &'a WalletCoin>) -> Result<Amount, PaymentError> {
+    Amount::checked_sum(coins.map(|coin| coin.coin.value)).ok_or(PaymentError::SumOverflow)
+}
+
+/// Returns the maximum signed size in bytes of a transaction with these input and output counts.
+pub(crate) fn tx_bytes(inputs: u64, outputs: u64) -> Result<u64, PaymentError> {
+    let bytes = || {
+        let inputs_bytes = inputs
+            .checked_mul(INPUT_BYTES)?
+            .checked_add(count_bytes(inputs))?;
+        let outputs_bytes = outputs
+            .checked_mul(OUTPUT_BYTES)?
+            .checked_add(count_bytes(outputs))?;
+        inputs_bytes
+            .checked_add(outputs_bytes)?
+            .checked_add(FIXED_BYTES)
+    };
+    let bytes = bytes().unwrap_or(u64::MAX);
+    if bytes > MAX_TX_BYTES {
+        return Err(PaymentError::TooLarge {
+            bytes,
+            inputs,
+            outputs,
+        });
+    }
+    Ok(bytes)
+}
+
+/// Returns the length of a CompactSize encoding.
+fn count_bytes(number: u64) -> u64 {
+    let bytes = usize::try_from(number).map_or(9, compact_size_len);
+    u64::try_from(bytes).unwrap_or(u64::MAX)
+}
+
+fn count(coins: &[WalletCoin]) -> u64 {
+    u64::try_from(coins.len()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests;

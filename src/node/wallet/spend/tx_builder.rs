@@ -1,0 +1,479 @@
+//! Building and signing transactions, as pure functions.
+//!
+//! The caller supplies the spendable coins (see
+//! [`BalanceSnapshot`](crate::wallet::BalanceSnapshot)) and the change address, and broadcasts the
+//! result.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::time::Duration;
+
+use quarry_core::consensus::{self, ChainSpec};
+use quarry_core::keys::{self, SecretKey};
+use quarry_core::primitives::{
+    Amount, COIN, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut, Txid,
+    UncheckedAmount,
+};
+
+use super::coin_selection::{
+    FeeRate, INPUT_BYTES, MAX_TX_BYTES, Selection, Target, WalletCoin, select_with, tx_bytes,
+};
+use crate::wallet::error::{PaymentError, WalletError};
+
+/// The highest fee in satoshis that a transaction may pay unless configured otherwise: 0.1 coin
+/// (Bitcoin Core, `DEFAULT_TRANSACTION_MAXFEE`).
+pub const ABSURD_FEE: u64 = COIN / 10;
+/// Has no effect: [`ABSURD_FEE`] applies to a payment of any amount.
+#[deprecated(note = "the fee limit does not depend on the amount")]
+pub const ABSURD_FEE_SHARE: u64 = 10;
+
+/// The highest `nSequence` that enables `nLockTime`.
+pub(crate) const SEQUENCE_LOCKED: u32 = SEQUENCE_FINAL - 1;
+/// The highest `nSequence` that signals replaceability (BIP125).
+pub(crate) const SEQUENCE_REPLACEABLE: u32 = SEQUENCE_FINAL - 2;
+
+/// A tip older than this gives no lock time (Bitcoin Core, `MAX_ANTI_FEE_SNIPING_TIP_AGE`): the
+/// node is probably behind, and its height would identify its transactions.
+const MAX_LOCK_TIME_TIP_AGE: Duration = Duration::from_secs(8 * 3600);
+
+/// Transaction version 2 enables relative lock times (BIP68) and has no other effect here.
+const VERSION: i32 = 2;
+
+/// A spend request: recipients, fee policy and the coins to choose from.
+#[derive(Debug, Clone)]
+pub struct Payment {
+    /// The recipients and their amounts, in output order.
+    pub recipients: Vec<(PubkeyHash, Amount)>,
+    /// Indexes of the recipients whose amounts the fee is subtracted from, in equal shares. If
+    /// empty, the sender pays the fee.
+    pub fee_payers: Vec<usize>,
+    /// The fee rate, which may be zero.
+    pub fee_rate: FeeRate,
+    /// The change address.
+    pub change: PubkeyHash,
+    /// The index of the change output; last by default.
+    pub change_position: Option<usize>,
+    /// Preselected coins, which are always spent, first and in this order.
+    pub fixed: Vec<WalletCoin>,
+    /// Further coins that coin selection may add.
+    pub from: Vec<WalletCoin>,
+    /// The transaction's lock time, or 0 for none.
+    pub lock_time: u32,
+    /// The minimum absolute fee, regardless of the rate. Used for replacements.
+    pub least_fee: Amount,
+    /// Whether to signal BIP125 replaceability. The mempool allows replacement either way (full
+    /// RBF).
+    pub replaceable: bool,
+    /// The maximum transaction size in bytes, at most [`MAX_TX_BYTES`].
+    pub max_bytes: u64,
+    /// Whether to skip the [`ABSURD_FEE`] check.
+    pub allow_absurd_fee: bool,
+}
+
+impl Payment {
+    /// Creates a payment with the defaults: the sender pays the fee, and change is the last output.
+    #[must_use]
+    pub const fn new(
+        recipients: Vec<(PubkeyHash, Amount)>,
+        fee_rate: FeeRate,
+        change: PubkeyHash,
+        from: Vec<WalletCoin>,
+    ) -> Self {
+        Self {
+            recipients,
+            fee_payers: Vec::new(),
+            fee_rate,
+            change,
+            change_position: None,
+            fixed: Vec::new(),
+            from,
+            lock_time: 0,
+            least_fee: Amount::ZERO,
+            replaceable: false,
+            max_bytes: MAX_TX_BYTES,
+            allow_absurd_fee: false,
+        }
+    }
+}
+
+/// The terms of a payment's fee that come from the node rather than from the payer.
+#[derive(Debug, Clone, Copy)]
+pub struct FeeTerms {
+    /// Paid on top of the transaction's own fee, to raise its unconfirmed ancestors to its rate.
+    pub ancestor_fee: Amount,
+    /// The highest acceptable fee, unless the payment sets `allow_absurd_fee`.
+    pub max_fee: Amount,
+}
+
+impl Default for FeeTerms {
+    fn default() -> Self {
+        Self {
+            ancestor_fee: Amount::ZERO,
+            max_fee: Amount::from_units(ABSURD_FEE).expect("0.1 coin is a valid amount"),
+        }
+    }
+}
+
+/// Returns the lock time that keeps a transaction out of blocks that compete with the tip, so that
+/// its fee gives miners no reason to reorg (Bitcoin Core, `DiscourageFeeSniping`). Core backdates
+/// one in ten at random, which would make the outcome of a reorg test random.
+pub fn anti_fee_sniping_lock_time(tip_height: u32, tip_time: u32, now: u64) -> u32 {
+    let age = Duration::from_secs(now.saturating_sub(u64::from(tip_time)));
+    if age > MAX_LOCK_TIME_TIP_AGE {
+        0
+    } else {
+        tip_height
+    }
+}
+
+/// A funded but unsigned transaction.
+#[derive(Debug, Clone)]
+pub struct PreparedTransaction {
+    /// The transaction, with empty scriptSigs.
+    pub tx: Transaction,
+    /// The coins spent, in input order.
+    pub coins: Vec<WalletCoin>,
+    /// The fee.
+    pub fee: Amount,
+    /// The change amount, if there is a change output.
+    pub change: Option<Amount>,
+    /// The index of the change output.
+    pub change_position: Option<usize>,
+}
+
+impl PreparedTransaction {
+    /// Returns the maximum size of the signed transaction in bytes.
+    ///
+    /// # Errors
+    /// [`PaymentError::TooLarge`] if the size exceeds [`MAX_TX_BYTES`].
+    pub fn signed_bytes(&self) -> Result<u64, PaymentError> {
+        let (inputs, outputs) = (self.tx.inputs.len(), self.tx.outputs.len());
+        tx_bytes(inputs as u64, outputs as u64)
+    }
+
+    /// Pays the change output, if there is one, to `hash`.
+    #[doc(hidden)]
+    pub fn set_change_address(&mut self, hash: &PubkeyHash) {
+        let position = self.change_position;
+        if let Some(output) = position.and_then(|at| self.tx.outputs.get_mut(at)) {
+            output.script_pubkey = Script::p2pkh(hash);
+        }
+    }
+}
+
+/// A signed transaction, ready for broadcast.
+#[derive(Debug, Clone)]
+pub struct SignedTransaction {
+    /// The signed transaction.
+    pub tx: Transaction,
+    /// The transaction ID.
+    pub txid: Txid,
+    /// The fee.
+    pub fee: Amount,
+    /// The change amount, if there is a change output.
+    pub change: Option<Amount>,
+}
+
+/// Selects coins, builds the transaction and signs every input. The result is deterministic (RFC
+/// 6979 signatures).
+///
+/// `key_for` returns the private key of an address, or `None` if the wallet does not own it. The
+/// signed transaction is checked against the context-free consensus rules of `spec`.
+///
+/// # Errors
+/// The errors of [`prepare`] and [`sign_prepared`].
+pub fn build_and_sign(
+    spec: &ChainSpec,
+    payment: &Payment,
+    key_for: impl Fn(&PubkeyHash) -> Result<Option<SecretKey>, WalletError>,
+) -> Result<SignedTransaction, PaymentError> {
+    sign_prepared(spec, prepare(payment)?, key_for)
+}
+
+/// Signs every input of a prepared transaction.
+///
+/// # Errors
+/// [`PaymentError::NotOurs`], [`PaymentError::Wallet`], [`PaymentError::Invalid`].
+pub fn sign_prepared(
+    spec: &ChainSpec,
+    prepared: PreparedTransaction,
+    key_for: impl Fn(&PubkeyHash) -> Result<Option<SecretKey>, WalletError>,
+) -> Result<SignedTransaction, PaymentError> {
+    let PreparedTransaction {
+        mut tx,
+        coins,
+        fee,
+        change,
+        ..
+    } = prepared;
+    sign(&mut tx, &coins, key_for)?;
+    consensus::check_transaction_context_free(spec, &tx).map_err(PaymentError::Invalid)?;
+    let txid = tx.txid();
+    Ok(SignedTransaction {
+        tx,
+        txid,
+        fee,
+        change,
+    })
+}
+
+/// Selects coins and builds the unsigned transaction.
+///
+/// # Errors
+/// [`PaymentError`].
+pub fn prepare(payment: &Payment) -> Result<PreparedTransaction, PaymentError> {
+    prepare_with(payment, FeeTerms::default())
+}
+
+/// Like [`prepare`], with the node's fee terms.
+pub(crate) fn prepare_with(
+    payment: &Payment,
+    terms: FeeTerms,
+) -> Result<PreparedTransaction, PaymentError> {
+    let target = check_recipients(payment)?;
+    let mut selection = with_extra_fee(payment, &target, terms.ancestor_fee)?;
+    if selection.fee < payment.least_fee {
+        selection = with_min_fee(payment, &target, &selection)?;
+    }
+    if selection.fee > terms.max_fee && !payment.allow_absurd_fee {
+        let (fee, amount) = (selection.fee, target.amount);
+        return Err(PaymentError::AbsurdFee { fee, amount });
+    }
+    let outputs = outputs(payment, selection.recipients_part(target.amount))?;
+    let input = |coin: &WalletCoin| TxIn {
+        previous_output: coin.outpoint,
+        script_sig: Script::from(Vec::new()),
+        sequence: if payment.replaceable {
+            SEQUENCE_REPLACEABLE
+        } else {
+            SEQUENCE_LOCKED
+        },
+    };
+    let mut tx = Transaction {
+        version: VERSION,
+        inputs: selection.coins.iter().map(input).collect(),
+        outputs,
+        lock_time: payment.lock_time,
+    };
+    let mut change_position = None;
+    if let Some(amount) = selection.change {
+        let at = payment.change_position.unwrap_or(tx.outputs.len());
+        if at > tx.outputs.len() {
+            return Err(PaymentError::NoSuchOutput(at));
+        }
+        tx.outputs.insert(at, pays(payment.change, amount));
+        change_position = Some(at);
+    }
+    Ok(PreparedTransaction {
+        tx,
+        coins: selection.coins,
+        fee: selection.fee,
+        change: selection.change,
+        change_position,
+    })
+}
+
+/// Selects coins for `target` and for a fee that exceeds its rate by `extra`.
+fn with_extra_fee(
+    payment: &Payment,
+    target: &Target,
+    extra: Amount,
+) -> Result<Selection, PaymentError> {
+    let raised = |amount: Amount| amount.checked_add(extra).ok_or(PaymentError::SumOverflow);
+    let mut target = *target;
+    if !target.recipients_pay {
+        target.amount = raised(target.amount)?;
+    }
+    let mut selection = select_with(&payment.fixed, &payment.from, &target)?;
+    selection.fee = raised(selection.fee)?;
+    Ok(selection)
+}
+
+/// Repeats coin selection at the fee rate at which `selection`'s size pays `payment.least_fee`.
+fn with_min_fee(
+    payment: &Payment,
+    target: &Target,
+    selection: &Selection,
+) -> Result<Selection, PaymentError> {
+    let outputs = target.outputs + u64::from(selection.change.is_some());
+    let inputs = u64::try_from(selection.coins.len()).unwrap_or(u64::MAX);
+    let bytes = tx_bytes(inputs, outputs)?;
+    let rate = (u128::from(payment.least_fee.units()) * 1000).div_ceil(u128::from(bytes));
+    let target = Target {
+        fee_rate: FeeRate::per_kilobyte(u64::try_from(rate).unwrap_or(u64::MAX)),
+        ..*target
+    };
+    select_with(&payment.fixed, &payment.from, &target)
+}
+
+fn pays(hash: PubkeyHash, amount: Amount) -> TxOut {
+    TxOut {
+        value: UncheckedAmount::from(amount),
+        script_pubkey: Script::p2pkh(&hash),
+    }
+}
+
+/// Builds the recipients' outputs, subtracting a total of `part` satoshis from the fee payers.
+fn outputs(payment: &Payment, part: u64) -> Result<Vec<TxOut>, PaymentError> {
+    let payers = u64::try_from(payment.fee_payers.len()).unwrap_or(u64::MAX);
+    let mut made = Vec::with_capacity(payment.recipients.len() + 1);
+    // The first fee payer also pays the remainder of the division.
+    let mut odd = part.checked_rem(payers).unwrap_or(0);
+    for (at, (hash, amount)) in payment.recipients.iter().enumerate() {
+        let mut left = *amount;
+        if payment.fee_payers.contains(&at) {
+            let share = part / payers + std::mem::take(&mut odd);
+            let position = at + 1;
+            let rest = amount.units().checked_sub(share);
+            let rest = rest.filter(|rest| *rest > 0);
+            let rest = rest.ok_or(PaymentError::TooSmallForFee { position })?;
+            left = Amount::from_units(rest).map_err(|_| PaymentError::SumOverflow)?;
+        }
+        made.push(pays(*hash, left));
+    }
+    Ok(made)
+}
+
+fn check_recipients(payment: &Payment) -> Result<Target, PaymentError> {
+    if payment.recipients.is_empty() {
+        return Err(PaymentError::NoRecipients);
+    }
+    let zero = payment
+        .recipients
+        .iter()
+        .position(|(_, amount)| *amount == Amount::ZERO);
+    if let Some(at) = zero {
+        return Err(PaymentError::AmountZero { position: at + 1 });
+    }
+    let last = payment.recipients.len();
+    if let Some(at) = payment.fee_payers.iter().find(|at| **at >= last) {
+        return Err(PaymentError::NoSuchOutput(*at));
+    }
+    let amount = Amount::checked_sum(payment.recipients.iter().map(|(_, amount)| *amount))
+        .ok_or(PaymentError::SumOverflow)?;
+    let outputs = u64::try_from(payment.recipients.len()).unwrap_or(u64::MAX - 1);
+    Ok(Target {
+        amount,
+        outputs,
+        fee_rate: payment.fee_rate,
+        recipients_pay: !payment.fee_payers.is_empty(),
+        max_bytes: payment.max_bytes,
+    })
+}
+
+/// Keeps only the coins whose value exceeds the fee for spending them at `fee_rate`.
+///
+/// # Errors
+/// [`PaymentError::FeeRateTooHigh`].
+pub fn worth_spending(
+    mut coins: Vec<WalletCoin>,
+    fee_rate: FeeRate,
+) -> Result<Vec<WalletCoin>, PaymentError> {
+    let cost = fee_rate.fee(INPUT_BYTES)?;
+    coins.retain(|coin| coin.coin.value > cost);
+    Ok(coins)
+}
+
+/// Builds a transaction that sweeps all `coins`, as `sendall` does. Recipients with an amount
+/// receive it, and the others share the rest equally.
+///
+/// # Errors
+/// [`PaymentError`].
+pub fn prepare_all(
+    coins: &[WalletCoin],
+    recipients: &[(PubkeyHash, Option<Amount>)],
+    fee_rate: FeeRate,
+    lock_time: u32,
+) -> Result<PreparedTransaction, PaymentError> {
+    let paid = sweep_amounts(coins, recipients, fee_rate, Amount::ZERO)?;
+    prepare(&Payment {
+        fixed: coins.to_vec(),
+        lock_time,
+        ..Payment::new(paid, fee_rate, PubkeyHash::ZERO, Vec::new())
+    })
+}
+
+/// Returns what each recipient of [`prepare_all`] gets, after the fee and `ancestor_fee`.
+pub(crate) fn sweep_amounts(
+    coins: &[WalletCoin],
+    recipients: &[(PubkeyHash, Option<Amount>)],
+    fee_rate: FeeRate,
+    ancestor_fee: Amount,
+) -> Result<Vec<(PubkeyHash, Amount)>, PaymentError> {
+    let count = |length: usize| u64::try_from(length).unwrap_or(u64::MAX);
+    let fee = fee_rate.fee(tx_bytes(count(coins.len()), count(recipients.len()))?)?;
+    let total = Amount::checked_sum(coins.iter().map(|coin| coin.coin.value));
+    let total = total.ok_or(PaymentError::SumOverflow)?;
+    let named = recipients.iter().filter_map(|(_, amount)| *amount);
+    let named = Amount::checked_sum(named).ok_or(PaymentError::SumOverflow)?;
+    let needed = Amount::checked_sum([named, fee, ancestor_fee]);
+    let needed = needed.ok_or(PaymentError::SumOverflow)?;
+    let short = PaymentError::NotEnoughFunds {
+        available: total,
+        needed,
+    };
+    let rest = total.checked_sub(needed).ok_or(short)?.units();
+    let sharers = count(
+        recipients
+            .iter()
+            .filter(|(_, amount)| amount.is_none())
+            .count(),
+    );
+    let share = rest
+        .checked_div(sharers)
+        .ok_or(PaymentError::NoRecipients)?;
+    if share == 0 {
+        let needed = Amount::from_units(needed.units().saturating_add(sharers));
+        return Err(PaymentError::NotEnoughFunds {
+            available: total,
+            needed: needed.unwrap_or(Amount::MAX),
+        });
+    }
+    // The first recipient without an amount also receives the remainder of the division.
+    let mut odd = rest - share * sharers;
+    let mut paid = Vec::with_capacity(recipients.len());
+    for (hash, amount) in recipients {
+        let amount = match amount {
+            Some(amount) => *amount,
+            None => Amount::from_units(share + std::mem::take(&mut odd))
+                .map_err(|_| PaymentError::SumOverflow)?,
+        };
+        paid.push((*hash, amount));
+    }
+    Ok(paid)
+}
+
+fn sign(
+    tx: &mut Transaction,
+    coins: &[WalletCoin],
+    key_for: impl Fn(&PubkeyHash) -> Result<Option<SecretKey>, WalletError>,
+) -> Result<(), PaymentError> {
+    // Cache the keys: a miner's coins are often all on one address.
+    let mut known: HashMap<PubkeyHash, SecretKey> = HashMap::new();
+    for (input, coin) in coins.iter().enumerate() {
+        let hash = coin.coin.pubkey_hash;
+        let key = match known.entry(hash) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                let key = key_for(&hash)?.filter(|key| key.public_key().pubkey_hash() == hash);
+                entry.insert(key.ok_or(PaymentError::NotOurs(hash))?)
+            }
+        };
+        keys::sign_input(tx, input, key);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lock_time_is_the_tip_height_unless_the_tip_is_old() {
+        let at = |now| anti_fee_sniping_lock_time(200, 1_000, now);
+        assert_eq!(
+            [0, 1_000 + 8 * 3600, 1_001 + 8 * 3600].map(at),
+            [200, 200, 0]
+        );
+    }
+}

@@ -1,0 +1,28 @@
+//! Transaction builder shared by the wallet's tests.
+
+use quarry_core::primitives::{
+    OutPoint, PubkeyHash, SEQUENCE_FINAL, Script, Transaction, TxIn, TxOut, UncheckedAmount,
+};
+
+/// Builds an unsigned transaction that spends `from` and pays each (hash, satoshis) pair in `to`.
+pub(super) fn transaction(
+    from: &[OutPoint],
+    to: impl IntoIterator<Item = (PubkeyHash, u64)>,
+    lock_time: u32,
+) -> Transaction {
+    let input = |point: &OutPoint| TxIn {
+        previous_output: *point,
+        script_sig: Script::default(),
+        sequence: SEQUENCE_FINAL,
+    };
+    let output = |(to, units): (PubkeyHash, u64)| TxOut {
+        value: UncheckedAmount(units),
+        script_pubkey: Script::p2pkh(&to),
+    };
+    Transaction {
+        version: 2,
+        inputs: from.iter().map(input).collect(),
+        outputs: to.into_iter().map(output).collect(),
+        lock_time,
+    }
+}

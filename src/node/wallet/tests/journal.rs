@@ -1,0 +1,384 @@
+//! Tests of the journal: persistence, compaction, concurrent writers, crashes and corruption.
+
+use std::fs::{self, OpenOptions};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use quarry_core::primitives::{Amount, ChainId, Coin, OutPoint, PubkeyHash, Txid};
+
+use super::super::persist::format::OutgoingRecord;
+use super::super::testing::transaction;
+use super::super::{Branch, Outgoing, Wallet, WalletCoin, WalletError};
+use super::{COIN_TYPE, encrypted, plain};
+
+const CHAIN: ChainId = ChainId::from_bytes([1; 32]);
+
+/// Returns a distinct outgoing transaction for each `number`.
+fn sent(number: u32) -> Outgoing {
+    let to = (PubkeyHash::ZERO, 1_000);
+    let from = OutPoint {
+        txid: Txid::ZERO,
+        vout: number,
+    };
+    let tx = transaction(&[from], [to], number);
+    Outgoing {
+        comment: "for \"rent\"".to_owned(),
+        ..Outgoing::new(tx, 9)
+    }
+}
+
+fn record(wallet: &mut Wallet, sent: Outgoing) {
+    let recorded = wallet.record_outgoing(CHAIN, &[sent], |_| false);
+    recorded.expect("the directory is writable");
+}
+
+fn journal_of(wallet: &Wallet) -> PathBuf {
+    wallet.path().with_extension("json.sent")
+}
+
+fn ids(wallet: &Wallet) -> Vec<Txid> {
+    wallet.outgoing(&CHAIN).map(|sent| sent.txid).collect()
+}
+
+#[test]
+fn outgoing_txs_persist_per_chain_with_metadata() {
+    let (_dir, mut wallet) = plain();
+    let (first, second) = (sent(1), sent(2));
+    record(&mut wallet, first.clone());
+    let second = Outgoing {
+        replaces: Some(first.txid),
+        ..second
+    };
+    record(&mut wallet, second.clone());
+    wallet
+        .abandon(&CHAIN, &[first.txid])
+        .expect("the journal is writable");
+    let again = Wallet::open(wallet.path()).expect("open");
+    let kept: Vec<Outgoing> = again.outgoing(&CHAIN).cloned().collect();
+    assert_eq!(kept.len(), 2);
+    assert!(kept[0].abandoned && kept[0].replaced_by == Some(second.txid));
+    assert_eq!(kept[1], second);
+    let elsewhere = ChainId::from_bytes([2; 32]);
+    assert_eq!(again.outgoing(&elsewhere).count(), 0);
+    let spent = second.tx.inputs[0].previous_output;
+    assert_eq!(again.outgoing_spenders(&CHAIN, &spent), [second.txid]);
+
+    wallet
+        .forget_outgoing(CHAIN, second.txid)
+        .expect("the journal is writable");
+    let again = Wallet::open(wallet.path()).expect("open");
+    let kept: Vec<Outgoing> = again.outgoing(&CHAIN).cloned().collect();
+    assert_eq!((kept.len(), kept[0].replaced_by), (1, None));
+    assert!(again.outgoing_spenders(&CHAIN, &spent).is_empty());
+    let long = Outgoing {
+        comment: "x".repeat(2_000),
+        ..sent(4)
+    };
+    assert!(matches!(
+        wallet.record_outgoing(CHAIN, &[long], |_| false),
+        Err(WalletError::TextTooLong { .. })
+    ));
+}
+
+#[test]
+fn replaced_tx_reserves_no_coin_without_a_node() {
+    let (_dir, mut wallet) = plain();
+    let coins = [0, 1].map(|vout| WalletCoin {
+        outpoint: OutPoint {
+            txid: Txid::ZERO,
+            vout,
+        },
+        coin: Coin {
+            value: Amount::ZERO,
+            pubkey_hash: PubkeyHash::ZERO,
+            height: 1,
+            is_coinbase: false,
+        },
+        confirmations: 1,
+    });
+    let both = transaction(&coins.map(|coin| coin.outpoint), [(PubkeyHash::ZERO, 1)], 0);
+    record(&mut wallet, Outgoing::new(both, 9));
+    assert!(wallet.not_reserved(&CHAIN, &coins).is_empty());
+    record(&mut wallet, sent(1));
+    assert_eq!(wallet.not_reserved(&CHAIN, &coins), coins[..1]);
+}
+
+/// Outgoing transactions go to the journal. About 335 large ones would exceed the wallet file's
+/// size limit.
+#[test]
+fn outgoing_txs_do_not_grow_wallet_file() {
+    let (_dir, mut wallet) = plain();
+    let keys = fs::read(wallet.path()).expect("readable");
+    let mut size = 0;
+    for number in 0..20 {
+        let to = vec![(PubkeyHash::ZERO, 1_000); 2_500];
+        let tx = transaction(&[OutPoint::NULL], to, number);
+        record(&mut wallet, Outgoing::new(tx, 9));
+        let now = fs::metadata(journal_of(&wallet))
+            .expect("the file exists")
+            .len();
+        assert!(
+            now - size < 200_000,
+            "each transaction appends only its own entry"
+        );
+        size = now;
+    }
+    assert!(size > 3_000_000);
+    assert_eq!(fs::read(wallet.path()).expect("readable"), keys);
+
+    // The next transaction triggers compaction, which drops the settled ones.
+    let mut again = Wallet::open(wallet.path()).expect("open");
+    assert_eq!(ids(&again).len(), 20);
+    let recorded = again.record_outgoing(CHAIN, &[sent(1)], |_| true);
+    recorded.expect("the directory is writable");
+    assert_eq!(ids(&again), [sent(1).txid]);
+    assert!(
+        fs::metadata(journal_of(&again))
+            .expect("the file exists")
+            .len()
+            < 1_000
+    );
+    wallet.refresh().expect("readable");
+    assert_eq!(ids(&wallet), [sent(1).txid], "another process sees it, too");
+}
+
+/// Each payment first reveals a change address, which can trigger a rewrite that prunes nothing.
+/// The payment must then prune, or the journal would grow without bound.
+///
+/// Covers scenario S4.
+#[test]
+fn settled_txs_are_pruned_when_address_triggers_compaction() {
+    let (_dir, mut wallet) = plain();
+    for number in 0..20 {
+        wallet.new_change_address(COIN_TYPE).expect("writable");
+        let to = vec![(PubkeyHash::ZERO, 1_000); 2_500];
+        let payment = Outgoing::new(transaction(&[OutPoint::NULL], to, number), 9);
+        let recorded = wallet.record_outgoing(CHAIN, &[payment], |_| true);
+        recorded.expect("the directory is writable");
+        assert!(
+            ids(&wallet).len() <= 7,
+            "seven transactions reach the compaction threshold"
+        );
+        assert!(
+            fs::metadata(journal_of(&wallet))
+                .expect("the file exists")
+                .len()
+                < 1_300_000
+        );
+    }
+}
+
+/// New addresses go to the journal, and reach the wallet file in batches.
+///
+/// Covers scenario W3.
+#[test]
+fn addresses_are_journaled_and_never_repeated() {
+    for (dir, mut one) in [plain(), encrypted()] {
+        let mut made = vec![one.new_change_address(COIN_TYPE).expect("unlocked")];
+        let keys = fs::read(one.path()).expect("readable");
+        let mut other = Wallet::open(one.path()).expect("open");
+        for _ in 0..10 {
+            made.push(one.new_change_address(COIN_TYPE).expect("writable"));
+            made.push(other.new_change_address(COIN_TYPE).expect("writable"));
+            made.push(one.new_address(COIN_TYPE).expect("writable"));
+            made.push(other.new_address(COIN_TYPE).expect("writable"));
+        }
+        assert_eq!(fs::read(one.path()).expect("readable"), keys);
+        let listed = |path: &Path| -> Vec<PubkeyHash> {
+            let wallet = Wallet::open(path).expect("open");
+            let all = wallet.addresses(COIN_TYPE).into_iter();
+            all.map(|address| address.hash).collect()
+        };
+        assert_eq!(listed(one.path()), made);
+        let copy = dir.path().join("copy");
+        fs::copy(one.path(), &copy).expect("writable");
+        fs::copy(journal_of(&one), dir.path().join("copy.sent")).expect("writable");
+        let restored = dir.path().join("restored");
+        Wallet::restore_file(&restored, &copy).expect("the path is vacant");
+        assert_eq!(listed(&restored), made);
+
+        made.push(one.new_address(COIN_TYPE).expect("writable"));
+        assert_ne!(fs::read(one.path()).expect("readable"), keys);
+        made.push(other.new_address(COIN_TYPE).expect("writable"));
+        assert_eq!(listed(one.path()), made);
+        // If an older wallet file is restored, the journal supplies the missing addresses.
+        let file = fs::read(one.path()).expect("readable");
+        fs::write(one.path(), &keys).expect("writable");
+        assert_eq!(listed(one.path()), made);
+        fs::write(one.path(), file).expect("writable");
+        // Only the address revealed after the last rewrite is missing from the wallet file.
+        fs::remove_file(journal_of(&one)).expect("the file exists");
+        assert_eq!(listed(one.path()), made[..42]);
+        made.sort_unstable();
+        made.dedup();
+        assert_eq!(made.len(), 43);
+    }
+}
+
+/// The change gap limit grows with the wallet, so that rewriting a large file does not dominate the
+/// cost of payments.
+///
+/// Covers scenario W3.
+#[test]
+fn change_gap_grows_and_covers_lost_journal() {
+    let (_dir, mut wallet) = plain();
+    wallet.ensure_account(COIN_TYPE).expect("unlocked");
+    let grown = wallet.modify(|file, _| {
+        (0..3_200).try_for_each(|_| file.accounts[0].add(Branch::Change, 1).map(drop))
+    });
+    grown.expect("writable");
+    let path = wallet.path().to_owned();
+    let keys = fs::read(&path).expect("readable");
+    let mut in_journal = Vec::new();
+    for _ in 0..100 {
+        let new = wallet.new_change_address(COIN_TYPE).expect("writable");
+        if fs::read(&path).expect("readable") != keys {
+            break;
+        }
+        in_journal.push(new);
+    }
+    assert_eq!(in_journal.len(), 50);
+
+    fs::write(&path, keys).expect("writable");
+    assert!(Wallet::open(&path).expect("open").owns(&in_journal[49]));
+    fs::remove_file(journal_of(&wallet)).expect("the file exists");
+    let mut alone = Wallet::open(&path).expect("open");
+    let is_paid = |hash: &PubkeyHash| *hash == in_journal[49];
+    let missing = |wallet: &Wallet| wallet.undiscovered(COIN_TYPE, is_paid).expect("derived");
+    assert_eq!(missing(&alone), [in_journal[49]]);
+    assert_eq!(alone.discover(COIN_TYPE, is_paid).expect("writable"), 50);
+    assert!(missing(&alone).is_empty());
+}
+
+#[test]
+fn two_handles_share_one_journal() {
+    let (_dir, mut one) = plain();
+    let mut other = Wallet::open(one.path()).expect("open");
+    for number in 0..10 {
+        record(&mut one, sent(2 * number));
+        record(&mut other, sent(2 * number + 1));
+    }
+    one.refresh().expect("readable");
+    let all: Vec<Txid> = (0..20).map(|number| sent(number).txid).collect();
+    assert_eq!((ids(&one), ids(&other)), (all.clone(), all));
+}
+
+/// Truncates the journal at every byte of its last line. Earlier entries survive, and appending
+/// still works.
+///
+/// Covers scenario W3.
+#[test]
+fn torn_journal_write_loses_only_that_entry() {
+    let (_dir, mut wallet) = plain();
+    record(&mut wallet, sent(1));
+    let log = journal_of(&wallet);
+    let first = fs::read(&log).expect("readable");
+    record(&mut wallet, sent(2));
+    let both = fs::read(&log).expect("readable");
+    for end in first.len()..both.len() {
+        fs::write(&log, &both[..end]).expect("writable");
+        let mut wallet = Wallet::open(wallet.path()).expect("open");
+        assert_eq!(ids(&wallet), [sent(1).txid], "cut at {end}");
+        record(&mut wallet, sent(3));
+        let again = Wallet::open(wallet.path()).expect("open");
+        assert_eq!(ids(&again), [sent(1).txid, sent(3).txid], "cut at {end}");
+    }
+}
+
+/// Covers scenario W2.
+#[test]
+fn corrupt_and_foreign_journal_lines_are_skipped() {
+    let (_dir, mut wallet) = plain();
+    for number in 0..3 {
+        record(&mut wallet, sent(number));
+    }
+    let log = journal_of(&wallet);
+    let mut bytes = fs::read(&log).expect("readable");
+    let second = bytes
+        .iter()
+        .position(|byte| *byte == b'\n')
+        .expect("a line")
+        + 50;
+    bytes[second] ^= 1;
+    fs::write(&log, &bytes).expect("writable");
+    let again = Wallet::open(wallet.path()).expect("open");
+    assert_eq!(ids(&again), [sent(0).txid, sent(2).txid]);
+
+    // A different wallet at the same path ignores the old journal's entries.
+    fs::remove_file(wallet.path()).expect("the file exists");
+    let other = Wallet::create(wallet.path(), None).expect("vacant");
+    assert!(ids(&other).is_empty());
+}
+
+/// Covers scenario W9.
+#[test]
+fn world_readable_journal_is_rejected() {
+    use std::os::unix::fs::PermissionsExt;
+    let (_dir, mut wallet) = plain();
+    record(&mut wallet, sent(1));
+    let log = journal_of(&wallet);
+    let mode = |mode| fs::set_permissions(&log, fs::Permissions::from_mode(mode));
+    let is = fs::metadata(&log)
+        .expect("the file exists")
+        .permissions()
+        .mode()
+        & 0o777;
+    assert_eq!(is, 0o600);
+    mode(0o644).expect("ours");
+    let rejected = Wallet::open(wallet.path());
+    assert!(matches!(rejected, Err(WalletError::WrongMode { path, .. }) if path == log));
+}
+
+#[test]
+fn legacy_outgoing_txs_migrate_to_journal() {
+    let (_dir, mut wallet) = plain();
+    let old = [sent(1), sent(2)];
+    let records = old.iter().map(|sent| OutgoingRecord::of(CHAIN, sent));
+    wallet.file.outgoing = records.collect();
+    let path = wallet.path().to_owned();
+    fs::write(&path, wallet.file.render()).expect("writable");
+
+    let mut wallet = Wallet::open(&path).expect("older files open");
+    assert!(wallet.outgoing(&CHAIN).eq(&old));
+    assert!(!journal_of(&wallet).exists(), "opening writes nothing");
+    wallet
+        .forget_outgoing(CHAIN, sent(1).txid)
+        .expect("the journal is writable");
+    record(&mut wallet, sent(3));
+    let again = Wallet::open(&path).expect("open");
+    assert_eq!(ids(&again), [sent(2).txid, sent(3).txid]);
+    assert!(again.file.outgoing.is_empty());
+}
+
+#[test]
+fn backup_includes_journal() {
+    let (dir, mut wallet) = plain();
+    record(&mut wallet, sent(1));
+    let copy = dir.path().join("copy.json");
+    wallet.back_up(&copy).expect("vacant");
+    record(&mut wallet, sent(2));
+    let target = dir.path().join("restored.json");
+    let restored = Wallet::restore_file(&target, &copy).expect("vacant");
+    assert_eq!(ids(&restored), [sent(1).txid]);
+
+    // A backup without its journal is still a valid wallet.
+    fs::remove_file(dir.path().join("copy.json.sent")).expect("the file exists");
+    let target = dir.path().join("again.json");
+    let restored = Wallet::restore_file(&target, &copy).expect("vacant");
+    assert!(ids(&restored).is_empty());
+}
+
+/// An entry appended after a torn write must start on a new line.
+#[test]
+fn entry_after_torn_line_is_readable() {
+    let (_dir, mut wallet) = plain();
+    record(&mut wallet, sent(1));
+    let mut log = OpenOptions::new().append(true).open(journal_of(&wallet));
+    let log = log.as_mut().expect("the file exists");
+    log.write_all(b"0123456789abcdef {\"sent")
+        .expect("writable");
+    record(&mut wallet, sent(2));
+    let again = Wallet::open(wallet.path()).expect("open");
+    assert_eq!(ids(&again), ids(&wallet));
+    assert_eq!(ids(&again), [sent(1).txid, sent(2).txid]);
+}

@@ -1,0 +1,386 @@
+//! The wallet's confirmed transactions and UTXOs, in tables that can move to disk.
+//!
+//! A *credit* is an output that pays the wallet; a *debit* is an input that spends a credit.
+//!
+//! # Invariants
+//! - A credit is in the tables of UTXOs if and only if it has no spender.
+//! - [`Confirmed::pop`] exactly undoes [`Confirmed::push`] and returns its argument.
+//! - Nothing panics if a row is absent, because an unreadable row counts as absent.
+
+mod rows;
+#[cfg(test)]
+mod tests;
+
+use std::borrow::Cow;
+use std::ops::{RangeFrom, RangeInclusive};
+
+use itertools::{Either, Itertools};
+use quarry_core::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Txid};
+use rows::{
+    AddressRow, CoinRow, Location, OutputRow, Position, RawTxid, TxRow, descending, key,
+    output_key, position,
+};
+use serde::{Deserialize, Serialize};
+
+use super::transaction::{TxStatus, WalletTx};
+use crate::storage::{AnyTable, Order, Table};
+
+/// The bits of a UTXO's kind. Coinbase outputs may be immature, and those without value accumulate
+/// once the subsidy ends (after 4,950 blocks on regtest).
+const MINED: u8 = 1;
+const ZERO_VALUE: u8 = 2;
+/// The coins of an address with more transactions are filtered from all coins, not sorted in memory.
+const MAX_SORTED: usize = if cfg!(test) { 8 } else { 50_000 };
+
+/// The wallet's confirmed transactions, with indexes of their unspent outputs.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Confirmed {
+    /// By position.
+    transactions: Table<b'T', 8, TxRow>,
+    /// By txid.
+    locations: Table<b'L', 32, Location>,
+    /// Credits by outpoint.
+    outputs: Table<b'O', 36, OutputRow>,
+    /// UTXOs by kind, position and output index.
+    by_age: Table<b'U', 13, CoinRow>,
+    /// UTXOs by descending value, position and output index.
+    by_value: Table<b'V', 20, CoinRow>,
+    /// UTXOs by address, and then as in `by_value`.
+    by_address: Table<b'A', 40, CoinRow>,
+    addresses: Table<b'S', 20, AddressRow>,
+    /// By position, transactions that the wallet's history lacks. A rescan can find millions.
+    unsaved: Table<b'N', 8, ()>,
+    pub(super) counters: Counters,
+}
+
+/// The part of [`Confirmed`] that is not in a table.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct Counters {
+    transactions: usize,
+    /// No unsaved transaction has a lower position. Reading from there skips the deleted rows.
+    first_unsaved: Option<Position>,
+    /// Likewise, no transaction has a higher position.
+    last: Position,
+}
+
+impl Confirmed {
+    pub(super) fn tables(&mut self) -> [&mut dyn AnyTable; 8] {
+        [
+            &mut self.transactions,
+            &mut self.locations,
+            &mut self.outputs,
+            &mut self.by_age,
+            &mut self.by_value,
+            &mut self.by_address,
+            &mut self.addresses,
+            &mut self.unsaved,
+        ]
+    }
+
+    /// Appends the wallet's next transaction in chain order. It must not be stored already.
+    pub(super) fn push(&mut self, tx: &WalletTx) {
+        let row = TxRow::new(tx);
+        let location = row.location;
+        self.transactions.insert(location.position(), row);
+        self.locations.insert(tx.txid.to_bytes(), location);
+        self.counters.last = self.counters.last.max(location.position());
+        for (point, _) in &tx.debits {
+            self.set_spender(*point, Some(RawTxid(tx.txid)));
+        }
+        for (point, output) in outputs_of(tx, location) {
+            self.outputs.insert(output_key(&point), output);
+            self.set_unspent(point, &output, true);
+        }
+        self.count(tx, 1);
+    }
+
+    /// Removes and returns the last transaction, if it is in `block`. Also returns whether it was
+    /// [listed as unsaved](Self::add_unsaved).
+    pub(super) fn pop(&mut self, block: &BlockHash) -> Option<(WalletTx, bool)> {
+        let (_, row) = self
+            .transactions
+            .range([0; 8]..=self.counters.last, Order::Descending)
+            .next()?;
+        let location = row.location;
+        self.counters.last = location.position();
+        let tx = (location.block == block.to_bytes()).then(|| row.transaction())?;
+        let was_unsaved = self.unsaved.get(&location.position()).is_some();
+        self.remove_unsaved(&tx.place);
+        self.transactions.remove(location.position());
+        self.locations.remove(tx.txid.to_bytes());
+        for (point, output) in outputs_of(&tx, location) {
+            self.outputs.remove(output_key(&point));
+            self.set_unspent(point, &output, false);
+        }
+        for (point, _) in &tx.debits {
+            self.set_spender(*point, None);
+        }
+        self.count(&tx, -1);
+        Some((tx, was_unsaved))
+    }
+
+    fn set_spender(&mut self, point: OutPoint, spender: Option<RawTxid>) {
+        if let Some(output) = self.outputs.get(&output_key(&point)).map(Cow::into_owned) {
+            self.outputs
+                .insert(output_key(&point), OutputRow { spender, ..output });
+            self.set_unspent(point, &output, spender.is_none());
+        }
+    }
+
+    /// Adds a credit to the tables of UTXOs, or removes it.
+    fn set_unspent(&mut self, point: OutPoint, output: &OutputRow, is_unspent: bool) {
+        let coin = output.coin;
+        let kind =
+            u8::from(coin.is_coinbase) * MINED + u8::from(coin.value == Amount::ZERO) * ZERO_VALUE;
+        let (position, vout) = (
+            position(coin.height, output.index),
+            point.vout.to_be_bytes(),
+        );
+        let by_age = key(&[&[kind], &position, &vout], 0);
+        let by_value: [u8; 20] = key(&[&descending(coin.value), &position, &vout], 0);
+        let by_address = key(&[coin.pubkey_hash.as_bytes(), &by_value], 0);
+        if is_unspent {
+            let row = CoinRow::new(point, coin);
+            self.by_age.insert(by_age, row);
+            self.by_value.insert(by_value, row);
+            self.by_address.insert(by_address, row);
+        } else {
+            self.by_age.remove(by_age);
+            self.by_value.remove(by_value);
+            self.by_address.remove(by_address);
+        }
+    }
+
+    /// Adds a transaction to the totals with a `sign` of 1, and removes it with -1.
+    fn count(&mut self, tx: &WalletTx, sign: i8) {
+        let step = |count: usize| count.saturating_add_signed(sign.into());
+        self.counters.transactions = step(self.counters.transactions);
+        let signed = |value: Amount| value.units().cast_signed() * i64::from(sign);
+        let credits = tx.credits.iter().map(|it| (it.hash, signed(it.value)));
+        let debits = tx
+            .debits
+            .iter()
+            .map(|(_, it)| (it.pubkey_hash, -signed(it.value)));
+        for (hash, change) in credits.chain(debits).into_grouping_map().sum() {
+            let before = self.address(&hash).unwrap_or_default();
+            let after = AddressRow {
+                transactions: step(before.transactions),
+                units: before.units.saturating_add_signed(change),
+            };
+            match after.transactions {
+                0 => self.addresses.remove(hash.to_bytes()),
+                _ => self.addresses.insert(hash.to_bytes(), after),
+            }
+        }
+    }
+
+    /// Changes the metadata (sent, first seen, payees) of a transaction, and returns its status if
+    /// it is stored.
+    pub(super) fn update(
+        &mut self,
+        txid: &Txid,
+        change: impl FnOnce(&mut WalletTx),
+    ) -> Option<TxStatus> {
+        let before = self.get(txid)?;
+        let mut after = before.clone();
+        change(&mut after);
+        if after != before {
+            let row = TxRow::new(&after);
+            self.transactions.insert(row.location.position(), row);
+        }
+        Some(after.place)
+    }
+
+    /// Lists a transaction as missing from the history. Returns `false` if it is not confirmed.
+    pub(super) fn add_unsaved(&mut self, txid: &Txid) -> bool {
+        let Some(position) = self.locations.get(txid.as_bytes()).map(|it| it.position()) else {
+            return false;
+        };
+        self.unsaved.insert(position, ());
+        let first = self.counters.first_unsaved.get_or_insert(position);
+        *first = position.min(*first);
+        true
+    }
+
+    pub(super) fn remove_unsaved(&mut self, status: &TxStatus) {
+        if let (TxStatus::Block { height, index, .. }, Some(_)) =
+            (status, self.counters.first_unsaved)
+        {
+            self.unsaved.remove(position(*height, *index));
+        }
+    }
+
+    /// Returns the oldest `count` transactions that are listed as missing from the history.
+    pub(super) fn unsaved(&mut self, count: usize) -> Vec<WalletTx> {
+        let rows = self.counters.first_unsaved.into_iter();
+        let rows = rows.flat_map(|first| self.unsaved.range(first..=[0xff; 8], Order::Ascending));
+        let positions: Vec<Position> = rows.take(count).map(|(position, _)| position).collect();
+        self.counters.first_unsaved = positions.first().copied();
+        let rows = positions.iter().filter_map(|it| self.transactions.get(it));
+        rows.map(|row| row.transaction()).collect()
+    }
+
+    pub(super) const fn len(&self) -> usize {
+        self.counters.transactions
+    }
+
+    pub(super) fn contains(&self, txid: &Txid) -> bool {
+        self.status(txid).is_some()
+    }
+
+    /// Assembles a transaction, in time linear in its inputs and outputs.
+    pub(super) fn get(&self, txid: &Txid) -> Option<WalletTx> {
+        let position = self.locations.get(txid.as_bytes())?.position();
+        Some(self.transactions.get(&position)?.transaction())
+    }
+
+    pub(super) fn status(&self, txid: &Txid) -> Option<TxStatus> {
+        Some(self.locations.get(txid.as_bytes())?.status())
+    }
+
+    /// Returns the transactions at or above `height`.
+    pub(super) fn since(&self, height: u32, order: Order) -> impl Iterator<Item = WalletTx> {
+        let rows = self
+            .transactions
+            .range(position(height, 0)..=[0xff; 8], order);
+        rows.map(|(_, row)| row.transaction())
+    }
+
+    /// Returns an output that pays the wallet, spent or unspent.
+    pub(super) fn output(&self, point: &OutPoint) -> Option<Coin> {
+        Some(self.outputs.get(&output_key(point))?.coin)
+    }
+
+    /// Returns the confirmed transaction that spends a wallet output.
+    pub(super) fn spender(&self, point: &OutPoint) -> Option<Txid> {
+        Some(self.outputs.get(&output_key(point))?.spender?.0)
+    }
+
+    /// Like [`Self::spender`], but only for a row that is in memory.
+    pub(super) fn borrowed_spender(&self, point: &OutPoint) -> Option<&Txid> {
+        match self.outputs.get(&output_key(point))? {
+            Cow::Borrowed(output) => Some(&output.spender.as_ref()?.0),
+            Cow::Owned(_) => None,
+        }
+    }
+
+    pub(super) fn address(&self, hash: &PubkeyHash) -> Option<AddressRow> {
+        self.addresses.get(hash.as_bytes()).map(Cow::into_owned)
+    }
+
+    /// Returns the addresses that have a transaction.
+    pub(super) fn addresses(&self) -> impl Iterator<Item = (PubkeyHash, AddressRow)> {
+        let rows = self.addresses.range([0; 20]..=[0xff; 20], Order::Ascending);
+        rows.map(|(hash, row)| (PubkeyHash::from_bytes(hash), *row))
+    }
+
+    /// Returns a wallet output that no confirmed transaction spends.
+    pub(super) fn coin(&self, point: &OutPoint) -> Option<Coin> {
+        let output = self.outputs.get(&output_key(point))?;
+        output.spender.is_none().then_some(output.coin)
+    }
+
+    /// Returns the UTXOs created in a range of heights, oldest first.
+    pub(super) fn coins_at(
+        &self,
+        heights: RangeInclusive<u32>,
+    ) -> impl Iterator<Item = (OutPoint, Coin)> {
+        self.coins_since(
+            &[0, MINED, ZERO_VALUE, MINED | ZERO_VALUE],
+            *heights.start(),
+        )
+        .take_while(move |(_, coin)| coin.height <= *heights.end())
+    }
+
+    /// Returns the UTXOs with a nonzero value, oldest first.
+    pub(super) fn nonzero_coins(&self) -> impl Iterator<Item = (OutPoint, Coin)> {
+        self.coins_since(&[0, MINED], 0)
+    }
+
+    /// Returns the coinbase UTXOs created in a range of heights, oldest first.
+    pub(super) fn coins_mined_at(
+        &self,
+        heights: RangeFrom<u32>,
+    ) -> impl Iterator<Item = (OutPoint, Coin)> {
+        self.coins_since(&[MINED, MINED | ZERO_VALUE], heights.start)
+    }
+
+    fn coins_since(&self, kinds: &[u8], height: u32) -> impl Iterator<Item = (OutPoint, Coin)> {
+        let of_kind = |kind: &u8| {
+            let keys = key(&[&[*kind], &height.to_be_bytes()], 0)..=key(&[&[*kind]], 0xff);
+            Box::new(self.by_age.range(keys, Order::Ascending))
+        };
+        let rows = kinds
+            .iter()
+            .map(of_kind)
+            .kmerge_by(|one, other| one.0[1..] < other.0[1..]);
+        rows.map(|(_, row)| row.parts())
+    }
+
+    /// Returns the UTXOs of an address, oldest first.
+    pub(super) fn coins_of(&self, hash: PubkeyHash) -> impl Iterator<Item = (OutPoint, Coin)> {
+        if self
+            .address(&hash)
+            .is_some_and(|it| it.transactions > MAX_SORTED)
+        {
+            return Either::Left(
+                self.coins_at(0..=u32::MAX)
+                    .filter(move |it| it.1.pubkey_hash == hash),
+            );
+        }
+        let keys = key(&[hash.as_bytes()], 0)..=key(&[hash.as_bytes()], 0xff);
+        let rows = self.by_address.range(keys, Order::Ascending);
+        // The position and the output index follow the address and the value.
+        let rows = rows.sorted_unstable_by(|one, other| one.0[28..].cmp(&other.0[28..]));
+        Either::Right(rows.map(|(_, row)| row.parts()))
+    }
+
+    /// Returns the UTXOs, of one address or of all, from the value `start` on in the given order of
+    /// value. In descending order, the oldest of equal coins is first.
+    pub(super) fn coins_by_value(
+        &self,
+        address: Option<PubkeyHash>,
+        start: Amount,
+        order: Order,
+    ) -> impl Iterator<Item = (OutPoint, Coin)> {
+        let (first, last, order) = match order {
+            Order::Ascending => (Amount::MAX, start, Order::Descending),
+            Order::Descending => (start, Amount::ZERO, Order::Ascending),
+        };
+        let (first, last) = (descending(first), descending(last));
+        match address.map(PubkeyHash::to_bytes) {
+            Some(hash) => {
+                let keys = key(&[&hash, &first], 0)..=key(&[&hash, &last], 0xff);
+                Either::Left(
+                    self.by_address
+                        .range(keys, order)
+                        .map(|(_, row)| row.parts()),
+                )
+            }
+            None => {
+                let keys = key(&[&first], 0)..=key(&[&last], 0xff);
+                Either::Right(self.by_value.range(keys, order).map(|(_, row)| row.parts()))
+            }
+        }
+    }
+}
+
+/// Returns a transaction's credits as unspent outputs.
+fn outputs_of(tx: &WalletTx, location: Location) -> impl Iterator<Item = (OutPoint, OutputRow)> {
+    tx.credits.iter().map(move |credit| {
+        let coin = Coin {
+            value: credit.value,
+            pubkey_hash: credit.hash,
+            height: location.height,
+            is_coinbase: tx.is_coinbase,
+        };
+        (
+            tx.outpoint(credit),
+            OutputRow {
+                coin,
+                index: location.index,
+                spender: None,
+            },
+        )
+    })
+}

@@ -1,0 +1,176 @@
+//! The keys and rows of the tables of confirmed transactions. A change needs a new version of the
+//! wallet index (`wallet_service::index`).
+
+use quarry_core::primitives::{Amount, BlockHash, Coin, OutPoint, PubkeyHash, Txid};
+use serde::{Deserialize, Serialize};
+
+use crate::wallet::tx_store::{Payee, TxStatus, WalletTx};
+
+/// A transaction's height and its index in the block. Integers in keys are big-endian, so that
+/// positions sort in chain order.
+pub(super) type Position = [u8; 8];
+
+/// Concatenates the parts of a key, and fills the rest of it with `fill`.
+pub(super) fn key<const N: usize>(parts: &[&[u8]], fill: u8) -> [u8; N] {
+    let (mut key, mut start) = ([fill; N], 0);
+    for part in parts {
+        key[start..start + part.len()].copy_from_slice(part);
+        start += part.len();
+    }
+    key
+}
+
+pub(super) fn position(height: u32, index: u32) -> Position {
+    key(&[&height.to_be_bytes(), &index.to_be_bytes()], 0)
+}
+
+pub(super) fn output_key(point: &OutPoint) -> [u8; 36] {
+    key(&[point.txid.as_bytes(), &point.vout.to_be_bytes()], 0)
+}
+
+/// The part of a key that sorts the largest value first.
+pub(super) const fn descending(value: Amount) -> [u8; 8] {
+    (!value.units()).to_be_bytes()
+}
+
+/// A txid that is serialized as bytes instead of text.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(from = "[u8; 32]", into = "[u8; 32]")]
+pub(super) struct RawTxid(pub Txid);
+
+impl From<[u8; 32]> for RawTxid {
+    fn from(bytes: [u8; 32]) -> Self {
+        Self(Txid::from_bytes(bytes))
+    }
+}
+
+impl From<RawTxid> for [u8; 32] {
+    fn from(txid: RawTxid) -> Self {
+        txid.0.to_bytes()
+    }
+}
+
+/// The fields of [`TxStatus::Block`].
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Location {
+    pub block: [u8; 32],
+    pub height: u32,
+    pub index: u32,
+    time: u32,
+}
+
+impl Location {
+    pub fn position(&self) -> Position {
+        position(self.height, self.index)
+    }
+
+    pub const fn status(&self) -> TxStatus {
+        TxStatus::Block {
+            hash: BlockHash::from_bytes(self.block),
+            height: self.height,
+            index: self.index,
+            time: self.time,
+        }
+    }
+}
+
+/// A wallet output with its outpoint.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct CoinRow(RawTxid, u32, Coin);
+
+impl CoinRow {
+    pub const fn new(point: OutPoint, coin: Coin) -> Self {
+        Self(RawTxid(point.txid), point.vout, coin)
+    }
+
+    pub const fn parts(&self) -> (OutPoint, Coin) {
+        let Self(RawTxid(txid), vout, coin) = *self;
+        (OutPoint { txid, vout }, coin)
+    }
+}
+
+/// A wallet output, spent or unspent.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct OutputRow {
+    pub coin: Coin,
+    /// The index of its transaction in the block.
+    pub index: u32,
+    pub spender: Option<RawTxid>,
+}
+
+/// The totals of an address that has at least one transaction.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AddressRow {
+    pub transactions: usize,
+    /// The value of its UTXOs, in satoshis.
+    pub units: u64,
+}
+
+type PayeeRow = (u32, PubkeyHash, Amount);
+
+/// A confirmed [`WalletTx`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct TxRow {
+    txid: RawTxid,
+    pub location: Location,
+    seen: u64,
+    is_coinbase: bool,
+    is_own: bool,
+    credits: Box<[PayeeRow]>,
+    debits: Box<[CoinRow]>,
+    payees: Box<[PayeeRow]>,
+    fee: Option<Amount>,
+}
+
+impl TxRow {
+    /// # Panics
+    /// If the transaction is unconfirmed.
+    pub fn new(tx: &WalletTx) -> Self {
+        let TxStatus::Block {
+            hash,
+            height,
+            index,
+            time,
+        } = tx.place
+        else {
+            unreachable!("callers store only confirmed transactions");
+        };
+        let rows = |all: &[Payee]| all.iter().map(|it| (it.vout, it.hash, it.value)).collect();
+        Self {
+            txid: RawTxid(tx.txid),
+            location: Location {
+                block: hash.to_bytes(),
+                height,
+                index,
+                time,
+            },
+            seen: tx.seen,
+            is_coinbase: tx.is_coinbase,
+            is_own: tx.is_own,
+            credits: rows(&tx.credits),
+            debits: tx
+                .debits
+                .iter()
+                .map(|it| CoinRow::new(it.0, it.1))
+                .collect(),
+            payees: rows(&tx.payees),
+            fee: tx.fee,
+        }
+    }
+
+    pub fn transaction(&self) -> WalletTx {
+        let payee = |&(vout, hash, value): &PayeeRow| Payee { vout, hash, value };
+        WalletTx {
+            txid: self.txid.0,
+            place: self.location.status(),
+            seen: self.seen,
+            is_coinbase: self.is_coinbase,
+            is_own: self.is_own,
+            own_inputs: 0,
+            credits: self.credits.iter().map(payee).collect(),
+            debits: self.debits.iter().map(CoinRow::parts).collect(),
+            payees: self.payees.iter().map(payee).collect(),
+            fee: self.fee,
+        }
+    }
+}

@@ -1,0 +1,378 @@
+//! The transaction store: every transaction that ever concerned the wallet, and its UTXOs.
+//!
+//! The store records facts: the wallet's transactions in the active chain, the mempool's spends,
+//! and what the wallet sent or abandoned. Its owner supplies the facts, with a
+//! predicate that identifies the wallet's addresses. Each [`TxStatus`] is derived from those facts
+//! by one rule, in `status`, and balances and coins follow from the statuses. A store is in
+//! memory, until a node moves its confirmed transactions to disk (`checkpoint`).
+//!
+//! # Invariants
+//! - A transaction is never removed. It is either in `confirmed` or in `unconfirmed`.
+//! - The confirmed UTXOs are the wallet's outputs that are unspent at `tip`.
+//! - A rescan followed by [`TxStore::restore`] rebuilds an equal store (W6 in `tests/faults.md`).
+
+mod checkpoint;
+mod confirmed;
+mod queries;
+mod records;
+mod status;
+mod transaction;
+mod unconfirmed;
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+pub(crate) use checkpoint::HistoryMark;
+use confirmed::Confirmed;
+use quarry_core::primitives::{Block, BlockHash, OutPoint, PubkeyHash, Transaction, Txid};
+pub use queries::{ListedCoin, WalletBalances};
+pub(crate) use records::{BlockConflict, TxRecord};
+pub use transaction::{Payee, TxStatus, WalletTx};
+use transaction::{credits, inputs};
+use unconfirmed::{Entry, Unconfirmed};
+
+/// A view of the wallet's transactions, UTXOs and balances at one chain tip.
+#[derive(Debug, Clone)]
+pub struct TxStore {
+    maturity: u32,
+    tip: (BlockHash, u32),
+    confirmed: Confirmed,
+    unconfirmed: Unconfirmed,
+    /// The inputs of each mempool transaction that concerns the wallet or conflicts with it.
+    mempool: HashMap<Txid, Vec<OutPoint>>,
+    /// The inverse of `mempool`.
+    mempool_spends: HashMap<OutPoint, Txid>,
+    /// The number of unconfirmed transactions that reserve each outpoint. No count is 0.
+    reserved: HashMap<OutPoint, u32>,
+    /// Total value of the confirmed UTXOs that are not reserved, in satoshis. Subtractions
+    /// saturate, because an unreadable index must not cause a panic.
+    free: u64,
+    /// The transactions whose [`TxRecord`] is new or has changed. A checkpoint hands the
+    /// confirmed ones to `confirmed`.
+    unsaved: HashSet<Txid>,
+}
+
+impl TxStore {
+    /// Creates an empty store at the given tip. Coinbase outputs need `maturity` confirmations.
+    #[must_use]
+    pub fn new(tip: BlockHash, height: u32, maturity: u32) -> Self {
+        Self {
+            maturity,
+            tip: (tip, height),
+            confirmed: Confirmed::default(),
+            unconfirmed: Unconfirmed::default(),
+            mempool: HashMap::new(),
+            mempool_spends: HashMap::new(),
+            reserved: HashMap::new(),
+            free: 0,
+            unsaved: HashSet::new(),
+        }
+    }
+
+    /// Returns the hash and height of the last block processed.
+    #[must_use]
+    pub const fn tip(&self) -> (BlockHash, u32) {
+        self.tip
+    }
+
+    /// Moves the tip without applying a block. Any skipped blocks must have no wallet transactions.
+    pub const fn set_tip(&mut self, hash: BlockHash, height: u32) {
+        self.tip = (hash, height);
+    }
+
+    /// Applies a connected block. Blocks must come in height order, but a rescan may skip those
+    /// without wallet transactions.
+    pub fn connect(
+        &mut self,
+        hash: BlockHash,
+        height: u32,
+        block: &Block,
+        owns: &dyn Fn(&PubkeyHash) -> bool,
+    ) {
+        for (index, tx) in (0_u32..).zip(&block.transactions) {
+            if self.touches(tx, owns) {
+                let place = TxStatus::Block {
+                    hash,
+                    height,
+                    index,
+                    time: block.header.time,
+                };
+                self.confirm(tx, place, owns);
+            }
+            self.record_double_spends(tx, (hash, height));
+        }
+        self.tip = (hash, height);
+    }
+
+    fn confirm(&mut self, tx: &Transaction, place: TxStatus, owns: &dyn Fn(&PubkeyHash) -> bool) {
+        let txid = tx.txid();
+        if self.confirmed.contains(&txid) {
+            return;
+        }
+        let debits = inputs(tx).filter_map(|point| Some((point, self.confirmed.coin(&point)?)));
+        let mut known = WalletTx::new(tx, txid, place, credits(tx, txid, owns), debits.collect());
+        let before = self.take(&txid);
+        if let Some(before) = &before {
+            known.copy_metadata(tx, &before.view);
+        }
+        if before.is_none_or(|before| before.abandoned) {
+            self.unsaved.insert(txid);
+        }
+        let (spent, made) = self.unreserved_values(&known);
+        self.free = self.free.saturating_sub(spent) + made;
+        self.confirmed.push(&known);
+        self.remove_mempool_tx(&txid);
+        self.update(self.unconfirmed.children(txid).collect());
+    }
+
+    /// Records that `tx`, in `block`, conflicts with the unconfirmed spenders of its inputs.
+    fn record_double_spends(&mut self, tx: &Transaction, block: (BlockHash, u32)) {
+        let mut txid = None;
+        for point in inputs(tx) {
+            for loser in self
+                .unconfirmed
+                .spenders(point)
+                .copied()
+                .collect::<Vec<_>>()
+            {
+                let spender = *txid.get_or_insert_with(|| tx.txid());
+                if loser != spender {
+                    self.add_conflict(&loser, BlockConflict::new(point, spender, block));
+                }
+            }
+        }
+    }
+
+    /// Records that a block at or below the store's tip double-spends an input of `txid`.
+    pub(crate) fn add_conflict(&mut self, txid: &Txid, conflict: BlockConflict) {
+        let Some(mut entry) = self.take(txid) else {
+            return;
+        };
+        // The confirmed tables already show who spent a wallet output.
+        let is_known = self.confirmed.spender(&conflict.outpoint()).is_some();
+        if !is_known && !entry.conflicts.contains(&conflict) {
+            entry.conflicts.push(conflict);
+            self.unsaved.insert(*txid);
+        }
+        self.insert(entry);
+    }
+
+    /// Marks a transaction as conflicted because `block`, at or below the store's tip, spends one
+    /// of its non-wallet inputs.
+    pub fn mark_conflicted(&mut self, txid: &Txid, block: (BlockHash, u32)) {
+        self.add_conflict(txid, BlockConflict::new(OutPoint::NULL, Txid::ZERO, block));
+    }
+
+    /// Undoes the tip block. Its transactions do not count as mempool transactions until they are
+    /// passed to [`add_mempool_tx`](Self::add_mempool_tx).
+    pub fn disconnect(&mut self, hash: &BlockHash, height: u32, block: &Block) {
+        let mut undone = Vec::new();
+        while let Some((known, was_unsaved)) = self.confirmed.pop(hash) {
+            self.unsaved.extend(was_unsaved.then_some(known.txid));
+            let (spent, made) = self.unreserved_values(&known);
+            self.free = self.free.saturating_sub(made) + spent;
+            undone.push(known);
+        }
+        self.tip = (block.header.prev_block, height.saturating_sub(1));
+        let points = block.transactions.iter().flat_map(inputs);
+        let losers = points.flat_map(|point| self.unconfirmed.spenders(point));
+        let mut affected: Vec<Txid> = losers.copied().collect();
+        for txid in &affected {
+            if let Some(mut entry) = self.take(txid) {
+                entry.conflicts.retain(|conflict| conflict.block != *hash);
+                self.put(entry);
+            }
+        }
+        let mut invalid = Vec::new();
+        for known in undone.into_iter().rev() {
+            if let TxStatus::Block { index, .. } = known.place
+                && let Some(tx) = block.transactions.get(index as usize)
+            {
+                affected.push(known.txid);
+                if known.is_coinbase {
+                    invalid.extend(self.unconfirmed.children(known.txid));
+                }
+                let entry = self.unconfirmed.new_entry(Arc::new(tx.clone()), known);
+                self.put(entry);
+            }
+        }
+        self.update(affected);
+        // Spends of the coinbase are abandoned now. The mempool may report their removal only after
+        // the block has returned.
+        for txid in invalid {
+            self.remove_mempool_tx(&txid);
+        }
+    }
+
+    /// Records a mempool transaction, first seen at Unix time `time`, if it involves the wallet or
+    /// conflicts with a wallet transaction.
+    pub fn add_mempool_tx(
+        &mut self,
+        tx: &Transaction,
+        txid: Txid,
+        time: u64,
+        owns: &dyn Fn(&PubkeyHash) -> bool,
+    ) {
+        let spenders = inputs(tx).flat_map(|point| self.unconfirmed.spenders(point));
+        let spenders: Vec<Txid> = spenders.copied().collect();
+        let concerns_wallet = self.unconfirmed.get(&txid).is_some() || self.touches(tx, owns);
+        if (!concerns_wallet && spenders.is_empty()) || self.confirmed.contains(&txid) {
+            return;
+        }
+        self.mempool.insert(txid, inputs(tx).collect());
+        self.mempool_spends
+            .extend(inputs(tx).map(|point| (point, txid)));
+        if concerns_wallet {
+            let mut entry = self.take_or_new(tx, txid, time, owns);
+            self.set_abandoned(&mut entry, false);
+            self.insert(entry);
+        }
+        self.update(spenders);
+    }
+
+    /// Whether a transaction neither involves the wallet nor spends what one of its unconfirmed
+    /// transactions spends.
+    pub(crate) fn ignores(&self, tx: &Transaction, owns: &dyn Fn(&PubkeyHash) -> bool) -> bool {
+        let mut spenders = inputs(tx).flat_map(|point| self.unconfirmed.spenders(point));
+        spenders.next().is_none() && !self.touches(tx, owns)
+    }
+
+    /// Handles a transaction's removal from the mempool. A wallet transaction stays in the store.
+    pub fn remove_mempool_tx(&mut self, txid: &Txid) {
+        let mut affected = Vec::new();
+        for point in self.mempool.remove(txid).unwrap_or_default() {
+            // A replacement may be reported before the removal of the transaction that it replaced.
+            if self.mempool_spends.get(&point) == Some(txid) {
+                self.mempool_spends.remove(&point);
+            }
+            affected.extend(self.unconfirmed.spenders(point));
+        }
+        self.update(affected);
+    }
+
+    /// Removes all transactions from the store's mempool, so that the caller can reload it.
+    pub fn clear_mempool(&mut self) {
+        for txid in self.mempool.keys().copied().collect::<Vec<_>>() {
+            self.remove_mempool_tx(&txid);
+        }
+    }
+
+    /// Records a transaction that the wallet sent. Call this in the order of sending. `abandoned`
+    /// has no effect on a transaction that is confirmed or in the mempool.
+    pub fn add_sent_tx(
+        &mut self,
+        tx: &Transaction,
+        txid: Txid,
+        time: u64,
+        abandoned: bool,
+        owns: &dyn Fn(&PubkeyHash) -> bool,
+    ) {
+        let mark_sent = |known: &mut WalletTx| {
+            known.mark_sent(tx);
+            known.seen = known.seen.min(time);
+        };
+        if self.confirmed.update(&txid, mark_sent).is_some() {
+            return;
+        }
+        let mut entry = self.take_or_new(tx, txid, time, owns);
+        if !entry.view.is_own {
+            entry.sequence = self.unconfirmed.next_sequence();
+            entry.view.mark_sent(tx);
+            entry.view.count_own_inputs(tx, owns);
+        }
+        entry.view.seen = entry.view.seen.min(time);
+        self.set_abandoned(&mut entry, abandoned && !self.mempool.contains_key(&txid));
+        self.insert(entry);
+    }
+
+    /// Abandons and returns the transactions listed by [`abandon_set`](Self::abandon_set).
+    pub fn abandon(&mut self, txid: &Txid) -> Vec<Txid> {
+        let abandoned = self.abandon_set(txid);
+        for txid in &abandoned {
+            if let Some(mut entry) = self.take(txid) {
+                self.set_abandoned(&mut entry, true);
+                self.insert(entry);
+            }
+        }
+        abandoned
+    }
+
+    fn set_abandoned(&mut self, entry: &mut Entry, abandoned: bool) {
+        if std::mem::replace(&mut entry.abandoned, abandoned) != abandoned {
+            self.unsaved.insert(entry.view.txid);
+        }
+    }
+
+    /// Returns whether a transaction pays the wallet or spends one of its outputs.
+    pub(crate) fn touches(&self, tx: &Transaction, owns: &dyn Fn(&PubkeyHash) -> bool) -> bool {
+        let outputs = tx.outputs.iter();
+        let mut hashes = outputs.filter_map(|out| out.script_pubkey.as_p2pkh());
+        hashes.any(|hash| owns(&hash)) || inputs(tx).any(|point| self.output(&point).is_some())
+    }
+
+    /// Takes the entry of an unconfirmed transaction, or makes one that is first seen at `time`.
+    fn take_or_new(
+        &mut self,
+        tx: &Transaction,
+        txid: Txid,
+        time: u64,
+        owns: &dyn Fn(&PubkeyHash) -> bool,
+    ) -> Entry {
+        // The credits of a known transaction change if the wallet has gained addresses.
+        let credits = credits(tx, txid, owns);
+        let mut view = WalletTx::new(tx, txid, TxStatus::Sent, credits, self.debits(tx));
+        if let Some(entry) = self.take(&txid) {
+            view.copy_metadata(tx, &entry.view);
+            return Entry { view, ..entry };
+        }
+        view.seen = time;
+        self.unsaved.insert(txid);
+        self.unconfirmed.new_entry(Arc::new(tx.clone()), view)
+    }
+
+    /// Stores an entry whose facts have changed, and updates the statuses that depend on them.
+    fn insert(&mut self, entry: Entry) {
+        let txid = entry.view.txid;
+        self.put(entry);
+        let children = self.unconfirmed.children(txid);
+        self.update(std::iter::once(txid).chain(children).collect());
+    }
+
+    /// Stores an entry as it is, and reserves its inputs if its status says so.
+    fn put(&mut self, entry: Entry) {
+        for point in entry.reserved_inputs() {
+            let count = self.reserved.entry(point).or_default();
+            *count += 1;
+            if *count == 1 {
+                self.free = self.free.saturating_sub(self.confirmed_value(&point));
+            }
+        }
+        self.unconfirmed.insert(entry);
+    }
+
+    /// Undoes [`put`](Self::put). An entry is only modified between the two.
+    fn take(&mut self, txid: &Txid) -> Option<Entry> {
+        let entry = self.unconfirmed.remove(txid)?;
+        for point in entry.reserved_inputs() {
+            if let Some(count @ 2..) = self.reserved.remove(&point) {
+                self.reserved.insert(point, count - 1);
+            } else {
+                self.free += self.confirmed_value(&point);
+            }
+        }
+        Some(entry)
+    }
+
+    fn confirmed_value(&self, point: &OutPoint) -> u64 {
+        let coin = self.confirmed.coin(point);
+        coin.map_or(0, |coin| coin.value.units())
+    }
+
+    /// Returns the values of a transaction's unreserved debits and unreserved credits, in satoshis.
+    fn unreserved_values(&self, tx: &WalletTx) -> (u64, u64) {
+        let is_free = |credit: &&Payee| !self.reserved.contains_key(&tx.outpoint(credit));
+        let made = tx.credits.iter().filter(is_free);
+        let made = made.map(|credit| credit.value.units()).sum();
+        (self.unreserved_value(tx.debits.iter().copied()), made)
+    }
+}

@@ -1,0 +1,147 @@
+//! The facts that a rescan cannot recover, in the form in which they are saved and restored.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use quarry_core::primitives::{BlockHash, OutPoint, PubkeyHash, Transaction, Txid};
+use serde::{Deserialize, Serialize};
+
+use super::{TxStatus, TxStore, WalletTx};
+
+/// Unsaved transactions that are read from disk at a time. This bounds memory when a wallet's whole
+/// history is saved.
+const MAX_UNSAVED_READ: usize = 1_000;
+
+/// What the wallet remembers about a transaction. A later record replaces an earlier one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TxRecord {
+    pub(crate) tx: Arc<Transaction>,
+    /// Unix time when the transaction was first seen.
+    pub(crate) seen: u64,
+    pub(crate) abandoned: bool,
+    pub(crate) conflicts: Vec<BlockConflict>,
+}
+
+/// A confirmed transaction, `spender`, that spends the output `txid:vout`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BlockConflict {
+    txid: Txid,
+    vout: u32,
+    pub(super) spender: Txid,
+    pub(crate) block: BlockHash,
+    pub(crate) height: u32,
+}
+
+impl BlockConflict {
+    pub(crate) const fn new(point: OutPoint, spender: Txid, block: (BlockHash, u32)) -> Self {
+        Self {
+            txid: point.txid,
+            vout: point.vout,
+            spender,
+            block: block.0,
+            height: block.1,
+        }
+    }
+
+    pub(super) const fn outpoint(&self) -> OutPoint {
+        OutPoint {
+            txid: self.txid,
+            vout: self.vout,
+        }
+    }
+}
+
+impl TxStore {
+    /// Applies the next saved record, after a rescan and before the mempool is loaded. Its
+    /// conflicts must be limited to blocks of the store's chain.
+    pub(crate) fn restore(&mut self, record: TxRecord, owns: &dyn Fn(&PubkeyHash) -> bool) {
+        let txid = record.tx.txid();
+        match self
+            .confirmed
+            .update(&txid, |known| known.seen = record.seen)
+        {
+            Some(_) if record.abandoned => {
+                self.unsaved.insert(txid);
+            }
+            Some(status) => self.mark_saved(&txid, &status),
+            None if self.touches(&record.tx, owns) => self.restore_unconfirmed(txid, record, owns),
+            // The wallet file may be older than its history, and lack some keys.
+            None => {}
+        }
+    }
+
+    pub(super) fn restore_unconfirmed(
+        &mut self,
+        txid: Txid,
+        record: TxRecord,
+        owns: &dyn Fn(&PubkeyHash) -> bool,
+    ) {
+        let mut entry = self.take_or_new(&record.tx, txid, record.seen, owns);
+        entry.view.seen = record.seen;
+        (entry.abandoned, entry.conflicts) = (record.abandoned, record.conflicts);
+        self.put(entry);
+        self.unsaved.remove(&txid);
+    }
+
+    /// Derives the statuses after the last record. An outdated record must not count, because
+    /// abandonment is inherited for good.
+    pub(crate) fn finish_restore(&mut self) {
+        self.update(self.unconfirmed_txids());
+    }
+
+    /// Returns the next transactions whose records must be saved: confirmed ones in chain order,
+    /// then the rest in the order first seen.
+    pub(crate) fn unsaved(&mut self) -> Vec<WalletTx> {
+        let on_disk = self.confirmed.unsaved(MAX_UNSAVED_READ);
+        if !on_disk.is_empty() {
+            return on_disk;
+        }
+        // Iterating takes time linear in the capacity that a rescan has left.
+        self.unsaved.shrink_to_fit();
+        let mut txids = Vec::from_iter(self.unsaved.iter().copied());
+        txids.sort_by_cached_key(|txid| {
+            let position = match self.confirmed.status(txid) {
+                Some(TxStatus::Block { height, index, .. }) => Some((height, index)),
+                _ => None,
+            };
+            (self.unconfirmed.get(txid).map(|it| it.order()), position)
+        });
+        let all = txids.iter().filter_map(|txid| self.transaction(txid));
+        all.map(Cow::into_owned).collect()
+    }
+
+    /// Notes that the record of a transaction has been saved.
+    pub(crate) fn mark_saved(&mut self, txid: &Txid, status: &TxStatus) {
+        self.unsaved.remove(txid);
+        self.confirmed.remove_unsaved(status);
+    }
+
+    /// Returns a transaction's record. The store has no copy of a confirmed transaction, so `read`
+    /// must supply it, given the hash and height of its block and its index there.
+    pub(crate) fn record<E>(
+        &self,
+        known: &WalletTx,
+        read: impl FnOnce((BlockHash, u32), u32) -> Result<Option<Transaction>, E>,
+    ) -> Result<Option<TxRecord>, E> {
+        if let TxStatus::Block {
+            hash,
+            height,
+            index,
+            ..
+        } = known.place
+        {
+            return Ok(read((hash, height), index)?.map(|tx| TxRecord {
+                tx: Arc::new(tx),
+                seen: known.seen,
+                abandoned: false,
+                conflicts: Vec::new(),
+            }));
+        }
+        Ok(self.unconfirmed.get(&known.txid).map(|entry| TxRecord {
+            tx: Arc::clone(&entry.tx),
+            seen: entry.view.seen,
+            abandoned: entry.abandoned,
+            conflicts: entry.conflicts.clone(),
+        }))
+    }
+}

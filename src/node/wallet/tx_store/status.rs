@@ -1,0 +1,188 @@
+//! The rule that derives an unconfirmed transaction's status, and the queries about its conflicts.
+
+use std::collections::{BTreeSet, HashSet, VecDeque};
+
+use quarry_core::primitives::{OutPoint, Transaction, Txid};
+
+use super::TxStore;
+use super::transaction::{TxStatus, WalletTx, inputs};
+use super::unconfirmed::Entry;
+
+const MEMPOOL_CONFLICT: TxStatus = TxStatus::Conflicted { with: None };
+
+impl TxStore {
+    /// Derives the status from the facts and the parents' statuses. The first match wins.
+    fn derive_status(&self, entry: &Entry, abandoned: bool) -> TxStatus {
+        let parents = || self.unconfirmed.parents(entry).map(|it| it.view.place);
+        let foreign = entry.conflicts.iter().map(|it| (it.block, it.height));
+        let own = inputs(&entry.tx).filter_map(|point| {
+            self.confirmed
+                .status(&self.confirmed.spender(&point)?)?
+                .block()
+        });
+        let inherited = parents().filter_map(|place| place.conflicting_block());
+        // A reorg disconnects the lowest block last, so its depth is that of the conflict.
+        let with = foreign.chain(own).chain(inherited).min_by_key(|it| it.1);
+        if with.is_some() {
+            TxStatus::Conflicted { with }
+        } else if self.mempool.contains_key(&entry.view.txid) {
+            TxStatus::Mempool
+        } else if abandoned || entry.view.is_coinbase {
+            TxStatus::Abandoned
+        } else if inputs(&entry.tx).any(|point| self.mempool_spends.contains_key(&point))
+            || parents().any(|place| place == MEMPOOL_CONFLICT)
+        {
+            MEMPOOL_CONFLICT
+        } else {
+            TxStatus::Sent
+        }
+    }
+
+    /// Returns whether a transaction descends from an abandoned transaction or an orphaned
+    /// coinbase. It stays abandoned if that ancestor returns, as in Bitcoin Core: the user may have
+    /// paid again with other coins, so a rebroadcast would pay twice.
+    fn inherits_abandonment(&self, entry: &Entry) -> bool {
+        let mut parents = self.unconfirmed.parents(entry);
+        !self.mempool.contains_key(&entry.view.txid)
+            && parents.any(|parent| parent.abandoned || parent.view.is_coinbase)
+    }
+
+    /// Derives the status and debits of each of `txids` again, and then those of the children of
+    /// each transaction that changed.
+    pub(super) fn update(&mut self, txids: Vec<Txid>) {
+        let mut queue = VecDeque::from(txids);
+        while let Some(txid) = queue.pop_front() {
+            let Some(entry) = self.unconfirmed.get(&txid) else {
+                continue;
+            };
+            let abandoned = entry.abandoned || self.inherits_abandonment(entry);
+            let (place, debits) = (self.derive_status(entry, abandoned), self.debits(&entry.tx));
+            let old = &entry.view;
+            if (place, abandoned, &*debits) == (old.place, entry.abandoned, &*old.debits) {
+                continue;
+            }
+            let mut view = WalletTx::new(&entry.tx, txid, place, old.credits.to_vec(), debits);
+            view.copy_metadata(&entry.tx, old);
+            if let Some(mut entry) = self.take(&txid) {
+                self.set_abandoned(&mut entry, abandoned);
+                self.put(Entry { view, ..entry });
+            }
+            queue.extend(self.unconfirmed.children(txid));
+        }
+    }
+
+    /// Returns the other wallet transactions that spend one of a transaction's inputs.
+    pub(crate) fn wallet_conflicts(&self, tx: &WalletTx) -> BTreeSet<Txid> {
+        let mut found = BTreeSet::new();
+        if let Some(entry) = self.unconfirmed.get(&tx.txid) {
+            found.extend(entry.conflicts.iter().map(|conflict| conflict.spender));
+            for point in inputs(&entry.tx) {
+                found.extend(self.confirmed.spender(&point));
+                found.extend(self.unconfirmed.spenders(point));
+            }
+        } else {
+            found.extend(self.unconfirmed.double_spent_by(tx.txid));
+            for (point, _) in &tx.debits {
+                found.extend(self.unconfirmed.spenders(*point));
+            }
+        }
+        found.retain(|txid| *txid != tx.txid && self.status(txid).is_some());
+        found
+    }
+
+    /// Returns the mempool transactions that conflict with a transaction or with its ancestors.
+    pub(crate) fn mempool_conflicts(&self, txid: &Txid) -> BTreeSet<Txid> {
+        let (mut found, mut visited) = (BTreeSet::new(), HashSet::new());
+        let mut stack = Vec::from_iter(self.unconfirmed.get(txid));
+        while let Some(entry) = stack.pop() {
+            if entry.view.place != TxStatus::Mempool && visited.insert(entry.view.txid) {
+                let rivals = inputs(&entry.tx).filter_map(|point| self.mempool_spends.get(&point));
+                found.extend(rivals.filter(|rival| **rival != entry.view.txid));
+                // Dead chains can be long, and each of their transactions may be listed.
+                let parents = self.unconfirmed.parents(entry);
+                stack.extend(parents.filter(|parent| parent.view.place == MEMPOOL_CONFLICT));
+            }
+        }
+        found
+    }
+
+    /// Returns the confirmed, mempool and inactive transactions that spend a wallet output.
+    pub fn spenders(&self, point: &OutPoint) -> impl Iterator<Item = &Txid> {
+        let reserves = |txid: &&Txid| self.status(txid).is_some_and(|it| it.reserves_inputs());
+        let unconfirmed = self.unconfirmed.spenders(*point).filter(reserves);
+        // Users of the library have no store with a checkpoint. The node calls `has_spender`.
+        self.confirmed
+            .borrowed_spender(point)
+            .into_iter()
+            .chain(unconfirmed)
+    }
+
+    /// Returns whether a confirmed, mempool or inactive wallet transaction spends any output.
+    pub(crate) fn has_spender(&self, point: &OutPoint) -> bool {
+        self.reserved.contains_key(point) || self.confirmed.spender(point).is_some()
+    }
+
+    /// Returns the unconfirmed transactions that spend one of `entry`'s inputs, including itself.
+    fn rivals(&self, entry: &Entry) -> impl Iterator<Item = &Entry> {
+        let spenders = inputs(&entry.tx).flat_map(|point| self.unconfirmed.spenders(point));
+        spenders.filter_map(|txid| self.unconfirmed.get(txid))
+    }
+
+    /// Returns the inactive outgoing transactions, in the order sent.
+    ///
+    /// Transactions whose inputs the wallet has since respent are omitted: rebroadcasting one with
+    /// a higher fee would replace the newer spend.
+    #[must_use]
+    pub fn rebroadcast_candidates(&self) -> Vec<Txid> {
+        let candidates = self.rebroadcast_candidates_where(|_| true);
+        candidates.map(|(txid, _)| txid).collect()
+    }
+
+    /// Returns those [`rebroadcast_candidates`](Self::rebroadcast_candidates) that `filter`
+    /// accepts.
+    pub(crate) fn rebroadcast_candidates_where(
+        &self,
+        filter: impl Fn(&Transaction) -> bool,
+    ) -> impl Iterator<Item = (Txid, &Transaction)> {
+        let is_newest = |entry: &Entry| {
+            let mut rivals = self.rivals(entry);
+            !rivals.any(|it| it.view.place.reserves_inputs() && it.order() > entry.order())
+        };
+        let inactive = self.unconfirmed.inactive_outgoing();
+        let wanted = inactive.filter(move |entry| filter(&entry.tx) && is_newest(entry));
+        wanted.map(|entry| (entry.view.txid, &*entry.tx))
+    }
+
+    /// Returns the transactions that [`abandon`](Self::abandon) would affect, without duplicates:
+    /// `txid`, its descendants, and earlier spends of the same inputs, which would otherwise keep
+    /// those reserved. Only transactions that are inactive or conflicted in the mempool qualify.
+    #[must_use]
+    pub fn abandon_set(&self, txid: &Txid) -> Vec<Txid> {
+        let (mut found, mut visited) = (Vec::new(), HashSet::new());
+        let mut stack = vec![*txid];
+        while let Some(txid) = stack.pop() {
+            if let Some(entry) = self.unconfirmed.get(&txid)
+                && matches!(entry.view.place, TxStatus::Sent | MEMPOOL_CONFLICT)
+                && visited.insert(txid)
+            {
+                found.push(txid);
+                stack.extend(self.unconfirmed.children(txid));
+                let earlier = self.rivals(entry).filter(|it| it.order() < entry.order());
+                stack.extend(earlier.map(|it| it.view.txid));
+            }
+        }
+        found
+    }
+
+    /// Returns the non-wallet inputs of a transaction that is neither confirmed nor in the mempool,
+    /// except those known to be double-spent. A block that a rescan skipped may spend them.
+    pub(crate) fn unchecked_inputs(&self, txid: &Txid) -> Vec<OutPoint> {
+        let entry = self.unconfirmed.get(txid);
+        let Some(entry) = entry.filter(|entry| entry.view.place != TxStatus::Mempool) else {
+            return Vec::new();
+        };
+        let is_known = |point: &OutPoint| entry.conflicts.iter().any(|it| it.outpoint() == *point);
+        let foreign = inputs(&entry.tx).filter(|point| self.output(point).is_none());
+        foreign.filter(|point| !is_known(point)).collect()
+    }
+}

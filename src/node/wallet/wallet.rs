@@ -1,0 +1,433 @@
+//! The [`Wallet`] handle: creating, opening, backing up and modifying a wallet file that several
+//! processes may share.
+//!
+//! Every modification takes the write lock, reloads other processes' changes, writes, and only then
+//! updates the in-memory state. Two processes therefore never reveal the same address, and a failed
+//! write changes nothing.
+//!
+//! Methods block on disk I/O, and those that take a passphrase compute for a few tenths of a
+//! second. Do not call them on the async executor.
+
+use std::collections::HashSet;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use quarry_core::primitives::{PubkeyHash, sha256, unix_now};
+
+use super::error::WalletError;
+use super::keychain::encryption::KdfParams;
+use super::keychain::hd;
+use super::keychain::lock::{Unlocked, checked_plain_secret, put_secret};
+use super::keychain::mnemonic::{self, Entropy};
+use super::persist::address_index::AddressIndex;
+use super::persist::format::WalletFile;
+use super::persist::history::History;
+use super::persist::io::{self, FileHash, FileStamp, WriteLock};
+use super::persist::journal::Journal;
+
+/// An open wallet.
+///
+/// # Security
+/// An encrypted wallet opens locked: it can list, derive and recognize addresses, but cannot sign.
+/// Secrets are zeroized when the wallet is locked or dropped, and never appear in `Debug` output or
+/// errors.
+pub struct Wallet {
+    pub(super) path: PathBuf,
+    pub(super) file: WalletFile,
+    /// The location of each address in `file`.
+    pub(super) address_index: AddressIndex,
+    /// Outgoing transactions, and addresses not yet written to the wallet file.
+    pub(super) journal: Journal,
+    /// Number of changes to the set of descriptors since the wallet was opened.
+    key_changes: u64,
+    pub(super) unlocked: Option<Unlocked>,
+    /// Addresses already verified against the seed, which later unlocks skip.
+    pub(super) checked: HashSet<PubkeyHash>,
+    /// Metadata of the wallet file when it was last read or written.
+    stamp: Option<FileStamp>,
+    /// Hash of the wallet file when it was last read or written, to avoid parsing it again.
+    hash: FileHash,
+}
+
+impl fmt::Debug for Wallet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Wallet")
+            .field("path", &self.path)
+            .field("encrypted", &self.is_encrypted())
+            .field("locked", &self.is_locked())
+            .field("addresses", &self.address_index.len())
+            .finish_non_exhaustive()
+    }
+}
+
+/// Creating, opening and reloading.
+impl Wallet {
+    /// Creates an unlocked wallet with a new 12-word recovery phrase, creating its directory if
+    /// needed.
+    ///
+    /// # Errors
+    /// [`WalletError::AlreadyExists`], [`WalletError::EmptyPassphrase`], or an I/O error.
+    pub fn create(path: impl AsRef<Path>, passphrase: Option<&str>) -> Result<Self, WalletError> {
+        Self::create_with(path, passphrase, KdfParams::DEFAULT)
+    }
+
+    /// Like [`create`](Self::create), with custom KDF parameters.
+    ///
+    /// # Errors
+    /// See [`create`](Self::create).
+    pub fn create_with(
+        path: impl AsRef<Path>,
+        passphrase: Option<&str>,
+        kdf: KdfParams,
+    ) -> Result<Self, WalletError> {
+        Self::write_new(
+            path.as_ref(),
+            Entropy::generate()?,
+            passphrase,
+            kdf,
+            unix_now(),
+        )
+    }
+
+    /// Like [`create`](Self::create), with `now` as the creation time.
+    pub(crate) fn create_at(
+        path: &Path,
+        passphrase: Option<&str>,
+        now: u64,
+    ) -> Result<Self, WalletError> {
+        Self::write_new(
+            path,
+            Entropy::generate()?,
+            passphrase,
+            KdfParams::DEFAULT,
+            now,
+        )
+    }
+
+    /// Creates a wallet from an English BIP39 phrase of 12, 15, 18, 21 or 24 words. Call
+    /// [`discover`](Self::discover) afterwards to find its used addresses.
+    ///
+    /// # Errors
+    /// [`WalletError::BadPhrase`], and the errors of [`create`](Self::create).
+    pub fn restore(
+        path: impl AsRef<Path>,
+        phrase: &str,
+        passphrase: Option<&str>,
+    ) -> Result<Self, WalletError> {
+        Self::restore_with(path, phrase, passphrase, KdfParams::DEFAULT)
+    }
+
+    /// Like [`restore`](Self::restore), with custom KDF parameters.
+    ///
+    /// # Errors
+    /// See [`restore`](Self::restore).
+    pub fn restore_with(
+        path: impl AsRef<Path>,
+        phrase: &str,
+        passphrase: Option<&str>,
+        kdf: KdfParams,
+    ) -> Result<Self, WalletError> {
+        Self::write_new(
+            path.as_ref(),
+            Entropy::from_phrase(phrase)?,
+            passphrase,
+            kdf,
+            unix_now(),
+        )
+    }
+
+    fn write_new(
+        path: &Path,
+        entropy: Entropy,
+        passphrase: Option<&str>,
+        kdf: KdfParams,
+        now: u64,
+    ) -> Result<Self, WalletError> {
+        if passphrase == Some("") {
+            return Err(WalletError::EmptyPassphrase);
+        }
+        io::create_parent_dir(path)?;
+        let lock = WriteLock::acquire(path)?;
+        lock.check_vacant()?;
+        let unlocked = Unlocked::new(entropy);
+        let mut file = WalletFile::new(unlocked.id()?, now);
+        put_secret(&mut file, &unlocked.entropy, passphrase, kdf)?;
+        let hash = file.save(&lock)?;
+        Self::of_file(path, file, hash, Some(unlocked))
+    }
+
+    /// Creates a watch-only wallet, which has no private keys and watches imported descriptors.
+    ///
+    /// # Errors
+    /// [`WalletError::AlreadyExists`], or an I/O error.
+    pub fn create_watch_only(path: impl AsRef<Path>) -> Result<Self, WalletError> {
+        Self::create_watch_only_at(path.as_ref(), unix_now())
+    }
+
+    /// Like [`create_watch_only`](Self::create_watch_only), with `now` as the creation time.
+    pub(crate) fn create_watch_only_at(path: &Path, now: u64) -> Result<Self, WalletError> {
+        io::create_parent_dir(path)?;
+        let lock = WriteLock::acquire(path)?;
+        lock.check_vacant()?;
+        let mut id = [0; 20];
+        mnemonic::fill_random(&mut id)?;
+        let mut file = WalletFile::new(PubkeyHash::from_bytes(id), now);
+        file.watch_only = true;
+        let hash = file.save(&lock)?;
+        Self::of_file(path, file, hash, None)
+    }
+
+    /// Restores the backup `copy` to `path`, validating it as [`open`](Self::open) does. The
+    /// backup's journal and history, if any, are restored too.
+    ///
+    /// # Errors
+    /// [`WalletError::AlreadyExists`], the errors of opening the backup, or an I/O error.
+    pub fn restore_file(
+        path: impl AsRef<Path>,
+        copy: impl AsRef<Path>,
+    ) -> Result<Self, WalletError> {
+        let path = path.as_ref();
+        // Opening the backup also applies the addresses recorded only in its journal.
+        let mut copied = Self::open(copy)?;
+        io::create_parent_dir(path)?;
+        let lock = WriteLock::acquire(path)?;
+        lock.check_vacant()?;
+        // If this wallet's journal survives at the destination, keep it: it is newer than the
+        // backup's.
+        let mut existing = Journal::new(path, copied.file.id);
+        existing.refresh()?;
+        let has_payments = |journal: &Journal| journal.sent().iter().next().is_some();
+        if !has_payments(&existing) && has_payments(&copied.journal) {
+            copied.journal.copy_to(&lock)?;
+        }
+        // Later records win, so a surviving history goes after the backup's.
+        History::new(path, copied.file.id).prepend(&lock, copied.history_file().lines()?)?;
+        let hash = copied.file.save(&lock)?;
+        Self::of_file(path, copied.file, hash, copied.unlocked)
+    }
+
+    fn of_file(
+        path: &Path,
+        file: WalletFile,
+        hash: FileHash,
+        unlocked: Option<Unlocked>,
+    ) -> Result<Self, WalletError> {
+        let mut wallet = Self {
+            stamp: FileStamp::of(path),
+            hash,
+            path: path.to_owned(),
+            address_index: AddressIndex::of(&file, AddressIndex::default()),
+            journal: Journal::new(path, file.id),
+            key_changes: 0,
+            file,
+            unlocked,
+            checked: HashSet::new(),
+        };
+        wallet.journal.refresh()?;
+        // Only a node reads the history, but every command reports that it is unsafe or unreadable.
+        drop(wallet.history_file().lines()?);
+        wallet.apply_journal();
+        Ok(wallet)
+    }
+
+    /// Opens a wallet file. An encrypted wallet opens locked.
+    ///
+    /// # Errors
+    /// [`WalletError::NotFound`], [`WalletError::Symlink`], [`WalletError::WrongMode`],
+    /// [`WalletError::Corrupt`], [`WalletError::UnknownVersion`], [`WalletError::KdfOutOfBounds`],
+    /// or an I/O error.
+    pub fn open(path: impl AsRef<Path>) -> Result<Self, WalletError> {
+        let path = path.as_ref();
+        // Take the stamp before reading, so that a concurrent replacement triggers a later reload.
+        let stamp = FileStamp::of(path);
+        let (file, hash) = read(path)?;
+        let unlocked = checked_plain_secret(&file, path)?;
+        Ok(Self {
+            stamp,
+            ..Self::of_file(path, file, hash, unlocked)?
+        })
+    }
+
+    /// Writes a backup to the new path `copy`, with a journal and a history unless they are empty.
+    ///
+    /// # Security
+    /// The backup contains the wallet's secrets, protected by the current passphrase, if any.
+    ///
+    /// # Errors
+    /// [`WalletError::AlreadyExists`], or an I/O error.
+    pub fn back_up(&mut self, copy: impl AsRef<Path>) -> Result<(), WalletError> {
+        self.refresh_journal()?;
+        self.reload()?;
+        let lock = WriteLock::acquire(copy.as_ref())?;
+        lock.check_vacant()?;
+        if self.journal.sent().iter().next().is_some() {
+            self.journal.copy_to(&lock)?;
+        }
+        History::new(copy.as_ref(), self.file.id).replace(&lock, self.history_file().lines()?)?;
+        self.file.save(&lock).map(drop)
+    }
+
+    /// Loads changes made by other processes. If another process set or changed the passphrase,
+    /// this handle becomes locked.
+    ///
+    /// # Errors
+    /// The errors of [`open`](Self::open), or [`WalletError::Replaced`] if the file now contains a
+    /// different wallet.
+    pub fn refresh(&mut self) -> Result<(), WalletError> {
+        self.refresh_journal()?;
+        match self.stamp {
+            Some(seen) if FileStamp::of(&self.path) == Some(seen) => Ok(()),
+            _ => self.reload(),
+        }
+    }
+
+    /// Applies new journal entries.
+    pub(super) fn refresh_journal(&mut self) -> Result<(), WalletError> {
+        if self.journal.refresh()? {
+            self.load_legacy_outgoing();
+        }
+        self.apply_revealed();
+        Ok(())
+    }
+
+    /// Reloads the wallet file if its content hash changed, regardless of its stamp.
+    pub(super) fn reload(&mut self) -> Result<(), WalletError> {
+        let stamp = FileStamp::of(&self.path);
+        if self.hash != io::hash(&self.path)? {
+            let (file, hash) = read(&self.path)?;
+            self.adopt(file)?;
+            self.hash = hash;
+        }
+        self.stamp = stamp;
+        Ok(())
+    }
+
+    fn adopt(&mut self, file: WalletFile) -> Result<(), WalletError> {
+        if file.id != self.file.id {
+            return Err(WalletError::Replaced {
+                path: self.path.clone(),
+            });
+        }
+        let same_secret =
+            file.phrase == self.file.phrase && file.encryption == self.file.encryption;
+        if same_secret {
+            if let Some(unlocked) = &mut self.unlocked {
+                unlocked.check(&file, &self.path, |hash| {
+                    self.address_index.get(hash).is_none()
+                })?;
+            }
+        } else {
+            self.unlocked = checked_plain_secret(&file, &self.path)?;
+        }
+        self.put(file);
+        Ok(())
+    }
+
+    /// Applies `change` to the wallet file under the write lock. On success the change is durable.
+    pub(super) fn modify<T>(
+        &mut self,
+        change: impl FnOnce(&mut WalletFile, Option<&mut Unlocked>) -> Result<T, WalletError>,
+    ) -> Result<T, WalletError> {
+        let lock = WriteLock::acquire(&self.path)?;
+        self.refresh_journal()?;
+        self.reload()?;
+        let mut file = self.file.clone();
+        let result = change(&mut file, self.unlocked.as_mut())?;
+        if !file.outgoing.is_empty() {
+            self.journal.rewrite(&lock)?;
+            file.outgoing.clear();
+        }
+        self.hash = file.save(&lock)?;
+        self.stamp = FileStamp::of(&self.path);
+        self.put(file);
+        Ok(result)
+    }
+
+    fn put(&mut self, file: WalletFile) {
+        self.address_index = AddressIndex::of(&file, std::mem::take(&mut self.address_index));
+        if !file.has_keys_of(&self.file) {
+            self.key_changes = self.key_changes.wrapping_add(1);
+        }
+        self.file = file;
+        self.apply_journal();
+    }
+
+    /// Reapplies the journal on top of a wallet file that was just read or written.
+    fn apply_journal(&mut self) {
+        self.load_legacy_outgoing();
+        self.prune_revealed();
+        self.apply_revealed();
+    }
+
+    /// Loads the outgoing transactions that an older release stored in the wallet file.
+    fn load_legacy_outgoing(&mut self) {
+        for record in &self.file.outgoing {
+            self.journal.load_legacy(record);
+        }
+    }
+}
+
+/// Properties of the wallet.
+impl Wallet {
+    /// Returns the path of the wallet file.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns the number of journal lines skipped because they are corrupt or belong to another
+    /// wallet.
+    #[must_use]
+    pub const fn corrupt_journal_lines(&self) -> u64 {
+        self.journal.corrupt_lines()
+    }
+
+    /// Returns whether the wallet has a passphrase.
+    #[must_use]
+    pub fn is_encrypted(&self) -> bool {
+        self.file.encryption.is_some()
+    }
+
+    /// Returns whether signing needs [`unlock`](Self::unlock) first. A watch-only wallet is never
+    /// locked.
+    #[must_use]
+    pub fn is_locked(&self) -> bool {
+        self.unlocked.is_none() && self.has_private_keys()
+    }
+
+    /// Returns whether the wallet has private keys, locked or not.
+    #[must_use]
+    pub const fn has_private_keys(&self) -> bool {
+        !self.file.watch_only
+    }
+
+    /// Returns how often the set of descriptors has changed since the wallet was opened. Data
+    /// cached from the descriptors stays valid while this number is unchanged.
+    #[must_use]
+    pub const fn key_changes(&self) -> u64 {
+        self.key_changes
+    }
+
+    /// Returns the wallet's creation time, in Unix seconds.
+    #[must_use]
+    pub const fn created(&self) -> u64 {
+        self.file.created()
+    }
+
+    /// Returns the wallet file's format version.
+    #[must_use]
+    pub const fn format_version(&self) -> u32 {
+        self.file.version()
+    }
+
+    /// Returns the BIP32 master key fingerprint, by which PSBT signers recognize their keys.
+    #[must_use]
+    pub const fn fingerprint(&self) -> [u8; 4] {
+        hd::fingerprint(&self.file.id)
+    }
+}
+
+fn read(path: &Path) -> Result<(WalletFile, FileHash), WalletError> {
+    let bytes = io::read(path)?;
+    Ok((WalletFile::parse(&bytes, path)?, sha256(&bytes)))
+}

@@ -1,0 +1,70 @@
+//! The coins that a payment may spend. Coin selection gets a bounded number of them, so that its
+//! cost does not depend on the size of the wallet.
+
+use std::collections::BTreeSet;
+
+use itertools::Itertools;
+use quarry_core::primitives::{Amount, OutPoint, PubkeyHash};
+
+use crate::storage::Order;
+use crate::wallet::spend::coin_selection::{INPUT_BYTES, tx_bytes};
+use crate::wallet::{FeeRate, ListedCoin, PaymentError, TxStore};
+
+/// The size of each group of confirmed candidates. It must exceed the 675 inputs of the largest
+/// transaction, or a payment that is possible could fail.
+const GROUP_SIZE: usize = 1_000;
+
+/// The coins of one address or of all that `is_eligible` accepts.
+pub(super) struct Candidates<'a> {
+    pub store: &'a TxStore,
+    pub address: Option<PubkeyHash>,
+    pub is_eligible: &'a dyn Fn(&ListedCoin) -> bool,
+}
+
+impl Candidates<'_> {
+    /// Returns the largest confirmed coins, the nearest ones on each side of `target`, and all
+    /// unconfirmed ones.
+    pub fn near(&self, target: Amount) -> Vec<ListedCoin> {
+        let group = |start, order| self.confirmed(start, order).take(GROUP_SIZE);
+        let mut coins: Vec<ListedCoin> = group(Amount::MAX, Order::Descending).collect();
+        if coins.len() == GROUP_SIZE {
+            coins.extend(group(target, Order::Descending).chain(group(target, Order::Ascending)));
+        }
+        let is_of_address =
+            |it: &ListedCoin| self.address.is_none_or(|hash| hash == it.coin.pubkey_hash);
+        let unconfirmed = self.store.mempool_coins().into_iter().filter(is_of_address);
+        coins.extend(unconfirmed.filter(self.is_eligible));
+        coins.into_iter().unique_by(|coin| coin.outpoint).collect()
+    }
+
+    /// Corrects the error of a selection that found only `available` in the coins `offered`. If the
+    /// other coins make up the rest, the payment does not lack funds, but needs too many inputs.
+    pub fn shortfall(
+        &self,
+        offered: &BTreeSet<OutPoint>,
+        (mut available, needed): (Amount, Amount),
+        rate: FeeRate,
+        outputs: u64,
+    ) -> PaymentError {
+        let input_fee = rate.fee(INPUT_BYTES).unwrap_or(Amount::MAX);
+        let others = self.confirmed(Amount::MAX, Order::Descending);
+        let others = others.filter(|coin| !offered.contains(&coin.outpoint));
+        for (inputs, ListedCoin { coin, .. }) in (offered.len() as u64 + 1..).zip(others) {
+            available = available.checked_add(coin.value).unwrap_or(Amount::MAX);
+            if available >= needed
+                && coin.value > input_fee
+                && let Err(too_large) = tx_bytes(inputs, outputs)
+            {
+                return too_large;
+            }
+        }
+        PaymentError::NotEnoughFunds { available, needed }
+    }
+
+    fn confirmed(&self, start: Amount, order: Order) -> impl Iterator<Item = ListedCoin> {
+        let coins = self.store.unspent_by_value(self.address, start, order);
+        coins
+            .take_while(|it| it.coin.value > Amount::ZERO)
+            .filter(self.is_eligible)
+    }
+}

@@ -1,0 +1,45 @@
+//! The node services that wallets use.
+
+use std::path::PathBuf;
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::primitives::PubkeyHash;
+use tokio_util::sync::CancellationToken;
+
+use super::error::{Error, db_read};
+use crate::chain::{ChainHandle, ChainReader, Clock};
+use crate::mempool::MempoolHandle;
+
+/// Handles to the chain, mempool and clock that wallets sync with. Cheap to clone.
+#[derive(Clone)]
+pub struct WalletContext {
+    pub chain: ChainHandle,
+    pub mempool: MempoolHandle,
+    /// Holds the wallets and their indexes.
+    pub(crate) data_dir: PathBuf,
+    /// Source of Unix time for wallet records.
+    pub clock: Clock,
+    /// Cancelled at shutdown, which interrupts rescans.
+    pub stop: CancellationToken,
+}
+
+impl WalletContext {
+    pub(super) fn reader(&self) -> &ChainReader {
+        self.chain.reader()
+    }
+
+    pub(super) fn spec(&self) -> &ChainSpec {
+        self.reader().spec()
+    }
+
+    pub(super) fn now(&self) -> u64 {
+        (self.clock)()
+    }
+
+    /// Whether an address appears in the chain or the mempool. Blocking. The mempool is queried
+    /// first, so that a transaction mined in between is not missed.
+    pub(super) fn is_used(&self, hash: &PubkeyHash) -> Result<bool, Error> {
+        let unconfirmed = self.mempool.address_delta_blocking(*hash);
+        Ok(!unconfirmed.txids.is_empty() || db_read(self.reader().has_history(hash))?)
+    }
+}

@@ -1,0 +1,277 @@
+//! Fee bumping: replace-by-fee (BIP125) and child-pays-for-parent.
+
+use quarry_core::primitives::{Amount, Encode, OutPoint, PubkeyHash, Transaction, Txid};
+
+use super::context::WalletContext;
+use super::error::{BumpError, Error};
+use super::loaded::OpenWallet;
+use super::rebroadcast::wallet_transaction;
+use super::spend;
+use super::spend::{SpendRequest, TxMetadata};
+use crate::wallet::spend::coin_selection::tx_bytes;
+use crate::wallet::{self, FeeRate, PreparedTransaction, SignedTransaction, WalletCoin};
+
+/// Default fee rate increase in sat/kvB (Bitcoin Core, `WALLET_INCREMENTAL_RELAY_FEE`).
+const DEFAULT_INCREMENT: u64 = 5_000;
+
+/// The fee rate of a replacement.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum BumpRate {
+    /// This rate, which must pay for the replacement.
+    Exactly(FeeRate),
+    /// The original rate plus a default increase, or this rate if it is higher.
+    AtLeast(FeeRate),
+}
+
+/// The options of a replacement.
+pub(crate) struct BumpRequest {
+    pub(crate) rate: BumpRate,
+    /// Outputs that replace the original ones.
+    pub(crate) outputs: Option<Vec<(PubkeyHash, Amount)>>,
+    /// Index of the original output that pays the increase; by default the change.
+    pub(crate) change_index: Option<usize>,
+    /// Whether the replacement signals BIP125 replaceability.
+    pub(crate) replaceable: bool,
+    /// Whether inputs may belong to others, who sign a PSBT later.
+    pub(crate) allows_foreign_inputs: bool,
+    /// Maximum absolute fee.
+    pub(crate) max_fee: Amount,
+}
+
+/// Builds the unsigned replacement of a wallet transaction. Also returns the original fee. It
+/// spends every original input, so that no two versions of the payment can both confirm.
+pub(crate) fn prepare_replacement(
+    context: &WalletContext,
+    open: &mut OpenWallet<'_>,
+    txid: &Txid,
+    bump: &BumpRequest,
+) -> Result<(Amount, PreparedTransaction), Error> {
+    let original = Original::find(context, open, txid, bump.change_index)?;
+    original.check_replaceable(context, open, txid)?;
+    let is_foreign = |coin: &WalletCoin| open.address(&coin.coin.pubkey_hash).is_none();
+    if !bump.allows_foreign_inputs && original.coins.iter().any(is_foreign) {
+        return Err(BumpError::ForeignInputs.into());
+    }
+    let (fee_rate, least_fee) = original.new_fee(context, bump)?;
+
+    let position = bump.change_index.or_else(|| original.change_index(open));
+    let mut change = position.map(|at| original.outputs[at].0);
+    let (mut recipients, change_index) = match &bump.outputs {
+        // As in Bitcoin Core, an output to a change address only names the change, whose amount is
+        // recomputed.
+        Some(outputs) => {
+            let mut hashes = outputs.iter().map(|(hash, _)| hash);
+            let at = hashes.rposition(|hash| open.is_change(hash) || Some(*hash) == change);
+            (outputs.clone(), at)
+        }
+        None => (original.outputs, position),
+    };
+    let mut fee_payers = Vec::new();
+    match (change_index, recipients.as_mut_slice()) {
+        // A sole output pays the fee. The original fee must not come back as a second output.
+        (Some(_), [(_, amount)]) => {
+            if bump.outputs.is_none() {
+                *amount = sum(&original.coins)?;
+            }
+            fee_payers.push(0);
+            change = None;
+        }
+        (Some(at), _) => change = Some(recipients.remove(at).0),
+        (None, _) => {}
+    }
+    // A lock time that the payer chose and that has not passed still holds for the replacement.
+    let tip_height = context.reader().tip().height;
+    let request = SpendRequest {
+        fixed: original.coins,
+        change,
+        change_position: position.filter(|at| *at <= recipients.len()),
+        // A replacement must not add unconfirmed inputs (BIP125, rule 2).
+        confirmations: 1..=u32::MAX,
+        fee_payers,
+        lock_time: Some(original.tx.lock_time).filter(|time| *time > tip_height),
+        least_fee,
+        max_fee: bump.max_fee,
+        replaceable: bump.replaceable,
+        ..SpendRequest::new(recipients, fee_rate)
+    };
+    Ok((original.fee, spend::prepare(context, open, request)?))
+}
+
+/// A wallet transaction whose inputs no block has spent.
+struct Original {
+    tx: Transaction,
+    coins: Vec<WalletCoin>,
+    outputs: Vec<(PubkeyHash, Amount)>,
+    fee: Amount,
+}
+
+impl Original {
+    fn find(
+        context: &WalletContext,
+        open: &OpenWallet<'_>,
+        txid: &Txid,
+        change_index: Option<usize>,
+    ) -> Result<Self, Error> {
+        let tx = wallet_transaction(context, open, txid)?;
+        let tx = tx.filter(|_| open.tx_store.status(txid).is_some());
+        let tx = tx.ok_or(Error::UnknownTransaction)?;
+        let outputs = tx.outputs.iter().filter_map(|output| {
+            let hash = output.script_pubkey.as_p2pkh();
+            hash.zip(output.value.check().ok())
+        });
+        let outputs: Vec<(PubkeyHash, Amount)> = outputs.collect();
+        if change_index.is_some_and(|at| at >= outputs.len()) {
+            return Err(BumpError::ChangeIndex.into());
+        }
+        let points: Vec<OutPoint> = tx.inputs.iter().map(|it| it.previous_output).collect();
+        let mut coins = Vec::with_capacity(points.len());
+        for (point, coin) in points.iter().zip(spend::coins_at(context, &points)?) {
+            let coin = coin.ok_or(BumpError::InputSpent(*point))?;
+            coins.push(spend::preselected(*point, coin));
+        }
+        let spent = sum(&coins)?;
+        let paid = Amount::checked_sum(outputs.iter().map(|(_, amount)| *amount));
+        let fee = paid.and_then(|paid| spent.checked_sub(paid));
+        Ok(Self {
+            tx,
+            coins,
+            outputs,
+            fee: fee.ok_or(Error::AmountOverflow)?,
+        })
+    }
+
+    /// The checks of Bitcoin Core's `PreconditionChecks`, in its order.
+    fn check_replaceable(
+        &self,
+        context: &WalletContext,
+        open: &OpenWallet<'_>,
+        txid: &Txid,
+    ) -> Result<(), BumpError> {
+        // A wallet descendant may be outside the mempool, and could never confirm afterwards.
+        let mut points = (0..)
+            .zip(&self.outputs)
+            .map(|(vout, _)| OutPoint { txid: *txid, vout });
+        if points.any(|point| open.tx_store.has_spender(&point)) {
+            return Err(BumpError::WalletDescendants);
+        }
+        let entry = context.mempool.entry_blocking(*txid);
+        if entry.is_some_and(|entry| entry.descendants.count > 1) {
+            return Err(BumpError::MempoolDescendants);
+        }
+        let status = open.tx_store.status(txid);
+        if status.is_some_and(|status| open.tx_store.confirmations(status) != 0) {
+            return Err(BumpError::NotPending);
+        }
+        let chain = context.spec().chain_id();
+        let sent = open.wallet.outgoing_payment(&chain, txid);
+        match sent.and_then(|sent| sent.replaced_by) {
+            Some(by) => Err(BumpError::AlreadyBumped { txid: *txid, by }),
+            None => Ok(()),
+        }
+    }
+
+    /// The replacement's fee rate, and the least fee that pays for its relay (BIP125, rule 4).
+    fn new_fee(
+        &self,
+        context: &WalletContext,
+        bump: &BumpRequest,
+    ) -> Result<(FeeRate, Amount), Error> {
+        let info = context.mempool.info_blocking().ok_or(Error::ShuttingDown)?;
+        let outputs = bump.outputs.as_ref().unwrap_or(&self.outputs);
+        let bytes = tx_bytes(self.coins.len() as u64, outputs.len() as u64)?;
+        let increment = FeeRate::per_kilobyte(info.incremental_fee).fee(bytes)?;
+        let minimum = self.fee.checked_add(increment).unwrap_or(Amount::MAX);
+        let rate = match bump.rate {
+            BumpRate::Exactly(rate) => rate,
+            BumpRate::AtLeast(rate) => {
+                // The added satoshi makes up for rounding down.
+                let old = self.fee.units().saturating_mul(1000) / self.tx.encoded_len() as u64 + 1;
+                let raised = old.saturating_add(DEFAULT_INCREMENT.max(info.incremental_fee));
+                return Ok((rate.max(FeeRate::per_kilobyte(raised)), minimum));
+            }
+        };
+        let owed = spend::ancestor_fee(context, &self.coins, rate)?;
+        let fee = rate.fee(bytes)?.checked_add(owed).unwrap_or(Amount::MAX);
+        if fee < minimum {
+            let error = BumpError::FeeTooLow {
+                fee,
+                minimum,
+                old: self.fee,
+                increment,
+            };
+            return Err(error.into());
+        }
+        if fee > bump.max_fee {
+            let limit = bump.max_fee;
+            return Err(BumpError::FeeTooHigh { fee, limit }.into());
+        }
+        Ok((rate, minimum))
+    }
+
+    /// Index of the change: the last output to a change address, or else the last one that returns
+    /// to a wallet address that is spent from, as with `sendfrom`.
+    fn change_index(&self, open: &OpenWallet<'_>) -> Option<usize> {
+        let hashes = || self.outputs.iter().map(|(hash, _)| hash);
+        let returns = |hash: &PubkeyHash| {
+            let is_spent_from = self.coins.iter().any(|it| it.coin.pubkey_hash == *hash);
+            is_spent_from && open.address(hash).is_some()
+        };
+        let on_change_address = hashes().rposition(|hash| open.is_change(hash));
+        on_change_address.or_else(|| hashes().rposition(returns))
+    }
+}
+
+/// Metadata for the replacement of `txid`, which inherits its comments.
+pub(crate) fn replacement_metadata(
+    context: &WalletContext,
+    open: &OpenWallet<'_>,
+    txid: Txid,
+) -> TxMetadata {
+    let sent = open
+        .wallet
+        .outgoing_payment(&context.spec().chain_id(), &txid);
+    let (comment, to) = sent
+        .map(|sent| (sent.comment.clone(), sent.to.clone()))
+        .unwrap_or_default();
+    TxMetadata {
+        comment,
+        to,
+        replaces: Some(txid),
+    }
+}
+
+/// Broadcasts a child that spends the wallet's outputs of `txid` back to the wallet, with a fee
+/// that raises the whole package to `rate`.
+pub(crate) fn send_child(
+    context: &WalletContext,
+    open: &mut OpenWallet<'_>,
+    txid: Txid,
+    rate: FeeRate,
+    max_fee: Amount,
+) -> Result<SignedTransaction, Error> {
+    if !spend::is_in_mempool(open, &txid) {
+        return Err(BumpError::ParentNotInMempool.into());
+    }
+    let known = open.tx_store.transaction(&txid);
+    let coins = known.iter().flat_map(|tx| {
+        let points = tx.credits.iter().map(|credit| tx.outpoint(credit));
+        points.filter_map(|point| open.tx_store.coin(&point))
+    });
+    let coins: Vec<WalletCoin> = coins.map(|coin| spend::wallet_coin(&coin)).collect();
+    if coins.is_empty() {
+        return Err(BumpError::NoWalletOutput.into());
+    }
+    let coins = wallet::worth_spending(coins, rate)?;
+    let hash = spend::change_address(context, open)?;
+    let request = SpendRequest {
+        max_fee,
+        ..SpendRequest::sweep(context, coins, &[(hash, None)], rate)?
+    };
+    let prepared = spend::prepare(context, open, request)?;
+    spend::send(context, open, prepared, TxMetadata::default())
+}
+
+fn sum(coins: &[WalletCoin]) -> Result<Amount, Error> {
+    let sum = Amount::checked_sum(coins.iter().map(|coin| coin.coin.value));
+    sum.ok_or(Error::AmountOverflow)
+}

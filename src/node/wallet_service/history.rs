@@ -1,0 +1,113 @@
+//! Saves the transaction store's records to the wallet's history, and restores them.
+
+use quarry_core::primitives::{Block, BlockHash, ChainId, PubkeyHash};
+use quarry_core::util::progress::ProgressLog;
+
+use super::context::WalletContext;
+use super::error::{Error, db_read};
+use super::index::Index;
+use super::rebroadcast::record_outgoing;
+use super::rescan::{check_shutdown, is_in_chain_of};
+use crate::wallet::{Outgoing, TxRecord, TxStatus, TxStore, Wallet, WalletTx};
+
+/// Adds the history and the journal to a store that has just scanned the chain. The journal comes
+/// last, because it is written first and may be ahead after a crash.
+pub fn restore(
+    context: &WalletContext,
+    wallet: &Wallet,
+    (tx_store, index): (&mut TxStore, &mut Index),
+    owns: &dyn Fn(&PubkeyHash) -> bool,
+) -> Result<(), Error> {
+    let (chain, (tip, _)) = (context.spec().chain_id(), tx_store.tip());
+    let (mut progress, size) = (ProgressLog::start(), wallet.history_file().size());
+    for line in wallet.history(chain, index.restored.unwrap_or(size))? {
+        check_shutdown(context)?;
+        let (offset, mut record) = line?;
+        index.restored = Some(offset);
+        index.checkpoint_if_due(wallet, tx_store)?;
+        let conflicts = &mut record.conflicts;
+        conflicts.retain(|conflict| is_in_chain_of(context, tip, conflict));
+        tx_store.restore(record, owns);
+        progress.log("reading the wallet's history", offset, size);
+    }
+    index.restored = None;
+    tx_store.finish_restore();
+    for sent in wallet.outgoing(&chain) {
+        tx_store.add_sent_tx(&sent.tx, sent.txid, sent.time, sent.abandoned, owns);
+    }
+    Ok(())
+}
+
+/// Writes the records that are new or have changed, and any checkpoint that is due.
+pub(super) fn save(
+    context: &WalletContext,
+    wallet: &mut Wallet,
+    (tx_store, index): (&mut TxStore, &mut Index),
+) -> Result<(), Error> {
+    let (mut progress, total) = (ProgressLog::start(), tx_store.transaction_count() as u64);
+    let mut done = 0;
+    // Each round shortens the list of unsaved transactions.
+    loop {
+        let batch = tx_store.unsaved();
+        index.check()?;
+        if batch.is_empty() {
+            return index.checkpoint_if_due(wallet, tx_store);
+        }
+        if done > 0 {
+            check_shutdown(context)?;
+            progress.log("writing the wallet's history", done, total);
+        }
+        save_batch(context, wallet, tx_store, &batch)?;
+        for known in &batch {
+            tx_store.mark_saved(&known.txid, &known.place);
+        }
+        index.checkpoint_if_due(wallet, tx_store)?;
+        done += batch.len() as u64;
+    }
+}
+
+fn save_batch(
+    context: &WalletContext,
+    wallet: &mut Wallet,
+    tx_store: &TxStore,
+    batch: &[WalletTx],
+) -> Result<(), Error> {
+    let mut block: Option<(BlockHash, Block)> = None;
+    let mut read = |(hash, height): (BlockHash, u32), index: u32| -> Result<_, Error> {
+        if block.as_ref().is_none_or(|(cached, _)| *cached != hash) {
+            block = db_read(context.reader().block_at(&hash, height))?.map(|block| (hash, block));
+        }
+        let block = block.as_ref();
+        Ok(block.and_then(|(_, block)| block.transactions.get(index as usize).cloned()))
+    };
+    let (mut records, mut outgoing) = (Vec::new(), Vec::new());
+    let chain = context.spec().chain_id();
+    for known in batch {
+        if let Some(record) = tx_store.record(known, &mut read)? {
+            outgoing.extend(journal_update(&chain, wallet, known, &record));
+            records.push(record);
+        }
+    }
+    if !outgoing.is_empty() {
+        record_outgoing(context, wallet, tx_store, &outgoing)?;
+    }
+    Ok(wallet.append_history(chain, &records)?)
+}
+
+/// Returns the journal entry that a record calls for. Without a node, the wallet knows from the
+/// journal alone which coins are reserved, so it also lists spends that were broadcast elsewhere.
+fn journal_update(
+    chain: &ChainId,
+    wallet: &Wallet,
+    known: &WalletTx,
+    record: &TxRecord,
+) -> Option<Outgoing> {
+    if let Some(sent) = wallet.outgoing_payment(chain, &known.txid) {
+        return (sent.abandoned != record.abandoned).then(|| Outgoing {
+            abandoned: record.abandoned,
+            ..sent.clone()
+        });
+    }
+    let is_pending = known.place == TxStatus::Mempool && known.is_outgoing();
+    is_pending.then(|| Outgoing::new((*record.tx).clone(), record.seen))
+}

@@ -1,0 +1,175 @@
+//! The wallet index: the database to which a large wallet moves its confirmed transactions, and
+//! from which it resumes at the next start (decision 31 in `docs/dev/decisions`).
+//!
+//! It holds only what the chain and the wallet's history also hold. An index that does not match
+//! them or the wallet's keys, or that cannot be read, is deleted and built again.
+
+use std::collections::HashSet;
+use std::path::PathBuf;
+
+use quarry_core::os::files::create_private_dir_all;
+use quarry_core::primitives::PubkeyHash;
+use quarry_core::util::log;
+
+use super::context::WalletContext;
+use super::error::{Error, db_read};
+use super::rescan;
+use crate::IS_FOR_TESTS;
+use crate::storage::{self, StorageError, TableDb, mentions_disk_failure};
+use crate::wallet::{TxStore, Wallet, coinbase_confirmations};
+
+/// The directory of the indexes, within that of a network.
+pub(crate) const INDEX_DIRECTORY: &str = "wallet-index";
+const FORMAT_VERSION: u32 = 1;
+/// Rows in memory at which a checkpoint is written: those of 2,000 rewards, or about 2 MiB. With
+/// more, a start would replay more blocks; with fewer, small wallets would each open a database.
+const CHECKPOINT_ROWS: usize = if IS_FOR_TESTS { 60 } else { 12_000 };
+
+/// The index of one wallet on one network. It exists on disk from its first checkpoint on.
+pub(super) struct Index {
+    dir: PathBuf,
+    identity: Vec<u8>,
+    db: Option<TableDb>,
+    /// How many bytes of the history the store includes. `None` once that is all of them.
+    pub(super) restored: Option<u64>,
+}
+
+impl Index {
+    pub(super) fn new(context: &WalletContext, wallet: &Wallet) -> Self {
+        let (spec, data_dir) = (context.spec(), &context.data_dir);
+        let name = wallet.path().strip_prefix(data_dir);
+        let name = name.expect("the service loads only the wallets of its data directory");
+        Self {
+            dir: data_dir
+                .join(&spec.name)
+                .join(INDEX_DIRECTORY)
+                .join(name.with_extension("db")),
+            identity: [
+                &FORMAT_VERSION.to_be_bytes()[..],
+                spec.chain_id().as_bytes(),
+            ]
+            .concat(),
+            db: None,
+            restored: Some(0),
+        }
+    }
+
+    pub(super) const fn is_open(&self) -> bool {
+        self.db.is_some()
+    }
+
+    /// Returns the store of the last checkpoint, rewound to the active chain. Returns `None` if
+    /// there is no checkpoint that is right for a wallet with the addresses `watched`.
+    pub(super) fn resume(
+        &mut self,
+        context: &WalletContext,
+        wallet: &Wallet,
+        watched: impl Iterator<Item = PubkeyHash>,
+    ) -> Result<Option<TxStore>, Error> {
+        if !self.dir.exists() {
+            return Ok(None);
+        }
+        match TableDb::open(&self.dir, &self.identity) {
+            Ok(db) => {
+                let loaded = load(&db, context, wallet, &watched.collect())?;
+                if let Some((store, length)) = loaded.filter(|_| db.failure().is_none()) {
+                    (self.db, self.restored) = (Some(db), Some(length));
+                    return Ok(Some(store));
+                }
+            }
+            // The index may be intact.
+            Err(error) if mentions_disk_failure(&error.to_string()) => {
+                return Err(self.error(error));
+            }
+            Err(error @ StorageError::InUse(_)) => return Err(self.error(error)),
+            Err(error) => log::debug!(%error, "cannot open the wallet index"),
+        }
+        log::info!(index = %self.dir.display(), "the wallet index is outdated or unreadable, and is built again");
+        self.delete().map(|()| None)
+    }
+
+    /// Writes a checkpoint if the store has enough rows in memory.
+    pub(super) fn checkpoint_if_due(
+        &mut self,
+        wallet: &Wallet,
+        store: &mut TxStore,
+    ) -> Result<(), Error> {
+        self.check()?;
+        if store.rows_in_memory() < CHECKPOINT_ROWS {
+            return Ok(());
+        }
+        let db = match &self.db {
+            Some(db) => db.clone(),
+            None => self.create()?,
+        };
+        let history = wallet.history_file();
+        let length = self.restored.map_or_else(|| history.sync(), Ok)?;
+        let written = store.checkpoint(&db, history.mark(length)?);
+        self.check()?;
+        written.map_err(|error| self.error(error))
+    }
+
+    fn create(&mut self) -> Result<TableDb, Error> {
+        // An aborted rescan may have left checkpoints of another store.
+        self.delete()?;
+        create_private_dir_all(&self.dir).map_err(|error| self.error(error))?;
+        let db = TableDb::open(&self.dir, &self.identity).map_err(|error| self.error(error))?;
+        Ok(self.db.insert(db).clone())
+    }
+
+    /// Fails if a read has failed, so that the store's answers since the last check may be wrong.
+    pub(super) fn check(&self) -> Result<(), Error> {
+        match self.db.as_ref().and_then(TableDb::failure) {
+            Some(reason) => Err(Error::IndexUnreadable(reason.to_owned())),
+            None => Ok(()),
+        }
+    }
+
+    /// Deletes the index, which no store may be using. RocksDB removes only its own files.
+    pub(super) fn delete(&self) -> Result<(), Error> {
+        if !self.dir.exists() {
+            return Ok(());
+        }
+        storage::destroy(&self.dir).map_err(|error| self.error(error))
+    }
+
+    fn error(&self, error: impl std::fmt::Display) -> Error {
+        Error::Database(format!(
+            "cannot write the wallet index {}: {error}",
+            self.dir.display()
+        ))
+    }
+}
+
+/// Returns the store of a checkpoint and the length of the history that it includes, if both fit.
+fn load(
+    db: &TableDb,
+    context: &WalletContext,
+    wallet: &Wallet,
+    watched: &HashSet<PubkeyHash>,
+) -> Result<Option<(TxStore, u64)>, Error> {
+    let maturity = coinbase_confirmations(context.spec());
+    let Some((mut store, mark)) = TxStore::resume(db, maturity, &|it| watched.contains(it)) else {
+        return Ok(None);
+    };
+    if wallet.history_file().mark(mark.length)? != mark
+        || !store.used_addresses().is_subset(watched)
+        || !rescan::rewind(context, &mut store)?
+    {
+        return Ok(None);
+    }
+    // An address that was added after the checkpoint may have older transactions.
+    for hash in watched.difference(&store.used_addresses()) {
+        let first = db_read(
+            context
+                .reader()
+                .each_history_since(hash, 0)
+                .next()
+                .transpose(),
+        )?;
+        if first.is_some_and(|(height, ..)| height <= store.tip().1) {
+            return Ok(None);
+        }
+    }
+    Ok(Some((store, mark.length)))
+}

@@ -1,0 +1,662 @@
+//! A loaded wallet: its unlock timer, sync state and locked coins.
+//!
+//! A mutex serializes spends. Each transaction is in the mempool and the transaction store before
+//! the next coin selection starts, so two spends never pick the same coin. Only blocking threads
+//! wait for the mutex.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use quarry_core::primitives::{ChainId, OutPoint, PubkeyHash, Transaction};
+use quarry_core::util::log;
+use tokio::runtime::Handle;
+use tokio::task::{AbortHandle, spawn_blocking};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::address_cache::{AddressCache, AddressDisplay};
+use super::context::WalletContext;
+use super::error::Error;
+use super::index::Index;
+use super::rescan;
+use super::sync::SyncState;
+use crate::chain::Clock;
+use crate::wallet::{ListedCoin, OwnedAddress, TxStore, Wallet, WalletError};
+
+/// How often, and at which interval, a busy wallet is checked before it is taken to be rescanning.
+const IDLE_POLLS: u32 = 200;
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A handle to a loaded wallet. Clones share the same wallet.
+#[derive(Debug, Clone)]
+pub(crate) struct LoadedWallet {
+    inner: Arc<Inner>,
+}
+
+#[derive(Debug)]
+struct Inner {
+    /// Whether `createwallet` was called with `blank`, which the wallet file does not record.
+    is_created_blank: AtomicBool,
+    name: String,
+    path: PathBuf,
+    state: Mutex<State>,
+    /// Has its own mutex, so that deriving descriptors does not block other users of the wallet.
+    cache: Mutex<AddressCache>,
+    /// Cancels the requested rescan in progress, which holds `state`.
+    rescan: Mutex<Option<CancellationToken>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    wallet: Option<Wallet>,
+    locks_at: Option<Deadline>,
+    /// The task that relocks the wallet even if it is idle.
+    timer: Option<AbortHandle>,
+    sync_state: Option<SyncState>,
+    locked_coins: BTreeSet<OutPoint>,
+    /// Whether the persistent coin locks have been loaded into `locked_coins`.
+    coin_locks_loaded: bool,
+    /// Set on unload, so that remaining handles fail.
+    is_unloaded: bool,
+    /// Whether the last background sync failed, so that a lasting failure is logged only once.
+    has_sync_failed: bool,
+}
+
+/// When an unlocked wallet relocks: by real time or by the node's clock, whichever comes first. A
+/// frozen mock time therefore cannot keep a wallet unlocked.
+struct Deadline {
+    real: Instant,
+    /// Unix time by `clock`.
+    until: u64,
+    clock: Clock,
+}
+
+impl fmt::Debug for Deadline {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.until.fmt(f)
+    }
+}
+
+impl Deadline {
+    fn has_passed(&self) -> bool {
+        // `until` is rounded down to a second, so reaching it is not enough.
+        self.real <= Instant::now() || self.until < (self.clock)()
+    }
+}
+
+/// Exclusive access to a wallet and its synced transaction store.
+pub(crate) struct OpenWallet<'a> {
+    pub(crate) wallet: &'a mut Wallet,
+    pub(crate) tx_store: &'a mut TxStore,
+    pub(super) index: &'a mut Index,
+    /// Whether a transaction has been broadcast. The call must then not fail, or it may be repeated.
+    pub(super) has_sent: bool,
+    /// Coins excluded from automatic selection (`lockunspent`).
+    pub(crate) locked_coins: &'a mut BTreeSet<OutPoint>,
+    /// Unix time at which the wallet relocks; 0 if it is locked.
+    pub(crate) unlocked_until: u64,
+    /// The BIP44 coin type of the node's network.
+    coin_type: u32,
+    chain: ChainId,
+}
+
+impl OpenWallet<'_> {
+    /// Locks or unlocks coins, all or none. Unlocking with `points` of `None` clears every lock.
+    pub(crate) fn set_coin_locks(
+        &mut self,
+        chain: ChainId,
+        points: Option<Vec<OutPoint>>,
+        unlock: bool,
+        persistent: bool,
+    ) -> Result<(), Error> {
+        let Some(points) = points else {
+            if unlock {
+                self.wallet.unlock_coins(&chain, None)?;
+                self.locked_coins.clear();
+            }
+            return Ok(());
+        };
+        for point in &points {
+            if self.tx_store.status(&point.txid).is_none() {
+                return Err(Error::InvalidCoinLock("unknown transaction"));
+            }
+            if self.tx_store.output(point).is_none() {
+                return Err(Error::InvalidCoinLock("vout index out of bounds"));
+            }
+            if self.tx_store.coin(point).is_none() {
+                return Err(Error::InvalidCoinLock("expected unspent output"));
+            }
+            match (unlock, self.locked_coins.contains(point)) {
+                (true, false) => return Err(Error::InvalidCoinLock("expected locked output")),
+                (false, true) if !persistent => {
+                    return Err(Error::InvalidCoinLock("output already locked"));
+                }
+                (true, true) | (false, true | false) => {}
+            }
+        }
+        match (unlock, persistent) {
+            (true, _) => self.wallet.unlock_coins(&chain, Some(&points))?,
+            (false, true) => self.wallet.lock_coins(chain, &points)?,
+            (false, false) => {}
+        }
+        for point in points {
+            if unlock {
+                self.locked_coins.remove(&point)
+            } else {
+                self.locked_coins.insert(point)
+            };
+        }
+        Ok(())
+    }
+
+    /// Looks up one of the wallet's addresses on this network.
+    pub(crate) fn address(&self, hash: &PubkeyHash) -> Option<OwnedAddress> {
+        self.wallet.address(self.coin_type, hash)
+    }
+
+    /// Whether an address is one of the wallet's unlabelled change addresses.
+    pub(crate) fn is_change(&self, hash: &PubkeyHash) -> bool {
+        let owned = self.address(hash);
+        owned.is_some_and(|owned| owned.is_change()) && self.wallet.label(hash).is_none()
+    }
+
+    /// Whether `listunspent` calls a coin safe (Bitcoin Core, `AvailableCoins`). Either version of a bumped
+    /// transaction may confirm, so the outputs of both are unsafe until one does.
+    pub(crate) fn is_safe(&self, coin: &ListedCoin) -> bool {
+        let is_bumped = || {
+            let sent = self
+                .wallet
+                .outgoing_payment(&self.chain, &coin.outpoint.txid);
+            sent.is_some_and(|sent| sent.replaces.or(sent.replaced_by).is_some())
+        };
+        coin.confirmations > 0 || (coin.is_trusted && !is_bumped())
+    }
+}
+
+impl LoadedWallet {
+    pub(crate) fn new(name: String, path: PathBuf) -> Self {
+        Self {
+            inner: Arc::new(Inner {
+                name,
+                path,
+                state: Mutex::default(),
+                cache: Mutex::default(),
+                rescan: Mutex::default(),
+                is_created_blank: AtomicBool::new(false),
+            }),
+        }
+    }
+
+    pub(crate) fn with_wallet(name: String, path: PathBuf, wallet: Wallet) -> Self {
+        let loaded = Self::new(name, path);
+        let mut wallet = wallet;
+        // A newly created encrypted wallet is still unlocked, but must be loaded locked.
+        let _ = wallet.lock();
+        loaded.state().wallet = Some(wallet);
+        loaded
+    }
+
+    /// The wallet name; empty for the default wallet.
+    pub(crate) fn name(&self) -> &str {
+        &self.inner.name
+    }
+
+    pub(crate) fn set_created_blank(&self, is_blank: bool) {
+        self.inner
+            .is_created_blank
+            .store(is_blank, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_created_blank(&self) -> bool {
+        self.inner.is_created_blank.load(Ordering::Relaxed)
+    }
+
+    /// The path of the wallet file.
+    pub(crate) fn path(&self) -> &Path {
+        &self.inner.path
+    }
+
+    /// Whether the wallet file exists or has been opened before.
+    pub(crate) fn exists(&self) -> bool {
+        self.inner.path.exists() || self.state().wallet.is_some()
+    }
+
+    /// Runs `work` with exclusive access to the wallet, refreshed from disk but not synced with the
+    /// chain. Blocking.
+    ///
+    /// # Errors
+    /// The wallet cannot be opened.
+    pub(crate) fn with_keys<T>(&self, work: impl FnOnce(&mut Wallet) -> T) -> Result<T, Error> {
+        let mut state = self.state();
+        state.lock_if_due();
+        Ok(work(state.open(&self.inner.path)?))
+    }
+
+    /// Syncs the wallet with the chain and mempool, then runs `work` with exclusive access.
+    /// Blocking.
+    ///
+    /// # Errors
+    /// The wallet cannot be opened or synced.
+    pub(crate) fn with_synced<T>(
+        &self,
+        context: &WalletContext,
+        work: impl FnOnce(&mut OpenWallet<'_>) -> T,
+    ) -> Result<T, Error> {
+        self.state().with(&self.inner.path, context, work)
+    }
+
+    /// Syncs the wallet, and rebroadcasts its pending transactions if requested. Does nothing if
+    /// the wallet has no file or has been unloaded. Returns `false` after a failure, which is
+    /// logged. Blocking.
+    pub(crate) fn sync(&self, context: &WalletContext, should_rebroadcast: bool) -> bool {
+        let (mut state, path) = (self.state(), &self.inner.path);
+        if state.is_unloaded || !path.exists() {
+            return true;
+        }
+        let mut synced = state.with(path, context, |_| ());
+        // The first sync has processed the evictions that would pause a transaction again.
+        if should_rebroadcast && let Some(sync_state) = &mut state.sync_state {
+            sync_state.rebroadcaster.retry_all();
+            synced = state.with(path, context, |_| ());
+        }
+        let had_failed = std::mem::replace(&mut state.has_sync_failed, synced.is_err());
+        let wallet = self.name();
+        match &synced {
+            Ok(()) if had_failed => log::info!(wallet, "the wallet is in sync again"),
+            Ok(()) | Err(Error::ShuttingDown) => {}
+            Err(error) if had_failed => log::debug!(wallet, %error, "wallet sync failed again"),
+            Err(error) => {
+                log::warn!(wallet, %error, "cannot sync the wallet or rebroadcast its transactions; will retry");
+            }
+        }
+        synced.is_ok()
+    }
+
+    /// Waits a second at most until no other call uses the wallet.
+    pub(super) fn becomes_idle(&self) -> bool {
+        (0..IDLE_POLLS).any(|_| {
+            let is_idle = self.inner.state.try_lock().is_ok();
+            if !is_idle {
+                std::thread::sleep(IDLE_POLL_INTERVAL);
+            }
+            is_idle
+        })
+    }
+
+    /// Whether a new mempool transaction certainly does not concern this wallet. Never blocks.
+    pub(super) fn ignores(&self, coin_type: u32, tx: &Transaction) -> bool {
+        self.inner.state.try_lock().is_ok_and(|state| {
+            let synced = state.sync_state.as_ref().zip(state.wallet.as_ref());
+            synced.is_some_and(|(sync_state, wallet)| sync_state.ignores(wallet, coin_type, tx))
+        })
+    }
+
+    /// Returns the display data for `hashes`, calling `make` with the index of each cache miss.
+    /// `key_changes` is the wallet's counter from when the hashes were collected.
+    pub(crate) fn address_displays(
+        &self,
+        key_changes: u64,
+        hashes: &[PubkeyHash],
+        make: impl Fn(usize) -> AddressDisplay,
+    ) -> Vec<Arc<AddressDisplay>> {
+        let known = self.address_cache().find(key_changes, hashes.iter());
+        let all = hashes.iter().enumerate().zip(&known);
+        let missing = all.filter(|(_, known)| known.is_none());
+        let made: Vec<(PubkeyHash, AddressDisplay)> = missing
+            .map(|((position, hash), _)| (*hash, make(position)))
+            .collect();
+        let mut made = if made.is_empty() {
+            Vec::new()
+        } else {
+            self.address_cache().put(key_changes, made)
+        }
+        .into_iter();
+        let each = known.into_iter().map(|known| known.or_else(|| made.next()));
+        each.map(|display| display.expect("every cache miss was filled, in order"))
+            .collect()
+    }
+
+    fn address_cache(&self) -> MutexGuard<'_, AddressCache> {
+        // Poisoning is ignored, as a partly filled cache is still valid.
+        let lock = self.inner.cache.lock();
+        lock.unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Rescans the blocks within `heights`, and rebuilds the transaction store if it lacks any of
+    /// their transactions. `None` rebuilds it in any case. Returns `false` if the rescan was
+    /// aborted. That leaves a store in memory as it was, while the next sync completes one that has
+    /// an index. Blocking.
+    ///
+    /// # Errors
+    /// Another rescan is in progress, or the wallet cannot be opened or synced.
+    pub(crate) fn rescan(
+        &self,
+        context: &WalletContext,
+        heights: Option<RangeInclusive<u32>>,
+    ) -> Result<bool, Error> {
+        let stop = context.stop.child_token();
+        match &mut *self.rescan_token() {
+            Some(running) if !running.is_cancelled() => return Err(Error::Rescanning),
+            slot => *slot = Some(stop.clone()),
+        }
+        // A cancelled token marks the rescan as over, however it ends.
+        let _guard = stop.clone().drop_guard();
+        let abortable = WalletContext {
+            stop,
+            ..context.clone()
+        };
+        let mut state = self.state();
+        let checked = state.with(&self.inner.path, context, |open| match heights {
+            Some(heights) => rescan::is_complete(&abortable, open.wallet, open.tx_store, heights),
+            None => Ok(false),
+        })?;
+        let done = checked.and_then(|is_complete| {
+            if !is_complete {
+                state.sync_state.take_if(|it| it.index.is_open());
+                Index::new(context, state.open(&self.inner.path)?).delete()?;
+                let mut rebuilt = None;
+                SyncState::sync_to_tip(&mut rebuilt, &abortable, state.open(&self.inner.path)?)?;
+                state.sync_state = rebuilt;
+            }
+            Ok(true)
+        });
+        match done {
+            Err(Error::ShuttingDown) if !context.stop.is_cancelled() => Ok(false),
+            done => done,
+        }
+    }
+
+    /// Aborts the [`rescan`](Self::rescan) in progress. Returns `false` if there is none.
+    pub(crate) fn abort_rescan(&self) -> bool {
+        let running = self.rescan_token().take().filter(|it| !it.is_cancelled());
+        running.inspect(CancellationToken::cancel).is_some()
+    }
+
+    fn rescan_token(&self) -> MutexGuard<'_, Option<CancellationToken>> {
+        let lock = self.inner.rescan.lock();
+        lock.unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Unlocks the wallet for `duration`, replacing any earlier timeout. Blocks during key
+    /// derivation. A task on `runtime` relocks the wallet, unless `stop` is cancelled first.
+    ///
+    /// # Errors
+    /// The passphrase is wrong, or the wallet is unencrypted or cannot be opened.
+    pub(crate) fn unlock(
+        &self,
+        passphrase: &str,
+        duration: Duration,
+        clock: Clock,
+        stop: CancellationToken,
+        runtime: &Handle,
+    ) -> Result<(), Error> {
+        let mut state = self.state();
+        state.open(&self.inner.path)?.unlock(passphrase)?;
+        let until = clock().saturating_add(duration.as_secs());
+        let due = Instant::now().checked_add(duration);
+        state.locks_at = due.map(|real| Deadline { real, until, clock });
+        let wallet = self.clone();
+        let timer = runtime.spawn(async move {
+            tokio::select! {
+                () = stop.cancelled() => {}
+                () = sleep(duration) => {
+                    // Relocking waits for any spend in progress, so it needs a blocking thread.
+                    // There is no caller to report a failure to.
+                    let _ = spawn_blocking(move || wallet.state().lock_if_due()).await;
+                }
+            }
+        });
+        state.set_timer(Some(timer.abort_handle()));
+        Ok(())
+    }
+
+    /// Shortens the unlock timeout by `elapsed`, and locks the wallet if it has ended.
+    pub(super) fn advance_unlock_timer(&self, elapsed: Duration) {
+        let mut state = self.state();
+        if let Some(Deadline { real, .. }) = &mut state.locks_at {
+            *real = real.checked_sub(elapsed).unwrap_or_else(Instant::now);
+        }
+        state.lock_if_due();
+    }
+
+    /// Locks the wallet immediately.
+    ///
+    /// # Errors
+    /// The wallet is unencrypted or cannot be opened.
+    pub(crate) fn lock(&self) -> Result<(), Error> {
+        let mut state = self.state();
+        state.locks_at = None;
+        state.set_timer(None);
+        Ok(state.open(&self.inner.path)?.lock()?)
+    }
+
+    /// Drops the wallet, its keys and its transaction store.
+    pub(crate) fn unload(&self) {
+        let mut state = self.state();
+        state.set_timer(None);
+        *state = State {
+            is_unloaded: true,
+            ..State::default()
+        };
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // Recover from a panic: the wallet writes its file before updating memory, and the possibly
+        // inconsistent transaction store is discarded and rebuilt.
+        self.inner.state.lock().unwrap_or_else(|poisoned| {
+            let mut state = PoisonError::into_inner(poisoned);
+            state.sync_state = None;
+            self.inner.state.clear_poison();
+            state
+        })
+    }
+}
+
+fn open<'a>(wallet: &'a mut Option<Wallet>, path: &Path) -> Result<&'a mut Wallet, WalletError> {
+    match wallet {
+        Some(wallet) => {
+            wallet.refresh()?;
+            Ok(wallet)
+        }
+        none => Ok(none.insert(Wallet::open(path)?)),
+    }
+}
+
+/// Unlocks coins that have been spent (Bitcoin Core, `AddToSpends`), which would otherwise stay
+/// listed and persisted forever.
+fn unlock_spent_coins(
+    locked_coins: &mut BTreeSet<OutPoint>,
+    SyncState {
+        tx_store, index, ..
+    }: &SyncState,
+    wallet: &mut Wallet,
+    context: &WalletContext,
+) {
+    let spent = locked_coins.iter().filter(|point| tx_store.is_spent(point));
+    let spent: Vec<OutPoint> = spent.copied().collect();
+    if spent.is_empty() || index.check().is_err() {
+        return;
+    }
+    locked_coins.retain(|point| !tx_store.is_spent(point));
+    let chain = context.spec().chain_id();
+    if let Err(error) = wallet.unlock_coins(&chain, Some(&spent)) {
+        // The cleanup is repeated after the next restart.
+        log::warn!(%error, "cannot remove spent coins from the wallet's persistent coin locks");
+    }
+}
+
+impl State {
+    fn with<T>(
+        &mut self,
+        path: &Path,
+        context: &WalletContext,
+        work: impl FnOnce(&mut OpenWallet<'_>) -> T,
+    ) -> Result<T, Error> {
+        let result = self.sync_and_run(path, context, work);
+        if let (Err(Error::IndexUnreadable(_)), Some(wallet)) = (&result, &self.wallet) {
+            self.sync_state = None;
+            Index::new(context, wallet).delete()?;
+        }
+        result
+    }
+
+    fn sync_and_run<T>(
+        &mut self,
+        path: &Path,
+        context: &WalletContext,
+        work: impl FnOnce(&mut OpenWallet<'_>) -> T,
+    ) -> Result<T, Error> {
+        self.check_loaded()?;
+        self.lock_if_due();
+        let State {
+            wallet,
+            locks_at,
+            sync_state,
+            locked_coins,
+            coin_locks_loaded,
+            ..
+        } = self;
+        let wallet = open(wallet, path)?;
+        if !std::mem::replace(coin_locks_loaded, true) {
+            locked_coins.extend(wallet.locked_coins(&context.spec().chain_id()));
+        }
+        let sync_state = SyncState::sync_to_tip(sync_state, context, wallet)?;
+        unlock_spent_coins(locked_coins, sync_state, wallet, context);
+        let unlocked_until = if wallet.is_locked() {
+            0
+        } else {
+            locks_at.as_ref().map_or(0, |deadline| deadline.until)
+        };
+        let mut open = OpenWallet {
+            index: &mut sync_state.index,
+            has_sent: false,
+            wallet,
+            tx_store: &mut sync_state.tx_store,
+            locked_coins,
+            unlocked_until,
+            coin_type: context.spec().coin_type,
+            chain: context.spec().chain_id(),
+        };
+        let result = work(&mut open);
+        if !open.has_sent {
+            open.index.check()?;
+        }
+        Ok(result)
+    }
+
+    fn open(&mut self, path: &Path) -> Result<&mut Wallet, Error> {
+        self.check_loaded()?;
+        Ok(open(&mut self.wallet, path)?)
+    }
+
+    /// A call that began before the unload must not reopen the file. If the wallet has been loaded
+    /// again, the two instances could spend the same coins.
+    fn check_loaded(&self) -> Result<(), Error> {
+        if self.is_unloaded {
+            Err(Error::NotLoaded)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn set_timer(&mut self, timer: Option<AbortHandle>) {
+        if let Some(old) = std::mem::replace(&mut self.timer, timer) {
+            old.abort();
+        }
+    }
+
+    fn lock_if_due(&mut self) {
+        if self.locks_at.as_ref().is_some_and(Deadline::has_passed) {
+            self.locks_at = None;
+            if let Some(wallet) = &mut self.wallet {
+                // This fails only for an unencrypted wallet, which has nothing to lock.
+                let _ = wallet.lock();
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wallet::KdfParams;
+
+    #[test]
+    fn stale_handle_cannot_use_an_unloaded_wallet() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let path = dir.path().join("wallet.json");
+        Wallet::create(&path, None).expect("new wallet file");
+        let service = LoadedWallet::new(String::new(), path);
+        let late = service.clone();
+        late.with_keys(|_| ()).expect("loaded wallet");
+        service.unload();
+        assert!(late.with_keys(|_| ()).is_err() && late.lock().is_err());
+    }
+
+    #[test]
+    fn repeated_unlocks_keep_a_single_relock_timer() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let path = dir.path().join("wallet.json");
+        let cheap = KdfParams::new(8, 1, 1).expect("valid KDF parameters");
+        Wallet::create_with(&path, Some("open sesame"), cheap).expect("new wallet file");
+        let service = LoadedWallet::new(String::new(), path);
+        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+        let alive = || runtime.metrics().num_alive_tasks();
+        let settles_at = |count| {
+            let start = Instant::now();
+            while alive() != count {
+                assert!(start.elapsed() < Duration::from_secs(20), "{}", alive());
+                std::thread::yield_now();
+            }
+        };
+        let stop = CancellationToken::new();
+        for seconds in [1_000, 10, 100_000_000] {
+            let duration = Duration::from_secs(seconds);
+            service
+                .unlock(
+                    "open sesame",
+                    duration,
+                    Arc::new(|| 0),
+                    stop.clone(),
+                    runtime.handle(),
+                )
+                .expect("the right passphrase");
+            settles_at(1);
+        }
+        service.lock().expect("encrypted wallet");
+        settles_at(0);
+    }
+
+    /// S2: after a call panics while holding the wallet lock, the next call sees the state on disk.
+    ///
+    /// Covers scenario S2.
+    #[test]
+    fn panic_under_the_wallet_lock_fails_only_that_call() {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let path = dir.path().join("wallet.json");
+        Wallet::create(&path, None).expect("new wallet file");
+        let service = LoadedWallet::new(String::new(), path);
+        let addresses = |service: &LoadedWallet| {
+            let listed = service.with_keys(|wallet| wallet.addresses(0).len());
+            listed.expect("wallet is usable")
+        };
+        let before = addresses(&service);
+        let call = std::panic::AssertUnwindSafe(|| {
+            service.with_keys::<()>(|wallet| {
+                wallet.new_address(0).expect("the file is written");
+                panic!("deliberate panic under the wallet lock");
+            })
+        });
+        assert!(std::panic::catch_unwind(call).is_err());
+        assert_eq!(
+            addresses(&service),
+            before + 1,
+            "the written address persists"
+        );
+    }
+}

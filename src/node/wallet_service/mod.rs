@@ -1,0 +1,280 @@
+//! The loaded wallets of a running node: sync, rescan, spending and rebroadcast.
+//!
+//! The default wallet is `wallet.json` in the data directory. Its name is empty, as in Bitcoin
+//! Core, and it counts as loaded whenever its file exists. Named wallets live in `wallets/` and
+//! must be loaded explicitly. Each wallet has its own lock, so call its methods only from blocking
+//! threads.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `loaded` | one loaded wallet: its lock, unlock timer and locked coins |
+//! | `sync`, `rescan` | keeping the transaction store in sync with the chain and mempool |
+//! | `index` | a large wallet's transaction store on disk |
+//! | `candidates` | the coins that are offered to coin selection |
+//! | `spend`, `fee_bump`, `psbt` | building, signing and broadcasting transactions; RBF and CPFP |
+//! | `history`, `conflicts` | saving and restoring transactions; conflicts that a rescan misses |
+//! | `rebroadcast` | recording, rebroadcasting and abandoning outgoing transactions |
+//! | `addresses`, `address_cache` | labels, groupings and totals; cached descriptors |
+//! | `payments` | what a transaction means to the wallets' owner |
+//! | `startup` | the list of wallets to load at startup |
+//! | `context`, `error` | the node services that wallets use; errors |
+
+mod address_cache;
+pub(crate) mod addresses;
+mod candidates;
+mod conflicts;
+mod context;
+mod error;
+pub(crate) mod fee_bump;
+mod history;
+mod index;
+mod loaded;
+mod payments;
+pub(crate) mod psbt;
+mod rebroadcast;
+mod rescan;
+pub(crate) mod spend;
+mod startup;
+mod sync;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use std::{fs, io};
+
+pub(crate) use address_cache::AddressDisplay;
+pub(crate) use context::WalletContext;
+pub(crate) use error::{BumpError, Error};
+pub(crate) use index::INDEX_DIRECTORY;
+pub(crate) use loaded::{LoadedWallet, OpenWallet};
+pub use payments::{Payment, PaymentKind};
+use quarry_core::primitives::{Amount, Transaction};
+use quarry_core::util::log;
+pub(crate) use rebroadcast::{abandon, wallet_transaction};
+pub use startup::check_startup_wallets;
+
+use crate::wallet::{self, TxStore, Wallet, WalletError};
+
+/// The wallets of a data directory. Clones share the same wallets.
+///
+/// The default wallet's file may be created later, and other processes may add addresses to wallet
+/// files. Both are detected on each use.
+#[derive(Debug, Clone)]
+pub struct WalletService {
+    inner: Arc<Inner>,
+    max_tx_fee: Amount,
+}
+
+#[derive(Debug)]
+struct Inner {
+    data_dir: PathBuf,
+    /// Keyed by wallet name; the default wallet's name is empty.
+    loaded: Mutex<BTreeMap<String, LoadedWallet>>,
+}
+
+impl WalletService {
+    /// Creates the service for a data directory without reading any file.
+    pub fn new(data_dir: impl Into<PathBuf>) -> Self {
+        let data_dir = data_dir.into();
+        let default = wallet::wallet_file(&data_dir, "").expect("the empty wallet name is valid");
+        let default = LoadedWallet::new(String::new(), default);
+        Self {
+            inner: Arc::new(Inner {
+                data_dir,
+                loaded: Mutex::new(BTreeMap::from([(String::new(), default)])),
+            }),
+            max_tx_fee: Amount::from_units(wallet::ABSURD_FEE).expect("0.1 coin is a valid amount"),
+        }
+    }
+
+    /// Sets the highest fee that a wallet transaction may pay (`--max-tx-fee`).
+    pub(crate) fn with_max_tx_fee(self, max_tx_fee: Amount) -> Self {
+        Self { max_tx_fee, ..self }
+    }
+
+    /// The highest fee that a wallet transaction may pay.
+    pub(crate) const fn max_tx_fee(&self) -> Amount {
+        self.max_tx_fee
+    }
+
+    pub(crate) fn data_dir(&self) -> &Path {
+        &self.inner.data_dir
+    }
+
+    /// Returns the first answer that `query` gets from a synced wallet. Wallets that fail or are
+    /// busy with a rescan are skipped. Blocking.
+    pub(crate) fn find_in_stores<T>(
+        &self,
+        context: &WalletContext,
+        query: impl Fn(&TxStore) -> Option<T>,
+    ) -> Option<T> {
+        let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
+        let mut idle = wallets.iter().filter(|wallet| wallet.becomes_idle());
+        idle.find_map(|it| it.with_synced(context, |open| query(open.tx_store)).ok()?)
+    }
+
+    /// The directory of the named wallets.
+    pub(crate) fn dir(&self) -> PathBuf {
+        wallet::wallets_dir(&self.inner.data_dir)
+    }
+
+    /// Returns the named wallet, or the only loaded wallet if no name is given.
+    ///
+    /// # Errors
+    /// The wallet is not loaded, or several are loaded and no name is given.
+    pub(crate) fn select(&self, name: Option<&str>) -> Result<LoadedWallet, Error> {
+        let loaded = self.loaded();
+        if let Some(name) = name {
+            return loaded.get(name).cloned().ok_or(Error::NotLoaded);
+        }
+        let mut existing = loaded.values().filter(|wallet| wallet.exists());
+        match (existing.next(), existing.next()) {
+            (Some(only), None) => Ok(only.clone()),
+            (Some(_), Some(_)) => Err(Error::NotSpecified),
+            // Fall back to the default wallet, whose "not found" error explains how to create it.
+            (None, _) => loaded.get("").cloned().ok_or(Error::NoneLoaded),
+        }
+    }
+
+    /// The names of the loaded wallets.
+    pub(crate) fn names(&self) -> Vec<String> {
+        let loaded = self.loaded();
+        let existing = loaded.iter().filter(|(_, wallet)| wallet.exists());
+        existing.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The names of all wallets on disk.
+    ///
+    /// # Errors
+    /// The wallet directory cannot be listed.
+    pub(crate) fn names_on_disk(&self) -> io::Result<Vec<String>> {
+        let mut names = Vec::new();
+        if self.path_of("").is_ok_and(|path| path.exists()) {
+            names.push(String::new());
+        }
+        let entries = match fs::read_dir(self.dir()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(names),
+            other => other?,
+        };
+        for entry in entries {
+            names.extend(wallet::wallet_name(&entry?.path()));
+        }
+        names.sort();
+        Ok(names)
+    }
+
+    /// The path of the named wallet's file, whether or not it exists.
+    ///
+    /// # Errors
+    /// The name is not a valid wallet name.
+    pub(crate) fn path_of(&self, name: &str) -> Result<PathBuf, Error> {
+        let path = wallet::wallet_file(&self.inner.data_dir, name);
+        path.map_err(|error| Error::InvalidName(error.to_string()))
+    }
+
+    /// Registers an opened or newly created wallet.
+    ///
+    /// # Errors
+    /// A wallet with this name is already loaded.
+    pub(crate) fn load(&self, name: &str, wallet: Wallet) -> Result<LoadedWallet, Error> {
+        let mut loaded = self.loaded();
+        // The default wallet has an entry even before its file is created.
+        if !name.is_empty() && loaded.contains_key(name) {
+            return Err(Error::AlreadyLoaded(name.to_owned()));
+        }
+        let path = wallet.path().to_owned();
+        let made = LoadedWallet::with_wallet(name.to_owned(), path, wallet);
+        loaded.insert(name.to_owned(), made.clone());
+        Ok(made)
+    }
+
+    /// Opens and registers a wallet file.
+    ///
+    /// # Errors
+    /// The file does not exist or cannot be opened, or the wallet is already loaded.
+    pub(crate) fn load_from_disk(&self, name: &str) -> Result<LoadedWallet, Error> {
+        let path = self.path_of(name)?;
+        let is_loaded = self.loaded().get(name).is_some_and(LoadedWallet::exists);
+        let wallet = match Wallet::open(path) {
+            Err(WalletError::NotFound { path }) => return Err(Error::FileNotFound(path)),
+            other => other?,
+        };
+        if is_loaded && name.is_empty() {
+            // The default wallet is loaded implicitly, so loading it again is not an error.
+            return self.select(Some(name));
+        }
+        self.load(name, wallet)
+    }
+
+    /// Loads the wallets marked `load_on_startup` and checks that the default wallet can be opened.
+    /// Failures are only logged, because the node works without wallets. Blocking.
+    pub fn load_startup_wallets(&self) {
+        match self.path_of("").map(Wallet::open) {
+            Ok(Err(WalletError::NotFound { .. }) | Ok(_)) | Err(_) => {}
+            Ok(Err(error)) => log::warn!(%error, "cannot open the default wallet"),
+        }
+        let names = startup::names(&self.inner.data_dir).unwrap_or_else(|error| {
+            log::warn!(%error, "cannot read the list of startup wallets");
+            Vec::new()
+        });
+        for name in names {
+            if let Err(error) = self.load_from_disk(&name) {
+                log::warn!(wallet = name, %error, "cannot load wallet");
+            }
+        }
+    }
+
+    /// Syncs every loaded wallet, and rebroadcasts its pending transactions if requested. Returns
+    /// `false` if a wallet failed, which is logged. Blocking.
+    pub(crate) fn sync(&self, context: &WalletContext, should_rebroadcast: bool) -> bool {
+        let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
+        let mut is_synced = true;
+        for wallet in wallets {
+            is_synced &= wallet.sync(context, should_rebroadcast);
+        }
+        is_synced
+    }
+
+    /// Whether a new mempool transaction certainly concerns no loaded wallet. Never blocks.
+    pub(super) fn all_ignore(&self, coin_type: u32, tx: &Transaction) -> bool {
+        let loaded = self.inner.loaded.try_lock();
+        loaded.is_ok_and(|loaded| loaded.values().all(|wallet| wallet.ignores(coin_type, tx)))
+    }
+
+    /// Runs the timers as if `elapsed` had passed (`mockscheduler`): wallets whose unlock timeout
+    /// ends are locked, and transactions are rebroadcast if that would be due. Blocking.
+    pub(crate) fn advance_timers(&self, context: &WalletContext, elapsed: Duration) {
+        let wallets: Vec<LoadedWallet> = self.loaded().values().cloned().collect();
+        for wallet in wallets {
+            wallet.advance_unlock_timer(elapsed);
+        }
+        self.sync(context, elapsed >= sync::REBROADCAST_INTERVAL);
+    }
+
+    /// Adds a wallet to the startup list or removes it.
+    ///
+    /// # Errors
+    /// The list cannot be updated.
+    pub(crate) fn load_on_startup(&self, name: &str, wanted: bool) -> Result<(), Error> {
+        // The lock serializes the read-modify-write of the list.
+        let _loaded = self.loaded();
+        startup::set(&self.inner.data_dir, name, wanted).map_err(Error::StartupListUpdate)
+    }
+
+    /// Unloads a wallet and drops its keys from memory.
+    ///
+    /// # Errors
+    /// The wallet is not loaded.
+    pub(crate) fn unload(&self, name: &str) -> Result<(), Error> {
+        let wallet = self.loaded().remove(name).ok_or(Error::NotLoaded)?;
+        wallet.unload();
+        Ok(())
+    }
+
+    fn loaded(&self) -> MutexGuard<'_, BTreeMap<String, LoadedWallet>> {
+        // Poisoning is ignored: single inserts and removals cannot leave the map inconsistent.
+        let lock = self.inner.loaded.lock();
+        lock.unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,54 @@
+//! The wallet's keys and key origins for PSBTs (BIP174).
+
+use quarry_core::keys::SecretKey;
+use quarry_core::primitives::{PubkeyHash, hash160};
+
+use super::error::Error;
+use super::loaded::OpenWallet;
+use crate::wallet::Psbt;
+
+/// Derives an input's key from its BIP32 origin in the PSBT. This covers addresses that a
+/// watch-only copy of the wallet revealed but this wallet has not.
+fn key_from_origin(
+    open: &OpenWallet<'_>,
+    psbt: &Psbt,
+    input: usize,
+    hash: &PubkeyHash,
+) -> Result<Option<SecretKey>, Error> {
+    let mut named = psbt.input_keys(input).into_iter();
+    match named.find(|key| hash160(&key.public) == *hash) {
+        Some(key) => Ok(open.wallet.secret_key_at(&key.origin, hash)?),
+        None => Ok(None),
+    }
+}
+
+/// Adds the origins of the wallet's keys to its outputs and unfinalized inputs.
+pub(crate) fn add_key_origins(open: &OpenWallet<'_>, psbt: &mut Psbt) {
+    for input in 0..psbt.transaction().inputs.len() {
+        let owner = psbt.coin(input).map(|(_, hash)| hash);
+        let key = owner.and_then(|hash| open.wallet.public_key(&hash));
+        if let Some(key) = key.filter(|_| !psbt.is_final(input)) {
+            psbt.put_input_key(input, &key);
+        }
+    }
+    for output in 0..psbt.transaction().outputs.len() {
+        let script = psbt.transaction().outputs.get(output);
+        let hash = script.and_then(|output| output.script_pubkey.as_p2pkh());
+        if let Some(key) = hash.and_then(|hash| open.wallet.public_key(&hash)) {
+            psbt.put_output_key(output, &key);
+        }
+    }
+}
+
+/// The private key for input `input`, which spends a coin of `hash`, if the wallet has it.
+pub(crate) fn signing_key(
+    open: &OpenWallet<'_>,
+    psbt: &Psbt,
+    input: usize,
+    hash: &PubkeyHash,
+) -> Result<Option<SecretKey>, Error> {
+    match open.wallet.secret_key_for(hash)? {
+        Some(key) => Ok(Some(key)),
+        None => key_from_origin(open, psbt, input, hash),
+    }
+}

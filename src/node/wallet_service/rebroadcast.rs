@@ -1,0 +1,197 @@
+//! Records outgoing transactions in the wallet's journal, and rebroadcasts or abandons them.
+
+use std::collections::HashSet;
+
+use quarry_core::consensus::{RuleError, is_final};
+use quarry_core::primitives::{Transaction, Txid};
+use quarry_core::util::log;
+
+use super::context::WalletContext;
+use super::error::{Error, db_read};
+use super::history;
+use super::loaded::OpenWallet;
+use crate::events::{ChainEvent, Event, MempoolEvent, RemovalReason};
+use crate::mempool::RejectError;
+use crate::wallet::{Outgoing, TxStatus, TxStore, Wallet, WalletError};
+
+/// Depth, of confirmation or conflict, at which a transaction may be pruned from the journal. It
+/// stays in the history.
+const SETTLED_DEPTH: i64 = 100;
+
+/// Appends transactions to the wallet's journal, which occasionally prunes settled ones.
+///
+/// # Errors
+/// The journal cannot be written.
+pub(crate) fn record_outgoing(
+    context: &WalletContext,
+    wallet: &mut Wallet,
+    tx_store: &TxStore,
+    sent: &[Outgoing],
+) -> Result<(), WalletError> {
+    let chain = context.spec().chain_id();
+    wallet.record_outgoing(chain, sent, |sent| is_settled(tx_store, sent))
+}
+
+/// Whether a transaction may be pruned. Only the journal has comments, so those stay for good.
+fn is_settled(tx_store: &TxStore, sent: &Outgoing) -> bool {
+    let place = tx_store.status(&sent.txid);
+    let is_buried = place.is_some_and(|place| tx_store.confirmations(place).abs() >= SETTLED_DEPTH);
+    let has_comments = !sent.comment.is_empty() || !sent.to.is_empty();
+    (is_buried || sent.abandoned) && !has_comments
+}
+
+/// Decides when a wallet's inactive outgoing transactions are submitted again.
+///
+/// Each is tried after every tip change, unless it is paused. The schedule follows events and does
+/// not compare tips, because a transaction can lose and regain its finality between two syncs.
+#[derive(Debug, Default)]
+pub(super) struct Rebroadcaster {
+    /// Whether the next [`run`](Self::run) looks for transactions to submit.
+    is_due: bool,
+    /// Transactions that the mempool evicted, or rejected for a reason other than a lock time. They
+    /// wait for [`retry_all`](Self::retry_all), which leaves the user time to abandon them.
+    paused: HashSet<Txid>,
+    /// Transactions whose rejection has been logged.
+    reported: HashSet<Txid>,
+}
+
+impl Rebroadcaster {
+    /// Makes the next [`run`](Self::run) try every inactive outgoing transaction.
+    pub(super) fn retry_all(&mut self) {
+        self.is_due = true;
+        self.paused.clear();
+    }
+
+    /// Updates the schedule after a chain or mempool event.
+    pub(super) fn observe(&mut self, event: &Event, tx_store: &TxStore) {
+        match event {
+            Event::Chain(ChainEvent::Disconnected { .. }) => self.retry_all(),
+            Event::Chain(ChainEvent::TipChanged { .. }) => self.is_due = true,
+            Event::Mempool(MempoolEvent::Removed { txid, reason }) => match reason {
+                // The removal can be published after the block that makes the transaction final.
+                RemovalReason::Reorg => self.is_due = true,
+                RemovalReason::Evicted | RemovalReason::Expired => {
+                    self.paused.extend(tx_store.status(txid).map(|_| *txid));
+                }
+                RemovalReason::Confirmed | RemovalReason::Conflict | RemovalReason::Replaced => {}
+            },
+            Event::Chain(_) | Event::Mempool(_) | Event::Peer(_) => {}
+        }
+    }
+
+    /// Submits the transactions that are due, final and not replaced. Returns whether the mempool
+    /// accepted any.
+    pub(super) fn run(
+        &mut self,
+        context: &WalletContext,
+        wallet: &Wallet,
+        tx_store: &TxStore,
+    ) -> bool {
+        if !self.is_due {
+            return false;
+        }
+        let (chain, tip) = (context.spec().chain_id(), context.reader().parent_context());
+        let is_final =
+            |tx: &Transaction| is_final(tx, tip.height.saturating_add(1), tip.median_time_past);
+        let mut accepted = HashSet::new();
+        for (txid, tx) in tx_store.rebroadcast_candidates_where(is_final) {
+            let sent = wallet.outgoing_payment(&chain, &txid);
+            let is_replaced = sent.is_some_and(|sent| sent.replaced_by.is_some());
+            let mut parents = tx.inputs.iter().map(|input| input.previous_output.txid);
+            let lacks_parent =
+                parents.any(|parent| is_inactive(tx_store, &parent) && !accepted.contains(&parent));
+            if is_replaced || lacks_parent || self.paused.contains(&txid) {
+                continue;
+            }
+            match context.mempool.resubmit_blocking(tx.clone()) {
+                Ok(result) => accepted.extend(result.newly.then_some(txid)),
+                Err(RejectError::Rule(RuleError::ImmatureCoinbase { .. })) => {}
+                Err(error) if is_premature(&error) => {}
+                Err(error) => {
+                    self.paused.insert(txid);
+                    if self.reported.insert(txid) {
+                        log::info!(%txid, %error, "cannot rebroadcast a wallet transaction; will retry every minute");
+                    }
+                }
+            }
+        }
+        // A child that was first seen before its parent is submitted by the next run.
+        self.is_due = !accepted.is_empty();
+        self.is_due
+    }
+}
+
+/// Whether the store has a transaction that is neither confirmed nor in the mempool.
+fn is_inactive(tx_store: &TxStore, txid: &Txid) -> bool {
+    let status = tx_store.status(txid);
+    status.is_some_and(|status| !status.is_confirmed() && status != TxStatus::Mempool)
+}
+
+/// Whether the mempool rejected a transaction for an absolute or relative lock time.
+pub(super) const fn is_premature(error: &RejectError) -> bool {
+    matches!(
+        error,
+        RejectError::NotFinal { .. } | RejectError::Rule(RuleError::SequenceLock { .. })
+    )
+}
+
+/// Fetches a full wallet transaction from the transaction store or the chain.
+pub(crate) fn wallet_transaction(
+    context: &WalletContext,
+    open: &OpenWallet<'_>,
+    txid: &Txid,
+) -> Result<Option<Transaction>, Error> {
+    if let Some(tx) = open.tx_store.unconfirmed_tx(txid) {
+        return Ok(Some(tx.clone()));
+    }
+    if let Some(location) = db_read(context.reader().transaction(txid))? {
+        return Ok(Some(location.tx));
+    }
+    // The transaction is not the wallet's, or its block has just been disconnected.
+    Ok(context.mempool.get_blocking(*txid).map(|tx| (*tx).clone()))
+}
+
+/// Abandons a transaction that is neither confirmed nor in the mempool, freeing its inputs.
+pub(crate) fn abandon(
+    context: &WalletContext,
+    open: &mut OpenWallet<'_>,
+    txid: &Txid,
+) -> Result<(), Error> {
+    let status = open.tx_store.status(txid);
+    if status.ok_or(Error::UnknownTransaction)? == TxStatus::Abandoned {
+        return Ok(());
+    }
+    let abandoned = open.tx_store.abandon_set(txid);
+    if abandoned.is_empty() {
+        return Err(Error::NotAbandonable);
+    }
+    // Persist first, so that the inputs are not freed unless a restart would free them too.
+    open.wallet
+        .abandon(&context.spec().chain_id(), &abandoned)?;
+    open.tx_store.abandon(txid);
+    history::save(context, open.wallet, (open.tx_store, open.index))
+}
+
+#[cfg(test)]
+mod tests {
+    use quarry_core::consensus::ChainSpec;
+
+    use super::*;
+
+    // A service that identifies withdrawals by comment would pay twice if the comment were pruned.
+    #[test]
+    fn transaction_with_a_comment_is_never_pruned() {
+        let genesis = ChainSpec::regtest().genesis_block();
+        let tx_store = TxStore::new(genesis.hash(), 0, 1);
+        let plain = Outgoing {
+            abandoned: true,
+            ..Outgoing::new(genesis.transactions[0].clone(), 1)
+        };
+        let recorded = Outgoing {
+            comment: "withdrawal 7".to_owned(),
+            ..plain.clone()
+        };
+        assert!(is_settled(&tx_store, &plain));
+        assert!(!is_settled(&tx_store, &recorded));
+    }
+}

@@ -1,0 +1,580 @@
+//! Builds, signs and broadcasts wallet transactions.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::RangeInclusive;
+
+use quarry_core::primitives::{Amount, Coin, OutPoint, PubkeyHash, Txid};
+use quarry_core::util::log;
+
+use super::candidates::Candidates;
+use super::context::WalletContext;
+use super::error::{Error, db_read};
+use super::loaded::OpenWallet;
+use super::rebroadcast::{is_premature, record_outgoing};
+use crate::mempool::{EntryInfo, TxSource};
+use crate::wallet::spend::ancestors::{self, Relative};
+use crate::wallet::spend::coin_selection::{INPUT_BYTES, tx_bytes};
+use crate::wallet::spend::tx_builder::{self, FeeTerms};
+use crate::wallet::{
+    self, FeeRate, GAP_LIMIT, ListedCoin, MAX_TX_BYTES, Outgoing, Payment, PaymentError,
+    PreparedTransaction, SignedTransaction, TxStatus, WalletCoin, WalletError,
+};
+
+/// The recipients and options of a transaction to build.
+pub(crate) struct SpendRequest {
+    pub(crate) recipients: Vec<(PubkeyHash, Amount)>,
+    /// Indexes of the recipients whose amounts the fee is subtracted from.
+    pub(crate) fee_payers: Vec<usize>,
+    pub(crate) fee_rate: FeeRate,
+    /// If set, only this address's coins are spent, and it receives the change.
+    pub(crate) from: Option<PubkeyHash>,
+    /// Preselected inputs, which are always spent.
+    pub(crate) fixed: Vec<WalletCoin>,
+    /// Whether coin selection may add inputs to the preselected ones.
+    pub(crate) add_inputs: bool,
+    /// The change destination; `None` reveals a new change address.
+    pub(crate) change: Option<PubkeyHash>,
+    /// Index of the change output.
+    pub(crate) change_position: Option<usize>,
+    /// Confirmation counts eligible for coin selection.
+    pub(crate) confirmations: RangeInclusive<u32>,
+    /// Whether unconfirmed outputs of other wallets' transactions may be spent.
+    pub(crate) include_unsafe: bool,
+    /// The transaction's `nLockTime`; `None` discourages fee sniping.
+    pub(crate) lock_time: Option<u32>,
+    /// Minimum absolute fee, regardless of the fee rate.
+    pub(crate) least_fee: Amount,
+    /// Maximum absolute fee.
+    pub(crate) max_fee: Amount,
+    /// Whether the transaction signals BIP125 replaceability.
+    pub(crate) replaceable: bool,
+    /// Maximum transaction size.
+    pub(crate) max_bytes: u64,
+}
+
+impl SpendRequest {
+    /// A request with default options that may spend any of the wallet's coins.
+    pub(crate) fn new(recipients: Vec<(PubkeyHash, Amount)>, fee_rate: FeeRate) -> Self {
+        Self {
+            recipients,
+            fee_payers: Vec::new(),
+            fee_rate,
+            from: None,
+            fixed: Vec::new(),
+            add_inputs: true,
+            change: None,
+            change_position: None,
+            confirmations: 0..=u32::MAX,
+            include_unsafe: false,
+            lock_time: None,
+            least_fee: Amount::ZERO,
+            max_fee: FeeTerms::default().max_fee,
+            replaceable: true,
+            max_bytes: MAX_TX_BYTES,
+        }
+    }
+
+    /// The least value with which one more coin would pay for the request without change.
+    fn missing_value(&self) -> Option<Amount> {
+        let bytes = tx_bytes(self.fixed.len() as u64 + 1, self.recipients.len() as u64).ok()?;
+        let fee = self
+            .fee_rate
+            .fee(bytes)
+            .ok()
+            .filter(|_| self.fee_payers.is_empty());
+        let needed =
+            Amount::checked_sum(self.recipients.iter().map(|(_, amount)| *amount).chain(fee))?;
+        needed.checked_sub(Amount::checked_sum(
+            self.fixed.iter().map(|it| it.coin.value),
+        )?)
+    }
+
+    /// A request that spends all of `coins` without change. Recipients with an amount receive it,
+    /// and the others share the rest equally.
+    pub(crate) fn sweep(
+        context: &WalletContext,
+        coins: Vec<WalletCoin>,
+        recipients: &[(PubkeyHash, Option<Amount>)],
+        fee_rate: FeeRate,
+    ) -> Result<Self, PaymentError> {
+        let owed = ancestor_fee(context, &coins, fee_rate)?;
+        let recipients = tx_builder::sweep_amounts(&coins, recipients, fee_rate, owed)?;
+        Ok(Self {
+            fixed: coins,
+            add_inputs: false,
+            ..Self::new(recipients, fee_rate)
+        })
+    }
+}
+
+/// Metadata recorded with an outgoing transaction.
+#[derive(Debug, Default)]
+pub(crate) struct TxMetadata {
+    /// The user's comment.
+    pub(crate) comment: String,
+    /// The user's name for the recipient (`comment_to`).
+    pub(crate) to: String,
+    /// The transaction that this one replaces.
+    pub(crate) replaces: Option<Txid>,
+}
+
+/// Maximum number of unconfirmed parent transactions that coin selection excludes, one per retry,
+/// to stay within the mempool's chain limits.
+const MAX_EXCLUDED_PARENTS: u32 = 100;
+/// Maximum number of mempool transactions considered for the ancestors' fee, which takes quadratic
+/// time. The mempool accepts far fewer ancestors, and an omitted descendant only raises the fee.
+const MAX_RELATIVES: usize = 500;
+/// Maximum number of change addresses that spending reveals. This many fill half of the maximum
+/// wallet file size; a full file could not be written, and the wallet could never spend again.
+/// Lower in tests so that they reach it.
+pub(crate) const MAX_CHANGE_ADDRESSES: u32 = if cfg!(test) { 200 } else { 200_000 };
+
+/// Converts a listed coin to a coin selection candidate.
+pub(crate) const fn wallet_coin(coin: &ListedCoin) -> WalletCoin {
+    WalletCoin {
+        outpoint: coin.outpoint,
+        coin: coin.coin,
+        confirmations: coin.confirmations,
+    }
+}
+
+/// Filters coins to those eligible for automatic selection: mature, not locked, and trusted unless
+/// `include_unsafe` is set.
+pub(crate) fn spendable(
+    open: &OpenWallet<'_>,
+    found: impl Iterator<Item = ListedCoin>,
+    include_unsafe: bool,
+) -> Vec<WalletCoin> {
+    let coins = found.filter(|coin| is_spendable(open, coin, include_unsafe));
+    coins.map(|coin| wallet_coin(&coin)).collect()
+}
+
+fn is_spendable(open: &OpenWallet<'_>, coin: &ListedCoin, include_unsafe: bool) -> bool {
+    !coin.is_immature
+        && (coin.is_trusted || include_unsafe)
+        && !open.locked_coins.contains(&coin.outpoint)
+}
+
+/// Looks up preselected inputs. They may be locked, belong to others, or be spent by an unconfirmed
+/// transaction that the new one is to replace.
+///
+/// # Errors
+/// An outpoint does not exist, or is spent in a block.
+pub(crate) fn preselected_coins(
+    context: &WalletContext,
+    open: &OpenWallet<'_>,
+    points: &[OutPoint],
+) -> Result<Vec<WalletCoin>, Error> {
+    let find = |(point, coin): (&OutPoint, Option<Coin>)| {
+        // The wallet also knows the outputs of its transactions outside the chain and the mempool.
+        let status = open.tx_store.status(&point.txid);
+        let is_unconfirmed = status.is_some_and(|status| !status.is_confirmed());
+        let coin = coin.or_else(|| open.tx_store.output(point).filter(|_| is_unconfirmed));
+        Ok(preselected(*point, coin.ok_or(Error::NoSuchCoin(*point))?))
+    };
+    let found = coins_at(context, points)?;
+    points.iter().zip(found).map(find).collect()
+}
+
+/// A coin that is spent whatever its age. It counts as unconfirmed, so that the mempool is asked
+/// for its ancestors.
+pub(super) const fn preselected(outpoint: OutPoint, coin: Coin) -> WalletCoin {
+    WalletCoin {
+        outpoint,
+        coin,
+        confirmations: 0,
+    }
+}
+
+/// Looks up outpoints in the UTXO set and the mempool, ignoring spends by mempool transactions.
+pub(crate) fn coins_at(
+    context: &WalletContext,
+    points: &[OutPoint],
+) -> Result<Vec<Option<Coin>>, Error> {
+    let chain = db_read(context.reader().coins(points))?;
+    let unconfirmed = |point: &OutPoint| {
+        let tx = context.mempool.get_blocking(point.txid)?;
+        let output = tx.outputs.get(usize::try_from(point.vout).ok()?)?;
+        Some(Coin {
+            value: output.value.check().ok()?,
+            pubkey_hash: output.script_pubkey.as_p2pkh()?,
+            height: 0,
+            is_coinbase: false,
+        })
+    };
+    let both = chain.into_iter().zip(points);
+    Ok(both
+        .map(|(coin, point)| coin.or_else(|| unconfirmed(point)))
+        .collect())
+}
+
+/// Like [`coins_at`], but returns a map of the coins that were found.
+pub(crate) fn previous_coins(
+    context: &WalletContext,
+    points: &[OutPoint],
+) -> Result<HashMap<OutPoint, Coin>, Error> {
+    let found = coins_at(context, points)?;
+    let pairs = points.iter().zip(found);
+    Ok(pairs
+        .filter_map(|(point, coin)| Some((*point, coin?)))
+        .collect())
+}
+
+/// Selects coins and builds the unsigned transaction, trying confirmed coins first and unsafe ones
+/// last. A change address is revealed only if there is change.
+pub(crate) fn prepare(
+    context: &WalletContext,
+    open: &mut OpenWallet<'_>,
+    request: SpendRequest,
+) -> Result<PreparedTransaction, Error> {
+    let fixed: BTreeSet<OutPoint> = request.fixed.iter().map(|coin| coin.outpoint).collect();
+    // A replacement must not add unconfirmed inputs (BIP125, rule 2).
+    let is_replacement = !conflicts(context, &request.fixed).is_empty();
+    let is_eligible = |coin: &ListedCoin| {
+        request.confirmations.contains(&coin.confirmations)
+            && !fixed.contains(&coin.outpoint)
+            && (coin.confirmations > 0 || !is_replacement)
+            && is_spendable(open, coin, request.include_unsafe)
+    };
+    let candidates = request.add_inputs.then_some(Candidates {
+        store: open.tx_store,
+        address: request.from,
+        is_eligible: &is_eligible,
+    });
+    let target = request.missing_value().unwrap_or(Amount::MAX);
+    let found: Vec<ListedCoin> = candidates.iter().flat_map(|it| it.near(target)).collect();
+    let from: Vec<WalletCoin> = found.iter().map(wallet_coin).collect();
+    let confirmed = from.iter().filter(|coin| coin.confirmations > 0);
+    let confirmed: Vec<WalletCoin> = confirmed.copied().collect();
+    let change = request.change.or(request.from);
+    let lock_time = request.lock_time.unwrap_or_else(|| {
+        let tip = context.reader().tip();
+        tx_builder::anti_fee_sniping_lock_time(tip.height, tip.header.time, context.now())
+    });
+    let outputs = request.recipients.len() as u64;
+    let payment = Payment {
+        fee_payers: request.fee_payers,
+        change_position: request.change_position,
+        fixed: request.fixed,
+        lock_time,
+        least_fee: request.least_fee,
+        replaceable: request.replaceable,
+        max_bytes: request.max_bytes,
+        ..Payment::new(
+            request.recipients,
+            request.fee_rate,
+            change.unwrap_or(PubkeyHash::ZERO),
+            confirmed,
+        )
+    };
+    let mut prepared = match prepare_package(context, &payment, request.max_fee) {
+        // Confirmed coins may be too small to fit the size limit where one unconfirmed coin would
+        // do.
+        Err(PaymentError::NotEnoughFunds { .. } | PaymentError::TooLarge { .. }) => {
+            let with = |from| {
+                let payment = Payment {
+                    from,
+                    ..payment.clone()
+                };
+                prepare_with_unconfirmed(context, payment, request.max_fee)
+            };
+            let with_other_coins = |error| match (error, &candidates) {
+                (Error::Payment(PaymentError::NotEnoughFunds { available, needed }), Some(all)) => {
+                    let offered = found.iter().map(|coin| coin.outpoint).collect();
+                    all.shortfall(&offered, (available, needed), payment.fee_rate, outputs)
+                        .into()
+                }
+                (error, _) => error,
+            };
+            let safe = found.iter().filter(|coin| open.is_safe(coin));
+            let safe: Vec<WalletCoin> = safe.map(wallet_coin).collect();
+            let preferred = (safe.len() < from.len()).then(|| with(safe).ok()).flatten();
+            preferred
+                .map_or_else(|| with(from), Ok)
+                .map_err(|error| with_stuck_transaction(context, open, with_other_coins(error)))?
+        }
+        other => other?,
+    };
+    if prepared.change.is_some() && change.is_none() {
+        prepared.set_change_address(&change_address(context, open)?);
+    }
+    Ok(prepared)
+}
+
+/// Builds a transaction that reaches the payment's fee rate together with its unconfirmed
+/// ancestors.
+fn prepare_package(
+    context: &WalletContext,
+    payment: &Payment,
+    max_fee: Amount,
+) -> Result<PreparedTransaction, PaymentError> {
+    let mut payment = Cow::Borrowed(payment);
+    let mut terms = FeeTerms {
+        ancestor_fee: Amount::ZERO,
+        max_fee,
+    };
+    // Each round keeps the previous round's inputs, so it is the last one unless it adds an input.
+    loop {
+        let prepared = tx_builder::prepare_with(&payment, terms)?;
+        if terms.ancestor_fee > Amount::ZERO && prepared.coins.len() == payment.fixed.len() {
+            return Ok(prepared);
+        }
+        terms.ancestor_fee = ancestor_fee(context, &prepared.coins, payment.fee_rate)?;
+        if terms.ancestor_fee == Amount::ZERO {
+            return Ok(prepared);
+        }
+        let payment = payment.to_mut();
+        payment.from.retain(|coin| !prepared.coins.contains(coin));
+        payment.fixed = prepared.coins;
+    }
+}
+
+/// The mempool transactions that spend any of `coins`.
+fn conflicts(context: &WalletContext, coins: &[WalletCoin]) -> BTreeSet<Txid> {
+    if coins.is_empty() {
+        return BTreeSet::new();
+    }
+    let points = coins.iter().map(|coin| coin.outpoint).collect();
+    let spenders = context.mempool.spenders_blocking(points);
+    spenders.into_iter().flatten().collect()
+}
+
+/// The fee that raises the unconfirmed ancestors of `coins` to `rate`.
+pub(super) fn ancestor_fee(
+    context: &WalletContext,
+    coins: &[WalletCoin],
+    rate: FeeRate,
+) -> Result<Amount, PaymentError> {
+    let unconfirmed = coins.iter().filter(|coin| coin.confirmations == 0);
+    let parents: BTreeSet<Txid> = unconfirmed.map(|coin| coin.outpoint.txid).collect();
+    if parents.is_empty() || rate == FeeRate::ZERO {
+        return Ok(Amount::ZERO);
+    }
+    let mempool = &context.mempool;
+    let mut entries: BTreeMap<Txid, EntryInfo> = BTreeMap::new();
+    for txid in &parents {
+        let Some(parent) = mempool.entry_blocking(*txid) else {
+            continue;
+        };
+        let found = mempool.ancestors_blocking(*txid).into_iter().flatten();
+        entries.extend(found.chain([parent]).map(|entry| (entry.txid, entry)));
+        if entries.len() >= MAX_RELATIVES {
+            break;
+        }
+    }
+    let ancestors: Vec<Txid> = entries.keys().copied().collect();
+    for txid in ancestors {
+        if entries.len() >= MAX_RELATIVES {
+            break;
+        }
+        let found = mempool.descendants_blocking(txid).into_iter().flatten();
+        entries.extend(found.map(|entry| (entry.txid, entry)));
+    }
+    // A descendant cannot pay for the ancestors if the new transaction replaces it. Nor is it
+    // relied on if it has other unconfirmed parents. Parents sort before their children.
+    let replaced = conflicts(context, coins);
+    let mut entries: Vec<EntryInfo> = entries.into_values().collect();
+    entries.sort_by_key(|entry| entry.ancestors.count);
+    let mut relatives = BTreeMap::new();
+    for entry in entries {
+        let has_parents = entry.depends.iter().all(|it| relatives.contains_key(it));
+        if has_parents && !replaced.contains(&entry.txid) {
+            let relative = Relative {
+                fee: i128::from(entry.fee.units()) + i128::from(entry.priority),
+                size: entry.size,
+                parents: entry.depends,
+            };
+            relatives.insert(entry.txid, relative);
+        }
+    }
+    ancestors::ancestor_fee(relatives, parents.into_iter().collect(), rate)
+}
+
+/// Returns a change address, normally a new one.
+///
+/// Rejected and unsent transactions leave unused change addresses behind. Once [`GAP_LIMIT`]
+/// consecutive ones are unused, the oldest of them is reused, because a wallet restored from the
+/// recovery phrase would not scan further. From [`MAX_CHANGE_ADDRESSES`] on, the newest address is
+/// reused.
+pub(crate) fn change_address(
+    context: &WalletContext,
+    open: &mut OpenWallet<'_>,
+) -> Result<PubkeyHash, Error> {
+    let coin_type = context.spec().coin_type;
+    let (mut unpaid, mut first) = (0, None);
+    for hash in open.wallet.newest_change(coin_type) {
+        if context.is_used(&hash)? {
+            break;
+        }
+        (unpaid, first) = (unpaid + 1, Some(hash));
+    }
+    let is_full = open.wallet.address_ranges(coin_type).change >= MAX_CHANGE_ADDRESSES;
+    let last = open
+        .wallet
+        .newest_change(coin_type)
+        .next()
+        .filter(|_| is_full);
+    match first.filter(|_| unpaid >= GAP_LIMIT).or(last) {
+        Some(again) => Ok(again),
+        None => Ok(open.wallet.new_change_address(coin_type)?),
+    }
+}
+
+/// Coin selection including unconfirmed coins. Excludes those that are worth less than their
+/// ancestors' missing fee, and those whose spending would exceed the mempool's chain limits.
+fn prepare_with_unconfirmed(
+    context: &WalletContext,
+    mut payment: Payment,
+    max_fee: Amount,
+) -> Result<PreparedTransaction, Error> {
+    let (mempool, rate) = (&context.mempool, payment.fee_rate);
+    let is_uneconomical = |coin: &WalletCoin| {
+        mempool
+            .entry_blocking(coin.outpoint.txid)
+            .is_some_and(|entry| {
+                let cost = rate.fee(entry.ancestors.size + INPUT_BYTES);
+                let cost = i128::from(cost.unwrap_or(Amount::MAX).units()) - entry.ancestors.fee;
+                cost >= i128::from(coin.coin.value.units())
+            })
+    };
+    if rate > FeeRate::ZERO && payment.fee_payers.is_empty() {
+        payment
+            .from
+            .retain(|coin| coin.confirmations > 0 || !is_uneconomical(coin));
+    }
+    for excluded in 0..MAX_EXCLUDED_PARENTS {
+        let prepared = match prepare_package(context, &payment, max_fee) {
+            Err(PaymentError::NotEnoughFunds { .. }) if excluded > 0 => {
+                return Err(Error::MempoolChainLimit);
+            }
+            other => other?,
+        };
+        let size = prepared.signed_bytes()?;
+        let chosen = prepared.coins.iter().map(|coin| coin.outpoint.txid);
+        if mempool.fits_chain_limits_blocking(chosen.collect(), size) {
+            return Ok(prepared);
+        }
+        let is_free = |coin: &&WalletCoin| {
+            coin.confirmations == 0 && !payment.fixed.iter().any(|f| f.outpoint == coin.outpoint)
+        };
+        let unconfirmed = prepared.coins.iter().filter(is_free);
+        let deepest = unconfirmed.max_by_key(|coin| {
+            let txid = coin.outpoint.txid;
+            let alone = mempool.fits_chain_limits_blocking(BTreeSet::from([txid]), size);
+            let entry = mempool.entry_blocking(txid);
+            (!alone, entry.map_or(0, |entry| entry.ancestors.count))
+        });
+        let Some(deepest) = deepest.map(|coin| coin.outpoint.txid) else {
+            // Only preselected inputs exceed the limits, so let the mempool report the error.
+            return Ok(prepared);
+        };
+        payment.from.retain(|coin| coin.outpoint.txid != deepest);
+    }
+    Ok(prepare_package(context, &payment, max_fee)?)
+}
+
+/// Adds a hint to an insufficient-funds error if a stuck transaction reserves some of the wallet's
+/// coins. A transaction is stuck if a reorg removed another of its inputs, possibly for good.
+fn with_stuck_transaction(context: &WalletContext, open: &OpenWallet<'_>, error: Error) -> Error {
+    let chain = context.spec().chain_id();
+    let is_stuck = |txid: &Txid| {
+        let sent = open.wallet.outgoing_payment(&chain, txid);
+        let inputs = sent.into_iter().flat_map(|sent| &sent.tx.inputs);
+        let points: Vec<OutPoint> = inputs.map(|input| input.previous_output).collect();
+        let coins = coins_at(context, &points).unwrap_or_default();
+        // An input created by a transaction that the wallet sent is not lost: that parent may be
+        // rebroadcast.
+        let is_lost = coins.iter().zip(&points).any(|(coin, point)| {
+            let parent = open.tx_store.transaction(&point.txid);
+            coin.is_none() && parent.is_none_or(|parent| !parent.is_outgoing())
+        });
+        is_lost && coins.iter().any(Option::is_some)
+    };
+    if error.is_insufficient_funds()
+        && let Some(txid) = open
+            .tx_store
+            .rebroadcast_candidates()
+            .into_iter()
+            .find(is_stuck)
+    {
+        return Error::StuckTransaction {
+            source: Box::new(error),
+            txid,
+        };
+    }
+    error
+}
+
+/// Signs a transaction without recording or broadcasting it.
+pub(crate) fn sign(
+    context: &WalletContext,
+    open: &OpenWallet<'_>,
+    prepared: PreparedTransaction,
+) -> Result<SignedTransaction, Error> {
+    let key_for = |hash: &PubkeyHash| open.wallet.secret_key_for(hash);
+    Ok(wallet::sign_prepared(context.spec(), prepared, key_for)?)
+}
+
+/// Signs a transaction, records it and submits it to the mempool. Recording comes first, so that
+/// after a crash the wallet knows every transaction that peers may have. A transaction whose lock
+/// time has not passed stays in the wallet, which broadcasts it later.
+pub(crate) fn send(
+    context: &WalletContext,
+    open: &mut OpenWallet<'_>,
+    prepared: PreparedTransaction,
+    metadata: TxMetadata,
+) -> Result<SignedTransaction, Error> {
+    open.index.check()?;
+    let signed = sign(context, open, prepared)?;
+    let (txid, now) = (signed.txid, context.now());
+    let chain = context.spec().chain_id();
+    let sent = Outgoing {
+        comment: metadata.comment,
+        to: metadata.to,
+        replaces: metadata.replaces,
+        ..Outgoing::new(signed.tx.clone(), now)
+    };
+    record_outgoing(context, open.wallet, open.tx_store, &[sent])?;
+    let response = context
+        .mempool
+        .submit_blocking(signed.tx.clone(), TxSource::Local);
+    let coin_type = context.spec().coin_type;
+    if let Err(error) = response
+        && !is_premature(&error)
+    {
+        if let Err(error) = open.wallet.forget_outgoing(chain, txid) {
+            let owns = |hash: &PubkeyHash| open.wallet.watches(coin_type, hash);
+            open.tx_store
+                .add_sent_tx(&signed.tx, txid, now, false, &owns);
+            log::warn!(%txid, %error, "cannot remove a rejected transaction from the wallet; use abandontransaction to free its inputs");
+        }
+        return Err(Error::Rejected(error));
+    }
+    open.has_sent = true;
+    let wallet = &*open.wallet;
+    let owns = |hash: &PubkeyHash| wallet.watches(coin_type, hash);
+    // The mempool event marks it as in the mempool. That path also detects outputs to addresses
+    // revealed by another copy of the wallet.
+    open.tx_store
+        .add_sent_tx(&signed.tx, txid, now, false, &owns);
+    Ok(signed)
+}
+
+/// Fails if the wallet is locked or has no private keys.
+pub(crate) fn check_unlocked(open: &OpenWallet<'_>) -> Result<(), Error> {
+    if !open.wallet.has_private_keys() {
+        return Err(Error::PrivateKeysDisabled);
+    }
+    if open.wallet.is_locked() {
+        Err(WalletError::Locked.into())
+    } else {
+        Ok(())
+    }
+}
+
+/// Whether a wallet transaction is in the mempool.
+pub(crate) fn is_in_mempool(open: &OpenWallet<'_>, txid: &Txid) -> bool {
+    let place = open.tx_store.status(txid);
+    place == Some(TxStatus::Mempool)
+}

@@ -1,0 +1,58 @@
+//! Helpers that check list counts, fixed lengths and consensus-serialized fields.
+
+use prost::encoding::{DecodeContext, decode_key, skip_field};
+use quarry_core::primitives::Decode;
+
+use super::error::WireError;
+
+/// Rejects a message in which the repeated field `tag` occurs more than `limit` times.
+///
+/// prost would build the whole list first. An empty entry takes two bytes on the wire but 24 in
+/// memory, so an 8 MiB response could use 100 MB. This check allocates nothing.
+pub(super) fn check_count(
+    mut bytes: &[u8],
+    tag: u32,
+    field: &'static str,
+    limit: usize,
+) -> Result<(), WireError> {
+    let mut found = 0;
+    while !bytes.is_empty() {
+        let (key, wire_type) = decode_key(&mut bytes)?;
+        skip_field(wire_type, key, &mut bytes, DecodeContext::default())?;
+        if key == tag {
+            found += 1;
+            check_limit(field, found, limit)?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks that `found` does not exceed `limit`.
+pub(super) fn check_limit(
+    field: &'static str,
+    found: usize,
+    limit: usize,
+) -> Result<(), WireError> {
+    if found > limit {
+        return Err(WireError::TooLarge {
+            field,
+            limit,
+            found,
+        });
+    }
+    Ok(())
+}
+
+/// Checks that a field, such as a hash, has exactly 32 bytes.
+pub(super) fn array32(field: &'static str, bytes: &[u8]) -> Result<[u8; 32], WireError> {
+    bytes.try_into().map_err(|_| WireError::Length {
+        field,
+        expected: 32,
+        found: bytes.len(),
+    })
+}
+
+/// Deserializes a consensus type that must occupy all of `bytes`.
+pub(super) fn consensus<T: Decode>(what: &'static str, bytes: &[u8]) -> Result<T, WireError> {
+    T::from_bytes(bytes).map_err(|source| WireError::Consensus { what, source })
+}

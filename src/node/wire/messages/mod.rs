@@ -1,0 +1,418 @@
+//! The request-response protocols and their messages.
+
+use std::sync::Arc;
+
+use prost::{
+    Message,
+    encoding::{WireType, encode_key, encode_varint},
+};
+use quarry_core::primitives::{Block, BlockHash, BlockHeader, ChainId, Encode, Transaction, Work};
+
+use super::{
+    addresses::{self, PeerAddress},
+    block_transactions::{self, BlockTransactionsRequest},
+    error::WireError,
+    fields::{array32, check_count, check_limit, consensus},
+    limits::{HEADER_BYTES, MAX_AGENT, MAX_BLOCK_BYTES, MAX_BLOCKS, MAX_HEADERS, MAX_LOCATOR},
+    mempool::{self, MempoolCursor, MempoolPage},
+    proto,
+};
+
+/// Protobuf field number of `BlocksResponse.blocks`.
+pub(super) const BLOCKS_FIELD: u32 = 1;
+
+/// A request-response protocol, which determines the protocol name and message size limits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Protocol {
+    /// Handshake that exchanges the chain ID and best block.
+    Status,
+    /// Fetches the headers after a common ancestor.
+    Headers,
+    /// Fetches blocks by hash.
+    Blocks,
+    /// Fetches transactions of one block by index.
+    BlockTransactions,
+    /// Fetches a page of the mempool.
+    Mempool,
+    /// Fetches addresses of other peers.
+    Addresses,
+}
+
+impl Protocol {
+    /// All protocols.
+    pub const ALL: [Self; 6] = [
+        Self::Status,
+        Self::Headers,
+        Self::Blocks,
+        Self::BlockTransactions,
+        Self::Mempool,
+        Self::Addresses,
+    ];
+
+    /// Returns the `<name>` in the protocol ID `/quarry/<net>/<name>/1`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Status => "status",
+            Self::Headers => "headers",
+            Self::Blocks => "blocks",
+            Self::BlockTransactions => "block-transactions",
+            Self::Mempool => "mempool",
+            Self::Addresses => "addresses",
+        }
+    }
+
+    /// Returns the maximum request size in bytes.
+    pub fn max_request(self) -> usize {
+        match self {
+            Self::Status => 512,
+            Self::Headers => 4 << 10,
+            Self::Blocks => 12 << 10,
+            Self::BlockTransactions => 64 << 10,
+            Self::Mempool | Self::Addresses => 64,
+        }
+    }
+
+    /// Returns the maximum response size in bytes.
+    pub fn max_response(self) -> usize {
+        match self {
+            Self::Status => 1 << 10,
+            Self::Headers => 2 << 20,
+            Self::Blocks => 8 << 20,
+            Self::BlockTransactions => (4 << 20) + (64 << 10),
+            Self::Mempool => 1 << 20,
+            Self::Addresses => 16 << 10,
+        }
+    }
+}
+
+/// A peer's handshake data. All of it is claimed by the peer, not verified.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Status {
+    /// The ID of the peer's network.
+    pub chain_id: ChainId,
+    /// Hash of that network's genesis block.
+    pub genesis: BlockHash,
+    /// Hash of the peer's tip.
+    pub best_hash: BlockHash,
+    /// Height of the peer's tip.
+    pub best_height: u32,
+    /// Chain work at the peer's tip.
+    pub total_work: Work,
+    /// The user agent. Characters other than printable ASCII are removed on receipt.
+    pub agent: String,
+}
+
+/// A request for the headers after the newest locator entry that the server knows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HeadersRequest {
+    /// Block locator of the requester's chain, newest first.
+    pub locator: Vec<BlockHash>,
+    /// Hash of the last header wanted, or zero for as many as allowed.
+    pub stop: BlockHash,
+}
+
+/// A request in any of the protocols.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Request {
+    /// Sends the local [`Status`] and requests the peer's.
+    Status(Status),
+    /// Requests headers.
+    Headers(HeadersRequest),
+    /// Requests blocks by hash.
+    Blocks(Vec<BlockHash>),
+    /// Requests transactions of a block.
+    BlockTransactions(BlockTransactionsRequest),
+    /// Requests the mempool page after a cursor, or the first page.
+    Mempool(Option<MempoolCursor>),
+    /// Requests up to this many peer addresses.
+    Addresses(u32),
+}
+
+/// A response in any of the protocols.
+#[derive(Debug, Clone)]
+pub enum Response {
+    /// The responder's status.
+    Status(Status),
+    /// Up to [`MAX_HEADERS`] headers.
+    Headers(Vec<BlockHeader>),
+    /// Decoded blocks, as a requester receives them.
+    Blocks(Vec<Arc<Block>>),
+    /// Serialized blocks straight from the database, as a server sends them.
+    RawBlocks(Vec<Vec<u8>>),
+    /// The requested transactions in order, or none if the peer lacks any of them.
+    BlockTransactions(Vec<Transaction>),
+    /// One page of the mempool.
+    Mempool(MempoolPage),
+    /// Addresses of other peers.
+    Addresses(Vec<PeerAddress>),
+    /// The server declined the request for now. This is not misbehavior by either side.
+    RateLimited,
+}
+
+impl Request {
+    /// Returns the protocol that carries this request.
+    pub fn protocol(&self) -> Protocol {
+        match self {
+            Self::Status(_) => Protocol::Status,
+            Self::Headers(_) => Protocol::Headers,
+            Self::Blocks(_) => Protocol::Blocks,
+            Self::BlockTransactions(_) => Protocol::BlockTransactions,
+            Self::Mempool(_) => Protocol::Mempool,
+            Self::Addresses(_) => Protocol::Addresses,
+        }
+    }
+
+    /// Encodes the request as protobuf.
+    pub fn encode(&self) -> Vec<u8> {
+        match self {
+            Self::Status(status) => encode_status(status).encode_to_vec(),
+            Self::Headers(request) => proto::HeadersRequest {
+                locator: request.locator.iter().map(hash_bytes).collect(),
+                stop: hash_bytes(&request.stop),
+            }
+            .encode_to_vec(),
+            Self::Blocks(hashes) => proto::BlocksRequest {
+                hashes: hashes.iter().map(hash_bytes).collect(),
+            }
+            .encode_to_vec(),
+            Self::BlockTransactions(request) => request.encode(),
+            Self::Mempool(after) => mempool::encode_request(after.as_ref()),
+            Self::Addresses(most) => addresses::encode_request(*most),
+        }
+    }
+
+    /// Decodes a request of `protocol`.
+    ///
+    /// # Errors
+    /// Returns a [`WireError`] if the message violates the schema or a limit.
+    pub fn decode(protocol: Protocol, bytes: &[u8]) -> Result<Self, WireError> {
+        check_limit("request", bytes.len(), protocol.max_request())?;
+        match protocol {
+            Protocol::Status => decode_status(proto::Status::decode(bytes)?).map(Self::Status),
+            Protocol::Headers => {
+                check_count(bytes, 1, "locator", MAX_LOCATOR)?;
+                let message = proto::HeadersRequest::decode(bytes)?;
+                Ok(Self::Headers(HeadersRequest {
+                    locator: hashes("locator", &message.locator)?,
+                    stop: if message.stop.is_empty() {
+                        BlockHash::default()
+                    } else {
+                        BlockHash::from_bytes(array32("stop", &message.stop)?)
+                    },
+                }))
+            }
+            Protocol::Blocks => {
+                check_count(bytes, 1, "hashes", MAX_BLOCKS)?;
+                let message = proto::BlocksRequest::decode(bytes)?;
+                if message.hashes.is_empty() {
+                    return Err(WireError::Missing("hashes"));
+                }
+                Ok(Self::Blocks(hashes("hashes", &message.hashes)?))
+            }
+            Protocol::BlockTransactions => {
+                BlockTransactionsRequest::decode(bytes).map(Self::BlockTransactions)
+            }
+            Protocol::Mempool => mempool::decode_request(bytes).map(Self::Mempool),
+            Protocol::Addresses => addresses::decode_request(bytes).map(Self::Addresses),
+        }
+    }
+}
+
+impl Response {
+    /// Encodes the response as protobuf. `protocol` selects the message type for
+    /// [`Response::RateLimited`].
+    pub fn encode(&self, protocol: Protocol) -> Vec<u8> {
+        match self {
+            Self::Status(status) => encode_status(status).encode_to_vec(),
+            Self::Headers(list) => {
+                let mut headers = Vec::with_capacity(list.len() * HEADER_BYTES);
+                for header in list {
+                    headers.extend_from_slice(&header.to_array());
+                }
+                proto::HeadersResponse {
+                    headers,
+                    rate_limited: false,
+                }
+                .encode_to_vec()
+            }
+            Self::Blocks(blocks) => {
+                encode_blocks(blocks.iter().map(|block| block.to_bytes()).collect())
+            }
+            Self::RawBlocks(blocks) => encode_blocks(blocks.clone()),
+            Self::BlockTransactions(list) => block_transactions::encode_response(list),
+            Self::Mempool(page) => mempool::encode_response(page),
+            Self::Addresses(list) => addresses::encode_response(list),
+            Self::RateLimited => match protocol {
+                Protocol::Status => proto::Status {
+                    rate_limited: true,
+                    ..Default::default()
+                }
+                .encode_to_vec(),
+                Protocol::Headers => proto::HeadersResponse {
+                    rate_limited: true,
+                    ..Default::default()
+                }
+                .encode_to_vec(),
+                Protocol::Blocks => proto::BlocksResponse {
+                    rate_limited: true,
+                    ..Default::default()
+                }
+                .encode_to_vec(),
+                Protocol::BlockTransactions => proto::BlockTransactionsResponse {
+                    rate_limited: true,
+                    ..Default::default()
+                }
+                .encode_to_vec(),
+                Protocol::Mempool => proto::MempoolResponse {
+                    rate_limited: true,
+                    ..Default::default()
+                }
+                .encode_to_vec(),
+                Protocol::Addresses => proto::AddressesResponse {
+                    rate_limited: true,
+                    ..Default::default()
+                }
+                .encode_to_vec(),
+            },
+        }
+    }
+
+    /// Returns buffers whose concatenation equals [`Self::encode`]. Raw blocks are moved into their
+    /// own buffers without copying, so a multi-megabyte response is in memory only once and can be
+    /// freed as it is sent.
+    pub fn into_pieces(self, protocol: Protocol) -> Vec<Vec<u8>> {
+        match self {
+            Self::RawBlocks(blocks) => {
+                let mut pieces = Vec::with_capacity(2 * blocks.len());
+                for block in blocks {
+                    let mut head: Vec<u8> = Vec::new();
+                    encode_key(BLOCKS_FIELD, WireType::LengthDelimited, &mut head);
+                    encode_varint(block.len() as u64, &mut head);
+                    pieces.extend([head, block]);
+                }
+                pieces
+            }
+            other => vec![other.encode(protocol)],
+        }
+    }
+
+    /// Decodes a response of `protocol`.
+    ///
+    /// # Errors
+    /// Returns a [`WireError`] if the message violates the schema or a limit.
+    pub fn decode(protocol: Protocol, bytes: &[u8]) -> Result<Self, WireError> {
+        check_limit("response", bytes.len(), protocol.max_response())?;
+        match protocol {
+            Protocol::Status => {
+                let message = proto::Status::decode(bytes)?;
+                if message.rate_limited {
+                    return Ok(Self::RateLimited);
+                }
+                decode_status(message).map(Self::Status)
+            }
+            Protocol::Headers => {
+                let message = proto::HeadersResponse::decode(bytes)?;
+                if message.rate_limited {
+                    return Ok(Self::RateLimited);
+                }
+                check_limit("headers", message.headers.len() / HEADER_BYTES, MAX_HEADERS)?;
+                let (headers, rest) = message.headers.as_chunks::<HEADER_BYTES>();
+                if !rest.is_empty() {
+                    return Err(WireError::Length {
+                        field: "last header",
+                        expected: HEADER_BYTES,
+                        found: rest.len(),
+                    });
+                }
+                headers
+                    .iter()
+                    .map(|header| consensus("header", header))
+                    .collect::<Result<_, _>>()
+                    .map(Self::Headers)
+            }
+            Protocol::Blocks => {
+                check_count(bytes, 1, "blocks", MAX_BLOCKS)?;
+                let message = proto::BlocksResponse::decode(bytes)?;
+                if message.rate_limited {
+                    return Ok(Self::RateLimited);
+                }
+                message
+                    .blocks
+                    .iter()
+                    .map(|block| {
+                        check_limit("block", block.len(), MAX_BLOCK_BYTES)?;
+                        consensus("block", block).map(Arc::new)
+                    })
+                    .collect::<Result<_, _>>()
+                    .map(Self::Blocks)
+            }
+            Protocol::BlockTransactions => Ok(match block_transactions::decode_response(bytes)? {
+                Some(transactions) => Self::BlockTransactions(transactions),
+                None => Self::RateLimited,
+            }),
+            Protocol::Mempool => Ok(match mempool::decode_response(bytes)? {
+                Some(page) => Self::Mempool(page),
+                None => Self::RateLimited,
+            }),
+            Protocol::Addresses => Ok(match addresses::decode_response(bytes)? {
+                Some(list) => Self::Addresses(list),
+                None => Self::RateLimited,
+            }),
+        }
+    }
+}
+
+fn encode_blocks(blocks: Vec<Vec<u8>>) -> Vec<u8> {
+    proto::BlocksResponse {
+        blocks,
+        rate_limited: false,
+    }
+    .encode_to_vec()
+}
+
+fn encode_status(status: &Status) -> proto::Status {
+    proto::Status {
+        chain_id: status.chain_id.to_bytes().to_vec(),
+        genesis: hash_bytes(&status.genesis),
+        best_hash: hash_bytes(&status.best_hash),
+        best_height: status.best_height,
+        total_work: status.total_work.to_be_bytes().to_vec(),
+        agent: clean_agent(&status.agent),
+        rate_limited: false,
+    }
+}
+
+fn decode_status(message: proto::Status) -> Result<Status, WireError> {
+    check_limit("agent", message.agent.len(), MAX_AGENT)?;
+    Ok(Status {
+        chain_id: ChainId::from_bytes(array32("chain_id", &message.chain_id)?),
+        genesis: BlockHash::from_bytes(array32("genesis", &message.genesis)?),
+        best_hash: BlockHash::from_bytes(array32("best_hash", &message.best_hash)?),
+        best_height: message.best_height,
+        total_work: Work::from_be_bytes(array32("total_work", &message.total_work)?),
+        agent: clean_agent(&message.agent),
+    })
+}
+
+/// Restricts a user agent to printable ASCII and truncates it, because it appears in logs and web
+/// pages.
+fn clean_agent(agent: &str) -> String {
+    agent
+        .chars()
+        .filter(|c| c.is_ascii_graphic() || *c == ' ')
+        .take(MAX_AGENT)
+        .collect()
+}
+
+fn hash_bytes(hash: &BlockHash) -> Vec<u8> {
+    hash.to_bytes().to_vec()
+}
+
+fn hashes(field: &'static str, list: &[Vec<u8>]) -> Result<Vec<BlockHash>, WireError> {
+    list.iter()
+        .map(|bytes| array32(field, bytes).map(BlockHash::from_bytes))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,77 @@
+//! What a simulator reports about blocks, and the hashes that stand for its blocks and payments.
+//!
+//! These events use numbers where [`Event`](super::event::Event) uses hashes, and need no
+//! allocation. A simulated run has several of them for each block and node.
+
+use quarry_core::primitives::{BlockHash, Txid};
+
+use super::random::keyed;
+use super::window::BlockId;
+
+/// Where a simulated hash has its block's number. The bytes after it are zero, and so look like
+/// proof of work. The bytes before it are what people compare.
+const NUMBER_AT: usize = 24;
+
+/// A change to the chains of a simulated network. Nodes are numbered from 1.
+// A tag of one byte would make every copy read unaligned bytes that were just written, which is slow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u64)]
+pub enum ChainEvent {
+    /// A node has found the block with the next number.
+    Found {
+        parent: BlockId,
+        miner: usize,
+        /// The expected hashes for this block.
+        work: u32,
+        transactions: u32,
+        /// In bytes.
+        size: u32,
+        /// Whether the block belongs to the sample from which delays are measured.
+        is_sampled: bool,
+    },
+    /// The block that was just found contains the payment with this number.
+    Includes { block: BlockId, payment: usize },
+    /// A node has received a block that is sampled or contains a payment.
+    Received { block: BlockId, node: usize },
+    /// A node's tip has changed, and it has disconnected this many blocks.
+    Tip {
+        block: BlockId,
+        node: usize,
+        disconnected: u32,
+    },
+    /// A block that extends the only tip has become the tip of every running node.
+    Spread { block: BlockId },
+    /// Every tip and every later block descends from this block.
+    Final { block: BlockId },
+}
+
+fn simulated_bytes(seed: u64, kind: u64, number: usize) -> [u8; 32] {
+    let mut bytes = [0; 32];
+    for (word, chunk) in (kind << 8..).zip(bytes.chunks_mut(8)) {
+        chunk.copy_from_slice(&keyed(seed, word, number as u64).to_le_bytes());
+    }
+    bytes
+}
+
+/// The hash of a simulated block, from which [`simulated_block`] reads the number back.
+#[inline]
+pub fn simulated_hash(seed: u64, block: BlockId) -> BlockHash {
+    let mut bytes = simulated_bytes(seed, 1, block);
+    bytes[NUMBER_AT..].copy_from_slice(&(block as u64).to_le_bytes());
+    BlockHash::from_bytes(bytes)
+}
+
+pub fn simulated_block(hash: &BlockHash) -> BlockId {
+    let number = hash.as_bytes()[NUMBER_AT..].try_into();
+    u64::from_le_bytes(number.expect("eight bytes follow the number's start")) as BlockId
+}
+
+/// The txid of a simulated payment.
+pub(crate) fn simulated_txid(seed: u64, payment: usize) -> Txid {
+    Txid::from_bytes(simulated_bytes(seed, 2, payment))
+}
+
+/// The outpoint, as `txid:vout`, that a simulated payment and its rivals spend.
+pub(crate) fn simulated_outpoint(seed: u64, coin: usize) -> String {
+    format!("{}:0", Txid::from_bytes(simulated_bytes(seed, 3, coin)))
+}

@@ -1,0 +1,186 @@
+//! What a lab starts with: its nodes, links, chain, hash rates and traffic.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use quarry_core::consensus::ChainSpec;
+use quarry_core::util::format;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::action::Action;
+use super::chain::Retargeting;
+use super::regions::Placement;
+use super::topology::Topology;
+use super::values::{LinkShape, NodeBandwidth, Percent};
+use crate::error::LabError;
+
+/// The allowed counts of real nodes, which are also the possible node numbers.
+pub const NODES: RangeInclusive<u64> = 1..=512;
+/// In a larger network, reports and messages name groups instead of each node, and a simulation
+/// shows a sample.
+pub const MAX_LISTED_NODES: usize = 256;
+/// How far from 100 the sum of the shares may be, so that 33.3,33.3,33.3 is accepted.
+const SHARES_TOLERANCE: f64 = 0.5;
+
+/// What runs a network.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "Backend")]
+pub enum BackendKind {
+    /// Real nodes ran in real time.
+    Nodes,
+    /// The simulator ran in virtual time.
+    Simulator,
+}
+
+/// How simulated nodes pass blocks on.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Relay {
+    /// A node sends each block to all its peers before validating it, as Quarry does.
+    #[default]
+    Flood,
+    /// A node announces a block that it has validated, and sends it to the peers that request it.
+    Announce,
+    /// Like `"announce"`, but the response is a compact block, as in BIP152.
+    Compact,
+}
+
+/// The properties of the simulator's nodes. Real nodes have their own.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Model {
+    /// What each hop adds to the link's delay.
+    pub hop: Duration,
+    /// From a block's arrival until the node mines on it.
+    pub validation: Duration,
+    /// From an attacker's decision until the other node has the block.
+    pub reaction: Duration,
+    /// The fraction of the honest hash rate that mines on an attacker's block in a tie. Without it,
+    /// each node mines on the block that it received first.
+    pub gamma: Option<f64>,
+    pub relay: Relay,
+    /// The bytes of every block. Without it, the size follows from the payments.
+    pub block_size: Option<u32>,
+    /// The fraction of the compact blocks for which the receiver lacks transactions.
+    pub miss_rate: f64,
+    /// The fraction of the block that such a receiver requests.
+    pub miss_size: f64,
+    /// One for each node, or none if all are unlimited. Added nodes repeat the list.
+    pub bandwidths: Vec<NodeBandwidth>,
+}
+
+impl Default for Model {
+    /// The delays are rounded medians of an idle lab; `docs/reference/model.md` gives the method.
+    fn default() -> Self {
+        Self {
+            hop: Duration::from_micros(2_000),
+            validation: Duration::from_micros(1_500),
+            reaction: Duration::from_micros(3_000),
+            gamma: None,
+            relay: Relay::Flood,
+            block_size: None,
+            miss_rate: 0.0,
+            miss_size: 0.1,
+            bandwidths: Vec::new(),
+        }
+    }
+}
+
+/// Equal nodes with consecutive numbers, which reports and pages show as one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeGroup {
+    pub name: String,
+    pub nodes: RangeInclusive<usize>,
+}
+
+/// One node of a configuration.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LabNodeConfig {
+    pub name: String,
+    /// Its fraction of the hash rate. The fractions of a configuration add up to 1.
+    pub share: f64,
+}
+
+/// The initial state of a lab.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LabConfig {
+    /// The back end whose limits apply.
+    pub backend: BackendKind,
+    pub model: Model,
+    pub nodes: Vec<LabNodeConfig>,
+    /// In the order of their nodes. A node is in at most one group.
+    pub groups: Vec<NodeGroup>,
+    pub topology: Topology,
+    /// The shape of every link, unless `links` changes it.
+    pub link: LinkShape,
+    /// The regions of the nodes, whose latencies are added to that of `link`.
+    pub placement: Option<Placement>,
+    /// [`Action::Link`]s that are applied before the start. A heal returns to their result.
+    pub links: Vec<Action>,
+    pub chain: ChainSpec,
+    /// The difficulty adjustment that a scenario has chosen.
+    pub retargeting: Retargeting,
+    /// The mean block interval. The default is the chain's target spacing.
+    pub block_time: Option<Duration>,
+    /// Whether mining starts at once. Without it and without a block time, nodes have no miners.
+    pub mining: bool,
+    /// Background payments per second.
+    pub traffic: f64,
+    /// Fixes a random topology and the random choices of the traffic.
+    pub seed: u64,
+    /// Whether some nodes may be unable to reach others, as a strategy's private node is.
+    pub allow_disconnected: bool,
+}
+
+impl LabConfig {
+    /// Returns the mean block interval, or `None` if the nodes have no miners.
+    pub fn interval(&self) -> Option<Duration> {
+        let spacing = Duration::from_secs(self.chain.target_spacing.into());
+        self.block_time.or(self.mining.then_some(spacing))
+    }
+}
+
+/// Returns the group of the equal nodes that follow the `described` ones, if the network is too large
+/// for a report or a page to list each node. Its name differs from those of `nodes` and `groups`.
+pub fn remaining_group(
+    nodes: &[LabNodeConfig],
+    groups: &[NodeGroup],
+    described: usize,
+) -> Option<NodeGroup> {
+    if nodes.len() <= MAX_LISTED_NODES {
+        return None;
+    }
+    let mut runs = nodes.get(described..)?.chunk_by(|a, b| a.share == b.share);
+    let before = nodes.len() - runs.next_back()?.len();
+    let stem = if before == 0 { "nodes" } else { "others" };
+    let used = nodes.iter().map(|node| &node.name);
+    let used = used.chain(groups.iter().map(|group| &group.name));
+    let numbered = (2..=nodes.len() + groups.len() + 1).map(|number| format!("{stem}{number}"));
+    let mut names = std::iter::once(stem.to_owned()).chain(numbered);
+    Some(NodeGroup {
+        name: names.find(|name| !used.clone().any(|used| used.eq_ignore_ascii_case(name)))?,
+        nodes: before + 1..=nodes.len(),
+    })
+}
+
+/// Converts one share per node to fractions that add up to 1. The shares are percentages, or
+/// fractions already.
+pub fn fractions(shares: &[Percent], nodes: usize) -> Result<Vec<f64>, LabError> {
+    if shares.len() != nodes {
+        return Err(LabError::invalid(format!(
+            "expected one hash share for each of the {}, but got {}",
+            format::count(nodes, "node"),
+            shares.len()
+        )));
+    }
+    let sum: f64 = shares.iter().map(|share| share.0).sum();
+    let is_whole = |percent: f64| (percent - 100.0).abs() <= SHARES_TOLERANCE;
+    if (is_whole(sum) || is_whole(100.0 * sum)) && shares.iter().all(|share| share.0 >= 0.0) {
+        return Ok(shares.iter().map(|share| share.0 / sum).collect());
+    }
+    let sum = (sum * 100.0).round() / 100.0;
+    Err(LabError::invalid(format!(
+        "the hash shares add up to {sum}, not 100"
+    )))
+}

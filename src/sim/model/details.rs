@@ -1,0 +1,70 @@
+//! What the dashboard shows when a viewer selects a node, a block or a transaction.
+
+use quarry_core::primitives::{BlockHash, Txid};
+use serde::Serialize;
+
+use super::event::Output;
+use super::values::NodeRef;
+
+/// Something that a viewer has selected, and about which the log does not say enough.
+#[derive(Debug, Clone)]
+pub enum Query {
+    Node(NodeRef),
+    Block(BlockHash),
+    Transaction(Txid),
+}
+
+/// The response to a [`Query`]. Amounts are coins with eight decimals.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+pub enum Details {
+    Node {
+        balance: String,
+        unconfirmed: String,
+        /// The number of transactions in the node's mempool.
+        mempool: usize,
+    },
+    Block {
+        hash: BlockHash,
+        height: u32,
+        size: usize,
+        /// The header's timestamp. A simulated block has none.
+        time: Option<u32>,
+        transactions: usize,
+        /// The first of the block's transactions.
+        txs: Vec<BlockTransaction>,
+    },
+    /// If no node has the transaction, `inputs` and `outputs` are empty.
+    Transaction {
+        txid: Txid,
+        inputs: Vec<String>,
+        outputs: Vec<Output>,
+        nodes: Vec<TransactionAtNode>,
+    },
+}
+
+#[derive(Debug, Serialize)]
+pub struct BlockTransaction {
+    pub txid: Txid,
+    pub coinbase: bool,
+    pub outputs: Vec<Output>,
+}
+
+/// Where one node has a transaction.
+#[derive(Debug, Serialize)]
+pub struct TransactionAtNode {
+    pub node: usize,
+    pub state: TransactionState,
+    pub block: Option<BlockHash>,
+    pub confirmations: u64,
+}
+
+#[derive(Debug, Clone, Copy, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TransactionState {
+    Confirmed,
+    Mempool,
+    Unknown,
+    /// The node is not running.
+    Down,
+}

@@ -1,0 +1,33 @@
+//! The data that all parts of the lab share. Nothing here calls a node or reads a file.
+//!
+//! Three types describe the network. A [`config::LabConfig`] is what the user asked for at the
+//! start. The [`desired::DesiredState`] begins with that, and actions change it. The
+//! [`observed::ObservedState`] is what the events show, which is how a back end knows that an action
+//! has taken effect.
+
+pub mod action;
+pub mod backend;
+pub mod chain;
+pub mod chain_event;
+mod compaction;
+pub mod config;
+pub mod desired;
+pub mod details;
+pub mod event;
+pub mod inspection;
+pub mod limits;
+pub mod load;
+pub mod log;
+pub(crate) mod memo;
+pub mod names;
+pub mod observed;
+pub mod random;
+pub(crate) mod regions;
+pub mod replay;
+pub mod spreadsheet;
+pub mod status;
+pub(crate) mod students;
+pub mod topology;
+pub mod tree;
+pub mod values;
+pub mod window;

@@ -1,0 +1,210 @@
+//! Regions of the world: the latencies between them, and the region of each node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::random::Random;
+use super::topology::Edge;
+use super::values::NodeBandwidth;
+
+/// The table of a scenario that gives a node a region, and names no table.
+pub(crate) const DEFAULT_TABLE: &str = "internet-2019";
+
+const NAMES: [&str; 6] = [
+    "north-america",
+    "europe",
+    "south-america",
+    "asia-pacific",
+    "japan",
+    "australia",
+];
+
+/// A built-in table. Each array is in the order of [`NAMES`].
+struct Internet {
+    name: &'static str,
+    latency_ms: [[u64; 6]; 6],
+    upload_kbit: [u64; 6],
+    download_kbit: [u64; 6],
+    /// The fraction of Bitcoin's nodes in each region.
+    nodes: [f64; 6],
+}
+
+/// The figures are those of SimBlock (dsg-titech/simblock, commit 5fc7f9f,
+/// `NetworkConfiguration.java`).
+const INTERNETS: [Internet; 2] = [
+    Internet {
+        name: "internet-2015",
+        latency_ms: [
+            [36, 119, 255, 310, 154, 208],
+            [119, 12, 221, 242, 266, 350],
+            [255, 221, 137, 347, 256, 269],
+            [310, 242, 347, 99, 172, 278],
+            [154, 266, 256, 172, 9, 163],
+            [208, 350, 269, 278, 163, 22],
+        ],
+        upload_kbit: [4_700, 8_100, 1_800, 5_300, 3_400, 5_200],
+        download_kbit: [25_000, 24_000, 6_500, 10_000, 17_500, 14_000],
+        nodes: [0.3869, 0.5159, 0.0113, 0.0574, 0.0119, 0.0166],
+    },
+    Internet {
+        name: DEFAULT_TABLE,
+        latency_ms: [
+            [32, 124, 184, 198, 151, 189],
+            [124, 11, 227, 237, 252, 294],
+            [184, 227, 88, 325, 301, 322],
+            [198, 237, 325, 85, 58, 198],
+            [151, 252, 301, 58, 12, 126],
+            [189, 294, 322, 198, 126, 16],
+        ],
+        upload_kbit: [19_200, 20_700, 5_800, 15_700, 10_200, 11_300],
+        download_kbit: [52_000, 40_000, 18_000, 22_800, 22_800, 29_900],
+        nodes: [0.3316, 0.4998, 0.0090, 0.1177, 0.0224, 0.0195],
+    },
+];
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Region {
+    pub name: String,
+    /// The one-way latency to each region, which is the same in both directions.
+    pub latencies: Vec<Duration>,
+    pub bandwidth: NodeBandwidth,
+    /// The nodes without a region are divided in proportion to this.
+    pub(crate) weight: f64,
+}
+
+/// The names of the built-in tables.
+pub(crate) fn built_in_names() -> [&'static str; 2] {
+    INTERNETS.each_ref().map(|table| table.name)
+}
+
+/// Returns the regions of a built-in table.
+pub(crate) fn built_in(name: &str) -> Option<Vec<Region>> {
+    let table = (INTERNETS.iter()).find(|table| table.name.eq_ignore_ascii_case(name.trim()))?;
+    let region = |at: usize| Region {
+        name: NAMES[at].to_owned(),
+        latencies: table.latency_ms[at].map(Duration::from_millis).into(),
+        bandwidth: NodeBandwidth {
+            upload: Some(table.upload_kbit[at] * 1_000),
+            download: Some(table.download_kbit[at] * 1_000),
+        },
+        weight: table.nodes[at],
+    };
+    Some((0..NAMES.len()).map(region).collect())
+}
+
+/// Whether two names mean the same region. Case does not matter, nor does what separates words.
+pub(crate) fn is_same_name(a: &str, b: &str) -> bool {
+    let plain = |name: &str| name.trim().to_lowercase().replace([' ', '_'], "-");
+    plain(a) == plain(b)
+}
+
+/// The region of each node.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Placement {
+    pub regions: Arc<[Region]>,
+    /// An index into `regions` for each node.
+    of_node: Arc<[usize]>,
+    /// Whether another seed would give some node another region.
+    pub(crate) is_random: bool,
+}
+
+impl Placement {
+    /// Gives the nodes without a region one, so that any number of them follows the weights as
+    /// closely as possible (the Sainte-Laguë method). The seed decides which node gets which,
+    /// and breaks ties between regions.
+    pub(crate) fn new(regions: Vec<Region>, given: &[Option<usize>], seed: u64) -> Self {
+        let mut counts = vec![0_u32; regions.len()];
+        let mut ties = Random::new(seed, "order of regions");
+        let mut order: Vec<usize> = (0..regions.len()).collect();
+        order.sort_by_cached_key(|_| ties.fraction().to_bits());
+        let next = |_| {
+            let claim = |at: &usize| regions[*at].weight / f64::from(2 * counts[*at] + 1);
+            let all = order.iter().copied();
+            let region = all.max_by(|a, b| claim(a).total_cmp(&claim(b)));
+            let region = region.expect("a table has a region");
+            counts[region] += 1;
+            region
+        };
+        let open = given.iter().filter(|region| region.is_none());
+        let mut free: Vec<_> = open.map(next).collect();
+        let mut random = Random::new(seed, "regions");
+        let mut draw = || free.swap_remove(random.below(free.len()));
+        let of_node = given.iter().map(|region| region.unwrap_or_else(&mut draw));
+        let used = regions.iter().zip(&counts).filter(|(_, count)| **count > 0);
+        let lightest = used.map(|(it, _)| it.weight).fold(f64::INFINITY, f64::min);
+        Self {
+            is_random: regions.iter().filter(|it| it.weight >= lightest).count() > 1,
+            of_node: of_node.collect(),
+            regions: regions.into(),
+        }
+    }
+
+    /// The index of a node's region. Added nodes repeat the regions of the first nodes.
+    pub fn index(&self, node: usize) -> usize {
+        self.of_node[(node - 1) % self.of_node.len()]
+    }
+
+    pub(crate) fn region(&self, node: usize) -> &Region {
+        &self.regions[self.index(node)]
+    }
+
+    pub(crate) fn latency(&self, (a, b): Edge) -> Duration {
+        self.region(a).latencies[self.index(b)]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nodes_without_a_region_follow_the_weights() {
+        let mut given = vec![None; 10_001];
+        given[0] = Some(5);
+        let placement = Placement::new(built_in("Internet-2015").unwrap(), &given, 1);
+        let count = |region| {
+            (2..=10_001)
+                .filter(|node| placement.index(*node) == region)
+                .count()
+        };
+        assert_eq!(
+            [0, 1, 2, 3, 4, 5].map(count),
+            [3869, 5159, 113, 574, 119, 166]
+        );
+        let in_europe = (2..).find(|node| placement.region(*node).name == "europe");
+        let latency = placement.latency((1, in_europe.unwrap()));
+        assert_eq!(latency, Duration::from_millis(350));
+    }
+
+    #[test]
+    fn first_node_gets_each_region_as_often_as_any_other_node() {
+        let place = |seed| Placement::new(built_in(DEFAULT_TABLE).unwrap(), &[None; 2], seed);
+        let in_europe = (0..1_000).filter(|seed| place(*seed).index(1) == 1).count();
+        assert!((450..550).contains(&in_europe), "{in_europe}");
+    }
+
+    #[test]
+    fn regions_of_equal_weight_are_used_equally_often() {
+        let mut regions = built_in(DEFAULT_TABLE).unwrap();
+        regions.iter_mut().for_each(|region| region.weight = 1.0);
+        let mut counts = [0; 6];
+        for seed in 0..1_200 {
+            let placement = Placement::new(regions.clone(), &[None], seed);
+            assert!(placement.is_random);
+            counts[placement.index(1)] += 1;
+        }
+        assert!(
+            counts.iter().all(|it| (150..250).contains(it)),
+            "{counts:?}"
+        );
+    }
+
+    #[test]
+    fn built_in_latencies_are_the_same_in_both_directions() {
+        for table in &INTERNETS {
+            for (a, b) in (0..6).flat_map(|a| (0..6).map(move |b| (a, b))) {
+                assert_eq!(table.latency_ms[a][b], table.latency_ms[b][a]);
+            }
+        }
+    }
+}

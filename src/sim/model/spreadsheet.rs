@@ -1,0 +1,129 @@
+//! Reads CSV text in the forms in which spreadsheets save it, and writes cells that they read as text.
+
+use std::borrow::Cow;
+use std::io::Read;
+
+use csv::{ByteRecord, Reader, ReaderBuilder, StringRecord};
+use quarry_core::util::input::clean;
+
+/// The number of rows, such as a title, among which the header must be.
+pub const MAX_HEADER_ROW: usize = 20;
+/// Maximum size of a row. In memory, a row of short cells takes about twenty times as much.
+pub const MAX_ROW_BYTES: u64 = 8_000_000;
+
+/// The delimiters to try, beginning with one that a first line such as `sep=;` states.
+pub fn delimiters(text: &str) -> impl Iterator<Item = u8> {
+    let first = clean(text.split('\n').next().unwrap_or_default());
+    let stated = match first.to_ascii_lowercase().as_bytes() {
+        [b's', b'e', b'p', b'=', delimiter] => Some(*delimiter),
+        _ => None,
+    };
+    stated.into_iter().chain(*b",;\t|")
+}
+
+/// Quotes a CSV cell if it needs that, and keeps a spreadsheet from reading it as a formula.
+pub fn cell(text: &str) -> Cow<'_, str> {
+    let is_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r']);
+    // Spreadsheets in many locales split at semicolons, where a formula could start as well.
+    if !is_formula && !text.contains([',', ';', '"', '\n', '\r', '\t']) {
+        return Cow::Borrowed(text);
+    }
+    let guard = if is_formula { "'" } else { "" };
+    Cow::Owned(format!("\"{guard}{}\"", text.replace('"', "\"\"")))
+}
+
+/// The start of a cell, for an error message.
+pub fn shown(cell: &str) -> String {
+    format!("{:?}", String::from_iter(cell.chars().take(40)))
+}
+
+/// Whether a cell is a spreadsheet's error in any language, such as `#N/A`, `#WERT!` or `#####`.
+fn is_error(cell: &str) -> bool {
+    clean(cell).strip_prefix('#').is_some_and(|name| {
+        let is_code = name
+            .chars()
+            .all(|c| c.is_uppercase() || "/!?¡¿._0".contains(c));
+        is_code && name.contains(char::is_uppercase)
+            || name.len() > 1 && name.chars().all(|c| c == '#')
+    })
+}
+
+/// Whether a row is a comment. A row of data can start with `#` too, if a formula in it has failed.
+pub fn is_comment(row: &StringRecord) -> bool {
+    let is_alone = row.iter().skip(1).all(|cell| clean(cell).is_empty());
+    let has_error = row.iter().any(is_error) && (!is_alone || row[0].contains(['/', '!', '?']));
+    clean(&row[0]).starts_with('#') && !has_error
+}
+
+fn reader<R: Read>(text: R, delimiter: u8) -> Reader<R> {
+    let mut builder = ReaderBuilder::new();
+    builder
+        .delimiter(delimiter)
+        .has_headers(false)
+        .flexible(true)
+        .from_reader(text)
+}
+
+/// The line of the first row with more than about [`MAX_ROW_BYTES`], which [`rows`] must not get.
+pub fn oversized_row(text: &str, delimiter: u8) -> Option<u64> {
+    let mut reader = reader(text.as_bytes().take(MAX_ROW_BYTES), delimiter);
+    let mut row = ByteRecord::new();
+    while reader.read_byte_record(&mut row).ok()? && reader.get_ref().limit() > 0 {
+        reader.get_mut().set_limit(MAX_ROW_BYTES);
+    }
+    (reader.get_ref().limit() == 0).then_some(row.position()?.line())
+}
+
+/// The rows that are not blank, each with its line.
+pub fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = (u64, StringRecord)> {
+    // Records of any length are allowed and the text is UTF-8, so reading cannot fail.
+    let rows = reader(text.as_bytes(), delimiter).into_records().flatten();
+    let rows = rows.filter(|row| row.iter().any(|cell| !clean(cell).is_empty()));
+    rows.filter_map(|row| {
+        // The position is that of any empty lines before the row.
+        let position = row.position()?;
+        let rest = text.bytes().skip(position.byte() as usize);
+        let line = position.line() + rest.take_while(|byte| *byte == b'\n').count() as u64;
+        Some((line, row))
+    })
+}
+
+/// Parses a number whose decimal mark is `mark`. It may have groups of three digits.
+pub fn number(text: &str, mark: char) -> Option<f64> {
+    let (whole, fraction) = text.split_once(mark).unwrap_or((text, ""));
+    let mut groups = whole.split(|c: char| c.is_whitespace() || ".,'’".contains(c));
+    let mut digits = groups.next()?.to_owned();
+    let can_lead = (1..=3).contains(&digits.len()) && !digits.starts_with('0');
+    for group in groups {
+        digits += (can_lead && group.len() == 3).then_some(group)?;
+    }
+    if !fraction.is_empty() {
+        digits = format!("{digits}.{fraction}");
+    }
+    digits
+        .parse()
+        .ok()
+        .filter(|number: &f64| number.is_finite())
+}
+
+/// Returns the decimal mark of some cells, each of which comes with its position. A number such as
+/// `1,234` can be read in two ways, so the mark comes from the first cell that cannot, or else from the
+/// delimiter. The error has a cell for which that is not enough.
+pub fn decimal_mark<P>(
+    cells: impl Iterator<Item = (P, String)>,
+    delimiter: u8,
+) -> Result<char, (P, String)> {
+    let usual = if delimiter == b';' { ',' } else { '.' };
+    let mut ambiguous = None;
+    for (position, cell) in cells {
+        match (number(&cell, '.'), number(&cell, ',')) {
+            (Some(_), None) => return Ok('.'),
+            (None, Some(_)) => return Ok(','),
+            (point, comma) if point != comma && !cell.contains(usual) => {
+                ambiguous.get_or_insert_with(|| (position, shown(&cell)));
+            }
+            _ => {}
+        }
+    }
+    ambiguous.map_or(Ok(usual), Err)
+}

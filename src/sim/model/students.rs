@@ -1,0 +1,153 @@
+//! Which nodes belong to students, and how their browsers share the hash rate with the other nodes.
+
+use std::collections::BTreeMap;
+
+use super::event::Event;
+use crate::error::LabError;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct StudentNode {
+    /// Whether it has left the network.
+    pub is_away: bool,
+    pub is_removed: bool,
+    /// Whether the student's browser mines.
+    pub is_mining: bool,
+}
+
+/// The students' nodes, by their numbers. All other nodes are the teacher's.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Students {
+    pub nodes: BTreeMap<usize, StudentNode>,
+    /// The hash rate of the teacher's nodes together, in browsers. By default, each counts as one.
+    weight: Option<f64>,
+}
+
+impl Students {
+    pub fn contains(&self, node: usize) -> bool {
+        self.nodes.contains_key(&node)
+    }
+
+    /// Whether a node may have no connection.
+    pub(crate) fn is_absent(&self, node: usize) -> bool {
+        (self.nodes.get(&node)).is_some_and(|node| node.is_away || node.is_removed)
+    }
+
+    fn miners(&self) -> f64 {
+        self.nodes.values().filter(|node| node.is_mining).count() as f64
+    }
+
+    /// The shares of the teacher's nodes that are above zero.
+    pub(super) fn teacher_shares<'a>(&'a self, shares: &'a [f64]) -> impl Iterator<Item = f64> {
+        let own = (1..).zip(shares).filter(|(node, _)| !self.contains(*node));
+        own.map(|(_, share)| *share).filter(|share| *share > 0.0)
+    }
+
+    fn weight(&self, shares: &[f64]) -> f64 {
+        (self.weight).unwrap_or_else(|| self.teacher_shares(shares).count() as f64)
+    }
+
+    /// The number of browsers that mine, once that of this node does.
+    pub fn miners_with(&self, node: usize) -> f64 {
+        let is_counted = self.nodes.get(&node).is_some_and(|node| node.is_mining);
+        self.miners() + f64::from(!is_counted)
+    }
+
+    /// The share that the browser of this node has while it mines.
+    pub fn browser_share(&self, node: usize, shares: &[f64]) -> f64 {
+        1.0 / (self.weight(shares) + self.miners_with(node))
+    }
+
+    /// Gives each mining browser the same share, and the rest to the teacher's nodes in their present
+    /// proportions. The total, and so the block time, stays the same.
+    pub(super) fn rebalance(&self, shares: &mut [f64]) {
+        if self.nodes.is_empty() {
+            return;
+        }
+        let (weight, own) = (
+            self.weight(shares),
+            self.teacher_shares(shares).sum::<f64>(),
+        );
+        let browser = 1.0 / (weight + self.miners());
+        // Scaling by almost 1 would change the last bits, and so log the shares again.
+        let scale = Some(weight * browser / own).filter(|scale| (scale - 1.0).abs() > 1e-9);
+        for (node, share) in (1..).zip(shares) {
+            *share = match self.nodes.get(&node) {
+                Some(student) => f64::from(student.is_mining) * browser,
+                None => *share * scale.unwrap_or(1.0),
+            };
+        }
+    }
+
+    /// Accepts shares that the teacher has chosen. The browsers divide their part equally.
+    pub(super) fn adopt(&mut self, shares: &mut [f64]) -> Result<(), LabError> {
+        let own: f64 = self.teacher_shares(shares).sum();
+        if own == 0.0 {
+            return Err(LabError::invalid(
+                "one of the teacher's nodes needs a share, to keep the chain moving",
+            ));
+        }
+        let miners = self.nodes.iter().filter(|(_, node)| node.is_mining);
+        let browsers: f64 = miners.map(|(node, _)| shares[node - 1]).sum();
+        if browsers > 0.0 {
+            self.weight = Some(self.miners() * own / browsers);
+        }
+        self.rebalance(shares);
+        Ok(())
+    }
+
+    /// Returns the events that lead from `before` to this state, or that describe all of it.
+    pub(super) fn events_since(&self, before: Option<&Self>) -> impl Iterator<Item = Event> {
+        let event = |node: usize, state: &StudentNode| Event::Student {
+            node,
+            away: state.is_away,
+            removed: state.is_removed,
+        };
+        self.nodes.iter().filter_map(move |(node, state)| {
+            let old = before.and_then(|before| before.nodes.get(node));
+            Some(event(*node, state)).filter(|new| old.is_none_or(|old| event(*node, old) != *new))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn students(mining: &[bool]) -> Students {
+        let node = |is_mining: &bool| StudentNode {
+            is_mining: *is_mining,
+            ..StudentNode::default()
+        };
+        Students {
+            nodes: (3..).zip(mining.iter().map(node)).collect(),
+            weight: None,
+        }
+    }
+
+    fn percents(shares: &[f64]) -> Vec<f64> {
+        Vec::from_iter(shares.iter().map(|share| (share * 1e4).round() / 100.0))
+    }
+
+    #[test]
+    fn browsers_get_equal_shares_and_the_teacher_the_rest() {
+        let mut shares = [0.75, 0.25, 0.0, 0.0, 0.0];
+        let class = students(&[true, false, true]);
+        class.rebalance(&mut shares);
+        assert_eq!(percents(&shares), [37.5, 12.5, 25.0, 0.0, 25.0]);
+        assert_eq!(class.browser_share(3, &shares), 0.25);
+        assert_eq!(class.browser_share(4, &shares), 0.2);
+
+        students(&[false; 3]).rebalance(&mut shares);
+        assert_eq!(percents(&shares), [75.0, 25.0, 0.0, 0.0, 0.0]);
+    }
+
+    #[test]
+    fn teacher_chooses_the_part_of_all_browsers_but_not_of_one() {
+        let mut class = students(&[true, true]);
+        let mut shares = [0.6, 0.0, 0.3, 0.1];
+        class.adopt(&mut shares).unwrap();
+        assert_eq!(percents(&shares), [60.0, 0.0, 20.0, 20.0]);
+        let error = class.adopt(&mut [0.0, 0.0, 0.5, 0.5]).unwrap_err();
+        assert!(error.to_string().contains("needs a share"), "{error}");
+    }
+}

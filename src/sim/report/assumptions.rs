@@ -1,0 +1,202 @@
+//! What each theory assumes. A measurement gets a theory only through [`Conditions::attach`], which
+//! leaves the value out or adds a caveat if an assumption fails.
+//!
+//! The limits keep a theory without a caveat within 1 % of the long-run value; `make calibrate` tests that.
+
+use Assumption::{
+    EqualDelays, EqualDifficulties, EqualWork, FixedDifficulty, FixedHashRates, FixedNetwork,
+    KnownGamma, NoDelays, NoGivingUp, RandomFinds, ShortDelays,
+};
+use quarry_core::util::format;
+
+use super::measurement::Measurement;
+use super::theory::race_success;
+use crate::model::action::Action;
+use crate::model::chain::Retargeting;
+use crate::model::config::Relay;
+use crate::model::topology::Topology;
+use crate::scenario::Scenario;
+use crate::scenario::observations::Observations;
+use crate::scenario::strategy::Kind;
+use crate::scenario::tally::Tally;
+
+/// The longest delays that count as short and as none, as fractions of the block time.
+const SHORT_DELAY: f64 = 0.02;
+const NO_DELAY: f64 = 0.001;
+/// A γ, or a fraction of the successes that is lost by giving up, that does not matter.
+const NEGLIGIBLE: f64 = 0.005;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Assumption {
+    /// The miners find blocks by chance, according to their shares.
+    RandomFinds,
+    FixedHashRates,
+    /// No step changes a miner or a link.
+    FixedNetwork,
+    FixedDifficulty,
+    /// Branches of one length have the same work.
+    EqualWork,
+    /// All miners have the same difficulty at all times.
+    EqualDifficulties,
+    /// Every block takes the same time to every node.
+    EqualDelays,
+    ShortDelays,
+    NoDelays,
+    /// γ is given, or 0.
+    KnownGamma,
+    NoGivingUp,
+}
+
+pub(super) const OF_INTERVAL: &[Assumption] = &[RandomFinds, FixedHashRates, FixedDifficulty];
+pub(super) const OF_SHARE: &[Assumption] = &[RandomFinds, FixedHashRates, EqualDifficulties];
+pub(super) const OF_STALE_RATE: &[Assumption] = &[
+    RandomFinds,
+    FixedNetwork,
+    FixedDifficulty,
+    EqualDelays,
+    ShortDelays,
+];
+pub(super) const OF_RACE: &[Assumption] =
+    &[RandomFinds, FixedNetwork, EqualWork, NoGivingUp, NoDelays];
+pub(super) const OF_REVENUE: &[Assumption] =
+    &[RandomFinds, FixedNetwork, EqualWork, KnownGamma, NoDelays];
+pub(super) const OF_GAMMA: &[Assumption] = &[FixedNetwork, EqualWork, NoDelays];
+
+/// How a run departs from an assumption.
+enum Departure {
+    /// The theory says nothing about such a run.
+    Total,
+    /// The theory is still a point of reference. The text follows "assumes".
+    Partial(String),
+}
+
+/// The conditions under which a run took place.
+pub(super) struct Conditions<'a> {
+    pub(super) scenario: &'a Scenario,
+    pub(super) seen: &'a Observations,
+    pub(super) tally: &'a Tally,
+    /// In seconds.
+    pub(super) block_time: f64,
+}
+
+impl Conditions<'_> {
+    /// Gives a measurement the value of a theory, as far as its assumptions hold.
+    pub(super) fn attach(
+        &self,
+        measurement: Measurement,
+        assumptions: &[Assumption],
+        theory: impl FnOnce() -> Option<f64>,
+    ) -> Measurement {
+        let mut unmet = Vec::new();
+        for assumption in assumptions {
+            match self.departure(*assumption) {
+                Some(Departure::Total) => return measurement,
+                Some(Departure::Partial(text)) => unmet.push(text),
+                None => {}
+            }
+        }
+        let theory = theory();
+        let caveat = theory.filter(|_| !unmet.is_empty());
+        Measurement {
+            theory,
+            caveat: caveat.map(|_| format!("assumes {}", unmet.join(", and "))),
+            ..measurement
+        }
+    }
+
+    /// The seconds from a find until a peer on a default link mines on the block.
+    pub(super) fn link_delay(&self) -> f64 {
+        let config = &self.scenario.config;
+        (config.link.latency + config.model.hop + config.model.validation).as_secs_f64()
+    }
+
+    /// The longer of the delays between honest nodes and of an attacker, as a fraction of the block time.
+    fn relative_delay(&self) -> f64 {
+        let model = &self.scenario.config.model;
+        let of_attacker = (model.reaction + model.validation).as_secs_f64();
+        self.seen
+            .switch_delays
+            .mean()
+            .unwrap_or(0.0)
+            .max(of_attacker)
+            / self.block_time
+    }
+
+    fn departure(&self, assumption: Assumption) -> Option<Departure> {
+        let (scenario, config) = (self.scenario, &self.scenario.config);
+        let needs = |holds: bool| (!holds).then_some(Departure::Total);
+        let prefers =
+            |holds: bool, text: &str| (!holds).then(|| Departure::Partial(text.to_owned()));
+        match assumption {
+            RandomFinds => prefers(
+                scenario.given_finds.is_none(),
+                "random finds with the scenario's shares and block time",
+            ),
+            FixedHashRates => needs(scenario.actions().all(|action| {
+                matches!(
+                    action,
+                    Action::Traffic { .. } | Action::Cut { .. } | Action::Heal {} | Action::Link(_)
+                )
+            })),
+            FixedNetwork => needs(scenario.is_steady()),
+            FixedDifficulty => needs(config.retargeting == Retargeting::None),
+            EqualWork => needs(config.retargeting != Retargeting::Quarry),
+            EqualDifficulties => prefers(
+                match config.retargeting {
+                    Retargeting::None => true,
+                    Retargeting::Bitcoin => scenario.is_steady(),
+                    Retargeting::Quarry => {
+                        scenario.is_steady()
+                            && scenario.attackers.is_empty()
+                            && self.relative_delay() <= SHORT_DELAY
+                    }
+                },
+                "one difficulty on all branches",
+            ),
+            // Jitter changes the delay, because data stays in order and the fastest path wins. With a
+            // bandwidth, it depends on the block.
+            EqualDelays => needs(
+                config.topology == Topology::Mesh
+                    && config.nodes.len() > 1
+                    && config.links.is_empty()
+                    && config.link.jitter.is_zero()
+                    && config.link.bandwidth.is_none()
+                    && config.placement.is_none()
+                    && config.model.relay == Relay::Flood
+                    && config.model.bandwidths.is_empty(),
+            ),
+            ShortDelays => prefers(
+                self.link_delay() <= SHORT_DELAY * self.block_time,
+                "a delay below 2 % of the block time",
+            ),
+            NoDelays => prefers(
+                self.relative_delay() <= NO_DELAY,
+                "delays below 0.1 % of the block time",
+            ),
+            KnownGamma => prefers(
+                config.model.gamma.is_some()
+                    || self.tally.contests.gamma().value() <= Some(NEGLIGIBLE),
+                "γ = 0 (the attacker has won ties)",
+            ),
+            NoGivingUp => scenario.attackers.iter().find_map(|role| {
+                let Kind::Race {
+                    confirmations,
+                    give_up,
+                } = role.kind
+                else {
+                    return None;
+                };
+                let success =
+                    |limit| race_success(config.nodes[role.node - 1].share, confirmations, limit);
+                let text = format!(
+                    "an attacker who never gives up (with give_up = {give_up}, it is {} %)",
+                    format::significant(100.0 * success(Some(give_up)), 1, 3)
+                );
+                prefers(
+                    success(Some(give_up)) >= (1.0 - NEGLIGIBLE) * success(None),
+                    &text,
+                )
+            }),
+        }
+    }
+}

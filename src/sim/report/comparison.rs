@@ -1,0 +1,325 @@
+//! The theory of a run's main result, evaluated with the assumed and with the measured inputs.
+
+use serde::{Deserialize, Serialize};
+
+use super::measurement::{GAMMA, Unit};
+use super::theory;
+use crate::scenario::observations::Observations;
+use crate::scenario::tally::Tally;
+use crate::statistics::Sample;
+
+/// Number of points on a curve of the theory.
+const CURVE_POINTS: u32 = 50;
+/// The curve of a measured γ would cover that of the assumed one if they were closer than this.
+const MIN_PLOTTED_GAMMA: f64 = 0.001;
+
+/// A measured quantity that the theory takes as given.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Factor {
+    pub(super) key: String,
+    pub(super) label: String,
+    pub(super) unit: Unit,
+    pub(super) measured: Option<f64>,
+    pub(super) assumed: Option<f64>,
+}
+
+impl Factor {
+    fn fraction(
+        key: &str,
+        label: impl Into<String>,
+        measured: Option<f64>,
+        assumed: Option<f64>,
+    ) -> Self {
+        Self {
+            key: key.to_owned(),
+            label: label.into(),
+            unit: Unit::Fraction,
+            measured,
+            assumed,
+        }
+    }
+}
+
+/// The theory of the main result, and how this run departed from its assumptions.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Comparison {
+    pub(super) formula: Formula,
+    pub(super) factors: Vec<Factor>,
+    /// The formula's value for the measured factors.
+    pub(super) adjusted: Option<f64>,
+    /// The measured factors that went into `adjusted`, in words.
+    pub(super) inputs: String,
+    /// A measured cause that the formula has no place for.
+    pub(super) remark: Option<String>,
+    /// This run's position on the horizontal axis of the theory's plot.
+    pub(super) position: f64,
+    /// The γ that the theory of a selfish miner assumes.
+    #[serde(default)]
+    pub(super) gamma: f64,
+}
+
+/// A published formula, with the inputs that are fixed along its curve.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Formula {
+    Stale { others: f64, block_time: f64 },
+    Race { confirmations: u32 },
+    Selfish,
+}
+
+impl Formula {
+    /// Where it comes from, and what it assumes.
+    pub(super) const fn source(self) -> &'static str {
+        match self {
+            Self::Stale { .. } => {
+                "The stale rate is about x/(1+x), with x = (1 − Σ share²) · delay/interval. The \
+                 delay is the link's latency with the time for a hop and for validation."
+            }
+            Self::Race { .. } => {
+                "Rosenfeld, “Analysis of hashrate-based double-spending” (2014). The attacker starts \
+                 with one pre-mined block, must get ahead of the public chain, and never gives up."
+            }
+            Self::Selfish => {
+                "Eyal and Sirer, “Majority is not enough” (2014). Revenue is the selfish miner's \
+                 fraction of the main chain. The model has no delays."
+            }
+        }
+    }
+
+    /// The name and the unit of the input along which it is plotted.
+    pub(super) const fn axis(self) -> (&'static str, Unit) {
+        match self {
+            Self::Stale { .. } => ("Latency with hop and validation", Unit::Seconds),
+            Self::Race { .. } => ("The attacker's share, q", Unit::Fraction),
+            Self::Selfish => ("The selfish miner's share, α", Unit::Fraction),
+        }
+    }
+
+    pub(super) fn at(self, input: f64, gamma: f64) -> f64 {
+        match self {
+            Self::Stale { others, block_time } => theory::stale_rate(others, input, block_time),
+            Self::Race { confirmations } => theory::race_success(input, confirmations, None),
+            Self::Selfish => theory::selfish_revenue(input, gamma),
+        }
+    }
+}
+
+type Curve = Vec<(f64, f64)>;
+
+impl Comparison {
+    /// The value that follows from the scenario's parameters.
+    pub(super) fn theory(&self) -> f64 {
+        self.formula.at(self.position, self.gamma)
+    }
+
+    /// The named curves to plot. The first is the theory, and the others are for orientation.
+    /// `gamma` is the measured γ of a selfish miner.
+    pub(super) fn curves(&self, gamma: Option<f64>) -> Vec<(String, Curve)> {
+        let end = match self.formula {
+            // At a tiny latency, the usual range would leave the measurements in a corner.
+            Formula::Stale { block_time, .. } if self.position > 0.0 => {
+                (2.0 * self.position).max((block_time / 4.0).min(20.0 * self.position))
+            }
+            Formula::Stale { block_time, .. } => block_time / 4.0,
+            _ => self.position.max(0.5),
+        };
+        let assumed = curve(end, |input| self.formula.at(input, self.gamma));
+        let Formula::Selfish = self.formula else {
+            return vec![("Theory".to_owned(), assumed)];
+        };
+        let measured = gamma
+            .filter(|gamma| (gamma - self.gamma).abs() >= MIN_PLOTTED_GAMMA)
+            .map(|gamma| {
+                let name = format!(
+                    "Theory at the measured γ = {}",
+                    Unit::Fraction.format(gamma)
+                );
+                (
+                    name,
+                    curve(end, |alpha| theory::selfish_revenue(alpha, gamma)),
+                )
+            });
+        let others = [
+            (format!("Theory, γ = {}", self.gamma), assumed),
+            ("Honest mining".to_owned(), curve(end, |alpha| alpha)),
+        ];
+        measured.into_iter().chain(others).collect()
+    }
+}
+
+fn curve(end: f64, formula: impl Fn(f64) -> f64) -> Curve {
+    let xs = (0..=CURVE_POINTS).map(|index| end * f64::from(index) / f64::from(CURVE_POINTS));
+    xs.map(|x| (x, formula(x))).collect()
+}
+
+/// Compares the run with the theoretical stale rate of a mesh.
+pub(super) fn stale(
+    seen: &Observations,
+    tally: &Tally,
+    shares: &[f64],
+    assumed_delay: f64,
+    block_time: f64,
+) -> Comparison {
+    let (delay, interval) = (seen.switch_delays.mean(), tally.intervals.mean());
+    let seconds = |key, label: &str, measured, assumed| Factor {
+        unit: Unit::Seconds,
+        ..Factor::fraction(key, label, measured, Some(assumed))
+    };
+    let others = theory::other_miners(shares);
+    Comparison {
+        formula: Formula::Stale { others, block_time },
+        factors: vec![
+            seconds(
+                "delay",
+                "Mean delay until another node mines on a new block",
+                delay,
+                assumed_delay,
+            ),
+            seconds("interval", "Mean block interval", interval, block_time),
+        ],
+        adjusted: delay
+            .zip(interval)
+            .map(|(delay, interval)| theory::stale_rate(others, delay, interval)),
+        inputs: format!(
+            "the measured delay of {} and the measured interval of {}",
+            Unit::Seconds.format(delay),
+            Unit::Seconds.format(interval)
+        ),
+        remark: delay.zip(interval).map(|(delay, interval)| {
+            let part = Unit::Fraction.format(delay / interval);
+            if delay > interval / 3.0 {
+                format!("The delay is {part} of the interval, too much for this approximation.")
+            } else {
+                format!(
+                    "The delay is {part} of the interval, and the formula is an approximation \
+                     that can be wrong by about that fraction of its result."
+                )
+            }
+        }),
+        position: assumed_delay,
+        gamma: 0.0,
+    }
+}
+
+/// Compares the run with the theoretical success rate of a race attacker.
+pub(super) fn race(
+    seen: &Observations,
+    tally: &Tally,
+    node: usize,
+    q: f64,
+    confirmations: u32,
+    give_up: u32,
+) -> Comparison {
+    let measured = seen.share(node).value();
+    let formula = |q| theory::race_success(q, confirmations, None);
+    let limited = |q| theory::race_success(q, confirmations, Some(give_up));
+    let ideal = tally
+        .ideal_race
+        .as_ref()
+        .and_then(|race| race.success_rate());
+    let loss = format!("Success lost by giving up {give_up} blocks behind (calculated)");
+    Comparison {
+        formula: Formula::Race { confirmations },
+        factors: vec![
+            Factor::fraction(
+                "q",
+                "The attacker's share of the blocks found, q",
+                measured,
+                Some(q),
+            ),
+            Factor::fraction(
+                "give_up_loss",
+                loss,
+                Some(formula(q) - limited(q)),
+                Some(0.0),
+            ),
+            Factor::fraction(
+                "success_without_delays",
+                "Success of the same sequence of finds without delays (calculated)",
+                ideal,
+                None,
+            ),
+        ],
+        adjusted: measured.map(limited),
+        inputs: format!(
+            "the measured share of {} and a give-up depth of {give_up} blocks",
+            Unit::Fraction.format(measured)
+        ),
+        remark: ideal.map(|ideal| {
+            format!(
+                "The formula has no delays. Without them, the same sequence of finds would have \
+                 won {} of its trials.",
+                Unit::Fraction.format(ideal)
+            )
+        }),
+        position: q,
+        gamma: 0.0,
+    }
+}
+
+/// Compares the run with the theoretical revenue of a selfish miner.
+pub(super) fn selfish(
+    seen: &Observations,
+    tally: &Tally,
+    node: usize,
+    alpha: f64,
+    assumed_gamma: f64,
+) -> Comparison {
+    let contests = &tally.contests;
+    let measured = seen.share(node).value();
+    let gamma = contests.gamma().value();
+    let replayed = tally.ideal_selfish.revenue(gamma.unwrap_or(0.0));
+    let own = seen.node(node).map_or(0, |node| node.found);
+    let natural = Sample::proportion(contests.late_honest, seen.found - own).value();
+    let late = Sample::proportion(contests.late_own, own).value();
+    let percent = |value| Unit::Fraction.format(value);
+    let ties = format!(
+        "Ties in which honest miners built on the selfish block, γ ({} of {})",
+        contests.ties_won, contests.ties
+    );
+    Comparison {
+        formula: Formula::Selfish,
+        factors: vec![
+            Factor::fraction(
+                "alpha",
+                "The selfish miner's share of the blocks found, α",
+                measured,
+                Some(alpha),
+            ),
+            Factor::fraction(GAMMA, ties, gamma, Some(assumed_gamma)),
+            Factor::fraction(
+                "natural_stale_rate",
+                "Honest blocks found after an honest rival (natural stale rate)",
+                natural,
+                Some(0.0),
+            ),
+            Factor::fraction(
+                "late_blocks",
+                "Selfish blocks found after an honest rival",
+                late,
+                Some(0.0),
+            ),
+            Factor::fraction(
+                "revenue_without_delays",
+                "Revenue of the same sequence of finds without delays (calculated)",
+                replayed,
+                None,
+            ),
+        ],
+        adjusted: measured.map(|alpha| theory::selfish_revenue(alpha, gamma.unwrap_or(0.0))),
+        inputs: format!(
+            "the measured α of {} and γ of {}",
+            percent(measured),
+            percent(gamma.or(Some(0.0)))
+        ),
+        remark: Some(format!(
+            "Because of delays, {} of the honest and {} of the selfish blocks were found after \
+             an honest rival. Without delays, the same sequence of finds would have earned {}.",
+            percent(natural),
+            percent(late),
+            percent(replayed)
+        )),
+        position: alpha,
+        gamma: assumed_gamma,
+    }
+}

@@ -1,0 +1,140 @@
+//! The parts of `report.html` that a run and a sweep share. A page has no scripts, and loads
+//! no other file.
+
+use indexmap::IndexSet;
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+use quarry_core::util::{build, format};
+
+use super::measurement::{Measurement, TOO_FEW};
+use super::status::Status;
+use crate::model::config::BackendKind;
+use crate::scenario::Scenario;
+
+const STYLE: &str = include_str!("report.css");
+
+pub(super) const RANDOM_NETWORK: &str = "The seed draws the links or the regions. The intervals of one \
+    run hold for its own network, and those of --repeat for the mean of all such networks.";
+
+/// Maximum number of warnings at the top of a page.
+const MAX_WARNINGS: usize = 12;
+
+/// How the page of every version starts, up to its title.
+const START: &str = "<!DOCTYPE html><html lang=\"en\"><head><meta charset=\"utf-8\">\
+    <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
+    <meta http-equiv=\"Content-Security-Policy\" \
+    content=\"default-src 'none'; style-src 'unsafe-inline'\"><title>";
+
+/// Whether `text` starts as a page from [`document`] does.
+pub(super) fn is_report(text: &str) -> bool {
+    let title = text
+        .strip_prefix(START)
+        .and_then(|rest| rest.split_once("</title>"));
+    title.is_some_and(|(title, _)| title.ends_with(" · Quarry"))
+}
+
+pub(super) fn document(
+    scenario: &Scenario,
+    facts: &[String],
+    status: Status,
+    body: &Markup,
+) -> Markup {
+    html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'";
+                title { (scenario.title) " · Quarry" }
+                style { (PreEscaped(STYLE)) }
+            }
+            body { main {
+                header {
+                    p.muted { "Quarry " (build::describe()) " · scenario " code { (scenario.source.name) } @if scenario.config.backend == BackendKind::Simulator { " · simulated" } }
+                    h1 { (scenario.title) }
+                    @if !scenario.description.is_empty() { p.lead { (scenario.description) } }
+                    ul.facts { @for fact in facts { li { (fact) } } }
+                }
+                @match status {
+                    Status::Passed => {},
+                    Status::Failed => p.banner.bad { strong { "An assertion failed." } },
+                    Status::Interrupted => p.banner.warn { strong { "Interrupted. " } "The results cover the time until then." },
+                    Status::Error => p.banner.bad { strong { "Ended by an error. " } "The results cover the time until then." },
+                }
+                @for role in scenario.attackers.iter().take(MAX_WARNINGS) { @if let Some(command) = role.kind.command() {
+                    p.banner { strong { "External strategy. " } "The moves of " (scenario.config.nodes[role.node - 1].name) " come from " code { (command) } ", whatever the scenario's file says." }
+                } }
+                @if let Some(finds) = scenario.given_finds {
+                    p.banner { strong { "Given finds. " } "A file gives the time and the miner of " (format::count(finds, "block")) ". It replaces the scenario's block time, shares and [end], but the theory assumes the values of the scenario." }
+                }
+                @if scenario.has_random_network {
+                    p.banner { strong { "Random network. " } (RANDOM_NETWORK) }
+                }
+                (body)
+                details.card { summary { "The scenario file" } pre { (scenario.source.text) } }
+                footer.muted {
+                    @match scenario.config.backend {
+                        BackendKind::Nodes => "The seed fixes a random topology and the random choices of the traffic. It fixes neither the jitter nor the race between real processes, so a second run gives other numbers. ",
+                        BackendKind::Simulator => "These results come from the simulator, and all times are virtual. The same seed gives the same results. ",
+                    }
+                    "Every interval has the 95 % level, so one correct theory in twenty lies outside by chance. "
+                    "Within a run, stale rate and revenue take the cycles between moments of agreement as their independent samples. "
+                    "Shaped links have no TCP slow start and lose no packets, so large blocks arrive earlier than on a real link."
+                }
+            } }
+        }
+    }
+}
+
+pub(super) fn verdict(is_good: bool, good: &str, bad: &str) -> Markup {
+    html! { @if is_good { span.good { "✓ " (good) } } @else { span.bad { "✗ " (bad) } } }
+}
+
+/// Whether the theory lies in the interval, followed by `suffix`, or that the sample cannot say.
+pub(super) fn agreement(found: &Measurement, suffix: &str) -> Markup {
+    html! {
+        @if let Some(agrees) = found.agrees() {
+            (verdict(agrees, &format!("inside{suffix}"), &format!("outside{suffix}")))
+        } @else if found.too_few_samples().is_some() {
+            span.warn { (TOO_FEW) }
+        } @else { "–" }
+    }
+}
+
+pub(super) fn warnings(texts: &[String]) -> Markup {
+    html! {
+        @if !texts.is_empty() {
+            .banner.warn {
+                @for text in texts.iter().take(MAX_WARNINGS) { p { strong { "Warning: " } (text) } }
+                @if texts.len() > MAX_WARNINGS { p.muted { "summary.json lists all " (texts.len()) " warnings." } }
+            }
+        }
+    }
+}
+
+/// A table of measurements, each with the text of its first column.
+pub(super) fn measurements<'a>(
+    heading: &str,
+    first: &str,
+    rows: impl Iterator<Item = (String, &'a Measurement)>,
+) -> Markup {
+    let mut notes = IndexSet::new();
+    let mut note = |text: Option<String>| html! { @if let Some(text) = text { sup { " [" (notes.insert_full(text).0 + 1) "]" } } };
+    html! {
+        section.card {
+            h2 { (heading) }
+            .scroll { table {
+                thead { tr { th { (first) } th { "Measured" } th { "95 % interval" } th { "Sample" } th { "Theory" } th { "Theory in the interval?" } } }
+                tbody { @for (name, found) in rows { tr {
+                    th scope="row" { (name) }
+                    td { strong { (found.value()) } }
+                    td { (found.interval()) }
+                    td { (found.size()) }
+                    td { (found.format(found.theory)) (note(found.caveat.as_ref().map(|caveat| format!("This theory {caveat}.")))) }
+                    td { (agreement(found, "")) (note(found.too_few_samples().map(str::to_owned))) }
+                } } }
+            } }
+            @for (index, text) in notes.iter().enumerate() { p.muted { "[" (index + 1) "] " (text) } }
+        }
+    }
+}

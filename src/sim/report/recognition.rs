@@ -1,0 +1,112 @@
+//! Recognises the result files of `network run` by their content, whichever release wrote them.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use super::files::{
+    ARRIVAL_COLUMNS, ARRIVALS, BLOCK_COLUMNS, BLOCKS, EVENTS, REORG_COLUMNS, REORGS, REPLAY,
+    REPORT, RESULT_COLUMNS, RESULTS, RUN_COLUMNS, RUN_FILES, RUNS, STATE, SUMMARY, TIP_COLUMNS,
+    TIPS, TRAFFIC, TRAFFIC_COLUMNS, TRIAL_COLUMNS, TRIALS,
+};
+use super::page;
+use super::state::Marker;
+use crate::model::replay::is_replay;
+
+/// The columns that earlier versions wrote.
+const OLD_BLOCK_COLUMNS: [&str; 2] = [
+    "hash,parent,height,miner,found_at,stale,transactions",
+    "hash,parent,height,miner,found_at,stale,transactions,size,cycle",
+];
+const OLD_RESULT_COLUMNS: [&str; 2] = [
+    "run_seed,status,overloaded,measurement,value,low_95,high_95,samples,theory",
+    "run_seed,status,overloaded,measurement,value,low_95,high_95,samples,theory,\
+     too_few_samples,warnings",
+];
+
+/// Bytes that are read to recognise a file. A summary is parsed whole if it is shorter.
+const MAX_START_BYTES: u64 = 2 << 20;
+
+/// Whether `text` is the start of a summary, as Quarry indents it.
+fn starts_summary(text: &str) -> bool {
+    let has = |key: &str| text.contains(&format!("\n  \"{key}\": "));
+    text.starts_with("{\n  \"scenario\": ")
+        && ["title", "version", "status"].into_iter().all(has)
+        && (has("swept") && has("points") || has("mining_started") && has("nodes"))
+}
+
+/// Whether `text` is the content, or the start, of the result file with this name.
+fn is_result(name: &str, text: &str) -> bool {
+    let first = text.lines().next().unwrap_or_default();
+    let has_keys = |json: &str, keys: &[&str]| {
+        let value = serde_json::from_str::<Value>(json).unwrap_or_default();
+        keys.iter().all(|key| value.get(key).is_some())
+    };
+    match name {
+        ARRIVALS => first == ARRIVAL_COLUMNS,
+        BLOCKS => first == BLOCK_COLUMNS || OLD_BLOCK_COLUMNS.contains(&first),
+        REORGS => first == REORG_COLUMNS,
+        TIPS => first == TIP_COLUMNS,
+        TRAFFIC => first == TRAFFIC_COLUMNS,
+        TRIALS => first == TRIAL_COLUMNS,
+        RESULTS => {
+            first.starts_with("run,")
+                && (first.ends_with(RESULT_COLUMNS)
+                    || OLD_RESULT_COLUMNS.iter().any(|old| first.ends_with(old)))
+        }
+        RUNS => first.starts_with("run,") && first.contains(RUN_COLUMNS),
+        EVENTS => {
+            first.contains(r#""type":"lab""#)
+                && has_keys(first, &["t", "chain", "seed", "topology", "started_at"])
+        }
+        STATE => text.starts_with(r#"{"quarry_state":"#),
+        SUMMARY if text.len() as u64 >= MAX_START_BYTES => starts_summary(text),
+        SUMMARY => {
+            has_keys(
+                text,
+                &["scenario", "title", "version", "status", "overloaded"],
+            ) && (has_keys(text, &["swept", "points"])
+                || has_keys(text, &["mining_started", "measurements"]))
+        }
+        REPLAY => is_replay(text),
+        REPORT => page::is_report(text),
+        _ => false,
+    }
+}
+
+/// Reads the start of a regular file. A symlink is not followed.
+fn read_start(path: &Path) -> Option<String> {
+    path.symlink_metadata().ok().filter(fs::Metadata::is_file)?;
+    let mut bytes = Vec::new();
+    File::open(path)
+        .ok()?
+        .take(MAX_START_BYTES)
+        .read_to_end(&mut bytes)
+        .ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Returns the files in `directory` whose name and content show that `network run` wrote them.
+pub(super) fn results_in(directory: &Path) -> Vec<PathBuf> {
+    let (mut results, mut empty) = (Vec::new(), Vec::new());
+    let markers = Marker::all_in(directory);
+    results.extend(markers.iter().map(|marker| marker.path(directory)));
+    for name in RUN_FILES.into_iter().chain([RESULTS, RUNS, STATE]) {
+        let path = directory.join(name);
+        let is_claimed = markers.iter().any(|marker| marker.files().contains(&name));
+        match read_start(&path) {
+            Some(text) if is_claimed || is_result(name, &text) => results.push(path),
+            Some(text) if text.is_empty() && [EVENTS, ARRIVALS, STATE].contains(&name) => {
+                empty.push(path)
+            }
+            _ => {}
+        }
+    }
+    // A run that was killed, or whose lab did not start, leaves these empty beside its other files.
+    if !results.is_empty() {
+        results.append(&mut empty);
+    }
+    results
+}

@@ -1,0 +1,186 @@
+//! Derives the [`Uncertainty`] of a run's measurements from its cycles and its retargeting.
+
+use std::f64::consts::LN_2;
+
+use super::measurement::Measurement;
+use super::theory;
+use super::uncertainty::Uncertainty;
+use crate::model::chain::{BITCOIN_PERIOD, HALF_LIFE, Retargeting};
+use crate::scenario::Scenario;
+use crate::scenario::earnings::Phase;
+use crate::scenario::observations::Observations;
+use crate::scenario::tally::Tally;
+use crate::statistics::Sample;
+
+/// A run is most likely to end in a long cycle. By the Cauchy-Schwarz inequality, leaving that cycle out
+/// biases any ratio by at most [`Sample::cycle_weight`] standard errors. This is the part of that bound
+/// with which the intervals keep their level in `make calibrate`.
+const END_BIAS: f64 = 0.5;
+/// The blocks after which Quarry's rule has corrected all but 1/e of a deviation.
+const RELAXATION: f64 = HALF_LIFE as f64 / LN_2;
+const PERIOD: f64 = BITCOIN_PERIOD as f64;
+
+/// How one run has sampled its scenario.
+pub(super) struct Sampling<'a> {
+    scenario: &'a Scenario,
+    tally: &'a Tally,
+    /// The blocks that were found, and those of them in the main chain. Both are at least 1.
+    found: f64,
+    main: f64,
+    /// The blocks that delays have made stale, and no attacker.
+    natural: f64,
+    end_bias: f64,
+    too_short: Option<String>,
+}
+
+/// The squared standard error of a sample, as a fraction of the square of `value`.
+fn relative_variance(sample: &Sample, value: f64) -> Option<f64> {
+    (value > 0.0).then_some((sample.standard_error()? / value).powi(2))
+}
+
+/// Says why a run of `finds` blocks is too short for an attacker with the share `alpha`, if it is.
+pub(crate) fn too_short(alpha: f64, finds: usize) -> Option<String> {
+    match theory::selfish_min_blocks(alpha) {
+        Some(least) if finds >= least => None,
+        Some(least) => Some(format!(
+            "At this share, each run needs {least} blocks. A shorter run tends to miss the \
+             long leads, so its interval is too narrow."
+        )),
+        None => Some(
+            "With as much hash rate as the honest miners, a lead need never end, so no run \
+             is long enough."
+                .to_owned(),
+        ),
+    }
+}
+
+impl<'a> Sampling<'a> {
+    pub(super) fn new(scenario: &'a Scenario, seen: &Observations, tally: &'a Tally) -> Self {
+        let (mut honest, mut largest) = (1.0, 0.0_f64);
+        for role in &scenario.attackers {
+            let share = scenario.config.nodes[role.node - 1].share;
+            honest -= share;
+            largest = largest.max(if role.kind.is_race() { 0.0 } else { share });
+        }
+        // Only the honest miners shorten a lead.
+        let alpha = (largest > 0.0).then(|| largest / (largest + honest));
+        let ends_with_cycle = scenario.attackers.len() == 1 && scenario.ends_at_trial(seen.trials);
+        // Without attackers, the long cycles of a timeline are its partitions, which chance does not cut.
+        let is_scripted = !scenario.is_steady() && scenario.attackers.is_empty();
+        Self {
+            scenario,
+            tally,
+            found: seen.found.max(1) as f64,
+            main: tally.main_chain_blocks(None).max(1) as f64,
+            natural: match scenario.attackers[..] {
+                [] => seen.stale_blocks() as f64,
+                _ => tally.contests.late_honest as f64,
+            },
+            end_bias: match ends_with_cycle || is_scripted {
+                true => 0.0,
+                false => END_BIAS * tally.stale_rate.cycle_weight(),
+            },
+            too_short: alpha.and_then(|alpha| too_short(alpha, seen.found)),
+        }
+    }
+
+    /// A measurement of something that is decided only when a fork ends.
+    pub(super) fn of_cycles(
+        &self,
+        key: impl Into<String>,
+        label: impl Into<String>,
+        sample: Sample,
+    ) -> Measurement {
+        Measurement {
+            too_short: self.too_short.clone(),
+            uncertainty: Uncertainty {
+                end_bias: self.end_bias,
+                ..Uncertainty::default()
+            },
+            ..Measurement::fraction(key, label, sample)
+        }
+    }
+
+    /// A stale rate. The part that delays cause rises when retargeting makes up for the stale blocks.
+    pub(super) fn stale_rate(&self, key: String, label: String, sample: Sample) -> Measurement {
+        let mut rate = self.of_cycles(key, label, sample);
+        rate.uncertainty.start_bias =
+            self.natural / (self.found - self.main).max(1.0) * self.slow_start();
+        rate
+    }
+
+    /// The rule that the finds follow. Given finds do not react to the difficulty.
+    const fn retargeting(&self) -> Retargeting {
+        match self.scenario.given_finds {
+            Some(_) => Retargeting::None,
+            None => self.scenario.config.retargeting,
+        }
+    }
+
+    /// The fraction by which the run took longer because the first difficulty ignores stale blocks.
+    fn slow_start(&self) -> f64 {
+        let finds_per_block = self.found / self.main;
+        let blocks = match self.retargeting() {
+            Retargeting::Quarry if self.scenario.is_steady() => {
+                // Half a block is the mean lag of the rule itself.
+                RELAXATION * libm::log(finds_per_block) + 0.5
+            }
+            Retargeting::Bitcoin if self.scenario.is_steady() => {
+                PERIOD.min(self.main) * (finds_per_block - 1.0)
+            }
+            _ => 0.0,
+        };
+        blocks / self.main
+    }
+
+    /// Corrects a measurement of blocks against time for retargeting, which makes up for the luck of all
+    /// but the latest blocks. What remains is the variation of those blocks against the main chain:
+    /// that of a miner's `revenue` or, without one, of all finds.
+    pub(super) fn timed(
+        &self,
+        mut rate: Measurement,
+        revenue: Option<&Sample>,
+        phase: Option<Phase>,
+    ) -> Measurement {
+        let retargeting = self.retargeting();
+        let blocks = match phase {
+            _ if retargeting == Retargeting::None => return rate,
+            Some(Phase::BeforeRetarget) => return rate,
+            Some(Phase::AfterRetarget) => (self.main - PERIOD).max(1.0),
+            None => self.main,
+        };
+        let elapsed = (blocks / PERIOD).fract();
+        let latest = match retargeting {
+            Retargeting::Quarry => RELAXATION / 2.0,
+            _ => PERIOD * ((1.0 - elapsed).powi(2) + elapsed),
+        };
+        let is_adjusted = retargeting == Retargeting::Quarry || blocks > PERIOD;
+        let uncorrected = if is_adjusted {
+            (latest / blocks).min(1.0)
+        } else {
+            1.0
+        };
+        // The later phase also makes up for the luck of the first period.
+        let inherited = phase.map_or(0.0, |_| blocks.min(PERIOD).powi(2) / PERIOD / blocks);
+        let variance = || {
+            let of_finds = relative_variance(&self.tally.stale_rate, self.main / self.found)?;
+            let of_blocks = match revenue {
+                Some(revenue) => relative_variance(revenue, revenue.value()?)?,
+                None => of_finds,
+            };
+            let rest = (1.0 - uncorrected) * of_blocks + inherited * (of_finds + 1.0 / self.found);
+            let shown = relative_variance(&rate.sample, rate.sample.value()?)?;
+            (shown > 0.0).then(|| uncorrected + rest * self.main / blocks / shown)
+        };
+        // The first retarget falls short by the blocks that the faster finds make stale.
+        let remaining = self.natural / blocks.max(PERIOD);
+        rate.uncertainty = Uncertainty {
+            variance: variance().unwrap_or(1.0),
+            end_bias: self.end_bias,
+            start_bias: self.slow_start() * phase.map_or(1.0, |_| remaining),
+            ..Uncertainty::default()
+        };
+        rate.too_short.clone_from(&self.too_short);
+        rate
+    }
+}

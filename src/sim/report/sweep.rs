@@ -1,0 +1,126 @@
+//! The results of several runs: a sweep over `--set` values, repeats, or both.
+
+use indexmap::IndexMap;
+use itertools::Itertools;
+
+use super::measurement::{Measurement, pool};
+use super::run::Results;
+use super::status::Status;
+use crate::scenario::Scenario;
+
+/// Maximum number of swept values that a warning names.
+const MAX_LISTED_VALUES: usize = 8;
+
+/// One combination of the swept values.
+#[derive(Debug, Clone)]
+pub struct Point {
+    /// The value of each swept key, as the user wrote it.
+    pub values: Vec<String>,
+    pub scenario: Scenario,
+    /// The directory and results of each repeat.
+    pub runs: Vec<(String, Results)>,
+}
+
+impl Point {
+    /// The measurements of all repeats as one sample each.
+    pub(super) fn pooled(&self) -> Vec<Measurement> {
+        pool(
+            self.runs
+                .iter()
+                .flat_map(|(_, run)| &run.analysis.measurements),
+        )
+    }
+
+    /// The warnings of all repeats, each after the directory of its run.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let of_runs = self.runs.iter().flat_map(|(directory, run)| {
+            (run.warnings.iter()).map(move |text| format!("{directory}: {text}"))
+        });
+        let missing = self.runs.is_empty().then(|| {
+            let parameters = self.scenario.parameter_list().join(" ");
+            format!("the sweep ended before it reached {parameters}")
+        });
+        of_runs.chain(missing).collect()
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct Sweep {
+    /// The keys that have several values.
+    pub keys: Vec<String>,
+    /// Never empty. The values of the first key change slowest.
+    pub points: Vec<Point>,
+    pub status: Status,
+}
+
+impl Sweep {
+    /// Names a point, as in `q=0.3 n=2`.
+    pub fn label(&self, point: &Point) -> String {
+        let pairs = self.keys.iter().zip(&point.values);
+        Vec::from_iter(pairs.map(|(key, value)| format!("{key}={value}"))).join(" ")
+    }
+
+    pub(super) fn runs(&self) -> impl Iterator<Item = (&Point, &str, &Results)> {
+        (self.points.iter()).flat_map(|point| {
+            point
+                .runs
+                .iter()
+                .map(move |(directory, run)| (point, &**directory, run))
+        })
+    }
+
+    /// Warns of each swept key that has several values with the same simulated blocks, in all their runs.
+    fn keys_without_effect(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for (index, key) in self.keys.iter().enumerate() {
+            let mut checksums: IndexMap<&str, Vec<u64>> = IndexMap::new();
+            for (point, _, run) in self.runs() {
+                checksums
+                    .entry(&point.values[index])
+                    .or_default()
+                    .extend(run.checksum);
+            }
+            let mut values: IndexMap<&[u64], Vec<&str>> = IndexMap::new();
+            for (value, runs) in checksums.iter().filter(|(_, runs)| !runs.is_empty()) {
+                values.entry(runs).or_default().push(value);
+            }
+            warnings.extend(values.values().find(|same| same.len() > 1).map(|same| {
+                let more = if same.len() > MAX_LISTED_VALUES {
+                    ",…"
+                } else {
+                    ""
+                };
+                format!(
+                    "{key}={}{more} had no effect on the chain: with each of these values, every \
+                     block has the same time, miner and parent",
+                    same[..same.len().min(MAX_LISTED_VALUES)].join(",")
+                )
+            }));
+        }
+        warnings
+    }
+
+    /// The warnings that come from comparing the points.
+    pub(super) fn own_warnings(&self) -> Vec<String> {
+        let mut warnings = self.keys_without_effect();
+        let mut defaults = self
+            .points
+            .iter()
+            .flat_map(|at| &at.scenario.default_topology);
+        if !defaults.all_equal() {
+            warnings.push(
+                "the default topology changes from mesh to random:8 above 16 nodes; set topology \
+                 to compare sizes alone"
+                    .to_owned(),
+            );
+        }
+        warnings
+    }
+
+    /// The warnings of the sweep itself, and then those of all points.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.own_warnings();
+        warnings.extend(self.points.iter().flat_map(Point::warnings));
+        warnings
+    }
+}

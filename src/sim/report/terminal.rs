@@ -1,0 +1,103 @@
+//! The results of a run or a sweep as lines of text for the terminal.
+
+use indexmap::IndexSet;
+use quarry_core::util::format;
+
+use super::measurement::{TOO_FEW, Unit, featured};
+use super::page::RANDOM_NETWORK;
+use super::run::Run;
+use super::sweep::Sweep;
+
+/// Maximum number of warnings that are printed for a run, or for one point of a sweep.
+const MAX_PRINTED_WARNINGS: usize = 3;
+/// Maximum number of lines of results that are printed for a sweep.
+const MAX_LINES: usize = 100;
+
+/// The lines that show the latest of `warnings`, the latest first.
+fn warning_lines(warnings: &[String]) -> impl Iterator<Item = String> {
+    let latest = warnings.iter().rev().take(MAX_PRINTED_WARNINGS);
+    latest.map(|text| format!("warning: {text}"))
+}
+
+/// The totals of a run, its main result, its assertions and its warnings.
+pub fn run_lines(run: &Run<'_>) -> Vec<String> {
+    let (seen, results) = (run.seen, &run.results);
+    let delay = seen.arrival_delays.quantile(0.5);
+    let delay = delay.map(|delay| format!(", median delay {}", Unit::Seconds.format(delay)));
+    let mut lines = vec![format!(
+        "{} in {}, {} stale{}",
+        format::count(seen.found, "block"),
+        format::duration(run.duration() as u64),
+        seen.stale_blocks(),
+        delay.unwrap_or_default()
+    )];
+    let mut shown = featured(&results.analysis.measurements).map(ToString::to_string);
+    lines.extend(shown.next());
+    let reason = || {
+        Some(format!(
+            "{TOO_FEW}: {}",
+            results.analysis.headline()?.too_few_samples()?
+        ))
+    };
+    lines.extend(results.analysis.explanation().or_else(reason));
+    lines.extend(shown);
+    lines.extend(
+        run.scenario
+            .has_random_network
+            .then(|| RANDOM_NETWORK.to_owned()),
+    );
+    if seen.retargets() {
+        let difficulty = results.totals.difficulty;
+        lines.push(format!(
+            "Difficulty at the end: {difficulty:.2} times that at the start"
+        ));
+    }
+    lines.extend(results.analysis.cross_check(results.overload.is_some()));
+    lines.extend(results.checks.iter().map(|check| {
+        format!(
+            "assertion {}: {check}",
+            if check.passed { "passed" } else { "FAILED" }
+        )
+    }));
+    lines.extend(warning_lines(&results.warnings));
+    lines.extend(
+        results
+            .overload
+            .iter()
+            .map(|why| format!("warning: the machine was overloaded: {why}")),
+    );
+    lines
+}
+
+/// The main results and the warnings of each point of a sweep.
+pub fn sweep_lines(sweep: &Sweep) -> Vec<String> {
+    let mut lines: Vec<_> = warning_lines(&sweep.own_warnings()).collect();
+    let mut notes = IndexSet::new();
+    for point in &sweep.points {
+        let label = match sweep.keys.is_empty() {
+            true => "all runs".to_owned(),
+            false => sweep.label(point),
+        };
+        for found in featured(&point.pooled()) {
+            let caveat = found
+                .caveat
+                .as_ref()
+                .map(|caveat| format!("This theory {caveat}."));
+            let texts = caveat
+                .into_iter()
+                .chain(found.too_few_samples().map(str::to_owned));
+            let marks: Vec<_> = texts
+                .map(|text| format!(" [{}]", notes.insert_full(text).0 + 1))
+                .collect();
+            lines.push(format!("{label}  {found:#}{}", marks.concat()));
+        }
+        lines.extend(warning_lines(&point.warnings()));
+    }
+    if lines.len() > MAX_LINES {
+        let more = format::count(lines.split_off(MAX_LINES).len(), "more line");
+        lines.push(format!("… and {more}; results.csv has all runs"));
+    }
+    let numbered = (1..=2 * MAX_LINES).zip(notes);
+    lines.extend(numbered.map(|(number, text)| format!("[{number}] {text}")));
+    lines
+}

@@ -1,0 +1,245 @@
+//! Runs a mining strategy, by having the back end carry blocks to and from the attacker's node.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::observations::Observations;
+use super::strategy::{Cause, Clock, Kind, Move, Seat, Strategy, Trial};
+use crate::error::LabError;
+use crate::model::backend::Backend;
+use crate::model::config::LabConfig;
+use crate::model::window::BlockId;
+
+/// A node that follows a strategy.
+#[derive(Debug, Clone)]
+pub struct Role {
+    pub node: usize,
+    pub kind: Kind,
+    /// The nodes whose blocks it sees, and to which it hands its own, without a link's delay.
+    pub(super) peers: Arc<[usize]>,
+}
+
+/// What an attacker can react to.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Sighting {
+    Found { block: BlockId, miner: usize },
+    Tip { block: BlockId, node: usize },
+}
+
+/// What the attacker knows about one node.
+#[derive(Debug, Clone, Copy, Default)]
+struct Contact {
+    /// Whether it is a peer on the attacker's side of the partition.
+    is_peer: bool,
+    /// The last block carried to it, which its events may not show yet.
+    carried: Option<BlockId>,
+}
+
+pub(super) struct Attacker<'a> {
+    role: &'a Role,
+    /// `None` until the run has started.
+    strategy: Option<Strategy>,
+    /// By the nodes' numbers.
+    contacts: Vec<Contact>,
+    /// The last block that it has published, which a peer behind a partition has missed.
+    published: Option<BlockId>,
+    /// The blocks of one transfer, kept only to save an allocation.
+    missing: Vec<BlockId>,
+}
+
+impl<'a> Attacker<'a> {
+    pub(super) fn new(role: &'a Role) -> Self {
+        let last = role.peers.iter().fold(role.node, |a, b| a.max(*b));
+        let mut contacts = vec![Contact::default(); last + 1];
+        for peer in role.peers.iter() {
+            contacts[*peer].is_peer = true;
+        }
+        Self {
+            role,
+            strategy: None,
+            contacts,
+            published: None,
+            missing: Vec::new(),
+        }
+    }
+
+    /// Reacts to something that `seen` already includes. Returns the trial that it ended, if any.
+    pub(super) fn react(
+        &mut self,
+        backend: &mut dyn Backend,
+        sighting: Sighting,
+        seen: &Observations,
+    ) -> Result<Option<Trial>, LabError> {
+        let Some(strategy) = &mut self.strategy else {
+            return Ok(None);
+        };
+        let is_peer = |node: usize| (self.contacts.get(node)).is_some_and(|node| node.is_peer);
+        let (event, block, source) = match sighting {
+            Sighting::Found { block, miner } if miner == self.role.node => {
+                (Cause::Found, block, None)
+            }
+            Sighting::Tip { block, node } if is_peer(node) => (Cause::Public, block, Some(node)),
+            _ => return Ok(None),
+        };
+        if !strategy.see(&seen.tree, event, block) {
+            return Ok(None);
+        }
+        let clock = Clock {
+            time: backend.now() - seen.started.unwrap_or_default(),
+            is_stopping: &|| backend.is_stopping(),
+        };
+        let next = strategy.decide(&seen.tree, event, clock)?;
+        let trial = strategy.take_trial();
+        match next {
+            Some(Move::Publish(block)) => self.publish(backend, block, seen)?,
+            Some(Move::Answer { block, rival }) => {
+                self.publish(backend, block, seen)?;
+                backend.tie(seen.hash(block), seen.hash(rival));
+            }
+            Some(Move::Adopt(block)) => self.adopt(backend, block, source, seen)?,
+            None => {}
+        }
+        Ok(trial)
+    }
+
+    /// Limits the peers to the attacker's side of the present partition, and exchanges the best blocks
+    /// with them, as nodes do when a link opens. Returns the trial that this ended, if any.
+    pub(super) fn follow_partition(
+        &mut self,
+        backend: &mut dyn Backend,
+        seen: &Observations,
+    ) -> Result<Option<Trial>, LabError> {
+        let role = self.role;
+        let mut sides = seen.network.groups.iter();
+        let side = sides.find(|side| side.contains(&role.node));
+        let side: Option<BTreeSet<_>> = side.map(|side| side.iter().collect());
+        for peer in role.peers.iter() {
+            self.contacts[*peer].is_peer = side.as_ref().is_none_or(|side| side.contains(peer));
+        }
+        if let Some(block) = self.published.filter(|block| seen.tree.has(*block)) {
+            self.publish(backend, block, seen)?;
+        }
+        match self.best_public(seen) {
+            Some((block, node)) => self.react(backend, Sighting::Tip { block, node }, seen),
+            None => Ok(None),
+        }
+    }
+
+    fn peers(&self) -> impl Iterator<Item = usize> {
+        let peers = self.role.peers.iter().copied();
+        peers.filter(|peer| self.contacts[*peer].is_peer)
+    }
+
+    /// The earliest of the peers' tips with the most work, and a peer that has it.
+    fn best_public(&self, seen: &Observations) -> Option<(BlockId, usize)> {
+        let tips = self
+            .peers()
+            .filter_map(|peer| Some((seen.tip(peer)?, peer)));
+        tips.max_by_key(|(tip, _)| (seen.tree.work(*tip), Reverse(*tip)))
+    }
+
+    /// Hands the funding blocks to the attacker, which has no link over which to get them.
+    pub(super) fn start(
+        &mut self,
+        config: &LabConfig,
+        backend: &mut dyn Backend,
+        seen: &Observations,
+    ) -> Result<(), LabError> {
+        let tip = self.best_public(seen);
+        let (tip, _) =
+            tip.ok_or_else(|| LabError::invalid("the attacker's peers have reported no tip"))?;
+        let node = &config.nodes[self.role.node - 1];
+        let seat = Seat {
+            name: node.name.clone(),
+            share: node.share,
+            gamma: config.model.gamma,
+            seed: config.seed,
+            backend: config.backend,
+        };
+        self.strategy = Some(Strategy::new(&self.role.kind, &seat, tip)?);
+        self.adopt(backend, tip, None, seen)
+    }
+
+    /// The block that the strategy would publish if the run ended now.
+    pub(super) fn last_block(&self, seen: &Observations) -> Option<BlockId> {
+        self.peers().next()?;
+        self.strategy.as_ref()?.finish(&seen.tree)
+    }
+
+    /// Makes the strategy's last move, once mining has stopped.
+    pub(super) fn finish(
+        &mut self,
+        backend: &mut dyn Backend,
+        seen: &Observations,
+    ) -> Result<(), LabError> {
+        match self.last_block(seen) {
+            Some(block) => self.publish(backend, block, seen),
+            None => Ok(()),
+        }
+    }
+
+    fn publish(
+        &mut self,
+        backend: &mut dyn Backend,
+        block: BlockId,
+        seen: &Observations,
+    ) -> Result<(), LabError> {
+        let role = self.role;
+        self.published = Some(block);
+        for peer in role.peers.iter() {
+            if self.contacts[*peer].is_peer {
+                tolerate_outage(self.carry(backend, block, role.node, *peer, seen), *peer)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fetches `block` from `source`, or from any peer that has it.
+    fn adopt(
+        &mut self,
+        backend: &mut dyn Backend,
+        block: BlockId,
+        source: Option<usize>,
+        seen: &Observations,
+    ) -> Result<(), LabError> {
+        self.published = None;
+        let has_block =
+            |peer: &usize| (seen.tip(*peer)).is_some_and(|tip| seen.tree.contains(tip, block));
+        match source.or_else(|| self.peers().find(has_block)) {
+            Some(peer) => {
+                tolerate_outage(self.carry(backend, block, peer, self.role.node, seen), peer)
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Hands `block` to node `to`, after the ancestors that the node is not known to have.
+    fn carry(
+        &mut self,
+        backend: &mut dyn Backend,
+        block: BlockId,
+        from: usize,
+        to: usize,
+        seen: &Observations,
+    ) -> Result<(), LabError> {
+        let tree = &seen.tree;
+        let known = seen.tip(to).into_iter().chain(self.contacts[to].carried);
+        let lengths = known.map(|known| tree.branch_length(block, known));
+        self.missing.clear();
+        (self.missing).extend(tree.chain(block).take(lengths.min().unwrap_or(0)));
+        for missing in self.missing.iter().rev() {
+            backend.carry(seen.hash(*missing), from, to)?;
+        }
+        self.contacts[to].carried = Some(block);
+        Ok(())
+    }
+}
+
+/// A peer may be stopped during a run. The next transfer includes the blocks that this one missed.
+fn tolerate_outage(result: Result<(), LabError>, peer: usize) -> Result<(), LabError> {
+    match result {
+        Err(LabError::NodeDown(node) | LabError::Rpc { node, .. }) if node == peer => Ok(()),
+        other => other,
+    }
+}

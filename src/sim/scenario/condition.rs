@@ -1,0 +1,324 @@
+//! Conditions on what has happened in a run, for which steps wait and which assertions check.
+
+use std::fmt::{self, Display};
+
+use quarry_core::primitives::COIN;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::observations::{Observations, Receipt};
+
+/// A number that describes the run so far.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, strum::Display, strum::IntoStaticStr, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub(crate) enum Metric {
+    /// The height of the node's tip. Without `node`, the greatest height of any node.
+    Height,
+    /// The number of blocks that the node has found. Without `node`, the total of all nodes.
+    Blocks,
+    /// The number of blocks that are not in the best chain.
+    StaleBlocks,
+    /// The fraction of all blocks found that are not in the best chain.
+    StaleRate,
+    /// The mean time between blocks, as a duration.
+    MeanInterval,
+    /// The median time that a block takes from its miner to another node, as a duration.
+    MedianDelay,
+    /// The fraction of all blocks that `node` found.
+    Share,
+    /// The fraction of the blocks in the best chain that `node` found.
+    Revenue,
+    /// The number of reorgs at the node. Without `node`, the total of all nodes.
+    Reorgs,
+    /// The most blocks that the node has undone in one reorg. Without `node`, the most at any node.
+    DeepestReorg,
+    /// The number of different tips among the running nodes.
+    Tips,
+    /// The most blocks that any node would have to undo to switch to the best chain.
+    ForkDepth,
+    /// The number of confirmations that `payment` has in the chain of `node`.
+    Confirmations,
+    /// The number of nodes that have ever had `payment`. With `node`, only that node counts.
+    Seen,
+    /// The number of attempts that the `race` strategy has finished.
+    Trials,
+    /// The fraction of the `race` strategy's attempts that the attacker won.
+    SuccessRate,
+    /// The number of nodes that are connected directly to `node`.
+    Peers,
+    /// The number of running nodes that `node` can reach, including itself. With `peer`, only that
+    /// node counts.
+    Reachable,
+    /// The difficulty of the best tip, as a multiple of that at the start.
+    Difficulty,
+    /// The coins of `node`: those in its chain and its own unconfirmed change, less what it has spent.
+    Balance,
+    /// The coins that `node` has paid to others, in payments that the recipient has in its mempool or
+    /// its chain. With `peer`, only payments to that node count.
+    Paid,
+    /// Like `"paid"`, but only payments in the recipient's chain count.
+    PaidConfirmed,
+    /// Like `"paid"`, but for the payments that the recipient has had and has lost again. A fee
+    /// bump loses nothing.
+    Reversed,
+    /// The number of falsified copies from `tamper` actions that nodes have rejected.
+    Rejections,
+}
+
+/// Whether a metric takes an argument.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Need {
+    Never,
+    Optional,
+    Always,
+}
+
+impl Metric {
+    pub(super) const fn node(self) -> Need {
+        match self {
+            Self::Share | Self::Revenue | Self::Confirmations | Self::Peers | Self::Reachable => {
+                Need::Always
+            }
+            Self::Balance | Self::Paid | Self::PaidConfirmed | Self::Reversed => Need::Always,
+            Self::Height | Self::Blocks | Self::Reorgs | Self::DeepestReorg | Self::Seen => {
+                Need::Optional
+            }
+            _ => Need::Never,
+        }
+    }
+
+    pub(super) const fn peer(self) -> Need {
+        match self {
+            Self::Reachable | Self::Paid | Self::PaidConfirmed | Self::Reversed => Need::Optional,
+            _ => Need::Never,
+        }
+    }
+
+    pub(super) const fn payment(self) -> Need {
+        match self {
+            Self::Confirmations | Self::Seen => Need::Always,
+            _ => Need::Never,
+        }
+    }
+
+    /// The current value, or `None` if there is no data for it.
+    pub(super) fn measure(
+        self,
+        seen: &Observations,
+        node: Option<usize>,
+        payment: Option<&str>,
+    ) -> Option<f64> {
+        let ratio = |part: usize, whole: usize| (whole > 0).then(|| part as f64 / whole as f64);
+        let own = |node| seen.node(node);
+        let reorgs = || node.map_or(Some(seen.reorgs), |node| Some(own(node)?.reorgs));
+        let count = match self {
+            Self::StaleRate => return ratio(seen.stale_blocks(), seen.found),
+            Self::MeanInterval => return seen.mean_interval(),
+            Self::MedianDelay => return seen.arrival_delays.quantile(0.5),
+            Self::Share => return seen.share(node?).value(),
+            Self::Revenue => {
+                return ratio(
+                    seen.main_chain_blocks(Some(node?)),
+                    seen.main_chain_blocks(None),
+                );
+            }
+            Self::Difficulty => return Some(seen.tip_difficulty()),
+            Self::Balance => return Some(coins(seen.network.node(node?)?.balance?.units())),
+            Self::Paid | Self::PaidConfirmed | Self::Reversed => {
+                return Some(self.paid(seen, node?, None));
+            }
+            Self::Rejections => seen.rejections,
+            Self::SuccessRate => return seen.success_rate().value(),
+            Self::Height => {
+                let height = match node {
+                    Some(node) => seen.tree.height(seen.tip(node)?),
+                    None => seen.tips.best_height(&seen.tree)?,
+                };
+                height.saturating_sub(seen.base_height) as usize
+            }
+            Self::Blocks => node.map_or(Some(seen.found), |node| Some(own(node)?.found))?,
+            Self::StaleBlocks => seen.stale_blocks(),
+            Self::Reorgs => reorgs()?.count,
+            Self::DeepestReorg => reorgs()?.deepest as usize,
+            Self::Tips => seen.tips.running().count(),
+            Self::ForkDepth => seen.fork_depth(),
+            Self::Confirmations => seen.confirmations(payment?, node?)? as usize,
+            Self::Seen => {
+                let seen_by = &seen.payment(payment?)?.seen_by;
+                node.map_or(seen_by.len(), |node| seen_by.contains(&node).into())
+            }
+            Self::Trials => seen.trials,
+            Self::Peers => seen.network.node(node?)?.peers.len(),
+            Self::Reachable => reachable(seen, node?).len(),
+        };
+        Some(count as f64)
+    }
+
+    /// The coins that this metric counts of the payments from one node to another, or to any other.
+    fn paid(self, seen: &Observations, from: usize, to: Option<usize>) -> f64 {
+        let counts = |receipt: Receipt| match self {
+            Self::PaidConfirmed => receipt == Receipt::Chain,
+            Self::Reversed => receipt == Receipt::Lost,
+            _ => matches!(receipt, Receipt::Mempool | Receipt::Chain),
+        };
+        let payments = seen.payments_of(from, to);
+        let counted = payments.filter_map(|(units, receipt)| counts(receipt).then_some(units));
+        coins(counted.fold(0, u64::saturating_add))
+    }
+}
+
+fn coins(satoshis: u64) -> f64 {
+    satoshis as f64 / COIN as f64
+}
+
+/// The running nodes that `node` can reach, with itself. A node that is down reaches none.
+fn reachable(seen: &Observations, node: usize) -> Vec<usize> {
+    let mut parts = seen.network.components().into_iter();
+    parts.find(|part| part.contains(&node)).unwrap_or_default()
+}
+
+/// Bounds on a metric, both inclusive.
+#[derive(Debug, Clone)]
+pub(super) struct Condition {
+    pub(super) metric: Metric,
+    /// A node's number and name.
+    pub(super) node: Option<(usize, String)>,
+    /// The only node that the metric counts, with its name.
+    pub(super) peer: Option<(usize, String)>,
+    /// A payment's label.
+    pub(super) payment: Option<String>,
+    pub(super) min: Option<f64>,
+    pub(super) max: Option<f64>,
+}
+
+impl Condition {
+    pub(super) fn at_least(metric: Metric, min: u32) -> Self {
+        Self {
+            metric,
+            node: None,
+            peer: None,
+            payment: None,
+            min: Some(min.into()),
+            max: None,
+        }
+    }
+
+    pub(super) fn measure(&self, seen: &Observations) -> Option<f64> {
+        let node = self.node.as_ref().map(|(number, _)| *number);
+        match (self.metric, &self.peer) {
+            (Metric::Reachable, Some((peer, _))) => {
+                Some(reachable(seen, node?).contains(peer).into())
+            }
+            (metric, Some((peer, _))) => Some(metric.paid(seen, node?, Some(*peer))),
+            (metric, None) => metric.measure(seen, node, self.payment.as_deref()),
+        }
+    }
+
+    /// The same condition with `node` in place of `written`.
+    pub(super) fn for_node(&self, written: usize, node: usize) -> Self {
+        let mut copy = self.clone();
+        let named = copy.node.iter_mut().chain(&mut copy.peer);
+        for (number, _) in named.filter(|(number, _)| *number == written) {
+            *number = node;
+        }
+        copy
+    }
+
+    /// Whether a payment that is in neither a mempool nor a chain for a moment can make it true.
+    pub(super) const fn is_transient(&self) -> bool {
+        match self.metric {
+            Metric::Reversed => true,
+            Metric::Paid | Metric::Balance => self.max.is_some(),
+            _ => false,
+        }
+    }
+
+    /// Whether it can change when a block that extends the only tip reaches one more node.
+    pub(super) const fn follows_arrivals(&self) -> bool {
+        match self.metric {
+            Metric::Height => self.node.is_some(),
+            Metric::Tips | Metric::Confirmations => true,
+            Metric::Balance | Metric::Paid | Metric::PaidConfirmed | Metric::Reversed => true,
+            _ => false,
+        }
+    }
+
+    /// Whether it can change only together with [`Observations::revision`]. These conditions include
+    /// all that are slow to measure.
+    pub(super) const fn follows_revision(&self) -> bool {
+        match self.metric {
+            Metric::Height => self.node.is_none(),
+            Metric::StaleBlocks | Metric::StaleRate | Metric::Revenue => true,
+            Metric::Peers | Metric::Reachable => true,
+            _ => false,
+        }
+    }
+
+    fn admits(&self, value: f64) -> bool {
+        self.min.is_none_or(|min| value >= min) && self.max.is_none_or(|max| value <= max)
+    }
+
+    pub(super) fn holds(&self, seen: &Observations) -> bool {
+        self.measure(seen).is_some_and(|value| self.admits(value))
+    }
+
+    pub(super) fn check(&self, seen: &Observations) -> Check {
+        let value = self.measure(seen);
+        Check {
+            condition: self.to_string(),
+            value,
+            passed: value.is_some_and(|value| self.admits(value)),
+        }
+    }
+}
+
+impl Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.metric)?;
+        match (&self.payment, &self.node) {
+            (Some(payment), Some((_, node))) => write!(f, " of '{payment}' at {node}")?,
+            (Some(payment), None) => write!(f, " of '{payment}'")?,
+            (None, Some((_, node))) => write!(f, " of {node}")?,
+            (None, None) => {}
+        }
+        if let Some((_, peer)) = &self.peer {
+            write!(f, " to {peer}")?;
+        }
+        match (self.min, self.max) {
+            (Some(min), Some(max)) if min == max => write!(f, " = {min}"),
+            (Some(min), Some(max)) => write!(f, " from {min} to {max}"),
+            (Some(min), None) => write!(f, " >= {min}"),
+            (None, Some(max)) => write!(f, " <= {max}"),
+            (None, None) => Ok(()),
+        }
+    }
+}
+
+/// The result of an assertion.
+#[derive(Debug, Clone, serde::Serialize, Deserialize, JsonSchema)]
+pub struct Check {
+    /// The asserted condition, such as `deepest_reorg >= 3`.
+    pub condition: String,
+    /// The value of the condition's metric. It is null if there was no data, or if the run ended
+    /// before the assertion's step.
+    pub value: Option<f64>,
+    /// Whether the condition held.
+    pub passed: bool,
+}
+
+impl Display for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.value {
+            Some(value) => write!(
+                f,
+                "{} (measured {})",
+                self.condition,
+                (value * 1e6).round() / 1e6
+            ),
+            None => write!(f, "{} (not measured)", self.condition),
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! A scenario that has been loaded and validated.
+
+use quarry_core::consensus::{ChainSpec, Retarget};
+
+use super::attacker::Role;
+use super::condition::{Condition, Metric};
+use super::error::ScenarioError;
+use super::file::{self, GivenProgram};
+use super::roster::Roster;
+use super::source::Source;
+use super::timeline::{End, Step};
+use crate::error::LabError;
+use crate::model::action::Action;
+use crate::model::chain::Retargeting;
+use crate::model::config::{BackendKind, LabConfig};
+use crate::model::event::Panel;
+use crate::model::topology::Topology;
+
+/// A validated scenario.
+#[derive(Debug, Clone)]
+pub struct Scenario {
+    pub source: Source,
+    pub title: String,
+    pub description: String,
+    /// The file's parameters and the other keys that `--set` has changed, with their values.
+    pub parameters: serde_json::Map<String, serde_json::Value>,
+    pub config: LabConfig,
+    /// In the order of their nodes.
+    pub attackers: Vec<Role>,
+    pub steps: Vec<Step>,
+    pub(super) end: End,
+    pub(super) assertions: Vec<Condition>,
+    /// The number of finds that take the place of random ones, if they are given.
+    pub given_finds: Option<u32>,
+    /// Whether another seed gives other links or regions.
+    pub has_random_network: bool,
+    /// The topology, if it follows from the number of nodes because the file names none.
+    pub default_topology: Option<Topology>,
+}
+
+impl Scenario {
+    /// Loads a built-in scenario or a file. `overrides` holds the keys and values of `--set`, and
+    /// `programs` those of `--strategy`.
+    pub fn load(
+        name_or_path: &str,
+        overrides: &[(String, String)],
+        programs: &[GivenProgram],
+        backend: BackendKind,
+    ) -> Result<Self, ScenarioError> {
+        Self::from_source(&Source::find(name_or_path)?, overrides, programs, backend)
+    }
+
+    pub fn from_source(
+        source: &Source,
+        overrides: &[(String, String)],
+        programs: &[GivenProgram],
+        backend: BackendKind,
+    ) -> Result<Self, ScenarioError> {
+        Self::for_repeat(source, overrides, programs, backend, 0)
+    }
+
+    /// Loads a scenario as if its seed were higher by `repeat`.
+    pub fn for_repeat(
+        source: &Source,
+        overrides: &[(String, String)],
+        programs: &[GivenProgram],
+        backend: BackendKind,
+        repeat: u64,
+    ) -> Result<Self, ScenarioError> {
+        let contents = file::read(source, overrides, programs, backend, repeat)?;
+        let title = contents.title.filter(|title| !title.trim().is_empty());
+        Ok(Self {
+            source: source.clone(),
+            title: title.unwrap_or_else(|| source.name.clone()),
+            description: contents.description.unwrap_or_default(),
+            parameters: contents.parameters,
+            config: contents.config,
+            attackers: contents.attackers,
+            steps: contents.timeline.steps,
+            end: contents.timeline.end,
+            assertions: contents.timeline.assertions,
+            given_finds: None,
+            has_random_network: contents.has_random_network,
+            default_topology: contents.default_topology,
+        })
+    }
+
+    /// The parameters as `KEY=VALUE`, the form that `--set` takes.
+    pub fn parameter_list(&self) -> Vec<String> {
+        let pair = |(key, value): (_, &serde_json::Value)| match value.as_str() {
+            Some(text) => format!("{key}={text}"),
+            None => format!("{key}={value}"),
+        };
+        self.parameters.iter().map(pair).collect()
+    }
+
+    /// The numbers of the nodes that have a strategy, in order.
+    pub fn attacker_nodes(&self) -> Vec<usize> {
+        self.attackers.iter().map(|role| role.node).collect()
+    }
+
+    pub(crate) fn roster(&self) -> Roster {
+        Roster::new(&self.attacker_nodes(), &self.config.groups)
+    }
+
+    /// The lab that the scenario needs.
+    pub fn config(&self) -> LabConfig {
+        self.config.clone()
+    }
+
+    /// Moves the scenario to the chain of attached nodes, or explains why it cannot run on them.
+    pub fn attach(&mut self, chain: &ChainSpec) -> Result<(), LabError> {
+        let parameters = |spec: &ChainSpec| {
+            [
+                ("subsidy", spec.subsidy.to_string()),
+                ("halving_interval", spec.halving_interval.to_string()),
+                ("maturity", spec.coinbase_maturity.to_string()),
+                ("max_block_size", spec.max_block_size.to_string()),
+            ]
+        };
+        let mut pairs = parameters(&self.config.chain)
+            .into_iter()
+            .zip(parameters(chain));
+        let verb = (1..)
+            .zip(&self.steps)
+            .find_map(|(number, step): (usize, _)| {
+                Some((number, step.action.as_ref()?.process_verb()?))
+            });
+        let name = &chain.name;
+        let reason = if let Some((number, verb)) = verb {
+            format!("step {number} is '{verb}', which needs control of a node's process")
+        } else if let Some(((key, wanted), (_, actual))) = pairs.find(|(a, b)| a != b) {
+            format!("it needs a new chain with {key} = {wanted}, and '{name}' has {actual}")
+        } else if self.config.retargeting != Retargeting::None {
+            "it needs a new chain with its own `retarget`".to_owned()
+        } else if self.config.block_time.is_some() && chain.retarget != Retarget::Fixed {
+            format!("its block time needs a chain with a fixed difficulty, and '{name}' retargets")
+        } else {
+            self.config.chain = chain.clone();
+            return Ok(());
+        };
+        Err(LabError::invalid(format!(
+            "the scenario cannot run on attached nodes: {reason}"
+        )))
+    }
+
+    /// The numbers of the captions that have a task, as an audience counts them.
+    pub fn task_steps(&self) -> Vec<usize> {
+        let captions = self.steps.iter().filter_map(|step| step.caption.as_ref());
+        let tasks = (1..)
+            .zip(captions)
+            .filter(|(_, caption)| caption.task.is_some());
+        tasks.map(|(step, _)| step).collect()
+    }
+
+    /// Whether one of its captions has the panel of the balances.
+    pub(super) fn shows_balances(&self) -> bool {
+        let mut captions = self.steps.iter().filter_map(|step| step.caption.as_ref());
+        captions.any(|caption| caption.show == Some(Panel::Balances))
+    }
+
+    /// Whether one of its conditions has this metric.
+    pub(crate) fn tests(&self, metric: Metric) -> bool {
+        let of_steps = self.steps.iter().flat_map(|step| {
+            let claims = step.caption.iter().flat_map(|caption| &caption.claims);
+            step.until.iter().chain(&step.assert).chain(claims)
+        });
+        (of_steps.chain(&self.assertions)).any(|condition| condition.metric == metric)
+    }
+
+    pub(crate) fn actions(&self) -> impl Iterator<Item = &Action> {
+        self.steps.iter().flat_map(|step| &step.action)
+    }
+
+    /// Whether the timeline leaves the miners and the links alone.
+    pub(crate) fn is_steady(&self) -> bool {
+        self.actions()
+            .all(|action| matches!(action, Action::Traffic { .. }))
+    }
+
+    /// Whether `gamma` decides ties. Only the next finder then changes sides, so the reorgs of the nodes
+    /// are not those of a network with that γ.
+    pub(crate) fn has_given_ties(&self) -> bool {
+        self.config.model.gamma.is_some() && self.attackers.iter().any(|role| !role.kind.is_race())
+    }
+
+    /// Whether `[end]` stops a run at this number of trials.
+    pub(crate) fn ends_at_trial(&self, trials: usize) -> bool {
+        self.end.counts.contains(&(Metric::Trials, trials as u32))
+    }
+
+    /// Returns true if the file has an `[end]`.
+    pub const fn has_end(&self) -> bool {
+        self.end.is_set()
+    }
+}

@@ -1,0 +1,477 @@
+//! Validates what happens in a scenario: `[[step]]`, `[end]` and `[[assert]]`.
+//!
+//! A dry run applies the steps to the desired state, so that a step which cannot work is rejected
+//! before any node starts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::cursor::{Cursor, Parsed};
+use super::deserializer::ReadError;
+use super::network::{DEFAULT_BLOCK_TIME, Names, check_link_values};
+use super::step;
+use super::tables::{ConditionTable, EndTable, File, StepTable};
+use super::values::{OneOrList, Quantity};
+use crate::error::LabError;
+use crate::model::action::{Action, Payment, check_label};
+use crate::model::chain::Retargeting;
+use crate::model::config::{BackendKind, LabConfig, MAX_LISTED_NODES};
+use crate::model::desired::DesiredState;
+use crate::model::event::TaskTerms;
+use crate::model::limits::{NO_TRANSACTIONS, check_traffic};
+use crate::model::values::{NodeRef, Percent};
+use crate::scenario::attacker::Role;
+use crate::scenario::condition::{Condition, Metric, Need};
+use crate::scenario::task::Task;
+use crate::scenario::timeline::{Caption, End, Step, Timeline};
+
+/// Maximum blocks of one `mine` step.
+const MAX_MINED: u32 = 1_000;
+/// The same with Quarry's retargeting, in which they multiply the difficulty by 16.
+const MAX_MINED_WITH_RETARGETING: u32 = 48;
+/// Maximum number of shares that all steps together give to members of groups. They take 80 MB.
+const MAX_SPLIT_SHARES: usize = 10_000_000;
+
+/// Returns the timeline. Gives `config` a block time if it has none and a step controls the miners.
+pub(super) fn validate(
+    file: &File,
+    root: Cursor<'_>,
+    config: &mut LabConfig,
+    desired: DesiredState,
+    attackers: &[Role],
+) -> Parsed<Timeline> {
+    let mut dry_run = DryRun {
+        desired,
+        backend: config.backend,
+        retargeting: config.retargeting,
+        attackers,
+        labels: BTreeMap::new(),
+        down: BTreeSet::new(),
+        time: Duration::ZERO,
+        split_shares: 0,
+    };
+    let end = dry_run.end(&file.end, root.at("end"))?;
+    let steps = root.at("step").items().into_iter();
+    let steps: Vec<_> = (steps.map(|step| dry_run.step(step, &end))).collect::<Parsed<_>>()?;
+    let assertions = dry_run.conditions(&file.assert, root.at("assert"))?;
+    let has = |wanted: fn(&Action) -> bool| steps.iter().flat_map(|step| &step.action).any(wanted);
+    if has(|action| {
+        matches!(
+            action,
+            Action::Mining { .. } | Action::Shares { .. } | Action::HashRate { .. }
+        )
+    }) {
+        config.block_time.get_or_insert(DEFAULT_BLOCK_TIME);
+    }
+    if !end.is_set() && steps.is_empty() {
+        return Err(root.at("end").problem(
+            "the scenario has nothing to do; \
+             add a [[step]], or an [end] with a time, height, blocks or trials",
+        ));
+    }
+    let mines = config.mining
+        || has(|action| matches!(action, Action::Mining { on: true } | Action::Mine { .. }));
+    if end.time.is_none() && end.is_set() && !mines {
+        let reason = "the end is never reached, because mining is off";
+        return Err(root.at("end").problem(reason));
+    }
+    Ok(Timeline {
+        steps,
+        end,
+        assertions,
+    })
+}
+
+/// The state of the lab after the steps read so far.
+struct DryRun<'a> {
+    desired: DesiredState,
+    backend: BackendKind,
+    retargeting: Retargeting,
+    attackers: &'a [Role],
+    /// The sender of each labelled payment.
+    labels: BTreeMap<String, usize>,
+    /// The nodes that a step has stopped.
+    down: BTreeSet<usize>,
+    /// The earliest time at which the last step can happen.
+    time: Duration,
+    /// The number of shares that splitting those of groups has created.
+    split_shares: usize,
+}
+
+impl DryRun<'_> {
+    fn names(&self) -> Names<'_> {
+        Names {
+            names: &self.desired.names,
+            attackers: self.attackers,
+        }
+    }
+
+    fn end(&self, table: &EndTable, cursor: Cursor<'_>) -> Parsed<End> {
+        let time = table.time.map(|time| time.0);
+        if time == Some(Duration::ZERO) {
+            return Err(cursor.at("time").invalid("a run must last longer than 0"));
+        }
+        let mut counts = Vec::new();
+        for (metric, limit) in [
+            (Metric::Height, &table.height),
+            (Metric::Blocks, &table.blocks),
+            (Metric::Trials, &table.trials),
+        ] {
+            if let Some(limit) = limit {
+                let cursor = cursor.at(metric.into());
+                counts.push((metric, limit.read(cursor, self.backend)?));
+                self.check_metric(metric, cursor)?;
+            }
+        }
+        Ok(End { time, counts })
+    }
+
+    fn step(&mut self, cursor: Cursor<'_>, end: &End) -> Parsed<Step> {
+        let (table, mut action) = step::read(cursor, &self.desired.names)?;
+        let [at, after] = [table.at, table.after].map(|time| time.unwrap_or_default().0);
+        if table.at.is_some() && at < self.time {
+            return Err(cursor.at("at").invalid(
+                "steps run in the order of the file, and an earlier step is later than this",
+            ));
+        }
+        self.time = self.time.saturating_add(after).max(at);
+        if end.time.is_some_and(|end| self.time >= end) {
+            let late = cursor.get("at").unwrap_or(cursor.at("after"));
+            return Err(late.invalid("the run ends before this step"));
+        }
+        let height = (table.height.as_ref())
+            .map(|height| height.read(cursor.at("height"), self.backend))
+            .transpose()?;
+        let mut until = Vec::from_iter(height.map(|at| Condition::at_least(Metric::Height, at)));
+        if let Some(condition) = &table.until {
+            until.push(self.condition(condition, cursor.at("until"))?);
+        }
+        if let Some(action) = &mut action {
+            self.apply(action, cursor)?;
+        }
+        let assert = table.assert.as_ref();
+        let assert = assert.map(|assert| self.condition(assert, cursor.at("assert")));
+        let assert = assert.transpose()?;
+        Ok(Step {
+            at,
+            after,
+            until,
+            action,
+            caption: self.caption(table, assert.clone(), cursor)?,
+            assert,
+        })
+    }
+
+    fn caption(
+        &self,
+        step: StepTable,
+        assert: Option<Condition>,
+        cursor: Cursor<'_>,
+    ) -> Parsed<Option<Caption>> {
+        let task = self.task(&step, cursor)?;
+        let keys = ["title", "text", "focus", "holds", "show", "task"];
+        if keys.iter().all(|key| cursor.get(key).is_none()) {
+            return Ok(None);
+        }
+        let mut claims = self.one_or_more(step.holds.as_ref(), cursor.at("holds"))?;
+        claims.extend(assert);
+        let title = step.title.ok_or_else(|| cursor.missing("title"))?;
+        if let Some(label) = &step.focus {
+            self.sender(label, cursor.at("focus"))?;
+        }
+        Ok(Some(Caption {
+            title,
+            text: step.text.unwrap_or_default(),
+            focus: step.focus,
+            claims,
+            show: step.show,
+            task,
+        }))
+    }
+
+    fn task(&self, step: &StepTable, cursor: Cursor<'_>) -> Parsed<Option<Task>> {
+        for (key, needed) in [
+            ("hint", "task"),
+            ("learner", "task"),
+            ("coins", "learner"),
+            ("attacks", "learner"),
+        ] {
+            if let Some(given) = cursor.get(key).filter(|_| cursor.get(needed).is_none()) {
+                return Err(given.invalid(format!("only a step with a `{needed}` can have this")));
+            }
+        }
+        let goals = self.one_or_more(step.task.as_ref(), cursor.at("task"))?;
+        if goals.is_empty() {
+            let empty = cursor.get("task");
+            return empty.map_or(Ok(None), |list| Err(list.invalid("it needs a condition")));
+        }
+        let learner = (step.learner.as_ref())
+            .map(|node| self.running(node, cursor.at("learner")))
+            .transpose()?;
+        let is_about = |wanted: usize| {
+            let mut named = goals
+                .iter()
+                .flat_map(|goal| goal.node.iter().chain(&goal.peer));
+            named.any(|(node, _)| *node == wanted)
+        };
+        if learner.is_some_and(|learner| !is_about(learner)) {
+            let reason = "no condition of the task names this node";
+            return Err(cursor.at("learner").invalid(reason));
+        }
+        let terms = TaskTerms {
+            hint: step.hint.clone(),
+            learner,
+            goals: goals.len(),
+            payer: (1..=self.desired.names.len())
+                .find(|node| !is_about(*node) && !self.names().is_attacker(*node)),
+            attacks: step.attacks.unwrap_or(false),
+            coins: step.coins.map(|coins| coins.0.to_decimal_string8()),
+        };
+        Ok(Some(Task { goals, terms }))
+    }
+
+    fn one_or_more(
+        &self,
+        tables: Option<&OneOrList<ConditionTable>>,
+        cursor: Cursor<'_>,
+    ) -> Parsed<Vec<Condition>> {
+        match tables {
+            None => Ok(Vec::new()),
+            Some(OneOrList::One(table)) => Ok(vec![self.condition(table, cursor)?]),
+            Some(OneOrList::List(tables)) => self.conditions(tables, cursor),
+        }
+    }
+
+    /// Rejects what needs the bytes of a transaction, unless the nodes are real.
+    fn check_real_nodes(&self, cursor: Cursor<'_>) -> Parsed<()> {
+        match self.backend {
+            BackendKind::Nodes => Ok(()),
+            BackendKind::Simulator => Err(cursor.invalid(NO_TRANSACTIONS)),
+        }
+    }
+
+    /// The sender of the earlier payment that has this label.
+    fn sender(&self, label: &str, cursor: Cursor<'_>) -> Parsed<usize> {
+        let unknown = || cursor.invalid(format!("no earlier payment has the label {label:?}"));
+        self.labels.get(label).copied().ok_or_else(unknown)
+    }
+
+    fn running(&self, node: &NodeRef, cursor: Cursor<'_>) -> Parsed<usize> {
+        match self.names().node(node, cursor)? {
+            node if self.down.contains(&node) => {
+                Err(cursor.invalid(format!("an earlier step has stopped node {node}")))
+            }
+            node => Ok(node),
+        }
+    }
+
+    /// Rejects an action that cannot work after the earlier steps, and records what it changes.
+    /// Replaces the shares of groups with those of their nodes.
+    fn apply(&mut self, action: &mut Action, step: Cursor<'_>) -> Parsed<()> {
+        let name = step.at(step::TAG);
+        let failed = |key| move |error: LabError| step.get(key).unwrap_or(name).invalid(error);
+        match action {
+            Action::Cut { groups, .. } => {
+                let first = [vec![NodeRef::from(1)]];
+                let groups = if groups.is_empty() {
+                    &first[..]
+                } else {
+                    &groups[..]
+                };
+                self.desired.cut(groups).map_err(failed("groups"))?;
+            }
+            Action::Link(change) => {
+                let delays = [change.latency, change.jitter];
+                check_link_values(delays, change.bandwidth, step, self.backend)?;
+                let change = self.names().link(change, step)?;
+                self.desired.change_link(&change).map_err(failed("b"))?;
+            }
+            Action::Traffic { rate } => {
+                check_traffic(rate.0, self.backend).map_err(failed("rate"))?
+            }
+            Action::Shares { shares } => {
+                let fractions = self.desired.fractions(shares).map_err(failed("shares"))?;
+                if fractions.len() != shares.len() {
+                    self.split_shares += fractions.len();
+                    if self.split_shares > MAX_SPLIT_SHARES {
+                        return Err(name.invalid(format!(
+                            "the steps can set at most {MAX_SPLIT_SHARES} shares of nodes in all; \
+                             use fewer steps or fewer nodes"
+                        )));
+                    }
+                    *shares = Vec::from_iter(fractions.iter().map(|share| Percent(share * 100.0)));
+                }
+            }
+            Action::Mine { count, .. } if count.get() > MAX_MINED => {
+                let range = format!("a whole number from 1 to {MAX_MINED}");
+                return Err(step.at("count").expected(range));
+            }
+            Action::Mine { count, .. }
+                if count.get() > MAX_MINED_WITH_RETARGETING
+                    && self.retargeting == Retargeting::Quarry =>
+            {
+                return Err(step.at("count").expected(format!(
+                    "at most {MAX_MINED_WITH_RETARGETING}, because each of these blocks \
+                     raises the difficulty"
+                )));
+            }
+            Action::HashRate { factor, node } => {
+                let scaled = self.desired.scale_hash_rate(factor.0, node.as_ref());
+                scaled.map_err(failed("factor"))?;
+            }
+            Action::Mine { node, .. } | Action::Fund { node } => {
+                self.running(node, step.at("node"))?;
+            }
+            Action::Pay(payment) => self.pay(payment, step)?,
+            Action::Inspect { payment } => {
+                self.check_real_nodes(name)?;
+                self.sender(payment, step.at("payment"))?;
+            }
+            Action::Tamper { payment, via, .. } => {
+                self.check_real_nodes(name)?;
+                self.sender(payment, step.at("payment"))?;
+                self.running(via, step.at("via"))?;
+            }
+            Action::Add {} => {
+                if self.names().is_attacker(1) {
+                    return Err(name.invalid(
+                        "a new node is linked to node 1, so list the node with the strategy later",
+                    ));
+                }
+                self.desired.add_node(None).map_err(failed(step::TAG))?;
+            }
+            Action::Start { node } => {
+                let cursor = step.at("node");
+                let node = self.names().node(node, cursor)?;
+                if !self.down.remove(&node) {
+                    return Err(cursor.invalid(format!("node {node} is running already")));
+                }
+            }
+            Action::Stop { node } | Action::Kill { node } => {
+                let cursor = step.at("node");
+                let node = self.running(node, cursor)?;
+                if self.names().is_attacker(node) {
+                    return Err(cursor.invalid("a node with a strategy cannot be stopped"));
+                }
+                self.down.insert(node);
+            }
+            // Reading the step has checked the action's values, and that its nodes exist.
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn pay(&mut self, payment: &Payment, step: Cursor<'_>) -> Parsed<()> {
+        let from = self.running(&payment.from, step.at("from"))?;
+        if let Some(fee) = step.get("fee") {
+            self.check_real_nodes(fee)?;
+        }
+        if let Some(label) = &payment.double_spend {
+            let cursor = step.at("double_spend");
+            let sender = self.sender(label, cursor)?;
+            if sender != from {
+                let reason = format!("only node {sender} can spend those coins again");
+                return Err(cursor.invalid(reason));
+            }
+        }
+        if let Some(label) = &payment.label {
+            let cursor = step.at("label");
+            check_label(label).map_err(|error| cursor.invalid(error))?;
+            if self.labels.insert(label.clone(), from).is_some() {
+                return Err(cursor.invalid(format!("an earlier payment has the label {label:?}")));
+            }
+        }
+        self.running(&payment.to, step.at("to"))?;
+        if let Some(via) = &payment.via {
+            self.running(via, step.at("via"))?;
+        }
+        Ok(())
+    }
+
+    fn check_metric(&self, metric: Metric, cursor: Cursor<'_>) -> Parsed<()> {
+        let has_race = self.attackers.iter().any(|role| role.kind.is_race());
+        match metric {
+            Metric::Trials | Metric::SuccessRate if !has_race => {
+                Err(cursor.invalid("no node has strategy = \"race\""))
+            }
+            Metric::Balance if self.desired.names.len() > MAX_LISTED_NODES => {
+                let most = MAX_LISTED_NODES;
+                Err(cursor.invalid(format!("balances are followed for at most {most} nodes")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn conditions(&self, tables: &[ConditionTable], list: Cursor<'_>) -> Parsed<Vec<Condition>> {
+        let tables = tables.iter().zip(list.items());
+        tables
+            .map(|(table, cursor)| self.condition(table, cursor))
+            .collect()
+    }
+
+    fn condition(&self, table: &ConditionTable, cursor: Cursor<'_>) -> Parsed<Condition> {
+        let metric = table.metric;
+        self.check_metric(metric, cursor.at("metric"))?;
+        for (key, need) in [
+            ("node", metric.node()),
+            ("peer", metric.peer()),
+            ("payment", metric.payment()),
+        ] {
+            match (need, cursor.get(key)) {
+                (Need::Always, None) => return Err(cursor.missing(key)),
+                (Need::Never, Some(given)) => {
+                    return Err(given.invalid(format!("{metric} takes no {key}")));
+                }
+                _ => {}
+            }
+        }
+        let (min, max) = bounds(table, cursor)?;
+        let named = |node: &Option<NodeRef>, key| -> Parsed<_> {
+            let number = node
+                .as_ref()
+                .map(|node| self.names().node(node, cursor.at(key)));
+            let with_name = |number: usize| (number, self.desired.names[number - 1].clone());
+            Ok(number.transpose()?.map(with_name))
+        };
+        let (node, peer) = (named(&table.node, "node")?, named(&table.peer, "peer")?);
+        if let Some(label) = &table.payment {
+            self.sender(label, cursor.at("payment"))?;
+        }
+        Ok(Condition {
+            metric,
+            node,
+            peer,
+            payment: table.payment.clone(),
+            min,
+            max,
+        })
+    }
+}
+
+/// The least and the greatest value of a condition, in the unit of its metric.
+fn bounds(table: &ConditionTable, cursor: Cursor<'_>) -> Parsed<(Option<f64>, Option<f64>)> {
+    let convert = |bound: &Quantity| match table.metric {
+        Metric::MeanInterval | Metric::MedianDelay => bound.duration().map(|t| t.as_secs_f64()),
+        Metric::StaleRate | Metric::Share | Metric::Revenue | Metric::SuccessRate => {
+            bound.fraction()
+        }
+        Metric::Difficulty => bound.number(),
+        Metric::Balance | Metric::Paid | Metric::PaidConfirmed | Metric::Reversed => bound.number(),
+        _ => bound.whole::<u32, _>(0, u32::MAX.into()).map(f64::from),
+    };
+    let read = |bound: &Option<Quantity>, key| {
+        let bound = bound.as_ref().map(convert).transpose();
+        bound.map_err(|error: ReadError| error.at(cursor.at(key)))
+    };
+    let (min, max) = (read(&table.min, "min")?, read(&table.max, "max")?);
+    match (min, max, read(&table.equals, "equals")?) {
+        (None, None, Some(exact)) => Ok((Some(exact), Some(exact))),
+        (None, None, None) | (_, _, Some(_)) => {
+            Err(cursor.problem("give `min`, `max` or both, or else `equals`"))
+        }
+        (Some(min), Some(max), _) if min > max => {
+            Err(cursor.at("max").invalid("it is less than `min`"))
+        }
+        (min, max, None) => Ok((min, max)),
+    }
+}

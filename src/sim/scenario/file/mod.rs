@@ -1,0 +1,35 @@
+//! The format of a scenario file. A file is parsed into types with serde, and then validated.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `reader` | runs the stages below, in this order |
+//! | `document`, `syntax` | parse the text into a TOML tree, or explain why that fails |
+//! | `parameters` | applies `--set` to the tree, and replaces each `"$name"` |
+//! | `tables`, `values`, `step` | the types that serde reads from the tree |
+//! | `network`, `nodes`, `model`, `strategies`, `dry_run` | validate those types, and build the configuration and the timeline |
+//! | `matrix` | reads the CSV file of latencies that a scenario can name |
+//! | `cursor`, `deserializer` | give every error its line and column |
+//! | `schema` | generates `docs/reference/scenario.schema.json` from the same types |
+
+mod cursor;
+mod deserializer;
+mod document;
+mod dry_run;
+mod matrix;
+mod model;
+mod network;
+mod nodes;
+mod parameters;
+mod reader;
+#[cfg(test)]
+mod schema;
+mod step;
+mod strategies;
+mod syntax;
+mod tables;
+#[cfg(test)]
+mod tests;
+mod values;
+
+pub(super) use reader::read;
+pub use strategies::GivenProgram;

@@ -1,0 +1,206 @@
+//! Validates `[model]` and the regions: what a file says about distances, bandwidths and relay.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use quarry_core::util::input::{escape_controls, expand_home, read_text};
+use quarry_core::util::units::format_duration;
+
+use super::cursor::{Cursor, Parsed};
+use super::matrix;
+use super::nodes::Described;
+use super::tables::File;
+use super::values::Time;
+use crate::model::chain::EMPTY_BLOCK_SIZE;
+use crate::model::config::{BackendKind, Model, Relay};
+use crate::model::limits;
+use crate::model::regions::{self, DEFAULT_TABLE, Placement, Region, is_same_name};
+use crate::model::values::{Bandwidth, NodeBandwidth};
+
+/// Maximum size of a matrix, which is enough for the most regions.
+const MAX_MATRIX_BYTES: u64 = 8 << 20;
+/// The regions that an error lists.
+const MAX_LISTED: usize = 12;
+const SIMULATED_KEYS: [&str; 6] = [
+    "gamma",
+    "block_size",
+    "miss_rate",
+    "miss_size",
+    "upload",
+    "download",
+];
+
+/// Rejects any of these keys of a table, unless the simulator will run the scenario.
+fn need_simulator(table: Cursor<'_>, keys: &[&str], backend: BackendKind) -> Parsed<()> {
+    match keys.iter().find_map(|key| table.get(key)) {
+        Some(entry) if backend == BackendKind::Nodes => Err(entry.invalid(limits::ONLY_SIMULATED)),
+        _ => Ok(()),
+    }
+}
+
+/// Replaces each direction that is given.
+fn set_bandwidth(bandwidth: &mut NodeBandwidth, [upload, download]: [Option<Bandwidth>; 2]) {
+    bandwidth.upload = upload.map_or(bandwidth.upload, |bits| bits.0);
+    bandwidth.download = download.map_or(bandwidth.download, |bits| bits.0);
+}
+
+/// Returns the model without the bandwidths of the nodes.
+pub(super) fn model(file: &File, root: Cursor<'_>, backend: BackendKind) -> Parsed<Model> {
+    let (table, cursor, default) = (&file.model, root.at("model"), Model::default());
+    let delay = |given: Option<Time>, key, default| match given {
+        Some(Time(delay)) if delay > limits::YEAR => {
+            let most = format_duration(limits::YEAR);
+            Err(cursor.at(key).expected(format!("at most {most}")))
+        }
+        Some(Time(delay)) => Ok(delay),
+        None => Ok(default),
+    };
+    let relay = table.relay.unwrap_or_default();
+    if relay != Relay::Flood {
+        need_simulator(cursor, &["relay"], backend)?;
+    }
+    need_simulator(cursor, &SIMULATED_KEYS, backend)?;
+    let block_size = table.block_size.map(|size| size.0);
+    if block_size.is_some_and(|size| size < EMPTY_BLOCK_SIZE) {
+        let least = format!("at least {EMPTY_BLOCK_SIZE} bytes, the size of an empty block");
+        return Err(cursor.at("block_size").expected(least));
+    } else if block_size.is_some() && file.network.traffic.is_some_and(|rate| rate.0 > 0.0) {
+        let reason = "`traffic` sets the size of the blocks too; give only one of them";
+        return Err(cursor.at("block_size").invalid(reason));
+    }
+    Ok(Model {
+        hop: delay(table.hop_delay, "hop_delay", default.hop)?,
+        validation: delay(
+            table.validation_delay,
+            "validation_delay",
+            default.validation,
+        )?,
+        reaction: delay(table.reaction_delay, "reaction_delay", default.reaction)?,
+        gamma: table.gamma.map(|gamma| gamma.0),
+        relay,
+        block_size,
+        miss_rate: table.miss_rate.map_or(default.miss_rate, |rate| rate.0),
+        miss_size: table.miss_size.map_or(default.miss_size, |size| size.0),
+        bandwidths: Vec::new(),
+    })
+}
+
+/// Returns a built-in table, or reads a matrix. A relative path begins at `base`.
+fn table(name: &str, base: &Path, cursor: Cursor<'_>) -> Parsed<Vec<Region>> {
+    if let Some(regions) = regions::built_in(name) {
+        return Ok(regions);
+    }
+    let path = base.join(expand_home(Path::new(name), Path::new("")));
+    let shown = escape_controls(&path.display().to_string());
+    // The reader allocates as many bytes as it may read.
+    let text =
+        fs::metadata(&path).and_then(|file| read_text(&path, file.len().min(MAX_MATRIX_BYTES)));
+    let text = text.map_err(|error| {
+        let [old, new] = regions::built_in_names();
+        cursor.invalid(format!(
+            "expected {old:?}, {new:?} or a CSV file, but cannot read {shown}: {error}"
+        ))
+    })?;
+    matrix::parse(&text).map_err(|((line, column), message)| {
+        cursor.invalid(format!("{shown}, line {line}, column {column}: {message}"))
+    })
+}
+
+fn find(regions: &[Region], name: &str, cursor: Cursor<'_>) -> Parsed<usize> {
+    let found = regions
+        .iter()
+        .position(|region| is_same_name(&region.name, name));
+    found.ok_or_else(|| {
+        let names = regions.iter().map(|region| escape_controls(&region.name));
+        let mut names = Vec::from_iter(names.take(MAX_LISTED));
+        names.extend((regions.len() > MAX_LISTED).then(|| "…".to_owned()));
+        cursor.expected(format!("one of {}", names.join(", ")))
+    })
+}
+
+/// Returns the region of each of `count` nodes, if the file has regions.
+pub(super) fn placement(
+    file: &File,
+    root: Cursor<'_>,
+    (tables, count): (&[Described<'_>], usize),
+    base: &Path,
+    backend: BackendKind,
+) -> Parsed<Option<Placement>> {
+    let is_used = !file.region.is_empty() || file.node.iter().any(|node| node.region.is_some());
+    let Some(name) = file
+        .network
+        .regions
+        .as_deref()
+        .or(is_used.then_some(DEFAULT_TABLE))
+    else {
+        return Ok(None);
+    };
+    let (network, cursor) = (&file.network, root.at("network").at("regions"));
+    let mut regions = table(name, base, cursor)?;
+    let longest = regions.iter().flat_map(|region| &region.latencies).max();
+    let others = [network.latency, network.jitter].into_iter().flatten();
+    let longest = others.fold(*longest.unwrap_or(&Duration::ZERO), |sum, delay| {
+        sum.saturating_add(delay.0)
+    });
+    limits::check_delay(longest, backend).map_err(|error| cursor.invalid(error))?;
+    for region in &mut regions {
+        set_bandwidth(
+            &mut region.bandwidth,
+            [file.model.upload, file.model.download],
+        );
+    }
+    let mut changed = Vec::new();
+    for (table, cursor) in file.region.iter().zip(root.at("region").items()) {
+        need_simulator(cursor, &["upload", "download"], backend)?;
+        let index = find(&regions, &table.name, cursor.at("name"))?;
+        if changed.contains(&index) {
+            return Err(cursor
+                .at("name")
+                .invalid("an earlier [[region]] has this name"));
+        }
+        changed.push(index);
+        let region = &mut regions[index];
+        set_bandwidth(&mut region.bandwidth, [table.upload, table.download]);
+        region.weight = table.weight.map_or(region.weight, |weight| weight.0);
+        if regions.iter().all(|region| region.weight == 0.0) {
+            return Err(cursor
+                .at("weight")
+                .invalid("at least one region needs a weight above 0"));
+        }
+    }
+    let mut given = vec![None; count];
+    for described in tables {
+        if let Some(name) = &described.table.region {
+            let index = find(&regions, name, described.cursor.at("region"))?;
+            given[described.indices()].fill(Some(index));
+        }
+    }
+    Ok(Some(Placement::new(regions, &given, network.seed())))
+}
+
+/// Returns [`Model::bandwidths`]. Real nodes get only the latencies of a table.
+pub(super) fn bandwidths(
+    file: &File,
+    (tables, count): (&[Described<'_>], usize),
+    placement: Option<&Placement>,
+    backend: BackendKind,
+) -> Parsed<Vec<NodeBandwidth>> {
+    let mut default = NodeBandwidth::default();
+    set_bandwidth(&mut default, [file.model.upload, file.model.download]);
+    let of_node = |node| placement.map_or(default, |placement| placement.region(node).bandwidth);
+    let mut all = Vec::from_iter((1..=count).map(of_node));
+    for described in tables {
+        need_simulator(described.cursor, &["upload", "download"], backend)?;
+        for bandwidth in &mut all[described.indices()] {
+            set_bandwidth(
+                bandwidth,
+                [described.table.upload, described.table.download],
+            );
+        }
+    }
+    if backend == BackendKind::Nodes || all.iter().all(|own| *own == NodeBandwidth::default()) {
+        all.clear();
+    }
+    Ok(all)
+}

@@ -1,0 +1,104 @@
+//! Turns the text of a scenario into its validated contents, or into an error with a position.
+
+use std::path::Path;
+use std::sync::LazyLock;
+
+use quarry_core::util::input::expand_home;
+use serde_json::{Map, Value};
+
+use super::cursor::{Cursor, Parsed, Problem};
+use super::deserializer::deserialize;
+use super::parameters::{self, Override};
+use super::strategies::{GivenProgram, PROGRAM_OFFSET};
+use super::tables::{File, keys_of};
+use super::values::Whole;
+use super::{document, dry_run, network};
+use crate::model::config::{BackendKind, LabConfig};
+use crate::model::topology::Topology;
+use crate::scenario::attacker::Role;
+use crate::scenario::error::ScenarioError;
+use crate::scenario::source::Source;
+use crate::scenario::timeline::Timeline;
+
+static FILE_KEYS: LazyLock<Vec<String>> = LazyLock::new(keys_of::<File>);
+
+/// What a valid file says.
+pub(in crate::scenario) struct Contents {
+    pub(crate) title: Option<String>,
+    pub(crate) description: Option<String>,
+    pub(crate) parameters: Map<String, Value>,
+    pub(crate) config: LabConfig,
+    pub(crate) attackers: Vec<Role>,
+    pub(crate) timeline: Timeline,
+    pub(crate) has_random_network: bool,
+    pub(crate) default_topology: Option<Topology>,
+}
+
+/// Reads a scenario. `overrides` holds the keys and values of `--set`, and `repeat` is added to the seed.
+pub(in crate::scenario) fn read(
+    source: &Source,
+    overrides: &[(String, String)],
+    programs: &[GivenProgram],
+    backend: BackendKind,
+    repeat: u64,
+) -> Result<Contents, ScenarioError> {
+    let text = &*source.text;
+    let overrides: Vec<_> = (overrides.iter().zip(text.len() + 1..))
+        .map(|((key, value), offset)| Override::new(key, value, offset))
+        .collect();
+    parse(source, &overrides, programs, backend, repeat).map_err(|Problem { offset, message }| {
+        if offset == PROGRAM_OFFSET {
+            return ScenarioError::Program(message);
+        }
+        if let Some(setting) = Override::at(&overrides, offset) {
+            return ScenarioError::Setting { setting, message };
+        }
+        let before = &text[..text.floor_char_boundary(offset)];
+        ScenarioError::Invalid {
+            file: source.name.clone(),
+            line: before.matches('\n').count() + 1,
+            column: before.chars().rev().take_while(|c| *c != '\n').count() + 1,
+            message,
+        }
+    })
+}
+
+fn parse(
+    source: &Source,
+    overrides: &[Override<'_>],
+    programs: &[GivenProgram],
+    backend: BackendKind,
+    repeat: u64,
+) -> Parsed<Contents> {
+    let mut tree = document::parse(&source.text)?;
+    // A mistyped `[parameters]` is reported as such, and not as a parameter that is missing.
+    Cursor::root(&tree).check_keys(&FILE_KEYS)?;
+    let parameters = parameters::resolve(&mut tree, overrides)?;
+    let root = Cursor::root(&tree);
+    let mut file: File = deserialize(root)?;
+    file.network.seed = Some(Whole(file.network.seed() + repeat));
+    // A path in the file is relative to the file, and one from `--set` to the working directory.
+    let is_in_file = root.at("network").at("regions").value.span().start <= source.text.len();
+    let path = expand_home(Path::new(&source.name), Path::new(""));
+    let base = path
+        .parent()
+        .filter(|_| is_in_file)
+        .unwrap_or(Path::new(""));
+    let (mut config, desired, attackers) = network::validate(&file, root, base, programs, backend)?;
+    let timeline = dry_run::validate(&file, root, &mut config, desired, &attackers)?;
+    let public = config.nodes.len() - attackers.len();
+    Ok(Contents {
+        has_random_network: network::is_random(&file.network, &config, public),
+        default_topology: file
+            .network
+            .topology
+            .is_none()
+            .then(|| Topology::default_for(public)),
+        title: file.title,
+        description: file.description,
+        parameters,
+        config,
+        attackers,
+        timeline,
+    })
+}

@@ -1,0 +1,75 @@
+//! Reads a `[[step]]`, in which the keys of the step and the keys of its action share one table.
+//!
+//! The names and the keys of the actions come from the JSON Schema of [`Action`], so nothing here
+//! changes when that enum gains a variant.
+
+use std::sync::LazyLock;
+
+use schemars::{JsonSchema, SchemaGenerator};
+use serde_json::Value;
+
+use super::cursor::{Cursor, Parsed};
+use super::deserializer::{deserialize, variant};
+use super::tables::{StepTable, keys_in, keys_of};
+use crate::model::action::{Action, ActionVariant, NOT_IN_SCENARIOS};
+use crate::model::names::NodeNames;
+
+/// The key that names the action.
+pub(super) const TAG: &str = "action";
+
+static STEP_KEYS: LazyLock<Vec<String>> = LazyLock::new(keys_of::<StepTable>);
+
+/// The name and the keys of each action that a step can have.
+static ACTIONS: LazyLock<Vec<(String, Vec<String>)>> = LazyLock::new(|| {
+    let keys =
+        |schema: Value| Vec::from_iter(keys_in(&schema).into_iter().filter(|key| key != TAG));
+    let actions = action_schemas(&mut SchemaGenerator::default()).into_iter();
+    actions.map(|(name, schema)| (name, keys(schema))).collect()
+});
+
+/// Returns the name and the JSON Schema of each action that a step can have.
+pub(super) fn action_schemas(generator: &mut SchemaGenerator) -> Vec<(String, Value)> {
+    let schema = Action::json_schema(generator).to_value();
+    let variants = schema["oneOf"].as_array().into_iter().flatten().cloned();
+    let available = variants.filter_map(|mut variant| {
+        let name = variant["properties"][TAG]["const"].as_str()?.to_owned();
+        let keys = variant["properties"].as_object_mut()?;
+        keys.retain(|key, _| !NOT_IN_SCENARIOS.contains(&&*format!("{name}.{key}")));
+        (!NOT_IN_SCENARIOS.contains(&&*name)).then_some((name, variant))
+    });
+    available.collect()
+}
+
+/// Reads a step. Its action refers to nodes by number, because attached nodes have other names.
+pub(super) fn read(
+    step: Cursor<'_>,
+    node_names: &NodeNames,
+) -> Parsed<(StepTable, Option<Action>)> {
+    let Some(tag) = step.get(TAG) else {
+        return Ok((deserialize(step)?, None));
+    };
+    let names = Vec::from_iter(ACTIONS.iter().map(|(name, _)| name.as_str()));
+    let (name, keys) = &ACTIONS[tag.keyword(&names)?];
+    step.check_keys(&[&keys[..], &STEP_KEYS[..]].concat())?;
+    let table = deserialize(step.with_only(&STEP_KEYS))?;
+    let arguments = step.with_only(keys).with_node_names(node_names);
+    let action = ActionVariant::deserialize(variant(name, arguments));
+    Ok((table, Some(action.map_err(|error| error.at(step))?)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_action_lists_its_keys_and_none_is_a_key_of_the_step() {
+        for (name, schema) in action_schemas(&mut SchemaGenerator::default()) {
+            let remedy = "give its struct #[serde(deny_unknown_fields)]";
+            assert_eq!(schema["additionalProperties"], false, "{name}: {remedy}");
+        }
+        for (name, keys) in ACTIONS.iter() {
+            let shared = keys.iter().find(|key| STEP_KEYS.contains(key));
+            assert_eq!(shared, None, "{name} has a key of the step");
+        }
+    }
+}

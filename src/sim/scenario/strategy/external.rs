@@ -1,0 +1,40 @@
+//! The interface to a strategy that is a program of the user's. `lab::program` runs such a program.
+
+use std::fmt::Debug;
+
+use super::moves::{Choice, Situation};
+use crate::error::LabError;
+use crate::model::config::BackendKind;
+
+/// What a program learns about its node when it starts.
+#[derive(Debug, Clone)]
+pub struct Seat {
+    pub name: String,
+    pub share: f64,
+    pub gamma: Option<f64>,
+    pub seed: u64,
+    pub backend: BackendKind,
+}
+
+/// The back end's time, which stands still in the simulator while a strategy chooses.
+#[derive(Clone, Copy)]
+pub struct Clock<'a> {
+    /// The seconds since mining began.
+    pub time: f64,
+    /// Whether the user has stopped the run.
+    pub is_stopping: &'a dyn Fn() -> bool,
+}
+
+pub trait Program: Debug + Send + Sync {
+    /// The command, as the user gave it.
+    fn command(&self) -> &str;
+
+    /// Starts the program for one node in one run.
+    fn start(&self, seat: &Seat) -> Result<Box<dyn Session>, LabError>;
+}
+
+/// A running program, which ends when this is dropped.
+pub trait Session {
+    /// Returns a choice that is possible.
+    fn choose(&mut self, now: Situation, clock: Clock<'_>) -> Result<Choice, LabError>;
+}

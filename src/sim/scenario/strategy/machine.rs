@@ -1,0 +1,98 @@
+//! Passes the blocks that an attacker finds or sees to its kind of strategy.
+
+use std::sync::Arc;
+
+use super::external::{Clock, Seat, Session};
+use super::kind::Kind;
+use super::moves::{Cause, Choice, Move, Tips};
+use super::optimal::{self, Solution};
+use super::race::{Race, Trial};
+use crate::error::LabError;
+use crate::model::tree::Tree;
+use crate::model::window::BlockId;
+
+enum Chooser {
+    Race(Race),
+    /// One for which [`Kind::choose`] works.
+    Fixed(Kind),
+    Optimal(Arc<Solution>),
+    External(Box<dyn Session>),
+}
+
+/// A running strategy.
+pub(crate) struct Strategy {
+    tips: Tips,
+    chooser: Chooser,
+}
+
+impl Strategy {
+    /// Starts with both the attacker and the public network at `tip`.
+    pub(crate) fn new(kind: &Kind, seat: &Seat, tip: BlockId) -> Result<Self, LabError> {
+        let chooser = match *kind {
+            Kind::Race {
+                confirmations,
+                give_up,
+            } => Chooser::Race(Race::new(confirmations, give_up)),
+            Kind::Optimal { share, gamma } => Chooser::Optimal(optimal::best(share, gamma)),
+            Kind::External(ref program) => Chooser::External(program.start(seat)?),
+            _ => Chooser::Fixed(kind.clone()),
+        };
+        let tips = Tips {
+            private: tip,
+            public: tip,
+            published: 0,
+        };
+        Ok(Self { tips, chooser })
+    }
+
+    /// Notes a block that the attacker has found, or to which one of its peers has switched. Returns
+    /// true if that changes one of the two chains, so that [`Self::decide`] must follow.
+    #[inline]
+    pub(crate) fn see(&mut self, tree: &Tree, event: Cause, block: BlockId) -> bool {
+        let (tips, work) = (&mut self.tips, tree.work(block));
+        match event {
+            // A block found just before a better chain was adopted is already lost. With equal work,
+            // the miner stays on its own block, which it saw first.
+            Cause::Found if work >= tree.work(tips.private) => tips.private = block,
+            Cause::Public if work > tree.work(tips.public) => tips.public = block,
+            _ => return false,
+        }
+        true
+    }
+
+    pub(crate) fn decide(
+        &mut self,
+        tree: &Tree,
+        event: Cause,
+        clock: Clock<'_>,
+    ) -> Result<Option<Move>, LabError> {
+        if let Chooser::Race(race) = &mut self.chooser {
+            return Ok(race.decide(tree, &mut self.tips));
+        }
+        let now = self.tips.situation(tree, event);
+        let choice = match &mut self.chooser {
+            // The public nodes have only followed the attacker's last move.
+            _ if now.public == 0 && event == Cause::Public => Choice::Wait,
+            Chooser::Race(_) => Choice::Wait,
+            Chooser::Fixed(kind) => kind.choose(now).unwrap_or(Choice::Wait),
+            Chooser::Optimal(solution) => solution.choose(now),
+            Chooser::External(session) => session.choose(now, clock)?,
+        };
+        Ok(self.tips.make(tree, choice, event))
+    }
+
+    /// Returns the block to publish when the run ends. A miner that withholds blocks cashes in its
+    /// lead; an unfinished race does not count.
+    pub(crate) fn finish(&self, tree: &Tree) -> Option<BlockId> {
+        let has_lead = !matches!(self.chooser, Chooser::Race(_)) && self.tips.lead(tree) > 0;
+        has_lead.then_some(self.tips.private)
+    }
+
+    /// Returns the trial that the last decision ended, if any.
+    pub(crate) const fn take_trial(&mut self) -> Option<Trial> {
+        match &mut self.chooser {
+            Chooser::Race(race) => race.finished.take(),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! What every strategy works with: the two chains that it compares, and the moves that it can make.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::model::tree::Tree;
+use crate::model::window::BlockId;
+
+/// A transfer of a block, with the ancestors that the receiver lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Move {
+    /// From the attacker's miner to the public network.
+    Publish(BlockId),
+    /// The same, as the immediate answer to the public block `rival`, which has the same work.
+    Answer { block: BlockId, rival: BlockId },
+    /// From the public network to the attacker's miner.
+    Adopt(BlockId),
+}
+
+/// What an attacker does about the public chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema, strum::Display)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Choice {
+    /// Goes on mining, and publishes nothing.
+    Wait,
+    /// Abandons the private chain. It needs a negative lead.
+    Adopt,
+    /// Publishes as many blocks as the public chain has since the fork. It needs a public block, and a
+    /// lead of 0 or more.
+    Match,
+    /// Publishes one block more than the public chain has since the fork. It needs a positive lead.
+    Override,
+}
+
+/// Why an attacker has to choose.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::Display)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Cause {
+    /// The attacker has found a block.
+    Found,
+    /// The public chain has grown by a block that the private chain lacks.
+    Public,
+}
+
+/// All that a choice depends on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Situation {
+    pub event: Cause,
+    /// The public length plus the lead. This is the length of the private chain since the fork, unless
+    /// the two chains have different difficulties.
+    pub(crate) private: u32,
+    /// The length of the public chain since the fork.
+    pub(crate) public: u32,
+    /// Whether the attacker has published a block with the same work as the public tip.
+    pub(crate) tie: bool,
+}
+
+impl Situation {
+    pub(crate) const fn lead(self) -> i64 {
+        self.private as i64 - self.public as i64
+    }
+
+    /// Says what a choice needs, if it is impossible now.
+    pub(crate) const fn forbids(self, choice: Choice) -> Option<&'static str> {
+        match choice {
+            // The attacker's node would keep its own chain, as every node does.
+            Choice::Adopt if self.lead() >= 0 => Some("a longer public chain"),
+            Choice::Match if self.public == 0 => Some("a public block since the fork"),
+            Choice::Match if self.lead() < 0 => Some("a private chain as long as the public one"),
+            Choice::Override if self.lead() <= 0 => Some("a longer private chain"),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Situation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            event,
+            private,
+            public,
+            tie,
+        } = self;
+        let lead = self.lead();
+        write!(
+            f,
+            "event = \"{event}\", private = {private}, public = {public}, lead = {lead}, tie = {tie}"
+        )
+    }
+}
+
+/// The two chains that an attacker compares.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Tips {
+    /// The block on which the attacker mines.
+    pub(super) private: BlockId,
+    /// The first block seen with the most public work.
+    pub(super) public: BlockId,
+    /// The chain work up to which the private chain has been published.
+    pub(super) published: u64,
+}
+
+impl Tips {
+    /// The number of private blocks with more chain work than the public tip or, as a negative number,
+    /// the reverse. At one difficulty, this is the difference of the heights.
+    pub(super) fn lead(self, tree: &Tree) -> i64 {
+        let beyond = |tip, other| {
+            let level = tree.ancestor_with_work(tip, tree.work(other));
+            // Real nodes can report a block before its parent.
+            let level = tree.height(level.unwrap_or(other));
+            i64::from(tree.height(tip).saturating_sub(level).max(1))
+        };
+        match tree.work(self.private).cmp(&tree.work(self.public)) {
+            std::cmp::Ordering::Greater => beyond(self.private, self.public),
+            std::cmp::Ordering::Equal => 0,
+            std::cmp::Ordering::Less => -beyond(self.public, self.private),
+        }
+    }
+
+    pub(super) fn situation(self, tree: &Tree, event: Cause) -> Situation {
+        let public = tree.branch_length(self.public, self.private) as u32;
+        let is_level = public > 0 && self.published == tree.work(self.public);
+        Situation {
+            event,
+            private: (i64::from(public) + self.lead(tree)).max(0) as u32,
+            public,
+            tie: is_level && event == Cause::Found,
+        }
+    }
+
+    /// Returns the transfer for a possible choice, unless that has been made already.
+    pub(super) fn make(&mut self, tree: &Tree, choice: Choice, event: Cause) -> Option<Move> {
+        let (rival, work) = (self.public, tree.work(self.public));
+        match choice {
+            Choice::Wait => None,
+            Choice::Adopt => Some(self.adopt()),
+            Choice::Match => {
+                // At different difficulties, no block has exactly the public work.
+                let below = tree.ancestor_with_work(self.private, work)?;
+                let distance = |block: &BlockId| tree.work(*block).abs_diff(work);
+                let above = (distance(&below) > 0)
+                    .then(|| tree.ancestor(self.private, tree.height(below) + 1));
+                let block = [below]
+                    .into_iter()
+                    .chain(above.flatten())
+                    .min_by_key(distance)?;
+                if tree.work(block) != work && tree.contains(rival, block) {
+                    return None;
+                }
+                if tree.work(block) <= self.published {
+                    return None;
+                }
+                let publish = self.publish(tree, block);
+                let is_answer = event == Cause::Public && self.published == work;
+                Some(if is_answer {
+                    Move::Answer { block, rival }
+                } else {
+                    publish
+                })
+            }
+            Choice::Override => {
+                // The public nodes may not have switched to the last published block yet.
+                let level = tree.ancestor_with_work(self.private, work.max(self.published));
+                let height = level.map(|level| tree.height(level) + 1);
+                let block = height.and_then(|height| tree.ancestor(self.private, height));
+                let block = block.unwrap_or(self.private);
+                (tree.work(block) > self.published).then(|| self.publish(tree, block))
+            }
+        }
+    }
+
+    pub(super) fn publish(&mut self, tree: &Tree, block: BlockId) -> Move {
+        self.published = tree.work(block);
+        Move::Publish(block)
+    }
+
+    pub(super) const fn adopt(&mut self) -> Move {
+        (self.private, self.published) = (self.public, 0);
+        Move::Adopt(self.public)
+    }
+}

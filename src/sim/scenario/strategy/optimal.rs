@@ -1,0 +1,208 @@
+//! The decision process of Sapirshtein, Sompolinsky and Zohar, "Optimal selfish mining strategies in
+//! Bitcoin" (2016). It gives the best strategy, and the revenue of any other, without delays.
+//!
+//! A cycle begins and ends when both sides mine on the same block. If each of the attacker's blocks in
+//! the main chain is worth 1 − ρ and each other block −ρ, then the revenue is the ρ at which a cycle is
+//! worth 0.
+
+use std::sync::Arc;
+
+use super::moves::{Cause, Choice, Situation};
+use crate::model::memo::Memo;
+
+/// At this length of either chain, the attacker must adopt or override. A longer limit adds less than
+/// 0.00001 to the revenue at a share of 0.4.
+const MAX_LENGTH: usize = 128;
+/// The error in the value of a cycle at which an iteration ends, and the most steps of one.
+const TOLERANCE: f64 = 1e-8;
+const MAX_SWEEPS: usize = 2_000;
+const MAX_SECANTS: usize = 30;
+/// A revenue is not reported if halving [`MAX_LENGTH`] changes it by more than this.
+const MAX_TRUNCATION_ERROR: f64 = 2e-4;
+
+/// The latest solutions, by share and γ. Each takes 66 kB.
+static SOLUTIONS: Memo<(f64, f64), Arc<Solution>> = Memo::new(64);
+
+/// What happened last. The paper calls the first three relevant, irrelevant and active.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fork {
+    Public,
+    Found,
+    /// A block was found during a tie in which γ applies.
+    Tie,
+    /// A block was found during a tie that the attacker forced too late for that.
+    LateTie,
+}
+
+/// Chooses in a situation, or leaves the choice to the solver.
+type Policy<'a> = &'a dyn Fn(Situation) -> Option<Choice>;
+
+/// The choice in each state, and the revenue that follows.
+#[derive(Debug)]
+pub(crate) struct Solution {
+    limit: usize,
+    choices: Vec<Choice>,
+    pub(crate) revenue: f64,
+}
+
+struct Solver {
+    alpha: f64,
+    gamma: f64,
+    values: Vec<f64>,
+    solution: Solution,
+}
+
+impl Solution {
+    const fn index(&self, private: usize, public: usize, fork: Fork) -> usize {
+        (private * (self.limit + 1) + public) * 4 + fork as usize
+    }
+
+    pub(super) fn choose(&self, now: Situation) -> Choice {
+        let (private, public) = (now.private as usize, now.public as usize);
+        let fork = match (now.event, now.tie) {
+            (Cause::Public, _) => Fork::Public,
+            (Cause::Found, false) => Fork::Found,
+            (Cause::Found, true) => Fork::Tie,
+        };
+        match now.lead() {
+            _ if private.max(public) < self.limit => {
+                self.choices[self.index(private, public, fork)]
+            }
+            ..0 => Choice::Adopt,
+            0 => Choice::Wait,
+            _ => Choice::Override,
+        }
+    }
+}
+
+impl Solver {
+    /// The value of mining on. `next` is the state that a block of the attacker would lead to.
+    fn wait(&self, a: usize, h: usize, next: Fork) -> f64 {
+        let value = |a, h, fork| self.values[self.solution.index(a, h, fork)];
+        let mut honest = value(a, h + 1, Fork::Public);
+        if next == Fork::Tie {
+            let won = h as f64 * (1.0 - self.solution.revenue) + value(a - h, 1, Fork::Public);
+            honest += self.gamma * (won - honest);
+        }
+        self.alpha * value(a + 1, h, next) + (1.0 - self.alpha) * honest
+    }
+
+    /// The value of a choice with `a` private and `h` public blocks.
+    fn value(&self, a: usize, h: usize, fork: Fork, choice: Choice) -> f64 {
+        let rho = self.solution.revenue;
+        match (choice, fork) {
+            (Choice::Adopt, _) => -rho * h as f64,
+            (Choice::Override, _) if a == h + 1 => (1.0 - rho) * a as f64,
+            (Choice::Override, _) => {
+                (1.0 - rho) * (h + 1) as f64 + self.wait(a - h - 1, 0, Fork::Found)
+            }
+            (Choice::Match, Fork::Public) => self.wait(a, h, Fork::Tie),
+            (Choice::Match, Fork::Found) => self.wait(a, h, Fork::LateTie),
+            (_, Fork::Public) => self.wait(a, h, Fork::Found),
+            (_, fork) => self.wait(a, h, fork),
+        }
+    }
+
+    /// Returns the policy's choice or else the best one, with its value.
+    fn choose(&self, a: usize, h: usize, fork: Fork, policy: Policy<'_>) -> (Choice, f64) {
+        let now = Situation {
+            event: if fork == Fork::Public {
+                Cause::Public
+            } else {
+                Cause::Found
+            },
+            private: a as u32,
+            public: h as u32,
+            tie: matches!(fork, Fork::Tie | Fork::LateTie),
+        };
+        let with_value = |choice| (choice, self.value(a, h, fork, choice));
+        if a.max(h) == self.solution.limit {
+            return with_value(if a > h {
+                Choice::Override
+            } else {
+                Choice::Adopt
+            });
+        } else if let Some(choice) = policy(now) {
+            return with_value(choice);
+        }
+        let mut best = with_value(Choice::Wait);
+        for choice in [Choice::Match, Choice::Override, Choice::Adopt] {
+            if now.forbids(choice).is_none() && (choice != Choice::Match || fork == Fork::Public) {
+                let other = with_value(choice);
+                best = if other.1 > best.1 { other } else { best };
+            }
+        }
+        best
+    }
+
+    /// The value of a cycle at `rho`, by value iteration. Most moves lead to longer chains, so each
+    /// sweep begins with the longest.
+    fn cycle(&mut self, rho: f64, policy: Policy<'_>) -> f64 {
+        self.solution.revenue = rho;
+        let lengths = (0..=self.solution.limit).rev();
+        let mut value = f64::INFINITY;
+        for _ in 0..MAX_SWEEPS {
+            for (a, h) in itertools::iproduct!(lengths.clone(), lengths.clone()) {
+                let forks = [Fork::Found, Fork::Public, Fork::Tie, Fork::LateTie];
+                let possible = if h == 0 {
+                    usize::from(a > 0)
+                } else if a > h {
+                    4
+                } else {
+                    2
+                };
+                for fork in forks.into_iter().take(possible) {
+                    let index = self.solution.index(a, h, fork);
+                    (self.solution.choices[index], self.values[index]) =
+                        self.choose(a, h, fork, policy);
+                }
+            }
+            let before = std::mem::replace(&mut value, self.wait(0, 0, Fork::Found));
+            if (value - before).abs() < TOLERANCE / 100.0 {
+                break;
+            }
+        }
+        value
+    }
+}
+
+/// Finds the revenue by the secant method. `alpha` must be below one half.
+fn solve(alpha: f64, gamma: f64, limit: usize, policy: Policy<'_>) -> Solution {
+    let states = (limit + 1) * (limit + 1) * 4;
+    let mut solver = Solver {
+        alpha,
+        gamma,
+        values: vec![0.0; states],
+        solution: Solution {
+            limit,
+            choices: vec![Choice::Wait; states],
+            revenue: 0.0,
+        },
+    };
+    let mut before = (1.0, solver.cycle(1.0, policy));
+    // No strategy earns more than this.
+    let mut rho = alpha / (1.0 - alpha);
+    for _ in 0..MAX_SECANTS {
+        let value = solver.cycle(rho, policy);
+        if value.abs() < TOLERANCE || value == before.1 {
+            break;
+        }
+        let step = value * (rho - before.0) / (value - before.1);
+        (before, rho) = ((rho, value), rho - step);
+    }
+    solver.solution
+}
+
+/// Returns the best strategy for a share below one half.
+pub(crate) fn best(alpha: f64, gamma: f64) -> Arc<Solution> {
+    SOLUTIONS.get((alpha, gamma), || {
+        Arc::new(solve(alpha, gamma, MAX_LENGTH, &|_| None))
+    })
+}
+
+/// Returns the revenue of a policy, unless its forks are too long to calculate it.
+pub(crate) fn revenue(alpha: f64, gamma: f64, policy: Policy<'_>) -> Option<f64> {
+    let up_to = |limit| (alpha < 0.5).then(|| solve(alpha, gamma, limit, policy).revenue);
+    let (rough, fine) = (up_to(MAX_LENGTH / 2)?, up_to(MAX_LENGTH)?);
+    ((rough - fine).abs() < MAX_TRUNCATION_ERROR).then_some(fine.max(0.0))
+}

@@ -1,0 +1,54 @@
+//! What happens in a validated scenario: its steps, its end and its assertions.
+
+use std::time::Duration;
+
+use super::condition::{Condition, Metric};
+use super::task::Task;
+use crate::model::action::Action;
+use crate::model::event::Panel;
+
+/// One entry of the timeline. Its parts take effect in the order of the fields.
+#[derive(Debug, Clone)]
+pub struct Step {
+    /// The earliest time, from the start.
+    pub(super) at: Duration,
+    /// The earliest time, from the end of the previous step.
+    pub(super) after: Duration,
+    pub(super) until: Vec<Condition>,
+    pub(crate) action: Option<Action>,
+    pub(super) assert: Option<Condition>,
+    pub(super) caption: Option<Caption>,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Caption {
+    pub(super) title: String,
+    pub(super) text: String,
+    /// The label of the payment to show.
+    pub(super) focus: Option<String>,
+    /// What must be true while an audience sees it: its `holds`, and its step's `assert`.
+    pub(super) claims: Vec<Condition>,
+    pub(super) show: Option<Panel>,
+    /// Only an audience sees a caption that has a task.
+    pub(super) task: Option<Task>,
+}
+
+/// A run ends at the first of these limits or, without any, after its last step.
+#[derive(Debug, Clone, Default)]
+pub(super) struct End {
+    pub(super) time: Option<Duration>,
+    /// The value that each metric must reach.
+    pub(super) counts: Vec<(Metric, u32)>,
+}
+
+impl End {
+    pub(super) const fn is_set(&self) -> bool {
+        self.time.is_some() || !self.counts.is_empty()
+    }
+}
+
+pub(super) struct Timeline {
+    pub(super) steps: Vec<Step>,
+    pub(super) end: End,
+    pub(super) assertions: Vec<Condition>,
+}

@@ -1,0 +1,135 @@
+//! The tip of each node, and how many public nodes have each tip. No change and few queries take
+//! longer in a larger network.
+
+use std::cmp::Reverse;
+
+use super::roster::Roster;
+use crate::model::tree::Tree;
+use crate::model::window::BlockId;
+
+#[derive(Debug, Clone, Copy, Default)]
+struct NodeTip {
+    is_up: bool,
+    tip: Option<BlockId>,
+    /// The value of [`Tips::spread`] when `tip` was set. A later value replaces a running node's tip.
+    spread: Option<BlockId>,
+}
+
+/// The public nodes that have one tip.
+#[derive(Debug, Clone, Copy)]
+struct Holders {
+    tip: BlockId,
+    running: usize,
+    stopped: usize,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Tips {
+    /// By the nodes' numbers.
+    nodes: Vec<NodeTip>,
+    holders: Vec<Holders>,
+    /// The last block that all running nodes got at once.
+    spread: Option<BlockId>,
+    /// A node that has a strategy is not public.
+    roster: Roster,
+}
+
+impl Tips {
+    pub(super) fn new(roster: Roster) -> Self {
+        Self {
+            roster,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn is_up(&self, node: usize) -> bool {
+        self.nodes.get(node).is_some_and(|node| node.is_up)
+    }
+
+    pub(super) fn of(&self, node: usize) -> Option<BlockId> {
+        let node = self.nodes.get(node)?;
+        if node.is_up && node.spread != self.spread {
+            self.spread
+        } else {
+            node.tip
+        }
+    }
+
+    pub(super) fn set_up(&mut self, node: usize, is_up: bool) {
+        self.change(node, is_up, self.of(node));
+    }
+
+    pub(super) fn set_tip(&mut self, node: usize, tip: BlockId) {
+        self.change(node, self.is_up(node), Some(tip));
+    }
+
+    /// Gives all running nodes the same tip. There is no attacker.
+    pub(super) fn spread(&mut self, tip: BlockId) {
+        let mut running = 0;
+        self.holders.retain_mut(|holders| {
+            running += std::mem::take(&mut holders.running);
+            holders.stopped > 0
+        });
+        self.holders.push(Holders {
+            tip,
+            running,
+            stopped: 0,
+        });
+        self.spread = Some(tip);
+    }
+
+    fn change(&mut self, node: usize, is_up: bool, tip: Option<BlockId>) {
+        if node >= self.nodes.len() {
+            self.nodes.resize(node + 1, NodeTip::default());
+        }
+        if !self.roster.is_attacker(node) {
+            if let Some(old) = self.of(node) {
+                self.count(old, self.nodes[node].is_up, -1);
+            }
+            if let Some(tip) = tip {
+                self.count(tip, is_up, 1);
+            }
+        }
+        let spread = self.spread;
+        self.nodes[node] = NodeTip { is_up, tip, spread };
+    }
+
+    fn count(&mut self, tip: BlockId, is_up: bool, change: isize) {
+        let known = self.holders.iter().position(|holders| holders.tip == tip);
+        let index = known.unwrap_or_else(|| {
+            self.holders.push(Holders {
+                tip,
+                running: 0,
+                stopped: 0,
+            });
+            self.holders.len() - 1
+        });
+        let Holders {
+            running, stopped, ..
+        } = &mut self.holders[index];
+        let count = if is_up { &mut *running } else { &mut *stopped };
+        *count = count.wrapping_add_signed(change);
+        if *running + *stopped == 0 {
+            self.holders.swap_remove(index);
+        }
+    }
+
+    /// The distinct tips of the running public nodes.
+    pub(super) fn running(&self) -> impl Iterator<Item = BlockId> {
+        let held = self.holders.iter().filter(|holders| holders.running > 0);
+        held.map(|holders| holders.tip)
+    }
+
+    /// The height of the highest public tip.
+    pub(super) fn best_height(&self, tree: &Tree) -> Option<u32> {
+        let heights = self.holders.iter().map(|holders| tree.height(holders.tip));
+        heights.max()
+    }
+
+    /// The public tip with the most work. In a tie, the one that most running nodes have, and then the
+    /// earliest.
+    pub(super) fn best(&self, tree: &Tree) -> Option<BlockId> {
+        let rank = |held: &&Holders| (tree.work(held.tip), held.running, Reverse(held.tip));
+        Some(self.holders.iter().max_by_key(rank)?.tip)
+    }
+}

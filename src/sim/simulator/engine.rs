@@ -1,0 +1,263 @@
+//! Runs a simulated network for a player: it orders finds and messages, and ends operations.
+//!
+//! The player sees one instant at a time: all arrivals of one microsecond, or one find. A find is
+//! announced only when the player has seen it and lets time pass, so a step can still come first.
+
+use std::time::Duration;
+
+use quarry_core::primitives::BlockHash;
+use quarry_core::util::build;
+use tokio_util::sync::CancellationToken;
+
+use super::actions;
+use super::finds::Finds;
+use super::network::Network;
+use super::options::Options;
+use super::output::Output;
+use super::time::{LATEST, Micros, NEVER, not_before, seconds};
+use super::world::World;
+use crate::error::LabError;
+use crate::model::action::{Action, Outcome};
+use crate::model::backend::{Backend, Operation, Update};
+use crate::model::chain::{BLOCK_WORK, EMPTY_BLOCK_SIZE, Retargeting};
+use crate::model::chain_event::simulated_block;
+use crate::model::config::LabConfig;
+use crate::model::desired::DesiredState;
+use crate::model::event::{Event, NodeState};
+
+/// The number of instants between two checks of whether the user has stopped the run.
+const STOP_INTERVAL: u32 = 1_024;
+
+/// What an operation waits for.
+#[derive(Debug)]
+enum Goal {
+    Nothing,
+    /// Every node has reached the work that the best one had.
+    CaughtUp,
+    /// Everything that was sent has arrived.
+    Quiet,
+    Failed(LabError),
+}
+
+/// A simulated network.
+pub struct Simulator {
+    pub(super) world: World,
+    /// Set while an operation runs.
+    goal: Option<Goal>,
+    follows_arrivals: bool,
+    /// The balances that were reported last, if the player wants them.
+    balances: Option<Vec<Option<[u64; 2]>>>,
+    stop: CancellationToken,
+    instants: u32,
+}
+
+impl Simulator {
+    /// Validates the configuration, and starts its nodes and their miners at time 0.
+    pub fn new(config: &LabConfig, options: Options) -> Result<Self, LabError> {
+        let mut desired = DesiredState::initial(config)?;
+        desired.mining = config.mining;
+        let mut output = Output::new(config.seed, options.writes_records);
+        output.record(Event::Lab {
+            chain: config.chain.name.clone(),
+            block_time: config.interval().map(|interval| interval.as_secs_f64()),
+            seed: config.seed,
+            topology: config.topology.to_string(),
+            started_at: 0.0,
+            version: build::VERSION,
+            attached: false,
+        });
+        output.record(Event::Block {
+            hash: output.hash(0),
+            parent: BlockHash::ZERO,
+            height: 0,
+            transactions: 1,
+            size: EMPTY_BLOCK_SIZE as usize,
+            payments: Vec::new(),
+            chain_work: BLOCK_WORK,
+        });
+        let drops_messages = options.shortcuts.drop_messages;
+        let network = Network::new(desired.names.len(), &config.model, drops_messages, output);
+        let block_time = config.interval().unwrap_or(Duration::MAX);
+        let finds = Finds::new(options.finds.clone(), config.seed, block_time);
+        let mut world = World::new(config, desired, network, finds, &options);
+        for node in 0..world.network.nodes.len() {
+            world.report_node(node, NodeState::Up);
+            let (node, hash, height) = (node + 1, world.network.output.hash(0), 0);
+            (world.network.output).record(Event::Tip { node, hash, height });
+        }
+        for event in world.desired.events_since(None) {
+            match event {
+                Event::Link { .. } => world.network.output.detail(|_| event),
+                _ => world.network.output.record(event),
+            }
+        }
+        world.follow_desired();
+        world.set_traffic(config.traffic);
+        if config.retargeting != Retargeting::None {
+            let work = BLOCK_WORK;
+            world.network.output.record(Event::Difficulty { work });
+        }
+        world.network.output.record(Event::Started);
+        Ok(Self {
+            world,
+            goal: None,
+            follows_arrivals: false,
+            balances: None,
+            stop: options.stop,
+            instants: 0,
+        })
+    }
+
+    /// Applies an action at the current time. Its consequences, such as a reorg, take time.
+    pub fn apply(&mut self, action: &Action) -> Result<Outcome, LabError> {
+        self.world.resume_nodes();
+        actions::apply(&mut self.world, action)
+    }
+
+    /// Reports the balances that have changed, and returns the first of those records.
+    #[cold]
+    fn report_balances(&mut self) -> Option<Update> {
+        let (world, reported) = (&mut self.world, self.balances.as_mut()?);
+        reported.resize(world.network.nodes.len(), None);
+        for (node, old) in reported.iter_mut().enumerate() {
+            let new = [actions::balance(world, node), actions::pending(world, node)];
+            if old.replace(new) != Some(new) {
+                let [confirmed, pending] = new.map(|own| actions::coins(own).to_decimal_string8());
+                world.network.output.record(Event::Balance {
+                    node: node + 1,
+                    confirmed,
+                    pending,
+                });
+            }
+        }
+        world.network.output.take()
+    }
+
+    fn has_reached(&self, goal: &Goal) -> bool {
+        let World { network, finds, .. } = &self.world;
+        match goal {
+            Goal::Nothing | Goal::Failed(_) => true,
+            // A network that goes on mining may never be quiet.
+            Goal::Quiet if finds.next_time() == NEVER => network.output.now() >= network.quiet_at,
+            Goal::Quiet | Goal::CaughtUp => network.has_caught_up(),
+        }
+    }
+
+    /// Runs the instants before `limit` until there is something to report.
+    fn advance(&mut self, limit: Micros) -> Result<(), LabError> {
+        let may_skip = !self.follows_arrivals && self.goal.is_none();
+        self.world.release_find(if may_skip { limit } else { 0 });
+        // No condition waits for a block that has spread in one step, so it is reported with the next.
+        let spread = self.world.network.output.len();
+        while self.world.network.output.len() == spread {
+            self.instants = self.instants.wrapping_add(1);
+            if self.instants.is_multiple_of(STOP_INTERVAL) && self.stop.is_cancelled() {
+                return Err(LabError::Stopping);
+            }
+            let World { network, finds, .. } = &mut self.world;
+            let (arrival, find) = (network.next_time(), finds.next_time());
+            let limit = match self.goal {
+                Some(Goal::Quiet) if find == NEVER => limit.min(network.quiet_at),
+                _ => limit,
+            };
+            let time = arrival.min(find).min(limit);
+            if time >= LATEST {
+                return Err(LabError::invalid(if time == NEVER {
+                    "nothing can happen any more, because no node is mining"
+                } else {
+                    "the run has passed 146,000 years, which is the limit; give it an earlier [end]"
+                }));
+            }
+            network.output.advance_to(time);
+            if time == limit {
+                break;
+            } else if time == arrival {
+                network.run_instant();
+            } else {
+                self.world.take_find()?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Backend for Simulator {
+    fn now(&self) -> f64 {
+        self.world.network.output.seconds()
+    }
+
+    fn next(&mut self, deadline: f64) -> Result<Update, LabError> {
+        if let Some(update) = self.world.network.output.take() {
+            return Ok(update);
+        }
+        if self.balances.is_some()
+            && let Some(update) = self.report_balances()
+        {
+            return Ok(update);
+        }
+        if self
+            .goal
+            .as_ref()
+            .is_some_and(|goal| self.has_reached(goal))
+        {
+            return match self.goal.take() {
+                Some(Goal::Failed(error)) => Err(error),
+                _ => Ok(Update::Finished),
+            };
+        }
+        if deadline > self.now() {
+            self.advance(not_before(deadline))?;
+        }
+        Ok(self.world.network.output.take().unwrap_or(Update::Idle))
+    }
+
+    fn begin(&mut self, operation: Operation) {
+        let goal = match &operation {
+            Operation::Apply(action) => match self.apply(action) {
+                Ok(_) if actions::waits_for_sync(action) => Goal::CaughtUp,
+                Ok(_) => Goal::Nothing,
+                Err(error) => Goal::Failed(error),
+            },
+            Operation::Settle => Goal::Quiet,
+        };
+        if matches!(goal, Goal::CaughtUp | Goal::Quiet) {
+            self.world.resume_nodes();
+            self.world.network.begin_catch_up();
+        }
+        self.goal = Some(goal);
+    }
+
+    fn carry(&mut self, block: BlockHash, from: usize, to: usize) -> Result<(), LabError> {
+        let network = &mut self.world.network;
+        let mut ends = [from, to].into_iter();
+        if let Some(down) = ends.find(|node| !network.nodes[node - 1].is_up) {
+            return Err(LabError::NodeDown(down));
+        }
+        network.carry(simulated_block(&block), to - 1);
+        Ok(())
+    }
+
+    fn tie(&mut self, block: BlockHash, rival: BlockHash) {
+        (self.world).add_tie(simulated_block(&block), simulated_block(&rival));
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.stop.is_cancelled()
+    }
+
+    fn emit(&mut self, event: Event) {
+        self.world.network.output.record(event);
+    }
+
+    fn follow_arrivals(&mut self, is_wanted: bool) {
+        self.follows_arrivals = is_wanted;
+    }
+
+    fn follow_balances(&mut self) {
+        self.balances.get_or_insert_default();
+    }
+
+    fn busy_until(&self) -> f64 {
+        seconds(self.world.network.quiet_at.min(LATEST))
+    }
+}

@@ -1,0 +1,130 @@
+//! The relay in which a node announces a block, and its peers request it: the open requests, and what
+//! each request gets.
+
+use std::collections::BTreeMap;
+
+use super::queue::Kind;
+use super::traffic::TRAFFIC_SIZE;
+use crate::model::chain::EMPTY_BLOCK_SIZE;
+use crate::model::config::{Model, Relay};
+use crate::model::random::{keyed, to_fraction};
+use crate::model::window::BlockId;
+
+/// The bytes of a short transaction ID in BIP152.
+const SHORT_ID_SIZE: u32 = 6;
+/// The stream of random numbers that decides whether a receiver lacks transactions.
+const MISSES: u64 = 1 << 62;
+
+/// The blocks that each node has requested, with the peers that it has asked.
+#[derive(Debug, Default)]
+pub(super) struct Requests {
+    /// One block and its peer for each node. Most nodes have no more, and this list fits into the
+    /// processor's cache.
+    first: Vec<Option<(u32, u32)>>,
+    /// The peers of the others, by node and block.
+    more: BTreeMap<(usize, BlockId), u32>,
+}
+
+impl Requests {
+    fn first(&self, node: usize) -> Option<BlockId> {
+        let (block, _) = (*self.first.get(node)?)?;
+        Some(block as BlockId)
+    }
+
+    pub(super) fn has(&self, node: usize, block: BlockId) -> bool {
+        self.first(node) == Some(block) || self.more.contains_key(&(node, block))
+    }
+
+    pub(super) fn has_any(&self, node: usize) -> bool {
+        self.first(node).is_some() || self.more.range((node, 0)..(node + 1, 0)).next().is_some()
+    }
+
+    pub(super) fn add(&mut self, node: usize, block: BlockId, peer: u32) {
+        if node >= self.first.len() {
+            self.first.resize(node + 1, None);
+        }
+        match &mut self.first[node] {
+            Some(_) => drop(self.more.insert((node, block), peer)),
+            free => *free = Some((block as u32, peer)),
+        }
+    }
+
+    pub(super) fn remove(&mut self, node: usize, block: BlockId) {
+        if self.first(node) == Some(block) {
+            self.first[node] = None;
+        } else {
+            self.more.remove(&(node, block));
+        }
+    }
+
+    /// Keeps the requests for whose node and peer `is_linked` is true.
+    pub(super) fn retain(&mut self, is_linked: impl Fn(usize, usize) -> bool) {
+        for (node, request) in self.first.iter_mut().enumerate() {
+            request.take_if(|(_, peer)| !is_linked(node, *peer as usize));
+        }
+        (self.more).retain(|(node, _), peer| is_linked(*node, *peer as usize));
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Responder {
+    is_compact: bool,
+    miss_rate: f64,
+    miss_size: f64,
+    seed: u64,
+}
+
+impl Responder {
+    /// Returns `None` if blocks are flooded.
+    pub(super) fn new(model: &Model, seed: u64) -> Option<Self> {
+        (model.relay != Relay::Flood).then_some(Self {
+            is_compact: model.relay == Relay::Compact,
+            miss_rate: model.miss_rate,
+            miss_size: model.miss_size,
+            seed,
+        })
+    }
+
+    /// The kind and the bytes of the response to a request from `receiver`, for a block of `size`.
+    pub(super) fn respond(
+        self,
+        request: Kind,
+        block: BlockId,
+        size: u32,
+        receiver: usize,
+    ) -> (Kind, u64) {
+        if !self.is_compact {
+            return (Kind::Block, size.into());
+        }
+        if request == Kind::GetMissing {
+            return (Kind::Block, self.missing_bytes(size));
+        }
+        let chance = to_fraction(keyed(self.seed, MISSES | block as u64, receiver as u64));
+        let misses = size > EMPTY_BLOCK_SIZE && chance < self.miss_rate;
+        let kind = if misses {
+            Kind::Incomplete
+        } else {
+            Kind::Block
+        };
+        (kind, compact_bytes(size))
+    }
+
+    fn missing_bytes(self, size: u32) -> u64 {
+        (f64::from(size) * self.miss_size) as u64
+    }
+
+    /// The most bytes that one node gets for a block of `size`, and the most round trips for them.
+    pub(super) fn most(self, size: u32) -> (u64, u64) {
+        match (self.is_compact, self.miss_rate > 0.0) {
+            (false, _) => (size.into(), 1),
+            (true, false) => (compact_bytes(size), 1),
+            (true, true) => (compact_bytes(size) + self.missing_bytes(size), 2),
+        }
+    }
+}
+
+/// A compact block has the header, the coinbase and a short ID for each other transaction.
+fn compact_bytes(size: u32) -> u64 {
+    let transactions = size.saturating_sub(EMPTY_BLOCK_SIZE) / TRAFFIC_SIZE;
+    (EMPTY_BLOCK_SIZE + transactions * SHORT_ID_SIZE).into()
+}

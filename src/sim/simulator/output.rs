@@ -1,0 +1,180 @@
+//! The updates that wait for the player, and the records among them.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use quarry_core::primitives::BlockHash;
+
+use super::blocks::{Blocks, Body};
+use super::time::{Micros, seconds};
+use crate::model::backend::Update;
+use crate::model::chain_event::{ChainEvent, simulated_hash, simulated_txid};
+use crate::model::event::{Event, Record};
+use crate::model::window::BlockId;
+
+/// The clock of a simulation, and what it has to report.
+pub(super) struct Output {
+    now: Micros,
+    /// The same time in seconds.
+    seconds: f64,
+    /// In their order. `None` stands for the next of `records`, which are slower to move.
+    updates: VecDeque<Option<ChainEvent>>,
+    records: VecDeque<Update>,
+    pub(super) seed: u64,
+    writes_records: bool,
+}
+
+impl Output {
+    pub(super) const fn new(seed: u64, writes_records: bool) -> Self {
+        Self {
+            now: 0,
+            seconds: 0.0,
+            updates: VecDeque::new(),
+            records: VecDeque::new(),
+            seed,
+            writes_records,
+        }
+    }
+
+    pub(super) const fn now(&self) -> Micros {
+        self.now
+    }
+
+    pub(super) const fn seconds(&self) -> f64 {
+        self.seconds
+    }
+
+    pub(super) fn advance_to(&mut self, time: Micros) {
+        (self.now, self.seconds) = (time, seconds(time));
+    }
+
+    /// The number of updates that wait.
+    pub(super) fn len(&self) -> usize {
+        self.updates.len()
+    }
+
+    #[inline(always)]
+    pub(super) fn take(&mut self) -> Option<Update> {
+        match self.updates.pop_front()? {
+            Some(event) => Some(Update::Chain(event)),
+            None => self.records.pop_front(),
+        }
+    }
+
+    fn push_record(&mut self, update: Update) {
+        self.updates.push_back(None);
+        self.records.push_back(update);
+    }
+
+    pub(super) fn hash(&self, block: BlockId) -> BlockHash {
+        simulated_hash(self.seed, block)
+    }
+
+    pub(super) fn record(&mut self, event: Event) {
+        let t = self.seconds;
+        self.push_record(Update::Record(Arc::new(Record { t, event })));
+    }
+
+    /// Adds a record from which the player learns nothing, if records are wanted.
+    pub(super) fn detail(&mut self, event: impl FnOnce(&Self) -> Event) {
+        if self.writes_records {
+            let (t, event) = (self.seconds, event(self));
+            self.push_record(Update::Detail(Arc::new(Record { t, event })));
+        }
+    }
+
+    #[inline(always)]
+    pub(super) fn chain(&mut self, event: ChainEvent) {
+        self.updates.push_back(Some(event));
+    }
+
+    /// Reports a new block, which contains the payments with these numbers.
+    pub(super) fn found(
+        &mut self,
+        blocks: &Blocks,
+        block: BlockId,
+        parent: BlockId,
+        payments: &[usize],
+    ) {
+        let Body {
+            miner,
+            work,
+            transactions,
+            size,
+            is_sampled,
+            ..
+        } = *blocks.body(block);
+        let miner = miner as usize + 1;
+        self.chain(ChainEvent::Found {
+            parent,
+            miner,
+            work,
+            transactions,
+            size,
+            is_sampled,
+        });
+        for &payment in payments {
+            self.chain(ChainEvent::Includes { block, payment });
+        }
+        self.detail(|output| Event::Block {
+            hash: output.hash(block),
+            parent: output.hash(parent),
+            height: blocks.tree.height(block),
+            transactions: transactions as usize,
+            size: size as usize,
+            payments: Vec::from_iter(payments.iter().map(|at| simulated_txid(output.seed, *at))),
+            chain_work: blocks.tree.work(block),
+        });
+        self.detail(|output| Event::BlockSeen {
+            hash: output.hash(block),
+            node: miner,
+            mined: true,
+        });
+    }
+
+    pub(super) fn received(&mut self, blocks: &Blocks, block: BlockId, node: usize) {
+        let (node, body) = (node + 1, blocks.body(block));
+        if body.is_sampled || body.has_payments {
+            self.chain(ChainEvent::Received { block, node });
+        }
+        self.detail(|output| Event::BlockSeen {
+            hash: output.hash(block),
+            node,
+            mined: false,
+        });
+    }
+
+    /// Reports that a node's tip has changed from `old` to `block`.
+    pub(super) fn tip(&mut self, blocks: &Blocks, node: usize, old: BlockId, block: BlockId) {
+        let (node, tree) = (node + 1, &blocks.tree);
+        let extends = tree.parent(block) == Some(old);
+        let disconnected = if extends {
+            0
+        } else {
+            tree.branch_length(old, block) as u32
+        };
+        self.chain(ChainEvent::Tip {
+            block,
+            node,
+            disconnected,
+        });
+        if disconnected > 0 {
+            self.detail(|output| {
+                let fork_height = tree.height(old) - disconnected;
+                Event::Reorg {
+                    node,
+                    fork_height,
+                    old_tip: output.hash(old),
+                    new_tip: output.hash(block),
+                    disconnected,
+                    connected: tree.height(block) - fork_height,
+                }
+            });
+        }
+        self.detail(|output| Event::Tip {
+            node,
+            hash: output.hash(block),
+            height: tree.height(block),
+        });
+    }
+}

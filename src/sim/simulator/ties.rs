@@ -1,0 +1,65 @@
+//! Divides the honest hash rate in a tie that an attacker has forced, by a given γ.
+
+use super::node_chain::Ranked;
+use crate::model::random::{keyed, to_fraction};
+
+/// The stream of random numbers.
+const SIDES: u64 = u64::MAX - 4;
+/// Maximum number of ties that are remembered. Only a split network has more than the latest.
+const MAX_TIES: usize = 64;
+
+/// Blocks with the same work: a public one, and those with which attackers have answered it.
+#[derive(Debug)]
+struct Tie {
+    rival: Ranked,
+    answers: Vec<Ranked>,
+}
+
+#[derive(Debug)]
+pub(super) struct Ties {
+    gamma: f64,
+    seed: u64,
+    /// The latest comes last.
+    recent: Vec<Tie>,
+}
+
+impl Ties {
+    pub(super) const fn new(gamma: f64, seed: u64) -> Self {
+        Self {
+            gamma,
+            seed,
+            recent: Vec::new(),
+        }
+    }
+
+    pub(super) fn add(&mut self, block: Ranked, rival: Ranked) {
+        if let Some(tie) = self.recent.last_mut().filter(|tie| tie.rival == rival) {
+            return tie.answers.push(block);
+        }
+        if self.recent.len() == 2 * MAX_TIES {
+            self.recent.drain(..MAX_TIES);
+        }
+        let answers = vec![block];
+        self.recent.push(Tie { rival, answers });
+    }
+
+    /// Returns the parent of the block with number `find`, if its honest miner has `tip` in a tie and
+    /// takes another side. The attackers share γ equally.
+    pub(super) fn other_side(&self, tip: Ranked, find: usize) -> Option<Ranked> {
+        let mut ties = self.recent.iter().rev();
+        let tie = ties.find(|tie| tie.rival.work <= tip.work)?;
+        if tie.rival.work != tip.work {
+            return None;
+        }
+        let chance = to_fraction(keyed(self.seed, SIDES, find as u64));
+        let side = if chance < self.gamma {
+            let index = (chance / self.gamma * tie.answers.len() as f64) as usize;
+            *tie.answers.get(index)?
+        } else if tie.answers.contains(&tip) {
+            tie.rival
+        } else {
+            tip
+        };
+        (side != tip).then_some(side)
+    }
+}

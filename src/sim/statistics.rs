@@ -1,0 +1,563 @@
+//! Estimates with confidence intervals: proportions, means, rates and quantiles.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+/// The widest 95 % interval of a proportion that still tests a theory. Between these bounds, the
+/// limit is the proportion itself, which takes about 16 hits.
+const MAX_WIDTH: [f64; 2] = [0.01, 0.2];
+/// The same for a mean or a rate, as a fraction of it. This takes about 100 block intervals.
+const MAX_RELATIVE_WIDTH: f64 = 0.4;
+/// Fewer values or cycles than this can happen to be close together, and so look precise.
+const MIN_VALUES: u64 = 30;
+
+/// Buckets per factor of e in a [`Histogram`], for a resolution of 0.5 %.
+const BUCKETS_PER_E: f64 = 200.0;
+
+/// The smallest duration that a [`Histogram`] distinguishes, in seconds.
+const SMALLEST: f64 = 1e-6;
+const SECONDS_PER_HOUR: f64 = 3_600.0;
+
+/// A confidence level.
+#[derive(Debug, Clone, Copy)]
+pub enum Level {
+    P95,
+    P99,
+}
+
+impl Level {
+    /// The two-sided quantile of the normal distribution.
+    pub const fn z(self) -> f64 {
+        match self {
+            Self::P95 => 1.959_964,
+            Self::P99 => 2.575_829,
+        }
+    }
+
+    /// The two-sided quantile of Student's t distribution.
+    fn t(self, degrees: u64) -> f64 {
+        let exact = match self {
+            Self::P95 => [12.706, 4.303, 3.182, 2.776, 2.571],
+            Self::P99 => [63.657, 9.925, 5.841, 4.604, 4.032],
+        };
+        if let Some(value) = exact.get(degrees.saturating_sub(1) as usize) {
+            return *value;
+        }
+        // The Cornish-Fisher expansion is within 0.3 % from six degrees of freedom.
+        let (z, n) = (self.z(), degrees as f64);
+        z + (z.powi(3) + z) / (4.0 * n)
+            + (5.0 * z.powi(5) + 16.0 * z.powi(3) + 3.0 * z) / (96.0 * n.powi(2))
+            + (3.0 * z.powi(7) + 19.0 * z.powi(5) + 17.0 * z.powi(3) - 15.0 * z)
+                / (384.0 * n.powi(3))
+    }
+}
+
+/// The running sums from which a mean and its variance follow.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub struct Moments {
+    count: u64,
+    sum: f64,
+    squares: f64,
+}
+
+impl Moments {
+    pub fn add(&mut self, value: f64) {
+        self.count += 1;
+        self.sum += value;
+        self.squares += value * value;
+    }
+
+    /// Adds the start of a duration whose end was not observed.
+    pub(crate) fn add_unfinished(&mut self, seconds: f64) {
+        self.sum += seconds;
+        self.squares += seconds * seconds;
+    }
+
+    pub(crate) fn mean(&self) -> Option<f64> {
+        (self.count > 0).then(|| self.sum / self.count as f64)
+    }
+
+    /// Half the width of the mean's interval, which needs two values.
+    fn margin(&self, level: Level) -> Option<f64> {
+        let n = self.count as f64;
+        (self.count > 1).then(|| {
+            let variance = (self.squares - self.sum * self.sum / n).max(0.0) / (n - 1.0);
+            level.t(self.count - 1) * (variance / n).sqrt()
+        })
+    }
+
+    fn merge(&mut self, other: &Self) {
+        self.count += other.count;
+        self.sum += other.sum;
+        self.squares += other.squares;
+    }
+}
+
+/// The running sums of what independent cycles have yielded. Cycles that yield nothing can be left out.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub struct Flow {
+    count: u64,
+    squares: f64,
+    /// The sum of each yield times the seconds of its cycle.
+    products: f64,
+}
+
+impl Flow {
+    pub fn add(&mut self, count: usize, seconds: f64) {
+        self.count += count as u64;
+        self.squares += count as f64 * count as f64;
+        self.products += count as f64 * seconds;
+    }
+
+    /// Half the width of Student's interval for the yield per second, by the ratio estimator. It is at
+    /// least that of a single yield, so that a flow of 0 does not look certain.
+    fn margin(&self, durations: &Moments, level: Level) -> Option<f64> {
+        let (n, rate) = (durations.count as f64, self.count as f64 / durations.sum);
+        let squares = self.squares - 2.0 * rate * self.products + rate * rate * durations.squares;
+        let error = (squares.max(1.0) * n / (n - 1.0)).sqrt() / durations.sum;
+        (durations.count > 1).then(|| level.t(durations.count - 1) * error)
+    }
+}
+
+/// How often a cycle had each number of hits and of outcomes.
+type CycleCounts = BTreeMap<(usize, usize), u64>;
+
+/// JSON has no pairs as keys, so the counts are stored as a list.
+fn write_pairs<S: Serializer>(cycles: &CycleCounts, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(cycles)
+}
+
+fn read_pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CycleCounts, D::Error> {
+    Vec::deserialize(deserializer).map(CycleCounts::from_iter)
+}
+
+/// The distances from a ratio to the ends of its interval: Student's interval of the ratio estimator.
+/// `parts` has the numerator and the denominator of each independent part, and how often it occurred.
+/// A sample tends to lack the rare large parts, so the side of the longer tail is extended by the
+/// Cornish-Fisher term for skewness.
+pub(crate) fn ratio_margins(
+    parts: impl Iterator<Item = ([f64; 2], u64)> + Clone,
+    level: Level,
+) -> [f64; 2] {
+    let sum = |term: &dyn Fn([f64; 2]) -> f64| -> f64 {
+        parts
+            .clone()
+            .map(|(part, times)| term(part) * times as f64)
+            .sum()
+    };
+    let (n, total) = (sum(&|_| 1.0), sum(&|[_, y]| y));
+    if n < 2.0 {
+        return [f64::INFINITY; 2];
+    }
+    let ratio = sum(&|[x, _]| x) / total;
+    let [squares, cubes] = [2, 3].map(|power| sum(&|[x, y]| (x - ratio * y).powi(power)));
+    if squares <= 0.0 {
+        return [0.0; 2];
+    }
+    let (t, error) = (
+        level.t(n as u64 - 1),
+        (squares * n / (n - 1.0)).sqrt() / total,
+    );
+    let skew = cubes / (squares * squares.sqrt()) * (2.0 * level.z().powi(2) + 1.0) / 6.0;
+    [(t - skew.min(0.0)) * error, (t + skew.max(0.0)) * error]
+}
+
+/// The data behind one measured value. Samples of repeated runs can be merged.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Sample {
+    /// `cycles` is empty if the outcomes are independent.
+    Proportion {
+        hits: u64,
+        total: u64,
+        #[serde(serialize_with = "write_pairs", deserialize_with = "read_pairs")]
+        cycles: CycleCounts,
+    },
+    /// The mean of independent values, none of which is negative.
+    Mean(Moments),
+    /// Events per second, of a Poisson process.
+    Rate { count: u64, seconds: f64 },
+    /// A yield per hour that comes in independent cycles, whose durations are in seconds.
+    PerHour { flow: Flow, durations: Moments },
+}
+
+impl Sample {
+    /// A proportion of independent outcomes.
+    pub const fn proportion(hits: usize, total: usize) -> Self {
+        Self::Proportion {
+            hits: hits as u64,
+            total: total as u64,
+            cycles: BTreeMap::new(),
+        }
+    }
+
+    /// Adds equal, independent cycles to a proportion whose outcomes come in streaks, for which a
+    /// binomial interval is too narrow.
+    pub(crate) fn add_cycles(&mut self, more_hits: usize, outcomes: usize, times: u64) {
+        if let Self::Proportion {
+            hits,
+            total,
+            cycles,
+        } = self
+            && outcomes > 0
+            && times > 0
+        {
+            *hits += more_hits as u64 * times;
+            *total += outcomes as u64 * times;
+            *cycles.entry((more_hits, outcomes)).or_default() += times;
+        }
+    }
+
+    pub(crate) const fn size(&self) -> u64 {
+        match self {
+            Self::Proportion { total, .. } => *total,
+            Self::Mean(moments) => moments.count,
+            Self::Rate { count, .. } => *count,
+            Self::PerHour { flow, .. } => flow.count,
+        }
+    }
+
+    /// The numerator and the denominator of the estimate.
+    pub fn totals(&self) -> [f64; 2] {
+        match self {
+            Self::Proportion { hits, total, .. } => [*hits as f64, *total as f64],
+            Self::Mean(moments) => [moments.sum, moments.count as f64],
+            Self::Rate { count, seconds } => [*count as f64, *seconds],
+            Self::PerHour { flow, durations } => {
+                [flow.count as f64, durations.sum / SECONDS_PER_HOUR]
+            }
+        }
+    }
+
+    /// The estimate, or `None` for an empty sample.
+    pub fn value(&self) -> Option<f64> {
+        let [numerator, denominator] = self.totals();
+        (denominator > 0.0).then(|| numerator / denominator)
+    }
+
+    /// Whether it counts so few events that their observed variation says little.
+    pub(crate) fn is_sparse(&self) -> bool {
+        match self {
+            Self::Proportion { hits, total, .. } => (total - hits).min(*hits) < MIN_VALUES,
+            _ => self.size() < MIN_VALUES,
+        }
+    }
+
+    /// The standard error that the 95 % interval implies.
+    pub(crate) fn standard_error(&self) -> Option<f64> {
+        let [low, high] = self.interval(Level::P95)?;
+        Some((high - low) / (2.0 * Level::P95.z()))
+    }
+
+    /// The root of the sum of the squared lengths of the cycles, each without its last outcome, as a
+    /// fraction of all outcomes. It is near 1 if one cycle fills the run, and 0 if no cycle can be cut.
+    pub(crate) fn cycle_weight(&self) -> f64 {
+        let Self::Proportion {
+            total: total @ 1..,
+            cycles,
+            ..
+        } = self
+        else {
+            return 0.0;
+        };
+        let squares = cycles
+            .iter()
+            .map(|((_, length), times)| ((length - 1) as f64).powi(2) * *times as f64);
+        squares.sum::<f64>().sqrt() / *total as f64
+    }
+
+    /// For a proportion, the interval of its cycles. Without cycles, or with few hits, it is at least
+    /// Wilson's score interval. Student's interval for a mean, and the score interval for a rate.
+    pub fn interval(&self, level: Level) -> Option<[f64; 2]> {
+        let (value, z) = (self.value()?, level.z());
+        match self {
+            Self::Proportion { total, cycles, .. } => {
+                let n = *total as f64;
+                let centre = (value + z * z / (2.0 * n)) / (1.0 + z * z / n);
+                let spread = z * (value * (1.0 - value) / n + z * z / (4.0 * n * n)).sqrt()
+                    / (1.0 + z * z / n);
+                let parts = cycles
+                    .iter()
+                    .map(|((hits, outcomes), times)| ([*hits as f64, *outcomes as f64], *times));
+                let [below, above] = match cycles.is_empty() {
+                    true => [0.0; 2],
+                    false => ratio_margins(parts, level),
+                };
+                let (mut low, mut high) = (value - below, value + above);
+                if below == 0.0 || self.is_sparse() {
+                    (low, high) = (low.min(centre - spread), high.max(centre + spread));
+                }
+                Some([low.max(0.0), high.min(1.0)])
+            }
+            Self::Mean(moments) => {
+                let margin = moments.margin(level)?;
+                Some([(value - margin).max(0.0), value + margin])
+            }
+            Self::PerHour { flow, durations } => {
+                let margin = flow.margin(durations, level)? * SECONDS_PER_HOUR;
+                Some([(value - margin).max(0.0), value + margin])
+            }
+            Self::Rate { count, seconds } => {
+                let root = (*count as f64 + z * z / 4.0).sqrt();
+                Some([-z, z].map(|z| (root + z / 2.0).powi(2) / seconds))
+            }
+        }
+    }
+
+    /// Whether the interval contains `value`, or `None` if the sample is too small to have one.
+    pub fn contains(&self, value: f64, level: Level) -> Option<bool> {
+        let [low, high] = self.interval(level)?;
+        Some((low..=high).contains(&value))
+    }
+
+    /// Whether its 95 % interval is missing, or so wide that very different theories would fit.
+    pub(crate) fn is_imprecise(&self, interval: Option<[f64; 2]>) -> bool {
+        let Some((value, [low, high])) = self.value().zip(interval) else {
+            return true;
+        };
+        let limit = match self {
+            Self::Proportion { .. } => value.clamp(MAX_WIDTH[0], MAX_WIDTH[1]),
+            Self::Mean(moments) if moments.count < MIN_VALUES => return true,
+            Self::PerHour { durations, .. } if durations.count < MIN_VALUES => return true,
+            Self::Mean(_) | Self::Rate { .. } | Self::PerHour { .. } => MAX_RELATIVE_WIDTH * value,
+        };
+        high - low > limit
+    }
+
+    /// Whether a proportion has few cycles, or most of its outcomes in one. The variation between
+    /// the cycles then says little about its uncertainty.
+    pub(crate) fn lacks_cycles(&self) -> bool {
+        let Self::Proportion { total, cycles, .. } = self else {
+            return false;
+        };
+        let longest = cycles.keys().map(|(_, outcomes)| *outcomes as u64).max();
+        longest.is_some_and(|longest| {
+            cycles.values().sum::<u64>() < MIN_VALUES || 2 * longest > *total
+        })
+    }
+
+    /// Adds the sample of another run of the same measurement.
+    pub(crate) fn merge(&mut self, other: &Self) {
+        match (self, other) {
+            (
+                Self::Proportion {
+                    hits,
+                    total,
+                    cycles,
+                },
+                Self::Proportion {
+                    hits: more_hits,
+                    total: more_total,
+                    cycles: more_cycles,
+                },
+            ) => {
+                *hits += more_hits;
+                *total += more_total;
+                for (cycle, times) in more_cycles {
+                    *cycles.entry(*cycle).or_default() += times;
+                }
+            }
+            (Self::Mean(moments), Self::Mean(more)) => moments.merge(more),
+            (
+                Self::Rate { count, seconds },
+                Self::Rate {
+                    count: more_count,
+                    seconds: more_seconds,
+                },
+            ) => {
+                *count += more_count;
+                *seconds += more_seconds;
+            }
+            (
+                Self::PerHour { flow, durations },
+                Self::PerHour {
+                    flow: more,
+                    durations: more_durations,
+                },
+            ) => {
+                flow.count += more.count;
+                flow.squares += more.squares;
+                flow.products += more.products;
+                durations.merge(more_durations);
+            }
+            _ => debug_assert!(false, "samples of different measurements"),
+        }
+    }
+}
+
+/// A distribution of durations in seconds, in bounded memory.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Histogram {
+    buckets: Vec<u64>,
+    count: u64,
+}
+
+impl Histogram {
+    pub(crate) fn add(&mut self, seconds: f64) {
+        self.add_times(seconds, 1);
+    }
+
+    pub(crate) fn add_times(&mut self, seconds: f64, times: u64) {
+        let logarithm = libm::log(seconds.max(SMALLEST) / SMALLEST);
+        let bucket = usize::from((logarithm * BUCKETS_PER_E + 0.5) as u16);
+        if bucket >= self.buckets.len() {
+            self.buckets.resize(bucket + 1, 0);
+        }
+        self.buckets[bucket] += times;
+        self.count += times;
+    }
+
+    #[cfg(test)]
+    pub(crate) const fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// The mean, to the resolution of the buckets.
+    pub(crate) fn mean(&self) -> Option<f64> {
+        let add = |(sum, before), (value, below)| (sum + value * (below - before), below);
+        (self.count > 0).then(|| self.cumulative().fold((0.0, 0.0), add).0)
+    }
+
+    /// The value below which `fraction` of the values lie, or `None` if there are none.
+    pub(crate) fn quantile(&self, fraction: f64) -> Option<f64> {
+        let mut steps = self.cumulative();
+        steps.find_map(|(value, below)| (below >= fraction).then_some(value))
+    }
+
+    /// Each distinct value, with the fraction of all values that do not exceed it.
+    pub(crate) fn cumulative(&self) -> impl Iterator<Item = (f64, f64)> {
+        let buckets = (0_u32..).zip(&self.buckets);
+        let filled = buckets.filter(|(_, count)| **count > 0);
+        filled.scan(0, |seen, (bucket, count)| {
+            *seen += count;
+            let value = SMALLEST * libm::exp(f64::from(bucket) / BUCKETS_PER_E);
+            Some((value, *seen as f64 / self.count as f64))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn in_cycles(each: impl IntoIterator<Item = (usize, usize)>) -> Sample {
+        let mut sample = Sample::proportion(0, 0);
+        for (hits, outcomes) in each {
+            sample.add_cycles(hits, outcomes, 1);
+        }
+        sample
+    }
+
+    fn mean<const N: usize>(values: [f64; N]) -> Sample {
+        let mut moments = Moments::default();
+        values.into_iter().for_each(|value| moments.add(value));
+        Sample::Mean(moments)
+    }
+
+    #[track_caller]
+    fn assert_interval(sample: &Sample, level: Level, expected: [f64; 2]) {
+        let found = sample.interval(level).unwrap();
+        let is_near = (0..2).all(|side| (found[side] - expected[side]).abs() < 1e-3);
+        assert!(is_near, "{found:?}, expected {expected:?}");
+    }
+
+    #[test]
+    fn proportion_has_wilsons_interval() {
+        assert_interval(&Sample::proportion(50, 100), Level::P95, [0.4038, 0.5962]);
+        assert_interval(&Sample::proportion(50, 100), Level::P99, [0.3753, 0.6247]);
+        assert_interval(&Sample::proportion(0, 10), Level::P95, [0.0, 0.2775]);
+    }
+
+    #[test]
+    fn mean_has_students_interval() {
+        let sample = mean([1.0, 2.0, 3.0, 4.0, 5.0]);
+        assert_interval(&sample, Level::P95, [1.037, 4.963]);
+        for (degrees, level, expected) in [
+            (6, Level::P99, 3.707),
+            (19, Level::P95, 2.093),
+            (19, Level::P99, 2.861),
+        ] {
+            assert!((level.t(degrees) / expected - 1.0).abs() < 0.003);
+        }
+    }
+
+    #[test]
+    fn small_samples_have_no_interval() {
+        assert_eq!(Sample::proportion(0, 0).value(), None);
+        assert_eq!(in_cycles([]).interval(Level::P95), None);
+        assert_eq!(mean([2.0]).value(), Some(2.0));
+        assert_eq!(mean([2.0]).contains(2.0, Level::P95), None);
+    }
+
+    #[test]
+    fn streaks_widen_the_interval() {
+        let cycles = |each: &[(usize, usize)], times| in_cycles(each.repeat(times));
+        assert_interval(&cycles(&[(50, 50), (0, 50)], 10), Level::P95, [0.26, 0.74]);
+        assert_interval(&cycles(&[(1, 2)], 500), Level::P95, [0.469, 0.531]);
+        assert_interval(&cycles(&[(500, 1000)], 1), Level::P95, [0.0, 1.0]);
+        let mut merged = cycles(&[(50, 50)], 10);
+        merged.merge(&cycles(&[(0, 50)], 10));
+        assert_interval(&merged, Level::P95, [0.26, 0.74]);
+    }
+
+    #[test]
+    fn rate_has_the_poisson_score_interval() {
+        let (count, seconds) = (100, 10.0);
+        assert_interval(
+            &Sample::Rate { count, seconds },
+            Level::P95,
+            [8.223, 12.161],
+        );
+    }
+
+    #[test]
+    fn wide_interval_is_imprecise() {
+        for (hits, total, expected) in [
+            (0, 0, true),
+            (2, 15, true),
+            (49, 81, true),
+            (5, 700, true),
+            (0, 700, false),
+            (33, 700, false),
+            (115, 300, false),
+        ] {
+            let sample = Sample::proportion(hits, total);
+            assert_eq!(
+                sample.is_imprecise(sample.interval(Level::P95)),
+                expected,
+                "{hits} of {total}"
+            );
+        }
+    }
+
+    #[test]
+    fn few_cycles_or_one_dominant_cycle_are_too_few() {
+        let short = |count| vec![(0, 1); count];
+        assert!(in_cycles([(500, 1000); 29]).lacks_cycles());
+        assert!(!in_cycles([(500, 1000); 30]).lacks_cycles());
+        assert!(in_cycles([short(999), vec![(500, 1000)]].concat()).lacks_cycles());
+        assert!(!in_cycles([short(1000), vec![(500, 1000)]].concat()).lacks_cycles());
+        assert!(!Sample::proportion(5, 10).lacks_cycles());
+    }
+
+    #[test]
+    fn merged_samples_equal_one_larger_sample() {
+        let mut sample = Sample::proportion(20, 30);
+        sample.merge(&Sample::proportion(30, 70));
+        assert_interval(&sample, Level::P95, [0.4038, 0.5962]);
+        let mut sample = mean([1.0, 2.0]);
+        sample.merge(&mean([3.0, 4.0, 5.0]));
+        assert_interval(&sample, Level::P95, [1.037, 4.963]);
+    }
+
+    #[test]
+    fn histogram_finds_quantiles_within_its_resolution() {
+        let mut histogram = Histogram::default();
+        assert_eq!(histogram.quantile(0.5), None);
+        (1..=1000).for_each(|millis| histogram.add(f64::from(millis) / 1000.0));
+        for fraction in [0.1, 0.5, 0.95, 1.0] {
+            assert!((histogram.quantile(fraction).unwrap() / fraction - 1.0).abs() < 0.006);
+        }
+    }
+}
