@@ -16,14 +16,17 @@ mod confirmed;
 mod queries;
 mod records;
 mod status;
+#[cfg(test)]
+mod tests;
 mod transaction;
 mod unconfirmed;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 pub(crate) use checkpoint::HistoryMark;
 use confirmed::Confirmed;
+use itertools::Itertools;
 use quarry_core::primitives::{Block, BlockHash, OutPoint, PubkeyHash, Transaction, Txid};
 pub use queries::{ListedCoin, WalletBalances};
 pub(crate) use records::{BlockConflict, TxRecord};
@@ -127,32 +130,40 @@ impl TxStore {
 
     /// Records that `tx`, in `block`, conflicts with the unconfirmed spenders of its inputs.
     fn record_double_spends(&mut self, tx: &Transaction, block: (BlockHash, u32)) {
-        let mut txid = None;
+        let mut lost: BTreeMap<Txid, Vec<OutPoint>> = BTreeMap::new();
         for point in inputs(tx) {
-            for loser in self
-                .unconfirmed
-                .spenders(point)
-                .copied()
-                .collect::<Vec<_>>()
-            {
-                let spender = *txid.get_or_insert_with(|| tx.txid());
-                if loser != spender {
-                    self.add_conflict(&loser, BlockConflict::new(point, spender, block));
-                }
+            for loser in self.unconfirmed.spenders(point) {
+                lost.entry(*loser).or_default().push(point);
+            }
+        }
+        let mut txid = None;
+        for (loser, points) in lost {
+            let spender = *txid.get_or_insert_with(|| tx.txid());
+            if loser != spender {
+                let conflicts = points
+                    .into_iter()
+                    .map(|it| BlockConflict::new(it, spender, block));
+                self.add_conflicts(&loser, conflicts);
             }
         }
     }
 
     /// Records that a block at or below the store's tip double-spends an input of `txid`.
     pub(crate) fn add_conflict(&mut self, txid: &Txid, conflict: BlockConflict) {
+        self.add_conflicts(txid, [conflict]);
+    }
+
+    fn add_conflicts(&mut self, txid: &Txid, conflicts: impl IntoIterator<Item = BlockConflict>) {
         let Some(mut entry) = self.take(txid) else {
             return;
         };
-        // The confirmed tables already show who spent a wallet output.
-        let is_known = self.confirmed.spender(&conflict.outpoint()).is_some();
-        if !is_known && !entry.conflicts.contains(&conflict) {
-            entry.conflicts.push(conflict);
-            self.unsaved.insert(*txid);
+        for conflict in conflicts {
+            // The confirmed tables already show who spent a wallet output.
+            let is_known = self.confirmed.spender(&conflict.outpoint()).is_some();
+            if !is_known && !entry.conflicts.contains(&conflict) {
+                entry.conflicts.push(conflict);
+                self.unsaved.insert(*txid);
+            }
         }
         self.insert(entry);
     }
@@ -176,7 +187,7 @@ impl TxStore {
         self.tip = (block.header.prev_block, height.saturating_sub(1));
         let points = block.transactions.iter().flat_map(inputs);
         let losers = points.flat_map(|point| self.unconfirmed.spenders(point));
-        let mut affected: Vec<Txid> = losers.copied().collect();
+        let mut affected: Vec<Txid> = losers.copied().unique().collect();
         for txid in &affected {
             if let Some(mut entry) = self.take(txid) {
                 entry.conflicts.retain(|conflict| conflict.block != *hash);

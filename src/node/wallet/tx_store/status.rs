@@ -50,8 +50,11 @@ impl TxStore {
     /// Derives the status and debits of each of `txids` again, and then those of the children of
     /// each transaction that changed.
     pub(super) fn update(&mut self, txids: Vec<Txid>) {
-        let mut queue = VecDeque::from(txids);
+        // A transaction is listed once for each affected input, and each visit reads all its inputs.
+        let mut queued = HashSet::new();
+        let mut queue: VecDeque<_> = txids.into_iter().filter(|it| queued.insert(*it)).collect();
         while let Some(txid) = queue.pop_front() {
+            queued.remove(&txid);
             let Some(entry) = self.unconfirmed.get(&txid) else {
                 continue;
             };
@@ -67,7 +70,11 @@ impl TxStore {
                 self.set_abandoned(&mut entry, abandoned);
                 self.put(Entry { view, ..entry });
             }
-            queue.extend(self.unconfirmed.children(txid));
+            queue.extend(
+                self.unconfirmed
+                    .children(txid)
+                    .filter(|it| queued.insert(*it)),
+            );
         }
     }
 

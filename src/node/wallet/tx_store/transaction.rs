@@ -244,6 +244,8 @@ pub(super) fn credits(
 
 /// Returns the outputs that a transaction spends, which for a coinbase are none.
 pub(super) fn inputs(tx: &Transaction) -> impl Iterator<Item = OutPoint> {
+    #[cfg(test)]
+    super::tests::PASSES.with(|passes| passes.update(|count| count + 1));
     let inputs = tx.inputs.iter().filter(|_| !tx.is_coinbase());
     inputs.map(|input| input.previous_output)
 }
