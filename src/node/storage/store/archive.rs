@@ -13,6 +13,7 @@ use std::ops::Range;
 
 use itertools::Itertools;
 use quarry_core::primitives::BlockHash;
+use quarry_core::util::log;
 use quarry_core::util::progress::ProgressLog;
 use rocksdb::IteratorMode;
 
@@ -109,7 +110,9 @@ impl Store {
         self.compact(column::HEADERS);
         let mut batch = self.batch();
         batch.put(column::META, meta::SCHEMA, &SCHEMA_VERSION.to_be_bytes());
-        self.commit(batch, Durability::Synced)
+        self.commit(batch, Durability::Synced)?;
+        log::warn!("upgraded the chain database to schema 4, which earlier releases cannot open");
+        Ok(())
     }
 
     /// Removes what schema 4 has added, for tests of the upgrade.
