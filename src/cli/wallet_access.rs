@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use quarry_core::keys::Address;
+use quarry_core::os::signals::DeferredSignals;
 use quarry_core::primitives::PubkeyHash;
 use quarry_node::node::shell_word;
 use quarry_node::rpc::{Client, ClientError, code};
@@ -202,6 +203,8 @@ impl<'a> Signer<'a> {
             Some(known) => known,
             unknown => unknown.insert(self.context.passphrase.existing()?),
         };
+        // An interrupt must not leave the wallet unlocked.
+        let _deferred = DeferredSignals::start().or_fail()?;
         for _ in 0..UNLOCK_TRIES {
             let unlock = json!([passphrase.as_str(), UNLOCK_SECONDS]);
             client

@@ -103,6 +103,11 @@ fn consolidate_merges_small_coins_of_an_encrypted_wallet() {
     let to = "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn";
     // The 700 mature rewards are worth 14,328.125.
     send(&datadir, to, "--amount 14328").fails(1, &["quarry wallet consolidate"]);
+    let descriptors = datadir.json(&["rpc", "listdescriptors"]);
+    datadir
+        .run(&["wallet", "consolidate", "--fee-rate", "200"])
+        .fails(1, &["--max-tx-fee"]);
+    assert_eq!(datadir.json(&["rpc", "listdescriptors"]), descriptors);
     for (coins, is_complete) in [(600, false), (100, true), (0, true)] {
         let merged = datadir.json(&["wallet", "consolidate", "--max-transactions", "1"]);
         assert_eq!(
@@ -112,4 +117,21 @@ fn consolidate_merges_small_coins_of_an_encrypted_wallet() {
     }
     datadir.run(&["mine", "1", "--address", to]).ok();
     send(&datadir, to, "--amount 14328").ok();
+}
+
+#[test]
+fn interrupted_command_leaves_the_wallet_locked() {
+    let mut datadir = DataDir::new();
+    datadir.set("QUARRY_CHAIN", "regtest");
+    datadir.set("QUARRY_PASSPHRASE", "correct horse");
+    datadir.run(&["create-wallet", "--encrypt"]).ok();
+    datadir.run(&["mine", "700"]).ok();
+    let _node = datadir.up(&["--no-mine"]);
+    let is_locked = || datadir.json(&["rpc", "getwalletinfo"])["unlocked_until"] == 0;
+    let has_sent = || datadir.json(&["rpc", "getmempoolinfo"])["size"] != 0;
+    let mut command = datadir.spawn(&["wallet", "consolidate"]);
+    assert!((0..5_000).any(|_| !is_locked() || has_sent()));
+    command.signal("-TERM");
+    command.wait();
+    assert!(is_locked());
 }

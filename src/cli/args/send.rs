@@ -29,14 +29,14 @@ pub(crate) struct SendArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConsolidateArgs {
     /// Merge only the coins of this address, and keep them there [default: the whole wallet, into
-    /// a new change address]
+    /// its first address]
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) address: Option<String>,
     /// Merge the coins that are worth at most this much [default: twice the first block reward]
     #[arg(long, value_name = "COINS", value_parser = positive_amount, allow_hyphen_values = true)]
     pub(crate) up_to: Option<Amount>,
     /// Stop after this many transactions, of which each merges up to 600 coins
-    #[arg(long, value_name = "N", default_value = "100")]
+    #[arg(long, value_name = "N", default_value = "100", value_parser = super::one_or_more::<NonZeroU64>)]
     pub(crate) max_transactions: NonZeroU64,
     /// Fee rate in satoshis per byte, with at most 3 decimals (1 satoshi = 0.00000001 coins)
     #[arg(long, value_name = "SAT/B", default_value = "0", value_parser = fee_rate)]

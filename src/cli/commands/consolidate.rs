@@ -1,7 +1,6 @@
 //! The `wallet consolidate` command: merges small coins, through the wallet RPCs of a running node.
 
 use quarry_core::primitives::{Amount, Txid};
-use quarry_core::util::progress::ProgressLog;
 use quarry_node::rpc::Client;
 use quarry_node::wallet::Wallet;
 use quarry_node::wallet::spend::coin_selection::INPUT_BYTES;
@@ -13,6 +12,7 @@ use crate::cli::backend::{rpc_failure, running_node};
 use crate::cli::context::Context;
 use crate::cli::error::{CliResult, Context as _};
 use crate::cli::term::output::coins;
+use crate::cli::term::progress;
 use crate::cli::wallet_access::{self, Signer};
 
 /// Coins per transaction, which then has 89 kB of the 100 kB that nodes relay.
@@ -44,6 +44,7 @@ pub(super) fn run(context: &Context, wallet: &Wallet, args: &ConsolidateArgs) ->
         .map(|it| context.address("--address", it))
         .transpose()?;
     wallet_access::check_owned(context, wallet, "--address", address)?;
+    wallet.check_private_keys().or_fail()?;
     let client = wallet_access::load_in_node(context, running_node(context)?)?;
     let subsidy = context.spec.subsidy;
     let up_to = args
@@ -92,24 +93,28 @@ fn merge(
         let params = json!([1, i32::MAX, address.as_slice(), false, filters]);
         client.get("listunspent", params).map_err(rpc_failure)
     };
-    let (mut signer, mut destination) = (Signer::new(context, client), address.clone());
-    let (mut progress, limit) = (ProgressLog::start(), args.max_transactions.get());
-    for done in 0..limit {
-        progress.log("merging coins", done, limit);
+    // With a new address for each run, failed runs would move the coins beyond the gap limit.
+    let destination = match &address {
+        Some(address) => address.clone(),
+        None => context
+            .address_of(wallet_access::payout(context)?)
+            .to_string(),
+    };
+    let (mut signer, progress) = (
+        Signer::new(context, client),
+        progress::count("coins merged"),
+    );
+    for _ in 0..args.max_transactions.get() {
         let inputs = list()?;
         if inputs.len() < 2 {
             return Ok(false);
-        }
-        if destination.is_none() {
-            destination = client
-                .get("getrawchangeaddress", json!([]))
-                .map_err(rpc_failure)?;
         }
         let rate = wallet_access::per_byte(args.fee_rate);
         let params = json!([[destination], Value::Null, Value::Null, rate, { "inputs": inputs }]);
         let sent = signer.call::<Sent>("sendall", &params)?;
         merged.txids.push(sent.map_err(rpc_failure)?.txid);
         merged.coins += inputs.len();
+        progress.inc(inputs.len() as u64);
     }
     Ok(list()?.len() >= 2)
 }

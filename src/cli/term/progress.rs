@@ -22,6 +22,11 @@ pub(crate) fn bytes(what: &'static str, total: u64) -> ProgressBar {
     )
 }
 
+/// Creates a counter without a total. It disappears when it is dropped.
+pub(crate) fn count(what: &'static str) -> ProgressBar {
+    bar(what, 0, "{pos} {prefix}")
+}
+
 /// Creates a spinner for work of unknown length.
 pub(crate) fn spinner(what: &'static str) -> ProgressBar {
     let spinner = bar(what, 0, "{spinner} {prefix} ({elapsed})");

@@ -229,7 +229,7 @@ pub enum PaymentError {
     },
     /// The fee is so high that it is probably a mistake; see [`ABSURD_FEE`](super::ABSURD_FEE).
     #[error(
-        "the fee would be {fee} for an amount of {amount}; lower the fee rate, or raise the limit with --max-tx-fee"
+        "the fee would be {fee} for an amount of {amount}; lower the fee rate, or raise the node's limit with `up --max-tx-fee`"
     )]
     AbsurdFee {
         /// The fee.
@@ -239,7 +239,7 @@ pub enum PaymentError {
     },
     /// The transaction would exceed the size limit.
     #[error(
-        "the payment needs {inputs} inputs and {outputs} outputs, which is too large for one transaction ({bytes} bytes); split it, or first merge small coins with `quarry wallet consolidate`"
+        "the payment needs at least {inputs} inputs and {outputs} outputs, which is too large for one transaction ({bytes} bytes); split it, or first merge small coins with `quarry wallet consolidate`"
     )]
     TooLarge {
         /// Size in bytes.
