@@ -576,14 +576,16 @@ mod tests {
         downloads.set_missing(&missing);
         let requested = |it: &Downloads| it.choose(Duration::ZERO, PeerKey(1), 60, 60).len();
         assert_eq!(requested(&downloads), 32);
-        response.truncate(5);
+        response.truncate(4);
         downloads.arrived(PeerKey(1), response);
-        assert_eq!(downloads.take_ready().0.len(), 4);
-        assert_eq!(requested(&downloads), 2);
-        for (_, hash) in &missing[..4] {
+        assert_eq!(downloads.take_ready().0.len(), 3);
+        assert_eq!(requested(&downloads), 1);
+        for (_, hash) in &missing[..3] {
             downloads.validated(hash, None);
         }
         assert_eq!(downloads.take_ready().0.len(), 1);
+        assert_eq!(requested(&downloads), 3);
+        downloads.validated(&missing[3].1, None);
         assert_eq!(requested(&downloads), 32);
     }
 }
