@@ -65,7 +65,7 @@ pub fn parse_script_sig(script: &Script) -> Result<(Signature, PublicKey), Scrip
 }
 
 /// Like [`parse_script_sig`], but leaves the key unchecked, because decompressing it costs a square
-/// root. [`verify_groups`](super::verify_groups) rejects an invalid key.
+/// root. `verify_groups` rejects an invalid key.
 pub fn split_script_sig(script: &Script) -> Option<(Signature, [u8; 33])> {
     parse_pushes(script).ok()
 }

@@ -1,8 +1,9 @@
 //! A rate limit for log lines that remote peers can trigger, so that they cannot fill the disk
 //! (CVE-2025-54604, CVE-2025-54605).
 
-use crate::util::log;
 use std::time::Duration;
+
+use crate::util::log;
 
 const WINDOW: Duration = Duration::from_secs(3_600);
 

@@ -1,10 +1,10 @@
 //! Log lines that show the progress of work for which the user has to wait.
 
-use crate::util::log;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use super::sync::lock;
+use crate::util::log;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 

@@ -221,7 +221,7 @@ impl DesiredState {
         Ok(miners.flat_map(split).collect())
     }
 
-    /// Sets the shares as [`Self::fractions`] reads them. In a class, they may leave out the students.
+    /// Sets the shares as `Self::fractions` reads them. In a class, they may leave out the students.
     pub fn set_shares(&mut self, shares: &[Percent]) -> Result<(), LabError> {
         let (nodes, students) = (self.names.len(), self.students.nodes.len());
         let mut fractions = if students > 0 && shares.len() == nodes - students {

@@ -1,7 +1,7 @@
 //! What has happened in a run so far, derived from the updates of its back end.
 //!
 //! Only the blocks are kept one by one, and only until a back end says that they are final. They
-//! then go into a [`Tally`]. Arrivals, of which there is one per block and node, are reduced to
+//! then go into a `Tally`. Arrivals, of which there is one per block and node, are reduced to
 //! their distribution.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};

@@ -27,7 +27,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// When a regtest node mines blocks without being asked.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct AutoMining {
-    /// Mine a block at this interval, which must be within [`Self::BLOCK_TIMES`].
+    /// Mine a block at this interval, which must be within `Self::BLOCK_TIMES`.
     pub block_time: Option<Duration>,
     /// Mine a block for each transaction that enters the mempool.
     pub automine: bool,
