@@ -112,8 +112,15 @@ impl<'s> Batch<'s> {
         changes: Changes<KEY_LEN, V>,
         encode: impl Fn(&V, &mut Vec<u8>),
     ) {
-        let mut order: Vec<(u64, usize)> = (0..changes.len()).map(|at| (0, at)).collect();
-        sort_by_key_from(0, &mut order, &changes);
+        // Sorting integers is several times faster than comparing and moving whole entries. The
+        // position breaks ties, so equal keys keep their order.
+        let prefix = |key: &[u8]| key.first_chunk().copied().map_or(0, u64::from_be_bytes);
+        let prefixes = changes.iter().map(|(key, _)| prefix(key));
+        let mut order: Vec<(u64, usize)> = prefixes.zip(0..).collect();
+        order.sort_unstable_by_key(|(prefix, _)| *prefix);
+        for same_prefix in order.chunk_by_mut(|a, b| a.0 == b.0) {
+            same_prefix.sort_unstable_by_key(|(_, at)| (&changes[*at].0, *at));
+        }
         let handle = self.store.column(column);
         let mut run = Vec::with_capacity(GATHERED.min(order.len()));
         for positions in order.chunks(GATHERED) {
@@ -220,27 +227,6 @@ impl<'s> Batch<'s> {
     }
 }
 
-/// Sorts positions in `changes` whose keys agree before the byte `offset`. Equal keys keep their
-/// order. It compares eight bytes at a time as integers, which is several times faster than
-/// comparing and moving whole entries.
-fn sort_by_key_from<const KEY_LEN: usize, V>(
-    offset: usize,
-    order: &mut [(u64, usize)],
-    changes: &Changes<KEY_LEN, V>,
-) {
-    let end = KEY_LEN.min(offset + size_of::<u64>());
-    for (word, at) in order.iter_mut() {
-        let bytes = changes[*at].0[..end].last_chunk();
-        *word = bytes.copied().map_or(0, u64::from_be_bytes);
-    }
-    order.sort_by_key(|(word, _)| *word);
-    for tied in order.chunk_by_mut(|a, b| a.0 == b.0) {
-        if tied.len() > 1 && end < KEY_LEN {
-            sort_by_key_from(end, tied, changes);
-        }
-    }
-}
-
 /// The changes of a diff under the keys that `key` assigns. Deletions come first: an outpoint may
 /// be both spent and created, and then the new coin must remain.
 fn coin_changes<const KEY_LEN: usize>(
@@ -252,22 +238,4 @@ fn coin_changes<const KEY_LEN: usize>(
         .created()
         .map(|(at, coin)| (key(at, coin), Some(*coin)));
     spent.chain(created).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn changes_are_sorted_by_the_whole_key_and_then_by_position() {
-        let change = |number: usize| {
-            let mut key = [0; ADDRESS_HISTORY_LEN];
-            key[number % ADDRESS_HISTORY_LEN] = [2, 0, 1][number % 3];
-            (key, Some(()))
-        };
-        let changes: Changes<_, _> = (0..300).map(change).collect();
-        let mut order: Vec<_> = (0..300).map(|at| (0, at)).collect();
-        sort_by_key_from(0, &mut order, &changes);
-        assert!(order.is_sorted_by_key(|(_, at)| (changes[*at].0, *at)));
-    }
 }
