@@ -254,7 +254,7 @@ fn lower_crates_log_only_with_a_released_target() {
 
 #[test]
 fn simulator_lab_and_explorer_have_no_import_cycle() {
-    // A folder of the explorer counts as one file.
+    // A subdirectory of the explorer counts as one file.
     let node = |file: &str| match file.strip_prefix("node/") {
         Some(rest) => layer_of(rest),
         None => file.to_owned(),

@@ -34,10 +34,10 @@ fn scripts(main: &str) -> String {
     let (mut wanted, mut imports) = (vec![main.to_owned()], BTreeMap::new());
     while let Some(name) = wanted.pop() {
         imports.entry(format!("quarry/{name}")).or_insert_with(|| {
-            // Folders are one level deep, so `../` leads to the top.
-            let folder = &name[..name.find('/').map_or(0, |slash| slash + 1)];
+            // Directories are one level deep, so `../` leads to the top.
+            let directory = &name[..name.find('/').map_or(0, |slash| slash + 1)];
             let source = asset(&name)
-                .replace("from \"./", &format!("{IMPORT}{folder}"))
+                .replace("from \"./", &format!("{IMPORT}{directory}"))
                 .replace("from \"../", IMPORT);
             let imported = source.split(IMPORT).skip(1);
             wanted.extend(imported.filter_map(|rest| Some(rest.split_once('"')?.0.to_owned())));
