@@ -5,6 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::cli::DataDir;
+use super::student::Student;
 use super::support::Lab;
 
 /// Runs a scenario, and returns its records of one type.
@@ -51,6 +52,17 @@ fn nodes_reject_falsified_payments_and_blocks_for_their_own_reasons() {
             "{kind}"
         );
     }
+    // The two copies read the same, so they must differ only in who has signed.
+    assert_eq!(
+        find("key")["signature"]["digest"],
+        find("amount")["signature"]["digest"]
+    );
+    let block = &all[1][0]["block"];
+    let lists = [block, &block["following"][0], &block["following"][1]];
+    assert_eq!(
+        lists.map(|block| block["payments"].as_array().unwrap().len()),
+        [3, 1, 1]
+    );
     // One header in 65,537 meets the target without being mined.
     let unmined = find("block");
     assert_eq!(
@@ -145,4 +157,56 @@ fn lab_goes_to_a_lesson_and_back_and_saves_a_run_without_secrets() {
     lab.run(&format!("save {}", other.display()))
         .fails(1, &["did not write it"]);
     assert_eq!(fs::read_to_string(other).unwrap(), "mine");
+}
+
+#[test]
+fn class_answers_a_question_of_an_own_lesson_and_the_export_outlasts_the_lab() {
+    let datadir = DataDir::new();
+    let directory = datadir.file("course");
+    fs::create_dir_all(directory.join("languages")).unwrap();
+    let lesson = "[network]\nnodes = 1\nblock_time = '1h'\n\
+        [[step]]\ntitle = 'Guess'\nquestion = 'One, or two?'\nchoices = ['One', '=1+1']\nanswer = 2\n\
+        [[step]]\nheight = 100\naudience = false\ntitle = 'See'\n";
+    fs::write(directory.join("sum.toml"), lesson).unwrap();
+    fs::write(directory.join("languages/fr.toml"), "[strings]\nOne = 'Un'").unwrap();
+    let lab = Lab::start_in(
+        datadir,
+        &format!("--class --nodes 1 --lessons {}", directory.display()),
+    );
+    lab.ok("lesson sum");
+    assert_eq!(
+        lab.request("api/languages/fr", &[], None).1["strings"],
+        json!({ "One": "Un" })
+    );
+    let [ada, ben] = ["Ada", "Ben"].map(|name| Student::join(&lab, name));
+    ada.wait_for(&lab, "the question", |me| me["lesson"]["open"] == true);
+
+    lab.ok("class pause");
+    assert_eq!(lab.owner("api/status", None)["mining"], false);
+    for choice in [1, 2] {
+        ada.ok(
+            &lab,
+            "api/class/answer",
+            Some(&json!({ "step": 1, "choice": choice })),
+        );
+    }
+    assert_eq!(lab.events("tally").pop().unwrap()["counts"], json!([0, 1]));
+    lab.ok("next");
+    assert_eq!(lab.owner("api/status", None)["mining"], true);
+    ben.wait_for(&lab, "the answer", |me| {
+        me["lesson"]["caption"]["resolution"]["answer"] == 2
+    });
+    let late = json!({ "step": 1, "choice": 2 });
+    assert_eq!(
+        ben.request(&lab, "api/class/answer", Some(&late)).1["code"],
+        "closed"
+    );
+
+    let export = lab.down().run(&["network", "class", "export"]).ok();
+    let rows: Vec<_> = export
+        .lines()
+        .map(|row| row.splitn(9, ',').last().unwrap())
+        .collect();
+    let header = "answers_given,answers_correct,\"sum.toml 1: One, or two?\"";
+    assert_eq!(rows, [header, "1,1,\"'=1+1\"", "0,0,"]);
 }

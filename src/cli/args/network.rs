@@ -38,6 +38,9 @@ pub(crate) struct NetworkArgs {
     /// Simulated seconds per real second, such as 60 or 0.1 [default: 1]
     #[arg(long, requires = "simulate", value_name = "FACTOR")]
     pub(crate) speed: Option<Speed>,
+    /// Add the lessons in this directory, and the languages in its subdirectory `languages`
+    #[arg(long, value_name = "DIR")]
+    pub(crate) lessons: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) class: Box<ClassArgs>,
     #[command(subcommand)]

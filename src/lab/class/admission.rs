@@ -204,7 +204,6 @@ fn start_nodes(class: &Class, nodes: &StudentNodes) -> Result<(), LabError> {
             gifts: BTreeMap::new(),
             is_away: false,
             miner: Miner::new(nodes.block_time()),
-            met: 0,
         };
         class.state().network_of(nodes)?.members.insert(id, member);
     }

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::hash::Hash;
 use std::iter;
 
+use indexmap::IndexSet;
 use quarry_core::primitives::{Amount, BlockHash, Txid};
 use quarry_sim::model::action::Payment;
 use quarry_sim::model::event::Event;
@@ -13,6 +14,8 @@ use serde::Serialize;
 const CAPACITY: usize = 20_000;
 /// The number of payments that a page lists for its own node.
 const OWN_PAYMENTS: usize = 20;
+/// The number of blocks, and of payments in the mempool, that a page lists.
+pub(super) const LISTED: usize = 12;
 
 /// A map that drops its oldest entries.
 struct Bounded<K, V> {
@@ -103,7 +106,7 @@ impl Balance {
 struct NodeEntry {
     tip: Option<BlockHash>,
     balance: Option<Balance>,
-    mempool: HashSet<Txid>,
+    mempool: IndexSet<Txid>,
     /// The transactions that have left the mempool for a block whose `tip` record is still to come.
     confirming: HashSet<Txid>,
     /// Those that it has made or received, the newest first.
@@ -195,7 +198,7 @@ impl Ledger {
             Event::Mempool { txid, node, state } => {
                 self.transaction(*txid).seen_by.insert(*node);
                 let entry = self.nodes.entry(*node).or_default();
-                entry.mempool.remove(txid);
+                entry.mempool.shift_remove(txid);
                 match state.as_str() {
                     "added" => entry.mempool.insert(*txid),
                     "confirmed" => entry.confirming.insert(*txid),
@@ -261,7 +264,7 @@ impl Ledger {
         iter::successors(tip, |block| blocks.get(&block.parent))
     }
 
-    /// The number of transactions in a node's mempool, and the payments among them.
+    /// The number of transactions in a node's mempool, and the payments among them, the oldest first.
     pub(super) fn mempool(&self, node: usize) -> (usize, Vec<&Terms>) {
         let txids = self
             .nodes
@@ -269,9 +272,13 @@ impl Ledger {
             .into_iter()
             .flat_map(|own| &own.mempool);
         let terms = |txid: &Txid| self.transactions.values.get(txid)?.terms.as_ref();
-        let mut payments = Vec::from_iter(txids.clone().filter_map(terms));
-        payments.sort_by_key(|terms| terms.txid);
-        (txids.count(), payments)
+        (txids.clone().count(), txids.filter_map(terms).collect())
+    }
+
+    /// The payments that have waited longest in a node's mempool.
+    pub(super) fn arrivals(&self, node: usize) -> Vec<Terms> {
+        let (_, payments) = self.mempool(node);
+        payments.into_iter().take(LISTED).cloned().collect()
     }
 
     /// The payments that a node has made or seen arrive, the newest first.

@@ -10,6 +10,7 @@
 //! | `permissions`, `allowance` | which actions a student may send, and how many requests |
 //! | `miner` | the work and the finds of one browser |
 //! | `ledger` | the blocks and payments of the present network, from its log |
+//! | `lesson` | the steps of a lesson, and the students' answers and progress |
 //! | `state` | all of that behind one lock |
 //! | `gifts`, `accounts`, `counts` | the students' first coins, and their blocks and payments, by the chain |
 //! | `admission`, `upkeep` | gives students their seats and nodes; follows a network |
@@ -22,6 +23,7 @@ mod allowance;
 mod counts;
 mod gifts;
 mod ledger;
+mod lesson;
 mod miner;
 mod names;
 mod overview;
@@ -43,6 +45,6 @@ pub(crate) use rejection::{Reason, Rejection};
 pub(crate) use roster::{check_roster, has_roster, retire_roster};
 pub use settings::{ClassSettings, DEFAULT_SIZE, MAX_SIZE, PublicUrl};
 pub(crate) use state::Class;
-pub(crate) use student::{Find, Student};
-pub(crate) use teacher::{change_class, change_student};
+pub(crate) use student::{Choice, Find, Student};
+pub(crate) use teacher::{change_class, change_student, resume_miners};
 pub(crate) use upkeep::{begin, follow, needed_coins};

@@ -1,5 +1,6 @@
 //! What the teacher sees of a class: its status, and the same as CSV.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use itertools::Itertools;
@@ -8,7 +9,7 @@ use quarry_sim::model::spreadsheet::cell;
 use quarry_sim::model::status::{ClassStatus, StudentStatus};
 
 use super::page::coins;
-use super::roster::Roster;
+use super::roster::{Roster, question_of};
 use super::settings::DEFAULT_SIZE;
 use super::state::{Class, State, is_online};
 use crate::directory::Lab;
@@ -16,6 +17,7 @@ use crate::directory::Lab;
 /// How long the teacher sees that an address was turned away.
 const LIMIT_NOTICE: Duration = Duration::from_secs(120);
 
+/// The columns with which the export of every release starts.
 pub const EXPORT_COLUMNS: &str =
     "name,node,blocks,payments_sent,payments_received,balance,tasks_completed,tasks";
 
@@ -74,6 +76,7 @@ fn describe(
             payments_received: seat.payments_received,
             balance: coins(seat.balance),
             tasks: seat.tasks.clone(),
+            answers: seat.answers.clone(),
         }
     });
     let code = &roster.code;
@@ -95,24 +98,42 @@ fn describe(
     }
 }
 
-/// Returns a CSV file with one row for each student.
+/// Returns a CSV file with one row for each student. The columns of the answers exist only if there
+/// are any.
 pub fn export(class: &ClassStatus) -> String {
-    let row = |student: &StudentStatus| {
-        let lessons = Vec::from_iter(student.tasks.iter().map(|task| task.lesson.as_str()));
-        format!(
-            "{},{},{},{},{},{},{},{}\n",
+    let answers = class.students.iter().flat_map(|student| &student.answers);
+    let questions: BTreeSet<_> = answers.map(question_of).collect();
+    let mut csv = EXPORT_COLUMNS.to_owned();
+    if !questions.is_empty() {
+        csv += ",answers_given,answers_correct";
+    }
+    for (lesson, step, text) in &questions {
+        csv += &format!(",{}", cell(&format!("{lesson} {step}: {text}")));
+    }
+    for student in &class.students {
+        let lessons = student.tasks.iter().map(|task| &task.lesson).join(" ");
+        csv += &format!(
+            "\n{},{},{},{},{},{},{},{}",
             cell(&student.name),
-            student
-                .node
-                .map(|node| node.to_string())
-                .unwrap_or_default(),
+            student.node.iter().format(""),
             student.blocks,
             student.payments_sent,
             student.payments_received,
             student.balance,
-            lessons.len(),
-            cell(&lessons.join(" ")),
-        )
-    };
-    format!("{EXPORT_COLUMNS}\n") + &String::from_iter(class.students.iter().map(row))
+            student.tasks.len(),
+            cell(&lessons),
+        );
+        let answers = &student.answers;
+        if !questions.is_empty() {
+            let correct = answers.iter().filter(|answer| answer.correct == Some(true));
+            csv += &format!(",{},{}", answers.len(), correct.count());
+        }
+        for question in &questions {
+            let answer = answers
+                .iter()
+                .find(|answer| question_of(answer) == *question);
+            csv += &format!(",{}", cell(answer.map_or("", |answer| &answer.choice)));
+        }
+    }
+    csv + "\n"
 }

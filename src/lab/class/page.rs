@@ -5,16 +5,14 @@ use std::cmp::Reverse;
 use quarry_core::primitives::{Amount, BlockHash};
 use quarry_sim::error::LabError;
 use quarry_sim::model::backend::LiveNetwork;
-use quarry_sim::model::event::{NodeState, Record};
+use quarry_sim::model::event::NodeState;
 use quarry_sim::model::observed::{ObservedNode, ObservedState};
 use quarry_sim::model::status::CompletedTask;
 use serde::Serialize;
 
-use super::ledger::{Balance, BlockEntry, OwnPayment, Terms};
+use super::ledger::{Balance, BlockEntry, LISTED, OwnPayment, Terms};
+use super::lesson::LessonPage;
 use super::state::State;
-
-/// The number of blocks, and of payments in the mempool, that a page lists.
-const LISTED: usize = 12;
 
 #[derive(Serialize)]
 struct Mempool {
@@ -33,21 +31,13 @@ struct OtherNode {
     reachable: bool,
 }
 
-#[derive(Serialize)]
-pub(crate) struct LessonPage {
-    name: String,
-    title: String,
-    pub(crate) caption: Option<Record>,
-    inspections: Vec<Record>,
-    met: usize,
-}
-
 /// `docs/reference/lab.md` describes the keys.
 #[derive(Serialize)]
 pub(crate) struct Page {
     version: String,
     name: String,
     node: Option<usize>,
+    address: Option<String>,
     state: Option<NodeState>,
     paused: bool,
     attacks: bool,
@@ -109,6 +99,8 @@ impl Page {
             version: version.to_string(),
             name: seat.name.clone(),
             node,
+            address: member
+                .and_then(|member| Some(network.nodes.address(member.payout?).to_string())),
             state: seen.as_ref().map(|seen| match seen.state {
                 NodeState::Up if !is_prepared => NodeState::Starting,
                 state => state,
@@ -134,13 +126,10 @@ impl Page {
             },
             payments: ledger.payments(number),
             nodes,
-            lesson: network.lesson.as_ref().map(|lesson| LessonPage {
-                name: lesson.entry.name.clone(),
-                title: lesson.entry.title.clone(),
-                caption: lesson.caption.as_deref().cloned(),
-                inspections: Vec::from_iter(lesson.inspections.iter().map(|own| (**own).clone())),
-                met: member.map_or(0, |member| member.met),
-            }),
+            lesson: network
+                .lesson
+                .as_ref()
+                .map(|lesson| lesson.page(id, node, ledger)),
             tasks: seat.tasks.clone(),
         })
     }

@@ -23,6 +23,7 @@ pub(crate) enum Reason {
     MiningStopped,
     BadWork,
     TooFast,
+    Closed,
 }
 
 #[derive(Debug)]

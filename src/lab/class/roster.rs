@@ -6,7 +6,7 @@ use std::{fs, io};
 use quarry_core::os::files::{Readers, write_atomic};
 use quarry_core::primitives::{PubkeyHash, sha256};
 use quarry_sim::error::LabError;
-use quarry_sim::model::status::CompletedTask;
+use quarry_sim::model::status::{Answer, CompletedTask};
 use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization;
 
@@ -43,6 +43,8 @@ pub(super) struct Seat {
     /// In satoshis, confirmed or not.
     pub(super) balance: u64,
     pub(super) tasks: Vec<CompletedTask>,
+    #[serde(default)]
+    pub(super) answers: Vec<Answer>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -112,7 +114,19 @@ pub(super) fn last_retired_id(lab: &Lab) -> usize {
         .unwrap_or(0)
 }
 
+/// Identifies the question of an answer.
+pub(super) fn question_of(answer: &Answer) -> (&str, usize, &str) {
+    (&answer.lesson, answer.step, &answer.question)
+}
+
 impl Seat {
+    /// Records an answer, in place of an earlier one to the same question.
+    pub(super) fn answer(&mut self, answer: Answer) {
+        self.answers
+            .retain(|old| question_of(old) != question_of(&answer));
+        self.answers.push(answer);
+    }
+
     pub(super) const fn has_unknown_gift(&self) -> bool {
         self.funded && self.gifts.is_empty()
     }

@@ -9,13 +9,13 @@ use quarry_core::os::files::create_private_dir_all;
 use quarry_core::primitives::PubkeyHash;
 use quarry_core::util::sync::lock;
 use quarry_sim::error::LabError;
-use quarry_sim::model::event::{Event, Record, TaskTerms};
-use quarry_sim::model::status::LessonEntry;
+use quarry_sim::model::event::Event;
 use tokio::sync::watch;
 
 use super::accounts::{ChainCounts, first_coins};
 use super::allowance::Allowance;
 use super::ledger::Ledger;
+use super::lesson::Lesson;
 use super::miner::Miner;
 use super::rejection::{Reason, Rejection};
 use super::roster::{Roster, hash};
@@ -58,23 +58,6 @@ pub(super) struct Member {
     pub(super) gifts: BTreeMap<usize, Vec<Signed>>,
     pub(super) is_away: bool,
     pub(super) miner: Miner,
-    /// The goals of the present task that the student has met.
-    pub(super) met: usize,
-}
-
-/// A lesson as the students follow it.
-pub(super) struct Lesson {
-    pub(super) entry: LessonEntry,
-    pub(super) caption: Option<Arc<Record>>,
-    /// The latest original, and then the latest falsified copy of it.
-    pub(super) inspections: Vec<Arc<Record>>,
-    /// The steps that have a task, and the present step.
-    pub(super) task_steps: Vec<usize>,
-    pub(super) step: usize,
-    /// The task of the present step.
-    pub(super) task: Option<TaskTerms>,
-    /// Whether a task has given the students nodes, which they keep until the lesson ends.
-    pub(super) has_students: bool,
 }
 
 /// The network that the lab runs now.

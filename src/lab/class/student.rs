@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quarry_core::primitives::{BlockHash, PubkeyHash};
+use quarry_core::primitives::{BlockHash, PubkeyHash, Txid};
 use quarry_sim::model::action::{Action, Outcome, Payment};
 use quarry_sim::model::backend::LiveNetwork;
 use quarry_sim::model::event::Level;
@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
+use super::lesson::closed;
 use super::page::Page;
 use super::permissions::{self, Permitted};
 use super::rejection::{Reason, Rejection};
@@ -43,6 +44,15 @@ pub(crate) struct Work {
 pub(crate) struct Find {
     job: u64,
     nonce: u32,
+}
+
+/// A student's answer to the question of a step.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Choice {
+    step: usize,
+    /// Counted from 1.
+    choice: usize,
 }
 
 #[derive(Serialize)]
@@ -142,10 +152,36 @@ impl Student {
         let device = state.devices.entry(self.id).or_default();
         device.allowance.action(self.class.now())?;
         drop(state);
-        Ok(match permitted {
+        let outcome = match permitted {
             Permitted::Pay(payment) => own.nodes.pay(payment, is_fee_bump)?,
             Permitted::SetAway(is_away) => own.nodes.set_away(own.node, is_away)?,
-        })
+        };
+        if let Some(txid) = outcome.txid {
+            self.show_payment(&own.nodes, txid);
+        }
+        Ok(outcome)
+    }
+
+    /// During a lesson, lets the page show the change, the key and the signature of a payment.
+    fn show_payment(&self, nodes: &StudentNodes, txid: Txid) -> Option<()> {
+        let inspection = nodes.inspect(txid).ok()?;
+        let mut state = self.class.state();
+        let lesson = state.network_of(nodes).ok()?.lesson.as_mut()?;
+        lesson.payments.insert(self.id, inspection);
+        state.notify(self.id);
+        Some(())
+    }
+
+    /// Records an answer. The roster's file gets it with the next periodic save.
+    pub(crate) fn answer(&self, choice: Choice) -> Result<Choice, Rejection> {
+        let mut state = self.class.state();
+        let network = state.network_mut()?;
+        let lesson = network.lesson.as_mut().ok_or_else(closed)?;
+        let (answer, tally) = lesson.answer(self.id, choice.step, choice.choice)?;
+        network.nodes.controller().log().push(tally);
+        state.roster.seat_mut(self.id).answer(answer);
+        state.notify(self.id);
+        Ok(choice)
     }
 
     /// Returns new work from the template of the student's node.

@@ -18,7 +18,19 @@ pub(crate) fn change_class(class: &Class, change: ClassChange) -> Result<Outcome
         attacks,
         readmit,
         limit_addresses,
+        step,
     } = change;
+    if let Some(step) = step {
+        let shown = review(class, step)?;
+        // This must not wait while the students' nodes start.
+        if (ClassChange {
+            step: None,
+            ..change
+        }) == ClassChange::default()
+        {
+            return Ok(shown);
+        }
+    }
     let _seating = lock(&class.seating);
     let mut state = class.state();
     let before = state.event();
@@ -29,8 +41,7 @@ pub(crate) fn change_class(class: &Class, change: ClassChange) -> Result<Outcome
     let network = state.network_mut()?;
     let nodes = network.nodes.clone();
     let controller = nodes.controller();
-    // A lesson's own miners follow its steps.
-    let is_mining = network.lesson.is_none() && controller.log().observed(|own| own.mining);
+    let is_mining = controller.log().observed(|own| own.mining);
     let mining = match paused {
         Some(true) if is_mining => Some(false),
         Some(false) if network.has_paused_mining => Some(true),
@@ -67,6 +78,32 @@ pub(crate) fn change_class(class: &Class, change: ClassChange) -> Result<Outcome
         nodes.return_all()?;
     }
     Ok(Outcome::done(done))
+}
+
+fn review(class: &Class, step: usize) -> Result<Outcome, LabError> {
+    let mut state = class.state();
+    match &mut state.network_mut()?.lesson {
+        Some(lesson) => lesson.review(step)?,
+        None if step == 0 => {}
+        None => return Err(LabError::invalid("the class has no lesson now")),
+    }
+    state.notify_all();
+    Ok(Outcome::done(match step {
+        0 => "the students see the present step".to_owned(),
+        _ => format!("the students see step {step}"),
+    }))
+}
+
+/// Ends a pause that has stopped the miners, on which the next steps of a lesson depend.
+pub(crate) fn resume_miners(class: &Class) -> Result<(), LabError> {
+    if class.state().network()?.has_paused_mining {
+        let resume = ClassChange {
+            paused: Some(false),
+            ..ClassChange::default()
+        };
+        change_class(class, resume)?;
+    }
+    Ok(())
 }
 
 fn find(state: &State, student: &NodeRef) -> Result<usize, LabError> {

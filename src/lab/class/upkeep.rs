@@ -21,7 +21,8 @@ use super::accounts::first_coins;
 use super::admission::admit;
 use super::counts::update_counts;
 use super::ledger::Ledger;
-use super::state::{Class, Lesson, Network, State};
+use super::lesson::Lesson;
+use super::state::{Class, Network, State};
 use crate::nodes::{Controller, StudentNodes};
 
 /// The longest delay with which a thread notices a new miner, a task, or the end of the network.
@@ -45,15 +46,7 @@ pub(crate) fn begin(
     state.network = Some(Network {
         nodes,
         is_ready: lesson.is_some(),
-        lesson: lesson.map(|(entry, task_steps)| Lesson {
-            task_steps,
-            step: 0,
-            entry,
-            caption: None,
-            inspections: Vec::new(),
-            task: None,
-            has_students: false,
-        }),
+        lesson: lesson.map(|(entry, task_steps)| Lesson::new(entry, task_steps)),
         ledger: Ledger::default(),
         members: BTreeMap::new(),
         is_paused: false,
@@ -194,6 +187,7 @@ fn apply(state: &mut State, nodes: &StudentNodes, record: &Arc<Record>) -> Resul
     let mut concerned = network.ledger.apply(&record.event);
     match record.event {
         Event::Node { node, .. } => concerned.push(node),
+        Event::Task { node, .. } => concerned.extend(node),
         Event::Connection { a, b, .. } => concerned.extend([a, b]),
         Event::Student { node, away, .. } => {
             let own = network.members.values_mut().filter(|own| own.node == node);
@@ -207,8 +201,10 @@ fn apply(state: &mut State, nodes: &StudentNodes, record: &Arc<Record>) -> Resul
             .iter()
             .filter_map(|node| network.student_at(*node)),
     );
-    if network.lesson.is_some() {
-        follow_lesson(state, record);
+    if let Some(lesson) = &mut network.lesson {
+        if lesson.apply(record, &network.ledger) {
+            state.notify_all();
+        }
     } else {
         copy_balances(state, &ids);
     }
@@ -250,38 +246,5 @@ fn record_task(class: &Class, nodes: &StudentNodes, record: &Record) -> Option<(
         lesson_title: Some(lesson.entry.title.clone()),
     };
     state.roster.seat_mut(id).complete(task);
-    Some(())
-}
-
-fn follow_lesson(state: &mut State, record: &Arc<Record>) -> Option<()> {
-    let network = state.network.as_mut()?;
-    let lesson = network.lesson.as_mut()?;
-    match &record.event {
-        Event::Caption {
-            status, task, step, ..
-        } => {
-            lesson.caption = Some(Arc::clone(record));
-            // A message of the lab's own interrupts a step, but does not end it.
-            if status.is_none() && lesson.step != *step {
-                (lesson.step, lesson.task) = (*step, task.as_deref().cloned());
-                lesson.has_students |= task.as_ref().is_some_and(|task| task.learner.is_some());
-                for member in network.members.values_mut() {
-                    member.met = 0;
-                }
-            }
-        }
-        Event::Inspection(inspection) => {
-            (lesson.inspections).truncate(usize::from(inspection.kind.is_some()));
-            lesson.inspections.push(Arc::clone(record));
-        }
-        Event::Task { node, met, .. } => {
-            let id = network.student_at((*node)?)?;
-            network.members.get_mut(&id)?.met = *met;
-            state.notify(id);
-            return Some(());
-        }
-        _ => return None,
-    }
-    state.notify_all();
     Some(())
 }

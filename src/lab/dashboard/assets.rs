@@ -22,6 +22,7 @@ const OWN: &[(&str, &str)] = embed!("assets/":
     "main.js",
     "student-main.js",
     "common/dom.js",
+    "common/language.js",
     "common/numbers.js",
     "common/sha256.js",
     "common/widgets.js",
@@ -55,18 +56,14 @@ const OWN: &[(&str, &str)] = embed!("assets/":
     "dashboard/transaction-panel.js",
     "dashboard/tree-scene.js",
     "lessons/balances-panel.js",
-    "lessons/block-panel.js",
     "lessons/difficulty-panel.js",
-    "lessons/inspection-panel.js",
     "lessons/lesson-list.js",
     "lessons/lesson-panels.css",
     "lessons/lesson-panels.js",
     "lessons/lesson.js",
     "lessons/mempool-panel.js",
-    "lessons/merkle.js",
     "lessons/presenter.js",
     "lessons/revenue-panel.js",
-    "lessons/signature-panel.js",
     "lessons/stage.js",
     "lessons/steps.js",
     "lessons/task.js",
@@ -82,34 +79,57 @@ const OWN: &[(&str, &str)] = embed!("assets/":
     "model/story.js",
     "model/stream.js",
     "model/view.js",
+    "pictures/blocks.js",
+    "pictures/edited-chain.js",
+    "pictures/hash.js",
+    "pictures/ledger.js",
+    "pictures/merkle.js",
+    "pictures/ownership.js",
+    "pictures/parts.js",
+    "pictures/pictures.css",
+    "pictures/pictures.js",
+    "pictures/signature.js",
     "student/actions.js",
     "student/api.js",
     "student/attack.js",
     "student/banners.js",
     "student/chain.js",
+    "student/errors.js",
     "student/finds.js",
     "student/join.js",
     "student/lesson.js",
     "student/miner-worker.js",
     "student/miner.js",
     "student/mining.js",
+    "student/moves.js",
     "student/network.js",
     "student/notices.js",
     "student/pay.js",
+    "student/question.js",
+    "student/queue.js",
     "student/session.js",
     "student/storage.js",
     "student/student.css",
+    "student/task.js",
     "student/wallet.js",
     "student/widgets.js",
 );
 
+/// Translators copy this file, because it has every string.
+const LANGUAGES: &[(&str, &str)] = &[("languages/es.toml", super::language::SPANISH)];
+
 /// Returns the content type and the content of a file.
 pub(super) fn find(name: &str) -> Option<(&'static str, &'static str)> {
-    let (_, body) = OWN.iter().chain(SHARED).find(|(file, _)| *file == name)?;
+    let (_, body) = OWN
+        .iter()
+        .chain(SHARED)
+        .chain(LANGUAGES)
+        .find(|(file, _)| *file == name)?;
     let content_type = match name.rsplit_once('.')?.1 {
         "html" => "text/html; charset=utf-8",
         "css" => "text/css; charset=utf-8",
         "js" => "text/javascript; charset=utf-8",
+        "toml" => "text/plain; charset=utf-8",
         "svg" => "image/svg+xml",
         _ => return None,
     };

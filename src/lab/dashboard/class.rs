@@ -18,7 +18,7 @@ use serde_json::json;
 use super::audience::Audience;
 use super::response::{busy, error, read_json};
 use super::site::{Site, bearer_token};
-use crate::class::{self, Class, Find, JoinRequest, Reason, Rejection, Student};
+use crate::class::{self, Choice, Class, Find, JoinRequest, Reason, Rejection, Student};
 
 /// The address of a request's device, unless many students may share it.
 #[derive(Clone, Copy)]
@@ -40,6 +40,7 @@ const fn status_of(code: Reason) -> StatusCode {
         | Reason::NameTaken
         | Reason::Waiting
         | Reason::Paused
+        | Reason::Closed
         | Reason::NoNode
         | Reason::MiningStopped => StatusCode::CONFLICT,
         Reason::TooFast => StatusCode::TOO_MANY_REQUESTS,
@@ -130,7 +131,10 @@ pub(super) async fn me(
     let student = student(&site, &audience, &headers).await?;
     let mut page = checked(&site, &audience, student.page(after.as_deref()).await).await?;
     // The lab's own messages can quote an error.
-    let caption = page.lesson.as_mut().and_then(|own| own.caption.as_mut());
+    let caption = page
+        .lesson
+        .as_mut()
+        .and_then(|own| own.view.caption.as_mut());
     if let Some(Event::Caption {
         text,
         status: Some(_),
@@ -162,6 +166,16 @@ pub(super) async fn block(
         student.submit(&find)
     })
     .await
+}
+
+pub(super) async fn answer(
+    State(site): State<Arc<Site>>,
+    Extension(audience): Extension<Audience>,
+    request: Request,
+) -> Handled {
+    let student = student(&site, &audience, &request.headers().clone()).await?;
+    let choice: Choice = read_json(request).await?;
+    Ok(Json(checked(&site, &audience, student.answer(choice)).await?).into_response())
 }
 
 /// Handles `/api/action` for a student's token.

@@ -11,6 +11,7 @@ mod class;
 mod client;
 mod events;
 mod explorers;
+mod language;
 pub(crate) mod replay;
 mod response;
 mod routes;
@@ -18,5 +19,6 @@ mod server;
 mod site;
 
 pub use client::Client;
+pub(crate) use language::Languages;
 pub use server::Access;
 pub(crate) use server::Dashboard;

@@ -66,11 +66,14 @@ pub(super) fn router(site: Arc<Site>) -> Router {
         .route("/api/access", get(access))
         .route("/api/action", post(action))
         .route("/api/lessons", get(lessons))
+        .route("/api/languages", get(languages))
+        .route("/api/languages/{code}", get(language))
         .route("/api/replay", get(saved_run))
         .route("/api/class/join", post(class::join))
         .route("/api/class/me", get(class::me))
         .route("/api/class/work", post(class::work))
         .route("/api/class/block", post(class::block))
+        .route("/api/class/answer", post(class::answer))
         .route("/api/class/qr", get(class::qr))
         .route("/api/class/export", get(class::export))
         .route("/api/{kind}/{id}", get(query))
@@ -239,6 +242,17 @@ async fn lessons(
         |network| Ok(network.lessons()),
     ))
     .await
+}
+
+async fn languages(State(site): State<Arc<Site>>) -> Response {
+    Json(site.languages.list()).into_response()
+}
+
+async fn language(State(site): State<Arc<Site>>, Path(code): Path<String>) -> Response {
+    match site.languages.get(&code) {
+        Some(language) => Json(language).into_response(),
+        None => error(StatusCode::NOT_FOUND, "no such language"),
+    }
 }
 
 async fn saved_run(State(site): State<Arc<Site>>, headers: HeaderMap) -> Response {

@@ -12,6 +12,7 @@ use quarry_sim::model::backend::LiveNetwork;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
+use super::language::Languages;
 use super::routes::router;
 use super::site::Site;
 use crate::class::Class;
@@ -63,6 +64,7 @@ impl Dashboard {
         listener: TcpListener,
         access: Access,
         class: Option<Arc<Class>>,
+        languages: Arc<Languages>,
     ) -> Result<Self, LabError> {
         let address = listener
             .local_addr()
@@ -89,7 +91,14 @@ impl Dashboard {
         if let Some(class) = &class {
             class.set_endpoint(endpoint.clone());
         }
-        let site = Site::new(lab.clone(), network, endpoint.clone(), access.hosts, class);
+        let site = Site::new(
+            lab.clone(),
+            network,
+            endpoint.clone(),
+            access.hosts,
+            class,
+            languages,
+        );
         let task =
             http::serve_browsers("dashboard", listener, router(Arc::new(site)), limits, stop);
         Ok(Self {

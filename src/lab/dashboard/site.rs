@@ -17,6 +17,7 @@ use tokio::time::sleep;
 
 use super::addresses::AddressLimits;
 use super::audience::Audience;
+use super::language::Languages;
 use super::response::{busy, error};
 use crate::class::Class;
 use crate::directory::{Endpoint, Lab};
@@ -65,6 +66,7 @@ pub(super) struct Site {
     pub(super) network: Arc<dyn LiveNetwork>,
     pub(super) endpoint: Endpoint,
     pub(super) lab: Lab,
+    pub(super) languages: Arc<Languages>,
     /// Separate, so that viewers without the token cannot lock out or delay those who have it.
     pub(super) viewers: Capacity,
     owners: Capacity,
@@ -98,6 +100,7 @@ impl Site {
         endpoint: Endpoint,
         hosts: Vec<String>,
         class: Option<Arc<Class>>,
+        languages: Arc<Languages>,
     ) -> Self {
         let per_address = class
             .as_ref()
@@ -107,6 +110,7 @@ impl Site {
             network,
             endpoint,
             lab,
+            languages,
             viewers: Capacity::new(),
             owners: Capacity::new(),
             actions: PermitPool::new(MAX_RUNNING, QUEUE_TIMEOUT),

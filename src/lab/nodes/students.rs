@@ -14,6 +14,7 @@ use quarry_core::util::sync::lock;
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::{Outcome, Payment};
 use quarry_sim::model::chain::BLOCK_WORK;
+use quarry_sim::model::inspection::Inspection;
 use quarry_sim::model::observed::{ObservedNode, ObservedState};
 use quarry_sim::model::values::{Coins, NodeRef};
 use serde_json::json;
@@ -23,6 +24,7 @@ use super::client::NodeClient;
 use super::cluster::{Cluster, START_TIMEOUT};
 use super::controller::Controller;
 use super::network_actions;
+use super::payments::inspection::Inspector;
 use super::payments::wallets::{Approval, Shortfall, Wallets};
 use super::process::supervisor::ProcessSupervisor;
 use super::reconciler::{Reconciler, SETTLE_TIMEOUT};
@@ -270,6 +272,15 @@ impl StudentNodes {
         self.pay_if(payment, &|_| {
             bumped.map_or(Ok(()), |txid| lock(&self.0.payments).check_fee_bump(txid))
         })
+    }
+
+    /// Describes a payment for its sender's page, without logging it.
+    pub(crate) fn inspect(&self, txid: Txid) -> Result<Inspection, LabError> {
+        Inspector::new(self.cluster(), &self.0.payments, &txid.to_string())?.describe()
+    }
+
+    pub(crate) fn address(&self, key: PubkeyHash) -> Address {
+        Address::new(key, self.cluster().config.chain.address_version)
     }
 
     fn pay_if(&self, payment: &Payment, approve: Approval<'_>) -> Result<Outcome, LabError> {

@@ -41,6 +41,8 @@ pub(super) struct Course {
     home: Option<LabConfig>,
     /// The scenario with which the lab was started.
     first: Option<Scenario>,
+    /// Those of `--lessons`.
+    given: Vec<Scenario>,
     /// `None` for attached nodes, whose network the lab cannot replace.
     backend: Option<BackendKind>,
     /// Loading them takes a moment, which a lab that nobody looks at does not spend.
@@ -51,26 +53,29 @@ impl Course {
     pub(super) const fn new(
         home: Option<LabConfig>,
         first: Option<Scenario>,
+        given: Vec<Scenario>,
         backend: Option<BackendKind>,
     ) -> Self {
         Self {
             home,
             first,
+            given,
             backend,
             lessons: OnceLock::new(),
         }
     }
 
-    /// The scenario of the start, and the built-in lessons that the back end can play.
+    /// The scenario of the start, the teacher's lessons, and the built-in ones that the back end can play.
     fn lessons(&self) -> &[Scenario] {
         self.lessons.get_or_init(|| {
             let Some(backend) = self.backend else {
                 return Vec::new();
             };
             let load = |name| Scenario::load(name, &[], &[], backend).ok();
-            let mut lessons = Vec::from_iter(LESSONS.into_iter().filter_map(load));
+            let mut lessons = self.given.clone();
+            lessons.extend(LESSONS.into_iter().filter_map(load));
             if let Some(first) = self.first.clone() {
-                let same = |own: &&mut Scenario| own.source.name == first.source.name;
+                let same = |own: &&mut Scenario| entry(own).name == entry(&first).name;
                 match lessons.iter_mut().find(same) {
                     Some(own) => *own = first,
                     None => lessons.insert(0, first),
@@ -101,8 +106,12 @@ impl Course {
             let scenario = None;
             return Ok(Program { config, scenario });
         };
-        let mut lessons = self.lessons().iter();
-        let found = lessons.find(|own| entry(own).name.eq_ignore_ascii_case(name.trim()));
+        let named = |name: &str| {
+            self.lessons()
+                .iter()
+                .find(|own| entry(own).name.eq_ignore_ascii_case(name))
+        };
+        let found = named(name.trim()).or_else(|| named(&format!("{}.toml", name.trim())));
         found.cloned().map(Program::from).ok_or_else(|| {
             let names = Vec::from_iter(self.lessons().iter().map(|own| entry(own).name));
             let name = String::from_iter(name.chars().take(80));

@@ -19,10 +19,11 @@ use tokio::task::{JoinError, spawn_blocking};
 use tokio_util::sync::CancellationToken;
 
 use super::course::{Course, Program};
+use super::materials::Materials;
 use super::playback::{Network, Playback};
 use super::simulation::Simulation;
 use crate::class::{Class, ClassSettings, check_roster, has_roster, retire_roster};
-use crate::dashboard::{Access, Dashboard};
+use crate::dashboard::{Access, Dashboard, Languages};
 use crate::directory::{Endpoint, Lab};
 use crate::nodes::{Controller, NodeSource, Reset};
 
@@ -49,6 +50,7 @@ pub struct SessionConfig {
     /// The lab's own network, to which it can return from a lesson. Without a scenario, it is `config`.
     pub home: Option<LabConfig>,
     pub class: Option<ClassSettings>,
+    pub materials: Materials,
     /// The dashboard's address.
     pub listen: ListenAt,
     pub access: Access,
@@ -80,13 +82,14 @@ pub struct Session {
     /// It stays bound while a lesson restarts, so that pages and commands wait for it.
     listener: net::TcpListener,
     access: Access,
+    languages: Arc<Languages>,
     playback: Arc<Playback>,
     stop: CancellationToken,
 }
 
 impl Session {
     /// Binds the dashboard's port and locks the lab. Cancelling `stop` ends the session. `note`
-    /// receives a sentence about what a reset has done to a stored class.
+    /// receives sentences about the teacher's files, and about what a reset has done to a stored class.
     pub async fn open(
         lab: Lab,
         settings: SessionConfig,
@@ -118,7 +121,14 @@ impl Session {
         }
         let had_students = lab.students_dir().exists();
         let backend = (!is_attached).then_some(config.backend);
-        let course = Course::new(settings.home, program.scenario.clone(), backend);
+        let materials = settings.materials;
+        materials.notes.iter().for_each(|text| note(text));
+        let course = Course::new(
+            settings.home,
+            program.scenario.clone(),
+            materials.lessons,
+            backend,
+        );
         let network = match settings.source {
             Source::Nodes(nodes) => {
                 Network::Nodes(Controller::open(&lab, config, nodes, own_stop)?)
@@ -158,6 +168,7 @@ impl Session {
             lab,
             listener,
             access: settings.access,
+            languages: Arc::new(materials.languages),
             playback: Playback::new(network, program, Arc::new(course), class),
             stop,
         })
@@ -199,7 +210,14 @@ impl Session {
         let listener = self.listener.try_clone().and_then(TcpListener::from_std);
         let listener = listener.map_err(LabError::io(KEEP_PORT))?;
         let (network, class) = (Arc::clone(&self.playback), self.playback.class.clone());
-        Dashboard::serve(&self.lab, network, listener, self.access.clone(), class)
+        Dashboard::serve(
+            &self.lab,
+            network,
+            listener,
+            self.access.clone(),
+            class,
+            Arc::clone(&self.languages),
+        )
     }
 }
 

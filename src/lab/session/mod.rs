@@ -4,13 +4,14 @@
 //! | module | purpose |
 //! |---|---|
 //! | `lifecycle`, `playback` | start, restart and shutdown; one pass, with its lesson |
-//! | `course` | the networks between which a lab can switch |
+//! | `course`, `materials` | the networks between which a lab can switch; a teacher's own lessons and languages |
 //! | `simulation`, `pacer`, `clock` | a simulation as a live network; its thread; its speed |
 //! | `publisher`, `sample` | what the log gets of a simulation; the nodes that a large one shows |
 
 mod clock;
 mod course;
 mod lifecycle;
+mod materials;
 mod pacer;
 mod playback;
 mod publisher;
@@ -18,3 +19,4 @@ mod sample;
 mod simulation;
 
 pub use lifecycle::{Frontend, Session, SessionConfig, Source};
+pub use materials::Materials;

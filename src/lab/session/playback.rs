@@ -10,8 +10,9 @@ use quarry_core::util::sync::lock;
 use quarry_sim::error::LabError;
 use quarry_sim::model::action::{Action, Outcome};
 use quarry_sim::model::backend::LiveNetwork;
+use quarry_sim::model::caption::LessonStatus;
 use quarry_sim::model::details::{Details, Query};
-use quarry_sim::model::event::{Event, LessonStatus, Level, Pace};
+use quarry_sim::model::event::{Event, Level, Pace};
 use quarry_sim::model::log::Log;
 use quarry_sim::model::status::{Lessons, Status};
 use quarry_sim::report::analysis::Analysis;
@@ -183,6 +184,9 @@ impl Playback {
             }
             sleep(POLL_INTERVAL);
         }
+        if let Some(class) = self.class.as_ref().filter(|_| self.next.is_enabled()) {
+            class::resume_miners(class)?;
+        }
         if self.next.press() {
             return Ok(Outcome::done("next step"));
         }
@@ -213,6 +217,8 @@ impl Playback {
                 status: Some(LessonStatus::Restarting),
                 show: None,
                 task: None,
+                question: None,
+                resolution: None,
             });
             sleep(RESTART_NOTICE);
             self.stop_token().cancel();

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 
 use quarry_sim::model::action::Action;
 use quarry_sim::model::backend::Backend;
+use quarry_sim::model::caption::LessonStatus;
 use quarry_sim::model::config::NodeGroup;
-use quarry_sim::model::event::{Census, Event, LessonStatus, Pace, Record};
+use quarry_sim::model::event::{Census, Event, Pace, Record};
 use quarry_sim::model::log::Log;
 use quarry_sim::simulator::Simulator;
 

@@ -222,6 +222,10 @@ pub struct ClassChange {
     /// `false` lifts the limits for each IP address, and `true` restores them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit_addresses: Option<bool>,
+    /// Shows the earlier caption with this number on the students' pages, until the lesson goes on. 0
+    /// shows the present one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step: Option<usize>,
 }
 
 /// A change to one student of a class. A setting that is omitted keeps its value.

@@ -24,6 +24,7 @@ fn state_key(event: &Event) -> Option<(Discriminant<Event>, usize, usize)> {
         | Event::Balance { node, .. }
         | Event::Student { node, .. } => (*node, 0),
         Event::Task { step, node, .. } => (*step, node.unwrap_or(0)),
+        Event::Tally { step, .. } => (*step, 0),
         Event::Inspection(inspection) => (inspection.kind.is_some().into(), 0),
         Event::Link { a, b, .. } | Event::Connection { a, b, .. } => (*a, *b),
         Event::Lab { .. }

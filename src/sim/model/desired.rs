@@ -468,6 +468,9 @@ impl DesiredState {
             let edge = (*other, number);
             self.links.insert(edge, self.new_link(edge));
         }
+        let linked: BTreeSet<_> = self.links.keys().flat_map(|(a, b)| [*a, *b]).collect();
+        self.students.attackers = (1..number).filter(|node| !linked.contains(node)).collect();
+        self.students.release_sole_attackers(&self.shares);
         self.students.nodes.insert(number, StudentNode::default());
         self.shares.push(0.0);
         if let Some(first) = self.groups.first_mut() {

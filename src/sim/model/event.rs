@@ -8,6 +8,7 @@ use quarry_core::primitives::{BlockHash, Txid};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::caption::{LessonStatus, Panel, Question, Resolution, TaskTerms};
 use super::inspection::Inspection;
 
 /// An event with its time.
@@ -255,6 +256,19 @@ pub enum Event {
         /// Present if the step is a task.
         #[serde(skip_serializing_if = "Option::is_none")]
         task: Option<Box<TaskTerms>>,
+        /// Present if the step asks the audience a question.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        question: Option<Box<Question>>,
+        /// Present if the previous caption has asked one.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        resolution: Option<Box<Resolution>>,
+    },
+    /// A student has answered a question, or has changed the answer.
+    Tally {
+        /// The number of the question's caption.
+        step: usize,
+        /// The number of students for each choice.
+        counts: Vec<usize>,
     },
     /// A learner has met one more goal of a task. The task is done when `met` equals `goals`.
     Task {
@@ -323,55 +337,6 @@ impl NodeState {
     pub const fn is_down(self) -> bool {
         matches!(self, Self::Stopped | Self::Failed)
     }
-}
-
-/// Why a lesson does not show the scenario's text.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum LessonStatus {
-    /// The lesson waits for a condition, a time or an action.
-    Pending,
-    /// What the step says is not true of the network.
-    Differs,
-    /// An action has failed, and only a restart helps.
-    Stopped,
-    /// The lab is about to end, and the lesson to start again.
-    Restarting,
-}
-
-/// A panel that illustrates a caption.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum Panel {
-    /// The block of the latest `inspect` or `tamper` action, with an amount that viewers can edit.
-    Block,
-    /// The check of that payment's signature, step by step.
-    Signature,
-    /// The unconfirmed payments, in the order of their fee rates.
-    Mempool,
-    /// The block interval and the difficulty over time.
-    Difficulty,
-    /// Each miner's part of the best chain, beside its share of the hash rate.
-    Revenue,
-    /// The balance of each node.
-    Balances,
-}
-
-/// What a learner needs to know about a task.
-#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
-pub struct TaskTerms {
-    /// The hint, if there is one.
-    pub hint: Option<String>,
-    /// The node that the learner controls. In a class, each student's node takes its place.
-    pub learner: Option<usize>,
-    /// The number of goals.
-    pub(crate) goals: usize,
-    /// Whether students may attack during the task.
-    pub attacks: bool,
-    /// The coins that each student is paid at the start, with eight decimals.
-    pub coins: Option<String>,
-    /// The node that pays them: the first that no goal names. It is null if there is none.
-    pub payer: Option<usize>,
 }
 
 /// The severity of a note.

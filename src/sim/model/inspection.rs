@@ -41,6 +41,12 @@ pub struct Inspection {
     pub amount: String,
     /// The position of that amount's eight bytes in the transaction, counted from 0.
     pub amount_offset: usize,
+    /// The amounts of the outputs that it spends, in coins with eight decimals.
+    pub coins: Vec<String>,
+    /// The amount that returns to the sender. It is null if none does.
+    pub change: Option<String>,
+    /// The fee. It is null if the outputs exceed the inputs.
+    pub fee: Option<String>,
     /// The check of the first input's signature.
     pub signature: SignatureCheck,
     /// The block that contains this version. It is null if there is none.
@@ -97,6 +103,36 @@ pub struct InspectedBlock {
     pub meets_target: bool,
     /// The hashes that it took to mine the block again. It is null for any other block.
     pub attempts: Option<u64>,
+    /// The payments in the block that `pay` actions have made.
+    pub payments: Vec<ListedPayment>,
+    /// The next two blocks of the chain, as far as they exist. A falsified block has none.
+    pub following: Vec<FollowingBlock>,
+}
+
+/// A payment in a block.
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
+pub struct ListedPayment {
+    /// The txid of the original payment.
+    pub txid: Txid,
+    /// The number of the node that has paid.
+    pub from: usize,
+    /// The number of the node that was paid.
+    pub to: usize,
+    /// The amount in coins, with eight decimals.
+    pub amount: String,
+}
+
+/// A block after the block of an inspected payment.
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
+pub struct FollowingBlock {
+    /// The block's hash.
+    pub hash: BlockHash,
+    /// The block's height.
+    pub height: u32,
+    /// The 80 bytes of the header, in hex.
+    pub header: String,
+    /// The payments in the block that `pay` actions have made.
+    pub payments: Vec<ListedPayment>,
 }
 
 /// A node's response to a falsified transaction or block.

@@ -7,6 +7,7 @@
 
 pub mod action;
 pub mod backend;
+pub mod caption;
 pub mod chain;
 pub mod chain_event;
 mod compaction;

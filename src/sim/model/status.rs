@@ -176,6 +176,24 @@ pub struct StudentStatus {
     /// Whether a new browser has taken the seat since the lab started.
     #[serde(default)]
     pub returned: bool,
+    /// The student's latest answer to each question.
+    #[serde(default)]
+    pub answers: Vec<Answer>,
+}
+
+/// A student's answer to a question of a lesson.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Answer {
+    /// The name of the lesson.
+    pub lesson: String,
+    /// The number of the question's caption.
+    pub step: usize,
+    /// The question, as the lesson's file has it.
+    pub question: String,
+    /// The student's choice, as the lesson's file has it.
+    pub choice: String,
+    /// Whether that is the file's `answer`. It is null if the question asks for an opinion.
+    pub correct: Option<bool>,
 }
 
 /// A task that a student has completed.

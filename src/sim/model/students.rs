@@ -18,8 +18,10 @@ pub struct StudentNode {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Students {
     pub nodes: BTreeMap<usize, StudentNode>,
-    /// The hash rate of the teacher's nodes together, in browsers. By default, each counts as one.
+    /// The hash rate of the teacher's honest nodes together, in browsers. By default, each counts as one.
     weight: Option<f64>,
+    /// The nodes with a strategy. They keep their shares, however many browsers mine.
+    pub(super) attackers: Vec<usize>,
 }
 
 impl Students {
@@ -42,8 +44,21 @@ impl Students {
         own.map(|(_, share)| *share).filter(|share| *share > 0.0)
     }
 
+    /// The shares above zero of those among them that follow no strategy.
+    fn honest_shares<'a>(&'a self, shares: &'a [f64]) -> impl Iterator<Item = f64> {
+        let is_honest = |node: usize| !self.contains(node) && !self.attackers.contains(&node);
+        let honest = (1..).zip(shares).filter(move |(node, _)| is_honest(*node));
+        honest.map(|(_, share)| *share).filter(|share| *share > 0.0)
+    }
+
     fn weight(&self, shares: &[f64]) -> f64 {
-        (self.weight).unwrap_or_else(|| self.teacher_shares(shares).count() as f64)
+        (self.weight).unwrap_or_else(|| self.honest_shares(shares).count() as f64)
+    }
+
+    /// The share of each of this many browsers.
+    fn share_among(&self, browsers: f64, shares: &[f64]) -> f64 {
+        let kept: f64 = self.attackers.iter().map(|node| shares[node - 1]).sum();
+        (1.0 - kept) / (self.weight(shares) + browsers)
     }
 
     /// The number of browsers that mine, once that of this node does.
@@ -54,33 +69,39 @@ impl Students {
 
     /// The share that the browser of this node has while it mines.
     pub fn browser_share(&self, node: usize, shares: &[f64]) -> f64 {
-        1.0 / (self.weight(shares) + self.miners_with(node))
+        self.share_among(self.miners_with(node), shares)
     }
 
-    /// Gives each mining browser the same share, and the rest to the teacher's nodes in their present
-    /// proportions. The total, and so the block time, stays the same.
+    /// Gives each mining browser the same share, and the rest to the teacher's honest nodes in their
+    /// present proportions. The total, and so the block time, stays the same.
     pub(super) fn rebalance(&self, shares: &mut [f64]) {
         if self.nodes.is_empty() {
             return;
         }
-        let (weight, own) = (
-            self.weight(shares),
-            self.teacher_shares(shares).sum::<f64>(),
-        );
-        let browser = 1.0 / (weight + self.miners());
+        let (weight, own) = (self.weight(shares), self.honest_shares(shares).sum::<f64>());
+        let browser = self.share_among(self.miners(), shares);
         // Scaling by almost 1 would change the last bits, and so log the shares again.
         let scale = Some(weight * browser / own).filter(|scale| (scale - 1.0).abs() > 1e-9);
         for (node, share) in (1..).zip(shares) {
             *share = match self.nodes.get(&node) {
                 Some(student) => f64::from(student.is_mining) * browser,
+                None if self.attackers.contains(&node) => *share,
                 None => *share * scale.unwrap_or(1.0),
             };
         }
     }
 
+    /// Lets the browsers share the attackers' hash rate if there is no other.
+    pub(super) fn release_sole_attackers(&mut self, shares: &[f64]) {
+        if self.honest_shares(shares).next().is_none() {
+            self.attackers.clear();
+        }
+    }
+
     /// Accepts shares that the teacher has chosen. The browsers divide their part equally.
     pub(super) fn adopt(&mut self, shares: &mut [f64]) -> Result<(), LabError> {
-        let own: f64 = self.teacher_shares(shares).sum();
+        self.release_sole_attackers(shares);
+        let own: f64 = self.honest_shares(shares).sum();
         if own == 0.0 {
             return Err(LabError::invalid(
                 "one of the teacher's nodes needs a share, to keep the chain moving",
@@ -120,7 +141,7 @@ mod tests {
         };
         Students {
             nodes: (3..).zip(mining.iter().map(node)).collect(),
-            weight: None,
+            ..Students::default()
         }
     }
 
@@ -139,6 +160,17 @@ mod tests {
 
         students(&[false; 3]).rebalance(&mut shares);
         assert_eq!(percents(&shares), [75.0, 25.0, 0.0, 0.0, 0.0]);
+    }
+
+    #[test]
+    fn attacker_keeps_its_share_unless_it_is_the_only_miner() {
+        let (mut class, mut shares) = (students(&[true, true]), [0.6, 0.4, 0.0, 0.0]);
+        class.attackers = vec![2];
+        class.rebalance(&mut shares);
+        assert_eq!(percents(&shares), [20.0, 40.0, 20.0, 20.0]);
+        let mut shares = [0.0, 1.0, 0.0, 0.0];
+        class.adopt(&mut shares).unwrap();
+        assert_eq!(percents(&shares), [0.0, 33.33, 33.33, 33.33]);
     }
 
     #[test]

@@ -11,9 +11,9 @@ use super::source::Source;
 use super::timeline::{End, Step};
 use crate::error::LabError;
 use crate::model::action::Action;
+use crate::model::caption::Panel;
 use crate::model::chain::Retargeting;
 use crate::model::config::{BackendKind, LabConfig};
-use crate::model::event::Panel;
 use crate::model::topology::Topology;
 
 /// A validated scenario.
@@ -153,10 +153,40 @@ impl Scenario {
         tasks.map(|(step, _)| step).collect()
     }
 
-    /// Whether one of its captions has the panel of the balances.
+    /// The texts that an audience can see, which a language file can translate.
+    pub fn texts(&self) -> Vec<&String> {
+        let mut texts = vec![&self.title, &self.description];
+        texts.extend(self.config.nodes.iter().map(|node| &node.name));
+        let mut actions: Vec<_> = self.actions().collect();
+        for caption in self.steps.iter().flat_map(|step| &step.caption) {
+            texts.extend([&caption.title, &caption.text]);
+            if let Some(question) = &caption.question {
+                texts.push(&question.text);
+                texts.extend(&question.choices);
+            }
+            if let Some(task) = &caption.task {
+                texts.extend(&task.terms.hint);
+                texts.extend(task.terms.plan.iter().flat_map(|goal| &goal.name));
+                texts.extend(task.terms.buttons.iter().map(|button| &button.text));
+                actions.extend(task.terms.buttons.iter().map(|button| &button.action));
+            }
+        }
+        texts.extend(actions.into_iter().filter_map(|action| match action {
+            Action::Pay(payment) => payment.label.as_ref(),
+            _ => None,
+        }));
+        texts
+    }
+
+    /// Whether the dashboard shows the balances beside one of its captions.
     pub(super) fn shows_balances(&self) -> bool {
         let mut captions = self.steps.iter().filter_map(|step| step.caption.as_ref());
-        captions.any(|caption| caption.show == Some(Panel::Balances))
+        captions.any(|caption| {
+            matches!(
+                caption.show,
+                Some(Panel::Balances | Panel::Branches | Panel::Network)
+            )
+        })
     }
 
     /// Whether one of its conditions has this metric.

@@ -8,7 +8,8 @@ use super::wording::{actual, doing, wanted};
 use crate::error::LabError;
 use crate::model::action::Action;
 use crate::model::backend::Backend;
-use crate::model::event::{Event, LessonStatus};
+use crate::model::caption::{LessonStatus, Resolution};
+use crate::model::event::Event;
 
 /// The seconds that a wait or a false assertion lasts before the audience is informed, and between
 /// two such messages. A block on its way makes many assertions false for a moment.
@@ -38,6 +39,8 @@ pub(super) struct Lesson<'a> {
     step: usize,
     steps: usize,
     shown: Option<Shown<'a>>,
+    /// That of the previous caption's question.
+    resolution: Option<Box<Resolution>>,
     /// The latest caption event.
     logged: Option<Event>,
     /// When the audience last saw what the scenario says, or received a message instead.
@@ -50,6 +53,7 @@ impl<'a> Lesson<'a> {
             step: 0,
             steps,
             shown: None,
+            resolution: None,
             logged: None,
             since: now,
         }
@@ -62,6 +66,15 @@ impl<'a> Lesson<'a> {
         caption: &'a Caption,
         claims: &'a [Condition],
     ) {
+        let asked = self.shown.and_then(|shown| shown.caption.question.clone());
+        self.resolution = asked.map(|question| {
+            Box::new(Resolution {
+                step: self.step,
+                text: question.text,
+                choices: question.choices,
+                answer: question.answer,
+            })
+        });
         self.step += 1;
         self.shown = Some(Shown { caption, claims });
         self.since = backend.now();
@@ -92,6 +105,8 @@ impl<'a> Lesson<'a> {
                     status: None,
                     show: caption.show,
                     task: (caption.task.as_ref()).map(|task| Box::new(task.terms.clone())),
+                    question: caption.question.clone().map(Box::new),
+                    resolution: self.resolution.clone(),
                 },
             );
             self.since = backend.now();
@@ -210,6 +225,8 @@ impl<'a> Lesson<'a> {
                 status: Some(status),
                 show: None,
                 task: None,
+                question: None,
+                resolution: None,
             },
         );
     }

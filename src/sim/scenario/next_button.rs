@@ -16,7 +16,7 @@ impl NextButton {
         self.has_been_enabled.store(true, Ordering::SeqCst);
     }
 
-    pub(super) fn is_enabled(&self) -> bool {
+    pub fn is_enabled(&self) -> bool {
         self.is_enabled.load(Ordering::SeqCst)
     }
 

@@ -37,6 +37,7 @@ impl Scenario {
         finds: u32,
     ) -> Result<Self, LabError> {
         let step = |(at, action)| Step {
+            delays_audience: true,
             at,
             after: Duration::ZERO,
             until: Vec::new(),

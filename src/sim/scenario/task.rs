@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::condition::Condition;
+use super::condition::{Condition, Metric};
 use super::observations::Observations;
 use crate::model::backend::Backend;
-use crate::model::event::{Event, TaskTerms};
+use crate::model::caption::{Control, Goal, TaskTerms};
+use crate::model::event::Event;
 
 /// Seconds between two checks of all learners.
 const CHECK_INTERVAL: f64 = 0.1;
@@ -18,6 +19,38 @@ pub(super) struct Task {
     /// They must be met one after the other.
     pub(super) goals: Vec<Condition>,
     pub(super) terms: TaskTerms,
+}
+
+/// Describes a goal. A student's control follows from the condition, so a file need not name it.
+pub(super) fn describe_goal(
+    condition: &Condition,
+    name: Option<String>,
+    learner: Option<usize>,
+) -> Goal {
+    let [node, peer] = [&condition.node, &condition.peer].map(|node| Some(node.as_ref()?.0));
+    let least = condition.min.filter(|min| *min > 0.0);
+    let alone = if peer.is_some() { 0.0 } else { 1.0 };
+    let control = match condition.metric {
+        _ if learner.is_none() || node != learner => None,
+        Metric::Reachable if condition.max == Some(alone) => Some(Control::Leave),
+        Metric::Reachable if least > Some(alone) => Some(Control::Return),
+        _ if least.is_none() => None,
+        Metric::Blocks | Metric::BranchLength => Some(Control::Mine),
+        Metric::Paid => Some(Control::Pay),
+        Metric::PaidConfirmed => Some(Control::Confirm),
+        Metric::Reversed => Some(Control::TakeBack),
+        _ => None,
+    };
+    let pays = matches!(
+        control,
+        Some(Control::Pay | Control::Confirm | Control::TakeBack)
+    );
+    Goal {
+        name,
+        control,
+        to: peer.filter(|_| pays),
+        amount: least.filter(|_| pays).map(|coins| format!("{coins:.8}")),
+    }
 }
 
 #[derive(Debug, Default)]

@@ -66,7 +66,24 @@ fn each_lesson_ends_with_a_task_that_has_a_hint() {
 }
 
 #[test]
-fn incomplete_tasks_are_rejected() {
+fn controls_of_a_task_follow_from_its_goals() {
+    use crate::model::caption::Control::{Confirm, Leave, Mine, Pay, Return, TakeBack};
+    for (name, expected) in [
+        ("signatures", &[Some(Pay), Some(Confirm)][..]),
+        ("partition", &[Some(Leave), Some(Mine), Some(Return)]),
+        ("double-spend", &[Some(Pay), Some(TakeBack)]),
+        ("eclipse", &[None; 3]),
+    ] {
+        let mut scenario = Scenario::load(name, &[], &[], BackendKind::Nodes).unwrap();
+        let task = scenario.steps.pop().unwrap().caption.unwrap().task.unwrap();
+        let controls: Vec<_> = task.terms.plan.iter().map(|goal| goal.control).collect();
+        assert_eq!(controls, expected, "{name}");
+    }
+}
+
+#[test]
+fn incomplete_tasks_and_questions_are_rejected() {
+    let asks = "title = 'a'\nquestion = 'b'\n";
     let goal = "task = { metric = 'blocks', node = 1, min = 1 }";
     for (keys, cause) in [
         (goal.to_owned(), "`title` is missing"),
@@ -83,6 +100,32 @@ fn incomplete_tasks_are_rejected() {
             "no condition of the task names",
         ),
         ("title = 'a'\ntask = []".to_owned(), "it needs a condition"),
+        (
+            format!("title = 'a'\n{goal}\ngoals = ['b', 'c']"),
+            "one name for each",
+        ),
+        (
+            format!("title = 'a'\n{goal}\nbuttons = [{{ action = 'heal' }}]"),
+            "`text` is missing",
+        ),
+        (
+            format!("title = 'a'\n{goal}\nbuttons = [{{ text = 'b' }}]"),
+            "`action` is missing",
+        ),
+        (
+            format!("title = 'a'\n{goal}\nquestion = 'b'"),
+            "a step of its own",
+        ),
+        (asks.to_owned(), "`choices` is missing"),
+        (format!("{asks}choices = ['c', 'c']"), "2 to 6 different"),
+        (
+            format!("{asks}choices = ['c', 'd']\nanswer = 3"),
+            "from 1 to 2",
+        ),
+        (
+            format!("{asks}choices = ['c', 'd']\nanswer = 2"),
+            "the next caption reveals",
+        ),
         (
             "title = 'a'\ntask = { metric = 'balance', min = 1 }".to_owned(),
             "`node` is missing",

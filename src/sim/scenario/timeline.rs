@@ -5,11 +5,13 @@ use std::time::Duration;
 use super::condition::{Condition, Metric};
 use super::task::Task;
 use crate::model::action::Action;
-use crate::model::event::Panel;
+use crate::model::caption::{Panel, Question};
 
 /// One entry of the timeline. Its parts take effect in the order of the fields.
 #[derive(Debug, Clone)]
 pub struct Step {
+    /// Whether a run with an audience waits too.
+    pub(super) delays_audience: bool,
     /// The earliest time, from the start.
     pub(super) at: Duration,
     /// The earliest time, from the end of the previous step.
@@ -31,6 +33,7 @@ pub(super) struct Caption {
     pub(super) show: Option<Panel>,
     /// Only an audience sees a caption that has a task.
     pub(super) task: Option<Task>,
+    pub(super) question: Option<Question>,
 }
 
 /// A run ends at the first of these limits or, without any, after its last step.

@@ -20,6 +20,11 @@ use crate::cli::error::{CliError, CliResult};
 
 /// Runs a `network` subcommand or, without one, runs the network until it is stopped.
 pub(super) fn run(context: Context, args: &NetworkArgs, caller: Option<Caller>) -> CliResult {
+    if args.lessons.is_some() && args.command.is_some() {
+        return Err(CliError::usage(
+            "`network --lessons` starts a lab, and takes no command; control it without the flag",
+        ));
+    }
     if args.simulate && args.command.is_some() {
         return Err(CliError::usage(
             "`network --simulate` starts a simulation, and takes no command; control it without the \

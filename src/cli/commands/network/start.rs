@@ -9,7 +9,7 @@ use quarry_core::util::units::format_duration;
 use quarry_lab::class::{ClassSettings, DEFAULT_SIZE};
 use quarry_lab::dashboard::Access;
 use quarry_lab::nodes::{NodeSource, ProcessOptions, Reset};
-use quarry_lab::session::{SessionConfig, Source};
+use quarry_lab::session::{Materials, SessionConfig, Source};
 use quarry_sim::model::chain::{CLASS_CHAIN, ChainParameters, Retargeting, lab_chain};
 use quarry_sim::model::config::{self, BackendKind, LabConfig, LabNodeConfig, Model};
 use quarry_sim::model::desired::DesiredState;
@@ -71,6 +71,9 @@ pub(super) fn run(context: &Context, args: &NetworkArgs, caller: Option<Caller>)
         })),
     };
     let mut session = session_config(flags, config, source, scenario);
+    if let Some(directory) = &args.lessons {
+        session.materials = Materials::load(directory, backend).map_err(CliError::usage)?;
+    }
     if class_network.is_some() {
         let ClassArgs { class_url: url, .. } = &*args.class;
         session.home = class_network;
@@ -118,6 +121,7 @@ pub(super) fn session_config(
     SessionConfig {
         home: scenario.is_none().then(|| config.clone()),
         class: None,
+        materials: Materials::default(),
         config,
         source,
         scenario,

@@ -8,7 +8,8 @@ use crossterm::style::Stylize;
 use quarry_core::util::input::escape_controls;
 use quarry_core::util::{build, format};
 use quarry_lab::directory::Endpoint;
-use quarry_sim::model::event::{Event, LessonStatus, Level, NodeState, Record};
+use quarry_sim::model::caption::LessonStatus;
+use quarry_sim::model::event::{Event, Level, NodeState, Record};
 use quarry_sim::model::names::format_groups;
 use quarry_sim::model::observed::ObservedState;
 use quarry_sim::model::status::Status;
@@ -138,6 +139,8 @@ impl<'a> View<'a> {
                 waiting,
                 status,
                 task,
+                question,
+                resolution,
                 ..
             } if *waiting || step == steps || status.is_some() => {
                 let next = match (self.screen, waiting, status) {
@@ -150,7 +153,24 @@ impl<'a> View<'a> {
                     0 => String::new(),
                     _ => format!("{step}/{steps} "),
                 };
+                if let Some(answer) = resolution
+                    .as_ref()
+                    .and_then(|asked| asked.choices.get(asked.answer? - 1))
+                {
+                    self.message(&format!("Answer: {answer}"));
+                }
                 self.message(&format!("{progress}{title}: {text}{next}"));
+                if let Some(question) = question {
+                    self.message(&format!(
+                        "Question: {} {}",
+                        question.text,
+                        question.choices.join(" / ")
+                    ));
+                }
+                let goals = task.iter().flat_map(|task| &task.plan);
+                for name in goals.flat_map(|goal| &goal.name) {
+                    self.message(&format!("Goal: {name}"));
+                }
                 if let Some(hint) = task.as_ref().and_then(|task| task.hint.as_ref()) {
                     self.message(&format!("Hint: {hint}"));
                 }

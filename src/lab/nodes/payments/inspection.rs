@@ -1,12 +1,13 @@
 //! The actions `inspect` and `tamper`, which show a payment in full and submit falsified copies of it.
 
+use std::iter;
 use std::sync::Mutex;
 
 use quarry_core::keys::{
     Address, SIGHASH_ALL, SecretKey, parse_script_sig, signature_hash, verify,
 };
 use quarry_core::primitives::{
-    Amount, Block, Decode, Encode, PubkeyHash, Script, Target, Transaction, Txid, sha256,
+    Amount, Block, BlockHash, Decode, Encode, PubkeyHash, Script, Target, Transaction, Txid, sha256,
 };
 use quarry_core::util::sync::lock;
 use quarry_node::rpc::results::{GetBlockHeader, GetRawTransaction};
@@ -14,7 +15,8 @@ use quarry_sim::error::LabError;
 use quarry_sim::model::action::Outcome;
 use quarry_sim::model::event::Event;
 use quarry_sim::model::inspection::{
-    Forgery, InspectedBlock, Inspection, NodeResponse, SignatureCheck,
+    FollowingBlock, Forgery, InspectedBlock, Inspection, ListedPayment, NodeResponse,
+    SignatureCheck,
 };
 use serde_json::json;
 
@@ -28,6 +30,8 @@ use crate::nodes::cluster::Cluster;
 const REPLACEMENT_FEE: u64 = 1_000;
 /// Maximum hashes for mining a block again: about a minute of one core.
 const MAX_ATTEMPTS: u32 = 200_000_000;
+/// The number of later blocks that an inspection describes. More do not fit on a projector.
+const FOLLOWING: usize = 2;
 
 /// A block, and where a payment is in it.
 struct Containing {
@@ -35,11 +39,14 @@ struct Containing {
     height: u32,
     index: usize,
     attempts: Option<u64>,
+    payments: Vec<ListedPayment>,
+    following: Vec<FollowingBlock>,
 }
 
 /// A payment of the lab, as it was made.
 pub(crate) struct Inspector<'a> {
     cluster: &'a Cluster,
+    history: &'a Mutex<History>,
     made: Made,
     tx: Transaction,
     /// The owner of the first coin that it spends.
@@ -63,13 +70,14 @@ fn not_p2pkh() -> LabError {
 impl<'a> Inspector<'a> {
     pub(crate) fn new(
         cluster: &'a Cluster,
-        history: &Mutex<History>,
+        history: &'a Mutex<History>,
         payment: &str,
     ) -> Result<Self, LabError> {
         let made = lock(history).find(payment)?.clone();
         let script = hex::decode(&made.funding.inputs[0].script).unwrap_or_default();
         Ok(Self {
             cluster,
+            history,
             tx: decode(&made.hex)?,
             owner: Script::from(script).as_p2pkh().ok_or_else(not_p2pkh)?,
             made,
@@ -134,14 +142,41 @@ impl<'a> Inspector<'a> {
         let txid = self.made.txid;
         let found: GetRawTransaction = node.get("getrawtransaction", json!([txid, 1])).ok()?;
         let hash = found.blockhash.filter(|_| found.confirmations > Some(0))?;
-        let header: GetBlockHeader = node.get("getblockheader", json!([hash])).ok()?;
-        let block: Block = decode(&node.raw_block(hash).ok()?).ok()?;
+        let read = |hash: BlockHash| -> Option<(GetBlockHeader, Block)> {
+            let header = node.get("getblockheader", json!([hash])).ok()?;
+            Some((header, decode(&node.raw_block(hash).ok()?).ok()?))
+        };
+        let mut chain = iter::successors(read(hash), |(header, _)| read(header.nextblockhash?));
+        let (header, block) = chain.next()?;
+        let following = chain.take(FOLLOWING).map(|(header, block)| FollowingBlock {
+            hash: block.hash(),
+            height: header.height,
+            header: hex::encode(block.header.to_array()),
+            payments: self.payments_in(&block),
+        });
         Some(Containing {
             index: (block.transactions.iter()).position(|tx| tx.txid() == txid)?,
+            payments: self.payments_in(&block),
+            following: following.collect(),
             block,
             height: header.height,
             attempts: None,
         })
+    }
+
+    fn payments_in(&self, block: &Block) -> Vec<ListedPayment> {
+        let history = lock(self.history);
+        let made = block
+            .transactions
+            .iter()
+            .filter_map(|tx| history.find(&tx.txid().to_string()).ok());
+        let list = |made: &Made| ListedPayment {
+            txid: made.txid,
+            from: made.sender,
+            to: made.recipient,
+            amount: made.amount.to_decimal_string8(),
+        };
+        made.map(list).collect()
     }
 
     fn falsified_transaction(
@@ -188,8 +223,17 @@ impl<'a> Inspector<'a> {
         block.transactions[original.index].outputs[0].value = amount.into();
         block.header.merkle_root = block.compute_merkle_root().0;
         let attempts = (what == Forgery::MinedBlock).then(|| self.mine(&mut block));
+        let mut payments = original.payments.clone();
+        for payment in payments
+            .iter_mut()
+            .filter(|payment| payment.txid == self.made.txid)
+        {
+            payment.amount = amount.to_decimal_string8();
+        }
         Ok(Containing {
             block,
+            payments,
+            following: Vec::new(),
             attempts: attempts.transpose()?,
             ..*original
         })
@@ -247,26 +291,56 @@ impl<'a> Inspector<'a> {
         block: Option<&Containing>,
         response: Option<NodeResponse>,
     ) -> Result<(), LabError> {
-        let bytes = tx.to_bytes();
-        let outputs: usize = tx.outputs.iter().map(|own| own.to_bytes().len()).sum();
-        let amount = tx.outputs[0].value.check().unwrap_or(Amount::MAX);
+        let inspection = Inspection {
+            kind,
+            block: block.map(describe).transpose()?,
+            response,
+            ..self.describe_version(tx)?
+        };
         self.cluster
             .log
-            .push(Event::Inspection(Box::new(Inspection {
-                kind,
-                payment: self.made.txid,
-                from: self.made.sender,
-                to: self.made.recipient,
-                txid: tx.txid(),
-                amount: amount.to_decimal_string8(),
-                // Only the lock time follows the outputs.
-                amount_offset: bytes.len() - outputs - size_of::<u32>(),
-                transaction: hex::encode(bytes),
-                signature: self.check_signature(tx)?,
-                block: block.map(describe).transpose()?,
-                response,
-            })));
+            .push(Event::Inspection(Box::new(inspection)));
         Ok(())
+    }
+
+    /// Describes the original payment without its block.
+    pub(crate) fn describe(&self) -> Result<Inspection, LabError> {
+        self.describe_version(&self.tx)
+    }
+
+    fn describe_version(&self, tx: &Transaction) -> Result<Inspection, LabError> {
+        let (bytes, coins) = (tx.to_bytes(), &self.made.funding.inputs);
+        let outputs: usize = tx
+            .outputs
+            .iter()
+            .map(|output| output.to_bytes().len())
+            .sum();
+        let amounts: Vec<_> = tx
+            .outputs
+            .iter()
+            .map(|output| output.value.check().unwrap_or(Amount::MAX))
+            .collect();
+        let fee = total(coins).checked_sub(amounts.iter().map(|amount| amount.units()).sum());
+        Ok(Inspection {
+            kind: None,
+            payment: self.made.txid,
+            from: self.made.sender,
+            to: self.made.recipient,
+            txid: tx.txid(),
+            amount: amounts[0].to_decimal_string8(),
+            // Only the lock time follows the outputs.
+            amount_offset: bytes.len() - outputs - size_of::<u32>(),
+            transaction: hex::encode(bytes),
+            coins: coins
+                .iter()
+                .map(|coin| coin.amount.to_decimal_string8())
+                .collect(),
+            change: amounts.get(1).map(|change| change.to_decimal_string8()),
+            fee: fee.and_then(|units| Some(Amount::from_units(units).ok()?.to_decimal_string8())),
+            signature: self.check_signature(tx)?,
+            block: None,
+            response: None,
+        })
     }
 }
 
@@ -298,5 +372,7 @@ fn describe(containing: &Containing) -> Result<InspectedBlock, LabError> {
         target: hex::encode(target.to_be_bytes()),
         meets_target: target.is_met_by(&block.hash()),
         attempts: containing.attempts,
+        payments: containing.payments.clone(),
+        following: containing.following.clone(),
     })
 }

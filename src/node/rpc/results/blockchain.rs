@@ -53,7 +53,7 @@ pub struct GetBlockHeader {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub previousblockhash: Option<BlockHash>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) nextblockhash: Option<BlockHash>,
+    pub nextblockhash: Option<BlockHash>,
 }
 
 /// The result of `getblock`. `T` is [`Txid`] for verbosity 1, and

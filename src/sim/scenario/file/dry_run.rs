@@ -10,19 +10,19 @@ use super::cursor::{Cursor, Parsed};
 use super::deserializer::ReadError;
 use super::network::{DEFAULT_BLOCK_TIME, Names, check_link_values};
 use super::step;
-use super::tables::{ConditionTable, EndTable, File, StepTable};
+use super::tables::{ConditionTable, EndTable, File, MAX_CHOICES, StepTable};
 use super::values::{OneOrList, Quantity};
 use crate::error::LabError;
 use crate::model::action::{Action, Payment, check_label};
+use crate::model::caption::{Question, TaskTerms};
 use crate::model::chain::Retargeting;
 use crate::model::config::{BackendKind, LabConfig, MAX_LISTED_NODES};
 use crate::model::desired::DesiredState;
-use crate::model::event::TaskTerms;
 use crate::model::limits::{NO_TRANSACTIONS, check_traffic};
 use crate::model::values::{NodeRef, Percent};
 use crate::scenario::attacker::Role;
 use crate::scenario::condition::{Condition, Metric, Need};
-use crate::scenario::task::Task;
+use crate::scenario::task::{Task, describe_goal};
 use crate::scenario::timeline::{Caption, End, Step, Timeline};
 
 /// Maximum blocks of one `mine` step.
@@ -53,6 +53,16 @@ pub(super) fn validate(
     let end = dry_run.end(&file.end, root.at("end"))?;
     let steps = root.at("step").items().into_iter();
     let steps: Vec<_> = (steps.map(|step| dry_run.step(step, &end))).collect::<Parsed<_>>()?;
+    let last = root
+        .at("step")
+        .items()
+        .into_iter()
+        .rfind(|step| step.get("title").is_some());
+    if let Some(answer) = last.and_then(|step| step.get("answer")) {
+        return Err(
+            answer.invalid("the next caption reveals the answer, so add a step with a `title`")
+        );
+    }
     let assertions = dry_run.conditions(&file.assert, root.at("assert"))?;
     let has = |wanted: fn(&Action) -> bool| steps.iter().flat_map(|step| &step.action).any(wanted);
     if has(|action| {
@@ -153,6 +163,7 @@ impl DryRun<'_> {
         let assert = assert.map(|assert| self.condition(assert, cursor.at("assert")));
         let assert = assert.transpose()?;
         Ok(Step {
+            delays_audience: table.audience.unwrap_or(true),
             at,
             after,
             until,
@@ -168,8 +179,11 @@ impl DryRun<'_> {
         assert: Option<Condition>,
         cursor: Cursor<'_>,
     ) -> Parsed<Option<Caption>> {
-        let task = self.task(&step, cursor)?;
-        let keys = ["title", "text", "focus", "holds", "show", "task"];
+        check_dependent_keys(cursor)?;
+        let (task, question) = (self.task(&step, cursor)?, question(&step, cursor)?);
+        let keys = [
+            "title", "text", "focus", "holds", "show", "task", "question",
+        ];
         if keys.iter().all(|key| cursor.get(key).is_none()) {
             return Ok(None);
         }
@@ -186,20 +200,11 @@ impl DryRun<'_> {
             claims,
             show: step.show,
             task,
+            question,
         }))
     }
 
     fn task(&self, step: &StepTable, cursor: Cursor<'_>) -> Parsed<Option<Task>> {
-        for (key, needed) in [
-            ("hint", "task"),
-            ("learner", "task"),
-            ("coins", "learner"),
-            ("attacks", "learner"),
-        ] {
-            if let Some(given) = cursor.get(key).filter(|_| cursor.get(needed).is_none()) {
-                return Err(given.invalid(format!("only a step with a `{needed}` can have this")));
-            }
-        }
         let goals = self.one_or_more(step.task.as_ref(), cursor.at("task"))?;
         if goals.is_empty() {
             let empty = cursor.get("task");
@@ -218,7 +223,27 @@ impl DryRun<'_> {
             let reason = "no condition of the task names this node";
             return Err(cursor.at("learner").invalid(reason));
         }
+        if step
+            .goals
+            .as_ref()
+            .is_some_and(|names| names.len() != goals.len())
+        {
+            let reason = format!(
+                "it needs one name for each condition of `task`, which has {}",
+                goals.len()
+            );
+            return Err(cursor.at("goals").invalid(reason));
+        }
+        let mut names = step.goals.iter().flatten().cloned();
+        let buttons = cursor.at("buttons").items().into_iter();
         let terms = TaskTerms {
+            plan: goals
+                .iter()
+                .map(|goal| describe_goal(goal, names.next(), learner))
+                .collect(),
+            buttons: buttons
+                .map(|table| step::read_button(table, &self.desired.names))
+                .collect::<Parsed<_>>()?,
             hint: step.hint.clone(),
             learner,
             goals: goals.len(),
@@ -446,6 +471,58 @@ impl DryRun<'_> {
             max,
         })
     }
+}
+
+/// Rejects a key of a step that has no meaning without another.
+fn check_dependent_keys(step: Cursor<'_>) -> Parsed<()> {
+    for (key, needed) in [
+        ("hint", "task"),
+        ("goals", "task"),
+        ("buttons", "task"),
+        ("learner", "task"),
+        ("coins", "learner"),
+        ("attacks", "learner"),
+        ("choices", "question"),
+        ("answer", "question"),
+    ] {
+        if let Some(given) = step.get(key).filter(|_| step.get(needed).is_none()) {
+            return Err(given.invalid(format!("only a step with a `{needed}` can have this")));
+        }
+    }
+    Ok(())
+}
+
+fn question(step: &StepTable, cursor: Cursor<'_>) -> Parsed<Option<Question>> {
+    let Some(text) = step.question.clone() else {
+        return Ok(None);
+    };
+    if step.task.is_some() {
+        return Err(cursor
+            .at("question")
+            .invalid("a task cannot have one; ask it in a step of its own"));
+    }
+    let choices = step
+        .choices
+        .clone()
+        .ok_or_else(|| cursor.missing("choices"))?;
+    let different: BTreeSet<_> = choices.iter().map(|choice| choice.trim()).collect();
+    if !(2..=MAX_CHOICES).contains(&choices.len())
+        || different.len() < choices.len()
+        || different.contains("")
+    {
+        let reason = format!("it needs 2 to {MAX_CHOICES} different texts");
+        return Err(cursor.at("choices").invalid(reason));
+    }
+    let answer = step.answer.map(|number| number.0 as usize);
+    if answer > Some(choices.len()) {
+        let range = format!("the number of a choice, from 1 to {}", choices.len());
+        return Err(cursor.at("answer").expected(range));
+    }
+    Ok(Some(Question {
+        text,
+        choices,
+        answer,
+    }))
 }
 
 /// The least and the greatest value of a condition, in the unit of its metric.

@@ -12,6 +12,7 @@ use super::cursor::{Cursor, Parsed};
 use super::deserializer::{deserialize, variant};
 use super::tables::{StepTable, keys_in, keys_of};
 use crate::model::action::{Action, ActionVariant, NOT_IN_SCENARIOS};
+use crate::model::caption::Button;
 use crate::model::names::NodeNames;
 
 /// The key that names the action.
@@ -45,16 +46,29 @@ pub(super) fn read(
     step: Cursor<'_>,
     node_names: &NodeNames,
 ) -> Parsed<(StepTable, Option<Action>)> {
-    let Some(tag) = step.get(TAG) else {
+    if step.get(TAG).is_none() {
         return Ok((deserialize(step)?, None));
-    };
-    let names = Vec::from_iter(ACTIONS.iter().map(|(name, _)| name.as_str()));
+    }
+    let action = read_action(step, &STEP_KEYS, node_names)?;
+    Ok((deserialize(step.with_only(&STEP_KEYS))?, Some(action)))
+}
+
+/// Reads one of the `buttons` of a task.
+pub(super) fn read_button(table: Cursor<'_>, node_names: &NodeNames) -> Parsed<Button> {
+    table.check_table()?;
+    Ok(Button {
+        action: read_action(table, &[TAG, "text"].map(str::to_owned), node_names)?,
+        text: deserialize(table.get("text").ok_or_else(|| table.missing("text"))?)?,
+    })
+}
+
+fn read_action(table: Cursor<'_>, other_keys: &[String], node_names: &NodeNames) -> Parsed<Action> {
+    let tag = table.get(TAG).ok_or_else(|| table.missing(TAG))?;
+    let names: Vec<_> = ACTIONS.iter().map(|(name, _)| name.as_str()).collect();
     let (name, keys) = &ACTIONS[tag.keyword(&names)?];
-    step.check_keys(&[&keys[..], &STEP_KEYS[..]].concat())?;
-    let table = deserialize(step.with_only(&STEP_KEYS))?;
-    let arguments = step.with_only(keys).with_node_names(node_names);
-    let action = ActionVariant::deserialize(variant(name, arguments));
-    Ok((table, Some(action.map_err(|error| error.at(step))?)))
+    table.check_keys(&[&keys[..], other_keys].concat())?;
+    let arguments = table.with_only(keys).with_node_names(node_names);
+    ActionVariant::deserialize(variant(name, arguments)).map_err(|error| error.at(table))
 }
 
 #[cfg(test)]

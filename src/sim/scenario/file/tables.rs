@@ -9,9 +9,9 @@ use serde::de::IgnoredAny;
 
 use super::values::{Bounds, Fraction, Limited, OneOrList, Quantity, Size, Time, Weight, Whole};
 use crate::model::action::LinkChange;
+use crate::model::caption::Panel;
 use crate::model::chain::Retargeting;
 use crate::model::config::{NODES, Relay};
-use crate::model::event::Panel;
 use crate::model::limits::MAX_SIMULATED_NODES;
 use crate::model::topology::Topology;
 use crate::model::values::{Bandwidth, Coins, Delay, NodeRef, TrafficRate};
@@ -21,6 +21,9 @@ use crate::scenario::strategy::{Cause, Choice};
 
 /// The greatest height or number of blocks that a simulated run can wait for.
 const MAX_SIMULATED_COUNT: i64 = 1_000_000_000;
+
+/// More choices of a question do not fit on the projector.
+pub(super) const MAX_CHOICES: usize = 6;
 
 type NodeCount = Limited<1, { *NODES.end() as i64 }, { MAX_SIMULATED_NODES as i64 }>;
 /// A number of blocks in a race. Its maximum bounds the depth of the race's reorgs.
@@ -256,6 +259,8 @@ pub(super) struct StepTable {
     pub(super) height: Option<Limited<0, { MAX_BLOCKS as i64 }, MAX_SIMULATED_COUNT>>,
     /// Waits until this condition is true.
     pub(super) until: Option<ConditionTable>,
+    /// With `false`, only a run without an audience waits at this step. The default is `true`.
+    pub(super) audience: Option<bool>,
     /// The action to perform. Its arguments are further keys of the step.
     // `step::read` reads it with its arguments.
     #[serde(rename = "action", default)]
@@ -271,11 +276,26 @@ pub(super) struct StepTable {
     pub(super) focus: Option<String>,
     /// A condition, or a list of conditions, that must be true for the caption to be correct.
     pub(super) holds: Option<OneOrList<ConditionTable>>,
-    /// The panel that the dashboard shows beside the caption.
+    /// The picture that illustrates the caption. The default is `"branches"`.
     pub(super) show: Option<Panel>,
+    /// A question, which the students answer on their phones.
+    pub(super) question: Option<String>,
+    /// For a question: two to six answers from which they choose.
+    pub(super) choices: Option<Vec<String>>,
+    /// For a question: the number of the right choice, from 1, which the next caption reveals. Without
+    /// it, the question asks for an opinion.
+    pub(super) answer: Option<Whole<u32, 1, { MAX_CHOICES as i64 }>>,
     /// Makes the caption a task: a condition, or a list of conditions, that the learner must bring
     /// about one after the other. A run without an audience skips it.
     pub(super) task: Option<OneOrList<ConditionTable>>,
+    /// For a task: a name for each of its conditions.
+    pub(super) goals: Option<Vec<String>>,
+    /// For a task: the buttons of the lesson view. Each is a table with a `text`, an `action` and the
+    /// keys of that action.
+    // `step::read_button` reads each.
+    #[serde(rename = "buttons", default)]
+    #[schemars(with = "Vec<serde_json::Map<String, serde_json::Value>>")]
+    _buttons: Vec<IgnoredAny>,
     /// For a task: the help that the learner can ask for.
     pub(super) hint: Option<String>,
     /// For a task: the node that the learner controls. In a class, each student gets a node that takes
@@ -309,7 +329,8 @@ pub(super) struct ConditionTable {
     pub(super) metric: Metric,
     /// The node at which to measure.
     pub(super) node: Option<NodeRef>,
-    /// For `"reachable"`, `"paid"`, `"paid_confirmed"` and `"reversed"`: the only node that counts.
+    /// For `"reachable"`, `"paid"`, `"paid_confirmed"` and `"reversed"`: the only node that counts. For
+    /// `"branch_length"`: the node whose chain is compared.
     pub(super) peer: Option<NodeRef>,
     /// For `"confirmations"` and `"seen"`: the label of an earlier payment.
     pub(super) payment: Option<String>,

@@ -269,7 +269,8 @@ impl<'a> Player<'a> {
             .at
             .as_secs_f64()
             .max(self.time() + step.after.as_secs_f64());
-        if !self.wait(time, &step.until, false)? {
+        let waits = step.delays_audience || self.is_headless();
+        if waits && !self.wait(time, &step.until, false)? {
             return Ok(false);
         }
         if let Some(action) = &step.action {
@@ -334,6 +335,8 @@ impl<'a> Player<'a> {
             status: None,
             show: caption.show,
             task: None,
+            question: None,
+            resolution: None,
         });
     }
 
