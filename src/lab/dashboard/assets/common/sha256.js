@@ -1,4 +1,4 @@
-// Double SHA-256, as Bitcoin uses it for headers and transactions. Browsers offer WebCrypto only
+// SHA-256, which Bitcoin applies twice to headers and transactions. Browsers offer WebCrypto only
 // over HTTPS, and a class reaches the lab over plain HTTP.
 
 /** The first 64 primes, from which FIPS 180-4 derives the constants. */
@@ -83,6 +83,18 @@ function absorb(bytes) {
   }
 }
 
+function stateBytes() {
+  const digest = new Uint8Array(32);
+  for (let i = 0; i < 32; i++) digest[i] = state[i >> 2] >>> (24 - 8 * (i & 3));
+  return digest;
+}
+
+/** @param {Uint8Array} bytes */
+export function sha256(bytes) {
+  absorb(bytes);
+  return stateBytes();
+}
+
 /**
  * The SHA-256 of the SHA-256 of `bytes`.
  * @param {Uint8Array} bytes
@@ -96,9 +108,7 @@ export function sha256d(bytes) {
   schedule[15] = 256;
   state.set(INITIAL_STATE);
   compress();
-  const digest = new Uint8Array(32);
-  for (let i = 0; i < 32; i++) digest[i] = state[i >> 2] >>> (24 - 8 * (i & 3));
-  return digest;
+  return stateBytes();
 }
 
 /** @param {Uint8Array} bytes */
