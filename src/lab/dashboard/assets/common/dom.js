@@ -12,8 +12,12 @@
 
 const SVG = "http://www.w3.org/2000/svg";
 
-/** The key or position for which each node was made. @type {WeakMap<Node, string>} */
-const identities = new WeakMap();
+/**
+ * The children that each element was last given, with the key or position of each. The document can
+ * differ, because a browser's translator rewrites text nodes or replaces them with elements.
+ * @type {WeakMap<Element, {identity: string, node: ChildNode, text: string | null}[]>}
+ */
+const rendered = new WeakMap();
 /** @type {WeakMap<Node, Props>} */
 const applied = new WeakMap();
 
@@ -48,28 +52,39 @@ function flatten(child) {
 }
 
 /**
- * Makes the children of `parent` match `children`.
+ * Makes the children of `parent` match `children`. A translation stays until they change.
  * @param {Element} parent
  * @param {Child[]} children
  */
 export function render(parent, ...children) {
-  /** @type {Map<unknown, ChildNode>} */
-  const old = new Map([...parent.childNodes].map((node) => [identities.get(node) ?? node, node]));
-  const nodes = flatten(children).flatMap((child, position) => {
+  const before = rendered.get(parent);
+  const old = new Map(before?.map(({ identity, node }) => [identity, node]));
+  const entries = flatten(children).flatMap((child, position) => {
     if (child === null) return [];
     const isText = typeof child === "string";
     const identity = isText ? `#${position}` : `${child.tag} ${child.props.key ?? `#${position}`}`;
     const node =
       old.get(identity) ?? (isText ? document.createTextNode("") : create(child.tag, parent));
     old.delete(identity);
-    identities.set(node, identity);
     if (!isText) update(/** @type {HTMLElement} */ (node), child);
-    else if (node.nodeValue !== child) node.nodeValue = child;
-    return [node];
+    return [{ identity, node, text: isText ? child : null }];
   });
-  for (const node of old.values()) node.remove();
+  const isUnchanged =
+    before?.length === entries.length &&
+    entries.every(
+      ({ node, text }, i) =>
+        node === before[i].node &&
+        (text === null ? parent.contains(node) : text === before[i].text),
+    );
+  if (isUnchanged) return;
+
+  // A translator moves words between the parts of a sentence, so all parts are restored together.
+  rendered.set(parent, entries);
+  const kept = new Set(entries.map(({ node }) => node));
+  for (const node of [...parent.childNodes]) if (!kept.has(node)) node.remove();
   let next = parent.firstChild;
-  for (const node of nodes) {
+  for (const { node, text } of entries) {
+    if (node.nodeValue !== text) node.nodeValue = text;
     if (node === next) next = next.nextSibling;
     else parent.insertBefore(node, next);
   }
