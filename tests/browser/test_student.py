@@ -14,6 +14,27 @@ SET_HIDDEN = """(hidden) => {
     Object.defineProperty(document, "hidden", {value: hidden, configurable: true});
     document.dispatchEvent(new Event("visibilitychange"));
 }"""
+# Firefox's translator rewrites a text node, and Chrome's replaces it with <font> elements.
+TRANSLATE = """() => {
+    document.querySelector("#wallet h2").firstChild.nodeValue = "Bezahlen";
+    const font = Object.assign(document.createElement("font"), {textContent: "10 Münzen"});
+    document.querySelector("#balance").firstChild.replaceWith(font);
+}"""
+OLDER_LESSON = """
+title = "Older"
+network = { mining = false, block_time = "1s" }
+node = [{ name = "shop" }, { name = "learner" }]
+
+[[step]]
+title = "Pay and mine"
+text = "Use the tabs."
+learner = "learner"
+coins = 10
+task = [
+  { metric = "paid", node = "learner", min = 1 },
+  { metric = "balance", node = "learner", min = 20 },
+]
+"""
 FULL_WIDTH = 0xFEE0  # From an ASCII character to its full-width form.
 FLAGS = ("--nodes", 1, "--block-time", "1s")
 
@@ -174,6 +195,32 @@ def test_page_recovers_by_itself_when_the_lab_restarts(phone, quarry):
     expect(phone.locator("#banners")).to_be_empty()
     expect(phone.locator("#balance")).to_have_text("10 coins")
     expect(phone.get_by_label("Amount")).to_have_value("2,5")
+
+
+def test_browsers_translation_stays_until_the_text_changes(ada, lab):
+    ada.evaluate(TRANSLATE)
+    lab.act(action="class", attacks=True)
+    expect(button(ada, "Attack")).to_be_visible()
+    expect(ada.locator("#balance")).to_have_text("10 Münzen")
+    lab.act(action="pay", to="Ada", amount=1, **{"from": 1})
+    expect(ada.locator("#balance")).to_have_text("11 coins")
+    expect(ada.locator("#wallet h2").first).to_have_text("Bezahlen")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("names", ["", 'goals = ["Pay anyone", "Own 20 coins"]'])
+def test_task_without_a_recipient_or_a_control_has_the_form_and_the_tabs(
+    phone, start_class, tmp_path, names
+):
+    file = tmp_path / "older.toml"
+    file.write_text(OLDER_LESSON + names)
+    join(phone, start_class("--scenario", file), "Ada")
+    expect(phone.locator("#tabs")).to_be_visible(visible=not names)
+    fill_payment(phone, "shop", "1")
+    button(phone, "Pay").click()
+    button(phone, "Mine").click()
+    button(phone, "Start mining").click()
+    expect(phone.locator("#task")).to_have_attribute("data-done", "true", timeout=FIND_TIMEOUT_MS)
 
 
 def test_hostile_name_stays_text(ada, open_phone, lab):

@@ -1,8 +1,10 @@
 // Sends a student's actions one at a time, and keeps their outcomes.
 
-import { codeOf, LOST, messageOf } from "./api.js";
+import { tr } from "../common/language.js";
+import { codeOf, LOST } from "./api.js";
+import { explain } from "./errors.js";
 
-/** @typedef {"pay" | "bump" | "attack"} Origin The part of the page that shows the outcome. */
+/** @typedef {"pay" | "bump" | "attack" | "task"} Origin The part of the page that shows the outcome. */
 
 export class Actions {
   isBusy = false;
@@ -31,7 +33,7 @@ export class Actions {
     this.#latest = null;
   }
 
-  /** Reports a mistake in a form. @param {Origin} origin @param {string} text */
+  /** Reports a mistake in a form. @param {Origin} origin @param {import("../common/dom.js").Child} text */
   reject(origin, text) {
     this.#latest = { origin, result: { tone: "bad", text } };
     this.onChange();
@@ -54,8 +56,8 @@ export class Actions {
       return true;
     } catch (error) {
       // Repeating a payment whose response was lost would pay twice.
-      const lost = "The connection was lost. Check whether it worked before you try again.";
-      this.reject(origin, codeOf(error) === LOST ? lost : messageOf(error));
+      const lost = tr("The connection was lost. Check whether it worked before you try again.");
+      this.reject(origin, codeOf(error) === LOST ? lost : explain(error));
       return false;
     } finally {
       this.isBusy = false;

@@ -1,20 +1,28 @@
 // The requests of a student's page, and the types of their responses.
 
 /**
- * @typedef {{txid: string, from: number, to: number, amount: string, fee: string | null}} Transfer
- * @typedef {Transfer & {label: string | null, confirmations: number,
+ * @typedef {{txid: string, from: number, to: number, amount: string, fee: string | null,
+ *   label: string | null}} Transfer
+ * @typedef {Transfer & {confirmations: number,
  *   versions: string[], state: "pending" | "confirmed" | "reversed" | "elsewhere"}} Payment
  * @typedef {{hash: string, parent: string, height: number, miner: number | null,
  *   transactions: number}} Block
  * @typedef {{node: number, name: string, color: string, student: boolean, up: boolean,
  *   peer: boolean, reachable: boolean}} Member
- * @typedef {{hint: string | null, learner: number | null, goals: number, attacks: boolean,
+ * @typedef {{name: string | null, to: number | null, amount: string | null,
+ *   control: "mine" | "pay" | "confirm" | "take_back" | "leave" | "return" | null}} Goal
+ * @typedef {{hint: string | null, learner: number | null, plan: Goal[], attacks: boolean,
  *   coins: string | null}} Task
+ * @typedef {{text: string, choices: string[]}} Question
+ * @typedef {Question & {answer: number | null}} Resolution
  * @typedef {{title: string, text: string, step: number, steps: number, show?: string | null,
- *   task?: Task | null}} Caption
+ *   status?: "pending" | "differs" | "stopped" | "restarting" | null, task?: Task | null,
+ *   question?: Question, resolution?: Resolution}} Caption
+ * @typedef {import("../pictures/parts.js").Inspection} Inspection
  * @typedef {{name: string, title: string, caption: Caption | null, met: number,
- *   inspections: import("../model/records.js").InspectionRecord[]}} Lesson
- * @typedef {{version: string, name: string, node: number | null,
+ *   choice: number | null, previous_choice: number | null, open: boolean, reviewing: boolean,
+ *   mempool: Transfer[], inspections: Inspection[], own: Inspection | null}} Lesson
+ * @typedef {{version: string, name: string, node: number | null, address: string | null,
  *   state: import("../model/records.js").NodeState | null, paused: boolean, attacks: boolean,
  *   away: boolean, may_mine: boolean, fast: boolean, block_time: number,
  *   balance: {confirmed: string, pending: string} | null, class_balance: string,

@@ -1,8 +1,9 @@
 // Guides a student through a double spend, once the teacher allows attacks.
 
 import { h } from "../common/dom.js";
+import { tr, trParts } from "../common/language.js";
+import { coins } from "../pictures/parts.js";
 import { button, card, outcome, who } from "./widgets.js";
-import { coins } from "../common/words.js";
 
 /**
  * @typedef {import("./api.js").Me} Me
@@ -30,11 +31,14 @@ function candidates(me, page) {
     ({ from, to, state }) =>
       from === me.node && to !== from && (state === "pending" || state === "elsewhere"),
   );
-  if (!payments.length) return h("p.muted", null, "You have no unconfirmed payment to take back.");
+  if (!payments.length)
+    return h("p.muted", null, tr("You have no unconfirmed payment to take back."));
   const rows = payments.slice(0, MAX_CANDIDATES).map((payment) => {
     const { txid, to, amount } = payment;
     const action = { action: "pay", from: me.node, to: me.node, amount, double_spend: txid };
-    const success = "You paid the same coins to yourself. Only one of the two payments can last.";
+    const success = tr(
+      "You paid the same coins to yourself. Only one of the two payments can last.",
+    );
     const redirect = () => {
       form.spendAgain(payment);
       open("wallet");
@@ -42,11 +46,11 @@ function candidates(me, page) {
     return h(
       "li",
       { key: txid, "data-txid": txid },
-      h("strong", null, `${coins(amount)} to `, who(me, to)),
-      button("Take it back", () => send(page, "spend", action, success), {
+      h("strong", null, trParts("{coins} to {name}", { coins: coins(amount), name: who(me, to) })),
+      button(tr("Take it back"), () => send(page, "spend", action, success), {
         unavailable: !actions.isReady,
       }),
-      button("Pay someone else", redirect),
+      button(tr("Pay someone else"), redirect),
     );
   });
   return h("ul.candidates", null, rows);
@@ -78,31 +82,39 @@ export function attackPanel(me, page) {
     open("mine");
   };
   return card(
-    "Try to spend a coin twice",
-    "If your payment is not in a block yet, step 3 is enough. To undo a block, you must mine faster than everyone else together, so expect to lose.",
+    tr("Try to spend a coin twice"),
+    tr(
+      "If your payment is not in a block yet, step 3 is enough. To undo a block, you must mine faster than everyone else together, so expect to lose.",
+    ),
     h(
       "ol.steps",
       null,
       step(
         "leave",
-        "Disconnect, so that nobody sees your blocks.",
-        move("Leave the network", "leave", "You have left the network."),
+        tr("Disconnect, so that nobody sees your blocks."),
+        move(tr("Leave the network"), "leave", tr("You have left the network.")),
       ),
       step(
         "pay",
-        "Hand a payment directly to someone. Your own node does not see it.",
-        button("Prepare the payment", prepare),
+        tr("Hand a payment directly to someone. Your own node does not see it."),
+        button(tr("Prepare the payment"), prepare),
       ),
-      step("spend", "Spend the same coins again.", candidates(me, page)),
+      step("spend", tr("Spend the same coins again."), candidates(me, page)),
       step(
         "mine",
-        "Mine until your chain is longer than the one on the teacher’s screen.",
-        button("Mine in private", mine, { unavailable: !me.away }),
+        tr("Mine until your chain is longer than the one on the teacher’s screen."),
+        button(tr("Mine in private"), mine, { unavailable: !me.away }),
       ),
       step(
         "return",
-        `Show your chain, which ends at block ${me.height}. The longer chain wins.`,
-        move("Return to the network", "return", "You are back. Your payments show who won."),
+        tr("Show your chain, which ends at block {number}. The longer chain wins.", {
+          number: me.height ?? 0,
+        }),
+        move(
+          tr("Return to the network"),
+          "return",
+          tr("You are back. Your payments show who won."),
+        ),
       ),
     ),
   );

@@ -1,8 +1,9 @@
 // The chain and the mempool of the student's node.
 
 import { h } from "../common/dom.js";
-import { card, dotOf, explorer, link, member, who, zeros } from "./widgets.js";
-import { coins, count } from "../common/words.js";
+import { tr, trCount, trParts } from "../common/language.js";
+import { blockTitle, coins, parties } from "../pictures/parts.js";
+import { card, dotOf, explorer, link, member, nameOf, who, zeros } from "./widgets.js";
 
 /** @typedef {import("./api.js").Me} Me */
 
@@ -29,12 +30,21 @@ const blockView = (me, { hash, parent, height, miner, transactions }) =>
       h(
         "span.heading",
         null,
-        h("strong", null, `Block ${height}`),
-        h("span.title", null, miner !== null && h("span", null, "by ", who(me, miner))),
-        h("small", null, count(transactions - 1, "payment")),
+        h("strong", null, blockTitle(height)),
+        h(
+          "span.title",
+          null,
+          miner !== null &&
+            h(
+              "span",
+              null,
+              miner === me.node ? tr("by you") : trParts("by {name}", { name: who(me, miner) }),
+            ),
+        ),
+        h("small", null, trCount("{count} payments", "{count} payment", transactions - 1)),
       ),
-      hashLine("Hash", hash),
-      hashLine("Previous", parent),
+      hashLine(tr("Hash"), hash),
+      hashLine(tr("Previous"), parent),
     ),
   );
 
@@ -47,33 +57,49 @@ function mempoolCard(me) {
       { key: txid, "data-txid": txid },
       link(
         explorer(me, `tx/${txid}`),
-        h("span.title", null, dotOf(me, from), h("span", null, who(me, from), " → ", who(me, to))),
+        h(
+          "span.title",
+          null,
+          dotOf(me, from),
+          parties({ from, to }, (node) => nameOf(me, node)),
+        ),
         h("strong", null, coins(amount)),
-        fee && h("small", null, `fee ${coins(fee)}`),
+        fee && h("small", null, tr("fee {coins}", { coins: coins(fee) })),
       ),
     ),
   );
   return card(
-    "Waiting for a block",
+    tr("Waiting for a block"),
     total
-      ? `Your node’s mempool holds ${count(total, "payment")} for the next blocks, highest fee first.`
-      : "New payments wait here, in your node’s mempool. It is empty now.",
+      ? trCount(
+          "Your node’s mempool holds {count} payments for the next blocks, highest fee first.",
+          "Your node’s mempool holds {count} payment for the next block.",
+          total,
+        )
+      : tr("New payments wait here, in your node’s mempool. It is empty now."),
     h("ul.rows", { id: "mempool" }, rows),
-    total > rows.length && h("p.muted", null, `${total - rows.length} more are not shown.`),
+    total > rows.length &&
+      h(
+        "p.muted",
+        null,
+        trCount("{count} more are not shown.", "{count} more is not shown.", total - rows.length),
+      ),
   );
 }
 
 /** @param {Me} me */
 export const chainPanel = (me) => [
   card(
-    "Your copy of the chain",
-    "Each block holds payments and the hash of the previous block, so nobody can change an old block unnoticed. Tap one to look inside.",
+    tr("Your copy of the chain"),
+    tr(
+      "Each block holds payments and the hash of the previous block, so nobody can change an old block unnoticed. Tap one to look inside.",
+    ),
     h(
       "ol",
       { id: "blocks" },
       me.blocks.slice(0, SHOWN_BLOCKS).map((block) => blockView(me, block)),
     ),
-    h("p.more", null, link(explorer(me, ""), "Open your node’s explorer")),
+    h("p.more", null, link(explorer(me, ""), tr("Open your node’s explorer"))),
   ),
   mempoolCard(me),
 ];

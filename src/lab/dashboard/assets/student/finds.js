@@ -1,6 +1,9 @@
 // The blocks that this browser has found, and whether they are still in the student's chain.
 
-import { codeOf, LOST, messageOf, request } from "./api.js";
+import { tr } from "../common/language.js";
+import { codeOf, LOST, request } from "./api.js";
+import { explain } from "./errors.js";
+import { loadForTab, saveForTab } from "./storage.js";
 import { explorer } from "./widgets.js";
 
 /**
@@ -9,6 +12,10 @@ import { explorer } from "./widgets.js";
  */
 
 const MAX_FINDS = 5;
+
+/** The first lessons have not introduced the word "stale". @param {number} number */
+export const lostText = (number) =>
+  tr("Another block took the place of your block {number}, so its reward is gone.", { number });
 
 export class Finds {
   /** Newest first. @type {Find[]} */
@@ -23,8 +30,10 @@ export class Finds {
     this.#notices = notices;
   }
 
-  reset() {
-    this.list = [];
+  /** @param {boolean} [isReload] Whether to continue with the finds from before the page was loaded. */
+  reset(isReload) {
+    this.list = (isReload && loadForTab("finds")) || [];
+    saveForTab("finds", this.list);
     this.#tip = null;
   }
 
@@ -32,14 +41,24 @@ export class Finds {
   add({ hash, height, best }) {
     const find = { hash, height, isStale: !best, isPrivate: this.#isAway };
     this.list = [find, ...this.list].slice(0, MAX_FINDS);
-    if (best) this.#notices.show("found", hash, `You found block ${height}!`);
-    else this.#notices.show("stale", hash, `You found block ${height}, but another came first.`);
+    saveForTab("finds", this.list);
+    if (best)
+      this.#notices.show("found", hash, tr("You found block {number}!", { number: height }));
+    else
+      this.#notices.show(
+        "stale",
+        hash,
+        tr("You found block {number}, but another came first.", { number: height }),
+      );
   }
 
   /** Reports a find that the node has not confirmed. @param {unknown} error */
   fail(error) {
-    const what = codeOf(error) === LOST ? "may not have arrived" : "was not accepted";
-    this.#notices.show("stale", "", `You found a block, but it ${what}. ${messageOf(error)}`);
+    const text =
+      codeOf(error) === LOST
+        ? tr("You found a block, but it may not have arrived.")
+        : tr("You found a block, but it was not accepted.");
+    this.#notices.show("stale", "", [text, " ", explain(error)]);
   }
 
   /** Compares the finds with the student's chain. @param {Me} me */
@@ -65,10 +84,9 @@ export class Finds {
 
   /** @param {Find} find @param {boolean} isStale */
   #mark(find, isStale) {
-    if (isStale && !find.isStale) {
-      const text = `Your block ${find.height} is stale: a longer chain replaced it, so its reward is gone.`;
-      this.#notices.show("stale", find.hash, text);
-    }
+    if (isStale === find.isStale) return;
     find.isStale = isStale;
+    saveForTab("finds", this.list);
+    if (isStale) this.#notices.show("stale", find.hash, lostText(find.height));
   }
 }

@@ -1,58 +1,94 @@
-// The lesson that the teacher is showing: its caption, its panel and its task.
+// The step that the teacher is showing: its caption, its question or task, and its picture.
 
 import { h } from "../common/dom.js";
-import { inspectionPanel } from "../lessons/inspection-panel.js";
+import { tr, trLater } from "../common/language.js";
+import { coins, labelled, shortened } from "../pictures/parts.js";
+import { PICTURES, picture } from "../pictures/pictures.js";
+import { resolutionView } from "./question.js";
+import { queueView, showsQueue } from "./queue.js";
+import { taskView } from "./task.js";
 import { nameOf } from "./widgets.js";
-import { icon } from "../common/widgets.js";
-import { coins } from "../common/words.js";
 
-/** @typedef {import("./api.js").Me} Me */
+/**
+ * @typedef {import("./api.js").Me} Me
+ * @typedef {import("./api.js").Lesson} Lesson
+ * @typedef {import("./api.js").Task} Task
+ * @typedef {import("./task.js").Page & {ballot: import("./question.js").Ballot, redraw: () => void}} Page
+ */
 
-/** @param {Me} me @param {import("./api.js").Task} task @param {number} met */
-function taskView(me, { hint, learner, goals }, met) {
-  const isDone = met >= goals;
-  const progress = goals > 1 ? `${met} of ${goals} goals reached` : "Not done yet";
-  const label = learner === null ? "Task for the class" : "Your task";
+/** The lab's own captions are written for the teacher. */
+const STATUSES = {
+  pending: trLater("The next step is on its way…"),
+  differs: trLater("The lesson is waiting for the teacher."),
+  stopped: trLater("The lesson is waiting for the teacher."),
+  restarting: trLater("The lesson is starting…"),
+};
+
+/** The student's own coins, key and signature. @param {Me} me @param {Lesson} lesson @param {import("../pictures/parts.js").Host} host */
+function ownPictures({ address, balance }, { own }, host) {
+  if (own)
+    return [
+      ["coins", tr("Your coins")],
+      ["key", tr("Your key")],
+      ["signature", tr("Your signature")],
+    ].map(([show, title]) => [h("h3", null, title), picture(show, [own], host)]);
+  if (!address || !balance) return null;
+  const total = (Number(balance.confirmed) + Number(balance.pending)).toFixed(8);
   return h(
-    "div",
-    { id: "task", "data-done": String(isDone) },
-    h(
-      "p",
-      { role: "status" },
-      isDone && icon("check"),
-      h("strong", null, label),
-      isDone ? "Done!" : progress,
-    ),
-    h("progress", { max: goals, value: met, "aria-label": "Task progress" }),
-    learner !== null && me.node === null && h("p.muted", null, "Your node is starting…"),
-    hint && !isDone && h("details", null, h("summary", null, "Show a hint"), h("p", null, hint)),
+    "div.pic-card",
+    null,
+    labelled("address", tr("Your address"), shortened(address)),
+    labelled("coins", tr("Your coins"), h("strong", null, coins(total))),
   );
 }
 
-/** @param {Me} me @param {import("./api.js").Lesson} lesson @param {() => void} redraw */
-export function lessonView(me, { name, title, caption, inspections, met }, redraw) {
-  const show = caption?.show;
-  const host = { name: (/** @type {number} */ node) => nameOf(me, node), redraw };
-  const panel =
-    (show === "block" || show === "signature") &&
-    h("div", { id: "inspection" }, inspectionPanel(show, inspections, host));
+/** @param {Me} me @param {Lesson} lesson @param {Task | null} task @param {() => void} redraw */
+function illustration(me, lesson, task, redraw) {
+  const show = lesson.caption?.show ?? "";
+  const isOwn = !!task && task.learner !== null;
+  const host = {
+    name: (/** @type {number} */ node) => nameOf(me, node),
+    nodes: me.nodes.filter(({ student }) => !student).map(({ node }) => node),
+    ownName: me.name,
+    step: `${lesson.name} ${lesson.caption?.step}`,
+    redraw,
+  };
+  if (showsQueue(show))
+    return queueView(me, isOwn ? me.mempool.payments : lesson.mempool, isOwn || show === "mempool");
+  if (isOwn && show === "signature") return ownPictures(me, lesson, host);
+  return PICTURES.has(show) && picture(show, lesson.inspections, host);
+}
+
+/** @param {Me} me @param {Lesson} lesson @param {Task | null} task The task to show. @param {Page} page */
+export function lessonView(me, lesson, task, page) {
+  const { step, steps = 0, status } = lesson.caption ?? {};
+  const caption = status ? null : lesson.caption;
   return [
-    h("p.step", null, title, caption?.step ? ` · ${caption.step} of ${caption.steps}` : ""),
+    h(
+      "p.step",
+      null,
+      h("span", null, tr(lesson.title)),
+      !!step && h("span", null, tr("{step} of {steps}", { step, steps })),
+    ),
+    lesson.reviewing &&
+      h("p.muted", { id: "reviewing" }, tr("The teacher has gone back to this step.")),
+    caption?.resolution && resolutionView(caption.resolution, lesson.previous_choice),
     h(
       "div.caption",
-      { "aria-live": "polite" },
-      h("h2", null, caption?.title ?? "The lesson is starting…"),
-      h("p", null, caption?.text),
+      { "aria-live": "polite", "data-status": status },
+      h("h2", null, tr(caption?.title ?? STATUSES[status ?? "restarting"])),
+      caption && h("p", null, tr(caption.text)),
     ),
-    caption?.task && h("div", { key: `${name} ${caption.step}` }, taskView(me, caption.task, met)),
-    // In a task, the panel would push the student's controls far below the screen.
-    panel && caption?.task
-      ? h("details", null, h("summary", null, `Show the lesson’s ${show}`), panel)
-      : panel,
-    h(
-      "p.safe",
-      null,
-      `This lesson has its own chain. Your class balance of ${coins(me.class_balance)} is safe.`,
-    ),
+    caption && page.ballot.view(lesson),
+    task && taskView(me, task, showsQueue(caption?.show), page),
+    caption && h("div", { id: "inspection" }, illustration(me, lesson, task, page.redraw)),
+    Number(me.class_balance) > 0 &&
+      h(
+        "p.safe",
+        null,
+        tr("This lesson has its own coins. Your class balance of {coins} is safe.", {
+          coins: coins(me.class_balance),
+        }),
+      ),
   ];
 }

@@ -1,6 +1,8 @@
 // Runs the mining worker: requests work while the worker can hash, and submits what it finds.
 
-import { codeOf, messageOf } from "./api.js";
+import { tr, trLater } from "../common/language.js";
+import { codeOf } from "./api.js";
+import { explain } from "./errors.js";
 import { loadForTab, saveForTab } from "./storage.js";
 
 /**
@@ -19,22 +21,23 @@ const WORKER_TIMEOUT_MS = 10_000;
 /** Faster changes of the hashes cannot be read. */
 const DRAW_INTERVAL_MS = 200;
 const SHOWN_TRIES = 5;
-export const BARRED = "The teacher has stopped your mining.";
+export const BARRED = trLater("The teacher has stopped your mining.");
 
 /** Returns the reason why the student cannot mine now. @param {import("./session.js").Session} session */
 function obstacle({ me, isLost }) {
-  if (isLost) return "Mining continues when the connection is back.";
-  if (!me || me.node === null || me.state !== "up") return "Mining continues when your node runs.";
-  if (me.paused) return "Mining continues when the teacher resumes the class.";
-  if (!me.may_mine) return BARRED;
-  if (document.hidden) return "Mining continues when this page is visible.";
+  if (isLost) return tr("Mining continues when the connection is back.");
+  if (!me || me.node === null || me.state !== "up")
+    return tr("Mining continues when your node runs.");
+  if (me.paused) return tr("Mining continues when the teacher resumes the class.");
+  if (!me.may_mine) return tr(BARRED);
+  if (document.hidden) return tr("Mining continues when this page is visible.");
   return null;
 }
 
 export class Miner {
   /** Whether the student wants to mine. */
   isOn = false;
-  /** Why no hashes are computed, if the student should know. @type {string | null} */
+  /** Why no hashes are computed, if the student should know. @type {import("../common/dom.js").Child} */
   problem = null;
   /** @type {Work | null} */
   work = null;
@@ -125,13 +128,15 @@ export class Miner {
       return;
     }
     this.turn(false);
-    this.problem = "Another tab is mining for you. Only one tab mines at a time.";
+    this.problem = tr("Another tab is mining for you. Only one tab mines at a time.");
     this.onChange();
   }
 
   #startWorker() {
     const fail = () => {
-      this.problem = "This browser cannot run the miner. Reload the page, or try another browser.";
+      this.problem = tr(
+        "This browser cannot run the miner. Reload the page, or try another browser.",
+      );
     };
     this.#reportedAt = performance.now();
     this.#tip = null;
@@ -181,7 +186,7 @@ export class Miner {
     try {
       work = await this.#session.post("class/work");
     } catch (error) {
-      problem = messageOf(error);
+      problem = explain(error);
     }
     this.#isRequesting = false;
     if (!worker || worker !== this.#worker) return;

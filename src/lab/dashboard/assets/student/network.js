@@ -1,8 +1,8 @@
 // The student's place in the network.
 
 import { h } from "../common/dom.js";
-import { card, dotOf, link, member } from "./widgets.js";
-import { count } from "../common/words.js";
+import { tr, trCount } from "../common/language.js";
+import { card, dotOf, link, member, shownName, who } from "./widgets.js";
 
 /**
  * @typedef {import("./api.js").Me} Me
@@ -34,11 +34,11 @@ function drawing(me, peers) {
         { key: peer.node },
         h("line", { x2: x, y2: y }),
         h("circle", { cx: x, cy: y, r: 10, fill: peer.color }),
-        h("text", { x, y: y + (y < -1 ? -16 : 25) }, shorten(peer.name)),
+        h("text", { x, y: y + (y < -1 ? -16 : 25) }, shorten(shownName(peer))),
       ),
     ),
     h("circle.own", { key: "own", r: 23, stroke: member(me, me.node)?.color }),
-    h("text.own", { key: "own", y: 5 }, "You"),
+    h("text.own", { key: "own", y: 5 }, tr("You")),
   );
 }
 
@@ -52,18 +52,21 @@ const group = (me, title, members) =>
     h(
       "ul.members",
       null,
-      members.map(({ node, name }) =>
-        h("li", { key: node }, dotOf(me, node), h("bdi", null, name)),
-      ),
+      members.map(({ node }) => h("li", { key: node }, dotOf(me, node), who(me, node))),
     ),
   );
 
 /** @param {Me} me @param {number} reached @param {number} running */
 function reach(me, reached, running) {
-  if (me.away) return "You have left the network, so no block or payment reaches you.";
-  if (!reached) return "Your node cannot reach any other node.";
-  if (reached === running) return `You can reach everyone: ${count(running, "other node")}.`;
-  return `You can reach only ${reached} of the ${running} other nodes.`;
+  if (me.away) return tr("You have left the network, so no block or payment reaches you.");
+  if (!reached) return tr("Your node cannot reach any other node.");
+  if (reached === running)
+    return trCount(
+      "You can reach everyone: {count} other nodes.",
+      "You can reach everyone: {count} other node.",
+      running,
+    );
+  return tr("You can reach only {reached} of the {running} other nodes.", { reached, running });
 }
 
 /** @param {Me} me */
@@ -74,17 +77,19 @@ export function networkPanel(me) {
   const cutOff = running.filter(({ reachable }) => !reachable);
   const stopped = others.filter(({ up }) => !up);
   return card(
-    "Your place in the network",
-    "Your node is a program on the teacher’s computer that checks every block for you. It talks to a few peers, and they pass everything on.",
+    tr("Your place in the network"),
+    tr(
+      "Your node is a program on the teacher’s computer that checks every block for you. It talks to a few peers, and they pass everything on.",
+    ),
     drawing(me, peers),
     h(
       "p.result",
       { id: "reach", "data-tone": me.away || cutOff.length ? "warn" : "good" },
       reach(me, running.length - cutOff.length, running.length),
     ),
-    group(me, "Your peers", peers),
-    !me.away && group(me, "Out of reach", cutOff),
-    group(me, "Not running", stopped),
-    h("p.more", { key: "more" }, link(`./#node=${me.node}`, "See the whole network")),
+    group(me, tr("Your peers"), peers),
+    !me.away && group(me, tr("Out of reach"), cutOff),
+    group(me, tr("Not running"), stopped),
+    h("p.more", { key: "more" }, link(`./#node=${me.node}`, tr("See the whole network"))),
   );
 }

@@ -1,10 +1,11 @@
 // Short messages about what has just happened to the student.
 
 import { h } from "../common/dom.js";
+import { tr, trParts } from "../common/language.js";
+import { icon } from "../common/widgets.js";
+import { coins } from "../pictures/parts.js";
 import { replacement } from "./wallet.js";
 import { who } from "./widgets.js";
-import { icon } from "../common/widgets.js";
-import { coins } from "../common/words.js";
 
 /**
  * @typedef {import("./api.js").Me} Me
@@ -27,15 +28,18 @@ const CONFETTI = 14;
 
 /** @param {Me} me @param {import("./api.js").Payment} payment @returns {Child} */
 function arrival(me, { from, amount, label }) {
-  if (label === "welcome") return `Welcome! Here are ${coins(amount)} to start with.`;
-  return [who(me, from), ` paid you ${coins(amount)}.`];
+  if (label === "welcome")
+    return tr("Welcome! Here are {coins} to start with.", { coins: coins(amount) });
+  return trParts("{name} paid you {coins}.", { name: who(me, from), coins: coins(amount) });
 }
 
 /** @param {Me} me @param {import("./api.js").Payment} payment @returns {Child} */
 function reversal(me, { from, to, amount }) {
-  if (from === to) return `Your attempt to take back ${coins(amount)} has failed.`;
-  const party = from === me.node ? [" to ", who(me, to)] : [" from ", who(me, from)];
-  return [`The payment of ${coins(amount)}`, party, " was reversed."];
+  const values = { coins: coins(amount), name: who(me, from === me.node ? to : from) };
+  if (from === to) return trParts("Your attempt to take back {coins} has failed.", values);
+  return from === me.node
+    ? trParts("The payment of {coins} to {name} was reversed.", values)
+    : trParts("The payment of {coins} from {name} was reversed.", values);
 }
 
 const confetti = () =>
@@ -88,11 +92,10 @@ export class Notices {
     this.onChange();
   }
 
-  /** Announces what has changed since the last call. @param {Me} me */
-  update(me) {
-    const task = me.lesson?.caption?.task;
-    const isDone = !!task && (me.lesson?.met ?? 0) >= task.goals;
-    if (isDone && this.#wasTaskDone === false) this.show("task", "task", "The task is done!");
+  /** Announces what has changed since the last call. @param {Me} me @param {import("./api.js").Task | null} task */
+  update(me, task) {
+    const isDone = task && (me.lesson?.met ?? 0) >= task.plan.length;
+    if (isDone && this.#wasTaskDone === false) this.show("task", "task", tr("The task is done!"));
     this.#wasTaskDone = isDone;
 
     if (me.state !== "up") return;
@@ -137,7 +140,7 @@ export class Notices {
         h("p", null, notice.text),
         h(
           "button",
-          { type: "button", "aria-label": "Dismiss", onclick: () => this.#remove([notice]) },
+          { type: "button", "aria-label": tr("Dismiss"), onclick: () => this.#remove([notice]) },
           icon("close"),
         ),
         (notice.kind === "found" || notice.kind === "task") && confetti(),

@@ -1,9 +1,10 @@
 // The form with which a student pays.
 
 import { byId, h } from "../common/dom.js";
+import { tr, trLater, trParts } from "../common/language.js";
 import { parseDecimal } from "../common/numbers.js";
-import { button, card, dotOf, outcome, typed, who } from "./widgets.js";
-import { coins } from "../common/words.js";
+import { coins } from "../pictures/parts.js";
+import { button, card, dotOf, outcome, shownName, typed, who } from "./widgets.js";
 
 /**
  * @typedef {import("./api.js").Me} Me
@@ -13,13 +14,16 @@ import { coins } from "../common/words.js";
 export const HIGH_FEE = "0.01";
 /** The lab's default fee depends on the size of the payment. */
 const FEES = [
-  { name: "Low", fee: undefined },
-  { name: "Medium", fee: "0.001" },
-  { name: "High", fee: HIGH_FEE },
+  { name: trLater("Low"), label: trLater("Low fee"), fee: undefined },
+  { name: trLater("Medium"), label: trLater("Medium fee"), fee: "0.001" },
+  { name: trLater("High"), label: trLater("High fee"), fee: HIGH_FEE },
 ];
 
-/** Compares amounts without rounding errors. @param {string | undefined} amount */
-const satoshis = (amount) => Math.round(Number(amount ?? 0) * 1e8);
+/** Compares amounts without rounding errors. @param {string | null | undefined} amount */
+export const satoshis = (amount) => Math.round(Number(amount ?? 0) * 1e8);
+
+/** In satoshis. @param {Me} me */
+export const spendable = ({ balance }) => satoshis(balance?.confirmed) + satoshis(balance?.pending);
 
 /** Ignores case and accents, which are slow to type on a phone. @param {string} name */
 const fold = (name) => name.normalize("NFKD").replace(/\p{M}/gu, "").trim().toLowerCase();
@@ -29,6 +33,7 @@ function recipients(me) {
   const rank = (/** @type {Member} */ { student }) => Number(student === !!me.lesson);
   return me.nodes
     .filter(({ node }) => node !== me.node)
+    .map((each) => ({ ...each, name: shownName(each) }))
     .sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name));
 }
 
@@ -82,21 +87,21 @@ export class PayForm {
       event.preventDefault();
       if (this.#actions.isReady) this.#submit(me);
     };
-    const label = this.#rival ? "Spend again" : "Pay";
+    const label = this.#rival ? tr("Spend again") : tr("Pay");
     return card(
-      "Pay someone",
+      tr("Pay someone"),
       null,
       h(
         "form",
         { onsubmit },
         this.#rivalNote(me),
-        this.#field("Pay to", "to", { placeholder: "Type or tap a name" }),
+        this.#field(tr("Pay to"), "to", { placeholder: tr("Type or tap a name") }),
         this.#picker(me),
-        this.#field("Amount", "amount", {
+        this.#field(tr("Amount"), "amount", {
           inputmode: "decimal",
-          placeholder: "Coins, such as 1.5",
+          placeholder: tr("Coins, such as 1.5"),
         }),
-        !this.#rival && this.#fees(),
+        !this.#rival && this.fees(),
         me.attacks && this.#directBox(),
         h("button.button.primary", { "aria-disabled": String(!this.#actions.isReady) }, label),
         outcome("pay-result", this.#actions.result("pay")),
@@ -125,26 +130,31 @@ export class PayForm {
     const selected = this.#recipient(me);
     return h(
       "div.picker",
-      { role: "group", "aria-label": "Recipients" },
+      { role: "group", "aria-label": tr("Recipients") },
       matches.map((each) =>
         h(
           "button.chip",
           {
             key: each.node,
             type: "button",
-            "aria-pressed": String(each === selected),
+            "aria-pressed": String(each.node === selected?.node),
             onclick: () => this.#choose(each),
           },
           dotOf(me, each.node),
           h("bdi", null, each.name),
-          !each.student && h("small", null, me.lesson ? "lesson" : "teacher"),
+          !each.student && h("small", null, me.lesson ? tr("lesson") : tr("teacher")),
         ),
       ),
-      !matches.length && h("p.muted", null, "Nobody has that name."),
+      !matches.length && h("p.muted", null, tr("Nobody has that name.")),
     );
   }
 
-  #fees() {
+  /** The chosen fee. */
+  get fee() {
+    return this.#fee.fee;
+  }
+
+  fees() {
     const options = FEES.map((option) =>
       h(
         "label",
@@ -152,19 +162,20 @@ export class PayForm {
         h("input", {
           type: "radio",
           name: "fee",
-          "aria-label": `${option.name} fee`,
+          "aria-label": tr(option.label),
           checked: option === this.#fee,
           onchange: () => {
             this.#fee = option;
+            this.onChange();
           },
         }),
-        h("span", null, option.name, h("small", null, option.fee ?? "almost 0")),
+        h("span", null, tr(option.name), h("small", null, option.fee ?? tr("almost 0"))),
       ),
     );
     return h(
       "fieldset.fees",
       null,
-      h("legend", null, "Fee ", h("span.muted", null, "· miners pick high fees first")),
+      h("legend", null, tr("Fee"), h("span.muted", null, " · ", tr("miners pick high fees first"))),
       h("div", null, options),
     );
   }
@@ -177,7 +188,7 @@ export class PayForm {
       "label.check",
       null,
       h("input", { id: "pay-direct", type: "checkbox", checked: this.#isDirect, onchange }),
-      "Hand it directly to the recipient",
+      tr("Hand it directly to the recipient"),
     );
   }
 
@@ -191,8 +202,14 @@ export class PayForm {
     return h(
       "div.rival",
       null,
-      h("p", null, "This spends the coins that you gave ", who(me, this.#rival.to), " again."),
-      button("Cancel", cancel),
+      h(
+        "p",
+        null,
+        trParts("This spends the coins that you gave {name} again.", {
+          name: who(me, this.#rival.to),
+        }),
+      ),
+      button(tr("Cancel"), cancel),
     );
   }
 
@@ -231,20 +248,29 @@ export class PayForm {
     const reject = (/** @type {string} */ text) => this.#actions.reject("pay", text);
     const to = this.#recipient(me)?.node;
     const amount = parseDecimal(this.#text.amount);
-    const fee = this.#rival ? undefined : this.#fee.fee;
+    const fee = this.#rival ? undefined : this.fee;
     const { confirmed = "0", pending = "0" } = me.balance ?? {};
-    if (to === undefined) return reject("Tap the name of the person you want to pay.");
+    if (to === undefined) return reject(tr("Tap the name of the person you want to pay."));
     if (!amount || !Number(amount))
-      return reject("Enter an amount above 0, such as 2 or 0.5, with at most 8 decimals.");
-    const available = satoshis(confirmed) + satoshis(pending);
-    if (!this.#rival && satoshis(amount) + (satoshis(fee) || 1) > available) {
-      const more = satoshis(pending) ? ` and ${coins(pending)} on the way` : "";
-      return reject(`You have ${coins(confirmed)}${more}, too few for this amount and its fee.`);
+      return reject(tr("Enter an amount above 0, such as 2 or 0.5, with at most 8 decimals."));
+    if (!this.#rival && satoshis(amount) + (satoshis(fee) || 1) > spendable(me)) {
+      const funds = { coins: coins(confirmed), pending: coins(pending) };
+      return reject(
+        satoshis(pending)
+          ? tr(
+              "You have {coins} and {pending} on the way, too few for this amount and its fee.",
+              funds,
+            )
+          : tr("You have {coins}, too few for this amount and its fee.", funds),
+      );
     }
     const via = me.attacks && this.#isDirect ? to : undefined;
     const double_spend = this.#rival?.txid;
     const action = { action: "pay", from: me.node, to, amount, fee, via, double_spend };
-    const success = [`You ${via ? "handed" : "sent"} ${coins(amount)} to `, who(me, to), "."];
+    const values = { coins: coins(amount), name: who(me, to) };
+    const success = via
+      ? trParts("You handed {coins} to {name}.", values)
+      : trParts("You sent {coins} to {name}.", values);
     if (!(await this.#actions.send("pay", action, success))) return;
     // With the amount gone, a second tap cannot pay again.
     this.#fill("amount", "");

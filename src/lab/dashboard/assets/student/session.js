@@ -1,7 +1,7 @@
 // Joins the class, keeps the student's token, and follows the student's state.
 
 import { toHex } from "../common/sha256.js";
-import { codeOf, LOST, messageOf, request, sleep } from "./api.js";
+import { codeOf, LOST, request, sleep } from "./api.js";
 import { load, save } from "./storage.js";
 
 /**
@@ -49,7 +49,7 @@ export class Session {
   me = null;
   /** The join that is in progress. @type {Attempt | null} */
   attempt = null;
-  /** Why the student is not in the class. @type {{code: string, message: string} | null} */
+  /** Why the student is not in the class. @type {{code: string, error: unknown} | null} */
   rejection = null;
   isLost = false;
   isLongLost = false;
@@ -126,7 +126,7 @@ export class Session {
         if (!TEMPORARY.includes(code)) this.cancel();
         // A name that cannot even be claimed is that of a teacher's node.
         const isReserved = attempt.returning && code === "name_taken";
-        this.rejection = { code: isReserved ? "reserved" : code, message: messageOf(error) };
+        this.rejection = { code: isReserved ? "reserved" : code, error };
         this.onChange();
         if (this.attempt) await sleep(2 * RETRY_GAP);
       }
@@ -173,7 +173,7 @@ export class Session {
       } catch (error) {
         const code = codeOf(error);
         if (SIGNED_OUT.includes(code)) {
-          this.rejection = { code, message: messageOf(error) };
+          this.rejection = { code, error };
           break;
         }
         if (!failures) failingSince = Date.now();

@@ -6,7 +6,7 @@
 /** @param {string} key */
 export const loadForTab = (key) => history.state?.[key] ?? null;
 
-/** @param {string} key @param {string | boolean | null} value */
+/** @param {string} key @param {unknown} value */
 export function saveForTab(key, value) {
   try {
     history.replaceState({ ...history.state, [key]: value }, "");

@@ -1,9 +1,10 @@
 // The student's balance and payments.
 
 import { h } from "../common/dom.js";
+import { tr, trCount, trParts } from "../common/language.js";
+import { coins } from "../pictures/parts.js";
 import { HIGH_FEE } from "./pay.js";
 import { button, card, dotOf, explorer, link, outcome, who } from "./widgets.js";
-import { coins, count } from "../common/words.js";
 
 /**
  * @typedef {import("./api.js").Me} Me
@@ -22,7 +23,11 @@ export const balanceView = ({ confirmed, pending }) =>
       // Rounding down never shows coins that cannot be spent.
       coins(Number(confirmed) >= 1 ? confirmed.replace(/(\.\d{4})\d+/, "$1") : confirmed),
     ),
-    h("small", null, Number(pending) ? `+ ${coins(pending)} on the way` : "Your balance"),
+    h(
+      "small",
+      null,
+      Number(pending) ? tr("+ {coins} on the way", { coins: coins(pending) }) : tr("Your balance"),
+    ),
   );
 
 /**
@@ -42,17 +47,25 @@ export function replacement(me, payment) {
 /** @param {Payment} payment */
 function stateBadge({ state, confirmations }) {
   if (state === "confirmed")
-    return h("span.badge.good", null, count(confirmations, "confirmation"));
-  if (state === "reversed") return h("span.badge.bad", null, "Reversed");
-  return h("span.badge.warn", null, state === "pending" ? "Waiting for a block" : "Handed over");
+    return h(
+      "span.badge.good",
+      null,
+      trCount("{count} confirmations", "{count} confirmation", confirmations),
+    );
+  if (state === "reversed") return h("span.badge.bad", null, tr("Reversed"));
+  return h(
+    "span.badge.warn",
+    null,
+    state === "pending" ? tr("Waiting for a block") : tr("Handed over"),
+  );
 }
 
 /** @param {Me} me @param {Actions} actions @param {Payment} payment */
-function bumpButton(me, actions, { txid, to, amount, fee }) {
+export function bumpButton(me, actions, { txid, to, amount, fee }) {
   const higher = Math.max(2 * Number(fee), Number(HIGH_FEE)).toFixed(8);
   const action = { action: "pay", from: me.node, to, amount, fee: higher, double_spend: txid };
-  const success = "A copy with a higher fee has replaced the payment.";
-  return button("Raise the fee", () => actions.send("bump", action, success), {
+  const success = tr("A copy with a higher fee has replaced the payment.");
+  return button(tr("Raise the fee"), () => actions.send("bump", action, success), {
     unavailable: !actions.isReady,
   });
 }
@@ -62,9 +75,12 @@ function row(me, actions, payment) {
   const { txid, from, to, amount, fee, label, state } = payment;
   const direction = from === to ? "self" : from === me.node ? "out" : "in";
   const [sign, title] = {
-    in: ["+", label === "welcome" ? "Welcome gift" : ["From ", who(me, from)]],
-    out: ["−", ["To ", who(me, to)]],
-    self: ["", "Back to yourself"],
+    in: [
+      "+",
+      label === "welcome" ? tr("Welcome gift") : trParts("From {name}", { name: who(me, from) }),
+    ],
+    out: ["−", trParts("To {name}", { name: who(me, to) })],
+    self: ["", tr("Back to yourself")],
   }[direction];
   return h(
     "li",
@@ -74,7 +90,7 @@ function row(me, actions, payment) {
       h("span.title", null, dotOf(me, direction === "in" ? from : to), h("span", null, title)),
       h("strong", null, sign, coins(amount)),
       stateBadge(payment),
-      direction !== "in" && fee && h("small", null, `fee ${coins(fee)}`),
+      direction !== "in" && fee && h("small", null, tr("fee {coins}", { coins: coins(fee) })),
     ),
     direction === "out" && state === "pending" && bumpButton(me, actions, payment),
   );
@@ -83,10 +99,12 @@ function row(me, actions, payment) {
 /** @param {Me} me @param {Actions} actions */
 export const paymentList = (me, actions) =>
   card(
-    "Your payments",
+    tr("Your payments"),
     me.payments.length
-      ? "A payment is confirmed once it is in a block, and gets safer with each block after that."
-      : "Payments that you send or receive appear here.",
+      ? tr(
+          "A payment is confirmed once it is in a block, and gets safer with each block after that.",
+        )
+      : tr("Payments that you send or receive appear here."),
     outcome("bump-result", actions.result("bump")),
     h(
       "ul.rows",

@@ -1,6 +1,7 @@
 // Small elements that several parts of the student's page use.
 
 import { h } from "../common/dom.js";
+import { tr } from "../common/language.js";
 import { dot } from "../common/widgets.js";
 
 /**
@@ -28,11 +29,17 @@ export const symbol = (name) =>
 /** @param {Me} me @param {number | null} node */
 export const member = (me, node) => me.nodes.find((each) => each.node === node);
 
+/** A student's name is never translated. @param {import("./api.js").Member} node */
+export const shownName = ({ name, student }) => (student ? name : tr(name));
+
 /** A removed student's node is no longer listed. @param {Me} me @param {number | null} node */
-export const nameOf = (me, node) => member(me, node)?.name ?? "someone";
+export function nameOf(me, node) {
+  const found = member(me, node);
+  return found ? shownName(found) : tr("someone");
+}
 
 /** A name inside a sentence, whose direction of writing it cannot change. @param {Me} me @param {number | null} node */
-export const who = (me, node) => h("bdi", null, node === me.node ? "you" : nameOf(me, node));
+export const who = (me, node) => h("bdi", null, nameOf(me, node));
 
 /** @param {Me} me @param {number | null} node */
 export const dotOf = (me, node) => dot(member(me, node)?.color);
@@ -87,7 +94,12 @@ export const explorer = (me, path) => `explorer/${me.node}/${path}`;
 /** A hash with its leading zeros highlighted. @param {string} hash */
 export function zeros(hash) {
   const rest = hash.replace(/^0+/, "");
-  return h("code.digits", null, h("mark", null, "0".repeat(hash.length - rest.length)), rest);
+  return h(
+    "code.digits",
+    { dir: "ltr", translate: "no" },
+    h("mark", null, "0".repeat(hash.length - rest.length)),
+    rest,
+  );
 }
 
 /** Returns the text in the field of an input event. @param {Event} event */
