@@ -12,11 +12,14 @@ import { header } from "./dashboard/header.js";
 import { headline } from "./dashboard/headline.js";
 import { drawLesson } from "./lessons/lesson.js";
 import { lessonList } from "./lessons/lesson-list.js";
+import { loadLanguage } from "./common/language.js";
+import { leadPhones } from "./lessons/phones.js";
+import { applyView, restoreView } from "./lessons/views.js";
 import { networkControls, networkTitle } from "./dashboard/network-controls.js";
 import { listenToPresenter } from "./lessons/presenter.js";
 import { drawScrubber } from "./dashboard/scrubber.js";
 import { Snapshot } from "./model/snapshot.js";
-import { drawStage } from "./lessons/stage.js";
+import { drawLessonStage, drawStage } from "./lessons/stage.js";
 import { Topology } from "./dashboard/topology.js";
 import { treeScene } from "./dashboard/tree-scene.js";
 import { View } from "./model/view.js";
@@ -30,6 +33,10 @@ const UNHURRIED = new Set(["clock", "mempool", "balance", "transaction", "paymen
 
 /** The event log of a saved run. */
 const saved = document.getElementById("records")?.textContent;
+if (saved === undefined) {
+  adoptToken();
+  await loadLanguage();
+}
 const view = new View(
   { redraw: () => schedule(true), reveal: (hash) => tree.reveal(hash) },
   saved !== undefined,
@@ -37,7 +44,7 @@ const view = new View(
 /** @type {BlockTree<import("./model/model.js").Block>} */
 const tree = new BlockTree(byId("tree"), { onSelect: (id) => view.show({ kind: "block", id }) });
 const topology = new Topology(byId("topology"), view);
-if (!view.isSaved) adoptToken();
+restoreView(view);
 const feed = new Feed(update, view.isSaved);
 
 let frame = 0;
@@ -61,14 +68,31 @@ function scheduleSlowly() {
   if (!slowTimer) slowTimer = setTimeout(() => schedule(true), slowDue - performance.now());
 }
 
+function drawDashboard() {
+  render(byId("header"), header(view));
+  renderOrHide(byId("class-bar"), classBar(view));
+  const hasStage = drawStage(view);
+  byId("legend-withheld").hidden = !view.snapshot.nodes.some((n) => n.isAttacker || n.isAway);
+  render(byId("network-title"), networkTitle(view));
+  render(byId("network-controls"), networkControls(view));
+  render(byId("details"), details(view, hasStage ? () => eventList(view, feed) : undefined));
+  render(byId("events"), eventList(view, feed));
+  drawScrubber(byId("scrubber"), view);
+  topology.draw();
+}
+
 function draw() {
   frame = 0;
   if (view.t < view.model.horizon) view.t = view.model.horizon;
   const hasJumped = view.t !== view.snapshot.t;
   view.snapshot = new Snapshot(view.model, view.t);
-  tree.update(treeScene(view));
+  applyView(view);
+  leadPhones(view);
+  if (!view.isLessonView) {
+    tree.update(treeScene(view));
+    render(byId("headline"), headline(view));
+  }
   if (hasJumped) tree.follow();
-  render(byId("headline"), headline(view));
   drawLesson(byId("lesson"), view);
   // A caption must not stand beside the panel of the one before it.
   if (view.caption !== drawnCaption) drawsEverything = true;
@@ -84,18 +108,10 @@ function draw() {
   clearTimeout(slowTimer);
   slowTimer = 0;
   document.body.dataset.connection = view.connection;
-  render(byId("header"), header(view));
   render(byId("lesson-list"), lessonList(view));
   render(byId("notice"), classNotices(view));
-  renderOrHide(byId("class-bar"), classBar(view));
-  const hasStage = drawStage(view);
-  byId("legend-withheld").hidden = !view.snapshot.nodes.some((n) => n.isAttacker || n.isAway);
-  render(byId("network-title"), networkTitle(view));
-  render(byId("network-controls"), networkControls(view));
-  render(byId("details"), details(view, hasStage ? () => eventList(view, feed) : undefined));
-  render(byId("events"), eventList(view, feed));
-  drawScrubber(byId("scrubber"), view);
-  topology.draw();
+  if (view.isLessonView) drawLessonStage(view);
+  else drawDashboard();
   // On a slow device or with a large network, these parts get at most a fifth of the time.
   const end = performance.now();
   slowDue = end + Math.max(SLOW_REDRAW_MS, 4 * (end - start));
@@ -105,6 +121,7 @@ function draw() {
 function selectLinkedNode() {
   const node = Number(new URLSearchParams(location.hash.slice(1)).get("node"));
   if (!view.model.nodes.has(node)) return;
+  view.prefersDashboard = true;
   view.selection = new Set([node]);
   view.show({ kind: "node", id: String(node) });
   // On a phone, the graph is below the first screen.
@@ -115,7 +132,7 @@ async function checkAccess() {
   if (view.isSaved) return;
   adoptToken();
   const isAllowed = await hasAccess();
-  view.lessons = isAllowed ? await get("lessons").catch(() => null) : null;
+  view.lessons = await get("lessons").catch(() => null);
   view.hasAccess = isAllowed;
   // A class on a shared link would congest it, so viewers without the token ask for the history.
   if (view.hasAccess) feed.loadHistory();
@@ -140,14 +157,17 @@ function update(records) {
     if (records.some((record) => record.type !== "clock")) lastChange = view.model.now;
     if (records.some(({ type }) => !UNHURRIED.has(type))) schedule(false);
     else if (view.model.now < lastChange + SETTLE_SECONDS * view.model.second) scheduleSlowly();
+    else if (!view.caption && document.body.dataset.view === "lesson") schedule(true);
     else if (!document.hidden) drawScrubber(byId("scrubber"), view);
   } else if (state === "live") {
-    const before = view.model.lab;
+    const { lab: before, hasSteps } = view.model;
     lastChange = -Infinity;
     Object.assign(view, { story, model: story.model });
     if (story.model.lab?.started_at !== before?.started_at) {
       view.set({ t: Infinity, step: null, tab: null, isEnlarged: false });
       view.dismiss();
+      view.followsLesson = hasSteps;
+      view.choices.clear();
       view.classroom.showInvitation(null);
       tree.follow();
       // In the next lab, the number belongs to another node.
@@ -165,7 +185,9 @@ addEventListener("hashchange", () => {
   selectLinkedNode();
 });
 addEventListener("keydown", (event) => {
-  if (event.key === "Escape") view.dismiss();
+  if (event.key !== "Escape") return;
+  if (view.isLessonView) view.classroom.showInvitation(null);
+  else view.dismiss();
 });
 listenToPresenter(view);
 if (saved) feed.live.apply(JSON.parse(saved));

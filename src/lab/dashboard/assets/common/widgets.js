@@ -1,6 +1,7 @@
 // Small elements that several parts of the page use.
 
 import { h } from "./dom.js";
+import { tr } from "./language.js";
 import { parseDecimal } from "./numbers.js";
 
 /**
@@ -143,6 +144,10 @@ export const facts = (rows) =>
     null,
     rows.map(([term, value]) => [h("dt", null, term), h("dd", null, value)]),
   );
+
+/** Folds an English sentence of the lab away, on a page in another language. @param {string} text */
+export const labSentence = (text) =>
+  h("details", null, h("summary", null, tr("Details")), h("bdi", { lang: "en" }, text));
 
 /** @param {string} text */
 export const empty = (text) => h("p.empty", null, text);

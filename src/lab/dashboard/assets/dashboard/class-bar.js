@@ -2,6 +2,7 @@
 
 import { download } from "../model/api.js";
 import { h } from "../common/dom.js";
+import { tr } from "../common/language.js";
 import { joinCode, joinUrl, qrCode } from "./invitation.js";
 import { actionButton } from "../common/widgets.js";
 import { count } from "../common/words.js";
@@ -20,8 +21,8 @@ export const invitationButton = (view, content) =>
     "button.invite",
     {
       key: "invite",
-      "aria-label": "Show the QR code",
-      title: "Show the QR code",
+      "aria-label": tr("Show the QR code"),
+      title: tr("Show the QR code"),
       onclick: () => view.classroom.showInvitation(true),
     },
     content,

@@ -2,7 +2,7 @@
 
 import { h } from "../common/dom.js";
 import { icon } from "../common/widgets.js";
-import { names } from "../common/words.js";
+import { tr, trCount } from "../common/language.js";
 
 /**
  * @typedef {import("../model/view.js").View} View
@@ -55,15 +55,15 @@ function returnNotice(view) {
     "return",
     "info",
     [
-      isOpen && "The seats of offline students are open. ",
-      rollCall("Waiting to get back in", waiting),
-      rollCall("Back in a new browser", returned),
+      isOpen && [tr("The seats of offline students are open."), " "],
+      rollCall(tr("Waiting to get back in"), waiting),
+      rollCall(tr("Back in a new browser"), returned),
     ],
-    waiting.length > 0 && button(view, "Let them back in", { action: "class", readmit: true }),
+    waiting.length > 0 && button(view, tr("Let them back in"), { action: "class", readmit: true }),
     isOpen
-      ? button(view, "Close the seats", { action: "class", readmit: false }, "")
+      ? button(view, tr("Close the seats"), { action: "class", readmit: false }, "")
       : returned.length > 0 &&
-          h("button.button", { onclick: () => classroom.dismissReturned() }, "Dismiss"),
+          h("button.button", { onclick: () => classroom.dismissReturned() }, tr("Dismiss")),
   );
 }
 
@@ -75,11 +75,16 @@ function disputeNotice(view) {
     "dispute",
     "warning",
     [
-      rollCall("A second browser asks for a seat in use", disputed),
-      "Release the seat only if its owner is the one who waits.",
+      rollCall(tr("A second browser asks for a seat in use"), disputed),
+      tr("Release the seat only if its owner is the one who waits."),
     ],
     disputed.map(({ name }) =>
-      button(view, `Release ${name}`, { action: "student", student: name, release: true }, ""),
+      button(
+        view,
+        tr("Release {name}", { name }),
+        { action: "student", student: name, release: true },
+        "",
+      ),
     ),
   );
 }
@@ -92,10 +97,10 @@ function addressNotice(view) {
     "address",
     "info",
     [
-      h("strong", null, `Students at ${address} were turned away. `),
-      "If the room shares that address, lift the limit per address.",
+      h("strong", null, tr("Students at {address} were turned away.", { address }), " "),
+      tr("If the room shares that address, lift the limit per address."),
     ],
-    button(view, "Lift the limit", { action: "class", limit_addresses: false }),
+    button(view, tr("Lift the limit"), { action: "class", limit_addresses: false }),
   );
 }
 
@@ -103,17 +108,27 @@ function addressNotice(view) {
 function fastNotice(view) {
   const fast = view.classroom.students.filter((student) => student.fast && student.may_mine);
   if (!fast.length) return null;
-  const [verb, miner] = fast.length === 1 ? ["mines", "A miner"] : ["mine", "Miners"];
+  const names = fast.map(({ name }) => name).join(", ");
   const stop = { action: "student", mining: false };
   return notice(
     "fast",
     "warning",
     [
-      h("strong", null, `A 51% attack? ${names(fast)} ${verb} far faster than a browser may. `),
-      `${miner} with most of the hash rate can rewrite the chain and undo payments.`,
+      h(
+        "strong",
+        null,
+        trCount(
+          "A 51% attack? {names} mine far faster than a browser may.",
+          "A 51% attack? {names} mines far faster than a browser may.",
+          fast.length,
+          { names },
+        ),
+        " ",
+      ),
+      tr("A miner with most of the hash rate can rewrite the chain and undo payments."),
     ],
     fast.map(({ name }) =>
-      button(view, `Stop ${name}’s mining`, { ...stop, student: name }, ".danger"),
+      button(view, tr("Stop {name}’s mining", { name }), { ...stop, student: name }, ".danger"),
     ),
   );
 }

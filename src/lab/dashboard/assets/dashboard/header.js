@@ -3,6 +3,7 @@
 import { hasClassBar, invitationButton } from "./class-bar.js";
 import { h } from "../common/dom.js";
 import { joinCode } from "./invitation.js";
+import { viewButton } from "../lessons/views.js";
 import { actionButton, icon } from "../common/widgets.js";
 import { count, duration, percent } from "../common/words.js";
 
@@ -137,6 +138,7 @@ export function header(view) {
         !lab?.attached && actionButton(view, "Add node", { action: "add" }),
         lessonControls(view),
       ),
+    view.hasLesson && viewButton(view),
     isLive &&
       h(
         "a.button.save",

@@ -2,7 +2,7 @@
 
 import { h } from "../common/dom.js";
 import { icon } from "../common/widgets.js";
-import { count } from "../common/words.js";
+import { tr, trCount } from "../common/language.js";
 
 /** @typedef {import("../model/view.js").View} View */
 
@@ -23,7 +23,7 @@ export function qrCode(modules) {
     modules.length > 0 &&
     h(
       "svg.qr",
-      { viewBox: `0 0 ${size} ${size}`, role: "img", "aria-label": "QR code" },
+      { viewBox: `0 0 ${size} ${size}`, role: "img", "aria-label": tr("QR code") },
       h("rect", { width: size, height: size }),
       h("path", { d: runs.join("") }),
     )
@@ -34,7 +34,7 @@ export function qrCode(modules) {
 export const joinUrl = ({ classroom }) =>
   h(
     "strong.join-url",
-    null,
+    { dir: "ltr" },
     // A browser adds "http://" by itself. A long address wraps before its port or its path.
     classroom.status?.url
       ?.replace(/^http:\/\//, "")
@@ -48,22 +48,24 @@ export const joinCode = ({ classroom }) => h("strong.join-code", null, classroom
 /** @param {View} view */
 export function invitation(view) {
   const { status, students, modules } = view.classroom;
-  let state = students.length
-    ? `${count(students.length, "student")} ${students.length === 1 ? "has" : "have"} joined.`
-    : "Nobody has joined yet.";
-  if (status?.locked) state += " Joining is locked.";
-  else if (status && students.length >= status.size) state += " The class is full.";
-  if (students.some(({ online }) => !online)) state += " To get back in, use the same name.";
+  const state = [
+    students.length
+      ? trCount("{count} students have joined.", "{count} student has joined.", students.length)
+      : tr("Nobody has joined yet."),
+  ];
+  if (status?.locked) state.push(tr("Joining is locked."));
+  else if (status && students.length >= status.size) state.push(tr("The class is full."));
+  if (students.some(({ online }) => !online)) state.push(tr("To get back in, use the same name."));
   const names = students.slice(-MAX_NAMES).reverse();
   return [
     qrCode(modules),
     h(
       "div.instructions",
       null,
-      h("h2", null, "Scan to join"),
-      h("p", null, h("span.muted", null, "or open"), joinUrl(view)),
-      h("p", null, h("span.muted", null, "and enter the code"), joinCode(view)),
-      h("p.joined", { "aria-live": "polite" }, state),
+      h("h2", null, tr("Scan to join")),
+      h("p", null, h("span.muted", null, tr("or open")), joinUrl(view)),
+      h("p", null, h("span.muted", null, tr("and enter the code")), joinCode(view)),
+      h("p.joined", { "aria-live": "polite" }, state.join(" ")),
       h(
         "ul.chips",
         null,
@@ -72,7 +74,7 @@ export function invitation(view) {
     ),
     h(
       "button.close",
-      { "aria-label": "Hide the QR code", onclick: () => view.classroom.showInvitation(false) },
+      { "aria-label": tr("Hide the QR code"), onclick: () => view.classroom.showInvitation(false) },
       icon("close"),
     ),
   ];

@@ -9,13 +9,13 @@ import { abbreviate, coins, count } from "../common/words.js";
 /**
  * @typedef {import("../model/view.js").View} View
  * @typedef {import("../model/model.js").Transaction} Transaction
- * @typedef {{state: "confirmed" | "mempool" | "rejected" | "unknown" | "down", node: number,
- *   height?: number, confirmations?: number}} Standing
+ * @typedef {{state: "confirmed" | "mempool" | "rejected" | "replaced" | "unknown" | "down",
+ *   node: number, height?: number, confirmations?: number}} Standing
  */
 
 const MAX_CHIPS = 8;
 const MAX_RIVALS = 3;
-const ORDER = ["confirmed", "mempool", "rejected", "unknown", "down"];
+const ORDER = ["confirmed", "mempool", "rejected", "replaced", "unknown", "down"];
 
 /**
  * Returns what each node makes of `tx`.
@@ -39,7 +39,11 @@ export function standings({ snapshot, model, t }, tx) {
         confirmations: tip.height - block.height + 1,
       };
     if (rivals.some(confirming)) return { node, state: "rejected" };
-    return { node, state: tx.mempool.get(node)?.at(t) === "added" ? "mempool" : "unknown" };
+    /** @param {Transaction} candidate */
+    const isWaiting = (candidate) => candidate.mempool.get(node)?.at(t) === "added";
+    if (isWaiting(tx)) return { node, state: "mempool" };
+    const hadIt = tx.mempool.get(node)?.at(t) !== undefined;
+    return { node, state: hadIt && rivals.some(isWaiting) ? "replaced" : "unknown" };
   });
 }
 
@@ -71,6 +75,7 @@ export function verdict(all, hasRivals) {
   if (up.length && number("rejected") === up.length) return h("span.badge.bad", null, "✕ Lost");
   if (number("confirmed"))
     return h("span.badge.warn", null, `Confirmed on ${number("confirmed")} of ${up.length}`);
+  if (number("replaced") && !number("mempool")) return h("span.badge.bad", null, "✕ Replaced");
   return h("span.badge", null, "Unconfirmed");
 }
 
@@ -84,6 +89,7 @@ function standingRows(view, all) {
       confirmed: `${where}, ${count(standing.confirmations ?? 1, "confirmation")}`,
       mempool: "In the mempool",
       rejected: "Invalid: its rival is confirmed",
+      replaced: "Replaced in the mempool",
       unknown: "Does not have it",
       down: "Down",
     }[standing.state];

@@ -1,7 +1,9 @@
 // The coins in each node's wallet, and how they have changed since the lesson's previous step.
 
 import { h } from "../common/dom.js";
-import { nodeChip } from "../common/widgets.js";
+import { tr } from "../common/language.js";
+import { nameTag } from "./names.js";
+import { previousStepEnd } from "./steps.js";
 
 /** @typedef {import("../model/view.js").View} View */
 
@@ -9,22 +11,13 @@ import { nodeChip } from "../common/widgets.js";
 const MAX_LARGE_ROWS = 8;
 
 /** Fees would fill the panel with decimals. @param {number} amount */
-const rounded = (amount) => amount.toLocaleString("en", { maximumFractionDigits: 2 });
-
-/**
- * Returns when the audience left the previous caption, if there is one.
- * @param {View} view
- */
-function previousStepEnd({ model: { caption }, t }) {
-  const step = caption.at(t)?.step ?? 0;
-  return caption.times[caption.values.findLastIndex((past) => past.step < step && !past.status)];
-}
+const rounded = (amount) => String(Number(amount.toFixed(2)));
 
 /** @param {View} view */
 export function balancesLessonPanel(view) {
   const { model, snapshot } = view;
   const nodes = snapshot.nodes.filter(({ balance }) => balance);
-  if (!nodes.length) return h("p.lp-empty", null, "No wallet has reported a balance.");
+  if (!nodes.length) return h("p.lp-empty", null, tr("No node has reported its coins."));
   const isCrowded = nodes.length > MAX_LARGE_ROWS;
   const since = previousStepEnd(view);
   const top = Math.max(
@@ -35,14 +28,14 @@ export function balancesLessonPanel(view) {
     const [confirmed, pending] = [Number(node.balance?.confirmed), Number(node.balance?.pending)];
     const before = since === undefined ? undefined : model.nodes.get(node.node)?.balance.at(since);
     const change = before ? confirmed - Number(before.confirmed) : 0;
-    const branch = snapshot.branchOf(node);
+    const branch = !view.isLessonView && snapshot.branchOf(node);
     return h(
       "li",
       { key: node.node, "data-node": node.node, "data-confirmed": node.balance?.confirmed },
       h(
         "span.lp-who",
         null,
-        nodeChip(view, node.node),
+        nameTag(view, node.node),
         branch && h("small", null, `branch ${branch.letter}`),
       ),
       h(
@@ -66,7 +59,9 @@ export function balancesLessonPanel(view) {
           h(
             "small",
             null,
-            isCrowded ? `(+${rounded(pending)})` : `${rounded(pending)} unconfirmed`,
+            isCrowded
+              ? `(+${rounded(pending)})`
+              : tr("{amount} waiting", { amount: rounded(pending) }),
           ),
       ),
     );
@@ -75,8 +70,8 @@ export function balancesLessonPanel(view) {
     h(
       "header.lp-title",
       null,
-      h("h3", null, "Coins in each wallet"),
-      h("small", null, "± since the last step"),
+      h("h3", null, tr("Everyone’s coins")),
+      since !== undefined && h("small", null, tr("± since the last step")),
     ),
     h(isCrowded ? "ul.lp-balances.many" : "ul.lp-balances", null, rows),
   ];

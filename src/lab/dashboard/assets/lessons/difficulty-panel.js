@@ -1,7 +1,8 @@
 // The block interval and the difficulty over time, with a mark at each change of the hash rate.
 
 import { h } from "../common/dom.js";
-import { clock, duration } from "../common/words.js";
+import { tr } from "../common/language.js";
+import { clock } from "../common/words.js";
 
 /**
  * @typedef {import("../model/view.js").View} View
@@ -21,6 +22,12 @@ const MAX_FACTOR = 8;
 
 /** @param {number} factor */
 const times = (factor) => `${Number(factor.toFixed(2))}×`;
+
+/** @param {number} seconds */
+const duration = (seconds) =>
+  seconds < 120
+    ? tr("{number} s", { number: Number(seconds.toPrecision(2)) })
+    : tr("{number} min", { number: Number((seconds / 60).toPrecision(2)) });
 
 /**
  * Returns the interval before each block of the best chain, their running mean and the difficulty.
@@ -56,11 +63,17 @@ function controls(view, factor) {
       label,
     );
   };
-  return h("div.lp-actions", null, "Hash rate:", button("Double", 2), button("Halve", 0.5));
+  return h(
+    "div.task-buttons",
+    null,
+    tr("Hash rate:"),
+    button(tr("Double"), 2),
+    button(tr("Halve"), 0.5),
+  );
 }
 
-/** @param {View} view */
-export function difficultyLessonPanel(view) {
+/** @param {View} view @param {string} show "intervals" leaves the difficulty out. */
+export function difficultyLessonPanel(view, show) {
   const { model } = view;
   const target = model.lab?.block_time ?? 1;
   const now = Math.min(view.t, model.now);
@@ -113,7 +126,7 @@ export function difficultyLessonPanel(view) {
 
   const slowest = INTERVAL_RANGE * target;
   const highest = Math.max(...visible([...difficulties, ...rates]).map(([, value]) => value));
-  const top = Math.max(3, Math.ceil(1.1 * highest));
+  const top = 3 * Math.ceil((1.1 * highest) / 3);
   const [mean, difficulty] = [means.at(-1)?.[1], difficulties.at(-1)?.[1]];
   const marks = changes.map((t, i) => {
     // A label gives way to the next one where the two would overlap.
@@ -125,9 +138,9 @@ export function difficultyLessonPanel(view) {
       "figure.lp-chart",
       { "data-field": "interval" },
       heading(
-        "Time between blocks",
+        tr("Time between blocks"),
         mean === undefined ? "–" : duration(mean),
-        `• one block   ━ mean of ${MEAN_BLOCKS}   ╌ aim`,
+        `• ${tr("one block")}   ━ ${tr("average")}   ╌ ${tr("aim")}`,
       ),
       plot(
         [`${duration(slowest)}+`, duration(2 * target), duration(target), "0"],
@@ -148,28 +161,29 @@ export function difficultyLessonPanel(view) {
         h("path.curve", { d: line(means, slowest) }),
       ),
     ),
-    h(
-      "figure.lp-chart",
-      { "data-field": "difficulty" },
-      heading(
-        "Difficulty",
-        difficulty === undefined ? "–" : times(difficulty),
-        `━ difficulty   ╌ hash rate, now ${times(factorAt(now))}`,
-      ),
-      plot(
-        [times(top), times((2 * top) / 3), times(top / 3), "0"],
-        h("path.guide", { d: line(rates, top) }),
-        h("path.curve", { d: line(difficulties, top) }),
-      ),
-      h("div.lp-marks", null, marks),
+    show === "difficulty" &&
       h(
-        "div.lp-axis",
-        null,
-        h("span", null, clock(start)),
-        h("span", null, "│ the hash rate changes"),
-        h("span", null, clock(start + span)),
+        "figure.lp-chart",
+        { "data-field": "difficulty" },
+        heading(
+          tr("Difficulty"),
+          difficulty === undefined ? "–" : times(difficulty),
+          `╌ ${tr("hash rate, now {factor}", { factor: times(factorAt(now)) })}`,
+        ),
+        plot(
+          [times(top), times((2 * top) / 3), times(top / 3), "0"],
+          h("path.guide", { d: line(rates, top) }),
+          h("path.curve", { d: line(difficulties, top) }),
+        ),
       ),
+    h("div.lp-marks", null, marks),
+    h(
+      "div.lp-axis",
+      null,
+      h("span", null, clock(start)),
+      h("span", null, changes.length > 0 && `│ ${tr("the hash rate changes")}`),
+      h("span", null, clock(start + span)),
     ),
-    view.hasAccess && model.caption.at(view.t)?.task && controls(view, factorAt(now)),
+    show === "difficulty" && view.hasAccess && view.caption?.task && controls(view, factorAt(now)),
   ];
 }

@@ -1,6 +1,7 @@
 // The list of the lessons that the lab can start.
 
 import { byId, h } from "../common/dom.js";
+import { tr } from "../common/language.js";
 
 /** @typedef {import("../model/view.js").View} View */
 
@@ -19,7 +20,7 @@ export function nextLesson({ lessons }) {
  */
 export function homeLabel({ lessons, model }) {
   if (!lessons?.has_home || !lessons.current) return undefined;
-  return model.class.latest ? "Back to the class" : "Back to the lab";
+  return model.class.latest ? tr("Back to the class") : tr("Back to the lab");
 }
 
 /** @param {View} view */
@@ -47,19 +48,19 @@ export function lessonList(view) {
           onclick: () => start(name),
         },
         h("span.ordinal", null, i + 1),
-        h("strong", null, title),
-        h("span.muted", null, description),
+        h("strong", null, tr(title)),
+        h("span.muted", null, tr(description)),
       ),
     ),
   );
   const home = homeLabel(view);
-  const kept = view.model.class.latest ? " The class keeps its coins." : "";
+  const kept = view.model.class.latest && [" ", tr("The class keeps its coins.")];
   return [
     h("ol", null, rows),
     h(
       "footer",
       null,
-      h("span.muted", null, `Each lesson starts a new chain with its own nodes.${kept}`),
+      h("span.muted", null, tr("Each lesson starts a new chain with its own nodes."), kept),
       home && h("button.button", { disabled, onclick: () => start() }, home),
     ),
   ];

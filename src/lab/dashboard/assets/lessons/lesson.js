@@ -1,15 +1,35 @@
 // The caption of a guided lesson, with its task and its buttons.
 
 import { h, render } from "../common/dom.js";
-import { homeLabel, nextLesson } from "./lesson-list.js";
-import { back, next, rewind } from "./steps.js";
-import { progressOf, taskLine } from "./task.js";
-import { icon } from "../common/widgets.js";
+import { language, tr, trLater } from "../common/language.js";
+import { icon, labSentence } from "../common/widgets.js";
+import { lessonBar, standing, stepButtons } from "./lesson-bar.js";
+import { resolutionLine } from "./question.js";
+import { progressOf, taskControls, taskLine } from "./task.js";
 
 /**
  * @typedef {import("../model/view.js").View} View
  * @typedef {import("../model/records.js").CaptionRecord} Caption
  */
+
+const STATUSES = {
+  pending: trLater("The next step is on its way…"),
+  differs: trLater("This went differently. Undo your change, or restart the lesson."),
+  stopped: trLater("The lesson cannot go on. Restart it to try again."),
+  restarting: trLater("The lesson is starting…"),
+};
+
+/** Stands in for the first caption while the lab sets a lesson up. @type {Caption} */
+const STARTING = {
+  type: "caption",
+  title: STATUSES.restarting,
+  text: "",
+  step: 0,
+  steps: 0,
+  waiting: false,
+  focus: null,
+  status: "restarting",
+};
 
 /** The step whose details were last opened. */
 let opened = "";
@@ -17,14 +37,13 @@ let opened = "";
 let closed;
 
 /**
- * Returns the panel that belongs to the caption. A message of the lab leaves it in place.
+ * Returns the caption whose picture is shown. A message of the lab leaves the picture in place.
  * @param {View} view
  */
-export function panelOf({ caption, model }) {
+export function illustrated({ caption, model }) {
   if (!caption || caption === closed) return undefined;
-  if (!caption.status) return caption.show;
-  return model.caption.values.findLast(({ step, status }) => step === caption.step && !status)
-    ?.show;
+  if (!caption.status) return caption;
+  return model.caption.values.findLast(({ step, status }) => step === caption.step && !status);
 }
 
 /**
@@ -44,114 +63,57 @@ function openDetails(view, { step, focus, status, task, show }) {
   const shown = subject?.kind === "transaction" && view.model.transactions.get(subject.id);
   if (focus) view.show({ kind: "transaction", id: focus });
   else if (task && view.hasAccess) {
-    const isAboutMining = show === "block" || show === "difficulty" || show === "revenue";
+    const isAboutMining =
+      task.plan[0]?.control === "mine" ||
+      show === "block" ||
+      show === "difficulty" ||
+      show === "revenue";
     view.set({ tab: isAboutMining ? "mining" : "payments" });
   } else if (shown && shown.t > view.t) view.dismiss();
 }
 
-/**
- * @param {string} key
- * @param {string} label
- * @param {(() => void) | undefined} move Undefined if the button cannot be used now.
- * @param {{isPrimary?: boolean, title?: string}} [options]
- */
-const stepButton = (key, label, move, { isPrimary, title } = {}) =>
-  h(
-    isPrimary ? "button.button.primary" : "button.button",
-    {
-      key,
-      title,
-      // `disabled` would take the keyboard focus away between two steps.
-      "aria-disabled": String(!move),
-      // The second click of a double click would skip a step.
-      onclick: (/** @type {MouseEvent} */ event) => event.detail < 2 && move?.(),
-    },
-    label,
-  );
-
-/** @param {View} view @param {Caption} caption @param {boolean} isComplete */
-function forwardButton(view, caption, isComplete) {
-  const { step, steps, waiting, status, task } = caption;
-  const move = next(view);
-  if (view.t !== Infinity) return stepButton("next", "Next", move, { isPrimary: true });
-  if (view.isSaved) return stepButton("next", "Next", undefined);
-  if (!view.hasAccess) return null;
-  if (waiting) {
-    const skips = task && !progressOf(view, caption).isComplete;
-    return stepButton(
-      "next",
-      "Next",
-      move,
-      skips ? { title: "Skip this task" } : { isPrimary: true },
-    );
-  }
-  if (status === "pending" || (!status && step < steps)) {
-    const busy = status ? "Waiting…" : "Working…";
-    return stepButton("next", move ? "Resume time to go on" : busy, move, { isPrimary: true });
-  }
-  const lesson = nextLesson(view);
-  const label = lesson ? "Next lesson" : homeLabel(view);
-  if (status || !label) return null;
-  const start = () => view.act({ action: "lesson", name: lesson?.name });
-  // Its own key keeps the focus of Next from passing to it.
-  return stepButton("onward", label, view.canControl ? start : undefined, {
-    isPrimary: isComplete,
-    title: lesson?.title,
-  });
-}
-
-/** @param {View} view @param {Caption} caption */
-function restartButton(view, { status }) {
-  if (view.isSaved) return stepButton("restart", "From the start", rewind(view));
-  if (!view.hasAccess || status === "restarting") return null;
-  const restart = () => view.act({ action: "restart" });
-  return stepButton("restart", "Restart", view.connection === "live" ? restart : undefined);
+/** The lab's own captions are English. @param {Caption} caption */
+function wording({ title, text, status }) {
+  if (!status) return [h("h2", null, tr(title)), h("p", null, tr(text))];
+  if (language.code === "en") return [h("h2", null, title), h("p", null, text)];
+  return [h("h2", null, tr(STATUSES[status])), text && labSentence(text)];
 }
 
 /** @param {HTMLElement} container @param {View} view */
 export function drawLesson(container, view) {
-  const { caption } = view;
+  const { isLessonView } = view;
+  const caption = view.caption ?? (isLessonView ? STARTING : undefined);
+  if (isLessonView) closed = undefined;
   container.hidden = !caption || caption === closed;
   if (!caption) return;
-  const { step, steps, waiting, status, task } = caption;
+  const { step, steps, waiting, status, task, question } = caption;
   Object.assign(container.dataset, { step, status: status ?? "" });
   openDetails(view, caption);
 
   const isLast = step === steps && !waiting && !status;
   const isComplete = isLast && (!task || progressOf(view, caption).isComplete);
+  const text = h(
+    "div.caption",
+    { key: "caption", "aria-live": "polite" },
+    isLessonView && resolutionLine(view, caption),
+    wording(caption),
+    !isLessonView && [question && h("em", null, tr(question.text)), taskLine(view, caption)],
+  );
+  if (isLessonView) {
+    render(container, lessonBar(view, caption, isComplete), text, taskControls(view, caption));
+    return;
+  }
   const close = () => {
     closed = caption;
     view.page.redraw();
   };
   render(
     container,
-    h(
-      "div.standing",
-      null,
-      h(
-        "div.progress",
-        null,
-        h("span", null, step ? `Step ${step} of ${steps}` : "Starting"),
-        h("span.meter", { style: { "--fill": `${step && (100 * step) / steps}%` } }),
-      ),
-      isComplete && h("span.badge.good", null, "Lesson complete"),
-    ),
-    h(
-      "div.caption",
-      { "aria-live": "polite" },
-      h("h2", null, caption.title),
-      h("p", null, caption.text),
-      taskLine(view, caption),
-    ),
-    h(
-      "div.actions",
-      null,
-      restartButton(view, caption),
-      status !== "restarting" && stepButton("back", "Back", back(view)),
-      forwardButton(view, caption, isComplete),
-    ),
+    standing(caption, isComplete),
+    text,
+    stepButtons(view, caption, isComplete),
     isComplete &&
       !view.isSaved &&
-      h("button.close", { "aria-label": "Close the lesson", onclick: close }, icon("close")),
+      h("button.close", { "aria-label": tr("Close the lesson"), onclick: close }, icon("close")),
   );
 }

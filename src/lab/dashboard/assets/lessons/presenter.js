@@ -1,6 +1,8 @@
-// The keys of a presenter's clicker.
+// The keys of a presenter's clicker, and the key that switches the view.
 
+import { byId } from "../common/dom.js";
 import { back, next } from "./steps.js";
+import { toggleView } from "./views.js";
 
 /** @type {Record<string, typeof back | typeof next | undefined>} */
 const KEYS = {
@@ -16,19 +18,28 @@ const KEYS = {
 /** @param {import("../model/view.js").View} view */
 export function listenToPresenter(view) {
   addEventListener("keydown", (event) => {
-    const move = KEYS[event.key];
-    if (!move || !view.model.caption.latest || event.defaultPrevented) return;
-    if (event.altKey || event.ctrlKey || event.metaKey || event.shiftKey) return;
+    const { key = "", code } = event;
+    if (event.altKey || event.ctrlKey || event.metaKey || event.defaultPrevented) return;
     const target = /** @type {Element} */ (event.target);
-    if (target.closest("input, select, textarea, :popover-open")) return;
-    // A button has no use for the page keys, and they must work after the teacher has clicked one.
-    if (!event.key.startsWith("Page") && target.closest("button, a, [role=button]")) return;
+    const isTyping = target.closest("input:not([type=range], [type=checkbox]), select, textarea");
+    // A keyboard without Latin letters has the key in the same place.
+    const isD = /^[a-z]$/i.test(key) ? key.toLowerCase() === "d" : code === "KeyD";
+    if (isD && view.hasLesson && !isTyping && !event.repeat) toggleView(view);
+
+    const move = KEYS[key];
+    if (!move || !view.model.caption.latest || event.shiftKey) return;
+    // A clicker cannot move the focus, so its page keys work wherever that is.
+    if (key.startsWith("Page")) byId("lesson-list").togglePopover(false);
+    else if (isTyping || target.closest("input, button, a, summary, [role=button], :popover-open"))
+      return;
     event.preventDefault();
     if (!event.repeat) move(view)?.();
   });
   // Otherwise Space would repeat the last click, which may have been on Restart.
   addEventListener("click", ({ target, detail }) => {
-    const button = /** @type {Element} */ (target).closest("button.button, button.invite");
+    const button = /** @type {Element} */ (target).closest(
+      "button.button, button.invite, .task button, summary",
+    );
     if (detail > 0 && view.model.caption.latest) /** @type {HTMLElement} */ (button)?.blur();
   });
 }

@@ -2,8 +2,9 @@
 
 import { h } from "../common/dom.js";
 import { foundAgainstShare, minedBlocks } from "../model/statistics.js";
-import { nodeChip } from "../common/widgets.js";
-import { count, percent } from "../common/words.js";
+import { tr, trCount } from "../common/language.js";
+import { percent } from "../common/words.js";
+import { nameTag } from "./names.js";
 
 /** Below this many blocks, luck often moves a revenue by more than ten percentage points. */
 const SMALL_SAMPLE = 100;
@@ -45,10 +46,10 @@ export function revenueLessonPanel(view) {
     const [{ node, color, isStudent }] = nodes;
     // The lab sets no share for a browser, so only the blocks that it has found can be compared.
     const comparison = isStudent
-      ? bar("share", "blocks found", own.length / (mined.length || 1))
+      ? bar("share", tr("blocks found"), own.length / (mined.length || 1))
       : bar(
           "share",
-          "hash rate",
+          tr("hash rate"),
           shares.find((other) => other.node.node === node)?.share ?? nodes[0].share,
         );
     return h(
@@ -61,22 +62,36 @@ export function revenueLessonPanel(view) {
         h(
           "small",
           null,
-          `${inChain} kept, ${stale} stale`,
-          withheld > 0 && h("b", null, `, ${withheld} withheld`),
+          withheld > 0
+            ? tr("{kept} kept, {stale} stale, {withheld} withheld", {
+                kept: inChain,
+                stale,
+                withheld,
+              })
+            : tr("{kept} kept, {stale} stale", { kept: inChain, stale }),
         ),
       ),
-      h("div.lp-pair", null, comparison, bar("revenue", "revenue", inChain / (kept.length || 1))),
+      h(
+        "div.lp-pair",
+        null,
+        comparison,
+        bar("revenue", tr("revenue"), inChain / (kept.length || 1)),
+      ),
     );
   };
   const students = snapshot.nodes.filter(({ isStudent }) => isStudent);
-  const others = snapshot.nodes.filter(({ isStudent }) => !isStudent);
+  const others = snapshot.nodes.filter(
+    ({ node, isStudent, share }) =>
+      !isStudent && (share > 0 || mined.some(({ miner }) => miner === node)),
+  );
   return [
-    h("h3", null, "Revenue beside hash rate"),
+    h("h3", null, tr("Revenue beside hash rate")),
     h(
       "ul.lp-revenue",
       null,
-      others.map((node) => row([node], nodeChip(view, node.node))),
-      students.length > 0 && row(students, count(students.length, "student")),
+      others.map((node) => row([node], nameTag(view, node.node))),
+      students.length > 0 &&
+        row(students, trCount("{count} students", "{count} student", students.length)),
     ),
     h(
       "p.lp-note",
@@ -84,9 +99,12 @@ export function revenueLessonPanel(view) {
       h(
         "strong",
         null,
-        `The best chain has ${kept.length} of the ${count(mined.length, "block")} found.`,
+        tr("Blocks in the chain: {kept} of {found} found.", {
+          kept: kept.length,
+          found: mined.length,
+        }),
       ),
-      kept.length < SMALL_SAMPLE && " With so few, luck can explain a large difference.",
+      kept.length < SMALL_SAMPLE && [" ", tr("With so few, luck can explain a large difference.")],
     ),
   ];
 }

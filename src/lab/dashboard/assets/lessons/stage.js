@@ -2,8 +2,10 @@
 
 import { byId, renderOrHide } from "../common/dom.js";
 import { invitation } from "../dashboard/invitation.js";
-import { panelOf } from "./lesson.js";
+import { goalBoard } from "./goal-board.js";
+import { illustrated } from "./lesson.js";
 import { lessonPanel } from "./lesson-panels.js";
+import { questionCard } from "./question.js";
 
 /**
  * Returns the name of a layout in page.css.
@@ -26,12 +28,27 @@ function layoutOf(view, show) {
  */
 export function drawStage(view) {
   const isInviting = view.classroom.showsInvitation;
-  const show = isInviting || view.isEnlarged ? undefined : panelOf(view);
+  let show = isInviting || view.isEnlarged ? undefined : illustrated(view)?.show;
+  // The dashboard has its own tree and graph.
+  if (show === "branches" || show === "network") show = "balances";
   const layout = layoutOf(view, show);
   renderOrHide(byId("invitation"), isInviting && invitation(view));
   renderOrHide(byId("lesson-panel"), show && lessonPanel(view, show));
   const details = view.subject ? "open" : "closed";
   Object.assign(byId("main").dataset, { layout, details, panel: show ?? "" });
+  byId("question").hidden = true;
   byId("events").hidden = layout !== "";
   return layout !== "";
+}
+
+/** @param {import("../model/view.js").View} view */
+export function drawLessonStage(view) {
+  const isInviting = view.classroom.showsInvitation;
+  const caption = isInviting ? undefined : illustrated(view);
+  renderOrHide(byId("invitation"), isInviting && invitation(view));
+  renderOrHide(
+    byId("lesson-panel"),
+    caption && (goalBoard(view, caption) ?? lessonPanel(view, caption.show ?? "branches")),
+  );
+  renderOrHide(byId("question"), caption && view.caption && questionCard(view, view.caption));
 }

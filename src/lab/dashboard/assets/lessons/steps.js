@@ -61,3 +61,13 @@ export function next(view) {
   const needsTime = model.pace?.paused && (caption.step < caption.steps || caption.status);
   return needsTime ? () => view.act({ action: "speed", paused: false }) : undefined;
 }
+
+/**
+ * Returns when the audience left the previous caption, if there is one.
+ * @param {View} view
+ * @returns {number | undefined}
+ */
+export function previousStepEnd({ model, caption }) {
+  const { times, values } = model.caption;
+  return times[values.findLastIndex(({ step, status }) => step < (caption?.step ?? 0) && !status)];
+}

@@ -1,15 +1,18 @@
-// The hint and the progress of a lesson's task.
+// The goals, the progress, the hint and the buttons of a lesson's task.
 
 import { h } from "../common/dom.js";
+import { tr, trCount, trParts } from "../common/language.js";
 import { icon } from "../common/widgets.js";
-import { clock, count } from "../common/words.js";
+import { clock } from "../common/words.js";
+import { nameOf } from "./names.js";
 
 /**
  * @typedef {import("../model/view.js").View} View
  * @typedef {import("../model/records.js").CaptionRecord} Caption
+ * @typedef {import("../model/records.js").Task} Task
  */
 
-/** The task whose hint is open. @type {import("../model/records.js").Task | undefined} */
+/** The task whose hint is open. @type {Task | undefined} */
 let hinted;
 
 /** @param {{met: number, goals: number} | undefined} record */
@@ -26,7 +29,34 @@ export function progressOf({ model, snapshot, t }, { step, task }) {
   const students = task?.learner ? snapshot.nodes.filter((node) => node.isStudent) : [];
   const finished = students.filter(({ node }) => isDone(records.get(node)));
   const isComplete = isDone(own) || (students.length > 0 && finished.length === students.length);
-  return { own, students, finished, isComplete };
+  return { records, own, students, finished, isComplete };
+}
+
+/** @param {Task} task */
+export const goalNames = ({ plan }) =>
+  plan.map(({ name }, i) => (name ? tr(name) : tr("Goal {number}", { number: i + 1 })));
+
+/** @param {string} name @param {number} position @param {boolean} isMet */
+export const goalLabel = (name, position, isMet) => [
+  isMet
+    ? h("span.goal.met", { role: "img", "aria-label": tr("Done!") }, icon("check"))
+    : h("span.goal", null, position + 1),
+  name,
+];
+
+/** @param {View} view @param {Task} task */
+function hint(view, task) {
+  const isHinted = hinted === task;
+  const onclick = () => {
+    hinted = isHinted ? undefined : task;
+    view.page.redraw();
+  };
+  return (
+    task.hint && [
+      h("button.opener", { "aria-expanded": String(isHinted), onclick }, tr("Hint")),
+      isHinted && h("span.hint", null, tr(task.hint)),
+    ]
+  );
 }
 
 /** @param {View} view @param {Caption} caption */
@@ -35,35 +65,70 @@ export function taskLine(view, caption) {
   if (!task) return null;
   const { own, students, finished } = progressOf(view, caption);
   const met = own?.met ?? 0;
-  const marks = Array.from({ length: task.goals }, (_, i) =>
-    h(i < met ? "span.goal.met" : "span.goal", null, i < met && icon("check")),
-  );
   let state = task.goals > 1 ? `${met} of ${task.goals} done` : "Not done yet";
   if (own && isDone(own)) state = `Done at ${clock(own.t)}`;
-  const isHinted = hinted === task;
-  const onclick = () => {
-    hinted = isHinted ? undefined : task;
-    view.page.redraw();
-  };
-  const verb = finished.length === 1 ? "has" : "have";
+  const owner = task.learner ? `Task for ${view.model.name(task.learner)}` : "Task";
+  // The board of a class names the goals, so these appear only once the teacher joins in.
+  const showsGoals = !view.isLessonView || !students.length || met > 0;
+  const goals = goalNames(task).map((name, i) =>
+    h("span.task-goal", { "data-met": String(i < met) }, goalLabel(name, i, i < met)),
+  );
   return h(
     "div.task",
-    null,
-    h(
-      "span.task-progress",
-      null,
-      marks,
-      task.learner ? `Task for ${view.model.name(task.learner)}: ` : "Task: ",
-      state,
-    ),
+    { key: "task" },
+    !view.isLessonView && h("span.task-progress", { lang: "en" }, `${owner}: ${state}`),
+    showsGoals && goals,
     students.length > 0 &&
       h(
         "span.task-class",
         { title: finished.map(({ name }) => name).join(", ") },
         h("span.meter", { style: { "--fill": `${(100 * finished.length) / students.length}%` } }),
-        `${finished.length} of ${count(students.length, "student")} ${verb} finished`,
+        trCount(
+          "Finished: {done} of {count} students",
+          "Finished: {done} of {count} student",
+          students.length,
+          { done: finished.length },
+        ),
       ),
-    task.hint && h("button.opener", { "aria-expanded": String(isHinted), onclick }, "Hint"),
-    isHinted && h("span.hint", null, task.hint),
+    hint(view, task),
   );
 }
+
+/** @param {View} view @param {Caption} caption */
+function taskButtons(view, { task, show }) {
+  if (!task || !view.hasAccess) return null;
+  if (!task.buttons.length)
+    // That picture has its own buttons.
+    return (
+      show !== "difficulty" &&
+      h(
+        "div.task-buttons.muted",
+        null,
+        tr("Press D for the dashboard, which has the controls for this task."),
+      )
+    );
+  const buttons = task.buttons.map(({ text, action }) => {
+    /** @param {MouseEvent} event */
+    const onclick = async ({ detail }) => {
+      // A double click must not pay twice.
+      if (detail > 1 && action.action === "pay") return;
+      const txid = (await view.act(action))?.txid;
+      if (txid && action.action === "pay" && show === "signature")
+        await view.act({ action: "inspect", payment: txid });
+    };
+    return h("button.button", { disabled: !view.canControl, onclick }, tr(text));
+  });
+  const name = task.learner && h("bdi", null, nameOf(view, task.learner));
+  return h(
+    "div.task-buttons",
+    { key: "buttons" },
+    name && h("span.muted", null, trParts("For the node “{name}”:", { name })),
+    buttons,
+  );
+}
+
+/** All that the lesson view needs for a task. @param {View} view @param {Caption} caption */
+export const taskControls = (view, caption) => [
+  taskLine(view, caption),
+  taskButtons(view, caption),
+];

@@ -121,6 +121,8 @@ export class Model {
    * @type {Map<number, Map<number | null, History<import("./records.js").TaskRecord & {t: number}>>>}
    */
   tasks = new Map();
+  /** How many students have chosen each answer, by step. @type {Map<number, History<number[]>>} */
+  tallies = new Map();
   /** The total hash rate, as a multiple of that at the start. @type {History<number>} */
   hashRate = new History();
   /** The work of a block at difficulty 1. Null unless the chain retargets. @type {number | null} */
@@ -129,6 +131,11 @@ export class Model {
   #spenders = new Map();
   #transactionCount = 0;
   #isTruncated = false;
+
+  /** A lab without a lesson has a caption too, while it restarts. */
+  get hasSteps() {
+    return this.caption.values.some(({ steps }) => steps > 0);
+  }
 
   get isInLesson() {
     const caption = this.caption.latest;
@@ -296,6 +303,9 @@ export class Model {
         entry(learners, record.node, () => new History()).set(t, record);
         break;
       }
+      case "tally":
+        entry(this.tallies, record.step, () => new History()).set(t, record.counts);
+        break;
       case "hash_rate":
         this.hashRate.set(t, record.factor);
         break;

@@ -19,11 +19,19 @@
  *   disconnected: number, connected: number}} ReorgRecord
  * @typedef {{type: "payment", txid: string, from: number, to: number, amount: string,
  *   label: string | null, fee?: string, size?: number}} PaymentRecord
- * @typedef {"block" | "signature" | "mempool" | "difficulty" | "revenue" | "balances"} Show
+ * @typedef {"hash" | "ledger" | "copies" | "payments" | "block_hash" | "chain" | "mining" | "block"
+ *   | "coins" | "key" | "signature" | "arrivals" | "mempool" | "intervals" | "difficulty"
+ *   | "revenue" | "balances" | "branches" | "network"} Show
+ * @typedef {{name: string | null, to: number | null, amount: string | null,
+ *   control: "mine" | "pay" | "confirm" | "take_back" | "leave" | "return" | null}} Goal
  * @typedef {{hint: string | null, learner: number | null, goals: number, attacks: boolean,
- *   coins: string | null}} Task
+ *   coins: string | null, plan: Goal[], buttons: {text: string, action: {action: string}}[]}} Task
+ * @typedef {{text: string, choices: string[]}} Question
+ * @typedef {Question & {step: number, answer: number | null}} Resolution
+ * @typedef {{txid: string, from: number, to: number, amount: string}} BlockPayment
  * @typedef {{type: "caption", title: string, text: string, step: number, steps: number,
  *   waiting: boolean, focus: string | null, show?: Show, task?: Task,
+ *   question?: Question, resolution?: Resolution,
  *   status?: "pending" | "differs" | "stopped" | "restarting"}} CaptionRecord
  * @typedef {{type: "class", locked: boolean, paused: boolean, attacks: boolean}} ClassRecord
  * @typedef {{type: "student", node: number, away: boolean, removed: boolean}} StudentRecord
@@ -32,16 +40,18 @@
  *   goals: number}} TaskRecord
  * @typedef {{type: "inspection", kind: "original" | "amount" | "key" | "block" | "mined_block",
  *   payment: string, from: number, to: number, txid: string, transaction: string, amount: string,
- *   amount_offset: number,
+ *   amount_offset: number, coins: string[], change: string | null, fee: string | null,
  *   signature: {owner: string, public_key: string, key_address: string, digest: string,
  *     signature: string, key_matches: boolean, verifies: boolean},
  *   block: {hash: string, height: number, header: string, txids: string[], index: number,
- *     target: string, meets_target: boolean, attempts: number | null} | null,
+ *     target: string, meets_target: boolean, attempts: number | null, payments: BlockPayment[],
+ *     following: {hash: string, height: number, header: string, payments: BlockPayment[]}[]} | null,
  *   response: {node: number, accepted: boolean, reason: string | null} | null}} InspectionRecord
  *
  * @typedef {{t: number} & (LabRecord | NodeRecord | LinkRecord | SharesRecord | ReorgRecord
  *   | PaymentRecord | CaptionRecord | SpeedRecord | CensusRecord
  *   | ClassRecord | StudentRecord | BalanceRecord | TaskRecord | InspectionRecord
+ *   | {type: "tally", step: number, counts: number[]}
  *   | {type: "attackers", nodes: number[]}
  *   | {type: "clock"} | {type: "truncated"} | {type: "started"}
  *   | {type: "connection", a: number, b: number, connected: boolean}

@@ -3,6 +3,8 @@
 import { Queries, send } from "./api.js";
 import { Classroom } from "./classroom.js";
 import { byId, h, render } from "../common/dom.js";
+import { language, tr } from "../common/language.js";
+import { labSentence } from "../common/widgets.js";
 import { Model } from "./model.js";
 import { Snapshot } from "./snapshot.js";
 import { Story } from "./story.js";
@@ -17,6 +19,8 @@ const TOAST_MS = 4000;
 const ERROR_TOAST_MS = 10_000;
 /** An action that takes longer than this says what it waits for. */
 const SLOW_ACTION_MS = 1000;
+/** A scenario that has shown no caption after this time is taken to have none. */
+const SETUP_SECONDS = 10;
 
 /** @type {Record<string, string>} */
 const WAITS = {
@@ -58,6 +62,11 @@ export class View {
    * @type {import("../lessons/steps.js").Step | null}
    */
   step = null;
+  prefersDashboard = false;
+  /** Whether this lab has replaced one that played a lesson. */
+  followsLesson = false;
+  /** A lone learner's answers, counted from 1, by step. @type {Map<number, number>} */
+  choices = new Map();
   /** The actions in flight, as JSON. @type {Set<string>} */
   #pending = new Set();
   #toastTimer = 0;
@@ -77,13 +86,25 @@ export class View {
     return this.step?.t === this.t ? this.step.caption : this.model.caption.at(this.t);
   }
 
+  /** Stays true from one lesson to the next, so that the dashboard does not flash between them. */
+  get hasLesson() {
+    const { model, caption } = this;
+    if (caption) return model.hasSteps;
+    const isEarly = !model.hasSteps && model.now < model.started + SETUP_SECONDS * model.second;
+    return this.followsLesson && this.lessons?.current !== null && isEarly;
+  }
+
+  get isLessonView() {
+    return this.hasLesson && !this.prefersDashboard;
+  }
+
   get canControl() {
     return this.hasAccess && this.connection === "live" && this.t === Infinity;
   }
 
   /**
    * @param {Partial<Pick<View, "t" | "tab" | "subject" | "selection" | "showsBlockEvents" |
-   *   "isEnlarged" | "step">>} changes
+   *   "isEnlarged" | "step" | "prefersDashboard">>} changes
    */
   set(changes) {
     Object.assign(this, changes);
@@ -109,7 +130,7 @@ export class View {
   }
 
   /**
-   * Sends an action and shows the lab's response.
+   * Sends an action and shows the lab's response, which it returns on success.
    * @param {{action: string} & Record<string, unknown>} action
    */
   async act(action) {
@@ -118,18 +139,23 @@ export class View {
     if (this.#pending.has(key) && action.action !== "mine") return;
     this.#pending.add(key);
     document.body.classList.add("busy");
-    const wait = `Waiting for ${WAITS[action.action] ?? "the nodes to respond"}…`;
+    const wait = this.isLessonView
+      ? tr("Working…")
+      : `Waiting for ${WAITS[action.action] ?? "the nodes to respond"}…`;
     const slow = setTimeout(() => this.#toast(wait, false, Infinity), SLOW_ACTION_MS);
     try {
       const { done, txid } = await send(action);
       // The response to these would put the student's old name on the projector.
-      if (action.action === "student" && (action.name || action.remove)) render(byId("toast"));
+      const isPrivate = action.action === "student" && (action.name || action.remove);
+      // The lesson view shows the effect in its picture, without the lab's terms.
+      if (isPrivate || this.isLessonView) render(byId("toast"));
       else if (action.action !== "next" && action.action !== "lesson")
         this.#toast(done, false, TOAST_MS);
       else if (byId("toast").textContent === wait) render(byId("toast"));
       // No node keeps a falsified copy, so the original stays open.
       if (txid && action.action === "pay") this.show({ kind: "transaction", id: txid });
       this.classroom.refresh();
+      return { done, txid };
     } catch (error) {
       this.report(/** @type {Error} */ (error));
     } finally {
@@ -141,16 +167,17 @@ export class View {
 
   /** @param {Error} error */
   report(error) {
-    this.#toast(error.message, true, ERROR_TOAST_MS);
+    const text =
+      this.isLessonView && language.code !== "en"
+        ? [tr("That did not work."), labSentence(error.message)]
+        : [h("strong", null, "Not done: "), error.message];
+    this.#toast(text, true, ERROR_TOAST_MS);
   }
 
-  /** @param {string} text @param {boolean} isError @param {number} milliseconds */
+  /** @param {import("../common/dom.js").Child} text @param {boolean} isError @param {number} milliseconds */
   #toast(text, isError, milliseconds) {
     const hide = () => render(byId("toast"));
-    render(
-      byId("toast"),
-      h(isError ? "p.error" : "p", null, isError && h("strong", null, "Not done: "), text),
-    );
+    render(byId("toast"), h(isError ? "p.error" : "p", null, text));
     clearTimeout(this.#toastTimer);
     if (milliseconds < Infinity) this.#toastTimer = setTimeout(hide, milliseconds);
   }
