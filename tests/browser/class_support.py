@@ -23,6 +23,16 @@ class ScriptedStudent:
     def me(self):
         return call(self._url, "api/class/me", self.token)
 
+    def is_ready(self, amount=None):
+        """Whether the student's node has a peer, and the coins for this amount."""
+        me = self.me()
+        coins = sum(map(float, (me["balance"] or {}).values()))
+        has_peer = any(node["peer"] for node in me["nodes"])
+        return me["state"] == "up" and has_peer and coins >= float(amount or 0)
+
+    def answer(self, step, choice):
+        return self._post("api/class/answer", step=step, choice=choice)
+
     def act(self, **action):
         return self._post("api/action", **action)
 

@@ -4,6 +4,7 @@ import csv
 import io
 import re
 
+import pytest
 from class_support import ScriptedStudent
 from harness import FIND_TIMEOUT_MS, load, wait_until
 from playwright.sync_api import expect
@@ -129,6 +130,7 @@ def test_three_students_mine_pay_and_double_spend_across_a_split(page, open_phon
         expect(phone.locator("#balance")).to_have_attribute("data-confirmed", rows[name]["balance"])
 
 
+@pytest.mark.long
 def test_student_completes_a_lessons_task_and_returns_with_the_same_coins(
     page, open_phone, start_class
 ):
@@ -152,9 +154,13 @@ def test_student_completes_a_lessons_task_and_returns_with_the_same_coins(
 
     expect(ada.locator("#balance")).to_have_text("10 coins")
     expect(ada.locator("#task")).to_have_attribute("data-done", "false")
-    pay(ada, "bob", 2)
-    mine_in_browser(ada)
-    expect(ada.locator("#task")).to_have_attribute("data-done", "true")
+    address = ada.locator("[data-field=address] code")
+    before = address.get_attribute("data-value")
+    button(ada, "Pay 2 coins to bob").dblclick()
+    expect(ada.locator("[data-field=change]")).to_contain_text("7.9")
+    expect(address).to_have_attribute("data-value", before)
+    button(ada, "Start mining").click()
+    expect(ada.locator("#task")).to_have_attribute("data-done", "true", timeout=FIND_TIMEOUT_MS)
     expect(lesson.locator(".task-class")).to_contain_text("1 of 2 students")
 
     button(page, "Lessons").click()

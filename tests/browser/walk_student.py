@@ -34,6 +34,9 @@ READ_PAGE = """() => {
         overflow: document.documentElement.scrollWidth - document.documentElement.clientWidth,
         name: one("#name")?.textContent,
         caption: one("#lesson h2")?.textContent ?? null,
+        status: one("#lesson .caption")?.dataset.status ?? null,
+        is_reviewing: one("#reviewing") !== null,
+        goals: data("#task [data-met]").map(({met}) => met === "true"),
         has_panels: !one("#panels").hidden,
         has_attacks: one("[data-tab=attack]") !== null,
         banners: data("#banners [data-kind]").map(({kind}) => kind),
@@ -138,24 +141,42 @@ class Phone:
                 assert not page["is_joining"], "a join has not ended"
                 assert not self._has_seat(page["token"]), "the page has forgotten its student"
             else:
+                check_lesson(page, self._lab)
                 check_student(page, network)
         except AssertionError as difference:
             raise AssertionError(f"{self._name}: {difference}\nphone: {page}") from difference
+
+
+def check_lesson(page, lab):
+    lesson = call(lab.url, "api/class/me", page["token"])["lesson"]
+    if not lesson:
+        assert page["caption"] is None, "no lesson plays"
+        return
+    assert page["is_reviewing"] == lesson["reviewing"], "wrong review"
+    captions = [lesson["caption"]] if lesson["reviewing"] else lab.events("caption")
+    assert captions, "the lesson has not begun"
+    caption = captions[-1]
+    assert page["status"] == caption.get("status"), f"the caption is {caption}"
+    if not page["status"]:
+        assert page["caption"] == caption["title"], f"the caption is {caption}"
+        goals = range((caption.get("task") or {}).get("goals", 0))
+        assert page["goals"] == [goal < lesson["met"] for goal in goals], "wrong goals"
 
 
 def check_student(page, network):
     seats = {student["name"]: student for student in network.students if not student["released"]}
     assert page["name"] in seats, "the class has no such student"
     student, caption = seats[page["name"]], network.latest("caption")
-    assert page["caption"] == (caption and caption["title"]), f"the caption is {caption}"
     assert ("paused" in page["banners"]) == network.classroom["paused"], "wrong pause"
     assert ("away" in page["banners"]) == student["away"], "wrong absence"
-    assert page["has_panels"] == (student["node"] is not None), f"the node is {student['node']}"
+    # Each task of a built-in lesson has its own screen.
+    has_panels = student["node"] is not None and not caption
+    assert page["has_panels"] == has_panels, f"the node is {student['node']}"
     task = (caption or {}).get("task") or {}
     if student["node"] is None:
         assert caption and not task.get("learner"), "the student has no node"
         return
-    allows_attacks = network.classroom["attacks"] or task.get("attacks", False)
+    allows_attacks = has_panels and network.classroom["attacks"]
     assert page["has_attacks"] == allows_attacks, f"{allows_attacks=}"
     node = network.by_number.get(student["node"])
     assert ("node" in page["banners"]) == (node is None), "wrong state of the node"
@@ -164,10 +185,12 @@ def check_student(page, network):
 
 
 def check_node(page, node, network):
-    assert page["blocks"][:1] == [node.tip], f"the tip is {node.tip}"
     balance = page["balance"] or {}
     shown = tuple(float(balance.get(key, "nan")) for key in ("confirmed", "pending"))
     assert shown == node.balance(), f"the balance is {node.balance()}"
+    if not page["has_panels"]:
+        return
+    assert page["blocks"][:1] == [node.tip], f"the tip is {node.tip}"
     assert all(map(node.has_in_mempool, page["mempool"])), "wrong mempool"
     for payment in page["payments"]:
         txid, states = payment["txid"], ["reversed", "elsewhere"]

@@ -21,6 +21,10 @@ import {
  * @typedef {import("./parts.js").Host} Host
  */
 
+/** The colours of the hashes along a chain, and of one that the next block does not contain. */
+const HUES = [170, 220, 300, 100];
+const CHANGED_HUE = 38;
+
 const FAULTS = {
   link: trLater("The previous hash does not match"),
   work: trLater("The hash has too few zeros"),
@@ -85,6 +89,7 @@ function blockCard(show, chain, block, position, host) {
   const hasLink = show === "mining" || show === "chain";
   const isFirst = position === 0;
   const fault = hasWork || !isFirst ? block.fault : null;
+  const hue = chain.blocks()[position + 1]?.fault === "link" ? CHANGED_HUE : HUES[position + 1];
   let status = hasWork ? tr("The hash has enough zeros") : tr("The previous hash matches");
   if (fault) status = tr(FAULTS[fault]);
   return h(
@@ -97,7 +102,8 @@ function blockCard(show, chain, block, position, host) {
       isFirst && undoButton(chain, host),
       show === "mining" && mineButton(chain, block, position, host),
     ),
-    hasLink && labelled("parent", tr("Previous hash"), shortened(block.parent)),
+    hasLink &&
+      labelled("parent", tr("Previous hash"), shortened(block.parent, { hue: HUES[position] })),
     h(
       "div.pic-payments",
       null,
@@ -110,7 +116,7 @@ function blockCard(show, chain, block, position, host) {
       ),
     ),
     hasWork && labelled("nonce", tr("Nonce"), h("code", null, block.nonce)),
-    labelled("hash", tr("Hash"), shortened(block.hash, hasWork)),
+    labelled("hash", tr("Hash"), shortened(block.hash, { marksZeros: hasWork, hue })),
     isFirst && chain.satoshis === null
       ? check("amount", false, tr("Type an amount, such as 40 or 0.5."))
       : hasWork || !isFirst

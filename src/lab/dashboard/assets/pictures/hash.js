@@ -3,7 +3,7 @@
 import { h } from "../common/dom.js";
 import { tr } from "../common/language.js";
 import { sha256, toHex } from "../common/sha256.js";
-import { arrow, tint } from "./parts.js";
+import { arrow, hueOf } from "./parts.js";
 
 /** @param {{text?: string}} edit @param {import("./parts.js").Host} host */
 export function hashPicture(edit, { ownName, redraw }) {
@@ -27,7 +27,7 @@ export function hashPicture(edit, { ownName, redraw }) {
       "div.pic-card",
       { "data-field": "hash" },
       h("h3", null, tr("Its hash")),
-      h("code.pic-value", { dir: "ltr", translate: "no", style: tint(hash) }, hash),
+      h("code.pic-value", { dir: "ltr", translate: "no", style: { "--hue": hueOf(hash) } }, hash),
       h("p.muted", null, tr("Its digits are 0 to 9 and a to f.")),
     ),
   ];

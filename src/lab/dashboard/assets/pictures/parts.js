@@ -40,16 +40,20 @@ export const parties = ({ from, to }, name) =>
 export const paymentRow = (payment, { name }, amount = coins(payment.amount)) =>
   h("p.pic-row.pic-payment", null, parties(payment, name), h("strong", null, amount));
 
-/** The style that gives equal values the same colour. @param {string} text */
-export const tint = (text) => ({ "--hue": String(Number.parseInt(text.slice(-6), 36) % 360) });
+/** Gives equal values the same colour. @param {string} text */
+export const hueOf = (text) => Number.parseInt(text.slice(-6), 36) % 360;
 
-/** The start of a hash, a key or an address. @param {string} text @param {boolean} [marksZeros] */
-export function shortened(text, marksZeros = false) {
+/**
+ * The start of a hash, a key or an address.
+ * @param {string} text
+ * @param {{marksZeros?: boolean, hue?: number}} [options]
+ */
+export function shortened(text, { marksZeros = false, hue = hueOf(text) } = {}) {
   const start = text.slice(0, SHOWN_DIGITS);
   const rest = marksZeros ? start.replace(/^0+/, "") : start;
   return h(
     "code.pic-value",
-    { dir: "ltr", translate: "no", "data-value": text, style: tint(text) },
+    { dir: "ltr", translate: "no", "data-value": text, style: { "--hue": hue } },
     rest !== start && h("b", null, "0".repeat(start.length - rest.length)),
     `${rest}…`,
   );

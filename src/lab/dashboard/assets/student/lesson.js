@@ -82,7 +82,8 @@ export function lessonView(me, lesson, task, page) {
     caption && page.ballot.view(lesson),
     task && taskView(me, task, showsQueue(caption?.show), page),
     caption && h("div", { id: "inspection" }, illustration(me, lesson, task, page.redraw)),
-    Number(me.class_balance) > 0 &&
+    (step === 1 || me.node !== null) &&
+      Number(me.class_balance) > 0 &&
       h(
         "p.safe",
         null,
