@@ -131,12 +131,13 @@ function selectLinkedNode() {
 async function checkAccess() {
   if (view.isSaved) return;
   adoptToken();
-  const isAllowed = await hasAccess();
-  view.lessons = await get("lessons").catch(() => null);
-  view.hasAccess = isAllowed;
+  view.hasAccess = await hasAccess();
   // A class on a shared link would congest it, so viewers without the token ask for the history.
   if (view.hasAccess) feed.loadHistory();
   view.classroom.refresh();
+  schedule(true);
+  // The lab takes a moment to list its lessons, and Next must not wait for that.
+  view.lessons = await get("lessons").catch(() => null);
   schedule(true);
 }
 

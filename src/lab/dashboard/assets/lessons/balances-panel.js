@@ -9,6 +9,8 @@ import { previousStepEnd } from "./steps.js";
 
 /** With more nodes, the rows become smaller and form columns. */
 const MAX_LARGE_ROWS = 8;
+/** More rows would not fit the lesson view, which does not scroll. */
+const MAX_ROWS = 36;
 
 /** Fees would fill the panel with decimals. @param {number} amount */
 const rounded = (amount) => String(Number(amount.toFixed(2)));
@@ -24,7 +26,7 @@ export function balancesLessonPanel(view) {
     1,
     ...nodes.map(({ balance }) => Number(balance?.confirmed) + Number(balance?.pending)),
   );
-  const rows = nodes.map((node) => {
+  const rows = nodes.slice(0, view.isLessonView ? MAX_ROWS : undefined).map((node) => {
     const [confirmed, pending] = [Number(node.balance?.confirmed), Number(node.balance?.pending)];
     const before = since === undefined ? undefined : model.nodes.get(node.node)?.balance.at(since);
     const change = before ? confirmed - Number(before.confirmed) : 0;
@@ -74,5 +76,7 @@ export function balancesLessonPanel(view) {
       since !== undefined && h("small", null, tr("± since the last step")),
     ),
     h(isCrowded ? "ul.lp-balances.many" : "ul.lp-balances", null, rows),
+    nodes.length > rows.length &&
+      h("p.lp-note", null, tr("and {count} more", { count: nodes.length - rows.length })),
   ];
 }

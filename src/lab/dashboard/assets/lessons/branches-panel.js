@@ -15,7 +15,10 @@ import { previousStepEnd } from "./steps.js";
 
 const COLUMNS = 7;
 const COLUMNS_BESIDE_QUESTION = 5;
+/** A picture with no more columns is drawn larger. */
+const SHORT_COLUMNS = 3;
 const MAX_FOLLOWERS = 5;
+const NAMED_OF_MANY = 2;
 
 /** Returns the caption's payment, or else the latest of this step, with its rival. @param {View} view */
 function paymentsOf(view) {
@@ -54,7 +57,7 @@ function followers(view, { tip, nodes }, payments) {
     return h("p", { "data-state": state }, tag(tx, position), h("span", null, text));
   });
   return [
-    nameList(view, nodes, MAX_FOLLOWERS),
+    nameList(view, nodes, nodes.length > MAX_FOLLOWERS ? NAMED_OF_MANY : MAX_FOLLOWERS),
     view.snapshot.withheld.has(tip) && h("strong", null, tr("Kept secret")),
     lines,
   ];
@@ -104,7 +107,7 @@ export function branchesLessonPanel(view) {
       const style = { ...area(row, column), "--color": view.model.color(block.miner) };
       const props = { key: block.hash, "data-state": view.snapshot.stateOf(block), style };
       return count > 1
-        ? h("div.lp-fold", props, trCount("{count} blocks", "{count} block", count))
+        ? h("div.lp-fold", props, "•••")
         : h("div.lp-link", props, blockFace(view, block, payments));
     });
     return [
@@ -129,13 +132,24 @@ export function branchesLessonPanel(view) {
       ),
   );
   return [
-    h("div.lp-branches", { style: area(0, 0, lanes.length, columns.length) }, parts),
+    h(
+      "div.lp-branches",
+      {
+        "data-short": columns.length <= SHORT_COLUMNS && lanes.length < 3,
+        style: area(0, 0, lanes.length, columns.length),
+      },
+      parts,
+    ),
     h(
       "p.lp-legend",
       null,
       legend.length ? legend : h("small", null, tr("Each block shows its number and its miner.")),
       omitted > 0 &&
-        h("small", null, trCount("{count} more branches", "{count} more branch", omitted)),
+        h(
+          "small",
+          null,
+          trCount("{count} nodes are not shown.", "{count} node is not shown.", omitted),
+        ),
     ),
   ];
 }

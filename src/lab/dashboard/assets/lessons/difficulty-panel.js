@@ -181,7 +181,7 @@ export function difficultyLessonPanel(view, show) {
       "div.lp-axis",
       null,
       h("span", null, clock(start)),
-      h("span", null, changes.length > 0 && `│ ${tr("the hash rate changes")}`),
+      h("span", null, changes.length > 0 && tr("Each mark is a change of the hash rate.")),
       h("span", null, clock(start + span)),
     ),
     show === "difficulty" && view.hasAccess && view.caption?.task && controls(view, factorAt(now)),

@@ -7,6 +7,8 @@ import { goalLabel, goalNames, progressOf } from "./task.js";
 
 /** More names would not fit a projector at a legible size. */
 const MAX_NAMES = 32;
+/** A board with no more names and rows together is drawn larger. */
+const MAX_LARGE_ENTRIES = 10;
 
 /**
  * Returns null unless students do the task.
@@ -23,6 +25,7 @@ export function goalBoard(view, caption) {
   // The largest groups give up names first, so that the few who need help stay listed.
   let limit = MAX_NAMES;
   while (groups.flatMap((group) => group.slice(0, limit)).length > MAX_NAMES) limit--;
+  const isFew = students.length + names.length <= MAX_LARGE_ENTRIES;
   const rows = groups.map((group, i) =>
     h(
       "li",
@@ -32,5 +35,9 @@ export function goalBoard(view, caption) {
       nameList(view, group, limit),
     ),
   );
-  return h("div.lp", { key: "goals", "data-show": "goals" }, h("ol.goal-board", null, rows));
+  return h(
+    "div.lp",
+    { key: "goals", "data-show": "goals" },
+    h("ol.goal-board", { "data-few": isFew }, rows),
+  );
 }

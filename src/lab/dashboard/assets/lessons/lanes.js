@@ -55,7 +55,7 @@ function abandonedLane(view) {
 }
 
 /**
- * Returns the lanes, and the number of those left out. Each has the blocks that no earlier lane
+ * Returns the lanes, and the number of nodes left out. Each has the blocks that no earlier lane
  * has, by height, and the `base` on which they build.
  * @param {View} view
  */
@@ -77,7 +77,7 @@ export function lanesOf(view) {
       }
       return { ...lane, blocks, base };
     });
-  return { lanes, omitted: all.length - lanes.length };
+  return { lanes, omitted: all.slice(MAX_LANES).flatMap(({ nodes }) => nodes).length };
 }
 
 /**
