@@ -7,6 +7,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from harness import POLICY, load, source_file
 
 FAKE_STREAM = r"""{
+    if (location.host) sessionStorage.view = "dashboard";
     const request = fetch;
     const start = (stream) => {
         window.sendData = (data) => stream.enqueue(new TextEncoder().encode(`data: ${data}\n\n`));
@@ -49,7 +50,7 @@ class FakeLab(ThreadingHTTPServer):
         page.add_init_script(FAKE_STREAM)
 
     def visit(self, viewport, api=None):
-        """Loads the owner's page. `api` has the lab's responses, by the last part of their paths."""
+        """Loads the full dashboard. `api` has the lab's responses, by the last part of their paths."""
         self.responses = {"access": {}, **(api or {})}
         self.page.set_viewport_size(viewport)
         load(self.page, f"http://127.0.0.1:{self.server_port}/#token=0")

@@ -125,6 +125,11 @@ def load(page, url=None):
     page.evaluate(AWAIT_MODULES)
 
 
+def prefer_dashboard(page):
+    """Lets this tab show lessons in the full dashboard, as it does once D has been pressed."""
+    page.add_init_script("if (location.protocol !== 'about:') sessionStorage.view ??= 'dashboard'")
+
+
 def wait_until(page, condition, describe=lambda: "timed out", seconds=TIMEOUT_SECONDS):
     """Polls `condition`, while `page` handles its events."""
     deadline = time.monotonic() + seconds

@@ -103,6 +103,7 @@ def test_timeline_scrubs_back_to_a_fork_that_has_ended(page, lab):
 
 def test_double_spend_lesson_needs_only_next_and_its_task_only_the_page(page, start_lab):
     load(page, start_lab("--scenario", "double-spend").control_url)
+    button(page, "Dashboard (D)").click()
     lesson = page.get_by_role("region", name="Lesson")
     task = lesson.locator(".task")
     rivals = page.get_by_role("tabpanel", name="Double spend").get_by_role("article")

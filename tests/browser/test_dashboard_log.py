@@ -14,7 +14,9 @@ def test_hostile_names_and_captions_stay_text(page, log):
     log.extend(1, 2)
     log.add("note", level="warning", text=HOSTILE)
     log.add("payment", txid="aa", to=2, amount="1.00000000", label=HOSTILE, **{"from": 1})
-    log.add("caption", title=HOSTILE, text=HOSTILE, step=1, steps=2, waiting=True, focus="aa")
+    question = {"text": HOSTILE, "choices": [HOSTILE], "step": 0, "answer": 1}
+    texts = {"title": HOSTILE, "text": HOSTILE, "question": question, "resolution": question}
+    log.add("caption", **texts, step=1, steps=2, waiting=True, focus="aa")
     log.add("node", node=2, name=HOSTILE, color="#3366cc", state="failed", reason=HOSTILE)
     log.send()
 
@@ -31,6 +33,10 @@ def test_hostile_names_and_captions_stay_text(page, log):
         assert_text(f'[role="tabpanel"][aria-label="{tab}"]')
     page.locator('[data-node="2"] .body').click()
     assert_text(".reason")
+    assert page.evaluate("document.documentElement.scrollWidth") == page.viewport_size["width"]
+    page.keyboard.press("d")
+    for selector in [".lp-link", ".lp-names", ".lp-tag", "#question h3", ".choice", ".resolution"]:
+        assert_text(selector)
     assert page.evaluate("document.documentElement.scrollWidth") == page.viewport_size["width"]
 
 

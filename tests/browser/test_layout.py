@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 import pytest
 from fake_log import FakeLab, send
 from harness import PHONE, PROJECTOR
+from lesson_view import assert_legible
 from playwright.sync_api import Locator, Page, expect
 from variants import variants
 
@@ -28,6 +29,7 @@ STUDENT = {"online": True, "mining": True, "may_mine": True, "away": False, "rel
 STUDENT |= {"blocks": 12, "payments_sent": 10, "payments_received": 11, "tasks": []}
 STUDENT |= {"balance": "1209.99990000"}
 TASK = {"hint": CAPTION[:180], "learner": 1, "goals": 4, "attacks": True, "coins": None}
+TASK |= {"plan": [{"name": None}] * 4, "buttons": []}
 
 # Returns a sentence for each pair of things that overlap, and for each thing that is cut. Things
 # are lines of text and the shapes below. What a scrolling element hides does not count as cut.
@@ -498,3 +500,33 @@ def test_balances_are_at_the_nodes(dashboard: Page) -> None:
         assert faults(dashboard, log) == [], size
         if size < 6:
             expect(dashboard.locator(".node .balance")).to_have_count(size)
+
+
+@variants(students=[3, 30, 200], has_long_names=[False, True], default=[(30, True)])
+def test_lesson_view_fits_a_class(
+    page: Page, fake_lab: FakeLab, students: int, has_long_names: bool
+) -> None:
+    log = Log(3 + students, "star", has_long_names)
+    api = log.enrol()
+    for student in api["status"]["class"]["students"]:
+        student["fast"] = False
+    log.give_balances()
+    log.fork([3, 2])
+    log.caption(step=1)
+    page.route("**/api/action", lambda route: route.fulfill(json={"done": "done"}))
+    show(fake_lab.visit(PROJECTOR, api), log)
+    page.keyboard.press("d")
+    for step, picture in enumerate(["branches", "network", "balances", "revenue", "goals"], 2):
+        log.records = []
+        log.caption(step=step, **({"task": TASK} if picture == "goals" else {"show": picture}))
+        for node in log.nodes[4:]:
+            log.add("task", step=step, node=node, met=1 + node % 4, goals=4)
+        send(page, log.records)
+        expect(page.locator(f"[data-show={picture}]")).to_be_visible()
+        assert_legible(page, f"class-{students}-{has_long_names}-{picture}")
+        assert page.evaluate(FIND_FAULTS, has_long_names) == [], picture
+    board = page.locator(".goal-board")
+    assert sum(map(int, board.locator("strong").all_text_contents())) == students
+    expect(board.locator("li").first).to_contain_text(api["status"]["class"]["students"][0]["name"])
+    if students <= 30:
+        expect(board.locator("bdi")).to_have_count(students)

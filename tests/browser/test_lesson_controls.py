@@ -1,10 +1,11 @@
 """Back, Next, a presenter's keys, tasks and the list of lessons."""
 
 import pytest
-from harness import load
+from harness import load, wait_until
 from playwright.sync_api import expect
 
 TASK = {"hint": "Use the Pay form.", "learner": 1, "goals": 2, "attacks": False, "coins": None}
+TASK |= {"plan": [{"name": None}] * 2, "buttons": []}
 
 
 def button(page, name):
@@ -82,16 +83,72 @@ def test_held_key_takes_one_step(page, actions):
     expect(caption(page)).to_have_text("Caption 2")
 
 
-def test_keys_are_left_to_fields_the_slider_and_buttons(page, actions):
+def test_other_keys_are_left_to_fields_the_slider_and_buttons(page, actions):
     page.get_by_role("tab", name="Payments").click()
     page.get_by_label("Coins").press("ArrowUp")
-    page.get_by_label("Coins").press("PageDown")
-    page.get_by_role("slider").press("PageUp")
+    page.get_by_label("Coins").press("d")
+    page.get_by_role("slider").press("ArrowUp")
     page.get_by_role("tab", name="Payments").press("ArrowRight")
     with page.expect_response("**/api/action"):
         button(page, "Add node").press("Space")
     assert actions == [{"action": "add"}]
     expect(caption(page)).to_have_text("Caption 3")
+
+
+def test_page_keys_step_while_a_field_or_a_menu_has_the_focus(page, actions):
+    page.get_by_role("tab", name="Payments").click()
+    for label in ["Coins", "From", "Time"]:
+        page.get_by_label(label, exact=True).press("PageUp")
+        expect(caption(page)).to_have_text("Caption 2")
+        page.keyboard.press("PageDown")
+        expect(caption(page)).to_have_text("Caption 3")
+        expect(page.get_by_label("Coins")).to_be_enabled()
+
+
+def test_phones_follow_back_and_return_to_the_present(page, log, actions):
+    log.add("class", locked=False, paused=False, attacks=False)
+    log.send()
+    wait_until(page, lambda: actions)
+    for name in ["Back", "Back", "Next", "Back to now"]:
+        with page.expect_request("**/api/action"):
+            button(page, name).click()
+    expected = [{"action": "class", "step": step} for step in [0, 2, 1, 2, 0]]
+    wait_until(page, lambda: actions == expected, lambda: actions)
+
+
+@pytest.mark.long
+def test_tab_remembers_its_view_and_a_viewer_sees_a_pause_and_the_end(page, quarry):
+    lab = quarry.start_class("--scenario", "double-spend")
+    load(page, lab.url)
+    expect(page.get_by_role("link", name="Join the class")).to_be_visible()
+    expect(caption(page)).to_have_text("Four nodes agree")
+    expect(button(page, "Next")).to_have_count(0)
+    for view in ["dashboard", "lesson"]:
+        page.keyboard.press("d")
+        load(page)
+        expect(caption(page)).to_be_visible()
+        expect(page.locator("body")).to_have_attribute("data-view", view)
+    lab.act(action="class", paused=True)
+    expect(page.locator(".conditions")).to_have_text("Class paused")
+    quarry.run("network", "down")
+    expect(page.locator(".conditions")).to_have_text("Disconnected")
+
+
+@pytest.mark.long
+def test_translated_view_folds_the_sentences_of_the_lab_away(page, start_lab):
+    lab = start_lab("--scenario", "double-spend")
+    load(page, lab.control_url)
+    expect(button(page, "Next")).to_be_enabled()
+    page.get_by_label("Language").select_option("es")
+    expect(page.locator("html")).to_have_attribute("lang", "es")
+    lab.act(action="kill", node="shop")
+    page.route("**/api/action", lambda route: route.fulfill(status=400, json={"error": "no way"}))
+    page.locator("#lesson .actions button").first.click()
+    for part, sentence in [("#toast", "no way"), ("#lesson", "This step assumes")]:
+        expect(page.locator(f"{part} details [lang=en]")).to_contain_text(sentence)
+        assert sentence not in page.locator(part).inner_text()
+    page.keyboard.press("d")
+    expect(page.locator("html")).to_have_attribute("lang", "en")
 
 
 def test_task_shows_its_hint_and_progress_and_completes_the_lesson(page, log, actions):
@@ -110,6 +167,9 @@ def test_task_shows_its_hint_and_progress_and_completes_the_lesson(page, log, ac
     log.send()
     expect(task).to_contain_text("Done at 1:23")
     expect(page.get_by_text("Lesson complete")).to_be_visible()
+    page.keyboard.press("d")
+    expect(page.get_by_text("Press D for the dashboard")).to_be_visible()
+    expect(task.locator("[data-met=true]")).to_have_text(["Goal 1", "Goal 2"])
 
 
 def test_list_leads_through_the_lessons_and_back_to_the_lab(page, start_lab):
@@ -127,8 +187,11 @@ def test_list_leads_through_the_lessons_and_back_to_the_lab(page, start_lab):
         if button(page, "Next lesson").is_visible():
             break
         page.keyboard.press("ArrowRight")
+    page.evaluate("""new MutationObserver(() => { window.hasSwitched = true; })
+        .observe(document.body, {attributeFilter: ["data-view"]})""")
     button(page, "Next lesson").click()
     expect(lesson).to_have_attribute("data-step", "1")
+    assert not page.evaluate("window.hasSwitched")
     following = lessons[lessons.index("double-spend") + 1]
     expect(page.locator("[aria-current]")).to_have_attribute("data-lesson", following)
 

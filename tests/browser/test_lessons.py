@@ -1,21 +1,35 @@
-"""Plays each built-in lesson to its end, and does its task as a lone learner."""
+"""Plays each built-in lesson in the lesson view, and does its task there as a lone learner."""
 
 import tomllib
 
 import pytest
-from harness import MINING_TIMEOUT_SECONDS, ROOT, TIMEOUT_SECONDS, load, wait_until
+from class_support import ScriptedStudent
+from harness import (
+    MINING_TIMEOUT_SECONDS,
+    PHONE,
+    PROJECTOR,
+    ROOT,
+    TIMEOUT_SECONDS,
+    load,
+    wait_until,
+)
+from lesson_view import assert_legible
 from playwright.sync_api import expect
+from variants import variants
 
 LESSONS = ROOT / "src/sim/scenario/builtin"
+COURSE = ["hashing", "signatures", "fees", "difficulty"]
+COURSE += ["partition", "double-spend", "eclipse", "selfish"]
 
 
 class Lesson:
-    """A lesson that plays in the dashboard."""
+    """A lesson that plays in the lesson view. Each caption that it passes must fit the screen."""
 
     def __init__(self, page, lab, name, timeout_seconds):
-        self.page, self.lab, self._seconds = page, lab, timeout_seconds
+        self.page, self.lab, self.name, self._seconds = page, lab, name, timeout_seconds
         steps = tomllib.loads((LESSONS / f"{name}.toml").read_text())["step"]
-        self.titles = [step["title"] for step in steps if "title" in step]
+        self.captions = [step for step in steps if "title" in step]
+        self.titles = [caption["title"] for caption in self.captions]
         self.numbers = {node["name"]: number for number, node in enumerate(lab.nodes(), start=1)}
         self.panel = page.locator("#lesson-panel")
         self._position = 0
@@ -30,6 +44,7 @@ class Lesson:
 
     def expect_caption(self, title):
         expect(self.page.locator("#lesson h2")).to_have_text(title, timeout=self._seconds * 1000)
+        assert_legible(self.page, f"{self.name}-{self.titles.index(title) + 1:02}")
 
     def go_to(self, title):
         """Clicks Next up to a caption. The lab shows each caption only if it is true."""
@@ -40,7 +55,7 @@ class Lesson:
 
     def go_to_task(self):
         self.go_to(self.titles[-1])
-        expect(self.page.locator(".task-progress")).to_be_visible()
+        expect(self.page.locator(".task-goal")).to_contain_text(self.captions[-1]["goals"])
         assert not any(record["met"] for record in self.lab.events("task"))
 
     def wait_until(self, condition):
@@ -53,11 +68,30 @@ class Lesson:
         expect(self.page.locator("#lesson")).to_contain_text("Lesson complete")
         last = self.lab.events("task")[-1]
         assert last["met"] == last["goals"]
+        self.button("Hint").click()
+        expect(self.page.locator(".hint")).to_be_visible()
+        assert_legible(self.page, f"{self.name}-done")
+
+    def press(self, *names):
+        """Uses buttons of the task, and returns the lab's last response."""
+        for name in names:
+            with self.page.expect_response("**/api/action") as response:
+                self.button(name).click()
+            assert response.value.ok, response.value.text()
+            expect(self.page.locator("body.busy")).to_have_count(0)
+        return response.value.json()
+
+    def switch_to(self, view):
+        self.page.keyboard.press("d")
+        expect(self.page.locator("body")).to_have_attribute("data-view", view)
+
+    def expect_lanes(self, *texts):
+        lanes = self.panel.locator(".lp-followers")
+        expect(lanes).to_have_text(texts, use_inner_text=True, ignore_case=True)
 
     def submit(self, tab, button, **values):
         """Fills in the form that has `button`. The keys of `values` are the fields' names."""
-        if tab:
-            self.page.get_by_role("tab", name=tab).click()
+        self.page.get_by_role("tab", name=tab).click()
         form = self.page.locator("#details form").filter(has=self.button(button))
         for name, value in values.items():
             field = form.locator(f"[name={name}]")
@@ -76,11 +110,6 @@ class Lesson:
 
     def mine(self, node, count=1):
         return self.submit("Mining", "Mine", node=node, count=count)["blocks"]
-
-    def cut_off(self, *nodes):
-        for node in nodes:
-            self.page.locator(f".node[data-node='{self.numbers[node]}']").press("Enter")
-        self.page.get_by_role("button", name="Cut off").click()
 
     def txid(self, label):
         return next(p["txid"] for p in self.lab.events("payment") if p["label"] == label)
@@ -128,27 +157,37 @@ def test_hashing(play):
     lesson = play("hashing")
     amount = lesson.page.get_by_label("Amount in the block")
     path = lesson.panel.locator("[data-path] code")
-    proof, response = lesson.panel.locator(".lp-proof"), lesson.panel.locator(".lp-response")
+    response = lesson.panel.locator(".pic-verdict")
+    block_hash = lesson.field("hash").locator("code")
+
+    def values(codes):
+        return codes.evaluate_all("codes => codes.map((code) => code.dataset.value)")
 
     def expect_block(kind):
         inspection = lesson.inspection(kind)
         block = inspection["block"]
-        expect(lesson.field("hash")).to_have_text(block["hash"])
-        expect(lesson.field("target")).to_have_text(block["target"])
-        expect(path.first).to_have_text(inspection["txid"])
-        expect(path.last).to_have_text(bytes.fromhex(block["header"])[36:68][::-1].hex())
-        expect(proof).to_have_attribute("data-meets-target", str(block["meets_target"]).lower())
+        expect(block_hash).to_have_attribute("data-value", block["hash"])
+        root = bytes.fromhex(block["header"])[36:68][::-1].hex()
+        assert values(path)[::2] == [inspection["txid"], root]
+        passes = str(block["meets_target"]).lower()
+        expect(lesson.field("valid")).to_have_attribute("data-passes", passes)
 
+    lesson.go_to("A block is a list of payments")
+    lesson.button("Nothing").click()
+    lesson.go_to("Change the block, and its hash changes")
+    expect(lesson.page.locator(".resolution > :not(small)")).to_have_text(
+        ["Answer: It changes completely", "You chose: Nothing"]
+    )
+    lesson.go_to("Bob tries to cheat")
     expect_block("original")
-    real_path = path.all_text_contents()
+    real_path = values(path)
     assert len(real_path) == 3
     amount.fill("40")
-    expect(path.first).not_to_have_text(real_path[0])
-    assert not set(path.all_text_contents()) & set(real_path)
-    predicted = lesson.field("hash").text_content()
+    expect(path.first).not_to_have_attribute("data-value", real_path[0])
+    assert not set(values(path)) & set(real_path)
+    predicted = block_hash.get_attribute("data-value")
     amount.fill("ten")
     expect(amount).to_have_attribute("aria-invalid", "true")
-    expect(lesson.button("Send it as it is")).to_be_disabled()
     lesson.button("Undo").click()
     expect(amount).to_have_value("10")
     expect_block("original")
@@ -156,23 +195,26 @@ def test_hashing(play):
     lesson.go_to("A node rejects the changed block")
     expect_block("block")
     assert lesson.inspection("block")["block"]["hash"] == predicted
-    expect(response).to_contain_text("rejected it: high-hash")
+    expect(response).to_contain_text("too few zeros")
+    expect(response.locator("code")).to_contain_text("high-hash")
     lesson.go_to("Mined again, it is only a short branch")
     expect_block("mined_block")
-    expect(response).to_contain_text("side branch")
+    expect(response).to_contain_text("keeps its chain")
     lesson.button("Back").click()
-    expect_block("original")
+    expect_block("block")
     lesson.button("Next").click()
     expect_block("mined_block")
 
+    amount.fill("ten")
+    expect(lesson.button("Send it as it is")).to_be_disabled()
     amount.fill("0,5")
     lesson.button("Send it as it is").click()
-    expect(response).to_contain_text("rejected it")
+    expect(response).to_contain_text("rejects the block")
     assert lesson.inspection("block")["amount"] == "0.50000000"
     expect_block("block")
 
     lesson.go_to_task()
-    lesson.mine("learner")
+    lesson.press("Mine a block")
     lesson.expect_completion()
     expect(lesson.balance("learner")).to_have_text("50")
 
@@ -180,57 +222,76 @@ def test_hashing(play):
 def test_signatures(play):
     lesson = play("signatures")
     lesson.expect_balances()
-    lesson.go_to("A forged payment is rejected")
-    for kind, failure in [("original", None), ("amount", "verifies"), ("key", "key_matches")]:
+    for title, kind, failure in [
+        ("Alice signs the payment", "original", None),
+        ("An altered payment is rejected", "amount", "verifies"),
+        ("A forged payment is rejected", "key", "key_matches"),
+    ]:
+        lesson.go_to(title)
         inspection = lesson.inspection(kind)
         column = lesson.panel.locator(f"[data-kind={kind}]")
-        for name in ["owner", "public_key", "key_address", "digest", "signature"]:
+        for name, start in [("public_key", 0), ("digest", 0), ("signature", 8)]:
             value = column.locator(f"[data-field={name}] code")
-            expect(value).to_have_text(inspection["signature"][name])
+            expect(value).to_have_attribute("data-value", inspection["signature"][name][start:])
         for name in ["key_matches", "verifies"]:
             check = column.locator(f"[data-field={name}]")
             expect(check).to_have_attribute("data-passes", str(name != failure).lower())
         if kind != "original":
             reason = inspection["response"]["reason"]
             assert "script" in reason
-            expect(column).to_contain_text(f"rejected it: {reason}")
+            expect(column).to_contain_text(f"rejects the payment.{reason}")
 
     lesson.go_to_task()
-    lesson.pay("learner", "bob", 2)
+    txid = lesson.press("Pay Bob 2 coins")["txid"]
+    expect(lesson.field("change")).to_contain_text("47.9")
+    own = lesson.inspection("original")
+    assert own["txid"] == txid
+    address = lesson.field("address").locator("code")
+    expect(address).to_have_attribute("data-value", own["signature"]["owner"])
     lesson.expect_goals(1)
-    lesson.mine("learner")
+    lesson.press("Mine a block")
     lesson.expect_completion()
-    expect(lesson.balance("bob")).to_have_text("12")
+    expect(lesson.field("verifies")).to_have_attribute("data-passes", "true")
 
 
 def test_copy_that_breaks_another_rule_first_is_explained(play):
     lesson = play("signatures")
-    lesson.go_to("Alice signs a payment")
-    response = lesson.panel.locator("[data-kind=key] .lp-response")
+    lesson.go_to("Alice signs the payment")
+    response = lesson.panel.locator("[data-kind=key] .pic-verdict").last
     forge = {"action": "tamper", "payment": "rent", "what": "key", "via": "miner", "amount": 10}
     bump = {"from": "alice", "to": "bob", "via": "miner", "amount": 10, "fee": "0.01"}
 
     lesson.lab.act(action="pay", double_spend="rent", **bump)
     lesson.lab.act(**forge)
-    expect(response).to_contain_text("another rule than the ones shown here (insufficient fee).")
+    expect(response).to_contain_text("another rule than those shown here")
+    expect(response.locator("code")).to_contain_text("insufficient fee")
     lesson.lab.act(action="mine", node="miner")
     lesson.lab.act(**forge)
-    expect(response).to_contain_text("rejected it: the coin is already spent")
-    expect(response.locator("code")).to_have_text("bad-txns-inputs-missingorspent")
+    expect(response).to_contain_text("rejects it: the output is already spent")
+    expect(response.locator("code")).to_contain_text("bad-txns-inputs-missingorspent")
 
 
 @pytest.mark.parametrize(
     ("name", "node"),
-    [("selfish", "alice"), ("fees", "miner"), ("signatures", "alice"), ("hashing", "bob")],
+    [
+        ("selfish", "alice"),
+        ("fees", "miner"),
+        ("signatures", "alice"),
+        pytest.param("hashing", "bob", marks=pytest.mark.long),
+    ],
 )
 def test_caption_about_a_stopped_node_gives_way_until_it_runs_again(play, name, node):
     lesson = play(name)
+    title = next(
+        caption["title"] for caption in lesson.captions if node in str(caption.get("holds"))
+    )
+    lesson.go_to(title)
     lesson.lab.act(action="kill", node=node)
     expect(lesson.page.locator("#lesson")).to_contain_text(
         f"This step assumes that {node} is running. But {node} is not running."
     )
     lesson.lab.act(action="start", node=node)
-    lesson.expect_caption(lesson.titles[0])
+    lesson.expect_caption(title)
 
 
 def test_fees(play):
@@ -240,7 +301,7 @@ def test_fees(play):
     payments = sorted(lesson.lab.events("payment"), key=lambda p: -float(p["fee"]) / p["size"])
     queue = [payment["txid"] for payment in payments]
     assert len(queue) == 9
-    lesson.expect_txids(waiting, queue)
+    lesson.expect_txids(waiting, [payment["txid"] for payment in lesson.lab.events("payment")])
     lesson.go_to("The highest fees go first")
     lesson.expect_txids(newest, queue[:3])
     lesson.expect_txids(waiting, queue[3:])
@@ -257,11 +318,17 @@ def test_fees(play):
     lesson.expect_txids(waiting, queue[5:8])
 
     lesson.go_to_task()
-    own = lesson.pay("learner", "shop", 1, fee="0.00025")
-    lesson.expect_txids(waiting, [*queue[5:7], own, queue[7]])
-    lesson.mine("miner")
+    own = lesson.press("Pay with a high fee")["txid"]
+    lesson.expect_txids(waiting, [own, *queue[5:8]])
+    lesson.press("Mine a block")
     lesson.expect_completion()
     lesson.expect_txids(waiting, [queue[7]])
+
+    lesson.switch_to("dashboard")
+    own = lesson.pay("learner", "shop", 1, fee="0.00025")
+    lesson.expect_txids(waiting, [own, queue[7]])
+    lesson.mine("miner")
+    lesson.expect_txids(waiting, [])
 
 
 def test_difficulty(play_with_miners):
@@ -290,69 +357,110 @@ def test_difficulty(play_with_miners):
     assert marks.get_attribute("d").count("M") == len(lesson.lab.events("hash_rate"))
 
 
-def test_partition(play_with_miners):
+@variants(wins=[False, True], default=[(True,)])
+def test_partition(play_with_miners, wins):
     lesson = play_with_miners("partition")
+    lesson.go_to("Two networks, two chains")
+    lesson.expect_lanes("alice bob", "carol dave")
+    lesson.go_to("The branch with more work wins")
+    expect(lesson.panel).to_contain_text("Left behind")
     lesson.go_to_task()
     lesson.lab.act(action="mining", on=False)
-    lesson.cut_off("dave")
+    lesson.press("Leave the network")
     lesson.expect_goals(1)
-    lesson.mine("dave")
-    heights = [node["height"] for node in lesson.lab.nodes()]
-    lesson.mine("alice", max(heights) - min(heights) + 2)
-    lesson.button("Heal").click()
+    lesson.press("Mine a block", "Mine a block")
+    lesson.expect_goals(2)
+    if not wins:
+        lesson.lab.act(action="mine", node="alice", count=4)
+    lesson.press("Return to the network")
     lesson.expect_completion()
+    last = lesson.panel.locator(".lp-link[data-state=active] bdi").last
+    expect(last).to_have_text("dave" if wins else "alice")
+    if not wins:
+        lesson.expect_lanes("alice bob carol dave", "Left behind")
+    lesson.switch_to("dashboard")
     lesson.expect_balances()
 
 
 def test_double_spend(play):
     lesson = play("double-spend")
+    lesson.go_to("The buyer pays the shop")
+    lesson.expect_lanes("shop miner purchase waiting", "buyer friend purchase not seen")
+    lesson.go_to("The same coins, spent again")
+    expect(lesson.panel.locator("[data-state=mempool]")).to_have_text("rivalwaiting")
     lesson.go_to("A secret branch with more work")
-    expect(lesson.balance("shop")).to_have_text("10")
-    expect(lesson.balance("friend")).to_have_text("10")
+    lesson.expect_lanes(
+        "shop miner purchase 1 confirmation rival not seen",
+        "buyer friend purchase not seen rival 2 confirmations",
+    )
     lesson.go_to("The payment is gone")
+    lesson.expect_lanes(
+        "Left behind", "shop miner buyer friend purchase gone rival 2 confirmations"
+    )
+    lesson.switch_to("dashboard")
     expect(lesson.balance("shop")).to_have_text("0")
     expect(lesson.panel.locator("li").first).to_contain_text("−10")
     lesson.button("Back").click()
     expect(lesson.balance("shop")).to_have_text("10")
+    expect(lesson.balance("friend")).to_have_text("10")
+    lesson.switch_to("lesson")
     lesson.button("Next").click()
     lesson.expect_caption("The payment is gone")
 
     lesson.go_to_task()
-    lesson.pay("friend", "shop", 1)
+    lesson.press("Pay the shop 1 coin")
     lesson.expect_goals(1)
-    expect(lesson.panel.locator("li").first).to_contain_text("1 unconfirmed")
-    lesson.submit(None, "Spend again", to="friend")
+    # If a block comes first, the hint says to pay again.
+    lesson.lab.act(action="mine", node="shop")
+    expect(lesson.balance("shop")).to_have_text("51")
+    lesson.press("Pay the shop 1 coin")
+    expect(lesson.panel.locator("li").first).to_contain_text("1 waiting")
+    lesson.press("Take the money back")
     lesson.expect_completion()
     lesson.expect_balances()
 
 
-def test_eclipse(play):
+@variants(attacker_wins_first=[False, True], default=[(False,)])
+def test_eclipse(play, attacker_wins_first):
     lesson = play("eclipse")
-    lesson.go_to(lesson.titles[1])
-    expect(lesson.page.locator("#headline")).to_contain_text("victim and attacker are cut off")
     lesson.go_to("Three confirmations that only the victim sees")
+    lesson.expect_lanes("victim attacker bait 3 confirmations", "alice bob carol bait not seen")
+    lesson.switch_to("dashboard")
+    expect(lesson.page.locator("#headline")).to_contain_text("victim and attacker are cut off")
     expect(lesson.balance("victim")).to_have_text("10")
+    lesson.switch_to("lesson")
     lesson.go_to_task()
-    expect(lesson.balance("victim")).to_have_text("0")
-    lesson.cut_off("victim", "attacker")
-    lesson.expect_goals(1)
-    lesson.pay("attacker", "victim", 1)
-    lesson.mine("attacker")
-    lesson.expect_goals(2)
-    expect(lesson.balance("victim")).to_have_text("1")
-    lesson.mine("alice", 2)
-    lesson.button("Heal").click()
+    for honest_blocks in [0, 2] if attacker_wins_first else [2]:
+        lesson.press("Cut them off")
+        lesson.expect_goals(1)
+        lesson.press("Pay the victim", "The attacker mines")
+        lesson.expect_goals(2)
+        lesson.expect_lanes(
+            "victim attacker payment 1 confirmation", "alice bob carol payment not seen"
+        )
+        lesson.press(*["Alice mines"] * honest_blocks, "Reconnect")
     lesson.expect_completion()
+    expect(lesson.panel).to_contain_text("Left behind")
+    lesson.switch_to("dashboard")
     lesson.expect_balances()
 
 
 def test_selfish(play_with_miners):
     lesson = play_with_miners("selfish")
-    withheld = lesson.page.locator(".tree-block[data-state=withheld]")
+    withheld = lesson.page.locator(".lp-link[data-state=withheld]")
     expect(withheld).to_have_count(2)
+    lesson.switch_to("dashboard")
+    expect(lesson.page.locator(".tree-block[data-state=withheld]")).to_have_count(2)
+    lesson.switch_to("lesson")
     lesson.go_to("Alice's work is wasted")
     expect(withheld).to_have_count(0)
-    lesson.go_to("More than its share")
+    stale = lesson.panel.locator(".lp-link[data-state=stale] bdi")
+    expect(stale).to_have_text("alice")
+    lesson.go_to("Withholding is a risk")
+    expect(stale).to_have_text("selfish")
+    lesson.go_to("More than its share, in the long run")
+    lesson.wait_until(lambda: len(lesson.lab.events("block")) > 20)
+    lesson.lab.act(action="mining", on=False)
 
     selfish = lesson.numbers["selfish"]
     row = lesson.panel.locator(f"li[data-node='{selfish}']")
@@ -368,7 +476,7 @@ def test_selfish(play_with_miners):
             while block in miners:
                 chain.append(miners[block])
                 block = parents[block]
-            sample = f"The best chain has {len(chain)} of the {len(miners)} blocks found."
+            sample = f"Blocks in the chain: {len(chain)} of {len(miners)} found."
             revenue = float(row.locator("[data-field=revenue] strong").text_content().rstrip("%"))
             if sample in lesson.field("sample").text_content() and revenue == pytest.approx(
                 100 * chain.count(selfish) / len(chain), abs=0.51
@@ -378,5 +486,26 @@ def test_selfish(play_with_miners):
 
     lesson.wait_until(shows_a_public_chain)
     lesson.go_to_task()
-    lesson.mine("learner")
+    lesson.press("Mine a block")
     lesson.expect_completion()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", COURSE)
+def test_every_step_of_a_class_fits_each_screen_in_spanish(page, start_class, name):
+    """Spanish is longer than English, and a class adds its code and its answers."""
+    lab = start_class("--scenario", name)
+    student = ScriptedStudent(lab, "Ada")
+    lesson = Lesson(page, lab, name, TIMEOUT_SECONDS)
+    page.get_by_label("Language").select_option("es")
+    expect(page.locator("html")).to_have_attribute("lang", "es")
+    for step, caption in enumerate(lesson.captions, start=1):
+        shown = page.locator(f'#lesson[data-step="{step}"][data-status=""]')
+        expect(shown).to_be_visible(timeout=MINING_TIMEOUT_SECONDS * 1000)
+        if "question" in caption:
+            student.answer(step, 2)
+            expect(page.locator(".choice b").nth(1)).to_have_text("1")
+        for screen in [PHONE, {"width": 1920, "height": 1080}, PROJECTOR]:
+            page.set_viewport_size(screen)
+            assert_legible(page, f"es-{name}-{step:02}")
+        page.keyboard.press("PageDown")

@@ -4,7 +4,7 @@ import os
 import re
 import signal
 
-from harness import load
+from harness import load, prefer_dashboard
 from playwright.sync_api import expect
 from variants import variants
 
@@ -58,6 +58,7 @@ def test_split_pay_spend_again(page, start_lab, flag, mines_first, _round):
 
 def test_lesson_that_was_healed_says_so_and_restarts(page, start_lab):
     lab = start_lab("--scenario", "double-spend")
+    prefer_dashboard(page)
     load(page, lab.control_url)
     go_to_step(page, 4)
     button(page, "Heal").click()
@@ -67,6 +68,7 @@ def test_lesson_that_was_healed_says_so_and_restarts(page, start_lab):
     expect(caption(page)).to_have_text("The lesson cannot go on")
     expect(page.locator("#lesson")).to_contain_text("has spent these coins already")
 
+    page.keyboard.press("d")
     button(page, "Restart").click()
     expect(caption(page)).to_have_text("Four nodes agree")
     assert [node["height"] for node in lab.nodes()] == [1, 1, 1, 1]

@@ -113,6 +113,8 @@ def test_replay_of_a_run_steps_through_its_captions(quarry, open_offline, tmp_pa
     scenario.write_text(SCENARIO)
     quarry.run("network", "run", scenario, "--out", out, "--record", "events")
     saved = open_offline(out / "replay.html")
+    expect(saved.locator(".lp-link strong")).to_have_text(["1", "2"])
+    button(saved, "Dashboard (D)").click()
     for name, title, blocks in [("Back", "First", 1), ("Next", "Second", 3)]:
         button(saved, name).click()
         expect(saved.locator("#lesson h2")).to_have_text(title)

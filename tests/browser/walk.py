@@ -64,6 +64,7 @@ WEIGHTS |= {"Heal": 3, "Mine a block": 5, "tab": 3, "Stop": 0.7, "Kill": 0.7, "R
 WEIGHTS |= {"Add node": 0.4, "reload": 0.5, "new tab": 0.7, "close tab": 0.3, "event": 0.5}
 WEIGHTS |= {"Back": 2, "Allow attacks": 6, "Resume the class": 6, "Unlock joining": 6}
 WEIGHTS |= {"Hide the QR code": 12, "Back to the class": 4, "Lessons": 0.3, "Next lesson": 0.5}
+WEIGHTS |= {"Dashboard (D)": 12}
 
 FIELDS = "input:not([type=checkbox]), select"
 LIST_CONTROLS = """() => {
@@ -141,7 +142,7 @@ class Walk:
 
     def browser_steps(self):
         steps = {"reload": lambda: load(self.page)}
-        for key in ("Escape", "PageDown", "PageUp"):
+        for key in ("Escape", "PageDown", "PageUp", "d"):
             steps[key] = functools.partial(self.page.keyboard.press, key)
         if len(self.tabs) < MAX_TABS:
             steps["new tab"] = self.open_tab
@@ -226,10 +227,11 @@ class Walk:
         reached = self.random.randint(2, max(2, min(last, captions)))
         for step in range(2, reached + 1):
             self.press("Next")
-            expect(
-                self.page.locator(f'#lesson[data-step="{step}"][data-status=""]')
-            ).to_be_visible(timeout=self.timeout_seconds * 1000)
+            expect(self.page.locator(f'#lesson[data-step="{step}"][data-status=""]')).to_be_visible(
+                timeout=self.timeout_seconds * 1000
+            )
             self.check()
+        self.press("Dashboard (D)")
         titles = {c["step"]: c["title"] for c in self.lab.events("caption") if "status" not in c}
         earliest = self.random.randint(max(1, reached - 2), reached - 1)
         moves = [("Back", step) for step in range(reached - 1, earliest - 1, -1)]
@@ -257,9 +259,10 @@ class Walk:
             phone.compare(network)
         if page["is_replay"]:
             return
-        checks.check_roster(page, network)
-        checks.check_headline(page, network)
-        checks.check_payments(page, network)
+        if page["is_dashboard"]:
+            checks.check_roster(page, network)
+            checks.check_headline(page, network)
+            checks.check_payments(page, network)
         lesson = page["lesson"]
         if lesson:
             # A tab that has replayed the past may show the ending long after it was new.

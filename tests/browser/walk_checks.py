@@ -8,11 +8,13 @@ READ_PAGE = """() => {
     const text = (selector, root = document) => root.querySelector(selector)?.textContent ?? "";
     const all = (selector, root = document) => [...root.querySelectorAll(selector)];
     const lesson = document.querySelector("#lesson:not([hidden])");
+    const isDashboard = document.body.dataset.view === "dashboard";
     const isUsable = (button) => !button.disabled && button.ariaDisabled !== "true";
     return {
         connection: document.body.dataset.connection,
         is_busy: document.body.classList.contains("busy"),
-        is_replay: text("#headline").includes("Replay at"),
+        is_dashboard: isDashboard,
+        is_replay: /Replay at|Looking back/.test(text(isDashboard ? "#headline" : ".conditions")),
         title: text("#headline h1"),
         reason: text("#headline p"),
         toast: text("#toast"),
@@ -116,7 +118,9 @@ def check_payments(page, network):
         depths = {node.name: node.confirmations(txid) for node in network.up}
         confirmed = sum(depth > 0 for depth in depths.values())
         if not confirmed:
-            assert payment["badge"] in ("Unconfirmed", "✕ Lost", "Replaced"), txid
+            assert payment["badge"] in ("Unconfirmed", "✕ Lost", "✕ Replaced", "Replaced"), txid
+            if payment["badge"] == "✕ Replaced":
+                assert not any(node.has_in_mempool(txid) for node in network.up), txid
         elif confirmed < len(depths):
             assert payment["badge"] == f"Confirmed on {confirmed} of {len(depths)}", txid
         else:
@@ -131,7 +135,7 @@ def check_payments(page, network):
                 elif network.by_name[name].has_in_mempool(txid):
                     expected = "In the mempool"
                 else:
-                    expected = "Does not have it|Invalid"
+                    expected = "Does not have it|Invalid|Replaced"
                 assert re.match(expected, row["text"]), f"{txid} at {name}: {expected}"
 
 
@@ -142,6 +146,11 @@ def check_roster(page, network):
 
 def depth(network, label, name):
     return network.by_name[name].confirmations(network.payment(label))
+
+
+def recorded_depth(network, label):
+    """The most confirmations at any node, for a caption that names no node."""
+    return max(node.confirmations(network.payment(label)) for node in network.up)
 
 
 def height(network, name):
@@ -202,12 +211,13 @@ CLAIMS = {
     "One network, one chain": lambda n: len(n.parts()) == 1,
     "Two networks, two chains": lambda n: not n.reach("alice") & {"carol", "dave"},
     "The branch with more work wins": lambda n: any(map(has_stale_block, n.up)),
-    "A block is a list of payments": lambda n: depth(n, "rent", "bob") >= 1,
+    "Everyone keeps a copy": lambda n: len(n.tips()) == 1,
+    "A block is a list of payments": lambda n: recorded_depth(n, "rent") >= 1,
     "A node rejects the changed block": lambda n: falsified_block_depth(n) is None,
-    "Blocks form a chain": lambda n: depth(n, "rent", "alice") >= 3,
+    "Blocks form a chain": lambda n: recorded_depth(n, "rent") >= 3,
     "Mined again, it is only a short branch": lambda n: falsified_block_depth(n) == -1,
-    "A coin belongs to a key": lambda n: n.by_name["alice"].balance()[0] >= 50,
-    "Every node checks two things": lambda n: not depth(n, "rent", "miner"),
+    "Coins come in outputs": lambda n: n.by_name["alice"].balance()[0] >= 50,
+    "Alice signs the payment": lambda n: not depth(n, "rent", "miner"),
     "An altered payment is rejected": lacks_falsified_payment,
     "A forged payment is rejected": lacks_falsified_payment,
     "Only the real payment is confirmed": lambda n: depth(n, "rent", "bob") >= 1,
@@ -225,9 +235,12 @@ CLAIMS = {
 # These explain something, or speak of chance, and so say nothing that a node could contradict.
 WITHOUT_CLAIM = {
     "A hash gives every change away",
-    "One hash covers all payments",
-    "The block hash must be small",
-    "Alice signs a payment",
+    "Who keeps the ledger?",
+    "Change the block, and its hash changes",
+    "Repairing the chain takes work",
+    "Bob tries to cheat",
+    "The rest comes back as change",
+    "An output belongs to a key",
     "Mining is a lottery",
     "The difficulty sets the pace",
     "The hash rate doubles",
@@ -236,7 +249,7 @@ WITHOUT_CLAIM = {
     "The difficulty has come down",
     "Now luck decides",
     "Five times as fast",
-    "More than its share",
+    "More than its share, in the long run",
 }
 
 

@@ -43,3 +43,16 @@ test("another recipient or amount is a double spend", () => {
     assert.deepEqual(texts(paymentList(log.view()), ".tag"), ["Tx 2", "Tx 1"]);
   }
 });
+
+test("payment is unconfirmed only until every node has replaced it", () => {
+  const log = spendTwice({ to: 1 });
+  const badges = () => texts(paymentList(log.view()), ".badge");
+  for (const node of log.nodes) log.add("mempool", { txid: "first", node, state: "added" });
+  log.extend(1, 1);
+  for (const node of log.nodes) {
+    assert.deepEqual(badges(), ["Unconfirmed", "Unconfirmed"]);
+    log.add("mempool", { txid: "first", node, state: "replaced" });
+    log.add("mempool", { txid: "second", node, state: "added" });
+  }
+  assert.deepEqual(badges(), ["Unconfirmed", "✕ Replaced"]);
+});
