@@ -5,7 +5,7 @@ import { tr, trCount } from "../common/language.js";
 import { standings } from "../dashboard/transaction-panel.js";
 import { blockTitle, coins, parties } from "../pictures/parts.js";
 import { columnsOf, lanesOf } from "./lanes.js";
-import { nameList, nameOf } from "./names.js";
+import { nameList, nameOf, paymentName } from "./names.js";
 import { previousStepEnd } from "./steps.js";
 
 /**
@@ -37,7 +37,7 @@ const tag = ({ payment }, position) =>
   h(
     "span.lp-tag",
     { "data-rival": position > 0 },
-    payment?.label ? tr(payment.label) : tr("payment"),
+    payment?.label ? paymentName(payment.label) : tr("payment"),
   );
 
 /** @param {View} view @param {import("./lanes.js").Lane} lane @param {Transaction[]} payments */

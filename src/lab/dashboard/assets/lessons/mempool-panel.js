@@ -4,7 +4,7 @@ import { h } from "../common/dom.js";
 import { opener } from "../common/widgets.js";
 import { tr, trCount } from "../common/language.js";
 import { blockTitle, parties, trimmed } from "../pictures/parts.js";
-import { nameOf } from "./names.js";
+import { nameOf, paymentName } from "./names.js";
 
 /**
  * @typedef {import("../model/view.js").View} View
@@ -38,7 +38,11 @@ function title(view, { txid, payment }) {
   const text = h(
     "bdi",
     null,
-    payment?.label ? tr(payment.label) : payment ? nameOf(view, payment.from) : tr("payment"),
+    payment?.label
+      ? paymentName(payment.label)
+      : payment
+        ? nameOf(view, payment.from)
+        : tr("payment"),
   );
   return h(
     "strong",

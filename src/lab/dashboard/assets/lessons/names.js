@@ -1,4 +1,4 @@
-// The names of nodes in a lesson's caption and pictures.
+// The names of nodes and payments in a lesson's caption and pictures.
 
 import { h } from "../common/dom.js";
 import { tr } from "../common/language.js";
@@ -30,3 +30,6 @@ export const nameList = (view, nodes, limit) =>
     nodes.length > limit &&
       h("span.muted", null, tr("and {count} more", { count: nodes.length - limit })),
   );
+
+/** The lab itself labels the coins that it gives to students. @param {string} label */
+export const paymentName = (label) => (label === "welcome" ? tr("Welcome gift") : tr(label));
