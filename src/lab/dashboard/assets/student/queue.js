@@ -15,7 +15,8 @@ export function queueView(me, payments, isSorted) {
     h(
       "li",
       { key: payment.txid, "data-own": payment.from === me.node },
-      payment.label && h("strong", null, tr(payment.label)),
+      payment.label &&
+        h("strong", null, payment.label === "welcome" ? tr("Welcome gift") : tr(payment.label)),
       parties(payment, (node) => nameOf(me, node)),
       h("code", null, payment.fee && trimmed(payment.fee)),
     ),
