@@ -136,7 +136,10 @@ impl Languages {
     /// Adds the strings of a file to the language with this code. Returns their English texts.
     pub(crate) fn add(&mut self, code: &str, text: &str) -> Result<Vec<Spanned<String>>, String> {
         let code = parse_code(code).filter(|code| code != "en");
-        let code = code.ok_or("name the file by the code of a language other than English, such as fr.toml or pt-BR.toml")?;
+        let code = code.ok_or(
+            "name the file by the code of a language other than English, \
+             such as fr.toml or pt-BR.toml",
+        )?;
         let mut file: File =
             toml::from_str(text).map_err(|error| input::toml_error(text, &error))?;
         file.strings
