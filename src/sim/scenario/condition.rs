@@ -39,8 +39,8 @@ pub(crate) enum Metric {
     Tips,
     /// The most blocks that any node would have to undo to switch to the best chain.
     ForkDepth,
-    /// The number of blocks in the chain of `node` that the chain of `peer` lacks.
-    BranchLength,
+    /// The number of blocks found by `node` that are in its chain, but not in that of `peer`.
+    BranchBlocks,
     /// The number of confirmations that `payment` has in the chain of `node`.
     Confirmations,
     /// The number of nodes that have ever had `payment`. With `node`, only that node counts.
@@ -85,7 +85,7 @@ impl Metric {
                 Need::Always
             }
             Self::Balance | Self::Paid | Self::PaidConfirmed | Self::Reversed => Need::Always,
-            Self::BranchLength => Need::Always,
+            Self::BranchBlocks => Need::Always,
             Self::Height | Self::Blocks | Self::Reorgs | Self::DeepestReorg | Self::Seen => {
                 Need::Optional
             }
@@ -96,7 +96,7 @@ impl Metric {
     pub(super) const fn peer(self) -> Need {
         match self {
             Self::Reachable | Self::Paid | Self::PaidConfirmed | Self::Reversed => Need::Optional,
-            Self::BranchLength => Need::Always,
+            Self::BranchBlocks => Need::Always,
             _ => Need::Never,
         }
     }
@@ -135,7 +135,7 @@ impl Metric {
                 return Some(self.paid(seen, node?, None));
             }
             // Only a condition has the peer.
-            Self::BranchLength => return None,
+            Self::BranchBlocks => return None,
             Self::Rejections => seen.rejections,
             Self::SuccessRate => return seen.success_rate().value(),
             Self::Height => {
@@ -218,8 +218,8 @@ impl Condition {
             (Metric::Reachable, Some((peer, _))) => {
                 Some(reachable(seen, node?).contains(peer).into())
             }
-            (Metric::BranchLength, Some((peer, _))) => {
-                Some(seen.tree.branch_length(seen.tip(node?)?, seen.tip(*peer)?) as f64)
+            (Metric::BranchBlocks, Some((peer, _))) => {
+                Some(seen.branch_blocks(node?, *peer)? as f64)
             }
             (metric, Some((peer, _))) => Some(metric.paid(seen, node?, Some(*peer))),
             (metric, None) => metric.measure(seen, node, self.payment.as_deref()),
@@ -249,7 +249,7 @@ impl Condition {
     pub(super) const fn follows_arrivals(&self) -> bool {
         match self.metric {
             Metric::Height => self.node.is_some(),
-            Metric::Tips | Metric::Confirmations | Metric::BranchLength => true,
+            Metric::Tips | Metric::Confirmations | Metric::BranchBlocks => true,
             Metric::Balance | Metric::Paid | Metric::PaidConfirmed | Metric::Reversed => true,
             _ => false,
         }

@@ -580,6 +580,15 @@ impl Observations {
         self.tips.running().filter_map(depth).max().unwrap_or(0)
     }
 
+    /// The blocks found by `miner` that are in its chain, but not in that of `peer`.
+    pub(super) fn branch_blocks(&self, miner: usize, peer: usize) -> Option<usize> {
+        let tip = self.tip(miner)?;
+        let length = self.tree.branch_length(tip, self.tip(peer)?);
+        let branch = self.tree.chain(tip).take(length);
+        let finds = branch.filter_map(|block| self.blocks[block].find);
+        Some(finds.filter(|find| find.miner == miner).count())
+    }
+
     /// The blocks of the best chain that were found during the run: by `miner`, or by any node.
     pub(super) fn main_chain_blocks(&self, miner: Option<usize>) -> usize {
         let first = self.finds.iter().map(|find| find.block).min();

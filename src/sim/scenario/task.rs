@@ -35,7 +35,7 @@ pub(super) fn describe_goal(
         Metric::Reachable if condition.max == Some(alone) => Some(Control::Leave),
         Metric::Reachable if least > Some(alone) => Some(Control::Return),
         _ if least.is_none() => None,
-        Metric::Blocks | Metric::BranchLength => Some(Control::Mine),
+        Metric::Blocks | Metric::BranchBlocks => Some(Control::Mine),
         Metric::Paid => Some(Control::Pay),
         Metric::PaidConfirmed => Some(Control::Confirm),
         Metric::Reversed => Some(Control::TakeBack),

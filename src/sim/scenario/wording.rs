@@ -38,7 +38,7 @@ fn subject(condition: &Condition) -> String {
         Metric::DeepestReorg => format!("the depth of the deepest reorg{}", with("at")),
         Metric::Tips => "the number of different tips".to_owned(),
         Metric::ForkDepth => "the length of the losing branch".to_owned(),
-        Metric::BranchLength => format!("the length of the branch{}", with("of")),
+        Metric::BranchBlocks => format!("the number of unshared blocks found{}", with("by")),
         Metric::Confirmations => format!(
             "the number of confirmations of the payment '{payment}'{}",
             with("at")

@@ -330,7 +330,7 @@ pub(super) struct ConditionTable {
     /// The node at which to measure.
     pub(super) node: Option<NodeRef>,
     /// For `"reachable"`, `"paid"`, `"paid_confirmed"` and `"reversed"`: the only node that counts. For
-    /// `"branch_length"`: the node whose chain is compared.
+    /// `"branch_blocks"`: the node whose chain is compared.
     pub(super) peer: Option<NodeRef>,
     /// For `"confirmations"` and `"seen"`: the label of an earlier payment.
     pub(super) payment: Option<String>,

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quarry_core::primitives::BlockHash;
+use tokio_util::sync::CancellationToken;
 
 use super::{Mode, Played, Recorder, play};
 use crate::error::LabError;
@@ -12,6 +13,7 @@ use crate::model::backend::{Backend, Operation, Update};
 use crate::model::config::BackendKind;
 use crate::model::event::{Event, NodeState, Record};
 use crate::scenario::{Scenario, Source};
+use crate::simulator::{Options, Shortcuts, Simulator};
 
 /// One node that mines only on request, in virtual time. Each operation takes a second.
 #[derive(Default)]
@@ -102,12 +104,16 @@ struct Discard;
 
 impl Recorder for Discard {}
 
-fn played(steps: &str) -> (Played, OneNode) {
+fn scenario(text: &str) -> Scenario {
     let source = Source {
         name: "test".to_owned(),
-        text: format!("[network]\nnodes = 1\nmining = false\n{steps}").into(),
+        text: text.into(),
     };
-    let scenario = Scenario::from_source(&source, &[], &[], BackendKind::Nodes).unwrap();
+    Scenario::from_source(&source, &[], &[], BackendKind::Nodes).unwrap()
+}
+
+fn played(steps: &str) -> (Played, OneNode) {
+    let scenario = scenario(&format!("[network]\nnodes = 1\nmining = false\n{steps}"));
     let mut backend = OneNode::started();
     let played = play(&scenario, &mut backend, Mode::Headless(&mut Discard));
     (played, backend)
@@ -146,4 +152,35 @@ fn wait_for_blocks_that_nobody_mines_fails_after_a_virtual_minute() {
     let error = played.result.unwrap_err().to_string();
     assert!(error.ends_with("while no node was mining"), "{error}");
     assert_eq!(backend.now, 60.0);
+}
+
+#[test]
+fn branch_blocks_count_only_the_unshared_finds_of_the_node() {
+    let scenario = scenario(
+        r#"
+        network = { nodes = 3, mining = false }
+        step = [
+          { action = "mine", node = 1 },
+          { after = "1s", action = "cut", groups = [[1, 2], [3]] },
+          { after = "1s", action = "mine", node = 2, count = 2 },
+          { after = "1s", assert = { metric = "branch_blocks", node = 1, peer = 3, equals = 0 } },
+          { assert = { metric = "branch_blocks", node = 2, peer = 3, equals = 2 } },
+        ]
+        "#,
+    );
+    let options = Options {
+        expected_blocks: 3,
+        sampled_arrivals: 0,
+        max_blocks: 3,
+        attackers: Vec::new(),
+        writes_records: true,
+        shortcuts: Shortcuts::ALL,
+        finds: None,
+        stop: CancellationToken::new(),
+    };
+    let mut simulator = Simulator::new(&scenario.config, options).unwrap();
+    let played = play(&scenario, &mut simulator, Mode::Headless(&mut Discard));
+    played.result.unwrap();
+    let passed: Vec<_> = played.checks.iter().map(|check| check.passed).collect();
+    assert_eq!(passed, [true, true]);
 }
