@@ -22,6 +22,9 @@ const LONG: Duration = Duration::from_millis(250);
 const MADE: &str = "New address: ";
 /// Approximate duration of a wallet file write.
 const WRITE: Duration = Duration::from_millis(4);
+/// Timeout for a command to write or to end. If it is too short, a busy machine kills every command
+/// before its write.
+const FIRST_WRITE: Duration = Duration::from_secs(20);
 
 /// A data directory whose wallet is modified by CLI commands.
 pub struct WalletFixture {
@@ -87,7 +90,7 @@ impl WalletFixture {
         if random.one_in(4) {
             sleep(random.moment(duration));
         } else {
-            watch_for(duration * 4, || {
+            watch_for(FIRST_WRITE, || {
                 is_writing() || command.exit_status().is_some()
             });
             if random.one_in(2) {
@@ -133,7 +136,7 @@ impl WalletFixture {
             sleep(random.moment(LONG));
         } else {
             // The WAL is empty after the database opens, and grows when the block is written.
-            watch_for(LONG, || {
+            watch_for(FIRST_WRITE, || {
                 let bytes = self.datadir.wal_bytes();
                 (bytes > 0 && bytes != log) || command.exit_status().is_some()
             });
