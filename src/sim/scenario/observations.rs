@@ -553,9 +553,11 @@ impl Observations {
 
     /// The difficulty of the best tip. It is 1 until the run has found a block.
     pub(crate) fn tip_difficulty(&self) -> f64 {
+        // A peer's report of a block can overtake its miner's, so the tip may have no find yet.
+        let is_found = |block: &BlockId| self.blocks[*block].find.is_some();
         let tip = self
             .best_tip()
-            .filter(|tip| self.blocks[*tip].find.is_some());
+            .and_then(|tip| self.tree.chain(tip).find(is_found));
         let work = |tip| match self.tree.parent(tip) {
             Some(parent) => self.tree.work(tip) - self.tree.work(parent),
             None => self

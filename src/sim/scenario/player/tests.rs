@@ -12,6 +12,8 @@ use crate::model::action::Action;
 use crate::model::backend::{Backend, Operation, Update};
 use crate::model::config::BackendKind;
 use crate::model::event::{Event, NodeState, Record};
+use crate::scenario::observations::Observations;
+use crate::scenario::roster::Roster;
 use crate::scenario::{Scenario, Source};
 use crate::simulator::{Options, Shortcuts, Simulator};
 
@@ -183,4 +185,19 @@ fn branch_blocks_count_only_the_unshared_finds_of_the_node() {
     played.result.unwrap();
     let passed: Vec<_> = played.checks.iter().map(|check| check.passed).collect();
     assert_eq!(passed, [true, true]);
+}
+
+#[test]
+fn difficulty_is_kept_while_the_miner_has_not_reported_the_tip() {
+    let mut backend = OneNode::started();
+    backend.emit(Event::Difficulty { work: 2 });
+    backend.extend_chain();
+    backend.extend_chain();
+    let late = backend.ready.remove(backend.ready.len() - 2).unwrap();
+    assert!(matches!(late.event, Event::BlockSeen { mined: true, .. }));
+    let mut seen = Observations::new(Roster::default());
+    for record in &backend.ready {
+        seen.apply(record);
+    }
+    assert!((seen.tip_difficulty() - 0.5).abs() < 1e-9);
 }
