@@ -156,7 +156,7 @@ def test_student_completes_a_lessons_task_and_returns_with_the_same_coins(
     expect(ada.locator("#task")).to_have_attribute("data-done", "false")
     address = ada.locator("[data-field=address] code")
     before = address.get_attribute("data-value")
-    button(ada, "Pay 2 coins to bob").dblclick()
+    button(ada, "Pay 2 coins to Bob").dblclick()
     expect(ada.locator("[data-field=change]")).to_contain_text("7.9")
     expect(address).to_have_attribute("data-value", before)
     button(ada, "Start mining").click()

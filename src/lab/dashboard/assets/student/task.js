@@ -1,7 +1,7 @@
 // A task's own screen: its goals, and the controls of the present goal.
 
 import { h } from "../common/dom.js";
-import { tr } from "../common/language.js";
+import { language, tr } from "../common/language.js";
 import { icon } from "../common/widgets.js";
 import { coins } from "../pictures/parts.js";
 import { lostText } from "./finds.js";
@@ -43,7 +43,11 @@ function payControls(me, task, { to, amount }, hasFees, page) {
   // The Wallet tab has the same form.
   const hasTabs = needsTabs(me, task);
   if (to === null || amount === null || (hasFees && hasTabs)) return !hasTabs && form.view(me);
-  const label = tr("Pay {coins} to {name}", { coins: coins(amount), name: nameOf(me, to) });
+  // The captions write names with a capital.
+  const name = nameOf(me, to).replace(/^./, (first) =>
+    language.code === "en" ? first.toUpperCase() : first,
+  );
+  const label = tr("Pay {coins} to {name}", { coins: coins(amount), name });
   return [
     hasFees && form.fees(),
     payButton(me, page, label, { to, amount, fee: hasFees ? form.fee : undefined }),
