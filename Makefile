@@ -173,7 +173,7 @@ chaos-dashboard: #- Random walks through the dashboard and the student's page: S
 	$(BROWSER_PYTHON) tests/browser/walk.py --seeds $(or $(SEEDS),11) --steps $(or $(STEPS),200) \
 	  --first $(or $(FIRST),1) --jobs $(or $(JOBS),3)
 
-chaos-jobs: #- Run the README's CI recipe as COUNT (200) jobs, JOBS (8) at once, each with restores and a polling client
+chaos-jobs: #- Run the manual's CI recipe as COUNT (200) jobs, JOBS (8) at once, each with restores and a polling client
 	@deploy/setup tests
 	QUARRY_CHAOS_COUNT=$(or $(COUNT),200) QUARRY_CHAOS_JOBS=$(or $(JOBS),8) $(CARGO) test $(TEST_BUILD) --test chaos -- --nocapture parallel_ci_jobs
 

@@ -1,4 +1,4 @@
-//! Parallel CI jobs on one machine. Each runs the README's recipe, and restores a snapshot four times
+//! Parallel CI jobs on one machine. Each runs the manual's recipe, and restores a snapshot four times
 //! while a second client polls on kept-alive connections. No job may lose its node or a request.
 
 use std::collections::BTreeSet;
@@ -32,11 +32,10 @@ const TESTS: &str = "#!/bin/sh\necho 'run the tests'\ncat\n";
 static P2P_PORTS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 fn recipe() -> String {
-    let readme = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/README.md")).unwrap();
-    let mut blocks = readme.split("```");
+    let mut blocks = include_str!("../../docs/development.md").split("```");
     let block = blocks.find(|block| block.contains("./run-your-tests"));
     let recipe = block.and_then(|block| block.strip_prefix("sh\n"));
-    recipe.expect("the README has a CI recipe").to_owned()
+    recipe.expect("the manual has a CI recipe").to_owned()
 }
 
 /// Prepares a command of the job in `dir`.
