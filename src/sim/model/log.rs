@@ -1,6 +1,6 @@
 //! The lab's event log: bounded, with any number of readers that never slow down a writer.
 //!
-//! When the log is full, its older half is compacted: only the events that still describe the
+//! When the log is full, its older records are compacted: only the events that still describe the
 //! current state remain. A new reader therefore arrives at the right nodes, links and tips, however
 //! long the lab has run.
 
@@ -26,6 +26,8 @@ struct Inner {
     /// The records, sorted by their sequence numbers. Compaction leaves gaps.
     records: Vec<Numbered>,
     next: u64,
+    /// The number of records at which the log is full. The state of a very large network raises it.
+    limit: usize,
     observed: ObservedState,
 }
 
@@ -72,6 +74,7 @@ impl Log {
             inner: Mutex::new(Inner {
                 records: Vec::new(),
                 next: 0,
+                limit: capacity,
                 observed: ObservedState::default(),
             }),
             changed: Condvar::new(),
@@ -129,9 +132,11 @@ impl Log {
         let number = inner.next;
         inner.next += 1;
         inner.records.push((number, Arc::new(Record { t, event })));
-        if inner.records.len() > self.0.capacity {
-            let half = inner.records.len() / 2;
-            compact(&mut inner.records, half, HashSet::new());
+        if inner.records.len() > inner.limit {
+            let capacity = self.0.capacity;
+            let older = inner.records.len() - capacity / 2;
+            compact(&mut inner.records, older, HashSet::new());
+            inner.limit = capacity.max(inner.records.len() + capacity / 4);
         }
         drop(inner);
         self.0.changed.notify_all();
@@ -376,6 +381,23 @@ mod tests {
         assert!(log.resume(position, 3).is_none());
         (13..=51).for_each(|height| mine(&log, 1, height));
         assert!(log.resume(position, usize::MAX).is_none());
+    }
+
+    #[test]
+    fn state_larger_than_the_log_is_kept_and_rarely_compacted() {
+        let log = Log::with_capacity(100);
+        for b in 2..=301 {
+            let connected = true;
+            log.push(Event::Connection { a: 1, b, connected });
+        }
+        let mut lengths = Vec::new();
+        for _ in 0..1_000 {
+            log.note(Level::Info, "");
+            lengths.push(log.records().len());
+        }
+        assert!(lengths.iter().all(|length| (300..400).contains(length)));
+        let compactions = lengths.windows(2).filter(|pair| pair[1] <= pair[0]);
+        assert!(compactions.count() <= 1_000 / 25);
     }
 
     #[test]
