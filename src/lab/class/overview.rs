@@ -1,6 +1,5 @@
 //! What the teacher sees of a class: its status, and the same as CSV.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use itertools::Itertools;
@@ -102,12 +101,16 @@ fn describe(
 /// are any.
 pub fn export(class: &ClassStatus) -> String {
     let answers = class.students.iter().flat_map(|student| &student.answers);
-    let questions: BTreeSet<_> = answers.map(question_of).collect();
+    let questions: Vec<_> = answers
+        .sorted_by_key(|&answer| (&answer.lesson, answer.step, &answer.question))
+        .unique_by(|&answer| question_of(answer))
+        .collect();
     let mut csv = EXPORT_COLUMNS.to_owned();
     if !questions.is_empty() {
         csv += ",answers_given,answers_correct";
     }
-    for (lesson, step, text) in &questions {
+    for asked in &questions {
+        let (lesson, step, text) = (&asked.lesson, asked.step, &asked.question);
         csv += &format!(",{}", cell(&format!("{lesson} {step}: {text}")));
     }
     for student in &class.students {
@@ -131,7 +134,7 @@ pub fn export(class: &ClassStatus) -> String {
         for question in &questions {
             let answer = answers
                 .iter()
-                .find(|answer| question_of(answer) == *question);
+                .find(|answer| question_of(answer) == question_of(question));
             csv += &format!(",{}", cell(answer.map_or("", |answer| &answer.choice)));
         }
     }

@@ -115,8 +115,9 @@ pub(super) fn last_retired_id(lab: &Lab) -> usize {
 }
 
 /// Identifies the question of an answer.
-pub(super) fn question_of(answer: &Answer) -> (&str, usize, &str) {
-    (&answer.lesson, answer.step, &answer.question)
+pub(super) fn question_of(answer: &Answer) -> (&str, &str) {
+    // An edit of the lesson can move a question to another step.
+    (&answer.lesson, &answer.question)
 }
 
 impl Seat {
@@ -270,6 +271,23 @@ mod tests {
             .map(|task| (task.number, task.done_at))
             .collect();
         assert_eq!(recorded, [(Some(1), 0), (Some(2), 2)]);
+    }
+
+    #[test]
+    fn answer_replaces_the_one_from_before_its_question_moved() {
+        let mut seat = Seat::default();
+        for (step, question) in [(1, "Why?"), (2, "How?"), (3, "Why?")] {
+            let [lesson, question, choice] = ["own.toml", question, "A"].map(str::to_owned);
+            seat.answer(Answer {
+                lesson,
+                step,
+                question,
+                choice,
+                correct: None,
+            });
+        }
+        let steps: Vec<_> = seat.answers.iter().map(|answer| answer.step).collect();
+        assert_eq!(steps, [2, 3]);
     }
 
     #[test]

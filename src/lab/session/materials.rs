@@ -24,7 +24,8 @@ pub struct Materials {
 }
 
 /// The TOML files of a directory, with `2-fees` before `10-forks`. Editors and macOS leave hidden ones.
-fn toml_files(directory: &Path) -> Result<Vec<PathBuf>, LabError> {
+/// `notes` gets the entries that seem to be misnamed.
+fn toml_files(directory: &Path, notes: &mut Vec<String>) -> Result<Vec<PathBuf>, LabError> {
     let entries = fs::read_dir(directory).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let entries = entries.map_err(LabError::io(format!(
         "read the directory {}",
@@ -32,6 +33,12 @@ fn toml_files(directory: &Path) -> Result<Vec<PathBuf>, LabError> {
     )))?;
     let files = entries.iter().filter_map(|entry| {
         let name = entry.file_name().to_string_lossy().to_lowercase();
+        if name.ends_with(".toml.txt") || name == "language" {
+            notes.push(format!(
+                "{} is ignored: the lab reads only NAME.toml and languages/CODE.toml",
+                entry.path().display()
+            ));
+        }
         let (prefix, rest) = name.split_at(
             name.find(|c: char| c.is_ascii_digit())
                 .unwrap_or(name.len()),
@@ -52,16 +59,17 @@ impl Materials {
     /// Fails on the first broken file, so that a lecture does not.
     pub fn load(directory: &Path, backend: BackendKind) -> Result<Self, LabError> {
         let directory = input::expand_home(directory, Path::new(""));
-        let lessons = toml_files(&directory)?;
+        let mut materials = Self::default();
+        let mut files = |directory: &Path| toml_files(directory, &mut materials.notes);
+        let lessons = files(&directory)?;
         let languages = Some(directory.join("languages")).filter(|path| path.exists());
-        let languages = languages.as_deref().map_or(Ok(Vec::new()), toml_files)?;
+        let languages = languages.as_deref().map_or(Ok(Vec::new()), files)?;
         if lessons.is_empty() && languages.is_empty() {
             return Err(LabError::invalid(format!(
                 "{} has no lesson (NAME.toml) and no language (languages/CODE.toml)",
                 directory.display()
             )));
         }
-        let mut materials = Self::default();
         let mut known: BTreeSet<_> = materials.languages.texts().cloned().collect();
         for path in lessons {
             known.extend(
@@ -119,7 +127,8 @@ impl Materials {
         unused.retain(|key| !known.contains(key.get_ref()));
         if let Some(first) = unused.first() {
             self.notes.push(format!(
-                "{file} translates {} that no page or lesson has, first in {}",
+                "{file} translates {} that no page or lesson has, first in {}; \
+                 a key must match exactly, and the pages write an apostrophe as ’",
                 format::count(unused.len(), "text"),
                 input::position(&text, first.span().start)
             ));
@@ -151,6 +160,7 @@ mod tests {
             ("real.toml", &Source::built_in("fees").unwrap().text),
             ("._week2.toml", "\0"),
             ("notes.txt", "["),
+            ("week3.toml.txt", ""),
             (
                 "languages/fr.toml",
                 "\u{feff}[strings]\r\nHello = 'Salut'\r\nHelo = 'Salut'",
@@ -163,9 +173,10 @@ mod tests {
             .map(|lesson| &lesson.title)
             .collect();
         assert_eq!(titles, ["Two", "Ten"]);
-        let [skipped, unused] = &materials.notes[..] else {
+        let [misnamed, skipped, unused] = &materials.notes[..] else {
             panic!("{:?}", materials.notes)
         };
+        assert!(misnamed.contains("week3.toml.txt is ignored"), "{misnamed}");
         assert!(skipped.contains("real.toml, line"), "{skipped}");
         assert!(
             unused.contains("1 text that no page or lesson has, first in line 3"),

@@ -117,6 +117,10 @@ fn incomplete_tasks_and_questions_are_rejected() {
             "a step of its own",
         ),
         (asks.to_owned(), "`choices` is missing"),
+        (
+            format!("{asks}choices = ['c', 'd']\n[[step]]\n{asks}choices = ['c', 'd']"),
+            "an earlier step asks it too",
+        ),
         (format!("{asks}choices = ['c', 'c']"), "2 to 6 different"),
         (
             format!("{asks}choices = ['c', 'd']\nanswer = 3"),

@@ -53,6 +53,14 @@ pub(super) fn validate(
     let end = dry_run.end(&file.end, root.at("end"))?;
     let steps = root.at("step").items().into_iter();
     let steps: Vec<_> = (steps.map(|step| dry_run.step(step, &end))).collect::<Parsed<_>>()?;
+    let mut asked = BTreeSet::new();
+    for (step, cursor) in steps.iter().zip(root.at("step").items()) {
+        let question = step.caption.as_ref().and_then(|it| it.question.as_ref());
+        if question.is_some_and(|question| !asked.insert(&question.text)) {
+            let reason = "an earlier step asks it too; reword it, so that both answers are kept";
+            return Err(cursor.at("question").invalid(reason));
+        }
+    }
     let last = root
         .at("step")
         .items()
