@@ -452,7 +452,7 @@ def test_selfish(play_with_miners):
     lesson.switch_to("dashboard")
     expect(lesson.page.locator(".tree-block[data-state=withheld]")).to_have_count(2)
     lesson.switch_to("lesson")
-    lesson.go_to("Alice's work is wasted")
+    lesson.go_to("Alice’s work is wasted")
     expect(withheld).to_have_count(0)
     stale = lesson.panel.locator(".lp-link[data-state=stale] bdi")
     expect(stale).to_have_text("alice")

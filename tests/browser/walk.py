@@ -246,6 +246,7 @@ class Walk:
         if not self.lab.request("api/lessons")["current"]:
             return
         before = self.lab.events("lab")
+        self.page.on("dialog", lambda dialog: dialog.accept())
         self.press("Restart")
         self.check(lambda page: self.lab.events("lab") != before and page["lesson"]["step"] == 1)
 

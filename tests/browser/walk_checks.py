@@ -229,7 +229,7 @@ CLAIMS = {
         depth(n, "ticket-again", "miner") and not depth(n, "bread", "miner")
     ),
     "Two secret blocks": lambda n: height(n, "selfish") == height(n, "alice") + 2,
-    "Alice's work is wasted": lambda n: has_stale_block(n.by_name["alice"]),
+    "Alice’s work is wasted": lambda n: has_stale_block(n.by_name["alice"]),
     "Withholding is a risk": lambda n: has_stale_block(n.by_name["selfish"]),
 }
 # These explain something, or speak of chance, and so say nothing that a node could contradict.

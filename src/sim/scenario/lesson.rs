@@ -166,7 +166,7 @@ impl<'a> Lesson<'a> {
                 let advice = if needs_blocks && seen.network.mining {
                     "The miners are at work, so this can take a while."
                 } else {
-                    "If the network cannot get there, restart the lesson."
+                    "This usually takes seconds. If it takes minutes, restart the lesson."
                 };
                 let (wanted, actual) = (wanted(condition), actual(condition, seen));
                 format!("The lesson waits until {wanted}. {actual} {advice}")

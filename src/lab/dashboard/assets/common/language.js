@@ -34,11 +34,26 @@ const fill = (text, values) =>
   });
 
 /**
+ * Fills in a text that the language lacks. On a page that runs from right to left, Unicode's isolates
+ * keep its own direction, without which "Alice pays Bob" would read "Bob pays Alice".
+ * @param {string} text
+ * @param {Record<string, Child>} values
+ */
+function fillUntranslated(text, values) {
+  if (language.direction !== "rtl" || /^\p{L}*$/u.test(text)) return fill(text, values);
+  const isolate = (/** @type {string} */ part) => `\u2068${part}\u2069`;
+  return fill(isolate(text.replace(/\{\w+\}/g, isolate)), values);
+}
+
+/**
  * Translates a sentence whose `{placeholders}` stand for elements.
  * @param {string} english
  * @param {Record<string, Child>} values
  */
-export const trParts = (english, values) => fill(lookUp(english) ?? english, values);
+export function trParts(english, values) {
+  const text = lookUp(english);
+  return text === undefined ? fillUntranslated(english, values) : fill(text, values);
+}
 
 /** @param {string} english @param {Record<string, string | number>} [values] */
 export const tr = (english, values = {}) => trParts(english, values).join("");
@@ -52,8 +67,9 @@ export const tr = (english, values = {}) => trParts(english, values).join("");
  */
 export function trCount(other, one, count, values = {}) {
   const form = new Intl.PluralRules(language.code).select(Number(count));
-  const text = lookUp(other, form) ?? (Number(count) === 1 ? one : other);
-  return fill(text, { count, ...values }).join("");
+  const [text, all] = [lookUp(other, form), { count, ...values }];
+  if (text !== undefined) return fill(text, all).join("");
+  return fillUntranslated(Number(count) === 1 ? one : other, all).join("");
 }
 
 /** Marks a text that is translated later, for the test that lists all strings. @param {string} english */

@@ -65,7 +65,10 @@ export function attendance({ classroom: { students }, snapshot }) {
 /** @param {View} view */
 export function classBar(view) {
   if (!view.hasAccess && !view.isSaved && view.model.class.latest)
-    return [h("a.button.primary", { href: "join" }, "Join the class"), "Here you can only watch."];
+    return [
+      h("a.button.primary", { href: "join" }, "Join the class"),
+      "Here you can only watch. The teacher’s URL is in the lab’s terminal.",
+    ];
   if (!hasClassBar(view)) return null;
   const { showsInvitation, modules } = view.classroom;
   return [

@@ -65,10 +65,14 @@ function forwardButton(view, caption, isComplete) {
 }
 
 /** @param {View} view @param {Caption} caption */
-function restartButton(view, { status }) {
+function restartButton(view, { status, step }) {
   if (view.isSaved) return stepButton("restart", tr("From the start"), rewind(view));
   if (!view.hasAccess || status === "restarting") return null;
-  const restart = () => view.act({ action: "restart" });
+  const losesProgress = view.model.class.latest && step > 1 && !status;
+  const restart = () => {
+    if (!losesProgress || confirm(tr("Take the whole class back to the first step?")))
+      view.act({ action: "restart" });
+  };
   return stepButton("restart", tr("Restart"), view.connection === "live" ? restart : undefined);
 }
 

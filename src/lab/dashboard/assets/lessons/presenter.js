@@ -35,6 +35,12 @@ export function listenToPresenter(view) {
     event.preventDefault();
     if (!event.repeat) move(view)?.();
   });
+  // The arrow keys would go on changing the language, which only a keyboard's user wants.
+  addEventListener("pointerdown", ({ target }) => {
+    const menu = /** @type {Element} */ (target).closest(".language select");
+    if (menu instanceof HTMLElement)
+      menu.addEventListener("change", () => menu.blur(), { once: true });
+  });
   // Otherwise Space would repeat the last click, which may have been on Restart.
   addEventListener("click", ({ target, detail }) => {
     const button = /** @type {Element} */ (target).closest(

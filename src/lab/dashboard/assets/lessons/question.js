@@ -8,6 +8,9 @@ import { tr, trCount } from "../common/language.js";
  * @typedef {import("../model/records.js").CaptionRecord} Caption
  */
 
+/** The characters in a line of the card, and the lines above which it takes space from the picture. */
+const [LINE_LENGTH, MAX_LINES] = [22, 11];
+
 /** @param {number[]} counts */
 const sum = (counts) => counts.reduce((total, count) => total + count, 0);
 
@@ -33,9 +36,11 @@ export function questionCard(view, { question, step, steps, waiting }) {
       tr(text),
     );
   });
+  const texts = [question.text, ...question.choices];
+  const lines = sum(texts.map((text) => Math.ceil(tr(text).length / LINE_LENGTH)));
   const advice = isClass ? tr("Answer on your phone.") : tr("Choose an answer.");
   return [
-    h("h3", null, tr(question.text)),
+    h("h3", { "data-long": lines > MAX_LINES }, tr(question.text)),
     choices,
     h(
       "footer.muted",

@@ -62,16 +62,14 @@ export class Ballot {
     const advice = choice
       ? tr("Your answer is in. You can still change it.")
       : tr("Tap your answer.");
+    const failure = this.#error ? `${explain(this.#error)} ${tr("Tap your answer again.")}` : "";
     return h(
       "div",
       { id: "question", key: `question ${step}`, role: "group", "aria-labelledby": "asked" },
       h("h3", { id: "asked" }, tr(question.text)),
       buttons,
       h("small", { role: "status" }, open ? advice : tr("That question is closed.")),
-      outcome(
-        "answer-result",
-        this.#error && open ? { tone: "bad", text: explain(this.#error) } : null,
-      ),
+      outcome("answer-result", failure && open ? { tone: "bad", text: failure } : null),
     );
   }
 

@@ -104,7 +104,7 @@ export const paymentList = (me, actions) =>
       ? tr(
           "A payment is confirmed once it is in a block, and gets safer with each block after that.",
         )
-      : tr("Payments that you send or receive appear here."),
+      : tr("New payments appear here. Your balance includes all earlier ones."),
     outcome("bump-result", actions.result("bump")),
     h(
       "ul.rows",
