@@ -85,6 +85,9 @@ impl Tables {
     fn types(&mut self, schema: &Value) -> Vec<String> {
         if let Some(path) = schema["$ref"].as_str() {
             let name = path.trim_start_matches("#/$defs/");
+            if name == "Panel" {
+                return vec!["[`Panel`](scenarios.md#panels)".to_owned()];
+            }
             if self.known.insert(name.to_owned()) {
                 self.pending.push_back(name.to_owned());
             }

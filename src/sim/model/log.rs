@@ -16,7 +16,7 @@ use super::compaction::{Numbered, ancestors, compact};
 use super::event::{Event, Level, Record};
 use super::observed::ObservedState;
 
-/// Maximum number of records: about 40 MB, or 10,000 blocks on eight nodes. The dashboard loads
+/// The records of a full log: about 40 MB, or 10,000 blocks on eight nodes. The dashboard loads
 /// them all when it shows the whole history.
 const MAX_RECORDS: usize = 200_000;
 /// Maximum number of records that a reader takes at once.
