@@ -412,3 +412,18 @@ fn word_search_respects_word_boundaries() {
     assert!(!names("use crate::chainsaw;", "crate::chain"));
     assert!(!names("my_crate::chain", "crate::chain"));
 }
+
+#[test]
+fn only_the_os_module_differs_between_linux_and_macos() {
+    for path in sources(&root().join("src")) {
+        let code = product_code(&path);
+        let is_specific = ["target_os", "\"/proc", "\"/sys/"]
+            .iter()
+            .any(|word| code.contains(word));
+        assert!(
+            !is_specific || layer_of(&module_of(&path)) == "core/os",
+            "{}",
+            path.display()
+        );
+    }
+}

@@ -1,9 +1,9 @@
 //! The `stop` command: shuts the running node down.
 
-use std::fs;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quarry_core::os::process::is_running;
 use quarry_node::rpc::NodeFile;
 use serde_json::json;
 
@@ -51,7 +51,7 @@ pub(super) fn wait_for_exit(context: &Context, pid: u32, holder: Option<u32>) ->
     // Deleting its data is the last thing that an ephemeral node does.
     let has_data = || {
         context.is_ephemeral()
-            && (context.selected.runs_ephemeral(&context.spec) || holder.is_some_and(is_alive))
+            && (context.selected.runs_ephemeral(&context.spec) || holder.is_some_and(is_running))
     };
     let start = Instant::now();
     while has_node_file() || has_chain() || has_data() {
@@ -64,9 +64,4 @@ pub(super) fn wait_for_exit(context: &Context, pid: u32, holder: Option<u32>) ->
         sleep(POLL_INTERVAL);
     }
     Ok(())
-}
-
-/// Returns true if Linux lists the process. A zombie has an empty command line.
-fn is_alive(pid: u32) -> bool {
-    fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.is_empty())
 }

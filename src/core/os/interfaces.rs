@@ -2,6 +2,10 @@
 
 use std::net::{IpAddr, UdpSocket};
 
+/// Whether a socket that does not listen can hold a port which it shares through `SO_REUSEPORT`. Linux
+/// gives connections only to the listeners. macOS can choose the idle socket, and then drops them.
+pub const CAN_RESERVE_PORTS: bool = cfg!(target_os = "linux");
+
 /// Returns this machine's addresses, best first: those on the default routes, then those of any
 /// interface. In both groups, IPv4 comes first. Link-local IPv6 addresses are left out, because
 /// they are unusable without the name of an interface.

@@ -1,10 +1,13 @@
 //! Operating system helpers: atomic file writes, private directories, the file modes of Kubernetes
-//! pods, thread priorities, signals, inherited descriptors and network interfaces.
+//! pods, thread priorities, signals, processes, file locks, inherited descriptors and network
+//! interfaces. All code that differs between Linux and macOS is here.
 
 mod compat;
 pub mod descriptors;
 pub mod files;
 pub mod interfaces;
+pub mod locks;
 pub mod pod;
+pub mod process;
 pub mod signals;
 pub mod threads;

@@ -1,12 +1,14 @@
 //! Which signals stop a node or a lab, and child processes that the terminal's signals do not reach.
 
 use std::ffi::c_int;
+use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
-use std::{fs, io};
 
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
+
+use super::process::status_field;
 
 /// Returns the signals that request a graceful shutdown. SIGHUP is not one of them under `nohup`.
 pub fn stop_signals() -> impl Iterator<Item = c_int> {
@@ -44,11 +46,18 @@ impl Drop for DeferredSignals {
 
 /// Returns true if this process ignores `signal`, or if its disposition is unknown.
 pub fn is_ignored(signal: c_int) -> bool {
-    let status = fs::read("/proc/self/status").unwrap_or_default();
-    // The file includes the program's name, which may be in any encoding.
-    let status = String::from_utf8_lossy(&status);
-    // proc_pid_status(5): SigIgn is a hex mask of the ignored signals, and bit 0 is signal 1.
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    ignored.is_none_or(|mask| (mask >> (signal - 1)) & 1 == 1)
+    // SigIgn is a hex mask of the ignored signals, and bit 0 is signal 1.
+    let mask = status_field("SigIgn").and_then(|mask| u64::from_str_radix(&mask, 16).ok());
+    mask.map_or_else(
+        || is_ignored_by_shell(signal),
+        |mask| (mask >> (signal - 1)) & 1 == 1,
+    )
+}
+
+/// A child inherits an ignored signal, and POSIX does not let a script trap such a signal. Asking
+/// `sigaction` instead would need `unsafe`.
+fn is_ignored_by_shell(signal: c_int) -> bool {
+    let script = format!("trap 'exit 1' {signal}; kill -{signal} $$; exit 0");
+    let shell = Command::new("/bin/sh").args(["-c", &script]).output();
+    shell.map_or(true, |shell| shell.status.success())
 }

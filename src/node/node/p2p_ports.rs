@@ -2,14 +2,15 @@
 //!
 //! libp2p binds its own sockets, with `SO_REUSEPORT`, and closes them when a snapshot is restored.
 //! A reservation is a socket that is bound with that option too, but does not listen. So libp2p can
-//! share its port, while a program that looks for a free port finds it in use.
+//! share its port, while a program that looks for a free port finds it in use. Where the system
+//! does not allow that, a port is free until libp2p binds it.
 
 use std::io;
 use std::iter;
 use std::net::{Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::OwnedFd;
 
-use quarry_core::os::interfaces::is_ipv6_preferred;
+use quarry_core::os::interfaces::{CAN_RESERVE_PORTS, is_ipv6_preferred};
 use tokio::net::TcpSocket;
 
 use super::config::Config;
@@ -50,7 +51,7 @@ impl P2pPorts {
         for address in iter::once(primary).chain(others) {
             let socket = reserve(address).map_err(failure(address))?;
             addresses.push(socket.local_addr().map_err(failure(address))?);
-            reservations.push(socket);
+            reservations.extend(CAN_RESERVE_PORTS.then_some(socket));
         }
         Ok(Self {
             addresses,

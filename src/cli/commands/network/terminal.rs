@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 use quarry_core::os::files::{Readers, write_atomic};
+use quarry_core::os::process::URL_OPENER;
 use quarry_core::os::signals::spawn_in_own_group;
 use quarry_core::util::format;
 use quarry_core::util::sync::lock;
@@ -194,12 +195,7 @@ fn create_log(context: &Context) -> CliResult<File> {
 }
 
 fn open_browser(endpoint: &Endpoint, note: impl Fn(&str)) {
-    let program = if cfg!(target_os = "macos") {
-        "open"
-    } else {
-        "xdg-open"
-    };
-    let mut command = Command::new(program);
+    let mut command = Command::new(URL_OPENER);
     command
         .arg(endpoint.control_url())
         .env_remove(detach::MARK)
@@ -210,7 +206,7 @@ fn open_browser(endpoint: &Endpoint, note: impl Fn(&str)) {
         // The program may run as long as the browser does.
         Ok(mut child) => drop(thread::spawn(move || child.wait())),
         Err(error) => note(&format!(
-            "note: cannot open a browser with {program}: {error}"
+            "note: cannot open a browser with {URL_OPENER}: {error}"
         )),
     }
 }

@@ -3,15 +3,16 @@
 //! Each node's standard input is a pipe from the lab, and the node shuts down when that pipe
 //! closes. So no node outlives the lab, even if the lab is killed.
 
+use std::env;
 use std::fs::File;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::PathBuf;
+use std::process::{Child, Stdio};
 use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use std::{env, io};
 
 use quarry_core::consensus::ChainSpec;
+use quarry_core::os::process::own_program;
 use quarry_core::os::signals::spawn_in_own_group;
 use quarry_core::os::threads::{BACKGROUND_NICENESS, lower_child_priority};
 use quarry_node::node::{DataDir, NetworkDir, read_small_file};
@@ -279,14 +280,4 @@ impl Launcher {
         let ignored = CONTROLLED.into_iter().filter(|key| own.contains_key(*key));
         Ok((child, ignored.collect()))
     }
-}
-
-/// Returns a command that runs this very program, even if its file has been replaced since it
-/// started.
-fn own_program() -> io::Result<Command> {
-    let path = env::current_exe()?;
-    // A process that is started through this link is named `exe`, so it is the second choice.
-    let image = Path::new("/proc/self/exe");
-    let is_replaced = !path.exists() && image.exists();
-    Ok(Command::new(if is_replaced { image } else { &path }))
 }

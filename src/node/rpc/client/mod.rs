@@ -156,7 +156,7 @@ impl Client {
             Ok(_) => Ok(client),
             // The node was killed and another process, possibly another node, now has its port.
             Err(ClientError::Unauthorized(_) | ClientError::BadAnswer { .. })
-                if !may_be_alive(client.node.pid) =>
+                if !quarry_core::os::process::exists(client.node.pid) =>
             {
                 Err(client.stale())
             }
@@ -377,10 +377,4 @@ fn rpc_error(error: &Value) -> RpcError {
         number.unwrap_or(code::MISC_ERROR),
         message.map_or_else(|| error.to_string(), str::to_owned),
     )
-}
-
-/// Whether the process may still exist. Always `true` on systems without `/proc`.
-fn may_be_alive(pid: u32) -> bool {
-    let table = Path::new("/proc");
-    !table.join("self").exists() || table.join(pid.to_string()).exists()
 }

@@ -1,10 +1,10 @@
 //! Control methods: help, logging, shutdown, and the hidden methods that test harnesses call.
 
-use std::fs;
 use std::time::Duration;
 
 use quarry_core::consensus::ChainSpec;
 use quarry_core::keys::Address;
+use quarry_core::os::process::resident_bytes;
 use serde_json::{Value, json};
 use tracing::{Level, enabled};
 
@@ -203,16 +203,6 @@ fn getmemoryinfo(call: &Call<'_>) -> RpcResult {
         "used": 0, "free": 0, "total": 0, "locked": 0, "chunks_used": 0, "chunks_free": 0,
     });
     Ok(json!({ "locked": locked, "resident": resident_bytes() }))
-}
-
-/// The resident set size from `/proc`; `None` on other systems than Linux.
-fn resident_bytes() -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kilobytes: u64 = line.trim().trim_end_matches(" kB").parse().ok()?;
-    kilobytes.checked_mul(1024)
 }
 
 fn discover(_: &Call<'_>) -> RpcResult {
