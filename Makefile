@@ -32,6 +32,7 @@ NAMES = $(shell printf '%s\n' $(ARGS) | grep -x '[A-Za-z0-9_:][A-Za-z0-9_:.-]*')
 PYTEST_SELECTION = $(if $(ARGS),-k '$(subst $() , or ,$(or $(NAMES),not_selected))' $(if $(filter test,$@),|| [ $$? = 5 ]))
 TEST_BROWSER = $(BROWSER_PYTHON) -m pytest tests/browser $(PYTEST_SELECTION)
 TEST_PEER = QUARRY="$(CARGO_TARGET_DIR)/release/quarry" "$(TOOLS)/peer/bin/python" -B -m pytest tests/peer $(PYTEST_SELECTION)
+TEST_PYTHON = "$(TOOLS)/python/bin/python" -B -m pytest tests/python
 TEST_PAGES = node --import ./tests/pages/loader.mjs --test --test-reporter=spec \
   $(if $(ARGS),--test-name-pattern='$(subst $() ,|,$(or $(NAMES),not_selected))') tests/pages/*.test.mjs
 
@@ -48,11 +49,10 @@ install: ## Build Quarry and install it in ~/.cargo/bin
 	$(CARGO) install --locked --path .
 	$(if $(IS_ON_PATH),,@echo 'quarry is in $(CARGO_BIN), which is not on your PATH yet. Run: export PATH="$(CARGO_BIN):$$PATH"')
 
-dist: ## Build a tarball and a Debian package, with checksums, in target/dist
+dist: ## Build a wheel, a tarball and a Debian package, with checksums, in target/dist
 	@deploy/setup dist
-	$(CARGO) build --release --locked
-	rm -f "$(CARGO_TARGET_DIR)"/dist/quarry-*.tar.gz "$(CARGO_TARGET_DIR)"/dist/quarry-node_*.deb
-	deploy/dist "$(CARGO_TARGET_DIR)/release/quarry" "$(CARGO_TARGET_DIR)/dist"
+	binary=$$(deploy/portable) && dist="$(CARGO_TARGET_DIR)/dist" && \
+	  rm -f "$$dist"/quarry-*.tar.gz "$$dist"/quarry-node_*.deb "$$dist"/quarry_lab-*.whl && deploy/dist "$$binary" "$$dist"
 
 run: ## Build Quarry and start a mining node; ARGS="--no-mine" passes arguments to `quarry up`
 	@deploy/setup
@@ -70,7 +70,7 @@ test: ## Run the tests; ARGS="reorg" selects tests by name (tests/README.md)
 	$(TEST_BROWSER)
 
 # These suites are the tasks test-NAME. Each other suite is a test program of quarry or of quarry-node.
-TASK_SUITES := unit pages browser peer clients oracle fuzz
+TASK_SUITES := unit pages browser peer python clients oracle fuzz
 PROGRAM_SUITES := $(patsubst tests/%.rs,%,$(subst /main.rs,.rs,$(wildcard tests/*.rs tests/*/main.rs)))
 SUITES := $(TASK_SUITES) $(PROGRAM_SUITES)
 # SUITE is a regular expression for whole names, such as cli or '(cli|lab)'.
@@ -104,6 +104,11 @@ test-peer:
 	$(BUILD_BINARY)
 	$(TEST_PEER)
 
+test-python:
+	@deploy/setup python
+	$(BUILD_BINARY)
+	QUARRY_BINARY="$(CARGO_TARGET_DIR)/release/quarry" $(TEST_PYTHON) $(PYTEST_SELECTION)
+
 test-clients:
 	@deploy/setup tests
 	$(BUILD_BINARY)
@@ -127,13 +132,24 @@ test-electrum: #- Run Electrum and ElectrumX against a node, with the recipe of 
 	$(BUILD_BINARY)
 	$(TEST_CLIENTS) --run-ignored only electrum_
 
-test-all: ## Run `make test`, the oracle, the long variants, the calibration, Electrum, containers, and 5 s of fuzzing per target
+test-wheel: dist #- Install the wheel in a new environment, and run nodes and the example notebook from it
+	@deploy/setup python
+	DIST="$(CARGO_TARGET_DIR)/dist" $(TEST_PYTHON) -m wheel -s
+
+check-macos: #- Type-check the program for macOS on Apple silicon
+	@deploy/setup
+	deploy/with-target aarch64-apple-darwin cargo check --locked --bin quarry --config deploy/check-macos.toml \
+	  --target-dir "$(CARGO_TARGET_DIR)/macos"
+
+test-all: ## Run `make test` and all other suites, the calibration, the check for macOS, and 5 s of fuzzing per target
 	$(MAKE) test
 	$(MAKE) test-oracle
+	$(MAKE) test-python
 	$(MAKE) test-long
 	$(MAKE) calibrate
 	$(MAKE) test-electrum
-	$(MAKE) test-containers
+	$(MAKE) test-containers test-wheel
+	$(MAKE) check-macos
 	$(MAKE) fuzz SECONDS=5
 
 test-containers: dist #- Test the image alone and under Compose, the Helm chart and the Debian package; needs Docker
@@ -147,7 +163,7 @@ compat: ## Check the interface, stored data and Rust API of every release (docs/
 oracle: ## Long comparison with Bitcoin Core's kernel; BLOCKS (100000), TRANSACTIONS (0), SEED (1), JOBS (all cores)
 	@deploy/setup oracle
 	$(CARGO) run $(call only,oracle) --bin oracle -- --blocks $(or $(BLOCKS),100000) \
-	  --transactions $(or $(TRANSACTIONS),0) --seed $(or $(SEED),1) --jobs $(or $(JOBS),$(shell nproc))
+	  --transactions $(or $(TRANSACTIONS),0) --seed $(or $(SEED),1) --jobs $(or $(JOBS),$(shell nproc 2> /dev/null || getconf _NPROCESSORS_ONLN))
 
 sim: ## Simulate SEEDS (1000) networks in virtual time, starting at seed FIRST (1)
 	@deploy/setup tests
@@ -265,7 +281,7 @@ bench-lab: #- Measure the lab: startup, memory per node and the accuracy of its 
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench lab
 
-bench-sim: #- Measure the simulator's speed, memory, and agreement with theory and real nodes; QUARRY_BENCH="theory arrivals large scaling agreement" selects parts
+bench-sim: #- Measure the simulator's speed, memory, and agreement with theory and real nodes; QUARRY_BENCH="theory arrivals large scaling graph agreement" selects parts
 	@deploy/setup
 	$(CARGO) bench --profile release --locked --bench simulator
 

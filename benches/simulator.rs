@@ -2,7 +2,7 @@
 //!
 //! A simulated case is one `network run --simulate`, which uses one core. Its CPU time includes reading the
 //! scenario, building the topology and writing the report. `QUARRY_BENCH` selects parts, from
-//! `theory arrivals large scaling agreement`. The last one runs real nodes, for about 17 minutes.
+//! `theory arrivals large scaling graph agreement`. The last one runs real nodes, for about 17 minutes.
 
 #[path = "../tests/shared/harness/mod.rs"]
 mod harness;
@@ -13,6 +13,8 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use harness::Process;
+use quarry_sim::model::random::Random;
+use quarry_sim::model::topology::Topology;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -108,6 +110,36 @@ fn scaling() {
     }
 }
 
+/// Times a run of one block on a graph file. Each link has a latency of its own, and the rows are in no order.
+fn graph() {
+    let directory = TempDir::new().expect("a temporary directory");
+    let mut random = Random::new(1, "graph");
+    let flags = [10_000, 100_000].map(|nodes| {
+        let mut links = Topology::Random(16).edges(nodes, 1).expect("enough nodes");
+        links.sort_by_cached_key(|_| random.fraction().to_bits());
+        let mut text = "source,target,latency_ms\n".to_owned();
+        for (a, b) in links {
+            text += &format!("{a},{b},{:.3}\n", 5.0 + 200.0 * random.fraction());
+        }
+        let path = directory.path().join(format!("{nodes}.csv"));
+        fs::write(&path, text).expect("a writable directory");
+        format!(
+            "--simulate --set blocks=1 --set nodes={nodes} --set links={}",
+            path.display()
+        )
+    });
+    let turns = [(); 5].map(|()| flags.each_ref().map(|flags| run("network.toml", flags).cpu));
+    let [small, large] = [0, 1].map(|size| {
+        let mut seconds = turns.map(|turn| turn[size]);
+        seconds.sort_by(f64::total_cmp);
+        seconds[seconds.len() / 2]
+    });
+    println!(
+        "80,000 links: {small:.2} s; 800,000 links: {large:.2} s, {:.2} times as long",
+        large / small
+    );
+}
+
 fn agreement() {
     let ring = "--set nodes=8 --set topology=ring --set latency=100ms";
     for (scenario, flags) in [
@@ -125,14 +157,15 @@ fn agreement() {
 }
 
 fn main() {
-    let wanted =
-        env::var("QUARRY_BENCH").unwrap_or_else(|_| "theory arrivals scaling agreement".to_owned());
+    let wanted = env::var("QUARRY_BENCH")
+        .unwrap_or_else(|_| "theory arrivals scaling graph agreement".to_owned());
     for part in wanted.split_whitespace() {
         match part {
             "theory" => theory(),
             "arrivals" => arrivals(),
             "large" => drop(simulate("network.toml", "")),
             "scaling" => scaling(),
+            "graph" => graph(),
             "agreement" => agreement(),
             _ => panic!("QUARRY_BENCH names the unknown part {part:?}"),
         }

@@ -1,5 +1,5 @@
-# Builds the tarball, the Debian package and the image for x86-64 and arm64 from a tag, and attaches
-# them to a draft release. docs/dev/releasing.md has the steps before and after.
+# Builds the packages for Linux and macOS and the image from a tag, and attaches them to a draft
+# release. docs/dev/releasing.md has the steps before and after.
 name: Release
 
 on:
@@ -36,19 +36,19 @@ jobs:
     needs: version
     strategy:
       matrix:
-        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+        runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15]
     runs-on: ${{ matrix.runner }}
-    # The binary needs the glibc of the system that built it. This is the Dockerfile's builder.
-    container: rust:1-bookworm
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: make dist
-      - name: Install and run the package
+      - name: Build the packages, and run a lab and the notebook from the wheel
+        run: make test-wheel
+      - name: Install and run the Debian package
+        if: runner.os == 'Linux'
         run: |
-          dpkg --install target/dist/*.deb
+          sudo dpkg --install target/dist/*.deb
           test "$(quarry --version)" = "quarry ${GITHUB_REF_NAME#v} (${QUARRY_COMMIT:0:7})"
           quarry network run double-spend --out /tmp/results
       - uses: actions/upload-artifact@v6
@@ -57,6 +57,7 @@ jobs:
           path: |
             target/dist/*.tar.gz
             target/dist/*.deb
+            target/dist/*.whl
           if-no-files-found: error
 
   image:
@@ -102,6 +103,6 @@ jobs:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
         run: |
-          sha256sum quarry-* > SHA256SUMS
-          gh release create "$GITHUB_REF_NAME" quarry-* SHA256SUMS --draft --verify-tag \
+          sha256sum quarry* > SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" quarry* SHA256SUMS --draft --verify-tag \
             --title "Quarry ${GITHUB_REF_NAME#v}" --notes "Built from commit $QUARRY_COMMIT."

@@ -38,3 +38,5 @@ mod support;
 #[cfg(target_os = "linux")]
 mod terminal;
 mod walk_through;
+#[cfg(target_os = "linux")]
+mod without_procfs;

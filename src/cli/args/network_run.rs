@@ -38,6 +38,9 @@ pub(crate) struct RunArgs {
     /// The most detailed files to write [default: events; with --simulate, what fits into 100 MB]
     #[arg(long, value_name = "DETAIL")]
     pub(crate) record: Option<RecordLevel>,
+    /// Also write the network of each run, as graph-links.csv and graph-nodes.csv
+    #[arg(long)]
+    pub(crate) write_graph: bool,
     /// Take the time and miner of each block from a CSV file with the columns found_at and miner
     #[arg(long, value_name = "FILE", requires = "simulate")]
     pub(crate) finds: Option<PathBuf>,
@@ -56,6 +59,9 @@ pub(crate) struct RunArgs {
     /// Simulate the arrival of every block at every node; the results are the same
     #[arg(long, requires = "simulate")]
     pub(crate) propagate_all: bool,
+    /// Report progress and notes as JSON lines on standard error, and stop if its reader exits
+    #[arg(long)]
+    pub(crate) json_progress: bool,
     /// Replace earlier results in the output directory
     #[arg(long)]
     pub(crate) overwrite: bool,

@@ -12,10 +12,8 @@ use quarry_core::util::format;
 use quarry_core::util::input::{clean, read_text};
 use quarry_sim::error::LabError;
 use quarry_sim::model::config::LabNodeConfig;
-use quarry_sim::model::spreadsheet::{
-    MAX_HEADER_ROW, MAX_ROW_BYTES, decimal_mark, delimiters, is_comment, number, oversized_row,
-    rows, shown,
-};
+use quarry_sim::model::spreadsheet::{decimal_mark, number, shown};
+use quarry_sim::model::table::{LineError, Table};
 use quarry_sim::report::state::digest;
 use quarry_sim::simulator::GivenFind;
 
@@ -27,69 +25,6 @@ const MAX_BYTES: u64 = 256 << 20;
 const MAX_FINDS: usize = 10_000_000;
 /// The latest time, in seconds. The simulator's clock ends soon after it.
 const MAX_SECONDS: f64 = 4e12;
-
-/// A line of the file, counted from 1, and what is wrong with it.
-type Problem = (u64, String);
-
-/// The header row.
-struct Header {
-    delimiter: u8,
-    line: u64,
-    width: usize,
-    time: usize,
-    miner: usize,
-}
-
-impl Header {
-    fn find(text: &str) -> Result<Self, Problem> {
-        let mut problem = (
-            1,
-            format!("the file has no header with the columns {TIME} and {MINER}"),
-        );
-        for delimiter in delimiters(text) {
-            if let Some(line) = oversized_row(text, delimiter) {
-                let limit = format::bytes(MAX_ROW_BYTES);
-                let remedy = "give each find a line of its own, and close every quotation mark";
-                return Err((line, format!("the row has more than {limit}; {remedy}")));
-            }
-            for (line, row) in rows(text, delimiter).take(MAX_HEADER_ROW) {
-                let is = |at: usize, name: &str| {
-                    let cell = clean(row[at].trim_start_matches('#'));
-                    cell.replace([' ', '-'], "_").eq_ignore_ascii_case(name)
-                };
-                let columns = |name| Vec::from_iter((0..row.len()).filter(|at| is(*at, name)));
-                let message = match (&columns(TIME)[..], &columns(MINER)[..]) {
-                    ([], []) => continue,
-                    (&[time], &[miner]) => {
-                        let width = row.len();
-                        return Ok(Self {
-                            delimiter,
-                            line,
-                            width,
-                            time,
-                            miner,
-                        });
-                    }
-                    ([], _) => format!("the header has no column {TIME}"),
-                    (_, []) => format!("the header has no column {MINER}"),
-                    _ => format!("the header has {TIME} or {MINER} twice; rename one column"),
-                };
-                problem = (line, message);
-            }
-        }
-        Err(problem)
-    }
-
-    /// The rows below the header, without comments.
-    fn body(&self, text: &str) -> impl Iterator<Item = (u64, StringRecord)> {
-        let is_comment = |row: &StringRecord| {
-            // A miner's name can start with `#` too.
-            let time = clean(row.get(self.time).unwrap_or_default());
-            is_comment(row) && !time.starts_with(|c: char| c.is_ascii_digit())
-        };
-        rows(text, self.delimiter).filter(move |(line, row)| *line > self.line && !is_comment(row))
-    }
-}
 
 /// The finds of a file, whose miners are not yet nodes of a scenario.
 #[derive(Debug)]
@@ -120,43 +55,33 @@ impl FindsFile {
         Ok(file)
     }
 
-    fn error(&self, (line, message): Problem) -> LabError {
+    fn error(&self, (line, message): LineError) -> LabError {
         LabError::invalid(format!("{}, line {line}: {message}", self.path))
     }
 
-    fn add_rows(&mut self, text: &str) -> Result<(), Problem> {
-        let header = Header::find(text)?;
-        let time = |row: &StringRecord| clean(row.get(header.time).unwrap_or_default()).to_owned();
-        let times = header.body(text).map(|(line, row)| (line, time(&row)));
-        let mark = decimal_mark(times, header.delimiter).map_err(|(line, time)| {
+    fn add_rows(&mut self, text: &str) -> Result<(), LineError> {
+        let (table, columns) = Table::find(text, [&[TIME], &[MINER]])?;
+        let time = |row: &StringRecord| clean(row.get(columns[0]).unwrap_or_default()).to_owned();
+        // A miner's name can start with `#` too.
+        let is_data = |row: &StringRecord| time(row).starts_with(|c: char| c.is_ascii_digit());
+        let times = table
+            .body(is_data)
+            .flatten()
+            .map(|(line, row)| (line, time(&row)));
+        let mark = decimal_mark(times, table.delimiter).map_err(|(line, time)| {
             let message = format!(
                 "{TIME} {time} can have decimals or a thousands separator; save the times with six \
                  decimals"
             );
             (line, message)
         })?;
-        let mut rows = header.body(text).peekable();
-        while let Some((line, row)) = rows.next() {
+        for row in table.body(is_data) {
+            let (line, row) = row?;
             let problem = |message: &str| Err((line, message.to_owned()));
             if self.finds.len() == MAX_FINDS {
                 return problem(&format!("a file can have at most {MAX_FINDS} finds"));
-            } else if row
-                .iter()
-                .skip(header.width)
-                .any(|cell| !clean(cell).is_empty())
-            {
-                return problem(
-                    "the row has more cells than the header; put a cell that contains the \
-                     delimiter in quotation marks",
-                );
-            } else if rows.peek().is_none()
-                && row[row.len() - 1].contains('\n')
-                && text.matches('"').count() % 2 == 1
-            {
-                return problem("a quotation mark is not closed");
             }
-            let [time, miner] =
-                [header.time, header.miner].map(|at| row.get(at).unwrap_or_default());
+            let [time, miner] = columns.map(|at| row.get(at).unwrap_or_default());
             let seconds = number(clean(time), mark);
             let Some(seconds) = seconds.filter(|time| (0.0..=MAX_SECONDS).contains(time)) else {
                 return problem(&format!(
@@ -170,10 +95,7 @@ impl FindsFile {
             miner.or_insert(line);
         }
         if self.finds.is_empty() {
-            return Err((
-                header.line,
-                "there are no finds below the header".to_owned(),
-            ));
+            return Err((table.line, "there are no finds below the header".to_owned()));
         }
         Ok(())
     }

@@ -1,11 +1,12 @@
 //! The runs of an experiment: one for each combination of values and each repeat.
 
-use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use indexmap::IndexMap;
 use quarry_core::util::{build, format};
 use quarry_sim::error::LabError;
 use quarry_sim::model::config::BackendKind;
+use quarry_sim::model::topology::Topology;
 use quarry_sim::report::record_level::RecordLevel;
 use quarry_sim::report::run::Results;
 use quarry_sim::report::run_files::RunFiles;
@@ -32,8 +33,8 @@ pub(super) struct Plan {
     finds: Option<FindsFile>,
     /// One for each combination.
     extents: Vec<Extent>,
-    /// The digest of each table of latencies that a combination uses.
-    latencies: BTreeSet<String>,
+    /// The checksum of each CSV file that a combination reads.
+    pub(super) inputs: IndexMap<PathBuf, u64>,
     pub(super) varies_block_size: bool,
     pub(super) record: RecordLevel,
     /// The estimated size of all files.
@@ -59,7 +60,7 @@ impl Plan {
             source,
             finds: request.finds.as_deref().map(FindsFile::read).transpose()?,
             extents: Vec::new(),
-            latencies: BTreeSet::new(),
+            inputs: IndexMap::new(),
             varies_block_size: false,
             record: request.record.unwrap_or(RecordLevel::Events),
             total_bytes: 0.0,
@@ -98,11 +99,7 @@ impl Plan {
     fn point(&mut self, combination: usize) -> Result<Point, LabError> {
         let mut scenario = self.scenario(combination, 0)?;
         self.extents.push(Extent::of(&scenario));
-        if let Some(placement) = &scenario.config.placement {
-            let regions = placement.regions.iter();
-            let table = Vec::from_iter(regions.map(|region| (&region.name, &region.latencies)));
-            self.latencies.insert(digest(json!(table).to_string()));
-        }
+        self.inputs.extend(scenario.inputs.files.iter().cloned());
         if self.notes.is_empty() {
             self.notes.extend(remarks::earlier_end(&scenario));
         }
@@ -120,6 +117,7 @@ impl Plan {
             // A run loads its scenario again. A report needs the network of the first point only,
             // and those of all points may not fit into memory.
             (scenario.config.nodes, scenario.config.links) = (Vec::new(), Vec::new());
+            scenario.config.topology = Topology::Edges(Vec::new());
             (scenario.steps, scenario.attackers) = (Vec::new(), Vec::new());
             (scenario.config.placement, scenario.config.model.bandwidths) = (None, Vec::new());
         }
@@ -174,6 +172,14 @@ impl Plan {
             let hint = mistake.map(|mistake| format!("\n{mistake}"));
             LabError::invalid(format!("{error}{}", hint.unwrap_or_default()))
         })?;
+        for (path, checksum) in &scenario.inputs.files {
+            if self.inputs.get(path).is_some_and(|first| first != checksum) {
+                return Err(LabError::invalid(format!(
+                    "{} has changed during the experiment",
+                    path.display()
+                )));
+            }
+        }
         if self.is_simulated() {
             if scenario.title == scenario.source.name {
                 scenario.title = self.file_name();
@@ -236,7 +242,7 @@ impl Plan {
                 json!([
                     self.file_name(),
                     &*self.source.text,
-                    self.latencies,
+                    self.inputs.values().collect::<Vec<_>>(),
                     commands
                 ])
                 .to_string(),
@@ -244,7 +250,12 @@ impl Plan {
             values: digest(json!(self.request.values).to_string()),
             repeat: self.request.repeat,
             finds: self.finds.as_ref().map(FindsFile::digest),
-            record: self.record.to_string(),
+            record: self.record.to_string()
+                + if self.request.writes_graph {
+                    " --write-graph"
+                } else {
+                    ""
+                },
         }
     }
 

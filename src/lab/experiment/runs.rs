@@ -75,9 +75,16 @@ impl Experiment {
         self.plan.record
     }
 
-    /// Fails if a simulation would replace its own input in `out`, or would fill the disk.
+    /// Fails if the results in `out` would replace an input, or if a simulation would fill the disk.
     pub fn check_output(&self, out: &Path, overwrite: bool) -> Result<(), LabError> {
         let plan = &self.plan;
+        if let Some(file) = plan.inputs.keys().find(|file| would_replace(out, file)) {
+            return Err(LabError::invalid(format!(
+                "the new results would replace {}, which the scenario reads; choose another \
+                 --out, or rename the file",
+                file.display()
+            )));
+        }
         if !plan.is_simulated() {
             return Ok(());
         }

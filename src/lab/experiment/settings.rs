@@ -84,6 +84,8 @@ pub struct Request {
     pub backend: BackendKind,
     /// Without a level, the experiment chooses one.
     pub record: Option<RecordLevel>,
+    /// Whether each run also writes its nodes and links.
+    pub writes_graph: bool,
     /// A CSV file with the finds that the simulator takes instead of random ones.
     pub finds: Option<PathBuf>,
     /// The number of simulated runs that may be in progress at once.
@@ -98,6 +100,7 @@ pub struct Settings {
     /// Whether earlier results in `out` may be replaced.
     pub overwrite: bool,
     pub record: RecordLevel,
+    pub writes_graph: bool,
     /// The shortcuts that the simulator may take.
     pub shortcuts: Shortcuts,
     /// The number of arrivals from which the simulator measures delays.

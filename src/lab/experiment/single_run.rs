@@ -127,6 +127,9 @@ pub(super) fn run_into(
     settings: &Settings,
     progress: &mut dyn Progress,
 ) -> Result<(Results, RunSummary), LabError> {
+    if settings.writes_graph {
+        files.write_graph(&scenario.config)?;
+    }
     let mut recording = Recording::new(files, progress);
     let Ended {
         played: Played {

@@ -69,7 +69,12 @@ impl Extent {
             blocks: scenario.expected_blocks() as f64,
             nodes,
             miners: nodes - merged.sum::<usize>() as f64,
-            links: links + config.links.len() as f64,
+            links: links
+                + config
+                    .links
+                    .iter()
+                    .filter(|(_, link)| link.up == Some(true))
+                    .count() as f64,
         }
     }
 

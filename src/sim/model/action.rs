@@ -12,8 +12,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::inspection::Forgery;
 use super::topology::Edge;
 use super::values::{
-    Bandwidth, Coins, Delay, Factor, LinkShape, NodeRef, NumberOrString, Percent, TEXT_NEWTYPE,
-    TrafficRate, from_text,
+    Bandwidth, Coins, Delay, Factor, LinkSettings, LinkShape, NodeRef, NumberOrString, Percent,
+    TEXT_NEWTYPE, TrafficRate, from_text,
 };
 use crate::error::LabError;
 
@@ -202,6 +202,17 @@ pub struct LinkChange {
     /// `true` brings the link up, and creates it if the topology does not have it. `false` takes
     /// the link down.
     pub up: Option<bool>,
+}
+
+impl LinkChange {
+    pub(crate) const fn settings(&self) -> LinkSettings {
+        LinkSettings {
+            latency: self.latency,
+            jitter: self.jitter,
+            bandwidth: self.bandwidth,
+            up: self.up,
+        }
+    }
 }
 
 /// A change to what the students of a class may do. A setting that is omitted keeps its value.

@@ -55,7 +55,7 @@ pub trait Backend {
     fn begin(&mut self, operation: Operation);
 
     /// Hands a block from one node to another at once, without using a link. The receiver must have
-    /// the block's parent.
+    /// the block's parent. An attacker with links hands a block to itself, and so announces its branch.
     fn carry(&mut self, block: BlockHash, from: usize, to: usize) -> Result<(), LabError>;
 
     /// Says that an attacker has answered the public block `rival` with `block`, which has the same

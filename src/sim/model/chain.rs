@@ -28,9 +28,9 @@ const EASIEST_TARGET: CompactTarget = CompactTarget(0x2000_ffff);
 /// The genesis target of such a chain. Its genesis block is old, so the adjustment after the first
 /// block divides the difficulty by almost 4, which leads to about [`TARGET`].
 const RETARGETING_GENESIS: CompactTarget = CompactTarget(0x1e3f_ffc0);
-/// The half-life of that adjustment, and the wait for its emergency rule, in target spacings. The
+/// The default half-life of that adjustment, and the wait for its emergency rule, in target spacings. The
 /// `dev` chain has the same.
-pub(crate) const HALF_LIFE: u32 = 12;
+const HALF_LIFE: u32 = 12;
 /// The size of a real block that has only its coinbase, in bytes.
 pub(crate) const EMPTY_BLOCK_SIZE: u32 = 177;
 /// The blocks between two adjustments of Bitcoin's difficulty.
@@ -43,7 +43,7 @@ pub enum Retargeting {
     /// The difficulty is fixed.
     #[default]
     None,
-    /// Quarry's rule adjusts it after every block, with a half-life of 12 block times.
+    /// Quarry's rule adjusts it after every block.
     Quarry,
     /// Bitcoin's rule adjusts it every 2,016 blocks. Only the simulator has this rule.
     Bitcoin,
@@ -61,6 +61,8 @@ pub struct ChainParameters {
     pub maturity: u32,
     pub max_block_size: u32,
     pub retargeting: Retargeting,
+    /// That of Quarry's rule in seconds, if it is not the default.
+    pub half_life: Option<u32>,
 }
 
 impl Default for ChainParameters {
@@ -72,6 +74,7 @@ impl Default for ChainParameters {
             maturity: dev.coinbase_maturity,
             max_block_size: dev.max_block_size,
             retargeting: Retargeting::None,
+            half_life: None,
         }
     }
 }
@@ -101,7 +104,7 @@ pub fn lab_chain(
     if parameters.retargeting == Retargeting::Quarry {
         let spacing = spec.target_spacing;
         spec.retarget = Retarget::Exponential {
-            half_life: HALF_LIFE * spacing,
+            half_life: parameters.half_life.unwrap_or(HALF_LIFE * spacing),
             stall_after: HALF_LIFE * spacing,
             stall_doubling: spacing,
         };

@@ -39,6 +39,8 @@ pub enum ChainEvent {
         node: usize,
         disconnected: u32,
     },
+    /// An attacker with links has validated a better public block. It does not switch to it.
+    Learned { block: BlockId, node: usize },
     /// A block that extends the only tip has become the tip of every running node.
     Spread { block: BlockId },
     /// Every tip and every later block descends from this block.

@@ -8,11 +8,10 @@ use quarry_core::util::format;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::action::Action;
 use super::chain::Retargeting;
 use super::regions::Placement;
-use super::topology::Topology;
-use super::values::{LinkShape, NodeBandwidth, Percent};
+use super::topology::{Edge, Topology};
+use super::values::{LinkSettings, LinkShape, NodeBandwidth, Percent};
 use crate::error::LabError;
 
 /// The allowed counts of real nodes, which are also the possible node numbers.
@@ -20,8 +19,8 @@ pub const NODES: RangeInclusive<u64> = 1..=512;
 /// In a larger network, reports and messages name groups instead of each node, and a simulation
 /// shows a sample.
 pub const MAX_LISTED_NODES: usize = 256;
-/// How far from 100 the sum of the shares may be, so that 33.3,33.3,33.3 is accepted.
-const SHARES_TOLERANCE: f64 = 0.5;
+/// How far from 1 the sum of the shares may be, so that three shares of 0.333 are accepted.
+pub(crate) const SHARES_TOLERANCE: f64 = 0.005;
 
 /// What runs a network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
@@ -47,6 +46,17 @@ pub enum Relay {
     Compact,
 }
 
+/// How an honest node chooses between tips with the same work.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum TieRule {
+    /// It keeps the tip that it received first, as Quarry and Bitcoin Core do.
+    #[default]
+    FirstSeen,
+    /// It relays all of them, and mines on each with the same probability, as Eyal and Sirer propose.
+    Uniform,
+}
+
 /// The properties of the simulator's nodes. Real nodes have their own.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Model {
@@ -57,8 +67,11 @@ pub struct Model {
     /// From an attacker's decision until the other node has the block.
     pub reaction: Duration,
     /// The fraction of the honest hash rate that mines on an attacker's block in a tie. Without it,
-    /// each node mines on the block that it received first.
+    /// each node follows `ties`.
     pub gamma: Option<f64>,
+    pub ties: TieRule,
+    /// The numbers of the attackers that exchange blocks over links, in order.
+    pub linked_attackers: Vec<usize>,
     pub relay: Relay,
     /// The bytes of every block. Without it, the size follows from the payments.
     pub block_size: Option<u32>,
@@ -70,6 +83,14 @@ pub struct Model {
     pub bandwidths: Vec<NodeBandwidth>,
 }
 
+impl Model {
+    /// The γ that the settings fix, unless it follows from the delays.
+    pub(crate) fn known_gamma(&self) -> Option<f64> {
+        self.gamma
+            .or((self.ties == TieRule::Uniform).then_some(0.5))
+    }
+}
+
 impl Default for Model {
     /// The delays are rounded medians of an idle lab; `docs/reference/model.md` gives the method.
     fn default() -> Self {
@@ -78,6 +99,8 @@ impl Default for Model {
             validation: Duration::from_micros(1_500),
             reaction: Duration::from_micros(3_000),
             gamma: None,
+            ties: TieRule::FirstSeen,
+            linked_attackers: Vec::new(),
             relay: Relay::Flood,
             block_size: None,
             miss_rate: 0.0,
@@ -87,7 +110,7 @@ impl Default for Model {
     }
 }
 
-/// Equal nodes with consecutive numbers, which reports and pages show as one.
+/// Nodes with consecutive numbers, which reports and pages show as one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeGroup {
     pub name: String,
@@ -116,8 +139,8 @@ pub struct LabConfig {
     pub link: LinkShape,
     /// The regions of the nodes, whose latencies are added to that of `link`.
     pub placement: Option<Placement>,
-    /// [`Action::Link`]s that are applied before the start. A heal returns to their result.
-    pub links: Vec<Action>,
+    /// The changes that are applied before the start. A heal returns to their result.
+    pub links: Vec<(Edge, LinkSettings)>,
     pub chain: ChainSpec,
     /// The difficulty adjustment that a scenario has chosen.
     pub retargeting: Retargeting,
@@ -127,13 +150,24 @@ pub struct LabConfig {
     pub mining: bool,
     /// Background payments per second.
     pub traffic: f64,
-    /// Fixes a random topology and the random choices of the traffic.
+    /// Fixes the random choices of the traffic and of the simulator.
     pub seed: u64,
+    /// Fixes a random topology.
+    pub topology_seed: u64,
     /// Whether some nodes may be unable to reach others, as a strategy's private node is.
     pub allow_disconnected: bool,
 }
 
 impl LabConfig {
+    pub(crate) fn group_of(&self, node: usize) -> Option<&NodeGroup> {
+        let next = self
+            .groups
+            .partition_point(|group| *group.nodes.end() < node);
+        self.groups
+            .get(next)
+            .filter(|group| group.nodes.contains(&node))
+    }
+
     /// Returns the mean block interval, or `None` if the nodes have no miners.
     pub fn interval(&self) -> Option<Duration> {
         let spacing = Duration::from_secs(self.chain.target_spacing.into());
@@ -175,7 +209,7 @@ pub fn fractions(shares: &[Percent], nodes: usize) -> Result<Vec<f64>, LabError>
         )));
     }
     let sum: f64 = shares.iter().map(|share| share.0).sum();
-    let is_whole = |percent: f64| (percent - 100.0).abs() <= SHARES_TOLERANCE;
+    let is_whole = |percent: f64| (percent - 100.0).abs() <= 100.0 * SHARES_TOLERANCE;
     if (is_whole(sum) || is_whole(100.0 * sum)) && shares.iter().all(|share| share.0 >= 0.0) {
         return Ok(shares.iter().map(|share| share.0 / sum).collect());
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quarry_core::util::format;
 
-use super::action::{Action, LinkChange, Outcome};
+use super::action::{LinkChange, Outcome};
 use super::config::{BackendKind, LabConfig, LabNodeConfig, fractions};
 use super::event::Event;
 use super::limits::{
@@ -20,7 +20,7 @@ use super::names::{NodeNames, format_groups};
 use super::regions::Placement;
 use super::students::{StudentNode, Students};
 use super::topology::{Edge, Topology, components, edge};
-use super::values::{LinkShape, NodeRef, Percent};
+use super::values::{LinkSettings, LinkShape, NodeRef, Percent};
 use crate::error::LabError;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,13 +102,8 @@ impl DesiredState {
             .map(|node| Percent(node.share * 100.0))
             .collect();
         let mut desired = Self::new(config, fractions(&percents, config.nodes.len())?)?;
-        for action in &config.links {
-            let Action::Link(change) = action else {
-                return Err(LabError::invalid(
-                    "only links can be changed before the start",
-                ));
-            };
-            desired.change_link(change)?;
+        for (edge, settings) in &config.links {
+            desired.set_link(*edge, *settings)?;
         }
         desired.keep_as_topology();
         if config.allow_disconnected {
@@ -130,7 +125,7 @@ impl DesiredState {
         check_link_count(count.map_err(LabError::invalid)?, config.backend)?;
         let edges = config
             .topology
-            .edges(config.nodes.len(), config.seed)
+            .edges(config.nodes.len(), config.topology_seed)
             .map_err(LabError::invalid)?;
         let mut desired = Self {
             names,
@@ -143,7 +138,7 @@ impl DesiredState {
             topology: config.topology.clone(),
             shape: config.link,
             placement: config.placement.clone(),
-            seed: config.seed,
+            seed: config.topology_seed,
             backend: config.backend,
         };
         let links = edges.into_iter().map(|edge| (edge, desired.new_link(edge)));
@@ -312,29 +307,38 @@ impl DesiredState {
         if a == b {
             return Err(LabError::invalid(format!("cannot link node {a} to itself")));
         }
-        let mut link = match self.links.get(&(a, b)) {
-            Some(link) => *link,
-            None if change.up == Some(true) => {
-                check_link_count(self.links.len() + 1, self.backend)?;
-                Link {
-                    in_topology: false,
-                    ..self.new_link((a, b))
-                }
-            }
-            None => {
-                return Err(LabError::invalid(format!(
-                    "there is no link between nodes {a} and {b}; set it up to create one"
-                )));
-            }
+        Ok(((a, b), self.set_link((a, b), change.settings())?))
+    }
+
+    /// Changes a link, or creates it if the settings bring it up.
+    pub(crate) fn set_link(
+        &mut self,
+        (a, b): Edge,
+        settings: LinkSettings,
+    ) -> Result<Link, LabError> {
+        let backend = self.backend;
+        let changed = |link: Link| {
+            let (shape, up) = (
+                settings.applied_to(link.shape),
+                settings.up.unwrap_or(link.up),
+            );
+            check_shape(shape, backend).map(|()| Link { shape, up, ..link })
         };
-        let shape = &mut link.shape;
-        shape.latency = change.latency.map_or(shape.latency, |delay| delay.0);
-        shape.jitter = change.jitter.map_or(shape.jitter, |delay| delay.0);
-        shape.bandwidth = change.bandwidth.map_or(shape.bandwidth, |bits| bits.0);
-        check_shape(*shape, self.backend)?;
-        link.up = change.up.unwrap_or(link.up);
+        if let Some(link) = self.links.get_mut(&(a, b)) {
+            *link = changed(*link)?;
+            return Ok(*link);
+        } else if settings.up != Some(true) {
+            return Err(LabError::invalid(format!(
+                "there is no link between nodes {a} and {b}; set it up to create one"
+            )));
+        }
+        check_link_count(self.links.len() + 1, backend)?;
+        let link = changed(Link {
+            in_topology: false,
+            ..self.new_link((a, b))
+        })?;
         self.links.insert((a, b), link);
-        Ok(((a, b), link))
+        Ok(link)
     }
 
     /// Partitions the network. A side can list nodes, ranges and the names of groups. The nodes that
@@ -604,6 +608,7 @@ mod tests {
             mining: false,
             traffic: 0.0,
             seed: 1,
+            topology_seed: 1,
             allow_disconnected: false,
         };
         DesiredState::initial(&config).unwrap()

@@ -283,7 +283,7 @@ pub enum Event {
         /// The number of goals.
         goals: usize,
     },
-    /// These nodes follow a mining strategy, and have no links.
+    /// These nodes follow a mining strategy. They have no links, unless the scenario sets `linked`.
     Attackers {
         /// The numbers of the nodes.
         nodes: Vec<usize>,

@@ -13,6 +13,8 @@ use crate::error::LabError;
 
 /// Maximum number of nodes in the simulator.
 pub const MAX_SIMULATED_NODES: usize = 100_000;
+/// Maximum number of its links: a mesh of 2,000 nodes, or `random:40` on the most nodes.
+pub(crate) const MAX_SIMULATED_LINKS: usize = 2_000_000;
 /// The longest delay in the simulator. Its clock can add many of these without an overflow.
 pub(crate) const YEAR: Duration = Duration::from_secs(365 * 86_400);
 /// The end of a message about a value that only the simulator can honour.
@@ -53,8 +55,7 @@ const REAL: Limits = Limits {
 
 const SIMULATED: Limits = Limits {
     nodes: MAX_SIMULATED_NODES,
-    // A mesh of 2,000 nodes, or `random:40` on the most nodes.
-    links: 2_000_000,
+    links: MAX_SIMULATED_LINKS,
     // The clock counts microseconds, and rounding would distort shorter intervals.
     block_times: Duration::from_millis(1)..=YEAR,
     delay: YEAR,

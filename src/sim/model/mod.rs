@@ -28,6 +28,7 @@ pub mod replay;
 pub mod spreadsheet;
 pub mod status;
 pub(crate) mod students;
+pub mod table;
 pub mod topology;
 pub mod tree;
 pub mod values;

@@ -178,6 +178,12 @@ impl NodeNames {
         }
     }
 
+    /// Returns the number of the node with this name, which can be that of a group of one.
+    pub(crate) fn named(&self, name: &str) -> Option<usize> {
+        let nodes = self.index.get(&name.to_ascii_lowercase())?;
+        (nodes.start() == nodes.end()).then_some(*nodes.start())
+    }
+
     /// Returns the number of the one node that is meant.
     pub fn node(&self, node: &NodeRef) -> Result<usize, LabError> {
         match self.nodes(node)?.into_inner() {

@@ -216,6 +216,25 @@ impl Display for Percent {
     }
 }
 
+/// New values for a link. A setting that is omitted keeps its value.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LinkSettings {
+    pub(crate) latency: Option<Delay>,
+    pub(crate) jitter: Option<Delay>,
+    pub(crate) bandwidth: Option<Bandwidth>,
+    pub up: Option<bool>,
+}
+
+impl LinkSettings {
+    pub(crate) fn applied_to(self, shape: LinkShape) -> LinkShape {
+        LinkShape {
+            latency: self.latency.map_or(shape.latency, |delay| delay.0),
+            jitter: self.jitter.map_or(shape.jitter, |delay| delay.0),
+            bandwidth: self.bandwidth.map_or(shape.bandwidth, |bits| bits.0),
+        }
+    }
+}
+
 /// A number by which something is multiplied, such as `2` or `0.5`.
 #[derive(Debug, Clone, Copy, PartialEq, JsonSchema)]
 pub struct Factor(#[schemars(with = "NumberOrString")] pub f64);

@@ -7,8 +7,8 @@ use super::assumptions::{
 };
 use super::comparison::{self, Comparison};
 use super::measurement::{
-    GAMMA, MEAN_INTERVAL, MODEL_AGREEMENT, Measurement, REVENUE, SHARE_PREFIX, TRAFFIC_RATE, Unit,
-    find, headline,
+    GAMMA, MEAN_INTERVAL, MODEL_AGREEMENT, Measurement, Prominence, REORG_RATE_PREFIX, REVENUE,
+    SHARE_PREFIX, TRAFFIC_RATE, Unit, find, headline,
 };
 use super::miners::miners;
 use super::sampling::Sampling;
@@ -76,9 +76,16 @@ impl Analysis {
                 counts: "tie".into(),
                 ..Measurement::fraction(GAMMA, label, tally.contests.gamma())
             };
-            measurements.push(run.attach(gamma, OF_GAMMA, || config.model.gamma));
+            measurements.push(run.attach(gamma, OF_GAMMA, || config.model.known_gamma()));
         }
         measurements.extend(miner_results::measure(&run, &sampling));
+        measurements.extend(tally.reorg_rates().map(|(depth, sample)| {
+            let label = format!("Reorg events of depth {depth} or more");
+            Measurement {
+                prominence: Prominence::Reorgs,
+                ..sampling.stale_rate(format!("{REORG_RATE_PREFIX}{depth}"), label, sample)
+            }
+        }));
         for measurement in &mut measurements {
             measurement.uncertainty.has_random_network = scenario.has_random_network;
             if scenario.given_finds.is_some() {
@@ -210,7 +217,10 @@ fn main_results(
             return (races.into_iter().chain(others).collect(), None);
         }
     };
-    let (share, gamma) = (shares[role.node - 1], config.model.gamma.unwrap_or(0.0));
+    let (share, gamma) = (
+        shares[role.node - 1],
+        config.model.known_gamma().unwrap_or(0.0),
+    );
     let with_theory = |label| {
         run.attach(revenue(label), OF_REVENUE, || {
             theory::revenue(&role.kind, share, gamma)

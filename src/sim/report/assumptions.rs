@@ -13,7 +13,7 @@ use super::measurement::Measurement;
 use super::theory::race_success;
 use crate::model::action::Action;
 use crate::model::chain::Retargeting;
-use crate::model::config::Relay;
+use crate::model::config::{Relay, TieRule};
 use crate::model::topology::Topology;
 use crate::scenario::Scenario;
 use crate::scenario::observations::Observations;
@@ -169,9 +169,19 @@ impl Conditions<'_> {
                 self.link_delay() <= SHORT_DELAY * self.block_time,
                 "a delay below 2 % of the block time",
             ),
+            NoDelays if !config.model.linked_attackers.is_empty() => {
+                prefers(false, "an attacker without the delays of links")
+            }
             NoDelays => prefers(
                 self.relative_delay() <= NO_DELAY,
                 "delays below 0.1 % of the block time",
+            ),
+            // These strategies can also tie from behind, which only the uniform rule rewards.
+            KnownGamma if config.model.ties == TieRule::Uniform => needs(
+                !scenario
+                    .attackers
+                    .iter()
+                    .any(|role| matches!(role.kind, Kind::TrailStubborn { .. } | Kind::Rules(_))),
             ),
             KnownGamma => prefers(
                 config.model.gamma.is_some()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 
-use super::plot::shorten;
+use super::axis::shorten;
 use crate::model::config::NodeGroup;
 use crate::model::window::BlockId;
 use crate::scenario::cycles::Mined;

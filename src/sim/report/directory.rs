@@ -11,6 +11,7 @@ use quarry_core::util::log;
 
 use super::files::{RUN_FILES, STATE, SWEEP_FILES};
 use super::output::failed;
+use super::plot_files;
 use super::recognition::results_in;
 use crate::error::LabError;
 
@@ -185,7 +186,9 @@ impl OutputDirectory {
                 fs::rename(&from, &to).map_err(failed("create", &to))?;
             }
         }
+        plot_files::move_all(staging, &self.out)?;
         for directory in self.new_directories() {
+            plot_files::move_all(&staging.join(&directory), &self.out.join(&directory))?;
             // A sweep that ended early has not created them all.
             let _ = fs::remove_dir(staging.join(directory));
         }
@@ -216,9 +219,14 @@ impl OutputDirectory {
     /// this experiment's files.
     pub(super) fn earlier_results(&self) -> Result<Vec<PathBuf>, LabError> {
         let out = &self.out;
-        let mut earlier = results_in(out);
+        // Plots without their report are those that a user has kept.
+        let with_plots = |directory: &Path| match results_in(directory) {
+            results if results.is_empty() => results,
+            results => [results, plot_files::all_in(directory, false)].concat(),
+        };
+        let mut earlier = with_plots(out);
         for run in run_directories(out)? {
-            earlier.extend(results_in(&out.join(run)));
+            earlier.extend(with_plots(&out.join(run)));
         }
         earlier.sort();
         let mut directories = self.new_directories().map(|run| out.join(run));

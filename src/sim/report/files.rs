@@ -3,6 +3,8 @@
 pub(super) const ARRIVALS: &str = "arrivals.csv";
 pub(super) const BLOCKS: &str = "blocks.csv";
 pub(super) const EVENTS: &str = "events.jsonl";
+pub(super) const GRAPH_LINKS: &str = "graph-links.csv";
+pub(super) const GRAPH_NODES: &str = "graph-nodes.csv";
 pub(super) const REORGS: &str = "reorgs.csv";
 pub(super) const REPLAY: &str = "replay.html";
 pub const REPORT: &str = "report.html";
@@ -13,14 +15,27 @@ pub(super) const SUMMARY: &str = "summary.json";
 pub(super) const TIPS: &str = "tips.csv";
 pub(super) const TRAFFIC: &str = "traffic.csv";
 pub(super) const TRIALS: &str = "trials.csv";
-pub(super) const RUN_FILES: [&str; 10] = [
-    SUMMARY, REPORT, BLOCKS, ARRIVALS, EVENTS, TIPS, REORGS, TRIALS, TRAFFIC, REPLAY,
+pub(super) const RUN_FILES: [&str; 12] = [
+    SUMMARY,
+    REPORT,
+    BLOCKS,
+    ARRIVALS,
+    EVENTS,
+    TIPS,
+    REORGS,
+    TRIALS,
+    TRAFFIC,
+    REPLAY,
+    GRAPH_LINKS,
+    GRAPH_NODES,
 ];
 pub(super) const SWEEP_FILES: [&str; 4] = [SUMMARY, REPORT, RESULTS, RUNS];
 
 pub(super) const ARRIVAL_COLUMNS: &str = "hash,node,seen_at";
 pub(super) const BLOCK_COLUMNS: &str =
     "hash,parent,height,miner,found_at,stale,transactions,size,cycle,difficulty";
+pub(super) const LINK_COLUMNS: &str = "source,target,latency_ms,jitter_ms,bandwidth_mbit";
+pub(super) const NODE_COLUMNS: &str = "name,group,share,region,upload_mbit,download_mbit";
 pub(super) const REORG_COLUMNS: &str = "node,reorged_at,fork_height,disconnected,connected";
 pub(super) const TIP_COLUMNS: &str = "hash,node,became_tip_at";
 pub(super) const TRAFFIC_COLUMNS: &str = "started_at,ended_at,rate_set,payments_sent";

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::fmt::{self, Display};
 
 use indexmap::IndexMap;
+use itertools::Itertools;
 use quarry_core::util::format::significant;
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +18,7 @@ pub(super) const TOO_FEW: &str = "too few samples";
 pub(super) const GAMMA: &str = "gamma";
 pub(super) const MEAN_INTERVAL: &str = "mean_interval";
 pub(super) const MODEL_AGREEMENT: &str = "model_agreement";
+pub(super) const REORG_RATE_PREFIX: &str = "reorg_rate.";
 pub(super) const REVENUE: &str = "revenue";
 pub(super) const REVENUE_PREFIX: &str = "revenue.";
 pub(super) const REVENUE_PER_HOUR_PREFIX: &str = "revenue_per_hour.";
@@ -100,6 +102,8 @@ pub struct Measurement {
 pub(super) enum Prominence {
     /// In the table of the miners.
     Miner,
+    /// In the table of the reorg events.
+    Reorgs,
     /// In the table of the measurements.
     #[default]
     Listed,
@@ -123,6 +127,17 @@ pub(super) fn featured(all: &[Measurement]) -> impl Iterator<Item = &Measurement
         .iter()
         .filter(|found| found.prominence == Prominence::Featured);
     headline(all).into_iter().chain(others)
+}
+
+/// Returns the rates of reorg events with their depths, up to the first that no event has reached.
+pub(super) fn reorg_rates(all: &[Measurement]) -> impl Iterator<Item = (u32, &Measurement)> {
+    let rates = all.iter().filter_map(|found| {
+        Some((
+            found.key.strip_prefix(REORG_RATE_PREFIX)?.parse().ok()?,
+            found,
+        ))
+    });
+    rates.take_while_inclusive(|(_, found)| found.sample.value() > Some(0.0))
 }
 
 /// Returns each measurement of some repeats as one.
@@ -184,7 +199,11 @@ impl Measurement {
     }
 
     fn is_imprecise(&self) -> bool {
-        self.sample.is_imprecise(self.bounds(Level::P95))
+        let interval = self.bounds(Level::P95);
+        // Deep reorgs are so rare that even a fraction of a percentage point is a wide interval.
+        let exceeds_value = interval.map(|[low, high]| high - low) > self.sample.value();
+        self.sample.is_imprecise(interval)
+            || exceeds_value && self.key.starts_with(REORG_RATE_PREFIX)
     }
 
     /// Says that only more finds can narrow a wide interval, because the finds were given.

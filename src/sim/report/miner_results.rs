@@ -22,7 +22,7 @@ fn selfish_per_hour(scenario: &Scenario) -> Option<[f64; 2]> {
         return None;
     };
     let share = config.nodes[role.node - 1].share;
-    let revenue = theory::selfish_revenue(share, config.model.gamma.unwrap_or(0.0));
+    let revenue = theory::selfish_revenue(share, config.model.known_gamma().unwrap_or(0.0));
     let intended = revenue * 3_600.0 / config.block_time?.as_secs_f64();
     // Bitcoin times one interval too few, and divides by that random time. Each costs one block.
     let after = intended * f64::from(BITCOIN_PERIOD - 2) / f64::from(BITCOIN_PERIOD);

@@ -15,8 +15,12 @@ pub(super) struct Miner<'a> {
 impl Miner<'_> {
     /// Its fraction of the hash rate at the start, unless it was added later.
     pub(super) fn share(&self, config: &LabConfig) -> Option<f64> {
-        let first = config.nodes.get(self.nodes.start() - 1)?;
-        Some(first.share * self.nodes.clone().count() as f64)
+        let members = config
+            .nodes
+            .get(self.nodes.start() - 1..*self.nodes.end())?;
+        // A product has a smaller rounding error than a long sum.
+        let equal = members.chunk_by(|a, b| a.share == b.share);
+        Some(equal.map(|nodes| nodes[0].share * nodes.len() as f64).sum())
     }
 
     pub(super) fn found(&self, seen: &Observations) -> usize {
@@ -35,10 +39,8 @@ pub(super) fn miners<'a>(
     config: &'a LabConfig,
     seen: &'a Observations,
 ) -> impl Iterator<Item = Miner<'a>> {
-    seen.numbered().filter_map(|(number, node)| {
-        let groups = &config.groups;
-        let next = groups.get(groups.partition_point(|group| *group.nodes.end() < number));
-        match next.filter(|group| group.nodes.contains(&number)) {
+    seen.numbered()
+        .filter_map(|(number, node)| match config.group_of(number) {
             Some(group) => (*group.nodes.start() == number).then(|| Miner {
                 name: &group.name,
                 nodes: group.nodes.clone(),
@@ -47,6 +49,5 @@ pub(super) fn miners<'a>(
                 name: &node.name,
                 nodes: number..=number,
             }),
-        }
-    })
+        })
 }

@@ -9,18 +9,20 @@
 //! | `traffic`, `highlights`, `warnings` | the rate of payments; notable events; warnings |
 //! | `status`, `run`, `sweep` | the results of one run, and of several |
 //! | `summary`, `terminal` | those results as `summary.json`, and as lines of text |
-//! | `files`, `record_level`, `output`, `run_files`, `sweep_files` | the names of the files, and their writers |
+//! | `files`, `record_level`, `output`, `run_files`, `sweep_files`, `graph_files`, `plot_files` | the names of the files, and their writers |
 //! | `directory`, `recognition` | the output directory, and the earlier results in it |
 //! | `state`, `sweep_directory` | which runs of a simulated sweep have finished |
 //! | `page`, `run_page`, `sweep_page` | `report.html` |
-//! | `plot`, `theory_plot`, `run_plots`, `sweep_plots`, `block_tree` | its figures |
+//! | `plot`, `axis`, `theory_plot`, `run_plots`, `sweep_plots`, `block_tree` | its figures |
 
 pub mod analysis;
 mod assumptions;
+mod axis;
 mod block_tree;
 mod comparison;
 pub mod directory;
 pub mod files;
+mod graph_files;
 pub mod highlights;
 pub mod measurement;
 mod miner_results;
@@ -28,6 +30,7 @@ mod miners;
 mod output;
 mod page;
 mod plot;
+mod plot_files;
 mod recognition;
 pub mod record_level;
 pub mod run;

@@ -5,12 +5,12 @@ use indexmap::IndexSet;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use quarry_core::util::{build, format};
 
-use super::measurement::{Measurement, TOO_FEW};
+use super::measurement::{Measurement, TOO_FEW, reorg_rates};
 use super::status::Status;
 use crate::model::config::BackendKind;
 use crate::scenario::Scenario;
 
-const STYLE: &str = include_str!("report.css");
+const STYLE: &str = concat!(include_str!("plot.css"), include_str!("report.css"));
 
 pub(super) const RANDOM_NETWORK: &str = "The seed draws the links or the regions. The intervals of one \
     run hold for its own network, and those of --repeat for the mean of all such networks.";
@@ -136,5 +136,25 @@ pub(super) fn measurements<'a>(
             } }
             @for (index, text) in notes.iter().enumerate() { p.muted { "[" (index + 1) "] " (text) } }
         }
+    }
+}
+
+/// A table of the rates of reorg events, if there were any.
+pub(super) fn reorg_events(all: &[Measurement]) -> Markup {
+    html! {
+        @if reorg_rates(all).count() > 1 { section.card {
+            h2 { "Reorg events" }
+            .scroll { table {
+                thead { tr { th { "Depth" } th { "Events" } th { "Per main-chain block" } th { "95 % interval" } th {} } }
+                tbody { @for (depth, found) in reorg_rates(all) { tr {
+                    th scope="row" { (depth) " or more" }
+                    td { (found.sample.totals()[0]) }
+                    td { strong { (found.value()) } }
+                    td { (found.interval()) }
+                    td.warn { @if found.too_few_samples().is_some() { (TOO_FEW) } }
+                } } }
+            } }
+            p.muted { "All reorgs of honest nodes from one fork height are one event. The deepest of them gives its depth." }
+        } }
     }
 }

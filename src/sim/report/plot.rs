@@ -1,6 +1,8 @@
-//! Plots as inline SVG. Colours come from the report's style sheet.
+//! Plots as SVG, in a report or in a file of their own. `plot.css` has their colours.
 
-use maud::{Markup, html};
+use maud::{Markup, PreEscaped, html};
+
+use super::axis::{Axis, shorten, spans_decades};
 
 const WIDTH: f64 = 520.0;
 const HEIGHT: f64 = 300.0;
@@ -9,9 +11,9 @@ const LEFT: f64 = 62.0;
 const RIGHT: f64 = WIDTH - 20.0;
 const TOP: f64 = 12.0;
 const BOTTOM: f64 = HEIGHT - 46.0;
-
-/// The most labels that fit beside each other on the horizontal axis.
-const MAX_LABELS: usize = 8;
+/// The height of one entry of the legend in a file, and the characters that fit into it.
+const LEGEND_ROW: f64 = 18.0;
+const LEGEND_CHARS: usize = 68;
 
 /// Number of colours for measured series in the style sheet.
 pub(super) const COLOURS: usize = 4;
@@ -59,10 +61,13 @@ pub(super) enum Mark {
 impl Mark {
     /// The coordinates that the axes must cover.
     fn extent(&self) -> Vec<(f64, f64)> {
-        let top = |point: &Point| (point.x, point.interval.map_or(point.y, |[_, high]| high));
+        let ends = |&Point { x, y, interval }: &Point| {
+            let [low, high] = interval.unwrap_or([y; 2]);
+            [(x, low), (x, y), (x, high)]
+        };
         match self {
-            Self::Points(points) => points.iter().map(top).collect(),
-            Self::Series(points, expected, _) => (points.iter().map(top))
+            Self::Points(points) => points.iter().flat_map(ends).collect(),
+            Self::Series(points, expected, _) => (points.iter().flat_map(ends))
                 .chain(expected.iter().copied())
                 .collect(),
             Self::Bars(width, bars) => bars.iter().map(|(x, y)| (x + width / 2.0, *y)).collect(),
@@ -74,7 +79,7 @@ impl Mark {
     }
 }
 
-/// A plot whose axes start at 0.
+/// A plot whose axes start at 0, unless the measured values span decades.
 #[derive(Debug, Default)]
 pub(super) struct Plot {
     pub(super) title: String,
@@ -86,70 +91,86 @@ pub(super) struct Plot {
     pub(super) marks: Vec<(String, Mark)>,
 }
 
-/// Maps values to coordinates.
-struct Axis {
-    range: [f64; 2],
-    pixels: [f64; 2],
-    ticks: Vec<(f64, String)>,
-}
-
-impl Axis {
-    /// An axis from 0 that covers `values`, with ticks at round values. Whole numbers, such as
-    /// confirmations, get no ticks between them.
-    fn numeric(values: &[f64], pixels: [f64; 2]) -> Self {
-        let most = values.iter().copied().fold(0.0, f64::max);
-        let most = if most > 0.0 { most } else { 1.0 };
-        let is_whole = values.iter().all(|value| value.fract() == 0.0);
-        let power = libm::exp10(libm::log10(most / 6.0).floor());
-        let mut steps = [1.0, 2.0, 5.0].into_iter().map(|factor| factor * power);
-        let step = steps
-            .find(|step| most / step <= 6.0)
-            .unwrap_or(10.0 * power);
-        let step = if is_whole { step.max(1.0) } else { step };
-        let count = (most / step - 1e-9).ceil().max(1.0);
-        let decimals = (-libm::log10(step) - 1e-9).ceil().max(0.0) as usize;
-        let values = (0..=count as u32).map(|tick| f64::from(tick) * step);
-        // Longer numbers would overlap.
-        let label = |at: f64| match at > 0.0 && count * step >= 1e6 {
-            true => format!("{at:e}"),
-            false => format!("{at:.decimals$}"),
-        };
-        Self {
-            range: [0.0, count * step],
-            pixels,
-            ticks: values.map(|at| (at, label(at))).collect(),
-        }
-    }
-
-    fn categorical(names: &[String], pixels: [f64; 2]) -> Self {
-        let shown = names.iter().enumerate();
-        let shown = shown.step_by(names.len().div_ceil(MAX_LABELS));
-        let width = 60 / names.len().min(MAX_LABELS);
-        let ticks = shown.map(|(index, name)| (index as f64, shorten(name, width)));
-        Self {
-            range: [-0.5, names.len() as f64 - 0.5],
-            pixels,
-            ticks: ticks.collect(),
-        }
-    }
-
-    /// The coordinate of a value, rounded to keep the file small.
-    fn at(&self, value: f64) -> f64 {
-        let ([least, most], [start, end]) = (self.range, self.pixels);
-        ((start + (end - start) * (value - least) / (most - least)) * 10.0).round() / 10.0
-    }
-}
-
-/// Cuts `text` to `width` characters, of which the last is then an ellipsis.
-pub(super) fn shorten(text: &str, width: usize) -> String {
-    if text.chars().count() <= width {
-        return text.to_owned();
-    }
-    text.chars().take(width - 1).chain(['…']).collect()
-}
-
 impl Plot {
+    /// For each axis, the measured values if they call for a logarithmic scale.
+    fn logarithmic(&self) -> [Option<Vec<f64>>; 2] {
+        let (mut xs, mut ys) = (Vec::new(), Vec::new());
+        for (_, mark) in &self.marks {
+            match mark {
+                Mark::Points(points) | Mark::Series(points, ..) => {
+                    xs.extend(points.iter().map(|point| point.x));
+                    ys.extend(points.iter().map(|point| point.y));
+                }
+                // A running total starts at 0, and stays linear.
+                Mark::Line(points) if points.iter().all(|(_, y)| *y > 0.0) => {
+                    ys.extend(points.iter().map(|(_, y)| y))
+                }
+                _ => {}
+            }
+        }
+        [xs, ys].map(|values| spans_decades(&values).then_some(values))
+    }
+
+    pub(super) fn is_logarithmic(&self) -> bool {
+        self.logarithmic().iter().any(Option::is_some)
+    }
+
+    /// The label and the symbol of each entry of the legend.
+    fn legend(&self) -> Vec<(&str, Markup)> {
+        let marks = self.marks.iter().zip(self.classes()).rev();
+        let labelled = marks.filter(|((label, _), _)| !label.is_empty());
+        labelled
+            .map(|((label, mark), class)| {
+                (
+                    label.as_str(),
+                    html! { g class=(class) { (symbol(mark, &class)) } },
+                )
+            })
+            .collect()
+    }
+
     pub(super) fn render(&self) -> Markup {
+        html! {
+            figure.card {
+                figcaption { (self.title) }
+                svg.plot viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } role="img" aria-label=(self.title) { (self.drawing()) }
+                ul.legend { @for (label, symbol) in self.legend() {
+                    li { svg.plot viewBox="0 0 24 14" aria-hidden="true" { (symbol) } (label) }
+                } }
+            }
+        }
+    }
+
+    /// A stand-alone document with the legend. It shows no title, because a paper has its own caption.
+    pub(super) fn to_file(&self) -> String {
+        let legend = self.legend();
+        let top = |row: usize| HEIGHT + 6.0 + LEGEND_ROW * row as f64;
+        let height = top(legend.len());
+        let svg = html! {
+            svg.plot xmlns="http://www.w3.org/2000/svg" width=(WIDTH) height=(height) viewBox={ "0 0 " (WIDTH) " " (height) } font-family="Helvetica, Arial, sans-serif" {
+                title { (self.title) }
+                style { (PreEscaped(include_str!("plot.css"))) }
+                rect width=(WIDTH) height=(height) fill="white" {}
+                (self.drawing())
+                @for (row, (label, symbol)) in legend.iter().enumerate() {
+                    g transform={ "translate(" (LEFT) " " (top(row)) ")" } { (symbol) text x="30" y="11" { (shorten(label, LEGEND_CHARS)) } }
+                }
+            }
+        };
+        // XML has no way to write these characters.
+        svg.0.replace(
+            |c: char| c.is_control() && c != '\n' || matches!(c, '\u{fffe}' | '\u{ffff}'),
+            "\u{fffd}",
+        )
+    }
+
+    /// The axes and the marks.
+    fn drawing(&self) -> Markup {
+        let [log_x, log_y] = self.logarithmic();
+        let numeric = |measured: Option<Vec<f64>>, values: &[f64], pixels| match measured {
+            Some(measured) => Axis::logarithmic(&measured, values, pixels),
+            None => Axis::linear(values, pixels),
+        };
         let extent = self.marks.iter().flat_map(|(_, mark)| mark.extent());
         let (xs, ys): (Vec<_>, Vec<_>) = extent.unzip();
         let is_shifted =
@@ -162,10 +183,10 @@ impl Plot {
         let spread = SERIES_GAP * series.saturating_sub(1) as f64 / 2.0;
         let pixels = [LEFT + spread, RIGHT - spread];
         let x = match self.categories.is_empty() {
-            true => Axis::numeric(&xs, pixels),
+            true => numeric(log_x, &xs, pixels),
             false => Axis::categorical(&self.categories, pixels),
         };
-        let y = Axis::numeric(&ys, [BOTTOM, TOP]);
+        let y = numeric(log_y, &ys, [BOTTOM, TOP]);
         // The top series comes first in the legend, and is drawn furthest to the left.
         let shifts = self
             .marks
@@ -178,33 +199,25 @@ impl Plot {
             });
         let classes = self.classes();
         html! {
-            figure.card {
-                figcaption { (self.title) }
-                svg.plot viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } role="img" aria-label=(self.title) {
-                    @for (value, label) in &y.ticks {
-                        path.rule d={ "M" (LEFT) " " (y.at(*value)) "H" (RIGHT) } {}
-                        text x=(LEFT - 8.0) y=(y.at(*value) + 4.0) text-anchor="end" { (label) }
-                    }
-                    @for (value, label) in &x.ticks {
-                        path.axis d={ "M" (x.at(*value)) " " (BOTTOM) "v4" } {}
-                        text x=(x.at(*value)) y=(BOTTOM + 18.0) text-anchor="middle" { (label) }
-                    }
-                    path.axis d={ "M" (LEFT) " " (BOTTOM) "H" (RIGHT) } {}
-                    text x=((LEFT + RIGHT) / 2.0) y=(HEIGHT - 6.0) text-anchor="middle" { (self.x_label) }
-                    text transform={ "translate(13 " ((TOP + BOTTOM) / 2.0) ") rotate(-90)" } text-anchor="middle" {
-                        (self.y_label)
-                    }
-                    @for (((_, mark), class), shift) in self.marks.iter().zip(&classes).zip(shifts) {
-                        g class=(class) transform=[shift] { (draw(mark, class, &x, &y)) }
-                    }
-                }
-                ul.legend {
-                    @for ((label, mark), class) in self.marks.iter().zip(&classes).rev() {
-                        @if !label.is_empty() {
-                            li { svg.plot viewBox="0 0 24 14" aria-hidden="true" { g class=(class) { (symbol(mark, class)) } } (label) }
-                        }
-                    }
-                }
+            @for (value, label) in &y.ticks {
+                path.rule d={ "M" (LEFT) " " (y.at(*value)) "H" (RIGHT) } {}
+                text x=(LEFT - 8.0) y=(y.at(*value) + 4.0) text-anchor="end" { (label) }
+            }
+            @for (value, label) in &x.ticks {
+                path.axis d={ "M" (x.at(*value)) " " (BOTTOM) "v4" } {}
+                text x=(x.at(*value)) y=(BOTTOM + 18.0) text-anchor="middle" { (label) }
+            }
+            path.axis d={
+                "M" (LEFT) " " (BOTTOM) "H" (RIGHT)
+                @for value in x.minor_ticks() { "M" (x.at(value)) " " (BOTTOM) "v2.5" }
+                @for value in y.minor_ticks() { "M" (LEFT) " " (y.at(value)) "h3" }
+            } {}
+            text x=((LEFT + RIGHT) / 2.0) y=(HEIGHT - 6.0) text-anchor="middle" { (self.x_label) }
+            text transform={ "translate(13 " ((TOP + BOTTOM) / 2.0) ") rotate(-90)" } text-anchor="middle" {
+                (self.y_label)
+            }
+            @for (((_, mark), class), shift) in self.marks.iter().zip(&classes).zip(shifts) {
+                g class=(class) transform=[shift] { (draw(mark, class, &x, &y)) }
             }
         }
     }
@@ -286,31 +299,5 @@ fn symbol(mark: &Mark, class: &str) -> Markup {
             Mark::Expected(_) => { path.expected d={ "M12 7" (CROSS) } {} },
             Mark::Line(_) | Mark::Theory(_) | Mark::Reference(_) => { polyline points="1,7 23,7" {} },
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn labels(most: f64) -> String {
-        let ticks = Axis::numeric(&[most], [0.0, 1.0]).ticks;
-        let labels: Vec<_> = ticks.into_iter().map(|(_, label)| label).collect();
-        labels.join(" ")
-    }
-
-    #[test]
-    fn ticks_are_round_and_cover_the_values() {
-        assert_eq!(labels(100.0), "0 20 40 60 80 100");
-        assert_eq!(labels(0.43), "0.0 0.1 0.2 0.3 0.4 0.5");
-        assert_eq!(labels(0.026), "0.000 0.005 0.010 0.015 0.020 0.025 0.030");
-        assert_eq!(labels(0.0), "0 1");
-        assert_eq!(labels(1e7), "0 2e6 4e6 6e6 8e6 1e7");
-    }
-
-    #[test]
-    fn whole_numbers_have_no_ticks_between_them() {
-        assert_eq!(labels(3.0), "0 1 2 3");
-        assert_eq!(labels(2.5), "0.0 0.5 1.0 1.5 2.0 2.5");
     }
 }

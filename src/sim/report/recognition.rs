@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::files::{
-    ARRIVAL_COLUMNS, ARRIVALS, BLOCK_COLUMNS, BLOCKS, EVENTS, REORG_COLUMNS, REORGS, REPLAY,
-    REPORT, RESULT_COLUMNS, RESULTS, RUN_COLUMNS, RUN_FILES, RUNS, STATE, SUMMARY, TIP_COLUMNS,
-    TIPS, TRAFFIC, TRAFFIC_COLUMNS, TRIAL_COLUMNS, TRIALS,
+    ARRIVAL_COLUMNS, ARRIVALS, BLOCK_COLUMNS, BLOCKS, EVENTS, GRAPH_LINKS, GRAPH_NODES,
+    LINK_COLUMNS, NODE_COLUMNS, REORG_COLUMNS, REORGS, REPLAY, REPORT, RESULT_COLUMNS, RESULTS,
+    RUN_COLUMNS, RUN_FILES, RUNS, STATE, SUMMARY, TIP_COLUMNS, TIPS, TRAFFIC, TRAFFIC_COLUMNS,
+    TRIAL_COLUMNS, TRIALS,
 };
 use super::page;
 use super::state::Marker;
@@ -47,6 +48,8 @@ fn is_result(name: &str, text: &str) -> bool {
     match name {
         ARRIVALS => first == ARRIVAL_COLUMNS,
         BLOCKS => first == BLOCK_COLUMNS || OLD_BLOCK_COLUMNS.contains(&first),
+        GRAPH_LINKS => first == LINK_COLUMNS,
+        GRAPH_NODES => first == NODE_COLUMNS,
         REORGS => first == REORG_COLUMNS,
         TIPS => first == TIP_COLUMNS,
         TRAFFIC => first == TRAFFIC_COLUMNS,
@@ -88,7 +91,8 @@ fn read_start(path: &Path) -> Option<String> {
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Returns the files in `directory` whose name and content show that `network run` wrote them.
+/// Returns the files in `directory` whose name and content show that `network run` wrote them,
+/// except for the plots.
 pub(super) fn results_in(directory: &Path) -> Vec<PathBuf> {
     let (mut results, mut empty) = (Vec::new(), Vec::new());
     let markers = Marker::all_in(directory);

@@ -53,6 +53,11 @@ pub struct Totals {
     #[serde(default)]
     #[schemars(with = "BTreeMap<String, f64>")]
     pub(super) delay_percentiles: BTreeMap<u8, f64>,
+    /// The number of [reorg events](statistics.md#reorg-events), by their depth. Each counts once,
+    /// however many nodes took part.
+    #[serde(default)]
+    #[schemars(with = "BTreeMap<String, usize>")]
+    pub(super) reorg_events: BTreeMap<u32, usize>,
 }
 
 impl Totals {
@@ -75,6 +80,7 @@ impl Totals {
                 .unwrap_or_default(),
             mean_delay: seen.arrival_delays.mean(),
             delay_percentiles: PERCENTILES.into_iter().filter_map(percentile).collect(),
+            reorg_events: seen.tally().reorg_events.by_depth,
         }
     }
 }

@@ -13,9 +13,10 @@ use super::files::{
 use super::output::{Output, failed, write, write_summary};
 use super::record_level::RecordLevel;
 use super::run::Run;
-use super::run_page;
 use super::summary::RunSummary;
+use super::{graph_files, plot_files, run_page};
 use crate::error::LabError;
+use crate::model::config::LabConfig;
 use crate::model::event::{Event, Record};
 use crate::model::spreadsheet::cell;
 use crate::scenario::cycles::Mined;
@@ -84,6 +85,10 @@ impl RunFiles {
 
     pub fn write_replay(&self, page: String) -> Result<(), LabError> {
         write(&self.directory, REPLAY, page)
+    }
+
+    pub fn write_graph(&self, config: &LabConfig) -> Result<(), LabError> {
+        graph_files::write(&self.directory, config)
     }
 
     fn check_size(&self) -> Result<(), LabError> {
@@ -195,6 +200,8 @@ impl RunFiles {
             return Ok(());
         }
         write_summary(&self.directory, &RunSummary::new(run))?;
-        write(&self.directory, REPORT, run_page::render(run).into_string())
+        let (page, plots) = run_page::render(run);
+        write(&self.directory, REPORT, page.into_string())?;
+        plot_files::write(&self.directory, &plots)
     }
 }

@@ -11,21 +11,23 @@ use super::measurement::{
     Unit, find,
 };
 use super::miners::miners;
-use super::page::{agreement, document, measurements, verdict, warnings};
+use super::page::{agreement, document, measurements, reorg_events, verdict, warnings};
+use super::plot::Plot;
 use super::run::{Results, Run};
 use super::run_plots::{
-    delay_plot, difficulty_plot, earnings_plot, growth_plot, interval_plot, reorg_plot, share_plot,
+    delay_plot, difficulty_plot, earnings_plot, growth_plot, interval_plot, reorg_plot,
+    reorg_rate_plot, share_plot,
 };
 use super::theory_plot::theory_plot;
 use crate::model::config::LabConfig;
 use crate::scenario::observations::Observations;
 
-fn comparison(analysis: &Analysis) -> Option<Markup> {
+fn comparison(analysis: &Analysis, mut show: impl FnMut(Plot) -> Markup) -> Option<Markup> {
     let (result, comparison) = (analysis.headline()?, analysis.comparison.as_ref()?);
     let gamma = find(&analysis.measurements, GAMMA).and_then(|gamma| gamma.sample.value());
     Some(html! {
         .grid {
-            (theory_plot(comparison, result, &[(comparison.position, result)], gamma).render())
+            (show(theory_plot(comparison, result, &[(comparison.position, result)], gamma)))
             section.card {
                 h2 { "What the theory assumes" }
                 p.muted { (comparison.formula.source()) }
@@ -86,7 +88,8 @@ fn problems(results: &Results) -> Markup {
     }
 }
 
-pub(super) fn render(run: &Run<'_>) -> Markup {
+/// Returns the page, and the plots on it.
+pub(super) fn render(run: &Run<'_>) -> (Markup, Vec<Plot>) {
     let (scenario, seen, results) = (run.scenario, run.seen, &run.results);
     let (analysis, config) = (&results.analysis, &scenario.config);
     let mut facts = scenario.parameter_list();
@@ -101,6 +104,12 @@ pub(super) fn render(run: &Run<'_>) -> Markup {
     ]);
     let (totals, tally) = (&results.totals, seen.tally());
     let interval = find(&analysis.measurements, MEAN_INTERVAL);
+    let mut plots = Vec::new();
+    let mut show = |plot: Plot| {
+        let figure = plot.render();
+        plots.push(plot);
+        figure
+    };
     let body = html! {
         (problems(results))
         .tiles {
@@ -126,7 +135,7 @@ pub(super) fn render(run: &Run<'_>) -> Markup {
         }
         @if let Some(explanation) = analysis.explanation() { p.banner { (explanation) } }
         @if let Some(check) = analysis.cross_check(results.overload.is_some()) { p.banner { strong { "Cross-check. " } (check) } }
-        @if let Some(comparison) = comparison(analysis) { (comparison) }
+        @if let Some(comparison) = comparison(analysis, &mut show) { (comparison) }
         @if seen.found > 0 { (block_tree::render(&config.groups, seen, &tally)) }
         @if !results.checks.is_empty() {
             section.card {
@@ -148,17 +157,19 @@ pub(super) fn render(run: &Run<'_>) -> Markup {
             }
         }
         @if analysis.measurements.iter().any(|found| found.sample.size() > 0) {
-            (measurements("Measurements", "", analysis.measurements.iter().filter(|found| found.prominence != Prominence::Miner).map(|found| (found.label.clone(), found))))
+            (measurements("Measurements", "", analysis.measurements.iter().filter(|found| matches!(found.prominence, Prominence::Listed | Prominence::Featured)).map(|found| (found.label.clone(), found))))
         }
         @if seen.found > 0 && interval.is_some() { (miner_table(config, seen, analysis)) }
+        (reorg_events(&analysis.measurements))
         @if let Some(interval) = interval.filter(|_| seen.found > 0) {
             .grid {
-                @for plot in difficulty_plot(seen, &tally).into_iter().chain(earnings_plot(scenario, seen, &tally)) { (plot.render()) }
-                (growth_plot(seen, &tally).render())
-                (share_plot(analysis).render())
-                @for plot in interval_plot(&tally, interval.theory).into_iter().chain(delay_plot(seen)).chain(totals.reorgs.and(reorg_plot(seen))) { (plot.render()) }
+                @for plot in difficulty_plot(seen, &tally).into_iter().chain(earnings_plot(scenario, seen, &tally)) { (show(plot)) }
+                (show(growth_plot(seen, &tally)))
+                (show(share_plot(analysis)))
+                @for plot in interval_plot(&tally, interval.theory).into_iter().chain(delay_plot(seen)).chain(totals.reorgs.and(reorg_plot(seen))) { (show(plot)) }
+                @if let Some(plot) = reorg_rate_plot([(String::new(), &analysis.measurements[..])].into_iter()) { (show(plot)) }
             }
         }
     };
-    document(scenario, &facts, results.status, &body)
+    (document(scenario, &facts, results.status, &body), plots)
 }

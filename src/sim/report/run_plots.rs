@@ -1,8 +1,8 @@
 //! The plots of one run: its block intervals, delays, reorgs, shares, growth and difficulty.
 
 use super::analysis::Analysis;
-use super::measurement::{SHARE_PREFIX, Unit};
-use super::plot::{Mark, Plot};
+use super::measurement::{Measurement, SHARE_PREFIX, Unit, reorg_rates};
+use super::plot::{COLOURS, Mark, Plot};
 use super::theory_plot::{MEASURED, point};
 use crate::scenario::Scenario;
 use crate::scenario::observations::Observations;
@@ -219,5 +219,31 @@ pub(super) fn reorg_plot(seen: &Observations) -> Option<Plot> {
                     .collect(),
             ),
         )],
+    })
+}
+
+/// The rate of reorg events against their depth, for one run or for a few labelled points of a sweep.
+pub(super) fn reorg_rate_plot<'a>(
+    series: impl DoubleEndedIterator<Item = (String, &'a [Measurement])>,
+) -> Option<Plot> {
+    let mut has_deep_events = false;
+    let mark = |(label, all): (String, _)| {
+        let points = reorg_rates(all).filter_map(|(depth, found)| point(depth.into(), found));
+        let points: Vec<_> = points.filter(|point| point.y > 0.0).collect();
+        has_deep_events |= points.len() > 1;
+        let label = if label.is_empty() {
+            MEASURED.to_owned()
+        } else {
+            label
+        };
+        (label, Mark::Series(points, Vec::new(), Vec::new()))
+    };
+    let marks: Vec<_> = series.rev().take(COLOURS + 1).map(mark).collect();
+    (has_deep_events && marks.len() <= COLOURS).then(|| Plot {
+        title: "Reorg events".to_owned(),
+        x_label: "Least depth (blocks)".to_owned(),
+        y_label: "Events per main-chain block (%)".to_owned(),
+        marks,
+        ..Plot::default()
     })
 }

@@ -2,10 +2,12 @@
 
 use std::f64::consts::LN_2;
 
+use quarry_core::consensus::Retarget;
+
 use super::measurement::Measurement;
 use super::theory;
 use super::uncertainty::Uncertainty;
-use crate::model::chain::{BITCOIN_PERIOD, HALF_LIFE, Retargeting};
+use crate::model::chain::{BITCOIN_PERIOD, Retargeting};
 use crate::scenario::Scenario;
 use crate::scenario::earnings::Phase;
 use crate::scenario::observations::Observations;
@@ -16,8 +18,6 @@ use crate::statistics::Sample;
 /// biases any ratio by at most [`Sample::cycle_weight`] standard errors. This is the part of that bound
 /// with which the intervals keep their level in `make calibrate`.
 const END_BIAS: f64 = 0.5;
-/// The blocks after which Quarry's rule has corrected all but 1/e of a deviation.
-const RELAXATION: f64 = HALF_LIFE as f64 / LN_2;
 const PERIOD: f64 = BITCOIN_PERIOD as f64;
 
 /// How one run has sampled its scenario.
@@ -117,13 +117,24 @@ impl<'a> Sampling<'a> {
         }
     }
 
+    /// The blocks after which Quarry's rule has corrected all but 1/e of a deviation.
+    fn relaxation(&self) -> f64 {
+        let chain = &self.scenario.config.chain;
+        match chain.retarget {
+            Retarget::Exponential { half_life, .. } => {
+                f64::from(half_life) / f64::from(chain.target_spacing) / LN_2
+            }
+            Retarget::Fixed => f64::INFINITY,
+        }
+    }
+
     /// The fraction by which the run took longer because the first difficulty ignores stale blocks.
     fn slow_start(&self) -> f64 {
         let finds_per_block = self.found / self.main;
         let blocks = match self.retargeting() {
             Retargeting::Quarry if self.scenario.is_steady() => {
                 // Half a block is the mean lag of the rule itself.
-                RELAXATION * libm::log(finds_per_block) + 0.5
+                self.relaxation() * libm::log(finds_per_block) + 0.5
             }
             Retargeting::Bitcoin if self.scenario.is_steady() => {
                 PERIOD.min(self.main) * (finds_per_block - 1.0)
@@ -151,7 +162,9 @@ impl<'a> Sampling<'a> {
         };
         let elapsed = (blocks / PERIOD).fract();
         let latest = match retargeting {
-            Retargeting::Quarry => RELAXATION / 2.0,
+            Retargeting::Quarry => {
+                -self.relaxation() / 2.0 * libm::expm1(-2.0 * blocks / self.relaxation())
+            }
             _ => PERIOD * ((1.0 - elapsed).powi(2) + elapsed),
         };
         let is_adjusted = retargeting == Retargeting::Quarry || blocks > PERIOD;

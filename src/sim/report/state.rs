@@ -15,6 +15,7 @@ use sha2::{Digest, Sha256};
 
 use super::files::{RUN_FILES, STATE, SWEEP_FILES};
 use super::output::failed;
+use super::plot_files;
 use super::run::Results;
 use crate::error::LabError;
 
@@ -51,7 +52,7 @@ impl Fingerprint {
         let cause = if earlier.version != self.version {
             format!("Quarry {}", earlier.version.escape_debug())
         } else if earlier.scenario != self.scenario {
-            "another scenario, or another text of it".to_owned()
+            "another scenario, or another text of it or of its CSV files".to_owned()
         } else if earlier.values != self.values {
             "other values of --set".to_owned()
         } else if earlier.repeat != self.repeat {
@@ -194,12 +195,16 @@ impl Marker {
     /// they are Quarry's.
     pub(super) fn begin(&self, directory: &Path) -> Result<(), LabError> {
         let path = self.path(directory);
-        if !path.symlink_metadata().is_ok_and(|found| found.is_file()) {
+        let was_killed = path.symlink_metadata().is_ok_and(|found| found.is_file());
+        if !was_killed {
             keep_changed_files(directory)?;
             File::create_new(&path).map_err(failed("create", &path))?;
         }
-        for name in [STATE].iter().chain(self.files()) {
-            let path = directory.join(name);
+        let named = [STATE]
+            .iter()
+            .chain(self.files())
+            .map(|name| directory.join(name));
+        for path in named.chain(plot_files::all_in(directory, was_killed)) {
             match fs::remove_file(&path) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 removed => removed.map_err(failed("delete", &path))?,

@@ -56,8 +56,8 @@ pub struct RunSummary {
     commit: Option<&'static str>,
     /// Whether real nodes or the simulator produced the results.
     backend: BackendKind,
-    /// The seed of a random topology and of the background payments. In the simulator, it fixes
-    /// the whole run.
+    /// The seed of the background payments and, without `topology_seed`, of a random topology. In the
+    /// simulator, it fixes the whole run.
     seed: u64,
     /// The values of the scenario's parameters, and of any other key that `--set` changed.
     parameters: Map<String, Value>,

@@ -9,7 +9,7 @@ use super::files::{LAST_RUN_COLUMNS, REPORT, RESULT_COLUMNS, RESULTS, RUN_COLUMN
 use super::output::{Output, write, write_summary};
 use super::summary::SweepSummary;
 use super::sweep::Sweep;
-use super::sweep_page;
+use super::{plot_files, sweep_page};
 use crate::error::LabError;
 use crate::model::spreadsheet::cell;
 use crate::statistics::Level;
@@ -25,7 +25,7 @@ fn integer(value: Option<impl Display>) -> String {
     value.map(|value| value.to_string()).unwrap_or_default()
 }
 
-/// Writes `results.csv`, `runs.csv`, the summary and the report into `out`.
+/// Writes `results.csv`, `runs.csv`, the summary, the report and its plots into `out`.
 pub fn write_sweep(out: &Path, sweep: &Sweep) -> Result<(), LabError> {
     let cells =
         |texts: &[String]| -> String { texts.iter().map(|text| cell(text) + ",").collect() };
@@ -103,5 +103,7 @@ pub fn write_sweep(out: &Path, sweep: &Sweep) -> Result<(), LabError> {
     results.flush()?;
     runs.flush()?;
     write_summary(out, &SweepSummary::new(sweep))?;
-    write(out, REPORT, sweep_page::render(sweep).into_string())
+    let (page, plots) = sweep_page::render(sweep);
+    write(out, REPORT, page.into_string())?;
+    plot_files::write(out, &plots)
 }

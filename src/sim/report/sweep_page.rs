@@ -8,7 +8,9 @@ use super::measurement::{
     GAMMA, MODEL_AGREEMENT, Measurement, Prominence, REVENUE, TRAFFIC_RATE, Unit, find,
 };
 use super::page::{self, measurements};
+use super::plot::Plot;
 use super::run::Totals;
+use super::run_plots::reorg_rate_plot;
 use super::status::Status;
 use super::sweep::{Point, Sweep};
 use super::sweep_plots::{Pooled, sweep_plots, sweep_theory_plot};
@@ -28,7 +30,14 @@ fn table(sweep: &Sweep, pooled: &[Pooled<'_>], wanted: &Measurement) -> Markup {
         Some((sweep.label(at) + remark, find(all, &wanted.key)?))
     });
     let heading = match (wanted.key.as_str(), wanted.theory) {
-        (REVENUE, Some(_)) if sweep.points[0].scenario.config.model.gamma.is_none() => {
+        (REVENUE, Some(_))
+            if sweep.points[0]
+                .scenario
+                .config
+                .model
+                .known_gamma()
+                .is_none() =>
+        {
             format!("{}, beside the theory at γ = 0", wanted.label)
         }
         _ => wanted.label.clone(),
@@ -61,7 +70,8 @@ fn totals_table(sweep: &Sweep) -> Markup {
     }
 }
 
-pub(super) fn render(sweep: &Sweep) -> Markup {
+/// Returns the page, and the plots on it.
+pub(super) fn render(sweep: &Sweep) -> (Markup, Vec<Plot>) {
     let scenario = &sweep.points[0].scenario;
     let pooled = Vec::from_iter(sweep.points.iter().map(|at| (at, at.pooled())));
     let fixed = scenario.parameters.keys().zip(scenario.parameter_list());
@@ -93,8 +103,12 @@ pub(super) fn render(sweep: &Sweep) -> Markup {
         let on_curve = (index == 0)
             .then(|| sweep_theory_plot(sweep, &pooled))
             .flatten();
+        // The theory's curves start at 0, so they do not suit a logarithmic axis.
+        let on_curve = on_curve.filter(|plot| !plot.is_logarithmic());
         on_curve.map_or_else(|| sweep_plots(sweep, &pooled, wanted), |plot| vec![plot])
     });
+    let of_reorgs = reorg_rate_plot(pooled.iter().map(|(at, all)| (sweep.label(at), &all[..])));
+    let plots: Vec<_> = plots.chain(of_reorgs).collect();
     let body = html! {
         @if overloaded > 0 {
             p.banner.warn { strong { "The machine was overloaded" } " in " (format::count(overloaded, "run")) ". Their delays and stale rates include the wait for a CPU." }
@@ -106,12 +120,13 @@ pub(super) fn render(sweep: &Sweep) -> Markup {
             p.banner { strong { "Random network. " } (page::RANDOM_NETWORK) }
         }
         (page::warnings(&sweep.warnings()))
-        .grid { @for plot in plots { (plot.render()) } }
+        .grid { @for plot in &plots { (plot.render()) } }
         @if !sweep.keys.is_empty() {
             @for (_, wanted) in shown { (table(sweep, &pooled, wanted)) }
             (totals_table(sweep))
         } @else if !all.is_empty() {
-            (measurements("All runs together", "", all.iter().map(|found| (found.label.clone(), found))))
+            (measurements("All runs together", "", all.iter().filter(|found| found.prominence != Prominence::Reorgs).map(|found| (found.label.clone(), found))))
+            (page::reorg_events(all))
         }
         section.card {
             h2 { "Runs" }
@@ -128,5 +143,5 @@ pub(super) fn render(sweep: &Sweep) -> Markup {
             } } }
         }
     };
-    page::document(scenario, &facts, sweep.status, &body)
+    (page::document(scenario, &facts, sweep.status, &body), plots)
 }

@@ -29,6 +29,7 @@ pub fn warnings(
     let noted = (highlights.0.iter()).filter(|entry| entry.is_warning && known.insert(&entry.text));
     let mut warnings: Vec<_> = noted.map(|entry| entry.text.clone()).collect();
     warnings.extend(traffic.shortfall());
+    warnings.extend(scenario.inputs.warnings.iter().cloned());
     if seen.has_unpublished_lead() {
         warnings.push(
             "the run ended before an attacker had published its lead; the results count \
@@ -49,11 +50,12 @@ pub fn warnings(
                 .to_owned(),
         );
     }
-    let has_links = seen.numbered().count() > scenario.attackers.len() + 1;
+    let unlinked = scenario.attackers.len() - model.linked_attackers.len();
+    let has_links = seen.numbered().count() > unlinked + 1;
     if seen.found > 0 && !has_links && scenario.config.link != LinkShape::default() {
         warnings.push(
             "latency, jitter and bandwidth had no effect, because links exist only between honest \
-             nodes; an attacker has the reaction_delay of [model]"
+             nodes; an attacker has the reaction_delay of [model], unless it has `linked = true`"
                 .to_owned(),
         );
     }
@@ -69,12 +71,10 @@ pub fn warnings(
             100.0 * part
         ));
     }
-    if !scenario.attackers.is_empty()
-        && (scenario.config.placement.is_some() || !model.bandwidths.is_empty())
-    {
+    if unlinked > 0 && (scenario.config.placement.is_some() || !model.bandwidths.is_empty()) {
         warnings.push(
             "regions and bandwidths do not apply to an attacker, which exchanges blocks with all \
-             its `peers` at once"
+             its `peers` at once, unless it has `linked = true`"
                 .to_owned(),
         );
     }
@@ -103,9 +103,11 @@ pub fn warnings(
 /// The warnings about settings of the model that need another setting.
 fn of_model(scenario: &Scenario) -> impl Iterator<Item = &'static str> {
     let (config, model, default) = (&scenario.config, &scenario.config.model, Model::default());
-    let has_equal_links = config.links.is_empty() && scenario.is_steady();
-    let is_unlimited =
-        has_equal_links && config.link.bandwidth.is_none() && model.bandwidths.is_empty();
+    let mut of_links = config.links.iter().flat_map(|(_, link)| link.bandwidth);
+    let is_unlimited = of_links.all(|bits| bits.0.is_none())
+        && scenario.is_steady()
+        && config.link.bandwidth.is_none()
+        && model.bandwidths.is_empty();
     let warnings = [
         (
             model.miss_rate > 0.0 && model.relay != Relay::Compact,
@@ -124,7 +126,9 @@ fn of_model(scenario: &Scenario) -> impl Iterator<Item = &'static str> {
             "block_size delayed no block, because no link or node has a bandwidth",
         ),
         (
-            config.link.jitter > config.link.latency && config.placement.is_none(),
+            config.link.jitter > config.link.latency
+                && config.placement.is_none()
+                && config.links.is_empty(),
             "jitter exceeds latency and so raises the mean delay, because no delay is negative",
         ),
     ];

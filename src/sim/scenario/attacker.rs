@@ -18,13 +18,26 @@ pub struct Role {
     pub kind: Kind,
     /// The nodes whose blocks it sees, and to which it hands its own, without a link's delay.
     pub(super) peers: Arc<[usize]>,
+    /// Whether it exchanges blocks over links instead.
+    pub(crate) is_linked: bool,
 }
 
 /// What an attacker can react to.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Sighting {
-    Found { block: BlockId, miner: usize },
-    Tip { block: BlockId, node: usize },
+    Found {
+        block: BlockId,
+        miner: usize,
+    },
+    Tip {
+        block: BlockId,
+        node: usize,
+    },
+    /// A public block has reached an attacker over a link.
+    Learned {
+        block: BlockId,
+        node: usize,
+    },
 }
 
 /// What the attacker knows about one node.
@@ -79,6 +92,13 @@ impl<'a> Attacker<'a> {
             Sighting::Found { block, miner } if miner == self.role.node => {
                 (Cause::Found, block, None)
             }
+            Sighting::Learned { block, node } if node == self.role.node => {
+                (Cause::Public, block, None)
+            }
+            // No peer sends a block back, so an attacker with links is told that its own was accepted.
+            Sighting::Tip { block, .. } if self.role.is_linked && self.published != Some(block) => {
+                return Ok(None);
+            }
             Sighting::Tip { block, node } if is_peer(node) => (Cause::Public, block, Some(node)),
             _ => return Ok(None),
         };
@@ -111,6 +131,9 @@ impl<'a> Attacker<'a> {
         seen: &Observations,
     ) -> Result<Option<Trial>, LabError> {
         let role = self.role;
+        if role.is_linked {
+            return Ok(None);
+        }
         let mut sides = seen.network.groups.iter();
         let side = sides.find(|side| side.contains(&role.node));
         let side: Option<BTreeSet<_>> = side.map(|side| side.iter().collect());
@@ -153,7 +176,7 @@ impl<'a> Attacker<'a> {
         let seat = Seat {
             name: node.name.clone(),
             share: node.share,
-            gamma: config.model.gamma,
+            gamma: config.model.known_gamma(),
             seed: config.seed,
             backend: config.backend,
         };
@@ -187,6 +210,9 @@ impl<'a> Attacker<'a> {
     ) -> Result<(), LabError> {
         let role = self.role;
         self.published = Some(block);
+        if role.is_linked {
+            return backend.carry(seen.hash(block), role.node, role.node);
+        }
         for peer in role.peers.iter() {
             if self.contacts[*peer].is_peer {
                 tolerate_outage(self.carry(backend, block, role.node, *peer, seen), *peer)?;
@@ -204,6 +230,9 @@ impl<'a> Attacker<'a> {
         seen: &Observations,
     ) -> Result<(), LabError> {
         self.published = None;
+        if self.role.is_linked {
+            return backend.carry(seen.hash(block), self.role.node, self.role.node);
+        }
         let has_block =
             |peer: &usize| (seen.tip(*peer)).is_some_and(|tip| seen.tree.contains(tip, block));
         match source.or_else(|| self.peers().find(has_block)) {

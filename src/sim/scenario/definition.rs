@@ -5,7 +5,7 @@ use quarry_core::consensus::{ChainSpec, Retarget};
 use super::attacker::Role;
 use super::condition::{Condition, Metric};
 use super::error::ScenarioError;
-use super::file::{self, GivenProgram};
+use super::file::{self, GivenProgram, Inputs};
 use super::roster::Roster;
 use super::source::Source;
 use super::timeline::{End, Step};
@@ -36,6 +36,7 @@ pub struct Scenario {
     pub has_random_network: bool,
     /// The topology, if it follows from the number of nodes because the file names none.
     pub default_topology: Option<Topology>,
+    pub inputs: Inputs,
 }
 
 impl Scenario {
@@ -82,6 +83,7 @@ impl Scenario {
             given_finds: None,
             has_random_network: contents.has_random_network,
             default_topology: contents.default_topology,
+            inputs: contents.inputs,
         })
     }
 

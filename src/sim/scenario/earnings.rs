@@ -95,10 +95,19 @@ impl Earnings {
 
     /// The miner's fraction of the main chain.
     pub(super) fn revenue(&self, miner: usize) -> Sample {
+        self.per_main_block(
+            self.cycles(miner)
+                .map(|([_, own, main], times)| ([own, main], times)),
+        )
+    }
+
+    /// A proportion of the main chain. `cycles` counts those that have hits, by their hits and their
+    /// main-chain blocks.
+    pub(super) fn per_main_block(&self, cycles: impl Iterator<Item = ([usize; 2], u64)>) -> Sample {
         let (mut sample, mut without) = (Sample::proportion(0, 0), self.others.clone());
         *without.entry(1).or_default() += self.single;
-        for ([_, own, main], times) in self.cycles(miner) {
-            sample.add_cycles(own, main, times);
+        for ([hits, main], times) in cycles {
+            sample.add_cycles(hits, main, times);
             *without.entry(main).or_default() -= times;
         }
         for (main, times) in without {

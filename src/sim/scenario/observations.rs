@@ -249,8 +249,11 @@ impl Observations {
                 }
             }
             Event::Reorg {
-                node, disconnected, ..
-            } if self.started.is_some() => self.on_reorg(*node, *disconnected),
+                node,
+                fork_height,
+                disconnected,
+                ..
+            } if self.started.is_some() => self.on_reorg(*node, *fork_height, *disconnected),
             Event::Payment {
                 txid,
                 from,
@@ -315,18 +318,19 @@ impl Observations {
                 node,
                 disconnected,
             } => {
-                if disconnected > 0 {
-                    self.on_reorg(node, disconnected);
-                    // A given γ has moved the node to the other side of a tie, which is no delay.
-                    if self.tip(node).map(|old| self.tree.work(old)) == Some(self.tree.work(block))
-                    {
+                if disconnected > 0
+                    && let Some(old) = self.tip(node)
+                {
+                    self.on_reorg(node, self.tree.height(old) - disconnected, disconnected);
+                    // Chance has moved the node to the other side of a tie, which is no delay.
+                    if self.tree.work(old) == self.tree.work(block) {
                         return self.tips.set_tip(node, block);
                     }
                 }
                 self.on_tip(block, node, time);
             }
             ChainEvent::Spread { block } => self.tips.spread(block),
-            ChainEvent::Final { .. } => {}
+            ChainEvent::Learned { .. } | ChainEvent::Final { .. } => {}
         }
     }
 
@@ -404,13 +408,14 @@ impl Observations {
         self.on_reached(block, node, Reached::BecameTip, time);
     }
 
-    fn on_reorg(&mut self, node: usize, disconnected: u32) {
+    fn on_reorg(&mut self, node: usize, fork_height: u32, disconnected: u32) {
         self.node_mut(node).reorgs.add(disconnected);
         for payment in self.payments.values_mut() {
             payment.confirming.remove(&node);
         }
         if self.is_public(node) {
             self.reorgs.add(disconnected);
+            self.settled.reorg_events.add(fork_height, disconnected);
             *self.reorg_depths.entry(disconnected).or_default() += 1;
         }
     }

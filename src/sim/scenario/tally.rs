@@ -5,6 +5,7 @@ use super::cycles::{Mined, cycles};
 use super::earnings::{Earnings, Phase};
 use super::excerpt::Excerpt;
 use super::ideal::{IdealRace, IdealSelfish};
+use super::reorg_events::ReorgEvents;
 use super::roster::Roster;
 use crate::statistics::{Histogram, Moments, Sample};
 
@@ -81,6 +82,7 @@ pub struct Tally {
     /// The time of the last find, or of the start.
     pub(super) last_time: f64,
     pub(crate) contests: Contests,
+    pub(crate) reorg_events: ReorgEvents,
     pub(crate) ideal_selfish: IdealSelfish,
     /// Set if the only attacker races.
     pub(crate) ideal_race: Option<IdealRace>,
@@ -102,6 +104,7 @@ impl Tally {
             interval_distribution: Histogram::default(),
             last_time: 0.0,
             contests: Contests::default(),
+            reorg_events: ReorgEvents::default(),
             ideal_selfish: IdealSelfish::default(),
             ideal_race: None,
             growth: Growth::default(),
@@ -170,6 +173,10 @@ impl Tally {
             }
             self.growth.add(block, is_own);
         }
+        if main < cycle.len() {
+            let top = cycle.iter().map(|block| block.height).max();
+            self.reorg_events.end_cycle(top.unwrap_or(0), main);
+        }
         self.excerpt.add(cycle);
         (self.earnings).add(cycle, main, (self.last_time - began).max(0.0), &self.roster);
         if self.roster.has_attackers() {
@@ -191,6 +198,14 @@ impl Tally {
     /// The main-chain blocks per hour of such a miner, in one phase or in the whole run.
     pub(crate) fn revenue_per_hour(&self, node: usize, phase: Option<Phase>) -> Sample {
         self.earnings.per_hour(self.roster.miner(node), phase)
+    }
+
+    /// The reorg events per main-chain block, from each of some depths on.
+    pub(crate) fn reorg_rates(&self) -> impl Iterator<Item = (u32, Sample)> {
+        self.reorg_events.cycles().map(|(depth, cycles)| {
+            let cycles = cycles.iter().map(|(cycle, times)| (*cycle, *times));
+            (depth, self.earnings.per_main_block(cycles))
+        })
     }
 
     /// The blocks of the main chain that `miner` found or, without one, that any node found.

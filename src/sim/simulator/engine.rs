@@ -75,8 +75,7 @@ impl Simulator {
             payments: Vec::new(),
             chain_work: BLOCK_WORK,
         });
-        let drops_messages = options.shortcuts.drop_messages;
-        let network = Network::new(desired.names.len(), &config.model, drops_messages, output);
+        let network = Network::new(desired.names.len(), &config.model, &options, output);
         let block_time = config.interval().unwrap_or(Duration::MAX);
         let finds = Finds::new(options.finds.clone(), config.seed, block_time);
         let mut world = World::new(config, desired, network, finds, &options);

@@ -305,8 +305,9 @@ impl Links {
         Some(hop.saturating_mul(hops))
     }
 
-    /// Returns for each node the lowest index of a node that it can reach.
-    pub(super) fn components(&self) -> Vec<usize> {
+    /// Returns for each node the lowest index of a node that it can reach. A node for which `relays` is
+    /// false counts as alone.
+    pub(super) fn components(&self, relays: impl Fn(usize) -> bool) -> Vec<usize> {
         let mut lowest = vec![usize::MAX; self.starts.len() - 1];
         for first in 0..lowest.len() {
             let mut pending = vec![first];
@@ -316,7 +317,8 @@ impl Links {
                     pending.extend(
                         self.all[self.of(node)]
                             .iter()
-                            .map(|link| link.peer as usize),
+                            .map(|link| link.peer as usize)
+                            .filter(|peer| relays(node) && relays(*peer)),
                     );
                 }
             }

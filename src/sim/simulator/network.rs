@@ -2,6 +2,9 @@
 //!
 //! A node announces every block that becomes its best, and reports that block to a peer that is
 //! behind when the links change. Connected nodes therefore always reach the same work.
+//!
+//! An attacker with links receives blocks like any node, and its `chain` has all that is public. Only its
+//! strategy moves its tip, and decides what it announces.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -10,11 +13,14 @@ use super::blocks::{Blocks, GENESIS};
 use super::fetch::{Requests, Responder};
 use super::links::{Link, LinkId, Links};
 use super::node_chain::{NodeChain, Ranked};
+use super::options::Options;
 use super::output::Output;
 use super::payments::{Holding, PAYMENT_SIZE, Payments};
 use super::queue::{Kind, Message, Queue};
+use super::ties::wins_draw;
 use super::time::{Micros, NEVER, micros};
-use crate::model::config::Model;
+use crate::model::chain_event::ChainEvent;
+use crate::model::config::{Model, TieRule};
 use crate::model::event::Event;
 use crate::model::random::keyed;
 use crate::model::topology::Edge;
@@ -34,6 +40,9 @@ pub(super) struct Node {
     /// The block on which it mines. It follows the best block after the validation delay.
     pub(super) tip: Ranked,
     pub(super) is_up: bool,
+    ties: TieRule,
+    /// Set for an attacker with links: the best block that it has announced.
+    disclosed: Option<u32>,
     /// The peer from which it downloads blocks.
     syncs_from: Option<u32>,
     /// The announced blocks above its best whose parents it lacks, with their senders.
@@ -41,14 +50,31 @@ pub(super) struct Node {
 }
 
 impl Node {
-    const fn new(tip: Ranked) -> Self {
+    const fn new(tip: Ranked, ties: TieRule) -> Self {
         Self {
             chain: NodeChain::new(tip),
             tip,
             is_up: true,
+            ties,
+            disclosed: None,
             syncs_from: None,
             waiting: Vec::new(),
         }
+    }
+
+    const fn is_linked_attacker(&self) -> bool {
+        self.disclosed.is_some()
+    }
+
+    /// The best block that its peers can download.
+    fn served(&self) -> BlockId {
+        self.disclosed
+            .map_or(self.chain.best.block, |block| block as BlockId)
+    }
+
+    /// Whether chance decides between two of its blocks.
+    fn draws_between(&self, block: Ranked, rival: Ranked) -> bool {
+        self.ties == TieRule::Uniform && block.work == rival.work
     }
 }
 
@@ -73,6 +99,7 @@ pub(super) struct Network {
     hop_delay: Micros,
     pub(super) validation_delay: Micros,
     reaction_delay: Micros,
+    ties: TieRule,
     /// `None` if blocks are flooded.
     pub(super) responder: Option<Responder>,
     requests: Requests,
@@ -87,12 +114,20 @@ pub(super) struct Network {
 
 impl Network {
     /// Creates nodes that have the genesis block and no links.
-    pub(super) fn new(nodes: usize, model: &Model, drops_messages: bool, output: Output) -> Self {
+    pub(super) fn new(nodes: usize, model: &Model, options: &Options, output: Output) -> Self {
         let blocks = Blocks::new();
+        let mut nodes = vec![Node::new(Ranked::new(&blocks.tree, GENESIS), model.ties); nodes];
+        for number in &options.attackers {
+            nodes[number - 1].ties = TieRule::FirstSeen;
+        }
+        for number in &model.linked_attackers {
+            nodes[number - 1].disclosed = Some(GENESIS as u32);
+        }
         Self {
-            nodes: vec![Node::new(Ranked::new(&blocks.tree, GENESIS)); nodes],
+            bests: vec![GENESIS as u32; nodes.len()],
+            nodes,
             blocks,
-            bests: vec![GENESIS as u32; nodes],
+            ties: model.ties,
             links: Links::default(),
             payments: Payments::default(),
             requests: Requests::default(),
@@ -104,7 +139,7 @@ impl Network {
             validation_delay: micros(model.validation),
             reaction_delay: micros(model.reaction),
             bandwidths: model.bandwidths.clone(),
-            drops_messages,
+            drops_messages: options.shortcuts.drop_messages,
             quiet_at: 0,
             catch_up: CatchUp::default(),
             imported: Vec::new(),
@@ -131,8 +166,15 @@ impl Network {
         }
         while let Some((_, node, block)) = self.validations.pop_front_if(|(time, ..)| *time == now)
         {
-            if block.work > self.nodes[node].tip.work {
-                self.set_tip(node, block);
+            let entry = &self.nodes[node];
+            let is_better = block.work > entry.tip.work;
+            if entry.is_linked_attacker() {
+                let (block, node) = (block.block, node + 1);
+                self.output.chain(ChainEvent::Learned { block, node });
+            } else if is_better || entry.draws_between(block, entry.tip) {
+                if is_better || wins_draw(self.output.seed, node, block, entry.tip) {
+                    self.set_tip(node, block);
+                }
                 if self.responder.is_some() {
                     self.announce(node, block, None);
                 }
@@ -142,7 +184,9 @@ impl Network {
 
     fn receive(&mut self, message: Message) {
         let (kind, item, link) = (message.kind(), message.item(), message.route());
-        if kind == Kind::Carried {
+        if kind == Kind::Carried && self.nodes[link].is_linked_attacker() {
+            return self.disclose(link, item);
+        } else if kind == Kind::Carried {
             return self.import(link, item, None);
         }
         let node = self.links.get(link).node as usize;
@@ -171,18 +215,49 @@ impl Network {
         }
     }
 
-    /// See [`NodeChain::store`].
+    /// See [`NodeChain::store`]. Also returns true if `end` ties under the uniform rule, because the node
+    /// validates and relays such a block too.
     fn store(&mut self, node: usize, base: BlockId, end: Ranked) -> bool {
-        let chain = &mut self.nodes[node].chain;
-        let is_best = chain.store(&self.blocks.tree, base, end);
-        self.bests[node] = chain.best.block as u32;
-        is_best
+        let (tree, entry) = (&self.blocks.tree, &mut self.nodes[node]);
+        let is_best = entry.chain.store(tree, base, end);
+        let is_tied = !is_best && entry.draws_between(end, entry.chain.best);
+        if is_tied && wins_draw(self.output.seed, node, end, entry.chain.best) {
+            entry.chain.switch_to(tree, end);
+        }
+        self.bests[node] = entry.chain.best.block as u32;
+        is_best || is_tied
+    }
+
+    /// Lets an attacker with links announce a branch that it publishes or adopts.
+    #[cold]
+    fn disclose(&mut self, node: usize, block: BlockId) {
+        let (tree, entry) = (&self.blocks.tree, &self.nodes[node]);
+        let (block, old) = (Ranked::new(tree, block), entry.served());
+        if block.work < tree.work(old) || block.block == old {
+            return;
+        }
+        let base = tree
+            .chain(block.block)
+            .find(|at| entry.chain.has(tree, Ranked::new(tree, *at)));
+        if let Some(base) = base.filter(|base| *base != block.block) {
+            self.store(node, base, block);
+        }
+        self.nodes[node].disclosed = Some(block.block as u32);
+        if block.work > self.nodes[node].tip.work {
+            self.set_tip(node, block);
+        }
+        self.announce_branch(node, old, block, None);
+    }
+
+    /// Whether a node passes a block on as soon as it has stored it.
+    fn floods(&self, node: usize) -> bool {
+        self.responder.is_none() && !self.nodes[node].is_linked_attacker()
     }
 
     /// Adds a node that has `tip` and its ancestors.
     pub(super) fn add_node(&mut self, tip: BlockId) {
         self.nodes
-            .push(Node::new(Ranked::new(&self.blocks.tree, tip)));
+            .push(Node::new(Ranked::new(&self.blocks.tree, tip), self.ties));
         self.bests.push(tip as u32);
     }
 
@@ -249,7 +324,7 @@ impl Network {
         if self.store(node, parent, block) {
             self.validate(node, block);
         }
-        if self.responder.is_none() {
+        if self.floods(node) {
             self.announce(node, block, Some(link));
         }
     }
@@ -307,7 +382,7 @@ impl Network {
     /// Sends a peer the blocks that it lacks of the node's best chain.
     fn serve(&mut self, node: usize, link: LinkId) {
         let peer = self.links.get(link).peer as usize;
-        let [best, theirs] = [node, peer].map(|node| self.nodes[node].chain.best.block);
+        let (best, theirs) = (self.nodes[node].served(), self.nodes[peer].chain.best.block);
         let size = |block| self.blocks.body(block).chain_size;
         let bytes = size(best) - self.blocks.tree.fork(best, theirs).map_or(0, size);
         self.send(link, Kind::Blocks, best, bytes);
@@ -328,16 +403,18 @@ impl Network {
             }
             if self.store(node, base, block) {
                 self.validate(node, block);
-                self.announce_branch(node, old, block, source);
+                if self.floods(node) {
+                    self.announce_branch(node, old, block, source);
+                }
             }
         }
         self.imported = imported;
         self.check_waiting(node);
     }
 
-    /// Floods the blocks with which a node has switched from `old` to `best`.
+    /// Announces the blocks with which a node has switched from `old` to `best`.
     fn announce_branch(&mut self, node: usize, old: BlockId, best: Ranked, source: Option<LinkId>) {
-        if self.links.of(node).is_empty() || self.responder.is_some() {
+        if self.links.of(node).is_empty() {
             return;
         }
         let connected = self.blocks.tree.branch_length(best.block, old);
@@ -475,8 +552,13 @@ impl Network {
     }
 
     /// Stores a block that the node has found itself. Returns false if it has a rival already, which
-    /// it is still validating. It then keeps its own block to itself, as a real node does.
+    /// it is still validating. It then keeps its own block to itself, as a real node does, and as an
+    /// attacker with links always does.
     pub(super) fn store_own(&mut self, node: usize, parent: BlockId, block: Ranked) -> bool {
+        if self.nodes[node].is_linked_attacker() {
+            self.set_tip(node, block);
+            return false;
+        }
         let is_best = self.store(node, parent, block);
         if is_best {
             self.set_tip(node, block);
@@ -504,7 +586,7 @@ impl Network {
     /// Lets a node mine on its best block at once.
     pub(super) fn finish_validation(&mut self, node: usize) {
         let best = self.nodes[node].chain.best;
-        if best != self.nodes[node].tip {
+        if best != self.nodes[node].tip && !self.nodes[node].is_linked_attacker() {
             self.set_tip(node, best);
         }
     }
@@ -563,9 +645,9 @@ impl Network {
     /// Reports the best block to a peer that is behind, after a round trip, and sends it the mempool.
     fn send_status(&mut self, link: LinkId) {
         let ends = *self.links.get(link);
-        let [own, theirs] = [ends.node, ends.peer].map(|node| self.nodes[node as usize].chain.best);
-        if own.work > theirs.work {
-            self.send_after(link, 2, Kind::Status, own.block);
+        let served = self.nodes[ends.node as usize].served();
+        if self.blocks.tree.work(served) > self.nodes[ends.peer as usize].chain.best.work {
+            self.send_after(link, 2, Kind::Status, served);
         }
         for payment in self.payments.in_mempool(ends.node as usize) {
             self.send_payment(link, payment);
@@ -574,9 +656,12 @@ impl Network {
 
     /// Starts to count the nodes that are behind the best node that they can reach.
     pub(super) fn begin_catch_up(&mut self) {
-        let components = self.links.components();
+        let components = self
+            .links
+            .components(|node| !self.nodes[node].is_linked_attacker());
         let mut best = vec![0; self.nodes.len()];
-        for (node, component) in self.nodes.iter().zip(&components) {
+        let pairs = self.nodes.iter().zip(&components);
+        for (node, component) in pairs.filter(|(node, _)| !node.is_linked_attacker()) {
             best[*component] = node.chain.best.work.max(best[*component]);
         }
         let goals = Vec::from_iter(components.iter().map(|component| best[*component]));
@@ -589,12 +674,14 @@ impl Network {
         self.catch_up.behind == 0
     }
 
-    /// The blocks that messages, validations and waiting announcements refer to.
+    /// The blocks that messages, validations, waiting announcements and attackers with links refer to.
     pub(super) fn blocks_in_flight(&self) -> impl Iterator<Item = BlockId> {
         let messages = self.queue.in_flight(self.output.now());
         let messages = messages.filter(|message| message.kind() != Kind::Payment);
         let waiting = self.nodes.iter().flat_map(|node| &node.waiting);
+        let attackers = self.nodes.iter().filter(|node| node.is_linked_attacker());
         (messages.map(Message::item))
+            .chain(attackers.flat_map(|node| [node.served(), node.chain.best.block]))
             .chain(self.validations.iter().map(|(_, _, block)| block.block))
             .chain(waiting.map(|(block, _)| block.block))
     }

@@ -40,6 +40,7 @@ fn work(shortcuts: Shortcuts) -> (usize, usize) {
         mining: true,
         traffic: 0.0,
         seed: 1,
+        topology_seed: 1,
         allow_disconnected: false,
     };
     let options = Options {

@@ -1,12 +1,20 @@
-//! Divides the honest hash rate in a tie that an attacker has forced, by a given γ.
+//! Divides the honest hash rate in a tie: by a given γ if an attacker has forced it, or uniformly.
 
 use super::node_chain::Ranked;
 use crate::model::random::{keyed, to_fraction};
 
-/// The stream of random numbers.
+/// The streams of random numbers.
 const SIDES: u64 = u64::MAX - 4;
+const PRIORITIES: u64 = 1 << 60;
 /// Maximum number of ties that are remembered. Only a split network has more than the latest.
 const MAX_TIES: usize = 64;
+
+/// Whether a node with the uniform rule prefers `block` to `rival`. A random priority for each block
+/// makes every tip equally likely, however many arrive and in whatever order.
+pub(super) fn wins_draw(seed: u64, node: usize, block: Ranked, rival: Ranked) -> bool {
+    let priority = |tip: Ranked| keyed(seed, PRIORITIES | tip.block as u64, node as u64);
+    priority(block) > priority(rival)
+}
 
 /// Blocks with the same work: a public one, and those with which attackers have answered it.
 #[derive(Debug)]

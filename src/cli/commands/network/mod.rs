@@ -3,6 +3,7 @@
 mod attach;
 mod class;
 mod control;
+mod progress;
 mod save;
 mod scenario;
 mod start;

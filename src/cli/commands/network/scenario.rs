@@ -1,17 +1,11 @@
 //! `network run` and `network scenarios`: headless experiments, and the built-in scenarios.
 
-use std::io::{self, IsTerminal};
 use std::num::NonZeroUsize;
 use std::path::Path;
 use std::thread::available_parallelism;
-use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressStyle};
-use quarry_core::util::format;
 use quarry_core::util::input::{escape_controls, expand_home};
-use quarry_lab::experiment::{
-    Conclusion, Experiment, ExperimentProgress, Progress, Request, Settings, Shard,
-};
+use quarry_lab::experiment::{Conclusion, Experiment, Request, Settings, Shard};
 use quarry_lab::nodes::ScenarioLock;
 use quarry_sim::model::config::BackendKind;
 use quarry_sim::report::status::Status;
@@ -22,18 +16,12 @@ use serde_json::json;
 use tokio::task::spawn_blocking;
 
 use super::attach;
+use super::progress::Display;
 use crate::cli::args::network_run::RunArgs;
 use crate::cli::context::Context;
 use crate::cli::error::{CliError, CliResult, Context as _};
 use crate::cli::foreground::run_until_stopped;
 use crate::cli::term::output::Output;
-
-/// Interval between progress lines if standard error is not a terminal.
-const LINE_INTERVAL: Duration = Duration::from_secs(30);
-/// The time after which the progress so far says something about the time left.
-const ESTIMATE_DELAY: Duration = Duration::from_secs(1);
-/// The length of the progress bar, in steps.
-const BAR_STEPS: u64 = 1_000;
 
 /// Runs a scenario and writes its results. Fails if an assertion does. `seed` is the flag of `network`.
 pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliResult {
@@ -72,6 +60,7 @@ pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliRes
         repeat: args.repeat,
         backend,
         record: args.record,
+        writes_graph: args.write_graph,
         finds: (args.finds.as_deref()).map(|path| expand_home(path, Path::new("."))),
         jobs: args.jobs.unwrap_or_else(cores),
         shard: args.shard,
@@ -95,6 +84,7 @@ pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliRes
             out: args.out.clone(),
             overwrite: args.overwrite,
             record: experiment.record(),
+            writes_graph: args.write_graph,
             shortcuts: Shortcuts {
                 skip_propagation: !args.propagate_all,
                 ..Shortcuts::ALL
@@ -105,7 +95,8 @@ pub(super) fn run(context: Context, args: &RunArgs, seed: Option<u64>) -> CliRes
             attachment,
             stop,
         };
-        let work = move || experiment.run(&settings, &mut Display::new(out, backend));
+        let json_stop = args.json_progress.then(|| settings.stop.clone());
+        let work = move || experiment.run(&settings, &mut Display::new(out, backend, json_stop));
         let conclusion = spawn_blocking(work).await.or_fail_to("run the scenario")?;
         conclude(out, conclusion.or_fail()?, args.shard)
     })
@@ -144,107 +135,6 @@ fn conclude(out: Output, conclusion: Conclusion, shard: Option<Shard>) -> CliRes
         }
         Status::Error => error.unwrap_or_default(),
     }))
-}
-
-/// Estimates the time that is left from the time that `fraction` of the work took.
-fn time_left(elapsed: Duration, fraction: f64) -> Option<String> {
-    let seconds = elapsed.as_secs_f64() * (1.0 - fraction).max(0.0) / fraction;
-    (fraction > 0.0 && elapsed >= ESTIMATE_DELAY)
-        .then(|| format!("{} left", format::duration(seconds.ceil() as u64)))
-}
-
-/// Shows the progress of the whole experiment on standard error: a bar on a terminal, and otherwise
-/// a line now and then.
-struct Display {
-    out: Output,
-    backend: BackendKind,
-    bar: Option<ProgressBar>,
-    /// When the first run started. Reading earlier results says nothing about the pace.
-    started: Option<Instant>,
-    last_line: Instant,
-    fraction: f64,
-}
-
-impl Display {
-    fn new(out: Output, backend: BackendKind) -> Self {
-        Self {
-            out,
-            backend,
-            bar: None,
-            started: None,
-            last_line: Instant::now(),
-            fraction: 0.0,
-        }
-    }
-
-    fn print(&self, text: &str) {
-        if !self.out.is_json() {
-            // A closed standard output must not cost the results of a long run.
-            let _ = self.out.line(escape_controls(text));
-        }
-    }
-
-    fn show(&mut self, fraction: f64, mut text: String) {
-        self.fraction = fraction;
-        let started = self.started.get_or_insert_with(Instant::now);
-        if let Some(left) = time_left(started.elapsed(), fraction) {
-            text += &format!(", {left}");
-        }
-        let bar = self.bar.get_or_insert_with(|| {
-            if !io::stderr().is_terminal() || self.out.is_json() {
-                return ProgressBar::hidden();
-            }
-            let style = ProgressStyle::with_template("{wide_bar:.cyan/blue} {percent:>3} %  {msg}");
-            // A bar that is dropped is cleared.
-            ProgressBar::new(BAR_STEPS).with_style(style.expect("the template is a constant"))
-        });
-        if bar.is_hidden() && self.last_line.elapsed() >= LINE_INTERVAL {
-            self.last_line = Instant::now();
-            self.out
-                .note(format_args!("{:3.0} %  {text}", fraction * 100.0));
-        }
-        bar.set_position((fraction * BAR_STEPS as f64) as u64);
-        bar.set_message(text);
-    }
-}
-
-impl Progress for Display {
-    fn start(&mut self, number: usize, runs: usize, label: &str) {
-        if runs > 1 {
-            self.print(format!("run {number} of {runs}  {label}").trim_end());
-        }
-        let text = match self.backend {
-            BackendKind::Nodes => "starting the nodes",
-            BackendKind::Simulator => "building the network",
-        };
-        self.show(self.fraction, text.to_owned());
-    }
-
-    fn advance(&mut self, fraction: f64, blocks: usize, trials: usize) {
-        let mut text = format::count(blocks, "block");
-        if trials > 0 {
-            text += &format!(", {}", format::count(trials, "trial"));
-        }
-        self.show(fraction, text);
-    }
-
-    fn finish(&mut self, lines: &[String]) {
-        self.bar = None;
-        self.print(&lines.join("\n"));
-    }
-}
-
-impl ExperimentProgress for Display {
-    fn advance_sweep(&mut self, fraction: f64, finished: usize, runs: usize) {
-        self.show(
-            fraction,
-            format!("{finished} of {}", format::count(runs, "run")),
-        );
-    }
-
-    fn note(&mut self, text: &str) {
-        self.out.note(text);
-    }
 }
 
 /// Lists the built-in scenarios, or prints the file of one.
@@ -296,17 +186,4 @@ pub(super) fn list(context: &Context, name: Option<&str>) -> CliResult {
         || all.iter().map(object).collect(),
         || Vec::from_iter(all.iter().map(entry)).join("\n"),
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn time_left_follows_from_the_pace_so_far() {
-        let left = |seconds, fraction| time_left(Duration::from_secs(seconds), fraction);
-        assert_eq!(left(30, 0.25).unwrap(), "1 min 30 s left");
-        assert_eq!(left(30, 1.0).unwrap(), "0 s left");
-        assert_eq!((left(30, 0.0), left(0, 0.5)), (None, None));
-    }
 }

@@ -207,6 +207,7 @@ pub(super) fn config_on(
         mining,
         traffic: args.traffic.map_or(default_traffic, |rate| rate.0),
         seed: args.seed.unwrap_or(1),
+        topology_seed: args.seed.unwrap_or(1),
         allow_disconnected: false,
     })
 }

@@ -1,8 +1,11 @@
 //! Whole simulated runs, from a scenario's text to its files.
 
 mod calibration;
+mod graphs;
+mod linked;
 mod model;
 mod relay;
+mod reorgs;
 mod retargeting;
 mod run;
 mod shortcuts;

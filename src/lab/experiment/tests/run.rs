@@ -59,12 +59,13 @@ impl Files {
     }
 }
 
-fn run_with(scenario: &Scenario, change: impl FnOnce(&mut Settings)) -> Files {
+pub(super) fn run_with(scenario: &Scenario, change: impl FnOnce(&mut Settings)) -> Files {
     let directory = tempfile::tempdir().unwrap();
     let mut settings = Settings {
         out: directory.path().to_owned(),
         overwrite: false,
         record: RecordLevel::Events,
+        writes_graph: false,
         shortcuts: Shortcuts::ALL,
         // Most blocks are then left out of the sample, so that they can be skipped.
         sampled_arrivals: 0,

@@ -74,7 +74,7 @@ fn random_model(random: &mut Random) -> String {
         pick(random, &["none", "quarry", "quarry", "bitcoin"]),
         pick(random, &["flood", "announce", "compact"]),
         pick(random, &["0", "0.3"]),
-        pick(random, &["", "gamma = 0.5\n"]),
+        pick(random, &["", "gamma = 0.5\n", "ties = 'uniform'\n"]),
         pick(random, &["", "upload = '2mbit'\n"]),
         pick(random, &["", "download = '500kbit'\n"]),
     )
@@ -108,7 +108,7 @@ fn random_scenario(seed: u64) -> Scenario {
     if !strategy.is_empty() {
         let (share, peers) = (
             pick(random, &["0.2", "0.45", "0.55"]),
-            pick(random, &["", "peers = [1, 3]"]),
+            pick(random, &["", "peers = [1, 3]", "linked = true"]),
         );
         writeln!(
             text,
@@ -123,7 +123,8 @@ fn random_scenario(seed: u64) -> Scenario {
         );
         writeln!(
             text,
-            "[[node]]\nstrategy = '{strategy}'\nshare = 0.3\ncount = 2"
+            "[[node]]\nstrategy = '{strategy}'\nshare = 0.3\ncount = 2\nlinked = {}",
+            seed % 4 == 1
         )
         .unwrap();
     }
@@ -205,7 +206,8 @@ fn record_level_changes_only_which_files_are_written() {
             (RecordLevel::Arrivals, 8),
         ] {
             let some = run(&scenario, level, Shortcuts::ALL);
-            assert_eq!(some.0.len(), files);
+            let plots = all.0.keys().filter(|name| name.ends_with(".svg")).count();
+            assert_eq!(some.0.len(), files + plots);
             for (name, content) in &some.0 {
                 assert!(
                     all.0[name] == *content,

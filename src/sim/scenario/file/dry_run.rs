@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use super::cursor::{Cursor, Parsed};
 use super::deserializer::ReadError;
-use super::network::{DEFAULT_BLOCK_TIME, Names, check_link_values};
+use super::links::{Names, check_link_values};
+use super::network::DEFAULT_BLOCK_TIME;
 use super::step;
 use super::tables::{ConditionTable, EndTable, File, MAX_CHOICES, StepTable};
 use super::values::{OneOrList, Quantity};
@@ -366,7 +367,7 @@ impl DryRun<'_> {
                 self.running(via, step.at("via"))?;
             }
             Action::Add {} => {
-                if self.names().is_attacker(1) {
+                if self.names().check_linked(1).is_err() {
                     return Err(name.invalid(
                         "a new node is linked to node 1, so list the node with the strategy later",
                     ));

@@ -6,8 +6,8 @@
 //! | `document`, `syntax` | parse the text into a TOML tree, or explain why that fails |
 //! | `parameters` | applies `--set` to the tree, and replaces each `"$name"` |
 //! | `tables`, `values`, `step` | the types that serde reads from the tree |
-//! | `network`, `nodes`, `model`, `strategies`, `dry_run` | validate those types, and build the configuration and the timeline |
-//! | `matrix` | reads the CSV file of latencies that a scenario can name |
+//! | `network`, `nodes`, `links`, `model`, `strategies`, `dry_run` | validate those types, and build the configuration and the timeline |
+//! | `inputs`, `matrix`, `graph` | read the CSV files that a scenario can name: latencies, links and nodes |
 //! | `cursor`, `deserializer` | give every error its line and column |
 //! | `schema` | generates `docs/reference/scenario.schema.json` from the same types |
 
@@ -15,6 +15,9 @@ mod cursor;
 mod deserializer;
 mod document;
 mod dry_run;
+mod graph;
+mod inputs;
+mod links;
 mod matrix;
 mod model;
 mod network;
@@ -31,5 +34,6 @@ mod tables;
 mod tests;
 mod values;
 
+pub(super) use inputs::Inputs;
 pub(super) use reader::read;
 pub use strategies::GivenProgram;

@@ -1,21 +1,21 @@
 //! Validates `[model]` and the regions: what a file says about distances, bandwidths and relay.
 
-use std::fs;
-use std::path::Path;
 use std::time::Duration;
 
-use quarry_core::util::input::{escape_controls, expand_home, read_text};
+use quarry_core::util::input::escape_controls;
 use quarry_core::util::units::format_duration;
 
 use super::cursor::{Cursor, Parsed};
+use super::inputs::InputReader;
 use super::matrix;
-use super::nodes::Described;
+use super::nodes::Nodes;
 use super::tables::File;
 use super::values::Time;
 use crate::model::chain::EMPTY_BLOCK_SIZE;
-use crate::model::config::{BackendKind, Model, Relay};
+use crate::model::config::{BackendKind, Model, Relay, TieRule};
 use crate::model::limits;
 use crate::model::regions::{self, DEFAULT_TABLE, Placement, Region, is_same_name};
+use crate::model::spreadsheet::shown;
 use crate::model::values::{Bandwidth, NodeBandwidth};
 
 /// Maximum size of a matrix, which is enough for the most regions.
@@ -32,7 +32,7 @@ const SIMULATED_KEYS: [&str; 6] = [
 ];
 
 /// Rejects any of these keys of a table, unless the simulator will run the scenario.
-fn need_simulator(table: Cursor<'_>, keys: &[&str], backend: BackendKind) -> Parsed<()> {
+pub(super) fn need_simulator(table: Cursor<'_>, keys: &[&str], backend: BackendKind) -> Parsed<()> {
     match keys.iter().find_map(|key| table.get(key)) {
         Some(entry) if backend == BackendKind::Nodes => Err(entry.invalid(limits::ONLY_SIMULATED)),
         _ => Ok(()),
@@ -45,7 +45,7 @@ fn set_bandwidth(bandwidth: &mut NodeBandwidth, [upload, download]: [Option<Band
     bandwidth.download = download.map_or(bandwidth.download, |bits| bits.0);
 }
 
-/// Returns the model without the bandwidths of the nodes.
+/// Returns the model without what it says about single nodes.
 pub(super) fn model(file: &File, root: Cursor<'_>, backend: BackendKind) -> Parsed<Model> {
     let (table, cursor, default) = (&file.model, root.at("model"), Model::default());
     let delay = |given: Option<Time>, key, default| match given {
@@ -61,6 +61,15 @@ pub(super) fn model(file: &File, root: Cursor<'_>, backend: BackendKind) -> Pars
         need_simulator(cursor, &["relay"], backend)?;
     }
     need_simulator(cursor, &SIMULATED_KEYS, backend)?;
+    let ties = table.ties.unwrap_or_default();
+    if ties != TieRule::FirstSeen {
+        need_simulator(cursor, &["ties"], backend)?;
+        if table.gamma.is_some() {
+            return Err(cursor
+                .at("ties")
+                .invalid("`gamma` decides ties too; give only one of them"));
+        }
+    }
     let block_size = table.block_size.map(|size| size.0);
     if block_size.is_some_and(|size| size < EMPTY_BLOCK_SIZE) {
         let least = format!("at least {EMPTY_BLOCK_SIZE} bytes, the size of an empty block");
@@ -78,6 +87,8 @@ pub(super) fn model(file: &File, root: Cursor<'_>, backend: BackendKind) -> Pars
         )?,
         reaction: delay(table.reaction_delay, "reaction_delay", default.reaction)?,
         gamma: table.gamma.map(|gamma| gamma.0),
+        ties,
+        linked_attackers: Vec::new(),
         relay,
         block_size,
         miss_rate: table.miss_rate.map_or(default.miss_rate, |rate| rate.0),
@@ -86,28 +97,26 @@ pub(super) fn model(file: &File, root: Cursor<'_>, backend: BackendKind) -> Pars
     })
 }
 
-/// Returns a built-in table, or reads a matrix. A relative path begins at `base`.
-fn table(name: &str, base: &Path, cursor: Cursor<'_>) -> Parsed<Vec<Region>> {
+/// Returns a built-in table, or reads a matrix.
+fn table(name: &str, reader: &mut InputReader<'_>, cursor: Cursor<'_>) -> Parsed<Vec<Region>> {
     if let Some(regions) = regions::built_in(name) {
         return Ok(regions);
     }
-    let path = base.join(expand_home(Path::new(name), Path::new("")));
-    let shown = escape_controls(&path.display().to_string());
-    // The reader allocates as many bytes as it may read.
-    let text =
-        fs::metadata(&path).and_then(|file| read_text(&path, file.len().min(MAX_MATRIX_BYTES)));
-    let text = text.map_err(|error| {
-        let [old, new] = regions::built_in_names();
-        cursor.invalid(format!(
-            "expected {old:?}, {new:?} or a CSV file, but cannot read {shown}: {error}"
-        ))
-    })?;
+    let (shown, text) = reader
+        .read(name, cursor, MAX_MATRIX_BYTES)
+        .map_err(|error| {
+            let [old, new] = regions::built_in_names();
+            cursor.invalid(format!(
+                "expected {old:?}, {new:?} or a CSV file, but {error}"
+            ))
+        })?;
     matrix::parse(&text).map_err(|((line, column), message)| {
         cursor.invalid(format!("{shown}, line {line}, column {column}: {message}"))
     })
 }
 
-fn find(regions: &[Region], name: &str, cursor: Cursor<'_>) -> Parsed<usize> {
+/// The error lists the regions.
+fn find(regions: &[Region], name: &str) -> Result<usize, String> {
     let found = regions
         .iter()
         .position(|region| is_same_name(&region.name, name));
@@ -115,19 +124,22 @@ fn find(regions: &[Region], name: &str, cursor: Cursor<'_>) -> Parsed<usize> {
         let names = regions.iter().map(|region| escape_controls(&region.name));
         let mut names = Vec::from_iter(names.take(MAX_LISTED));
         names.extend((regions.len() > MAX_LISTED).then(|| "…".to_owned()));
-        cursor.expected(format!("one of {}", names.join(", ")))
+        format!("one of {}", names.join(", "))
     })
 }
 
-/// Returns the region of each of `count` nodes, if the file has regions.
+/// Returns the region of each node, if the file has regions.
 pub(super) fn placement(
     file: &File,
     root: Cursor<'_>,
-    (tables, count): (&[Described<'_>], usize),
-    base: &Path,
+    nodes: &Nodes<'_>,
+    reader: &mut InputReader<'_>,
     backend: BackendKind,
 ) -> Parsed<Option<Placement>> {
-    let is_used = !file.region.is_empty() || file.node.iter().any(|node| node.region.is_some());
+    let mut rows = nodes.file.iter().flat_map(|file| &file.rows);
+    let is_used = !file.region.is_empty()
+        || rows.any(|(_, row)| row.region.is_some())
+        || file.node.iter().any(|node| node.region.is_some());
     let Some(name) = file
         .network
         .regions
@@ -137,7 +149,7 @@ pub(super) fn placement(
         return Ok(None);
     };
     let (network, cursor) = (&file.network, root.at("network").at("regions"));
-    let mut regions = table(name, base, cursor)?;
+    let mut regions = table(name, reader, cursor)?;
     let longest = regions.iter().flat_map(|region| &region.latencies).max();
     let others = [network.latency, network.jitter].into_iter().flatten();
     let longest = others.fold(*longest.unwrap_or(&Duration::ZERO), |sum, delay| {
@@ -153,7 +165,7 @@ pub(super) fn placement(
     let mut changed = Vec::new();
     for (table, cursor) in file.region.iter().zip(root.at("region").items()) {
         need_simulator(cursor, &["upload", "download"], backend)?;
-        let index = find(&regions, &table.name, cursor.at("name"))?;
+        let index = find(&regions, &table.name).map_err(|all| cursor.at("name").expected(all))?;
         if changed.contains(&index) {
             return Err(cursor
                 .at("name")
@@ -169,28 +181,61 @@ pub(super) fn placement(
                 .invalid("at least one region needs a weight above 0"));
         }
     }
-    let mut given = vec![None; count];
-    for described in tables {
+    let mut given = vec![None; nodes.names.len()];
+    if let Some(file) = &nodes.file {
+        for (node, row) in &file.rows {
+            let unknown = |name, all| {
+                file.error(
+                    row,
+                    format!("unknown region {}: expected {all}", shown(name)),
+                )
+            };
+            let index = row
+                .region
+                .as_deref()
+                .map(|name| find(&regions, name).map_err(|all| unknown(name, all)));
+            given[node - 1] = index.transpose()?;
+        }
+    }
+    for described in &nodes.tables {
         if let Some(name) = &described.table.region {
-            let index = find(&regions, name, described.cursor.at("region"))?;
+            let index =
+                find(&regions, name).map_err(|all| described.cursor.at("region").expected(all))?;
             given[described.indices()].fill(Some(index));
         }
     }
-    Ok(Some(Placement::new(regions, &given, network.seed())))
+    Ok(Some(Placement::new(
+        regions,
+        &given,
+        network.topology_seed(),
+    )))
 }
 
 /// Returns [`Model::bandwidths`]. Real nodes get only the latencies of a table.
 pub(super) fn bandwidths(
     file: &File,
-    (tables, count): (&[Described<'_>], usize),
+    nodes: &Nodes<'_>,
     placement: Option<&Placement>,
     backend: BackendKind,
 ) -> Parsed<Vec<NodeBandwidth>> {
     let mut default = NodeBandwidth::default();
     set_bandwidth(&mut default, [file.model.upload, file.model.download]);
     let of_node = |node| placement.map_or(default, |placement| placement.region(node).bandwidth);
-    let mut all = Vec::from_iter((1..=count).map(of_node));
-    for described in tables {
+    let mut all = Vec::from_iter((1..=nodes.names.len()).map(of_node));
+    if let Some(file) = &nodes.file {
+        for (node, row) in &file.rows {
+            if backend == BackendKind::Nodes
+                && row.bandwidth.iter().flatten().any(|bits| bits.0.is_some())
+            {
+                return Err(file.error(
+                    row,
+                    format!("`upload` or `download`: {}", limits::ONLY_SIMULATED),
+                ));
+            }
+            set_bandwidth(&mut all[node - 1], row.bandwidth);
+        }
+    }
+    for described in &nodes.tables {
         need_simulator(described.cursor, &["upload", "download"], backend)?;
         for bandwidth in &mut all[described.indices()] {
             set_bandwidth(

@@ -3,14 +3,16 @@
 use std::ops::{Range, RangeInclusive};
 
 use super::cursor::{Cursor, Parsed};
+use super::graph::{LinkFile, NodeFile};
+use super::inputs::InputReader;
 use super::tables::{NetworkTable, NodeTable};
-use crate::model::config::{BackendKind, LabNodeConfig, NodeGroup, remaining_group};
+use crate::model::config::{
+    BackendKind, LabNodeConfig, NodeGroup, SHARES_TOLERANCE, remaining_group,
+};
 use crate::model::limits::check_node_count;
 use crate::model::names::{NodeNames, default_name};
 
 const DEFAULT_NODES: usize = 3;
-/// How far from 1 the sum of the shares may be, so that three shares of 0.333 are accepted.
-const SHARES_TOLERANCE: f64 = 0.005;
 
 /// A `[[node]]` table and the nodes that it describes.
 pub(super) struct Described<'a> {
@@ -51,38 +53,75 @@ pub(super) fn number<'a>(
     Ok(described)
 }
 
-/// Returns all nodes of the network, and their names and groups.
-pub(super) fn build(
-    network: &NetworkTable,
-    cursor: Cursor<'_>,
-    tables: &[Described<'_>],
+/// All nodes of the network.
+pub(super) struct Nodes<'a> {
+    pub(super) configs: Vec<LabNodeConfig>,
+    pub(super) names: NodeNames,
+    pub(super) tables: Vec<Described<'a>>,
+    pub(super) file: Option<NodeFile<'a>>,
+}
+
+/// The nodes of the tables come first. A file of nodes or of links can name the others.
+pub(super) fn build<'a>(
+    (network, cursor): (&NetworkTable, Cursor<'a>),
+    tables: Vec<Described<'a>>,
+    links: Option<&mut LinkFile<'_>>,
+    reader: &mut InputReader<'_>,
     backend: BackendKind,
-) -> Parsed<(Vec<LabNodeConfig>, NodeNames)> {
-    let count = node_count(network, cursor, tables, backend)?;
-    let mut names = described_names(tables)?;
-    let described = names.len();
-    for number in described + 1..=count {
-        let added = names.push(default_name(number));
-        added.map_err(|error| cursor.problem(error))?;
+) -> Parsed<Nodes<'a>> {
+    let path = network.nodes.as_ref().and_then(|nodes| nodes.as_path());
+    let count = node_count(network, cursor, &tables, backend)?;
+    let mut names = described_names(&tables)?;
+    let file = path.map(|path| NodeFile::read(reader, (path, cursor.at("nodes")), &mut names));
+    let (file, described) = (file.transpose()?, names.len());
+    if file.is_none() {
+        let labels = links
+            .map(|links| links.other_names(&names, count))
+            .transpose()?;
+        let count = count
+            .or(labels.as_ref().map(Vec::len))
+            .unwrap_or(DEFAULT_NODES);
+        let mut labels = labels.into_iter().flatten();
+        for number in described + 1..=count {
+            let added = names.push(labels.next().unwrap_or_else(|| default_name(number)));
+            added.map_err(|error| cursor.problem(error))?;
+        }
     }
-    let named = names.iter().cloned().zip(shares(count, tables)?);
-    let nodes = Vec::from_iter(named.map(|(name, share)| LabNodeConfig { name, share }));
-    if let Some(group) = remaining_group(&nodes, names.groups(), described) {
+    let key = cursor.get("nodes").unwrap_or(cursor.at("links"));
+    check_node_count(names.len(), backend).map_err(|error| key.invalid(error))?;
+    let named = names
+        .iter()
+        .cloned()
+        .zip(shares(names.len(), &tables, file.as_ref())?);
+    let configs: Vec<_> = named
+        .map(|(name, share)| LabNodeConfig { name, share })
+        .collect();
+    if let Some(group) = remaining_group(&configs, names.groups(), described) {
         let added = names.push_group(group);
         added.map_err(|error| cursor.problem(error))?;
     }
-    Ok((nodes, names))
+    Ok(Nodes {
+        configs,
+        names,
+        tables,
+        file,
+    })
 }
 
+/// The number of nodes that `nodes` or the tables state.
 fn node_count(
     network: &NetworkTable,
     cursor: Cursor<'_>,
     tables: &[Described<'_>],
     backend: BackendKind,
-) -> Parsed<usize> {
+) -> Parsed<Option<usize>> {
     let listed = tables.last().map_or(0, |last| *last.nodes.end());
     let cursor = cursor.at("nodes");
-    let given = (network.nodes.as_ref()).map(|count| count.read::<usize>(cursor, backend));
+    let given = network
+        .nodes
+        .as_ref()
+        .filter(|nodes| nodes.as_path().is_none())
+        .map(|count| count.read::<usize>(cursor, backend));
     match (given.transpose()?, tables.last()) {
         (Some(count), _) if count < tables.len() => Err(cursor.invalid(format!(
             "the file has {} [[node]] tables, which is more than {count}",
@@ -91,13 +130,13 @@ fn node_count(
         (Some(count), _) if count < listed => Err(cursor.invalid(format!(
             "the [[node]] tables describe {listed} nodes, which is more than {count}"
         ))),
-        (Some(count), _) => Ok(count),
+        (Some(count), _) => Ok(Some(count)),
         (None, Some(last)) => {
             let checked = check_node_count(listed, backend);
             checked.map_err(|error| last.cursor.at("count").problem(error))?;
-            Ok(listed)
+            Ok(Some(listed))
         }
-        (None, None) => Ok(DEFAULT_NODES),
+        (None, None) => Ok(None),
     }
 }
 
@@ -134,7 +173,7 @@ fn described_names(tables: &[Described<'_>]) -> Parsed<NodeNames> {
 }
 
 /// The members of a group split its share. The nodes without a share split what the others leave.
-fn shares(count: usize, tables: &[Described<'_>]) -> Parsed<Vec<f64>> {
+fn shares(count: usize, tables: &[Described<'_>], file: Option<&NodeFile<'_>>) -> Parsed<Vec<f64>> {
     let mut given = vec![None; count];
     let (mut sum, mut open, mut last_share) = (0.0, count, None);
     for described in tables {
@@ -149,6 +188,11 @@ fn shares(count: usize, tables: &[Described<'_>]) -> Parsed<Vec<f64>> {
     if let Some(last) = last_share.filter(|_| is_wrong) {
         let sum = (sum * 1e4_f64).round() / 1e4;
         return Err(last.problem(format!("the shares add up to {sum}, not 1")));
+    }
+    if let Some(file) = file
+        && let Some(shares) = file.shares(&given)?
+    {
+        return Ok(shares);
     }
     let rest = (1.0 - sum).max(0.0) / open.max(1) as f64;
     let total = if open == 0 || sum > 1.0 { sum } else { 1.0 };

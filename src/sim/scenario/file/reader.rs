@@ -1,18 +1,17 @@
 //! Turns the text of a scenario into its validated contents, or into an error with a position.
 
-use std::path::Path;
 use std::sync::LazyLock;
 
-use quarry_core::util::input::expand_home;
 use serde_json::{Map, Value};
 
 use super::cursor::{Cursor, Parsed, Problem};
 use super::deserializer::deserialize;
+use super::inputs::{InputReader, Inputs};
 use super::parameters::{self, Override};
 use super::strategies::{GivenProgram, PROGRAM_OFFSET};
 use super::tables::{File, keys_of};
 use super::values::Whole;
-use super::{document, dry_run, network};
+use super::{document, dry_run, links, network};
 use crate::model::config::{BackendKind, LabConfig};
 use crate::model::topology::Topology;
 use crate::scenario::attacker::Role;
@@ -32,6 +31,7 @@ pub(in crate::scenario) struct Contents {
     pub(crate) timeline: Timeline,
     pub(crate) has_random_network: bool,
     pub(crate) default_topology: Option<Topology>,
+    pub(crate) inputs: Inputs,
 }
 
 /// Reads a scenario. `overrides` holds the keys and values of `--set`, and `repeat` is added to the seed.
@@ -77,23 +77,19 @@ fn parse(
     let root = Cursor::root(&tree);
     let mut file: File = deserialize(root)?;
     file.network.seed = Some(Whole(file.network.seed() + repeat));
-    // A path in the file is relative to the file, and one from `--set` to the working directory.
-    let is_in_file = root.at("network").at("regions").value.span().start <= source.text.len();
-    let path = expand_home(Path::new(&source.name), Path::new(""));
-    let base = path
-        .parent()
-        .filter(|_| is_in_file)
-        .unwrap_or(Path::new(""));
-    let (mut config, desired, attackers) = network::validate(&file, root, base, programs, backend)?;
+    let mut reader = InputReader {
+        source,
+        inputs: Inputs::default(),
+    };
+    let (mut config, desired, attackers) =
+        network::validate(&file, root, &mut reader, programs, backend)?;
     let timeline = dry_run::validate(&file, root, &mut config, desired, &attackers)?;
-    let public = config.nodes.len() - attackers.len();
+    let linked = config.nodes.len() - attackers.len() + config.model.linked_attackers.len();
     Ok(Contents {
-        has_random_network: network::is_random(&file.network, &config, public),
-        default_topology: file
-            .network
-            .topology
-            .is_none()
-            .then(|| Topology::default_for(public)),
+        has_random_network: links::is_random(&file.network, &config, linked),
+        default_topology: (file.network.topology.is_none() && file.network.links.is_none())
+            .then(|| Topology::default_for(linked)),
+        inputs: reader.inputs,
         title: file.title,
         description: file.description,
         parameters,

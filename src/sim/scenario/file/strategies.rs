@@ -20,7 +20,7 @@ pub type GivenProgram = (NodeRef, Arc<dyn Program>);
 /// The offset of a problem with such a flag.
 pub(super) const PROGRAM_OFFSET: usize = usize::MAX;
 pub(super) const NO_LINKS: &str =
-    "a node with a strategy has no links, because they would reveal its blocks";
+    "a node with a strategy has no links, unless it has `linked = true` in the simulator";
 const DEFAULT_RACE_GIVE_UP: u32 = 10;
 /// The trail-stubborn miner of Nayak et al. that goes on when it is one block behind.
 const DEFAULT_TRAIL_GIVE_UP: u32 = 2;
@@ -76,12 +76,25 @@ pub(super) fn validate(
         }
         let described = tables.iter().find(|table| table.nodes.contains(&node));
         let listed = described.and_then(|table| Some((table.table.peers.as_ref()?, table.cursor)));
+        let is_linked = described.is_some_and(|table| table.table.linked == Some(true));
         let peers = match listed {
+            Some(_) if is_linked => {
+                return Err(problem(
+                    node,
+                    "peers",
+                    "the links of this attacker give its peers",
+                ));
+            }
             Some((list, table)) => peers(list, table.at("peers"), names, &kinds)?,
             None => Arc::clone(&honest),
         };
         let kind = kind.clone();
-        roles.push(Role { node, kind, peers });
+        roles.push(Role {
+            node,
+            kind,
+            peers,
+            is_linked,
+        });
     }
     Ok(roles)
 }
@@ -117,7 +130,9 @@ fn peers(
     for (peer, cursor) in peers.iter().zip(list.items()) {
         let nodes = names.nodes(peer).map_err(|error| cursor.invalid(error))?;
         if attackers.range(nodes.clone()).next().is_some() {
-            return Err(cursor.invalid(NO_LINKS));
+            return Err(cursor.invalid(
+                "a node with a strategy has no links to other such nodes; list honest peers",
+            ));
         }
         numbers.extend(nodes.filter(|node| !mem::replace(&mut is_listed[*node], true)));
     }

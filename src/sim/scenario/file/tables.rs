@@ -11,10 +11,10 @@ use super::values::{Bounds, Fraction, Limited, OneOrList, Quantity, Size, Time, 
 use crate::model::action::LinkChange;
 use crate::model::caption::Panel;
 use crate::model::chain::Retargeting;
-use crate::model::config::{NODES, Relay};
+use crate::model::config::{NODES, Relay, TieRule};
 use crate::model::limits::MAX_SIMULATED_NODES;
 use crate::model::topology::Topology;
-use crate::model::values::{Bandwidth, Coins, Delay, NodeRef, TrafficRate};
+use crate::model::values::{Bandwidth, Coins, Delay, NodeRef, NumberOrString, TrafficRate};
 use crate::scenario::condition::Metric;
 use crate::scenario::observations::MAX_BLOCKS;
 use crate::scenario::strategy::{Cause, Choice};
@@ -55,7 +55,8 @@ pub(super) struct File {
     pub(super) node: Vec<NodeTable>,
     /// Each table changes one region of `[network] regions`.
     pub(super) region: Vec<RegionTable>,
-    /// Each table changes one link before the scenario starts.
+    /// Each table changes one link before the scenario starts. If `a` or `b` is a group or a range, it
+    /// changes all links between the two.
     pub(super) link: Vec<LinkChange>,
     /// What happens, in the order of the file.
     // The dry run reads each with `step::read`, because an earlier step can add the node that it
@@ -80,12 +81,16 @@ fn parameters_schema(_: &mut SchemaGenerator) -> Schema {
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NetworkTable {
-    /// The number of nodes. The default is the number that the `[[node]]` tables describe, or 3 if
-    /// there are no such tables.
+    /// The number of nodes, or the path of a CSV file that lists them. The default is the number that
+    /// the `[[node]]` tables describe. Without such tables, it is the nodes of `links`, or else 3.
+    #[schemars(with = "Option<NumberOrString>", extend("minimum" = 1, "maximum" = MAX_SIMULATED_NODES))]
     pub(super) nodes: Option<NodeCount>,
     /// The name of a topology, or a list of links such as `[[1, 2], [2, 3]]`. The default is
     /// `"mesh"`, or `"random:8"` above 16 nodes.
     pub(super) topology: Option<OneOrList<Topology, Vec<NodeRef>>>,
+    /// The path of a CSV file with the columns `source` and `target`, relative to this file. It takes
+    /// the place of `topology`.
+    pub(super) links: Option<String>,
     /// The latencies between regions: `"internet-2019"`, `"internet-2015"`, or the path of a CSV
     /// matrix, relative to this file. The default is none, or `"internet-2019"` if the file names a
     /// region.
@@ -103,13 +108,20 @@ pub(super) struct NetworkTable {
     pub(super) mining: Option<bool>,
     /// The number of background payments per second. The default is 0.
     pub(super) traffic: Option<TrafficRate>,
-    /// The seed of a random topology and of the background payments. The default is 1.
+    /// The seed of the background payments, and of everything random in the simulator. The default is 1.
     pub(super) seed: Option<Whole<u64, 0, { i64::MAX }>>,
+    /// The seed of a random topology and of the nodes' regions. With it, all repeats have the same
+    /// network. The default is the run's seed.
+    pub(super) topology_seed: Option<Whole<u64, 0, { i64::MAX }>>,
 }
 
 impl NetworkTable {
     pub(super) fn seed(&self) -> u64 {
         self.seed.map_or(1, |seed| seed.0)
+    }
+
+    pub(super) fn topology_seed(&self) -> u64 {
+        self.topology_seed.map_or(self.seed(), |seed| seed.0)
     }
 }
 
@@ -127,6 +139,9 @@ pub(super) struct ChainTable {
     pub(super) max_block_size: Option<Size>,
     /// How the difficulty follows the hash rate. The default is `"none"`.
     pub(super) retarget: Option<Retargeting>,
+    /// For `"quarry"` in the simulator: the difficulty halves when the chain falls behind by this time,
+    /// such as `"2d"`. The default is 12 block times.
+    pub(super) half_life: Option<Time>,
 }
 
 /// The properties of simulated nodes. Real nodes ignore the three delays, and refuse the other keys.
@@ -140,8 +155,10 @@ pub(super) struct ModelTable {
     /// The time from an attacker's decision until the other node has the block.
     pub(super) reaction_delay: Option<Time>,
     /// The fraction of the honest hash rate that mines on an attacker's block in a tie. By default,
-    /// each node mines on the block that it received first.
+    /// it follows from `ties` and the delays.
     pub(super) gamma: Option<Fraction>,
+    /// How an honest node chooses between tips with the same work. The default is `"first-seen"`.
+    pub(super) ties: Option<TieRule>,
     /// How nodes pass blocks on. The default is `"flood"`.
     pub(super) relay: Option<Relay>,
     /// The size of every block, whatever `max_block_size` says. By default, it follows from `traffic`.
@@ -195,6 +212,9 @@ pub(super) struct NodeTable {
     /// The honest nodes, groups or ranges such as `"1-50"` with which an attacker exchanges blocks.
     /// The default is all honest nodes.
     pub(super) peers: Option<Vec<NodeRef>>,
+    /// With `true`, a simulated attacker has links, a region and a bandwidth like any other node,
+    /// instead of `peers`. The default is `false`.
+    pub(super) linked: Option<bool>,
     /// For `"race"`, which requires it: the number of confirmations that the merchant waits for.
     pub(super) confirmations: Option<Depth>,
     /// The attacker abandons its chain when it is this many blocks behind. The default is 10 for

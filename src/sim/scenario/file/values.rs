@@ -208,6 +208,15 @@ impl<T, const MIN: i64, const MAX: i64> JsonSchema for Whole<T, MIN, MAX> {
 pub(super) struct Limited<const MIN: i64, const REAL: i64, const SIMULATED: i64>(Quantity);
 
 impl<const MIN: i64, const REAL: i64, const SIMULATED: i64> Limited<MIN, REAL, SIMULATED> {
+    /// The text, if it is the name of a file with an extension instead of a number.
+    pub(super) fn as_path(&self) -> Option<&str> {
+        let text = self.0.0.as_str()?;
+        text.rsplit_once('.')?
+            .1
+            .starts_with(char::is_alphabetic)
+            .then_some(text)
+    }
+
     pub(super) fn read<T: TryFrom<i64>>(
         &self,
         cursor: Cursor<'_>,

@@ -582,6 +582,9 @@ impl<'a> Player<'a> {
             ChainEvent::Tip { block, node, .. } => {
                 self.show_attackers(Sighting::Tip { block, node }, time)
             }
+            ChainEvent::Learned { block, node } => {
+                self.show_attackers(Sighting::Learned { block, node }, time)
+            }
             ChainEvent::Final { block } => {
                 let blocks = self.seen.final_cycles(block);
                 if let Mode::Headless(recorder) = &mut self.mode {

@@ -5,7 +5,6 @@ use quarry_sim::model::backend::Backend;
 use quarry_sim::model::config::BackendKind;
 use quarry_sim::model::event::Record;
 use quarry_sim::model::random::Random;
-use quarry_sim::model::topology::Topology;
 use quarry_sim::report::analysis::Analysis;
 use quarry_sim::report::measurement::Measurement;
 use quarry_sim::report::traffic::TrafficPeriods;
@@ -152,15 +151,36 @@ impl Case {
             3 => format!("step = [{{ at = '{}s' }}]", blocks * block_time),
             _ => format!("end.trials = {}", blocks / 10),
         };
-        let text = format!(
+        let mut text = format!(
             "{nodes}\nnetwork.seed = {}\nnetwork.topology = '{topology}'\n\
              network.block_time = '{block_time}s'\nchain.retarget = '{retarget}'\n{}\n",
             number * 1_000,
             features(random, delay, is_plain)
         );
+        let keeps_network = random.below(4) == 0;
+        if !text.contains("gamma") && random.below(3) == 0 {
+            text += "model.ties = 'uniform'\n";
+        }
+        // Elsewhere, an attacker's place in the list would make the positions of `a` and `b` differ.
+        if !is_plain && ["mesh", "random:3"].contains(&topology) && random.below(3) > 0 {
+            text = text.replace("strategy =", "linked = true, strategy =");
+        }
+        if !is_plain && random.below(6) == 0 && !nodes.contains("count = 1") {
+            text += "link = [{ a = 'others', b = 'others', latency = 0, up = true }]\n";
+        }
+        if retarget == "quarry" && random.below(2) == 0 {
+            text += &format!(
+                "chain.half_life = '{}s'\n",
+                pick(random, &[6, 48]) * block_time
+            );
+        }
+        let has_random_network = load(&text, &end, 0).has_random_network;
+        if keeps_network {
+            text += &format!("network.topology_seed = {}\n", number * 1_000);
+        }
         Self {
-            has_random_network: load(&text, &end, 0).has_random_network,
-            keeps_network: random.below(4) == 0,
+            has_random_network,
+            keeps_network,
             text,
             end,
             blocks,
@@ -180,20 +200,7 @@ impl Case {
 
     /// The measurements of one repeat, with this end.
     pub(super) fn run(&self, end: &str, repeat: u64) -> Vec<Measurement> {
-        if self.is_symmetric() {
-            return measure(&load(&self.text, end, repeat));
-        }
-        let mut scenario = load(&self.text, end, 0);
-        let config = &mut scenario.config;
-        config.topology = Topology::Edges(
-            config
-                .topology
-                .edges(config.nodes.len(), config.seed)
-                .unwrap(),
-        );
-        config.seed += repeat;
-        scenario.has_random_network = false;
-        measure(&scenario)
+        measure(&load(&self.text, end, repeat))
     }
 }
 

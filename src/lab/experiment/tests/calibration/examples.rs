@@ -1,5 +1,7 @@
 //! Scenarios in which an asymmetry, a bias or a failed assumption is large.
 
+use std::cmp::Ordering;
+
 use quarry_sim::report::measurement::{Measurement, pool};
 use quarry_sim::statistics::Level;
 
@@ -125,9 +127,15 @@ fn run_that_is_too_short_for_the_leads_marks_everything_that_depends_on_them() {
 #[test]
 fn interval_of_the_block_time_is_as_narrow_as_retargeting_makes_it() {
     let text = "network = { nodes = 1, block_time = '10m' }\nchain.retarget = 'quarry'\n";
-    let runs = repeats(text, "end.blocks = 1000", 60);
-    let ratio = width(&pooled(&runs[..1], "mean_interval")) / scatter(&runs, "mean_interval");
-    assert!((0.8..1.35).contains(&ratio), "{ratio}");
+    for half_life in ["1h", "2h", "2d"] {
+        let runs = repeats(
+            text,
+            &format!("chain.half_life = '{half_life}'\nend.blocks = 1000"),
+            60,
+        );
+        let ratio = width(&pooled(&runs[..1], "mean_interval")) / scatter(&runs, "mean_interval");
+        assert!((0.8..1.35).contains(&ratio), "{half_life}: {ratio}");
+    }
 }
 
 #[test]
@@ -161,4 +169,47 @@ fn retargeting_does_not_narrow_the_interval_of_given_finds() {
     // That of 2,500 exponential intervals is 3.92 / 50 of their mean.
     let relative = width(&found) / found.sample.value().unwrap();
     assert!((0.07..0.09).contains(&relative), "{relative}");
+}
+
+#[test]
+fn uniform_ties_put_the_threshold_of_selfish_mining_at_one_quarter() {
+    // Without the rule, this latency would let the attacker win two ties in three.
+    for (share, more, expected) in [
+        (0.21, "", Ordering::Less),
+        (0.25, "", Ordering::Equal),
+        (0.25, ", linked = true", Ordering::Equal),
+        (0.29, "", Ordering::Greater),
+    ] {
+        let text = format!(
+            "node = [{{ count = 3 }}, {{ share = {share}, strategy = 'selfish'{more} }}]\n\
+             network = {{ block_time = '10m', latency = '50ms' }}\nmodel.ties = 'uniform'\n"
+        );
+        let runs = repeats(&text, "end.blocks = 100000", 1);
+        let [revenue, gamma] = ["revenue", "gamma"].map(|key| pooled(&runs, key));
+        let [low, high] = revenue.bounds(Level::P99).unwrap();
+        assert_eq!(
+            f64::clamp(share, low, high).total_cmp(&share),
+            expected,
+            "{revenue}"
+        );
+        assert_eq!(
+            revenue.contains(revenue.theory.unwrap(), Level::P99),
+            Some(true),
+            "{revenue}"
+        );
+        assert_eq!(gamma.contains(0.5, Level::P99), Some(true), "{gamma}");
+    }
+}
+
+#[test]
+fn doubled_hash_rate_puts_the_chain_one_half_life_ahead() {
+    for (half_life, lead) in [("", 12.0), ("chain.half_life = '10h'", 60.0)] {
+        let text = format!(
+            "network = {{ nodes = 1, block_time = '10m' }}\nchain.retarget = 'quarry'\n{half_life}\n\
+             step = [{{ action = 'hash_rate', factor = 2 }}]\n"
+        );
+        let interval = pooled(&repeats(&text, "end.blocks = 600", 20), "mean_interval");
+        let ahead = 600.0 - interval.sample.value().unwrap();
+        assert!((0.8 * lead..1.2 * lead).contains(&ahead), "{ahead}");
+    }
 }

@@ -131,9 +131,12 @@ fn calibrate(numbers: Range<u64>, is_long: bool) {
         for finding in findings {
             let key = &finding.key;
             problems.extend(problem(&finding).map(|text| format!("case {number}, {key}: {text}")));
-            let name = key
-                .split_once('.')
-                .map_or(key.clone(), |(name, _)| format!("{name}.NAME"));
+            let name =
+                key.split_once('.')
+                    .map_or(key.clone(), |(name, part)| match part.parse::<u32>() {
+                        Ok(_) => format!("{name}.DEPTH"),
+                        Err(_) => format!("{name}.NAME"),
+                    });
             by_name.entry(name).or_default().push(finding);
         }
         if problems.len() > before {

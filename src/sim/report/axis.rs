@@ -1,0 +1,181 @@
+//! The axes of a plot: their scales and their ticks.
+
+/// The most labels that fit beside each other on the horizontal axis.
+const MAX_LABELS: usize = 8;
+
+/// Whether the values span two decades, and half of them would crowd into a fifth of a linear axis.
+pub(super) fn spans_decades(values: &[f64]) -> bool {
+    let mut positive: Vec<_> = values
+        .iter()
+        .copied()
+        .filter(|value| *value > 0.0)
+        .collect();
+    positive.sort_by(f64::total_cmp);
+    let [least, .., most] = positive[..] else {
+        return false;
+    };
+    most >= 99.9 * least && most >= 5.0 * positive[(positive.len() - 1) / 2]
+}
+
+/// Maps values to coordinates.
+pub(super) struct Axis {
+    range: [f64; 2],
+    pixels: [f64; 2],
+    /// Set on a logarithmic axis: its lowest power of ten. `range` then counts decades from there. The
+    /// values from 0 to that power are linear, and take the length of one decade.
+    lowest_power: Option<f64>,
+    pub(super) ticks: Vec<(f64, String)>,
+}
+
+impl Axis {
+    /// An axis from 0 that covers `values`, with ticks at round values. Whole numbers, such as
+    /// confirmations, get no ticks between them.
+    pub(super) fn linear(values: &[f64], pixels: [f64; 2]) -> Self {
+        let most = values.iter().copied().fold(0.0, f64::max);
+        let most = if most > 0.0 { most } else { 1.0 };
+        let is_whole = values.iter().all(|value| value.fract() == 0.0);
+        let power = libm::exp10(libm::log10(most / 6.0).floor());
+        let mut steps = [1.0, 2.0, 5.0].into_iter().map(|factor| factor * power);
+        let step = steps
+            .find(|step| most / step <= 6.0)
+            .unwrap_or(10.0 * power);
+        let step = if is_whole { step.max(1.0) } else { step };
+        let count = (most / step - 1e-9).ceil().max(1.0);
+        let decimals = (-libm::log10(step) - 1e-9).ceil().max(0.0) as usize;
+        let values = (0..=count as u32).map(|tick| f64::from(tick) * step);
+        // Longer numbers would overlap.
+        let label = |at: f64| match at > 0.0 && count * step >= 1e6 {
+            true => format!("{at:e}"),
+            false => format!("{at:.decimals$}"),
+        };
+        Self {
+            range: [0.0, count * step],
+            pixels,
+            lowest_power: None,
+            ticks: values.map(|at| (at, label(at))).collect(),
+        }
+    }
+
+    /// An axis of whole decades. It includes 0 only if a value is far below all `measured` ones.
+    pub(super) fn logarithmic(measured: &[f64], values: &[f64], pixels: [f64; 2]) -> Self {
+        let least = |values: &[f64], above: f64| {
+            values
+                .iter()
+                .copied()
+                .filter(|value| *value > above)
+                .fold(f64::MAX, f64::min)
+        };
+        let least = least(values, least(measured, 0.0) / 10.0);
+        let most = values.iter().copied().fold(least, f64::max);
+        let (first, last) = (
+            (libm::log10(least) + 1e-9).floor() as i32,
+            (libm::log10(most) - 1e-9).ceil() as i32,
+        );
+        let has_zero = values.iter().any(|value| *value < least);
+        let tick = |exponent: i32| {
+            let (value, decimals) = (libm::exp10(exponent.into()), (-exponent).max(0) as usize);
+            match first >= -3 && last <= 5 {
+                true => (value, format!("{value:.decimals$}")),
+                false => (value, format!("1e{exponent}")),
+            }
+        };
+        let exponents = (first..=last).step_by(((last - first) as usize + 1).div_ceil(MAX_LABELS));
+        let zero = has_zero.then(|| (0.0, "0".to_owned()));
+        Self {
+            range: [-f64::from(has_zero), (last - first).into()],
+            pixels,
+            lowest_power: Some(libm::exp10(first.into())),
+            ticks: zero.into_iter().chain(exponents.map(tick)).collect(),
+        }
+    }
+
+    /// The values between the powers of ten, whose short ticks show that an axis is logarithmic.
+    pub(super) fn minor_ticks(&self) -> impl Iterator<Item = f64> {
+        let lowest = self
+            .lowest_power
+            .filter(|_| self.range[1] < MAX_LABELS as f64);
+        let ticks = lowest.map(|lowest| {
+            let powers =
+                (0..self.range[1] as i32).map(move |decade| lowest * libm::exp10(decade.into()));
+            powers.flat_map(|power| (2..10).map(move |factor| power * f64::from(factor)))
+        });
+        ticks.into_iter().flatten()
+    }
+
+    pub(super) fn categorical(names: &[String], pixels: [f64; 2]) -> Self {
+        let shown = names.iter().enumerate();
+        let shown = shown.step_by(names.len().div_ceil(MAX_LABELS));
+        let width = 60 / names.len().min(MAX_LABELS);
+        let ticks = shown.map(|(index, name)| (index as f64, shorten(name, width)));
+        Self {
+            range: [-0.5, names.len() as f64 - 0.5],
+            pixels,
+            lowest_power: None,
+            ticks: ticks.collect(),
+        }
+    }
+
+    /// The coordinate of a value, rounded to keep the file small.
+    pub(super) fn at(&self, value: f64) -> f64 {
+        let ([least, most], [start, end]) = (self.range, self.pixels);
+        let value = match self.lowest_power {
+            Some(lowest) if value < lowest => value / lowest - 1.0,
+            Some(lowest) => libm::log10(value / lowest),
+            None => value,
+        };
+        ((start + (end - start) * (value - least) / (most - least)) * 10.0).round() / 10.0
+    }
+}
+
+/// Cuts `text` to `width` characters, of which the last is then an ellipsis.
+pub(super) fn shorten(text: &str, width: usize) -> String {
+    if text.chars().count() <= width {
+        return text.to_owned();
+    }
+    text.chars().take(width - 1).chain(['…']).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn labels(most: f64) -> String {
+        let ticks = Axis::linear(&[most], [0.0, 1.0]).ticks;
+        let labels: Vec<_> = ticks.into_iter().map(|(_, label)| label).collect();
+        labels.join(" ")
+    }
+
+    #[test]
+    fn ticks_are_round_and_cover_the_values() {
+        assert_eq!(labels(100.0), "0 20 40 60 80 100");
+        assert_eq!(labels(0.43), "0.0 0.1 0.2 0.3 0.4 0.5");
+        assert_eq!(labels(0.026), "0.000 0.005 0.010 0.015 0.020 0.025 0.030");
+        assert_eq!(labels(0.0), "0 1");
+        assert_eq!(labels(1e7), "0 2e6 4e6 6e6 8e6 1e7");
+    }
+
+    #[test]
+    fn whole_numbers_have_no_ticks_between_them() {
+        assert_eq!(labels(3.0), "0 1 2 3");
+        assert_eq!(labels(2.5), "0.0 0.5 1.0 1.5 2.0 2.5");
+    }
+
+    #[test]
+    fn axis_is_logarithmic_if_the_values_span_decades() {
+        let even: Vec<_> = (1..=200).map(f64::from).collect();
+        assert!(!spans_decades(&even) && !spans_decades(&[0.0, 1.0, 50.0]));
+        for (values, expected) in [
+            (&[0.01, 0.1, 1.0][..], "0.01@0 0.1@30 1@60"),
+            (&[0.0, 10.0, 1e3], "0@0 10@20 100@40 1000@60"),
+            (&[2e-6, 3e-4], "1e-6@0 1e-5@20 1e-4@40 1e-3@60"),
+        ] {
+            assert!(spans_decades(values));
+            let axis = Axis::logarithmic(values, values, [0.0, 60.0]);
+            let ticks = axis
+                .ticks
+                .iter()
+                .map(|(value, label)| format!("{label}@{}", axis.at(*value).abs()));
+            assert_eq!(ticks.collect::<Vec<_>>().join(" "), expected);
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! The plots of a report as SVG files. Their names depend on the results, so a plot whose name another
+//! file has takes the next free one, instead of failing at the end of a long run.
+//!
+//! Users copy and edit plots. Each file therefore ends with a checksum of its name and its content, and
+//! only a file that still matches counts as Quarry's.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use itertools::Itertools;
+use siphasher::sip::SipHasher13;
+
+use super::output::{self, failed};
+use super::plot::Plot;
+use crate::error::LabError;
+
+const PREFIX: &str = "plot-";
+/// Maximum length of a title in a file's name.
+const MAX_CHARS: usize = 60;
+/// A larger file is not read.
+const MAX_BYTES: u64 = 64 << 20;
+
+fn last_line(name: &str, svg: &str) -> String {
+    let key = SipHasher13::new().hash(name.as_bytes());
+    format!(
+        "<!-- Quarry {:016x} -->",
+        SipHasher13::new_with_keys(key, 0).hash(svg.as_bytes())
+    )
+}
+
+/// Writes `STEM.svg` or, if that exists, `STEM.2.svg` and so on.
+fn save(directory: &Path, stem: &str, svg: &str) -> Result<(), LabError> {
+    let numbered = (2..u32::MAX).map(|number| format!("{stem}.{number}.svg"));
+    let mut names = std::iter::once(format!("{stem}.svg")).chain(numbered);
+    let name = names
+        .find(|name| directory.join(name).symlink_metadata().is_err())
+        .expect("no directory has so many files");
+    output::write(
+        directory,
+        &name,
+        format!("{svg}\n{}", last_line(&name, svg)),
+    )
+}
+
+pub(super) fn write(directory: &Path, plots: &[Plot]) -> Result<(), LabError> {
+    for plot in plots {
+        let words = plot.title.split(|c: char| !c.is_ascii_alphanumeric());
+        let title = words
+            .filter(|word| !word.is_empty())
+            .join("-")
+            .to_lowercase();
+        save(
+            directory,
+            &format!("{PREFIX}{title:.MAX_CHARS$}"),
+            &plot.to_file(),
+        )?;
+    }
+    Ok(())
+}
+
+/// Returns the name and the SVG of each plot that Quarry wrote, and of each empty file with such a name.
+fn read_all(directory: &Path) -> impl Iterator<Item = (String, String)> {
+    let read = |entry: fs::DirEntry| {
+        let name = entry
+            .file_name()
+            .into_string()
+            .ok()
+            .filter(|name| name.starts_with(PREFIX) && name.ends_with(".svg"))?;
+        // This does not follow a symlink.
+        entry
+            .metadata()
+            .ok()
+            .filter(|file| file.is_file() && file.len() <= MAX_BYTES)?;
+        let text = fs::read_to_string(entry.path()).ok()?;
+        let (svg, last) = text.trim_end().rsplit_once('\n').unwrap_or_default();
+        (text.is_empty() || last == last_line(&name, svg)).then(|| (name, svg.to_owned()))
+    };
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.filter_map(read).sorted()
+}
+
+/// Returns Quarry's plots. A writer that `was_killed` can have left an empty one.
+pub(super) fn all_in(directory: &Path, was_killed: bool) -> Vec<PathBuf> {
+    let plots = read_all(directory).filter(|(_, svg)| was_killed || !svg.is_empty());
+    plots.map(|(name, _)| directory.join(name)).collect()
+}
+
+pub(super) fn move_all(from: &Path, to: &Path) -> Result<(), LabError> {
+    for (name, svg) in read_all(from) {
+        save(to, name.trim_end_matches(".svg"), &svg)?;
+        let path = from.join(name);
+        fs::remove_file(&path).map_err(failed("delete", &path))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn edited_or_copied_plot_belongs_to_the_user() {
+        let directory = tempfile::tempdir().unwrap();
+        let (out, title) = (directory.path(), "Stale rate of ../<b>".to_owned());
+        let plots = [Plot {
+            title,
+            ..Plot::default()
+        }];
+        write(out, &plots).unwrap();
+        let path = out.join("plot-stale-rate-of-b.svg");
+        fs::copy(&path, out.join("plot-final.svg")).unwrap();
+        assert_eq!(all_in(out, false), [&*path]);
+        let edited = fs::read_to_string(&path)
+            .unwrap()
+            .replace("&lt;b&gt;", "Bob");
+        fs::write(&path, &edited).unwrap();
+        write(out, &plots).unwrap();
+        assert_eq!(all_in(out, true), [out.join("plot-stale-rate-of-b.2.svg")]);
+        assert_eq!(fs::read_to_string(&path).unwrap(), edited);
+    }
+}

@@ -1,0 +1,172 @@
+//! Finds the node that each label in a file of links stands for.
+
+use std::collections::HashSet;
+
+use quarry_core::util::format;
+
+use super::origin::Origin;
+use super::rows::{Label, LinkList, parse_links};
+use crate::model::config::BackendKind;
+use crate::model::limits::check_shape;
+use crate::model::names::{NodeNames, default_name};
+use crate::model::topology::{Edge, edge};
+use crate::model::values::{LinkSettings, LinkShape};
+use crate::scenario::file::cursor::{Cursor, Parsed};
+use crate::scenario::file::inputs::InputReader;
+
+pub(in crate::scenario::file) struct LinkFile<'a> {
+    origin: Origin<'a>,
+    list: LinkList,
+    /// The label of node 1, if the file refers to the nodes by their positions.
+    first_number: Option<usize>,
+}
+
+impl<'a> LinkFile<'a> {
+    pub(crate) fn read(reader: &mut InputReader<'_>, key: (&str, Cursor<'a>)) -> Parsed<Self> {
+        let (origin, list) = Origin::read(reader, key, parse_links)?;
+        Ok(Self {
+            origin,
+            list,
+            first_number: None,
+        })
+    }
+
+    /// Returns the names of the nodes after the `described` ones, for a scenario without a file of nodes.
+    /// `count` is the number of all nodes, if the scenario states it.
+    pub(crate) fn other_names(
+        &mut self,
+        described: &NodeNames,
+        count: Option<usize>,
+    ) -> Parsed<Vec<String>> {
+        let labels = &self.list.labels;
+        let is_new = |label: &Label| described.named(&label.name).is_none();
+        let lowest = labels.iter().filter_map(|label| label.number).min();
+        if let Some((count, lowest)) = count.zip(lowest)
+            && labels
+                .iter()
+                .all(|label| label.number.is_none() || is_new(label))
+        {
+            let first = *self.first_number.insert(lowest.min(1));
+            return Ok((described.len()..count)
+                .map(|index| format!("n{}", first + index))
+                .collect());
+        }
+        let mut seen = HashSet::new();
+        let is_first = |index: &usize| {
+            is_new(&labels[*index]) && seen.insert(labels[*index].name.to_ascii_lowercase())
+        };
+        let new: Vec<_> = (0..labels.len()).filter(is_first).collect();
+        let needed = described.len() + new.len();
+        if let Some(count) = count.filter(|count| *count < needed) {
+            let label = self.rarest(&new);
+            return Err(self.origin.error(
+                label.line,
+                format!(
+                    "unknown node {}: the scenario has {}; correct the name, or set \
+                 `nodes = {needed}` in [network] to add the nodes of this file",
+                    label.shown(),
+                    format::count(count, "node")
+                ),
+            ));
+        }
+        // A graph that Quarry has written has the default names, which keep their numbers.
+        let defaults: Vec<_> = (described.len() + 1..=count.unwrap_or(needed))
+            .map(default_name)
+            .collect();
+        if defaults
+            .iter()
+            .filter(|name| seen.contains(&name.to_ascii_lowercase()))
+            .count()
+            == new.len()
+        {
+            return Ok(defaults);
+        }
+        // The order of the rows then changes no result.
+        let mut names: Vec<_> = new
+            .into_iter()
+            .map(|index| labels[index].name.clone())
+            .collect();
+        names.sort_by_cached_key(|name| (name.len(), name.to_ascii_lowercase()));
+        Ok(names)
+    }
+
+    /// The one of these labels that has the fewest links, and so is most likely to be mistyped.
+    fn rarest(&self, indexes: &[usize]) -> &Label {
+        let mut degrees = vec![0_u32; self.list.labels.len()];
+        for end in self.list.rows.iter().flat_map(|row| row.ends) {
+            degrees[end as usize] += 1;
+        }
+        let rarest = indexes.iter().min_by_key(|index| degrees[**index]);
+        &self.list.labels[*rarest.expect("the file has more nodes than the scenario")]
+    }
+
+    fn node(&self, label: &Label, names: &NodeNames) -> Result<usize, String> {
+        let position = label
+            .number
+            .zip(self.first_number)
+            .map(|(number, first)| (number - first).saturating_add(1));
+        let node = position.or_else(|| names.named(&label.name));
+        node.filter(|node| *node <= names.len()).ok_or_else(|| {
+            let reason = match self.first_number {
+                Some(first) => format!(
+                    "the scenario has the nodes {first} to {}; for others, set `nodes` in \
+                     [network] to their number or to a file that lists them",
+                    first + names.len() - 1
+                ),
+                None => "neither the file of nodes nor a [[node]] table has it".to_owned(),
+            };
+            format!("unknown node {}: {reason}", label.shown())
+        })
+    }
+
+    /// Returns each link once, in order. `check` rejects a node that cannot have links.
+    pub(crate) fn links(
+        self,
+        names: &NodeNames,
+        check: impl Fn(usize) -> Result<usize, String>,
+        backend: BackendKind,
+    ) -> Parsed<Vec<(Edge, LinkSettings)>> {
+        let (origin, rows) = (&self.origin, &self.list.rows);
+        let node = |label: &Label| {
+            self.node(label, names)
+                .and_then(&check)
+                .map_err(|error| origin.error(label.line, error))
+        };
+        let nodes = self
+            .list
+            .labels
+            .iter()
+            .map(node)
+            .collect::<Parsed<Vec<_>>>()?;
+        let mut order = Vec::with_capacity(rows.len());
+        for (index, row) in rows.iter().enumerate() {
+            let [a, b] = row.ends.map(|label| nodes[label as usize]);
+            if a == b {
+                return Err(
+                    origin.error(row.line, format!("cannot link {} to itself", names[a - 1]))
+                );
+            }
+            let shape = row.settings.applied_to(LinkShape::default());
+            check_shape(shape, backend).map_err(|error| origin.error(row.line, error))?;
+            order.push((edge(a, b), index));
+        }
+        order.sort_unstable();
+        let mut links = Vec::with_capacity(order.len());
+        for same in order.chunk_by(|a, b| a.0 == b.0) {
+            let (edge, first) = (same[0].0, &rows[same[0].1]);
+            let mut others = same[1..].iter().map(|(_, index)| &rows[*index]);
+            if let Some(other) = others.find(|other| other.settings != first.settings) {
+                return Err(origin.error(
+                    other.line,
+                    format!(
+                        "line {} gives this link other values, but a link is the same in both \
+                     directions",
+                        first.line
+                    ),
+                ));
+            }
+            links.push((edge, first.settings));
+        }
+        Ok(links)
+    }
+}

@@ -1,0 +1,18 @@
+//! A network that CSV files give (`docs/reference/graphs.md`).
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `origin` | reads a file, and gives each error its path and line |
+//! | `rows`, `columns` | parse the two files, and their quantities |
+//! | `node_file`, `link_file` | join each file with the nodes that the scenario describes |
+
+mod columns;
+mod link_file;
+mod node_file;
+mod origin;
+mod rows;
+#[cfg(test)]
+mod tests;
+
+pub(super) use link_file::LinkFile;
+pub(super) use node_file::NodeFile;

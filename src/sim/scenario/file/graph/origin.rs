@@ -1,0 +1,49 @@
+//! Where a graph's file comes from, which its errors name.
+
+use std::fmt::Display;
+
+use crate::model::table::LineError;
+use crate::scenario::file::cursor::{Cursor, Parsed, Problem};
+use crate::scenario::file::inputs::InputReader;
+
+/// Maximum size of a file: about 130 bytes for each of the most links.
+const MAX_BYTES: u64 = 256 << 20;
+/// The ignored columns that a warning lists.
+const MAX_LISTED: usize = 8;
+
+pub(super) struct Origin<'a> {
+    /// The key that names the file.
+    pub(super) cursor: Cursor<'a>,
+    pub(super) path: String,
+}
+
+impl<'a> Origin<'a> {
+    /// Reads a file. `parse` returns its content, and the columns that it has ignored.
+    pub(super) fn read<T>(
+        reader: &mut InputReader<'_>,
+        (name, cursor): (&str, Cursor<'a>),
+        parse: impl FnOnce(&str) -> Result<(T, Vec<String>), LineError>,
+    ) -> Parsed<(Self, T)> {
+        let (path, text) = reader
+            .read(name, cursor, MAX_BYTES)
+            .map_err(|error| cursor.invalid(error))?;
+        let origin = Self { cursor, path };
+        let (content, ignored) =
+            parse(&text).map_err(|(line, message)| origin.error(line, message))?;
+        if !ignored.is_empty() {
+            let (key, columns) = (
+                cursor.key,
+                ignored[..ignored.len().min(MAX_LISTED)].join(", "),
+            );
+            let warning =
+                format!("the file of {key} has unknown columns, which had no effect: {columns}");
+            reader.inputs.warnings.push(warning);
+        }
+        Ok((origin, content))
+    }
+
+    pub(super) fn error(&self, line: u64, message: impl Display) -> Problem {
+        self.cursor
+            .invalid(format!("{}, line {line}: {message}", self.path))
+    }
+}

@@ -1,0 +1,179 @@
+//! Parses a file of links and a file of nodes, whose labels are not yet nodes of a scenario.
+
+use std::collections::HashMap;
+
+use csv::StringRecord;
+use quarry_core::util::input::clean;
+
+use super::columns::{self, Kind};
+use crate::model::limits::{MAX_SIMULATED_LINKS, MAX_SIMULATED_NODES};
+use crate::model::names::check_name;
+use crate::model::spreadsheet::{number, shown};
+use crate::model::table::{LineError, Table};
+use crate::model::values::{Bandwidth, LinkSettings};
+
+/// The most characters of a number with a thousands separator. An IP address could pass for a longer one.
+const MAX_GROUPED: usize = 7;
+
+/// What a file calls a node.
+#[derive(Debug)]
+pub(super) struct Label {
+    /// A valid name. That of the number 17 is `n17`, because a name cannot be a number.
+    pub(super) name: String,
+    pub(super) number: Option<usize>,
+    /// The first line that has it.
+    pub(super) line: u64,
+}
+
+/// Removes the `'` with which a file keeps a text from being read as a formula or a comment.
+fn unguarded(cell: &str) -> &str {
+    cell.strip_prefix('\'')
+        .filter(|rest| rest.starts_with(['=', '+', '-', '@', '#']))
+        .unwrap_or(cell)
+}
+
+/// Reads a whole number, to which a spreadsheet may have added decimals or a thousands separator.
+fn whole(cell: &str) -> Option<usize> {
+    let mut endings = [".0", ",0", ".00", ",00"].into_iter();
+    let digits = endings
+        .find_map(|zeros| cell.strip_suffix(zeros))
+        .unwrap_or(cell);
+    let is_short = digits.chars().count() <= MAX_GROUPED && !digits.contains(['e', 'E', '-']);
+    digits
+        .parse()
+        .ok()
+        .or_else(|| Some(number(digits, '\0').filter(|_| is_short)? as usize))
+}
+
+impl Label {
+    fn parse(cell: &str, line: u64) -> Result<Self, String> {
+        if cell.is_empty() || cell.starts_with('#') {
+            return Err(format!("expected a node, not {}", shown(cell)));
+        }
+        let number = whole(cell);
+        // NetworkX labels the nodes of a grid with tuples, such as `(0, 1)`.
+        let name = number.map_or_else(
+            || unguarded(cell).replace(", ", " "),
+            |number| format!("n{number}"),
+        );
+        check_name(&name).map_err(|error| error.to_string())?;
+        Ok(Self { name, number, line })
+    }
+
+    /// The label for a message.
+    pub(super) fn shown(&self) -> String {
+        self.number
+            .map_or_else(|| shown(&self.name), |number| number.to_string())
+    }
+}
+
+fn cell(row: &StringRecord, index: usize) -> &str {
+    clean(row.get(index).unwrap_or_default())
+}
+
+/// Parses each row of a table, which must have from one to `most`.
+fn each_row<T>(
+    table: &Table<'_>,
+    most: usize,
+    mut parse: impl FnMut(u64, &StringRecord) -> Result<T, String>,
+) -> Result<Vec<T>, LineError> {
+    let mut all = Vec::new();
+    for row in table.body(|_| false) {
+        let (line, row) = row?;
+        if all.len() == most {
+            return Err((line, format!("the file can have at most {most} rows")));
+        }
+        all.push(parse(line, &row).map_err(|message| (line, message))?);
+    }
+    if all.is_empty() {
+        return Err((table.line, "there are no rows below the header".to_owned()));
+    }
+    Ok(all)
+}
+
+pub(super) struct LinkRow {
+    pub(super) line: u64,
+    /// Indexes of [`LinkList::labels`].
+    pub(super) ends: [u32; 2],
+    pub(super) settings: LinkSettings,
+}
+
+pub(super) struct LinkList {
+    /// In the order of the file. A node that is spelled in several ways has several.
+    pub(super) labels: Vec<Label>,
+    pub(super) rows: Vec<LinkRow>,
+}
+
+/// Also returns the headings of the columns that it has ignored.
+pub(super) fn parse_links(text: &str) -> Result<(LinkList, Vec<String>), LineError> {
+    let (table, ends) = Table::find(text, [&["source"], &["target"]])?;
+    let wanted = [
+        ("latency", Kind::Delay),
+        ("jitter", Kind::Delay),
+        ("bandwidth", Kind::Bandwidth),
+    ];
+    let ([latency, jitter, bandwidth], ignored) = columns::find(&table, &ends, wanted)?;
+    let (mut labels, mut indexes) = (Vec::new(), HashMap::<Box<str>, u32>::new());
+    let mut index_of = |cell: &str, line| {
+        if let Some(index) = indexes.get(cell) {
+            return Ok(*index);
+        }
+        let index = labels.len() as u32;
+        labels.push(Label::parse(cell, line)?);
+        indexes.insert(cell.into(), index);
+        Ok::<_, String>(index)
+    };
+    let rows = each_row(&table, MAX_SIMULATED_LINKS, |line, row| {
+        let [source, target] = ends.map(|column| index_of(cell(row, column), line));
+        Ok(LinkRow {
+            line,
+            ends: [source?, target?],
+            settings: LinkSettings {
+                latency: latency.quantity(row)?,
+                jitter: jitter.quantity(row)?,
+                bandwidth: bandwidth.quantity(row)?,
+                up: None,
+            },
+        })
+    })?;
+    Ok((LinkList { labels, rows }, ignored))
+}
+
+pub(in crate::scenario::file) struct NodeRow {
+    pub(super) label: Label,
+    pub(super) group: Option<String>,
+    pub(super) share: Option<f64>,
+    pub(crate) region: Option<String>,
+    /// The upload and the download.
+    pub(crate) bandwidth: [Option<Bandwidth>; 2],
+}
+
+/// Also returns the headings of the columns that it has ignored.
+pub(super) fn parse_nodes(text: &str) -> Result<(Vec<NodeRow>, Vec<String>), LineError> {
+    let (table, [name]) = Table::find(text, [&["id", "node", "name"]])?;
+    let wanted = [
+        ("group", Kind::Text),
+        ("share", Kind::Share),
+        ("region", Kind::Text),
+        ("upload", Kind::Bandwidth),
+        ("download", Kind::Bandwidth),
+    ];
+    let ([group, share, region, upload, download], ignored) =
+        columns::find(&table, &[name], wanted)?;
+    let group_name = |cell: &str| {
+        whole(cell).map_or_else(
+            || unguarded(cell).to_owned(),
+            |number| format!("group{number}"),
+        )
+    };
+    let rows = each_row(&table, MAX_SIMULATED_NODES, |line, row| {
+        Ok(NodeRow {
+            label: Label::parse(cell(row, name), line)?,
+            group: group.text(row).map(group_name),
+            share: share.fraction(row)?,
+            region: region.text(row).map(|cell| unguarded(cell).to_owned()),
+            bandwidth: [upload.quantity(row)?, download.quantity(row)?],
+        })
+    })?;
+    Ok((rows, ignored))
+}

@@ -1,0 +1,179 @@
+//! Scenarios whose network comes from files.
+
+use std::fs;
+
+use crate::model::config::BackendKind;
+use crate::model::desired::DesiredState;
+use crate::model::values::{Bandwidth, Delay};
+use crate::scenario::Scenario;
+
+const TRIANGLE: &str = "source,target\na,b\nb,c\nc,a\n";
+
+/// An empty text stands for no file.
+fn load(text: &str, links: &str, nodes: &str) -> Result<Scenario, String> {
+    let directory = tempfile::tempdir().unwrap();
+    let mut keys = "end.blocks = 1\n".to_owned();
+    for (key, content) in [("links", links), ("nodes", nodes)] {
+        if !content.is_empty() {
+            fs::write(directory.path().join(format!("{key}.csv")), content).unwrap();
+            keys += &format!("network.{key} = '{key}.csv'\n");
+        }
+    }
+    let path = directory.path().join("test.toml");
+    fs::write(&path, keys + text).unwrap();
+    Scenario::load(path.to_str().unwrap(), &[], &[], BackendKind::Simulator)
+        .map_err(|error| error.to_string())
+}
+
+fn links(text: &str, file: &str, nodes: &str) -> String {
+    let desired = DesiredState::initial(&load(text, file, nodes).unwrap().config).unwrap();
+    let links = desired.open_links().map(|((a, b), shape)| {
+        let (latency, bandwidth) = (Delay(shape.latency), Bandwidth(shape.bandwidth));
+        let text = format!(
+            "{}~{} {latency} {bandwidth}",
+            desired.names[a - 1],
+            desired.names[b - 1]
+        );
+        text.replace(" unlimited", "").replace(" 0ms", "")
+    });
+    links.collect::<Vec<_>>().join(", ")
+}
+
+#[test]
+fn every_form_of_a_file_gives_the_same_links() {
+    for file in [
+        "source,target,latency,bandwidth\n0,1,12.5ms,8mbit\n1,2,,\n",
+        ",source,target,latency_ms,bandwidth_mbps\n0,2.0,1.0,NaN,inf\n1,0.0,1.0,12.5,8.0\n",
+        "\u{feff}My graph\r\n\r\nTarget;Source;Latency (s);Bandwidth [MB/s]\r\n1;0;0,0125;1\r\n2;1\r\n",
+        "source\ttarget\tlatency_s\tbandwidth\n0\t1\t1.25e-2\t8 Mbps\n# 0\t2\n1\t2\n2\t1\n",
+        "source,target,latency,bandwidth_kbit\n0,1,0 days 00:00:00.012500,8000\n1,2,NaT,-\n",
+    ] {
+        assert_eq!(
+            links("network.latency = '1s'", file, ""),
+            "n0~n1 12.5ms 8mbit, n1~n2 1s",
+            "{file}"
+        );
+    }
+}
+
+#[test]
+fn labels_are_names_or_positions() {
+    let named = "node = [{ name = 'x' }, { name = 'y', count = 2 }]";
+    for (text, rows, expected) in [
+        ("", "701,13\n13,7018", "n13~n701, n13~n7018"),
+        ("", "\"(0, 0)\",\"(0, 1)\"", "(0 0)~(0 1)"),
+        ("", "10.200.100.100,'=x", "=x~10.200.100.100"),
+        (named, "0,2\n2,1", "x~y-2, y-1~y-2"),
+        (named, "1,3\n3,2", "x~y-2, y-1~y-2"),
+        (named, "X,y-2\ny-2,y-1", "x~y-2, y-1~y-2"),
+        (
+            "network.nodes = 3\nnode = [{ name = 'n2' }]",
+            "0,1\n1,2",
+            "n2~n1, n0~n1",
+        ),
+    ] {
+        assert_eq!(links(text, &format!("source,target\n{rows}"), ""), expected);
+    }
+}
+
+#[test]
+fn mistake_is_rejected_with_its_line() {
+    let attacker = "network.nodes = 3\nnode = [{ name = 'c', strategy = 'selfish' }]";
+    for (text, rows, expected) in [
+        (
+            "",
+            "a,b,50",
+            "links.csv, line 2: the latency \"50\" has no unit",
+        ),
+        ("", "a,b,0\nb,c,-1ms", "line 3: invalid latency"),
+        ("", "a,b,\"1,500ms\"", "line 2: \"1,500\" can have decimals"),
+        (
+            "",
+            "a,b,1ms\nb,a,2ms",
+            "line 3: line 2 gives this link other values",
+        ),
+        ("", "a,A", "line 2: cannot link a to itself"),
+        ("", "a,#N/A", "line 2: expected a node"),
+        ("", "a,b\nb,c\nd,e", "no links lead from d to a"),
+        ("", "", "line 1: there are no rows"),
+        ("network.nodes = 3", "1,2\n2,7", "line 3: unknown node 7"),
+        (
+            "network.nodes = 3",
+            "a,b\nbb,c\nc,a\nb,c",
+            "line 3: unknown node \"bb\"",
+        ),
+        ("network.topology = 'ring'", "a,b", "give only one of them"),
+        (
+            attacker,
+            "a,b\nb,c",
+            "line 3: a node with a strategy has no links",
+        ),
+    ] {
+        let error = load(text, &format!("source,target,latency\n{rows}"), "").unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+    for (nodes, expected) in [
+        ("name\na\nb", "links.csv, line 3: unknown node \"c\""),
+        (
+            "name\na\nb\nA",
+            "nodes.csv, line 4: line 2 has the node \"A\" too",
+        ),
+        ("name,share\na,30", "line 2: invalid share"),
+        ("name,share\na,0.5\nb,0.3\nc,0.1", "add up to 0.9"),
+        (
+            "name,region\na,mars\nb\nc",
+            "line 2: unknown region \"mars\"",
+        ),
+    ] {
+        let error = load("", TRIANGLE, nodes).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn unknown_column_causes_a_warning() {
+    let scenario = load("", ",source,target,delay,latency_max\n0,a,b,1,2", "").unwrap();
+    assert!(scenario.inputs.warnings[0].ends_with("no effect: \"delay\", \"latency_max\""));
+}
+
+#[test]
+fn shares_of_a_file_divide_what_the_tables_leave() {
+    let shares = |text, nodes| -> Vec<_> {
+        let nodes = load(text, TRIANGLE, nodes).unwrap().config.nodes;
+        nodes
+            .iter()
+            .map(|node| format!("{} {:.3}", node.name, node.share))
+            .collect()
+    };
+    assert_eq!(
+        shares("", "id,share\nc\nb,0.5\na"),
+        ["c 0.250", "b 0.500", "a 0.250"]
+    );
+    let (table, all) = (
+        "node = [{ name = 'c', share = 0.6 }]",
+        "name,share (%)\na,60\nb,20\nc,20",
+    );
+    assert_eq!(shares(table, all), ["c 0.600", "a 0.300", "b 0.100"]);
+}
+
+#[test]
+fn link_table_takes_the_groups_of_a_file() {
+    let (nodes, line) = (
+        "name,group\na,x\nb,y\nc,x\nd,y",
+        "source,target\na,b\nb,c\nc,d",
+    );
+    let with = |keys| {
+        links(
+            &format!("link = [{{ latency = '5ms', {keys} }}]"),
+            line,
+            nodes,
+        )
+    };
+    assert_eq!(
+        with("a = 'x', b = 'x', up = true"),
+        "a~c 5ms, a~b, c~b, c~d"
+    );
+    assert_eq!(with("a = 'y', b = 'c'"), "a~b, c~b 5ms, c~d 5ms");
+    let error = load("link = [{ a = 'x', b = 'x' }]", line, nodes).unwrap_err();
+    assert!(error.contains("add `up = true`"), "{error}");
+}

@@ -1,0 +1,53 @@
+//! Reads the CSV files that a scenario names, and records which they were.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use quarry_core::util::input::{escape_controls, expand_home, read_text};
+use siphasher::sip::SipHasher13;
+
+use super::cursor::Cursor;
+use crate::scenario::source::Source;
+
+/// The files from which a scenario was loaded, besides its own.
+#[derive(Debug, Clone, Default)]
+pub struct Inputs {
+    /// The path of each file, and a checksum of its text.
+    pub files: Vec<(PathBuf, u64)>,
+    /// What the files have that had no effect.
+    pub(crate) warnings: Vec<String>,
+}
+
+pub(super) struct InputReader<'a> {
+    pub(super) source: &'a Source,
+    pub(super) inputs: Inputs,
+}
+
+impl InputReader<'_> {
+    /// Whether a value comes from `--set`.
+    pub(super) fn is_flag(&self, cursor: Cursor<'_>) -> bool {
+        cursor.value.span().start > self.source.text.len()
+    }
+
+    /// Returns the path for messages, and the text. A path in the scenario is relative to its file, and
+    /// one from `--set` to the working directory.
+    pub(super) fn read(
+        &mut self,
+        name: &str,
+        cursor: Cursor<'_>,
+        max_bytes: u64,
+    ) -> Result<(String, String), String> {
+        let [scenario, path] =
+            [&self.source.name, name].map(|name| expand_home(Path::new(name), Path::new("")));
+        let base = scenario.parent().filter(|_| !self.is_flag(cursor));
+        let path = base.unwrap_or(Path::new("")).join(path);
+        let shown = escape_controls(&path.display().to_string());
+        // The reader allocates as many bytes as it may read.
+        let text = fs::metadata(&path).and_then(|file| read_text(&path, file.len().min(max_bytes)));
+        let text = text.map_err(|error| format!("cannot read {shown}: {error}"))?;
+        self.inputs
+            .files
+            .push((path, SipHasher13::new().hash(text.as_bytes())));
+        Ok((shown, text))
+    }
+}

@@ -1,0 +1,134 @@
+"""The module `quarry_lab`, with the binary that QUARRY_BINARY names."""
+
+import gc
+import os
+import re
+import signal
+import subprocess
+import sys
+from datetime import timedelta
+from pathlib import Path
+from xml.etree import ElementTree
+
+import networkx as nx
+import numpy as np
+import pandas as pd
+import psutil
+import pytest
+import quarry_lab
+from quarry_lab import QuarryError, QuarryWarning, ScenarioError
+
+SHORT = {"end": {"blocks": 200}}
+
+
+def simulate(scenario, **arguments):
+    return quarry_lab.run(scenario, simulate=True, **{"record": "blocks"} | arguments)
+
+
+def test_examples_of_the_manual_print_their_tables():
+    manual = (Path(__file__).parents[2] / "docs/python.md").read_text()
+    code = "\n".join(re.findall(r"```python\n(.*?)```", manual, re.DOTALL))
+    output = subprocess.check_output([sys.executable, "-B", "-c", code], cwd=Path(quarry_lab.__file__).parents[1], text=True)
+    assert all(word in output for word in ("low_95", "selfish", "stale_rate"))
+
+
+def test_single_run_has_the_rows_that_it_has_in_a_sweep():
+    sweep = simulate("selfish-mining", set={"alpha": np.array([0.3, 0.4])})
+    single = simulate("selfish-mining", set={"alpha": 0.3})
+    assert sweep.blocks.groupby("alpha").size().to_dict() == {0.3: 3000, 0.4: 3000}
+    for name in ("results", "runs", "blocks", "pooled"):
+        first = getattr(sweep, name).query("alpha == 0.3").drop(columns="alpha")
+        tables = [table.astype(object).where(table.notna(), None) for table in (first, getattr(single, name))]
+        pd.testing.assert_frame_equal(*tables, check_like=True, atol=1e-6)
+
+
+def test_dict_and_file_give_the_same_blocks(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("links.csv").write_text("source,target\nNA,b\n")
+    Path("stale-rate").write_text("network = { links = 'links.csv', latency = '0.25s' }\nend.blocks = 200")
+    network = {"links": "links.csv", "latency": timedelta(milliseconds=250), "jitter": None}
+    experiment = simulate(SHORT | {"title": 'a "b" \\ 😀', "network": network})
+    assert experiment.summary["title"] == 'a "b" \\ 😀'
+    assert set(experiment.blocks.miner) == {"NA", "b"}
+    assert experiment.blocks.equals(simulate(Path("stale-rate")).blocks)
+
+
+def test_graph_keeps_its_attributes_and_its_sweep_continues(tmp_path, capsys):
+    graph = nx.Graph([(0, "#b", {"latency_ms": 12.5}), ("#b", 7, {"bandwidth": "1MB/s"})])
+    graph.nodes[7]["share"] = 0.5
+    for _ in range(2):
+        experiment = simulate(SHORT, graph=graph, write_graph=True, repeat=2, out=tmp_path)
+    assert "2 of 2 runs had finished already" in capsys.readouterr().err
+    links = experiment.table("graph-links").head(2)
+    assert (list(links.latency_ms), list(links.bandwidth_mbit)) == ([12.5, 0], [np.inf, 8])
+    assert list(quarry_lab.Experiment(tmp_path).table("graph-nodes").share[:3]) == [0.25, 0.25, 0.5]
+    with pytest.raises(ScenarioError, match="would replace"):
+        simulate(SHORT, set={"links": tmp_path / "run-1/graph-links.csv"}, out=tmp_path, overwrite=True)
+    simulate(SHORT, out=tmp_path, overwrite=True)
+    with pytest.raises(QuarryError, match="has replaced"):
+        experiment.table("blocks")
+
+
+def test_each_plot_of_a_report_is_a_file():
+    experiment = simulate("stale-rate", set={"latency": ["1ms", "10ms", "100ms"]})
+    assert len(experiment.plots) == experiment.report.read_text().count("<figure")
+    plot = ElementTree.parse(experiment.directory / "plot-stale-rate-against-latency.svg")
+    ticks = {text.text: text.get("x") for text in plot.iterfind("{*}text[@text-anchor='middle']")}
+    assert float(ticks["10"]) == (float(ticks["1"]) + float(ticks["100"])) / 2
+
+
+def test_warning_of_all_runs_is_given_once():
+    with pytest.warns(QuarryWarning, match="^gamma had no effect") as caught:
+        simulate(SHORT, set={"gamma": 0.5}, repeat=3)
+    assert [warning.filename for warning in caught] == [__file__]
+
+
+@pytest.mark.parametrize(
+    ("scenario", "arguments", "message"),
+    [
+        ("--help", {}, "selfish-mining"),
+        (SHORT | {"network": {"latncy": 1}}, {}, r"(?s)^scenario.toml.*unknown key.*network = \{ latncy = 1"),
+        (SHORT, {"graph": nx.Graph([(3, 4, {"latency": 5})])}, r"(?s)has no unit.*3,4,5"),
+        (SHORT, {"repeat": 0}, "--repeat"),
+        (SHORT, {"set": {"latency": []}}, "at least one value"),
+    ],
+)
+def test_invalid_input_names_its_cause_and_leaves_nothing(scenario, arguments, message, tmp_path, monkeypatch):
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    with pytest.raises(ScenarioError, match=message):
+        simulate(scenario, **arguments)
+    assert not list(tmp_path.iterdir())
+
+
+def test_failed_assertion_keeps_its_results():
+    with pytest.raises(QuarryError, match="the value is 200") as caught:
+        simulate(SHORT | {"assert": [{"metric": "blocks", "max": 1}]})
+    assert len(caught.value.experiment.blocks) == 200
+
+
+def test_temporary_directory_lasts_as_long_as_its_experiment():
+    experiment = simulate(SHORT, record="summary")
+    with pytest.raises(QuarryError, match='record="blocks"'):
+        experiment.table("blocks")
+    report = experiment.report
+    assert report.exists()
+    del experiment
+    gc.collect()
+    assert not report.parent.exists()
+
+
+@pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGKILL])
+def test_no_node_outlasts_the_interpreter(ending, tmp_path):
+    code = """if True:
+        import quarry_lab, signal
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        quarry_lab.run({"network": {"nodes": 2}, "end": {"time": "2m"}})"""
+    environment = os.environ | {"PYTHONPATH": str(Path(quarry_lab.__file__).parents[1]), "TMPDIR": str(tmp_path)}
+    with psutil.Popen([sys.executable, "-B", "-c", code], env=environment, stderr=subprocess.PIPE, text=True) as python:
+        assert any("block" in line and "%" in line for line in python.stderr)
+        processes = python.children(recursive=True)
+        python.send_signal(ending)
+        assert ("KeyboardInterrupt" in python.stderr.read()) == (ending == signal.SIGINT)
+    assert len(processes) == 3
+    _, left = psutil.wait_procs(processes, timeout=0 if ending == signal.SIGINT else 30)
+    assert [process for process in left if process.status() != psutil.STATUS_ZOMBIE] == []
