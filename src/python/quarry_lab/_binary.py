@@ -53,9 +53,12 @@ def follow(lines: Iterable[str], outcome: Outcome, shows_progress: bool) -> None
             try:
                 message = dict(json.loads(line))
             except (TypeError, ValueError):
-                message = {}
+                # The parser of the command line reports in text.
+                message = {"error": line.removeprefix("error: ").strip()} if line.startswith("error: invalid value") else {}
             if message.keys() == {"error"}:
                 outcome.error = message["error"]
+            elif outcome.error and not message:
+                continue
             elif message.keys() == {"warning"}:
                 outcome.warnings.append(message["warning"])
             elif message.keys() not in ({"note"}, {"progress", "text"}):

@@ -104,8 +104,11 @@ pub(super) fn render(sweep: &Sweep) -> (Markup, Vec<Plot>) {
             .then(|| sweep_theory_plot(sweep, &pooled))
             .flatten();
         // The theory's curves start at 0, so they do not suit a logarithmic axis.
-        let on_curve = on_curve.filter(|plot| !plot.is_logarithmic());
-        on_curve.map_or_else(|| sweep_plots(sweep, &pooled, wanted), |plot| vec![plot])
+        let plots = sweep_plots(sweep, &pooled, wanted);
+        let is_linear = !plots.iter().chain(&on_curve).any(Plot::is_logarithmic);
+        on_curve
+            .filter(|_| is_linear)
+            .map_or(plots, |plot| vec![plot])
     });
     let of_reorgs = reorg_rate_plot(pooled.iter().map(|(at, all)| (sweep.label(at), &all[..])));
     let plots: Vec<_> = plots.chain(of_reorgs).collect();

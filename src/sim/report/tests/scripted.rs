@@ -156,6 +156,7 @@ impl Script {
             ended: 10.0,
             results,
         };
+        self.files.write_graph(&self.scenario.config).unwrap();
         self.files.finish(&run).unwrap();
         let directory = self.directory;
         assert_eq!(
@@ -480,13 +481,14 @@ fn run_summary_keeps_its_keys_their_order_and_its_number_formats() {
         (
             "/results",
             "blocks stale_blocks height reorgs deepest_reorg median_delay p95_delay largest_block \
-             difficulty reorg_depths mean_delay delay_percentiles",
+             difficulty reorg_depths mean_delay delay_percentiles reorg_events",
         ),
         (
             "/measurements",
             "stale_rate mean_interval share.Granite share.Marble stale_rate.Granite \
              revenue.Granite revenue_per_hour.Granite stale_rate.Marble revenue.Marble \
-             revenue_per_hour.Marble",
+             revenue_per_hour.Marble reorg_rate.1 reorg_rate.2 reorg_rate.3 reorg_rate.4 \
+             reorg_rate.5 reorg_rate.6 reorg_rate.10 reorg_rate.20 reorg_rate.50 reorg_rate.100",
         ),
         (
             "/measurements/stale_rate",

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use quarry_core::consensus::ChainSpec;
+use quarry_core::util::format;
 
 use super::cursor::{Cursor, Parsed};
 use super::deserializer::deserialize;
@@ -81,6 +82,17 @@ pub(super) fn validate(
     let cursor = cursor.get("links").unwrap_or(cursor.at("topology"));
     let (topology, links) = if let Some(file) = link_file {
         let mut links = file.links(names.names, |node| names.check_linked(node), backend)?;
+        let blanks = links
+            .iter()
+            .filter(|(_, settings)| settings.latency.is_none())
+            .count();
+        if (1..links.len()).contains(&blanks) && network.latency.is_none() && placement.is_none() {
+            reader.inputs.warnings.push(format!(
+                "the file of links has no latency for {}, so that is 0; set `latency` in [network] \
+                 for them",
+                format::count(blanks, "link")
+            ));
+        }
         let edges = links.iter().map(|(edge, _)| *edge).collect();
         links.retain(|(_, settings)| *settings != LinkSettings::default());
         (Topology::Edges(edges), links)

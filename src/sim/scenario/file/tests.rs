@@ -148,7 +148,7 @@ fn disconnected_large_network_gets_a_short_message() {
     assert_eq!(
         message("[network]\nnodes = 1000\ntopology = ^[[1, 2]]", Simulator),
         "the topology is disconnected: it falls into nodes 1-2 | 3 | 4 | 5 | 6 | 994 more groups; \
-         link them, and use a `cut` step for a partition"
+         no links lead from Slate to Granite; link them, and use a `cut` step for a partition"
     );
 }
 
@@ -285,7 +285,7 @@ fn misused_group_is_rejected_at_its_position() {
     let cut = "[[step]]\naction = 'cut'\ngroups =";
     for (marked, expected) in [
         ("[[step]]\naction = 'mine'\nnode = ^'pool'", one),
-        ("[[link]]\na = ^'pool'\nb = 4", one),
+        ("[[step]]\naction = 'link'\na = ^'pool'\nb = 4", one),
         ("[[assert]]\nmetric = 'share'\nnode = ^'pool'\nmin = 0", one),
         (&format!("{cut} ^[['pool'], [2]]"), "node 2 is listed twice"),
         (&format!("{cut} [[^'5-7']]"), "two numbers from 1 to 6"),

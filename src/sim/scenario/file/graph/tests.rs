@@ -131,7 +131,9 @@ fn mistake_is_rejected_with_its_line() {
 }
 
 #[test]
-fn unknown_column_causes_a_warning() {
+fn missing_latency_or_unknown_column_causes_a_warning() {
+    let scenario = load("", "source,target,latency_ms\na,b,1\nb,c,NaN", "").unwrap();
+    assert!(scenario.inputs.warnings[0].contains("no latency for 1 link"));
     let scenario = load("", ",source,target,delay,latency_max\n0,a,b,1,2", "").unwrap();
     assert!(scenario.inputs.warnings[0].ends_with("no effect: \"delay\", \"latency_max\""));
 }
