@@ -144,7 +144,9 @@ fn given_gamma_reports_no_number_of_reorgs() {
             Shortcuts::ALL,
         );
         assert_eq!(files.summary()["results"]["reorgs"].is_number(), has_reorgs);
-        assert_eq!(files.0["report.html"].contains(">Reorg"), has_reorgs);
+        // The reorg events do not count nodes, so both runs have them.
+        let of_nodes = files.0["report.html"].replace(">Reorg events", "");
+        assert_eq!(of_nodes.contains(">Reorg"), has_reorgs);
     }
 }
 

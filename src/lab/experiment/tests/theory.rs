@@ -83,7 +83,13 @@ fn files_of_a_seed_have_a_fixed_digest() {
     }
     // The first record, like the summary and the report, names the version.
     digest.update(files.0["events.jsonl"].split_once('\n').unwrap().1);
-    digest.update(files.summary()["measurements"].to_string());
+    // The rates of reorg events follow from `reorgs.csv`; see the module `reorgs`.
+    let mut measurements = files.summary()["measurements"].take();
+    measurements
+        .as_object_mut()
+        .unwrap()
+        .retain(|key, _| !key.starts_with("reorg_rate."));
+    digest.update(measurements.to_string());
     assert_eq!(
         hex::encode(digest.finalize()),
         "86688389678df98b2cab599b372c80140cd5785712b974cee659c226497f1c3b"
